@@ -27,6 +27,8 @@ import type { OperationLog } from "../operations/operation_log.ts";
 import type { CloneBases } from "../ownership/clone_bases.ts";
 import type { DiskOwners } from "../ownership/disk_owners.ts";
 import type { KnownDevices } from "../ownership/known_devices.ts";
+import type { LunGuests } from "../ownership/lun_guests.ts";
+import { writtenDevices } from "../ownership/registered_disks.ts";
 import type { RegistrySync } from "../ownership/registry_sync.ts";
 import type { VmHolders } from "../ownership/vm_holders.ts";
 import type { VmWork } from "../changes/work.ts";
@@ -41,6 +43,7 @@ export interface GuestsOptions {
   readonly owners: DiskOwners;
   readonly holders: VmHolders;
   readonly knownDevices: KnownDevices;
+  readonly lunGuests: Pick<LunGuests, "expect">;
   readonly cloneBases: Pick<CloneBases, "requireNone">;
   readonly operationLog: OperationLog;
   readonly registrySync: RegistrySync;
@@ -66,11 +69,12 @@ export class Guests {
   }
 
   async boot(uuid: string, options: VmBootOptions, control?: OperationControl): Promise<void> {
-    const { hypervisor, storage, vms, holders, cloneBases, owners, knownDevices } = this.#o;
+    const { hypervisor, storage, vms, holders, cloneBases, owners, knownDevices, lunGuests } = this.#o;
     await this.#requireStorageToBoot(uuid, options);
     await this.#operate("VmBoot", uuid, "start", OFF, async (domain) => {
       await vms.endCrashed(domain);
       if (domain.xml.includes(variablesPath(uuid))) await storage.variables.prepare();
+      await lunGuests.expect(writtenDevices(domain.xml));
       await holders.requireIdle(uuid, "start");
       await cloneBases.requireNone(domain);
       knownDevices.requireSame(domain, "start");

@@ -13,12 +13,14 @@ import type { DomainStatus, TargetCheck } from "../../wire/migrations.ts";
 import type { MigrationPeers } from "../interfaces/migration_peers.ts";
 import { ignoreNotFound } from "../../libvirt/ignore_not_found.ts";
 import { localVariables } from "../changes/variables.ts";
+import type { LunGuests } from "../ownership/lun_guests.ts";
 
 /** Dependencies of {@link MigrationTarget}. */
 export interface MigrationTargetOptions extends TargetCheckerOptions {
   readonly hypervisor: Hypervisor;
   readonly monitor: Pick<HostMonitor, "uuid" | "hasBridge" | "refresh">;
   readonly registry: Registry;
+  readonly lunGuests: Pick<LunGuests, "expect">;
   readonly migrations: Pick<MigrationRecords, "leadingTo">;
   readonly peers: Pick<MigrationPeers, "look">;
   /** Whether the VM is migrating away from here. */
@@ -46,8 +48,9 @@ export class MigrationTarget {
     this.#checker = new TargetChecker(options);
   }
 
-  /** Whether this host can take a VM. */
+  /** Whether this host can take a VM. The source asks that before each migration, so the guest may follow. */
   async check(request: TargetCheck): Promise<MigrationVerdict> {
+    if (request.live) await this.#o.lunGuests.expect(request.disks.map(({ path }) => path));
     return await this.#checker.check(request);
   }
 

@@ -2,6 +2,7 @@
 import type { HostMonitor } from "../../host/monitor.ts";
 import { Runstate } from "../../model/enums.ts";
 import { VirtxError } from "../../model/error.ts";
+import { DEVICES_ROOT, isBelow } from "../../model/paths.ts";
 import type { SignsOfLife } from "../../registry/signs_of_life.ts";
 import type { Storage } from "../../storage/storage.ts";
 import type { MigrationPeers } from "../interfaces/migration_peers.ts";
@@ -38,11 +39,25 @@ export class LunGuests {
 
   /** Shows that this host lives, if a guest here has a block device. */
   async tell(): Promise<void> {
-    const { monitor, signs, storage } = this.#o;
-    const hasGuest = [...monitor.domains()].some(({ runstate, xml }) =>
+    const hasGuest = [...this.#o.monitor.domains()].some(({ runstate, xml }) =>
       runstate !== Runstate.poweroff && xml?.includes("dev='/dev/")
     );
-    if (hasGuest && await storage.refusal() === undefined) await signs.give(monitor.uuid);
+    if (hasGuest) await this.#giveSign();
+  }
+
+  /**
+   * Shows that this host lives before a guest with a block device starts or arrives here. The network may
+   * fail before the next regular sign.
+   * @param disks the paths of the guest's disks
+   * @throws VirtxError of the storage
+   */
+  async expect(disks: readonly string[]): Promise<void> {
+    if (disks.some((path) => isBelow(path, DEVICES_ROOT))) await this.#giveSign();
+  }
+
+  async #giveSign(): Promise<void> {
+    const { monitor, signs, storage } = this.#o;
+    if (await storage.refusal() === undefined) await signs.give(monitor.uuid);
   }
 
   /**

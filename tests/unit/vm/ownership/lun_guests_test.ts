@@ -61,8 +61,8 @@ Deno.test("no host takes over a VM with a LUN from one that nobody reaches, but 
   await host.vms.register(withLun);
 });
 
-Deno.test("a host shows that it lives as long as a guest has a LUN", async () => {
-  const { host, signs } = await prepare();
+Deno.test("a host shows that it lives from the start of a guest with a LUN on, and while the guest runs", async () => {
+  const { host, signs, age } = await prepare();
   await using _host = host;
   const { vms, host: { hypervisor, monitor } } = host;
   const vm = numberedUuid(5);
@@ -71,7 +71,37 @@ Deno.test("a host shows that it lives as long as a guest has a LUN", async () =>
   await vms.showLife();
   assert.equal(await signs.age(monitor.uuid), undefined);
   await vms.boot(vm, { cloud_init: [] });
+  assert.ok((await signs.age(monitor.uuid) ?? Infinity) < 30_000, "the network may fail at once");
+  await age(monitor.uuid, 60);
   await vms.showLife();
+  assert.ok((await signs.age(monitor.uuid) ?? Infinity) < 30_000);
+});
+
+Deno.test("a host shows that it lives before a guest with a LUN migrates to it", async () => {
+  const { host, signs } = await prepare();
+  await using _host = host;
+  const { vms, host: { monitor } } = host;
+  const check = (path: string, live: boolean) =>
+    vms.checkTarget({
+      vm: numberedUuid(5),
+      live,
+      arch: "x86_64",
+      domainType: "test",
+      machine: "",
+      emulator: "",
+      qemuVersion: 0,
+      uefi: false,
+      vcpus: 1,
+      memoryMiB: 64,
+      hugepages: false,
+      cpu: "",
+      disks: [{ path, identity: "", sizeMiB: 8 }],
+      nets: [],
+    });
+  await check(FILE, true);
+  await check(LUN, false);
+  assert.equal(await signs.age(monitor.uuid), undefined);
+  await check(LUN, true);
   assert.ok((await signs.age(monitor.uuid) ?? Infinity) < 30_000);
 });
 
