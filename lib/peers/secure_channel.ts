@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import { X509Certificate } from "node:crypto";
 import type { ClientRequest } from "node:http";
 import { Agent, request as prepareRequest } from "node:https";
 import type { Duplex } from "node:stream";
@@ -138,6 +139,9 @@ export class SecureChannel implements Disposable {
       told = readHostCertificate(certificate);
     } catch (error) {
       return new Error(`its certificate cannot be used: ${errorMessage(error)}`);
+    }
+    if (!this.#credentials.authorities.vouchFor(new X509Certificate(certificate), Date.now())) {
+      return new Error("its certificate is not trusted");
     }
     if (told.host !== uuid) return new Error(`another host answers there (${told.host})`);
     if (this.#credentials.isRevoked(told)) return new Error("it was removed from the cluster");

@@ -4,6 +4,7 @@ import { VirtxError } from "../model/error.ts";
 import { dayOf } from "../std/clock.ts";
 import type { Credentials } from "./credentials.ts";
 import type { HostCertificate } from "./host_certificate.ts";
+import { TrustedAuthorities } from "./trusted_authorities.ts";
 
 /** How many certificates of each host are remembered: also the one before a renewal. */
 const REMEMBERED = 2;
@@ -14,6 +15,7 @@ const REMEMBERED = 2;
  */
 export class CurrentCredentials {
   #current: Credentials;
+  #authorities: TrustedAuthorities | undefined;
   /** When each removed host was removed, in UTC milliseconds, by UUID. */
   #removed: ReadonlyMap<string, number> = new Map();
   /** The last certificates of each host by UUID, the latest first. */
@@ -27,6 +29,13 @@ export class CurrentCredentials {
 
   get current(): Credentials {
     return this.#current;
+  }
+
+  /** The authorities of the cluster, which have to vouch for every other host. */
+  get authorities(): TrustedAuthorities {
+    const { trusted } = this.#current;
+    if (this.#authorities?.pem !== trusted) this.#authorities = new TrustedAuthorities(trusted);
+    return this.#authorities;
   }
 
   /**

@@ -78,7 +78,7 @@ export class HostServer implements OpenServer, Disposable {
   #certificateOf(socket: Socket): HostCertificate | undefined {
     if (!(socket instanceof TLSSocket) || !socket.authorized) return undefined;
     const x509 = socket.getPeerX509Certificate();
-    if (x509 === undefined) return undefined;
+    if (x509 === undefined || !this.#credentials.authorities.vouchFor(x509, Date.now())) return undefined;
     let certificate: HostCertificate;
     try {
       certificate = readHostCertificate(new Uint8Array(x509.raw));

@@ -11,7 +11,7 @@ import { CurrentCredentials } from "../../../lib/pki/current_credentials.ts";
 import { tlsOptions } from "../../../lib/pki/tls_options.ts";
 import { delay } from "../../../lib/std/delay.ts";
 import { until } from "../../../scripts/lab/until.ts";
-import { CLUSTER, HOST as HERE, securedHost } from "../pki/support/credentials.ts";
+import { asVersion1, CLUSTER, HOST as HERE, securedHost } from "../pki/support/credentials.ts";
 
 const THERE = "0e7f0c2a-0000-4000-8000-000000000002";
 const THIRD = "0e7f0c2a-0000-4000-8000-000000000003";
@@ -112,6 +112,14 @@ for (
       /its certificate is not trusted/,
     ],
     [
+      "a stranger whose own certificate claims to be of version 1",
+      async () => {
+        const { credentials } = await securedHost({ host: THERE }); // its authority has the same name as ours
+        return { ...credentials, certificate: asVersion1(credentials.certificate) };
+      },
+      /its certificate is not trusted/,
+    ],
+    [
       "a host whose certificate has expired",
       (authority) => certified(authority, THERE, Date.now() - 40 * DAY_MS),
       /its certificate is not trusted|has expired/,
@@ -129,6 +137,7 @@ for (
       });
     }
     assert.deepEqual(scene.heard, []);
+    assert.deepEqual(scene.here.certificatesOf(THERE), []); // or it could sign in that host's name
   });
 }
 

@@ -5,7 +5,7 @@ import { type HostHandler, HostServer } from "../../../../lib/api/listeners/host
 import type { Credentials } from "../../../../lib/pki/credentials.ts";
 import { CurrentCredentials } from "../../../../lib/pki/current_credentials.ts";
 import { tlsOptions } from "../../../../lib/pki/tls_options.ts";
-import { HOST, securedHost } from "../../pki/support/credentials.ts";
+import { asVersion1, HOST, securedHost } from "../../pki/support/credentials.ts";
 import { until } from "../../../../scripts/lab/until.ts";
 
 const OTHER = "0e7f0c2a-0000-4000-8000-000000000002";
@@ -84,11 +84,16 @@ Deno.test("only hosts with a valid certificate of the cluster are heard", async 
   const { authority } = scene.first;
   const removed = await scene.other(THIRD);
   scene.held.revoke(new Map([[THIRD, Date.now() + DAY_MS]]));
+  const forged = (await securedHost({ host: OTHER })).credentials;
   const strangers: Readonly<Record<string, ConnectionOptions>> = {
     "without a certificate": {},
     "of another cluster": tlsOptions((await securedHost({ host: OTHER })).credentials),
     "with an expired certificate": tlsOptions(await scene.other(OTHER, Date.now() - 40 * DAY_MS)),
     "with a certificate from the future": tlsOptions(await scene.other(OTHER, Date.now() + 2 * DAY_MS)),
+    "whose own certificate claims to be of version 1": {
+      cert: asVersion1(forged.certificate),
+      key: forged.key,
+    },
     "that was removed": tlsOptions(removed),
     "that is the authority itself": { cert: authority.certificate, key: authority.key },
   };
@@ -99,6 +104,23 @@ Deno.test("only hosts with a valid certificate of the cluster are heard", async 
   assert.deepEqual(scene.heard, []);
   assert.match(await scene.say(CHANGE, tlsOptions(await scene.other())) ?? "", /^HTTP\/1.1 200 /);
   assert.deepEqual(scene.heard, [`POST /change of ${OTHER}`]);
+});
+
+Deno.test("a session that is resumed does not outlast the certificate with which it began", async () => {
+  using scene = await Scene.start();
+  const { certificate: cert, key, trusted, validUntil } = await scene.other();
+  using client = Deno.createHttpClient({ caCerts: [trusted], cert, key }); // it resumes sessions
+  const ask = async () =>
+    await (await fetch(`https://127.0.0.1:${scene.port}/`, { client, headers: { connection: "close" } }))
+      .text();
+  assert.deepEqual([await ask(), await ask()], ["done", "done"]);
+  const { now } = Date;
+  Date.now = () => validUntil + 1_000;
+  try {
+    await assert.rejects(ask());
+  } finally {
+    Date.now = now;
+  }
 });
 
 Deno.test("TLS 1.2 is refused, also after the certificate was renewed", async () => {

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { createPublicKey } from "node:crypto";
+import { createPublicKey, X509Certificate } from "node:crypto";
 import { type Authority, certifyHost, certifyQemu, foundAuthority } from "../../../../lib/pki/authority.ts";
 import {
   type Credentials,
@@ -54,4 +54,12 @@ export async function certifiedQemu(
   const { host = HOST, names = ["localhost"], addresses = ["127.0.0.1"], now = Date.now() } = o;
   const { tls: key } = newHostKeys();
   return { ...await certifyQemu(authority, { host, names, addresses, tlsKey: publicPem(key) }, now), key };
+}
+
+/** A certificate that claims to be of version 1 of X.509, and is the same otherwise. Both are PEM. */
+export function asVersion1(certificate: string): string {
+  const der = new Uint8Array(new X509Certificate(certificate).raw);
+  der[12] = 0; // behind the heads of two sequences, of the field, and of its number
+  const lines = der.toBase64().replace(/.{1,64}/g, "$&\n");
+  return `-----BEGIN CERTIFICATE-----\n${lines}-----END CERTIFICATE-----\n`;
 }
