@@ -3,14 +3,15 @@ import { VirtxError } from "../model/error.ts";
 import type { OidcSettings } from "../model/oidc.ts";
 import type { Role, User } from "../model/principal.ts";
 import type { VmScope } from "../model/vm_scope.ts";
+import type { ClientCertificate } from "../pki/client_certificate.ts";
 import type { CurrentCredentials } from "../pki/current_credentials.ts";
 import { awaitedLater } from "../std/background.ts";
 import { delay } from "../std/delay.ts";
 import { settlesWithin } from "../std/timeout.ts";
 import { People } from "./oidc/people.ts";
 import { SharedList, type SharedListOptions } from "./shared_list.ts";
-import type { StoredToken } from "./signed_list.ts";
-import { idOfToken, matches, newToken } from "./token.ts";
+import type { Proof, StoredToken } from "./signed_list.ts";
+import { idOfToken, matches, newToken, newTokenId } from "./token.ts";
 
 const TOKENS_MAX = 1_000;
 /** Every host reads the list all the time, so it is kept small. */
@@ -112,6 +113,20 @@ export class AccessControl implements AsyncDisposable {
     return this.#learning ??= awaitedLater(this.#learn());
   }
 
+  /**
+   * Returns the user of a client certificate, or undefined if it is not registered, or no longer.
+   * @param fingerprint from the handshake of a connection. Never from a request, since anybody can know it
+   */
+  holderOf(fingerprint: string): User | undefined {
+    const token = this.#list.current.tokens.find(({ certificate }) => certificate === fingerprint);
+    return token && this.#isValid(token) ? toUser(token) : undefined;
+  }
+
+  /** As {@link learn}, for a client certificate that is not registered. */
+  learnHolders(): Promise<void> {
+    return this.#learning ??= awaitedLater(this.#learn());
+  }
+
   async #learn(): Promise<void> {
     try {
       const pauseMs = LEARN_MS - (performance.now() - this.#learnedAt);
@@ -147,19 +162,39 @@ export class AccessControl implements AsyncDisposable {
    * Makes a token. Returns its text, which is not stored anywhere.
    * @throws VirtxError token_exists if the name is taken; see SharedList.change
    */
-  async createToken(
-    { name, role, expires, by, scope }: TokenRequest,
-  ): Promise<{ readonly text: string; readonly token: StoredToken }> {
+  async createToken(request: TokenRequest): Promise<{ readonly text: string; readonly token: StoredToken }> {
     const { id, text, hash } = newToken();
-    const token = { id, name, role, created: this.#clock(), expires, by, hash, ...(scope && { scope }) };
+    return { text, token: await this.#add(id, request, { hash }) };
+  }
+
+  /**
+   * Makes a token that has a client certificate instead of a text. It ends with that at the latest.
+   * @throws VirtxError token_exists if the name or the certificate is taken; see SharedList.change
+   */
+  async registerCertificate(
+    request: TokenRequest,
+    { fingerprint, validUntil }: ClientCertificate,
+  ): Promise<StoredToken> {
+    const expires = Math.min(request.expires, validUntil);
+    return await this.#add(newTokenId(), { ...request, expires }, { certificate: fingerprint });
+  }
+
+  async #add(
+    id: string,
+    { name, role, expires, by, scope }: TokenRequest,
+    proof: Proof,
+  ): Promise<StoredToken> {
+    const token = { id, name, role, created: this.#clock(), expires, by, ...proof, ...(scope && { scope }) };
+    const isRival = (other: StoredToken) =>
+      other.name === name || (proof.certificate !== undefined && other.certificate === proof.certificate);
     await this.#list.change(`Cannot create token "${name}"`, (list) => {
-      if (list.tokens.some((other) => other.name === name && this.#isValid(other))) {
-        throw new VirtxError("token_exists", "another token has this name");
-      }
-      const others = this.#withRoom(list.tokens.filter((other) => other.name !== name));
+      const rival = list.tokens.find((other) => isRival(other) && this.#isValid(other));
+      if (rival?.name === name) throw new VirtxError("token_exists", "another token has this name");
+      if (rival) throw new VirtxError("token_exists", `the token "${rival.name}" has this certificate`);
+      const others = this.#withRoom(list.tokens.filter((other) => !isRival(other)));
       return { ...list, tokens: [...others, token] };
     });
-    return { text, token };
+    return token;
   }
 
   /**
@@ -258,11 +293,14 @@ export class AccessControl implements AsyncDisposable {
   #find(text: string): KnownUser | undefined {
     const id = idOfToken(text);
     const token = id === undefined ? undefined : this.#list.current.tokens.find((token) => token.id === id);
-    if (token === undefined || !matches(text, token.hash)) return undefined;
-    const { name, role, scope, expires } = token;
-    const known = { user: { kind: "user", name, role, ...(scope && { scope }) }, expires } as const;
+    if (token?.hash === undefined || !matches(text, token.hash)) return undefined;
+    const known = { user: toUser(token), expires: token.expires };
     if (this.#users.size >= REMEMBERED_MAX) this.#users.clear();
     this.#users.set(text, known);
     return known;
   }
+}
+
+function toUser({ name, role, scope }: StoredToken): User {
+  return { kind: "user", name, role, ...(scope && { scope }) };
 }

@@ -19,6 +19,8 @@ const Uuid = z.string().refine(isUuid);
 const Time = z.int().min(0);
 const Amount = z.int().min(0).optional();
 
+const Sha256 = z.string().regex(/^[0-9a-f]{64}$/);
+
 const Token = z.object({
   id: z.string().regex(/^[0-9a-f]{12}$/),
   name: z.string().min(1),
@@ -29,9 +31,21 @@ const Token = z.object({
   /** Who made it. */
   by: z.string(),
   /** SHA-256 of the token in hexadecimal digits. */
-  hash: z.string().regex(/^[0-9a-f]{64}$/),
+  hash: Sha256,
 });
-export type StoredToken = Readonly<z.output<typeof Token>> & { readonly scope?: VmScope | undefined };
+
+/**
+ * How the user of a token proves to be that: by a text with this `hash`, or by the key of a `certificate`
+ * with this fingerprint.
+ */
+export type Proof =
+  | { readonly hash: string; readonly certificate?: undefined }
+  | { readonly hash?: undefined; readonly certificate: string };
+
+export type StoredToken =
+  & Readonly<Omit<z.output<typeof Token>, "hash">>
+  & Proof
+  & { readonly scope?: VmScope | undefined };
 
 const LimitedToken = Token.extend({
   scope: z.object({
@@ -40,22 +54,24 @@ const LimitedToken = Token.extend({
   }),
 });
 
-/**
- * A token whose scope also has hosts or limits. If a later version has added something to the scope, this one
- * refuses the token, since it cannot keep to that.
- */
-const ConfinedToken = Token.extend({
-  scope: z.strictObject({
-    ...LimitedToken.shape.scope.shape,
-    hosts: z.array(Uuid).optional(),
-    limits: z.strictObject({
-      vms: Amount,
-      vcpus: Amount,
-      memory: Amount,
-      disk: Amount,
-    }).optional(),
-  }),
-}).optional().catch(undefined);
+/** If a later version has added something to a scope, this one refuses the token: it cannot keep to that. */
+const Scope = z.strictObject({
+  ...LimitedToken.shape.scope.shape,
+  hosts: z.array(Uuid).optional(),
+  limits: z.strictObject({
+    vms: Amount,
+    vcpus: Amount,
+    memory: Amount,
+    disk: Amount,
+  }).optional(),
+});
+
+/** A token whose scope also has hosts or limits. */
+const ConfinedToken = Token.extend({ scope: Scope }).optional().catch(undefined);
+
+/** A client certificate in the place of a token's text. */
+const CertifiedToken = Token.omit({ hash: true }).extend({ certificate: Sha256, scope: Scope.optional() })
+  .optional().catch(undefined);
 
 const RevokedHost = z.object({
   host: Uuid,
@@ -86,6 +102,8 @@ const List = z.object({
   limited: z.array(LimitedToken).optional(),
   /** Tokens that are limited otherwise. Versions that know only `limited` refuse them as well. */
   confined: z.array(ConfinedToken).optional(),
+  /** Client certificates. They are public, so no version may find them among the hashes of secrets. */
+  certified: z.array(CertifiedToken).optional(),
   revoked: z.array(RevokedHost),
   /** Ignored if a later version has changed it: the rest of the list still counts. */
   oidc: Oidc.optional().catch(undefined),
@@ -116,8 +134,8 @@ const Signed = z.object({
  * @param key the private key of the authority: PKCS #8 as PEM
  */
 export function signList(list: AccessList, cluster: string, key: string): string {
-  const { tokens = [], limited = [], confined = [] } = Object.groupBy(list.tokens, kindOf);
-  const text = JSON.stringify({ cluster, ...list, tokens, limited, confined });
+  const { tokens = [], limited = [], confined = [], certified } = Object.groupBy(list.tokens, kindOf);
+  const text = JSON.stringify({ cluster, ...list, tokens, limited, confined, certified });
   const signature = sign("sha256", bytesOf(text), key).toString("base64");
   return JSON.stringify({ format: FORMAT, list: text, signature }) + "\n";
 }
@@ -140,8 +158,8 @@ export function readSignedList(
   const list = List.safeParse(parseIfJson(signed.list)).data;
   if (list === undefined) throw invalid("this version cannot read it");
   if (list.cluster !== cluster) throw invalid("it belongs to another cluster");
-  const { number, tokens, limited = [], confined = [], revoked, oidc, devices } = list;
-  const known = confined.filter((token) => token !== undefined);
+  const { number, tokens, limited = [], confined = [], certified = [], revoked, oidc, devices } = list;
+  const known = [...confined, ...certified].filter((token) => token !== undefined);
   return {
     number,
     tokens: [...tokens, ...limited, ...known],
@@ -152,7 +170,8 @@ export function readSignedList(
 }
 
 /** The part of the list that has a token. */
-function kindOf({ scope }: StoredToken): "tokens" | "limited" | "confined" {
+function kindOf({ scope, certificate }: StoredToken): "tokens" | "limited" | "confined" | "certified" {
+  if (certificate !== undefined) return "certified";
   if (scope === undefined) return "tokens";
   return scope.hosts === undefined && scope.limits === undefined ? "limited" : "confined";
 }

@@ -16,8 +16,13 @@ export interface NewToken {
   readonly hash: string;
 }
 
+/** See {@link NewToken.id}. */
+export function newTokenId(): string {
+  return randomHex(ID_BYTES);
+}
+
 export function newToken(): NewToken {
-  const id = randomHex(ID_BYTES);
+  const id = newTokenId();
   const text = `vxt_${id}_${randomHex(SECRET_BYTES)}`;
   return { id, text, hash: sha256(text).toString("hex") };
 }

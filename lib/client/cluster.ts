@@ -5,7 +5,6 @@ import { HostState, Runstate } from "../model/enums.ts";
 import { isAway, VirtxError } from "../model/error.ts";
 import type { OidcSettings } from "../model/oidc.ts";
 import type { MigrationInfo, MigrationVerdict } from "../model/vm.ts";
-import type { VmScope } from "../model/vm_scope.ts";
 import { type AuditList, readAuditList } from "./audit.ts";
 import { fieldsOf, oneOf } from "./fields.ts";
 import { type HostDetails, type HostItem, readHost, readHostItem } from "./hosts.ts";
@@ -15,7 +14,7 @@ import { type OperationItem, readOperation } from "./operations.ts";
 import { readRecertification, type Recertification } from "./recertification.ts";
 import type { Server } from "./server.ts";
 import { type PoolList, readPoolList } from "./storage.ts";
-import { type NewToken, readNewToken, readToken, type TokenItem } from "./tokens.ts";
+import { type NewToken, readNewToken, readToken, type TokenItem, type TokenRequest } from "./tokens.ts";
 import { readRestored, readTrashItem, type Restored, type TrashList } from "./trash.ts";
 import { readVm, readVmItem, type VmDetails, type VmItem } from "./vms.ts";
 
@@ -207,14 +206,7 @@ export class Cluster {
   }
 
   /** @param expires UTC milliseconds */
-  async createToken(
-    request: {
-      readonly name: string;
-      readonly role: string;
-      readonly expires: number;
-      readonly scope?: VmScope | undefined;
-    },
-  ): Promise<NewToken> {
+  async createToken(request: TokenRequest): Promise<NewToken> {
     return readNewToken((await this.server.request("POST", "/tokens", request)).body);
   }
 

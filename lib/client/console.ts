@@ -65,7 +65,8 @@ function addressOf(
   const to = {
     hostname: unbracketed(hostname),
     port: Number(port || (isSecure ? 443 : 80)),
-    ...(isSecure && { tls: credentials ? { caCerts: [credentials.authorities] } : {} }),
+    ...(isSecure &&
+      { tls: credentials ? { caCerts: [credentials.authorities], ...credentials.identity } : {} }),
   };
   return { to, authority: host };
 }

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import type { ClientIdentity } from "../http/transport.ts";
 import type { Scheme } from "./endpoint.ts";
 
 /** What a client needs to talk to the hosts of a secured cluster. */
@@ -7,7 +8,9 @@ export interface Credentials {
    * The certificates of the cluster's authorities, as PEM. They are in the chain of every host's certificate.
    */
   readonly authorities: string;
-  readonly token: string;
+  /** The user has either this or an identity. */
+  readonly token?: string | undefined;
+  readonly identity?: ClientIdentity | undefined;
 }
 
 /** Adds the token to the headers for an endpoint, if only a host of the cluster can read it there. */
@@ -16,7 +19,7 @@ export function withToken(
   endpoint: string,
   credentials: Credentials | undefined,
 ): Readonly<Record<string, string>> {
-  if (credentials === undefined || !endpoint.startsWith("https:")) return headers;
+  if (credentials?.token === undefined || !endpoint.startsWith("https:")) return headers;
   return { ...headers, authorization: `Bearer ${credentials.token}` };
 }
 

@@ -14,6 +14,10 @@ const TIMEOUT_MS = 30_000;
 /** How often a request is repeated that came too soon after others. */
 const PATIENCE = 5;
 
+/** Why a server may refuse a client certificate. It does not say which. */
+export const CERTIFICATE_REFUSED =
+  "it is not registered, has expired or was revoked, or the client-ca of that host has not signed it";
+
 /** Headers that warn that an answer is outdated or incomplete, and what each means. */
 const WARNINGS: Readonly<Record<string, (value: string) => string>> = {
   [HEADERS.stale]: (s) =>
@@ -196,7 +200,7 @@ export class Server implements Disposable {
         // An AnswerError of this kind is about another host: this one has answered.
         if (error instanceof VirtxError && error.kind === "unauthenticated") {
           if (renews && await this.#renew(used)) return await this.#try(ask, repeatable, false);
-          throw notLoggedIn(this.#o.endpoints[at] ?? "", error, used !== undefined);
+          throw notLoggedIn(this.#o.endpoints[at] ?? "", error, used);
         }
         const isUnreachable = error instanceof VirtxError && error.kind === "unreachable";
         if (!isUnreachable || error instanceof AnswerError) throw error;
@@ -213,7 +217,12 @@ export class Server implements Disposable {
     const known = this.#clients.get(address);
     if (known !== undefined) return known;
     const { headers, credentials } = this.#o;
-    const client = new ApiClient({ address, headers, authorities: credentials?.authorities });
+    const client = new ApiClient({
+      address,
+      headers,
+      authorities: credentials?.authorities,
+      identity: credentials?.identity,
+    });
     this.#clients.set(address, client);
     return client;
   }
@@ -272,9 +281,11 @@ function loginFor(endpoint: string, reason: string): string | undefined {
 }
 
 /** What a server that wants a token has answered, with what to do about it. */
-function notLoggedIn(endpoint: string, cause: VirtxError, hasToken: boolean): VirtxError {
+function notLoggedIn(endpoint: string, cause: VirtxError, used: Credentials | undefined): VirtxError {
   const login = `virtx login ${shortEndpoint(endpoint)}`;
-  const message = hasToken
+  const message = used?.identity
+    ? `${endpoint} does not accept your certificate: ${CERTIFICATE_REFUSED}`
+    : used
     ? `${endpoint} does not accept your token: it has expired or was revoked. With a new one: ${login}`
     : `${endpoint} wants a token: ${login}`;
   return new VirtxError("unauthenticated", message, { cause });

@@ -16,6 +16,15 @@ export interface TokenItem {
   readonly by: string;
   /** The VMs that its user may change. Undefined if there is no limit. */
   readonly scope: VmScope | undefined;
+  /** The fingerprint of the client certificate that stands for it. Undefined if it has a text. */
+  readonly certificate: string | undefined;
+}
+
+/** The properties of a new token. */
+export interface TokenRequest extends Pick<TokenItem, "name" | "role" | "expires"> {
+  readonly scope?: VmScope | undefined;
+  /** A client certificate that is to stand for it, as PEM. */
+  readonly certificate?: string | undefined;
 }
 
 function readScope(scope: Fields): VmScope {
@@ -43,15 +52,17 @@ export function readToken(fields: Fields): TokenItem {
     expires: fields.number("expires"),
     by: fields.text("by"),
     scope: fields.raw("scope") === undefined ? undefined : readScope(fields.object("scope")),
+    certificate: fields.textOr("certificate", undefined),
   };
 }
 
 /** A token that was just made, with its text, which the cluster does not store. */
 export interface NewToken extends TokenItem {
-  readonly token: string;
+  /** Undefined if a certificate stands for it. */
+  readonly token: string | undefined;
 }
 
 export function readNewToken(body: unknown): NewToken {
   const fields = fieldsOf(body, "the new token");
-  return { ...readToken(fields), token: fields.text("token") };
+  return { ...readToken(fields), token: fields.textOr("token", undefined) };
 }

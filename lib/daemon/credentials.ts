@@ -1,6 +1,10 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import { errorMessage } from "../model/error.ts";
+import { readClientAuthorities } from "../pki/client_certificate.ts";
 import { CredentialStore } from "../pki/credentials.ts";
 import { CurrentCredentials } from "../pki/current_credentials.ts";
+import type { TrustedAuthorities } from "../pki/trusted_authorities.ts";
+import { reasonOf } from "../posix/reason.ts";
 import { formatAddress } from "../std/address.ts";
 import type { Config } from "./settings.ts";
 import type { Directories } from "./start_context.ts";
@@ -27,6 +31,36 @@ export async function openCredentials(
   const refused = listenProblem(config, credentials !== undefined);
   if (refused) throw new StartFailure("invalid", refused.problem, refused.hint);
   return credentials && new CurrentCredentials(credentials);
+}
+
+/**
+ * Reads the authorities of people and programs. Undefined if there are none, or this host serves nobody by TLS.
+ * @throws StartFailure
+ */
+export async function openClientAuthorities(
+  { clientCa, insecure }: Config,
+  credentials: CurrentCredentials | undefined,
+): Promise<TrustedAuthorities | undefined> {
+  if (clientCa === null) return undefined;
+  if (insecure) {
+    const problem = "There is no TLS with --insecure, but client-ca is set";
+    throw new StartFailure("invalid", problem, "leave out --insecure, or client-ca");
+  }
+  if (credentials === undefined) return undefined;
+  const refusal = (why: string) =>
+    new StartFailure(
+      "invalid",
+      `client-ca "${clientCa}" ${why}`,
+      "give the certificate of the authority that signs those of your people and programs",
+    );
+  const text = await Deno.readTextFile(clientCa).catch((error) => {
+    throw refusal(`cannot be read: ${reasonOf(error)}`);
+  });
+  try {
+    return readClientAuthorities(text, credentials.current.trusted);
+  } catch (error) {
+    throw refusal(errorMessage(error));
+  }
 }
 
 /**

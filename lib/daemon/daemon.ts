@@ -12,7 +12,7 @@ import { openAccess } from "./access.ts";
 import { openAdmission } from "./admission.ts";
 import { libvirtCertificates, openCertificates } from "./certificates.ts";
 import { openCluster } from "./cluster.ts";
-import { openCredentials, requireOwn } from "./credentials.ts";
+import { openClientAuthorities, openCredentials, requireOwn } from "./credentials.ts";
 import { openGossipKeys } from "./gossip_keys.ts";
 import { addHostMetrics } from "./host_metrics.ts";
 import { openHost } from "./local_host.ts";
@@ -76,11 +76,13 @@ export class Daemon {
     const { config, version, log, health, metrics, hooks, signal } = options;
     await using held = new AsyncDisposableStack();
     const directories = new Directories(hooks.root);
+    const credentials = await openCredentials(config, directories);
     const context: StartContext = {
       config,
       version,
       directories,
-      credentials: await openCredentials(config, directories),
+      credentials,
+      clientAuthorities: await openClientAuthorities(config, credentials),
       clock: systemClock,
       log,
       health,
@@ -92,7 +94,7 @@ export class Daemon {
     const libvirt = libvirtCertificates(context);
     await libvirt?.update(undefined); // it may not start without them
     const host = await openHost(held, context);
-    requireOwn(context.credentials, host.hostUuid);
+    requireOwn(credentials, host.hostUuid);
     signal.throwIfAborted();
     const others = await openCluster(held, context, host);
     const storage = await openStorage(held, context, { ...host, ...others });
@@ -105,7 +107,6 @@ export class Daemon {
     const admission = openAdmission(context, { ...host, ...others });
     const gossipKeys = openGossipKeys(context, { ...host, ...others, ...management, admission });
     const parts = { ...host, ...others, ...storage, ...management, ...access, admission, gossipKeys };
-    const { credentials } = context;
     const certificates = credentials && admission &&
       openCertificates(context, { ...parts, credentials, libvirt, admission });
     const listeners = held.use(await serveApi(held, context, { ...parts, certificates }, options.logLevel));

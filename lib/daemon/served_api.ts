@@ -85,9 +85,9 @@ export async function serveApi(
     "groupadd --system makes one, and usermod --append --groups puts people into it",
     () => socketGroup(config),
   );
-  const isStrict = config.tlsMinimum === "1.3";
+  const clients = { isStrict: config.tlsMinimum === "1.3", clientAuthorities: context.clientAuthorities };
   const addresses = [
-    ...config.listen.map((address) => credentials ? { ...address, tls: credentials, isStrict } : address),
+    ...config.listen.map((address) => credentials ? { ...address, tls: credentials, ...clients } : address),
     ...(config.socket === null ? [] : [{ path: config.socket, group }]),
     ...(credentials ? hostAddresses(config).map((address) => ({ ...address, credentials })) : []),
   ];

@@ -61,6 +61,13 @@ export const SETTINGS = {
     help:
       "The lowest version of TLS at the addresses of --listen. With 1.3, requests there take more of the CPU.",
   }),
+  clientCa: setting({
+    group: "listening",
+    type: optional(absolutePath),
+    default: null,
+    help: "A file with the authorities whose client certificates can stand for tokens (virtx token create " +
+      "--certificate). It implies --tls-minimum 1.3.",
+  }),
   hostPort: setting({
     group: "listening",
     type: integer(1, 65_535),

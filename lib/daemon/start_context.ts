@@ -5,6 +5,7 @@ import type { Logger } from "../diagnostics/log.ts";
 import type { Metrics } from "../diagnostics/metrics.ts";
 import { SHARED_ROOT } from "../model/paths.ts";
 import type { CurrentCredentials } from "../pki/current_credentials.ts";
+import type { TrustedAuthorities } from "../pki/trusted_authorities.ts";
 import type { Clock } from "../std/clock.ts";
 import type { FaultHook } from "../std/fault.ts";
 import type { Config } from "./settings.ts";
@@ -57,6 +58,8 @@ export interface StartContext {
   readonly directories: Directories;
   /** Undefined if this host is not secured. */
   readonly credentials: CurrentCredentials | undefined;
+  /** Undefined if clients are not asked for certificates. */
+  readonly clientAuthorities?: TrustedAuthorities | undefined;
   readonly clock: Clock;
   readonly log: Logger;
   /** All parts report lasting faults here, and /readyz shows them. */

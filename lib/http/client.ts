@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { toError } from "./answer_error.ts";
 import { JSON_TYPE } from "./respond.ts";
-import { type Outgoing, Transport } from "./transport.ts";
+import { type ClientIdentity, type Outgoing, Transport } from "./transport.ts";
 
 /** The default for how long an answer may take. */
 const TIMEOUT_MS = 30_000;
@@ -11,6 +11,8 @@ export interface ApiClientOptions {
   readonly address: string;
   /** Certificates that are trusted as well, as PEM. */
   readonly authorities?: string | undefined;
+  /** Is presented to servers that ask for a certificate. */
+  readonly identity?: ClientIdentity | undefined;
   readonly timeoutMs?: number;
   /** Sent with every request. */
   readonly headers?: Readonly<Record<string, string>>;
@@ -41,7 +43,7 @@ export class ApiClient implements Disposable {
     this.#o = options;
     const socket = options.address.startsWith("unix:") ? options.address.slice("unix:".length) : undefined;
     this.#base = socket === undefined ? options.address.replace(/\/$/, "") : "http://localhost";
-    this.#transport = new Transport({ socket, authorities: options.authorities });
+    this.#transport = new Transport({ socket, authorities: options.authorities, identity: options.identity });
   }
 
   [Symbol.dispose](): void {

@@ -16,6 +16,12 @@ export interface Outgoing {
   readonly what: string;
 }
 
+/** A client certificate and its private key, as PEM. */
+export interface ClientIdentity {
+  readonly cert: string;
+  readonly key: string;
+}
+
 /** How many idle connections to each server are kept, and for how long. */
 const IDLE_CONNECTIONS = 8;
 const IDLE_MS = 60_000;
@@ -30,12 +36,14 @@ export class Transport implements Disposable {
   /**
    * @param o.socket unix socket for all requests. By default the URL says where the server is.
    * @param o.authorities certificates, as PEM, which are trusted as well
+   * @param o.identity is presented to servers that ask for a certificate
    * @throws VirtxError invalid if the executable may not use the socket
    */
   constructor(
-    { socket, authorities }: {
+    { socket, authorities, identity }: {
       readonly socket?: string | undefined;
       readonly authorities?: string | undefined;
+      readonly identity?: ClientIdentity | undefined;
     } = {},
   ) {
     this.#socket = socket;
@@ -44,6 +52,7 @@ export class Transport implements Disposable {
         poolMaxIdlePerHost: IDLE_CONNECTIONS,
         poolIdleTimeout: IDLE_MS,
         ...(authorities !== undefined && { caCerts: [authorities] }),
+        ...identity,
         ...(socket !== undefined && { proxy: { transport: "unix", path: socket } }),
       });
     } catch (cause) {

@@ -3,12 +3,15 @@ import { type SocketAddress } from "../std/address.ts";
 import type { ByteStream } from "../std/bytes.ts";
 import { VirtxError } from "../model/error.ts";
 import { reasonOf } from "../posix/reason.ts";
+import type { ClientIdentity } from "./transport.ts";
 import { closeQuietly, WebSocketConnection } from "./websocket_connection.ts";
 import { upgrade, type UpgradeRequest } from "./websocket_handshake.ts";
 
 /** Where a server listens. */
 export type ServerAddress =
-  | SocketAddress & { readonly tls?: Pick<Deno.ConnectTlsOptions, "caCerts"> | undefined }
+  | SocketAddress & {
+    readonly tls?: Pick<Deno.ConnectTlsOptions, "caCerts"> & Partial<ClientIdentity> | undefined;
+  }
   | { readonly path: string };
 
 export interface WebSocketOptions extends UpgradeRequest {

@@ -45,12 +45,13 @@ export async function serve(args: readonly string[], version: string): Promise<E
 /** Tells whether this host has the credentials that a start with this configuration needs. */
 async function checkStart(config: Config): Promise<ExitCode> {
   if (config.listen.length === 0) return ExitCode.ok; // it needs none
-  const { openCredentials } = await import("../daemon/credentials.ts");
+  const { openClientAuthorities, openCredentials } = await import("../daemon/credentials.ts");
   const { Directories } = await import("../daemon/start_context.ts");
   const { StartFailure } = await import("../daemon/start_failure.ts");
   const { testHooks } = await import("../daemon/test_hooks.ts");
   try {
-    await openCredentials(config, new Directories(testHooks(Deno.env).root));
+    const credentials = await openCredentials(config, new Directories(testHooks(Deno.env).root));
+    await openClientAuthorities(config, credentials);
     return ExitCode.ok;
   } catch (error) {
     if (!(error instanceof StartFailure)) throw error;

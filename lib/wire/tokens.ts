@@ -5,6 +5,7 @@ import * as z from "./zod.ts";
 
 /** The most hosts in a scope. */
 const SCOPE_HOSTS_MAX = 64;
+const CERTIFICATE_MAX_CHARS = 16_384;
 
 const RoleSchema = z.enum(ROLES).openapi("Role", {
   description: "viewer: sees everything; operator: also changes VMs; admin: also changes hosts and tokens",
@@ -61,6 +62,8 @@ const TOKEN_FIELDS = {
   expires: timestamp("When it ceases to be valid"),
   by: text("Who made it"),
   scope: Scope.optional(),
+  certificate: text("The SHA-256 of the client certificate that stands for the token, if there is one")
+    .optional(),
 };
 
 const TokenSchema = z.object(TOKEN_FIELDS).openapi("Token");
@@ -68,7 +71,7 @@ export type TokenJson = z.output<typeof TokenSchema>;
 
 export const NewTokenSchema = z.object({
   ...TOKEN_FIELDS,
-  token: text("The token itself. It is shown only once"),
+  token: text("The token itself. It is shown only once. There is none for a certificate").optional(),
 }).openapi("NewToken");
 
 export const TokenListSchema = z.object({ items: z.array(TokenSchema) }).openapi("TokenList");
@@ -78,6 +81,11 @@ export const TokenCreateOptionsSchema = z.strictObject({
   role: RoleSchema,
   expires: timestamp("When it is to cease to be valid"),
   scope: Scope.optional(),
+  certificate: z.string().max(CERTIFICATE_MAX_CHARS).optional().openapi({
+    description:
+      "A client certificate, as PEM. Who has its key is the user, at hosts whose `client-ca` has signed it. The " +
+      "token then has no text, and ends with the certificate at the latest",
+  }),
 }).refine(({ role, scope }) => scope === undefined || role === "operator" || isForViewer(role, scope), {
   path: ["scope"],
   message: "is only for the role operator; a viewer can have hosts alone",

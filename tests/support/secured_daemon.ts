@@ -53,7 +53,7 @@ export class SecuredDaemon implements AsyncDisposable {
   async createToken(name: string, role: Role): Promise<string> {
     using api = new ApiClient({ address: `unix:${this.socket}` });
     const { body } = await api.request("POST", "/tokens", { name, role, expires: Date.now() + 3_600_000 });
-    return readNewToken(body).token;
+    return readNewToken(body).token ?? "";
   }
 
   async [Symbol.asyncDispose](): Promise<void> {

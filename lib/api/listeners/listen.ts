@@ -6,6 +6,7 @@ import { type Logger, silentLogger } from "../../diagnostics/log.ts";
 import { ANYONE, LOCAL_USER, type Principal } from "../../model/principal.ts";
 import type { Credentials } from "../../pki/credentials.ts";
 import type { CurrentCredentials } from "../../pki/current_credentials.ts";
+import type { TrustedAuthorities } from "../../pki/trusted_authorities.ts";
 import { reasonOf } from "../../posix/reason.ts";
 import type { SocketName } from "../../posix/socket_addresses.ts";
 import { Sockets } from "../../posix/sockets.ts";
@@ -36,6 +37,8 @@ export interface SecureAddress extends SocketAddress {
   readonly tls: CurrentCredentials;
   /** Whether TLS 1.2 is refused, which takes a slower server. */
   readonly isStrict?: boolean;
+  /** Whose certificates clients may present instead of a token. That takes the same server. */
+  readonly clientAuthorities?: TrustedAuthorities | undefined;
 }
 
 type Address = PlainAddress | SecureAddress | HostAddress;
@@ -157,7 +160,8 @@ export class Listeners implements AsyncDisposable {
   #planFor(address: Address): ListenerPlan {
     if ("path" in address) return this.#unixPlan(address);
     if ("credentials" in address) return this.#hostPlan(address);
-    return "tls" in address && address.isStrict ? this.#strictPlan(address) : this.#tcpPlan(address);
+    const isStrict = "tls" in address && (address.isStrict || address.clientAuthorities !== undefined);
+    return isStrict ? this.#strictPlan(address) : this.#tcpPlan(address);
   }
 
   #tcpPlan({ hostname, port: wanted, tls }: SocketAddress & Partial<SecureAddress>): ListenerPlan {
@@ -217,15 +221,22 @@ export class Listeners implements AsyncDisposable {
     );
   }
 
-  /** Deno.serve cannot refuse TLS 1.2. */
-  #strictPlan({ hostname, port: wanted, tls }: SecureAddress): ListenerPlan {
+  /** Deno.serve cannot refuse TLS 1.2 either. */
+  #strictPlan({ hostname, port: wanted, tls, clientAuthorities }: SecureAddress): ListenerPlan {
     const loopback = LOOPBACK.test(hostname);
     return this.#nodePlan(
       { hostname, port: wanted },
       (port, asked) =>
-        openStrictServer({ hostname, port }, tls, (request, info) => {
-          const { from, accept } = info;
-          const connection = new TcpConnection(loopback, undefined, from.hostname, asked(from), accept);
+        openStrictServer({ hostname, port }, tls, clientAuthorities, (request, info) => {
+          const { from, accept, client: { certificate } } = info;
+          const connection = new TcpConnection(
+            loopback,
+            undefined,
+            from.hostname,
+            asked(from),
+            accept,
+            certificate,
+          );
           return this.#serve(request, connection, info);
         }),
     );
@@ -335,6 +346,7 @@ class TcpConnection implements Connection {
     readonly address: string,
     readonly held: RequestsOfConnection,
     readonly accept?: Connection["accept"],
+    readonly certificate?: string,
   ) {}
 
   client(): string {

@@ -49,6 +49,8 @@ export interface NodeServerOptions<Client> {
   readonly credentials: CurrentCredentials;
   /** Whether clients need a certificate of the cluster. */
   readonly requestCert: boolean;
+  /** Other authorities, as PEM. Clients are asked for a certificate of one of them, but need none. */
+  readonly optionalAuthorities?: string | undefined;
   /** Tells who is at the other end of a connection. Undefined if that is nobody who may ask. */
   readonly identify: (socket: Socket) => Client | undefined;
   /**
@@ -72,10 +74,11 @@ export class NodeServer<Client> implements OpenServer, Disposable {
 
   constructor(options: NodeServerOptions<Client>) {
     this.#o = options;
-    const { credentials, requestCert } = options;
+    const { credentials, requestCert, optionalAuthorities: ca } = options;
+    const context = () => ({ ...tlsOptions(credentials.current), ...(ca !== undefined && { ca }) });
     this.#server = createServer({
-      ...tlsOptions(credentials.current),
-      requestCert,
+      ...context(),
+      requestCert: requestCert || ca !== undefined,
       rejectUnauthorized: requestCert,
       handshakeTimeout: HANDSHAKE_MS,
       headersTimeout: HEAD_MS,
@@ -90,7 +93,7 @@ export class NodeServer<Client> implements OpenServer, Disposable {
     this.finished = new Promise((resolve, reject) => this.#server.on("close", resolve).on("error", reject));
     this.finished.catch(() => {}); // its user may look later
     // Open connections keep the old certificate.
-    this.#watch = credentials.watch(() => this.#server.setSecureContext(tlsOptions(credentials.current)));
+    this.#watch = credentials.watch(() => this.#server.setSecureContext(context()));
   }
 
   /**

@@ -12,14 +12,18 @@ export interface TokenVerifier {
   keepsOpen(token: string): boolean;
   /** Finds out whether another host has just made an unknown token. Undefined if there is no need to wait. */
   learn(token: string): Promise<void> | undefined;
+  /** Returns the user of the client certificate with this fingerprint, or undefined if there is none now. */
+  holderOf(fingerprint: string): User | undefined;
+  /** Finds out whether another host has just registered a client certificate. */
+  learnHolders(): Promise<void>;
 }
 
 /** RFC 6750 §2.1. The scheme is case-insensitive (RFC 9110 §11.1). */
 const BEARER = /^bearer +([!-~]+)$/i;
 
 /**
- * Finds out who sends a request: by its connection, or by the bearer token in its header. Another host may
- * name the user for whom it forwards a request.
+ * Finds out who sends a request: by its connection, by the bearer token in its header, or by the client's
+ * certificate. Another host may name the user for whom it forwards a request.
  */
 export class Authentication {
   readonly #tokens: TokenVerifier | undefined;
@@ -33,15 +37,15 @@ export class Authentication {
    * For a request whose sender {@link identify} does not know. Returns what to wait for before it is asked
    * again, or undefined if that is of no use.
    */
-  learn({ headers }: Request): Promise<void> | undefined {
+  learn({ headers }: Request, connection: Connection): Promise<void> | undefined {
+    if (certificateFor(headers, connection) !== undefined) return this.#tokens?.learnHolders();
     const token = tokenIn(headers);
     return token === undefined ? undefined : this.#tokens?.learn(token);
   }
 
-  identify({ headers }: Request, { principal }: Connection): Sender {
-    if (principal === undefined) {
-      return { principal: this.#userOf(tokenIn(headers)), fromHost: false };
-    }
+  identify({ headers }: Request, connection: Connection): Sender {
+    const { principal } = connection;
+    if (principal === undefined) return { principal: this.#userOf(headers, connection), fromHost: false };
     if (principal.kind === "user") return { principal, fromHost: this.#tokens === undefined };
     const user = headers.get(HEADERS.principal);
     return { principal: user === null ? principal : parseUser(user), fromHost: true };
@@ -50,15 +54,34 @@ export class Authentication {
   /**
    * Closes the connection of an open request when its token is no longer valid. For answers without an end.
    */
-  hangUpIfRevoked({ headers }: Request, { principal, held }: Connection): void {
+  hangUpIfRevoked({ headers }: Request, connection: Connection): void {
+    const { principal, held } = connection;
     if (principal !== undefined) return;
+    const certificate = certificateFor(headers, connection);
+    if (certificate !== undefined) {
+      // The certificate may be registered again at once, with fewer rights.
+      const holder = () => JSON.stringify(this.#tokens?.holderOf(certificate) ?? null);
+      const opener = holder();
+      return held?.hangUpUnless(certificate + opener, () => opener !== "null" && holder() === opener);
+    }
     const token = tokenIn(headers); // not available after an upgrade to a WebSocket
     if (token !== undefined) held?.hangUpUnless(token, () => this.#tokens?.keepsOpen(token) ?? false);
   }
 
-  #userOf(token: string | undefined): User | undefined {
+  #userOf(headers: Headers, connection: Connection): User | undefined {
+    const certificate = certificateFor(headers, connection);
+    if (certificate !== undefined) return this.#tokens?.holderOf(certificate);
+    const token = tokenIn(headers);
     return token === undefined ? undefined : this.#tokens?.userOf(token);
   }
+}
+
+/**
+ * The client certificate that counts for a request. A request that brings credentials is judged by these
+ * alone, also if they are not valid: a proxy must not lend its certificate to a token that was revoked.
+ */
+function certificateFor(headers: Headers, { certificate }: Connection): string | undefined {
+  return certificate === undefined || headers.has("authorization") ? undefined : certificate;
 }
 
 function tokenIn(headers: Headers): string | undefined {

@@ -26,6 +26,8 @@ export function isSafe({ method, headers }: Request): boolean {
  * - DNS rebinding makes a hostile page same-origin, so the `Host` header is checked as well: always on a
  *   loopback listener, elsewhere for changes with an `Origin`.
  * - Forms can only send bodies that the API refuses with 415.
+ * - Browsers present a client certificate by themselves, whichever page asks. With one, other sites may not
+ *   even read, and a page that came without TLS counts as one of another site: anybody on the way can forge it.
  */
 export class BrowserGuard {
   readonly #ownNames: () => Iterable<string>;
@@ -38,7 +40,8 @@ export class BrowserGuard {
   /** @throws VirtxError denied */
   check(request: Request, connection: Connection): void {
     if (connection.loopback) this.#checkHost(request);
-    if (isSafe(request)) return;
+    const hasCertificate = connection.certificate !== undefined;
+    if (!hasCertificate && isSafe(request)) return;
     const site = request.headers.get("sec-fetch-site");
     if (site !== null && site !== "same-origin" && site !== "none") {
       throw denied(`it comes from a page of another site (Sec-Fetch-Site: ${site})`);
@@ -46,7 +49,7 @@ export class BrowserGuard {
     const origin = request.headers.get("origin");
     if (origin === null) return;
     const host = hostOf(request);
-    if (origin !== `http://${host}` && origin !== `https://${host}`) {
+    if (origin !== `https://${host}` && (hasCertificate || origin !== `http://${host}`)) {
       throw denied(`it comes from a page of another site (Origin: ${origin})`);
     }
     this.#checkHost(request);

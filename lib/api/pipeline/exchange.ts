@@ -37,6 +37,8 @@ export interface Connection {
   readonly loopback: boolean;
   /** Who sends the requests of this connection. Undefined if each request has to authenticate itself. */
   readonly principal: Principal | undefined;
+  /** The fingerprint of the client's certificate, if it has a valid one of a `client-ca`, and its key. */
+  readonly certificate?: string | undefined;
   /** The client's address, or undefined on a unix socket. */
   client(): string | undefined;
   /** Controls the connection. Undefined if the listener does not supervise it. */

@@ -65,7 +65,7 @@ export class RequestPipeline {
   fetch(request: Request, connection: Connection = UNKNOWN_CONNECTION): Response | Promise<Response> {
     const { authentication } = this.#o;
     const sender = authentication.identify(request, connection);
-    const learned = sender.principal === undefined ? authentication.learn(request) : undefined;
+    const learned = sender.principal === undefined ? authentication.learn(request, connection) : undefined;
     return learned === undefined
       ? this.#answer(request, connection, sender)
       : learned.then(() => this.#answer(request, connection, authentication.identify(request, connection)));

@@ -64,6 +64,7 @@ The \`conditions\` of a host are its faults: of virtxd, libvirt, storage or Serf
 
 \`x-virtx-access\` is the role that an operation needs: viewer, operator or admin, each of which may do what those before it may
 do. In a secured cluster, requests over the network need a token (Authorization: Bearer …), which \`virtx token create\` makes.
+At hosts with the setting \`client-ca\`, a client certificate that was registered in that way counts for requests without that header.
 Without a valid one the answer is 401, and 403 if its role is too low. Everybody may call \`public\` operations, and only other
 hosts call \`peer\` operations.`;
 

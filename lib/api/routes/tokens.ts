@@ -2,9 +2,10 @@
 import type { AccessControl } from "../../access/access_control.ts";
 import type { StoredToken } from "../../access/signed_list.ts";
 import { respondEmpty, respondJson } from "../../http/respond.ts";
-import { VirtxError } from "../../model/error.ts";
+import { errorMessage, isInvalid, VirtxError } from "../../model/error.ts";
 import { nameOf } from "../../model/principal.ts";
-import type { Clock } from "../../std/clock.ts";
+import { type ClientCertificate, readClientCertificate } from "../../pki/client_certificate.ts";
+import { type Clock, dayOf } from "../../std/clock.ts";
 import { invalidRequest } from "../../http/body.ts";
 import {
   NewTokenSchema,
@@ -27,8 +28,11 @@ export type AccessUseCases = Pick<
   | "userOf"
   | "keepsOpen"
   | "learn"
+  | "holderOf"
+  | "learnHolders"
   | "tokens"
   | "createToken"
+  | "registerCertificate"
   | "revokeToken"
   | "oidc"
   | "changeOidc"
@@ -86,7 +90,12 @@ export function addTokenOperations(
   }, async ({ body, exchange }) => {
     const access = required(`create token "${body.name}"`);
     requireFuture(body.expires, o.clock());
-    const { text, token } = await access.createToken({ ...body, by: senderOf(exchange) });
+    const request = { ...body, by: senderOf(exchange) };
+    if (body.certificate !== undefined) {
+      const certificate = certificateIn(body.certificate, o.clock());
+      return respondJson(201, toJson(await access.registerCertificate(request, certificate)));
+    }
+    const { text, token } = await access.createToken(request);
     return respondJson(201, { ...toJson(token), token: text });
   });
 
@@ -141,10 +150,33 @@ function requireFuture(expires: number, now: number): void {
   }]);
 }
 
+/** @throws VirtxError invalid */
+function certificateIn(pem: string, now: number): ClientCertificate {
+  let message: string;
+  try {
+    const certificate = readClientCertificate(pem);
+    if (now < certificate.validUntil) return certificate;
+    message = `must be valid, but has expired on ${dayOf(certificate.validUntil)}`;
+  } catch (error) {
+    if (!isInvalid(error)) throw error;
+    message = errorMessage(error);
+  }
+  throw invalidRequest([{ field: "certificate", message }]);
+}
+
 function senderOf({ principal }: Exchange): string {
   return principal === undefined ? "" : nameOf(principal);
 }
 
-function toJson({ id, name, role, created, expires, by, scope }: StoredToken): TokenJson {
-  return { id, name, role, created, expires, by, ...(scope && { scope }) };
+function toJson({ id, name, role, created, expires, by, scope, certificate }: StoredToken): TokenJson {
+  return {
+    id,
+    name,
+    role,
+    created,
+    expires,
+    by,
+    ...(scope && { scope }),
+    ...(certificate && { certificate }),
+  };
 }

@@ -79,7 +79,9 @@ export const GENERAL_COMMANDS: readonly Command[] = [
       "If the cluster has an OpenID Connect issuer, you log in there, in a browser on any machine. Otherwise you need " +
       "a token: virtx token create makes one on a host, and prints the fingerprint of the cluster's authority. The " +
       "token is read from standard input, or asked for. It is stored with the cluster's certificate in the profile " +
-      "that has this server, or in a new one, or in that of --profile; from then on its servers are asked by TLS.",
+      "that has this server, or in a new one, or in that of --profile; from then on its servers are asked by TLS.\n\n" +
+      "A client certificate can stand for the token, if virtx token create --certificate has registered it. The " +
+      "profile then gets a copy of it and of its key.",
     arguments: [{ name: "server", summary: "A host of the cluster: host or host:port", kind: "word" }],
     flags: [
       {
@@ -88,6 +90,18 @@ export const GENERAL_COMMANDS: readonly Command[] = [
         summary: "The SHA-256 of the certificate of the cluster's authority, instead of asking you about it",
       },
       { name: "with-token", summary: "Ask for a token, also if the cluster has an issuer" },
+      {
+        name: "certificate",
+        value: "<file>",
+        kind: "file",
+        summary: "Your client certificate, as PEM, instead of a token",
+      },
+      {
+        name: "key",
+        value: "<file>",
+        kind: "file",
+        summary: "Its private key, if that is not in the same file",
+      },
     ],
     examples: [
       { command: "virtx login virt1", summary: "Asks what it needs" },

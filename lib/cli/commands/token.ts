@@ -38,6 +38,12 @@ export const TOKEN_COMMANDS: readonly Command[] = [
       { name: "max-memory", value: "<size>", summary: "How much memory they may have: 64GiB" },
       { name: "max-disk", value: "<size>", summary: "How large their managed disks may be: 2TiB" },
       {
+        name: "certificate",
+        value: "<file>",
+        kind: "file",
+        summary: "Register this client certificate instead, for hosts whose client-ca has signed it",
+      },
+      {
         name: "expires",
         value: "<time>",
         summary: "How long it is valid: 8h, 30d (the default), at most 366d",

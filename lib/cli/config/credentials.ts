@@ -2,6 +2,7 @@
 import type { Credentials } from "../../client/credentials.ts";
 import type { Renewal } from "../../client/issuer_login.ts";
 import { VirtxError } from "../../model/error.ts";
+import { pemBlocks } from "../../pki/pem.ts";
 import { reasonOf } from "../../posix/reason.ts";
 import { looseFields } from "../../std/fields.ts";
 import { parseIfJson } from "../../std/json.ts";
@@ -14,6 +15,8 @@ interface CredentialPaths {
   /** The certificates of the cluster's authorities, as PEM. */
   readonly authorities: string;
   readonly token: string;
+  /** Instead of a token: a client certificate, and behind it its key, as PEM. */
+  readonly identity: string;
   /** How the next token is got from an issuer. Only there after a login at one. */
   readonly renewal: string;
 }
@@ -22,27 +25,46 @@ interface CredentialPaths {
 function credentialPaths(config: string, profile: string): CredentialPaths {
   const directory = `${config.slice(0, config.lastIndexOf("/"))}/credentials`;
   const path = `${directory}/${encodeURIComponent(profile)}`;
-  return { authorities: `${path}.pem`, token: `${path}.token`, renewal: `${path}.renewal` };
+  return {
+    authorities: `${path}.pem`,
+    token: `${path}.token`,
+    identity: `${path}.identity`,
+    renewal: `${path}.renewal`,
+  };
 }
 
 /**
  * Reads the credentials of a profile. Undefined if there are none.
- * @throws VirtxError bad_configuration if they cannot be read, or others could have read the token
+ * @throws VirtxError bad_configuration if they cannot be read, or others could have read the token or the key
  */
 export async function readCredentials(config: string, profile: string): Promise<Credentials | undefined> {
   const paths = credentialPaths(config, profile);
   const authorities = await knownAuthorities(config, profile);
   if (authorities === undefined) return undefined;
-  const token = await readIfAny(paths.token);
-  if (token === undefined) return undefined;
-  const { mode } = await Deno.stat(paths.token);
+  const token = await readSecret(paths.token, "token");
+  if (token !== undefined) return { authorities, token: token.trim() };
+  const identity = await readSecret(paths.identity, "key");
+  if (identity === undefined) return undefined;
+  const [cert, key] = pemBlocks(identity);
+  if (cert !== undefined && key !== undefined) return { authorities, identity: { cert, key } };
+  throw new VirtxError(
+    "bad_configuration",
+    `"${paths.identity}" must have a certificate and its key: log in again`,
+  );
+}
+
+/** @throws VirtxError bad_configuration */
+async function readSecret(path: string, what: string): Promise<string | undefined> {
+  const secret = await readIfAny(path);
+  if (secret === undefined) return undefined;
+  const { mode } = await Deno.stat(path);
   if (((mode ?? 0) & OTHERS) !== 0) {
     throw new VirtxError(
       "bad_configuration",
-      `Others can read your token in "${paths.token}". If nobody has: chmod 600; if not: revoke it, and log in with a new one`,
+      `Others can read your ${what} in "${path}". If nobody has: chmod 600; if not: revoke it, and log in with a new one`,
     );
   }
-  return { authorities, token: token.trim() };
+  return secret;
 }
 
 /** The certificates of the authorities that a profile trusts, as PEM. Undefined if there are none. */
@@ -101,7 +123,10 @@ export async function writeCredentials(
   files.makeDirectory(paths.token.slice(0, paths.token.lastIndexOf("/")));
   if (renewal === undefined) files.remove(paths.renewal);
   else files.replace(paths.renewal, `${JSON.stringify(renewal)}\n`); // first: the old one may have ended
-  files.replace(paths.token, `${o.token}\n`);
+  if (o.identity === undefined) files.remove(paths.identity);
+  else files.replace(paths.identity, o.identity.cert + o.identity.key);
+  if (o.token === undefined) files.remove(paths.token);
+  else files.replace(paths.token, `${o.token}\n`);
   files.replace(paths.authorities, o.authorities); // last: who finds the new file does not wait for the lock
 }
 
@@ -110,5 +135,5 @@ export async function removeCredentials(config: string, profile: string): Promis
   const { UserFiles } = await import("../../posix/user_files.ts");
   const paths = credentialPaths(config, profile);
   using files = UserFiles.open();
-  for (const path of [paths.renewal, paths.token, paths.authorities]) files.remove(path);
+  for (const path of [paths.renewal, paths.token, paths.identity, paths.authorities]) files.remove(path);
 }

@@ -45,7 +45,7 @@ export async function openCluster(o: OpenOptions): Promise<Cluster> {
   if (credentials !== undefined) trustOnlyGivenAuthorities();
   const headers = { "user-agent": `virtx/${o.version}` };
   const renew = async (refused: Credentials) => {
-    if (!o.renews || profile === undefined) return undefined;
+    if (!o.renews || profile === undefined || refused.token === undefined) return undefined;
     const { renewed } = await import("./renewal.ts");
     return await renewed(configPath(o.env), profile, refused);
   };

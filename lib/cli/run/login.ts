@@ -6,8 +6,9 @@ import type { Credentials } from "../../client/credentials.ts";
 import { parseEndpoint, shortEndpoint } from "../../client/endpoint.ts";
 import type { DeviceCode, IssuerLogin } from "../../client/issuer_login.ts";
 import { type OidcClient, readOidcClient } from "../../client/oidc.ts";
-import { Server } from "../../client/server.ts";
+import { CERTIFICATE_REFUSED, Server } from "../../client/server.ts";
 import { ApiClient } from "../../http/client.ts";
+import type { ClientIdentity } from "../../http/transport.ts";
 import { isNotFound, VirtxError } from "../../model/error.ts";
 import { clusterOf } from "../../pki/host_certificate.ts";
 import { pemBlocks } from "../../pki/pem.ts";
@@ -15,6 +16,7 @@ import { unbracketed } from "../../std/address.ts";
 import { delay } from "../../std/delay.ts";
 import { canAsk, confirm, readSecret } from "../changes/prompt.ts";
 import { knownAuthorities, writeCredentials } from "../config/credentials.ts";
+import { readIdentity } from "../config/identity.ts";
 import { configPath } from "../config/paths.ts";
 import { type Profiles, readProfiles, writeProfiles } from "../config/profiles.ts";
 import { trustOnlyGivenAuthorities } from "../config/servers.ts";
@@ -35,6 +37,7 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
   if (!endpoint.startsWith("https:")) {
     throw new VirtxError("invalid", `Tokens are for servers that are reached by TLS, and ${endpoint} is not`);
   }
+  const identity = await identityIn(input);
   const config = configPath(env);
   const profiles = await readProfiles(config);
   const profile = input.string("profile") ?? (env("VIRTX_PROFILE") || profileFor(endpoint, profiles));
@@ -46,13 +49,13 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
   });
   if (authority === undefined) return ExitCode.refused;
   const wantsToken = input.flag("with-token") || !canAsk(context);
-  const issuer = wantsToken ? undefined : await issuerOf(context, endpoint, authority);
+  const issuer = identity || wantsToken ? undefined : await issuerOf(context, endpoint, authority);
   const { token, renewal } = issuer
     ? await logInAt(context, issuer)
-    : { token: await readToken(context, endpoint), renewal: undefined };
-  const credentials = { authorities: authority, token };
+    : { token: identity ? undefined : await readToken(context, endpoint), renewal: undefined };
+  const credentials = { authorities: authority, token, identity };
   const { name, role, authorities } = await tryOut(context, endpoint, credentials, issuer?.issuer);
-  await writeCredentials(config, profile, { authorities, token }, renewal);
+  await writeCredentials(config, profile, { ...credentials, authorities }, renewal);
   const isSameCluster = known === undefined ||
     pemBlocks(known).some((before) => clusterOf(before) === clusterOf(authority));
   const before = isSameCluster ? profiles.profiles.get(profile)?.servers ?? [] : [];
@@ -68,6 +71,19 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
     out.line(`${shortEndpoint(endpoint)}: logged in as ${sanitize(name)}, ${sanitize(role)}${use}`);
   }
   return ExitCode.ok;
+}
+
+/** @throws VirtxError invalid */
+async function identityIn(input: Input): Promise<ClientIdentity | undefined> {
+  const certificate = input.string("certificate"), key = input.string("key");
+  if (certificate === undefined) {
+    if (key === undefined) return undefined;
+    throw new VirtxError("invalid", "--key needs --certificate");
+  }
+  if (input.flag("with-token")) {
+    throw new VirtxError("invalid", "--certificate and --with-token exclude each other");
+  }
+  return await readIdentity(certificate, key ?? certificate);
 }
 
 /** The profile that has a server, or the name of a new one. */
@@ -184,7 +200,9 @@ async function tryOut(
         continue;
       }
       const host = shortEndpoint(endpoint);
-      const why = issuer === undefined
+      const why = credentials.identity
+        ? `${host} does not accept the certificate: ${CERTIFICATE_REFUSED}`
+        : issuer === undefined
         ? `${host} does not accept the token: it has expired or was revoked, or is for another cluster`
         : `${issuer} knows you, but ${host} does not let you in: your account has no role in this cluster ` +
           "(virtx oidc show), or that host cannot reach the issuer. Its log says which";

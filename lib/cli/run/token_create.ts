@@ -5,6 +5,7 @@ import { resolve } from "../../client/resolve.ts";
 import { HostState } from "../../model/enums.ts";
 import { VirtxError } from "../../model/error.ts";
 import type { VmScope } from "../../model/vm_scope.ts";
+import { readCertificate } from "../config/identity.ts";
 import type { Context } from "../core/command.ts";
 import { ExitCode } from "../core/exit_code.ts";
 import type { Input } from "../core/input.ts";
@@ -18,23 +19,25 @@ import { tokenRecord } from "../views/token_list.ts";
 export async function run(context: Context, input: Input): Promise<ExitCode> {
   const { printer, err, options, now } = context;
   const cluster = await context.cluster();
+  const file = input.string("certificate");
   const created = await cluster.createToken({
     name: input.required("name"),
     role: input.string("role") ?? "viewer",
     expires: now() + parseDuration(input.string("expires") ?? "30d", "--expires"),
     scope: await scopeIn(input, cluster),
+    certificate: file === undefined ? undefined : await readCertificate(file),
   });
   const { name, role, expires, token } = created;
   await printer.one(
-    { name: () => token, record: () => ({ ...tokenRecord(created), token }) },
+    { name: () => token ?? name, record: () => ({ ...tokenRecord(created), token: token ?? null }) },
     created,
-    () => `${token}\n`,
+    () => token === undefined ? "" : `${token}\n`,
   );
   if (isForPeople(options.format) && !options.quiet) {
     err.line(
       `${sanitize(name)} has the role ${sanitize(role)} until ${instant(expires)}. On another machine:`,
     );
-    err.line(`  ${await loginCommand(cluster)}`);
+    err.line(`  ${await loginCommand(cluster)}${file === undefined ? "" : " --certificate FILE --key FILE"}`);
   }
   return ExitCode.ok;
 }

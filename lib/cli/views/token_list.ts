@@ -19,6 +19,7 @@ export const tokenView = (hostName: (uuid: string) => string): View<TokenItem> =
     { heading: "EXPIRES", text: ({ expires }) => instant(expires), minWidth: 20 },
     { heading: "CREATED", text: ({ created }) => instant(created), spare: 2 },
     { heading: "BY", text: ({ by }) => by, minWidth: 5, spare: 3 },
+    { heading: "KIND", text: ({ certificate }) => certificate ? "certificate" : "token", spare: 3 },
     { heading: "ID", text: ({ id }) => id, spare: 1 },
   ],
   record: tokenRecord,
@@ -26,6 +27,15 @@ export const tokenView = (hostName: (uuid: string) => string): View<TokenItem> =
 
 /** A token, for programs. */
 export function tokenRecord(token: TokenItem): Readonly<Record<string, unknown>> {
-  const { id, name, role, created, expires, by, scope } = token;
-  return { id, name, role, created: instant(created), expires: instant(expires), by, scope: scope ?? null };
+  const { id, name, role, created, expires, by, scope, certificate } = token;
+  return {
+    id,
+    name,
+    role,
+    created: instant(created),
+    expires: instant(expires),
+    by,
+    scope: scope ?? null,
+    certificate: certificate ?? null,
+  };
 }

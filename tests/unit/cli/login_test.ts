@@ -11,6 +11,7 @@ import { VIRTXD } from "../../support/program.ts";
 import { SecuredDaemon } from "../../support/secured_daemon.ts";
 import { TempDir } from "../../support/temp_dir.ts";
 import { CLUSTER, securedHost } from "../pki/support/credentials.ts";
+import { certified } from "../pki/support/people.ts";
 
 /** The client on a machine of its own, whose configuration is in this directory. */
 function clientAt(home: TempDir, env: Readonly<Record<string, string>> = {}) {
@@ -102,6 +103,38 @@ Deno.test("a user with a token logs in, and then uses the cluster over the netwo
     (await run(["grep", "--recursive", "--files-with-matches", secret, host.root.path])).stdout,
     "",
   );
+});
+
+Deno.test("a user logs in with a client certificate, which counts until it is revoked", async () => {
+  await using home = await TempDir.create();
+  const by = await certified("organisation");
+  const ada = await certified("ada", { by });
+  const files = { "ca.pem": by.cert, "ca.key": by.key, "ada.pem": ada.cert, "both.pem": ada.key + ada.cert };
+  for (const [name, text] of Object.entries(files)) await Deno.writeTextFile(home.at(name), text);
+  await using host = await SecuredDaemon.start({ args: ["--client-ca", home.at("ca.pem")] });
+  const onHost = clientAt(home, { VIRTX_API_SERVER: `unix:${host.socket}` });
+  const virtx = clientAt(home);
+  const login = `login ${host.url} --fingerprint ${fingerprintText(host.authority.certificate)}`;
+
+  const created = await onHost(`token create ada --role operator --certificate ${home.at("both.pem")}`);
+  assert.deepEqual([created.code, created.stdout], [0, ""], created.stderr);
+  assert.match((await onHost("token list")).stdout, /^ada +operator .* certificate /m);
+  const wrong = await virtx(`${login} --certificate ${home.at("ada.pem")} --key ${home.at("ca.key")}`);
+  assert.match(wrong.stderr, /does not belong to the certificate/);
+  assert.equal((await virtx(login, await host.createToken("earlier", "viewer"))).code, 0);
+  const done = await virtx(`${login} --certificate ${home.at("both.pem")}`);
+  assert.match(done.stdout, /logged in as ada, operator/, done.stderr);
+  assert.equal((await virtx("vm pause test")).stdout, "test: paused\n");
+  assert.match((await onHost("audit")).stdout, / ada /);
+
+  await onHost("token revoke ada");
+  const late = await virtx("vm list");
+  assert.equal(late.code, 77);
+  assert.match(late.stderr, /does not accept your certificate/);
+  await Deno.chmod(home.at("credentials/127.0.0.1.identity"), 0o644);
+  assert.match((await virtx("vm list")).stderr, /Others can read your key/);
+  assert.equal((await virtx("config remove 127.0.0.1")).code, 0);
+  assert.deepEqual(await Array.fromAsync(Deno.readDir(home.at("credentials"))), []);
 });
 
 Deno.test("on a terminal the fingerprint is shown to be confirmed, and the token is not shown", async () => {

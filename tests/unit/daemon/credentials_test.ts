@@ -1,14 +1,16 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
-import { openCredentials } from "../../../lib/daemon/credentials.ts";
+import { openClientAuthorities, openCredentials } from "../../../lib/daemon/credentials.ts";
 import { type Config, SETTING_NAMES, settingOf, SETTINGS } from "../../../lib/daemon/settings.ts";
 import { Directories } from "../../../lib/daemon/start_context.ts";
 import { StartFailure } from "../../../lib/daemon/start_failure.ts";
 import { CredentialStore } from "../../../lib/pki/credentials.ts";
+import { CurrentCredentials } from "../../../lib/pki/current_credentials.ts";
 import { run } from "../../../scripts/command.ts";
 import { VIRTXD } from "../../support/program.ts";
 import { TempDir } from "../../support/temp_dir.ts";
-import { securedHost } from "../pki/support/credentials.ts";
+import { certifiedQemu, securedHost } from "../pki/support/credentials.ts";
+import { certified } from "../pki/support/people.ts";
 
 const DEFAULTS = Object.fromEntries(SETTING_NAMES.map((name) => [name, SETTINGS[name].default])) as Config;
 
@@ -64,4 +66,36 @@ Deno.test("--check-config prints the configuration, and tells whether a start wo
   assert.match(reason, /^virtxd: There is no TLS with --insecure, but TLS 1\.3 is demanded/);
   await new CredentialStore(new Directories(dir.path).pki).write((await securedHost()).credentials);
   assert.deepEqual(await check("--listen", "0.0.0.0:8080"), [0, ""]);
+  const [, missing] = await check("--listen", "0.0.0.0:8080", "--client-ca", dir.at("none.pem"));
+  assert.match(missing, /^virtxd: client-ca ".*none.pem" cannot be read/);
+});
+
+Deno.test("the authority of people is never that of the hosts or of QEMU", async () => {
+  await using dir = await TempDir.create();
+  const { authority, credentials } = await securedHost();
+  const config = { ...DEFAULTS, clientCa: dir.at("people.pem") };
+  const open = async (text: string) => {
+    await Deno.writeTextFile(config.clientCa, text);
+    return await openClientAuthorities(config, new CurrentCredentials(credentials));
+  };
+  const by = await certified("organisation");
+  assert.equal((await open(by.cert + by.key))?.pem, by.cert);
+  const ofHosts = [
+    authority.certificate,
+    (await certifiedQemu(authority)).trusted,
+    (await certified("renamed", { key: authority.key })).cert,
+    (await securedHost()).authority.certificate, // as the one before a rotation
+  ];
+  for (const pem of ofHosts) {
+    await assert.rejects(open(by.cert + pem), /must not have the authority of a cluster's hosts/);
+  }
+  await assert.rejects(open("nothing"), /must have a certificate/);
+  await assert.rejects(
+    open((await certified("ada", { by })).cert),
+    /must have only certificates of authorities/,
+  );
+  await assert.rejects(
+    openClientAuthorities({ ...config, insecure: true }, undefined),
+    /no TLS with --insecure/,
+  );
 });

@@ -334,6 +334,29 @@ Deno.test("headers that only hosts may send have no effect if users send them", 
   assert.equal((await send("POST", `/vms/${uuid}/runstate/boot`, HOST)).status, 508);
 });
 
+Deno.test("the user of a client certificate is named to the next host, which need not know it", async () => {
+  await using tokens = await withTokens();
+  await using others = await withTokens();
+  const fingerprint = "ab".repeat(32);
+  const expires = Date.now() + 3_600_000;
+  await tokens.access.registerCertificate({ name: "ada", role: "operator", expires, by: "local" }, {
+    fingerprint,
+    validUntil: expires,
+  });
+  await using cluster = await ApiCluster.start(2, (at) => ({ access: (at === 0 ? tokens : others).access }), {
+    secured: true,
+  });
+  const [a, b] = [cluster.host(0), cluster.host(1)];
+  const request = new Request("http://virt1/vms", {
+    method: "POST",
+    headers: { "content-type": "application/json" },
+    body: JSON.stringify({ vmdef: SMALL_VMDEF, host: b.uuid }),
+  });
+  const response = await a.app.fetch(request, { ...from(), certificate: fingerprint });
+  assert.equal(response.status, 201, await response.text());
+  assert.deepEqual(b.operations.list({ limit: 2 }).map(({ by }) => by), ["ada"]);
+});
+
 Deno.test("a host acts for the user that it names, and for nobody if it cannot be understood", async () => {
   await using tokens = await withTokens();
   const { access, bearer } = tokens;

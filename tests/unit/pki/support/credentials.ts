@@ -58,8 +58,8 @@ export async function certifiedQemu(
 
 /** A certificate that claims to be of version 1 of X.509, and is the same otherwise. Both are PEM. */
 export function asVersion1(certificate: string): string {
-  const der = new Uint8Array(new X509Certificate(certificate).raw);
-  der[12] = 0; // behind the heads of two sequences, of the field, and of its number
-  const lines = der.toBase64().replace(/.{1,64}/g, "$&\n");
+  const der = Buffer.from(new X509Certificate(certificate).raw);
+  der.write("a003020100", der.indexOf("a003020102", 0, "hex"), "hex"); // RFC 5280 §4.1
+  const lines = der.toString("base64").replace(/.{1,64}/g, "$&\n");
   return `-----BEGIN CERTIFICATE-----\n${lines}-----END CERTIFICATE-----\n`;
 }
