@@ -32,6 +32,7 @@ import { LocalOrigin } from "./replication/local_origin.ts";
 import { PeerRequests } from "./replication/peer_requests.ts";
 import { Replication } from "./replication/replication.ts";
 import { UntoldHosts, untoldReason } from "./replication/untold_hosts.ts";
+import { ClockComparison } from "./watch/clock_comparison.ts";
 import { HostHealth } from "./watch/host_health.ts";
 import { Notices } from "./watch/notices.ts";
 import { PeerComplaints } from "./watch/peer_complaints.ts";
@@ -124,6 +125,7 @@ export class Cluster implements Disposable {
         },
         requests,
         notices,
+        clocks: new ClockComparison({ health, metrics, log }),
         onReport: () => this.#gossip.reportChanged(),
       }),
     );

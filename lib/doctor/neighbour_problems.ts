@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { readAuthorities } from "../client/authority.ts";
 import type { HostItem } from "../client/hosts.ts";
+import { CLOCK_DIFFERENCE_MS } from "../cluster/watch/clock_comparison.ts";
 import { isLetThrough } from "../libvirt/reach.ts";
 import { knockWithTls } from "../libvirt/tls_reach.ts";
 import { HostState } from "../model/enums.ts";
@@ -12,8 +13,6 @@ import { forEachConcurrently } from "../std/concurrently.ts";
 
 /** How many hosts are tried at a time. */
 const CONCURRENCY = 16;
-/** Signatures and tokens begin to fail if clocks differ by much more. */
-const CLOCK_MS = 5_000;
 /** How long another host may take to answer. */
 const ANSWER_MS = 5_000;
 /** The Date header of HTTP has whole seconds. */
@@ -65,7 +64,7 @@ async function clockProblem(
   // The other host has read its clock at some moment between the two readings of ours.
   const ahead = now - Date.now(), behind = before - (now + RESOLUTION_MS);
   const difference = Math.max(ahead, behind);
-  if (difference <= CLOCK_MS) return undefined;
+  if (difference <= CLOCK_DIFFERENCE_MS) return undefined;
   return {
     what: `The clock of ${name} is ${Math.round(difference / 1_000)} s ${
       ahead > 0 ? "ahead of" : "behind"

@@ -19,6 +19,8 @@ export const HEADERS = {
   arriveBy: "x-virtx-arrive-by",
   /** On the answer to a request with the header above. */
   moment: "x-virtx-moment",
+  /** On the same answers: the time in UTC milliseconds. Date is too coarse, and servers cache it. */
+  time: "x-virtx-time",
   /** On an answer to a read: for how many seconds libvirt has been away. */
   stale: "x-virtx-stale",
   /** On an answer to a read: for how many seconds Serf has been away. */

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { Peer, PeerPort } from "../cluster/members/ports.ts";
+import { HEADERS } from "../http/headers.ts";
 import { VirtxError } from "../model/error.ts";
 import { type OriginState, parseVector, type Vector, type Want } from "../wire/origins.ts";
 import { StateReader } from "../wire/state_lines.ts";
@@ -13,6 +14,9 @@ export const STATES_PATH = "/cluster/states";
 const STATES_MAX_BYTES = 128 * 1024 * 1024;
 const VECTOR_MAX_BYTES = 4 * 1024 * 1024;
 const PROBE_MAX_BYTES = 64 * 1024;
+
+/** UTC milliseconds. */
+const TIME = /^[0-9]{1,15}$/;
 
 /** Asks other hosts over HTTP. */
 export class HttpPeers implements PeerPort {
@@ -37,10 +41,12 @@ export class HttpPeers implements PeerPort {
     });
   }
 
-  async probe(peer: Peer, signal: AbortSignal): Promise<void> {
+  async probe(peer: Peer, signal: AbortSignal): Promise<number | undefined> {
     const what = `Cannot ask host "${peer.name}" (${peer.address}) whether it is there`;
-    await this.#client.exchange(peer, { path: PROBE_PATH, signal, what }, async (response) => {
+    return await this.#client.exchange(peer, { path: PROBE_PATH, signal, what }, async (response) => {
       await readText(response, PROBE_MAX_BYTES, () => {});
+      const time = response.headers.get(HEADERS.time) ?? "";
+      return TIME.test(time) ? Number(time) : undefined;
     });
   }
 }

@@ -438,6 +438,16 @@ Deno.test("clocks and old states do not decide what is true", async (t) => {
       await cluster.complete();
       await rename(cluster, vm, "web", `skewed${hours}`, 1);
       await sees(cluster, 3, vm, { name: `skewed${hours}` });
+      const told = new RegExp(`the clock of virt2 is \\d+ s ${hours > 0 ? "ahead" : "behind"}`);
+      await until(
+        "the clock to be named",
+        async () => {
+          const { degraded } = await cluster.daemon(1).json<{ degraded: string[] }>("GET", "/readyz");
+          return degraded.find((reason) => told.test(reason));
+        },
+        NEWS_MS,
+        500,
+      );
       await cluster.settled();
     });
   }

@@ -287,7 +287,8 @@ export class SimHost {
         }),
       probe: (peer, signal) => {
         http.probes++;
-        return prototypes.has(peer.uuid) ? Promise.resolve() : this.#ask(peer, signal, () => {});
+        if (prototypes.has(peer.uuid)) return Promise.resolve(undefined);
+        return this.#ask(peer, signal, (_, host) => host.clock());
       },
     };
   }
@@ -296,7 +297,7 @@ export class SimHost {
    * Sends a request. It needs both directions, and fails as a whole if the network is so bad that TCP gives
    * up.
    */
-  #ask<T>(peer: Peer, signal: AbortSignal, answer: (cluster: Cluster) => T): Promise<T> {
+  #ask<T>(peer: Peer, signal: AbortSignal, answer: (cluster: Cluster, host: SimHost) => T): Promise<T> {
     const { network, time, hosts, random } = this.#sim;
     const { promise, resolve, reject } = Promise.withResolvers<T>();
     const fail = () => {
@@ -313,7 +314,7 @@ export class SimHost {
         this.credentials.meet(host.credentials.current);
         host.credentials.meet(this.credentials.current);
       }
-      resolve(answer(host.cluster));
+      resolve(answer(host.cluster, host));
       time.settle();
     });
     return promise;

@@ -138,7 +138,10 @@ export class RequestPipeline {
     const { readsOnly, startedMs, principal, forwardedTo } = exchange;
     const isOwnData = readsOnly && forwardedTo === undefined;
     if (isOwnData && principal !== undefined) setStaleness(response.headers, this.#o, clock, principal);
-    if (hostHeader(exchange, HEADERS.arriveBy) !== null) response.headers.set(HEADERS.moment, moment());
+    if (hostHeader(exchange, HEADERS.arriveBy) !== null) {
+      response.headers.set(HEADERS.moment, moment());
+      response.headers.set(HEADERS.time, String(clock()));
+    }
     if (exchange.tracked !== undefined) response.headers.set(HEADERS.operation, exchange.tracked);
     // Not on upgrades, whose headers are fixed, nor on the briefest answers, which it would slow down.
     if (this.#o.isInsecure && response.headers.has("cache-control")) {

@@ -56,6 +56,9 @@ export interface PeerPort {
   vector(peer: Peer, known: string, signal: AbortSignal): Promise<Vector | undefined>;
   /** The requested states, without those that the peer does not know. */
   states(peer: Peer, wants: readonly Want[], signal: AbortSignal): Promise<readonly OriginState[]>;
-  /** Resolves if the peer answers at all. Works with the prototype, too. */
-  probe(peer: Peer, signal: AbortSignal): Promise<void>;
+  /**
+   * Resolves if the peer answers at all, with its time in UTC milliseconds. The prototype and earlier versions
+   * answer without a time.
+   */
+  probe(peer: Peer, signal: AbortSignal): Promise<number | undefined>;
 }

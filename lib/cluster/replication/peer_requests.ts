@@ -28,8 +28,8 @@ export class PeerRequests implements Disposable {
     return this.#ask((signal) => this.#port.states(peer, wants, signal));
   }
 
-  /** Resolves if the peer answers within this time. */
-  probe(peer: Peer, timeoutMs: number): Promise<void> {
+  /** Resolves if the peer answers within this time, with the time of its clock if it tells that. */
+  probe(peer: Peer, timeoutMs: number): Promise<number | undefined> {
     return this.#ask((signal) => this.#port.probe(peer, signal), timeoutMs);
   }
 

@@ -9,6 +9,7 @@ import type { Inventory } from "../inventory/inventory.ts";
 import type { Members } from "../members/members.ts";
 import type { Peer } from "../members/ports.ts";
 import type { PeerRequests } from "../replication/peer_requests.ts";
+import type { ClockComparison } from "./clock_comparison.ts";
 import { Conditions } from "./conditions.ts";
 import type { Notices } from "./notices.ts";
 import { Watch, type WatchedHost } from "./watch.ts";
@@ -21,6 +22,7 @@ export interface HostHealthOptions {
   readonly members: Pick<Members, "host" | "hosts">;
   readonly requests: Pick<PeerRequests, "probe" | "stopped">;
   readonly notices: Notices;
+  readonly clocks: ClockComparison;
   /** Called when this host has to send a different report. */
   readonly onReport: () => void;
   readonly clock: Clock;

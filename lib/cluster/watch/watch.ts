@@ -4,6 +4,8 @@ import { logFailure } from "../../diagnostics/defect.ts";
 import type { Logger } from "../../diagnostics/log.ts";
 import type { Peer } from "../members/ports.ts";
 import type { PeerRequests } from "../replication/peer_requests.ts";
+import type { Clock } from "../../std/clock.ts";
+import type { ClockComparison } from "./clock_comparison.ts";
 import { type RingPlace, watchedBy } from "./ring.ts";
 import { jittered, type Random, type Timers } from "../../std/timers.ts";
 
@@ -35,6 +37,9 @@ export interface WatchOptions {
   readonly requests: Pick<PeerRequests, "probe" | "stopped">;
   /** Called when the set of hosts that do not answer has changed. */
   readonly onChange: (unanswered: readonly string[]) => void;
+  /** Gets the times that the hosts answer with. */
+  readonly clocks: Pick<ClockComparison, "compare" | "forget">;
+  readonly clock: Clock;
   readonly timers: Timers;
   readonly random: Random;
   readonly log: Logger;
@@ -74,6 +79,7 @@ export class Watch implements Disposable {
       if (now?.address === peer.address && now.port === peer.port) continue;
       next?.[Symbol.dispose]();
       this.#targets.delete(uuid);
+      this.#o.clocks.forget(uuid);
       isChanged ||= failures >= FAILURES;
     }
     for (const uuid of watched) {
@@ -104,13 +110,15 @@ export class Watch implements Disposable {
   }
 
   async #probe(target: Target): Promise<void> {
-    const { requests, timers, random, log } = this.#o;
+    const { requests, clocks, clock, timers, random, log } = this.#o;
     const { peer } = target;
     const before = target.failures;
     const askedAt = timers.now();
+    const asked = clock();
+    let told: number | undefined;
     target.isAsked = true;
     try {
-      await requests.probe(peer, PROBE_TIMEOUT_MS);
+      told = await requests.probe(peer, PROBE_TIMEOUT_MS);
       target.failures = 0;
     } catch (error) {
       logFailure(log, "debug", "a host does not answer", error, { host: peer.uuid });
@@ -120,6 +128,8 @@ export class Watch implements Disposable {
     target.isAsked = false;
     if (requests.stopped || this.#targets.get(peer.uuid) !== target) return;
     const isDoubtful = target.failures > 0 && target.failures < FAILURES;
+    if (told !== undefined) clocks.compare(peer, { asked, told, answered: clock() });
+    else if (!isDoubtful) clocks.forget(peer.uuid);
     this.#plan(target, jittered(isDoubtful ? RETRY_MS : PROBE_MS, 0.1, random));
     if ((before >= FAILURES) !== (target.failures >= FAILURES)) this.#tell();
   }

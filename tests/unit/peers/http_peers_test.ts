@@ -82,6 +82,16 @@ Deno.test("a vector is told, unless the asker knows as much", async () => {
   assert.equal(await host.peers.vector(host.there, DIGEST, signal), undefined);
 });
 
+Deno.test("a probe brings the host's time, unless that tells none, or nonsense", async () => {
+  await using host = await peer(apiFixture({ clock: () => 1_700_000_000_123 }).app);
+  assert.equal(await host.peers.probe(host.there, signal), 1_700_000_000_123);
+  for (const time of [undefined, "", "1e400", "-1", "9".repeat(400)]) {
+    const headers = new Headers(time === undefined ? {} : { "x-virtx-time": time });
+    await using other = await peer(() => new Response("", { headers }));
+    assert.equal(await other.peers.probe(other.there, signal), undefined);
+  }
+});
+
 Deno.test("states arrive as they were, large ones and small ones, changes and all", async () => {
   const states = [
     originState(numberedUuid(1), 5_000),
