@@ -44,7 +44,7 @@ export async function serveApi(
     ),
   );
   const auditing = held.use(
-    new Auditing({ trail, required: config.auditRequired, operations, health, log }),
+    new Auditing({ trail, required: config.auditRequired, operations, health, metrics, log }),
   );
   const api = createApp({
     audit: { trail, auditing },

@@ -2,6 +2,7 @@
 import type { AuditEvent, AuditTrail } from "../../access/audit_trail.ts";
 import type { Health } from "../../diagnostics/health.ts";
 import type { Logger } from "../../diagnostics/log.ts";
+import type { Metrics } from "../../diagnostics/metrics.ts";
 import { errorMessage, VirtxError } from "../../model/error.ts";
 import { nameOf } from "../../model/principal.ts";
 import { inBackground } from "../../std/background.ts";
@@ -32,6 +33,7 @@ export interface AuditingOptions {
   readonly required: boolean;
   readonly operations: Operations;
   readonly health: Health;
+  readonly metrics: Metrics;
   readonly log: Logger;
 }
 
@@ -51,9 +53,15 @@ export class Auditing implements Disposable {
   /** The entries of operations that continue after their answer, by the ids of these. */
   readonly #continuing = new Map<string, AuditEvent>();
   readonly #watch: Disposable;
+  #unwritten = 0;
 
   constructor(options: AuditingOptions) {
     this.#o = options;
+    options.metrics.total(
+      "virtxd_audit_write_failures_total",
+      "Entries of the audit trail that could not be written, or not in time",
+      () => this.#unwritten,
+    );
     this.#watch = options.operations.watch((operation) => this.#operationChanged(operation));
   }
 
@@ -118,6 +126,7 @@ export class Auditing implements Disposable {
     } catch (error) {
       reason = errorMessage(error);
     }
+    this.#unwritten++;
     if (health.report(cause, { reason, blocking: required })) {
       log.error("cannot write the audit trail", { reason });
     }

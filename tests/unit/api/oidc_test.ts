@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { AuditTrail } from "../../../lib/access/audit_trail.ts";
 import { Auditing } from "../../../lib/api/pipeline/auditing.ts";
 import { silentLogger } from "../../../lib/diagnostics/log.ts";
+import { Metrics } from "../../../lib/diagnostics/metrics.ts";
 import { Health } from "../../../lib/diagnostics/health.ts";
 import { Operations } from "../../../lib/vm/operations/operations.ts";
 import { apiFixture, HERE } from "../../support/api_fixture.ts";
@@ -54,7 +55,8 @@ Deno.test("people of the issuer have their roles, and the audit trail names them
   await using trail = await AuditTrail.open({ directory: hosts.dir.at("audit"), clock: Date.now });
   const operations = new Operations({ host: HERE, clock: Date.now, log: silentLogger });
   const health = new Health();
-  using auditing = new Auditing({ trail, required: true, operations, health, log: silentLogger });
+  const metrics = new Metrics();
+  using auditing = new Auditing({ trail, required: true, operations, health, metrics, log: silentLogger });
   const { app } = apiFixture({ access: signer.access, operations, audit: { trail, auditing } });
   const create = async (token: string) => {
     const headers = { "authorization": `Bearer ${token}`, "content-type": "application/json" };

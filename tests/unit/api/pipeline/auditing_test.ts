@@ -7,6 +7,7 @@ import type { AccessUseCases } from "../../../../lib/api/routes/tokens.ts";
 import { VirtxError } from "../../../../lib/model/error.ts";
 import { Health } from "../../../../lib/diagnostics/health.ts";
 import { silentLogger } from "../../../../lib/diagnostics/log.ts";
+import { Metrics } from "../../../../lib/diagnostics/metrics.ts";
 import type { Principal, User } from "../../../../lib/model/principal.ts";
 import { Operations } from "../../../../lib/vm/operations/operations.ts";
 import type { AuditEntry, AuditList } from "../../../../lib/wire/audit.ts";
@@ -24,6 +25,7 @@ const access = {
 
 interface Audited extends ApiFixture {
   readonly health: Health;
+  readonly metrics: Metrics;
   readonly trail: AuditTrail;
   /** Sends a request from the network with a token. */
   ask(token: string, method: string, path: string, body?: unknown): Promise<Response>;
@@ -39,7 +41,8 @@ async function audited(
   await using trail = await AuditTrail.open({ directory: `${directory.path}/audit`, clock: Date.now });
   const operations = new Operations({ host: HERE, clock: Date.now, log: silentLogger });
   const health = new Health();
-  using auditing = new Auditing({ trail, required, operations, health, log: silentLogger });
+  const metrics = new Metrics();
+  using auditing = new Auditing({ trail, required, operations, health, metrics, log: silentLogger });
   const api = apiFixture({ operations, access, audit: { trail, auditing }, admission });
   const from = (principal?: Principal) => ({ loopback: false, principal, client: () => "192.0.2.7" });
   const ask: Audited["ask"] = async (token, method, path, body) =>
@@ -61,7 +64,7 @@ async function audited(
       [who, operation, target && "on a VM", status, note].filter(Boolean).join(" ")
     );
   };
-  await test({ ...api, health, trail, ask, told });
+  await test({ ...api, health, metrics, trail, ask, told });
 }
 
 Deno.test("a change is recorded before it is carried out and when it is answered, a read is not", () =>
@@ -192,6 +195,19 @@ for (const required of [false, true]) {
       assert.equal([...inventory.vms()].length, required ? 0 : 1);
     }, { required }));
 }
+
+Deno.test("entries that cannot be written are counted, also when the trail works again", () =>
+  audited(async ({ ask, metrics, trail }) => {
+    const failures = () => /^virtxd_audit_write_failures_total (.*)$/m.exec(metrics.text())?.[1];
+    const create = async () => (await ask("ci", "POST", "/vms", { vmdef: SMALL_VMDEF, host: "" })).status;
+    const append = trail.append.bind(trail);
+    assert.equal(failures(), "0");
+    // Only the entry before the change fails, which is waited for.
+    trail.append = (event) => event.status ? append(event) : Promise.reject(new Error("the disk is full"));
+    assert.deepEqual([await create(), await create(), failures()], [503, 503, "2"]);
+    trail.append = append;
+    assert.deepEqual([await create(), failures()], [201, "2"]);
+  }, { required: true }));
 
 Deno.test("only administrators read the trail, with filters and pages", () =>
   audited(async ({ ask, trail }) => {
