@@ -105,14 +105,14 @@ export async function migrate(
  * defined on one host. Running guests also get ABORT_ON_ERROR: a guest that was stopped by an I/O error
  * stays, because moving it could lose requests. UNSAFE is never set: libvirt refuses a migration if disks are
  * not shared or are cached by the host. TLS encrypts the memory: the connection between the two libvirt
- * daemons does not carry it.
+ * daemons does not carry it. A definition has no memory, but with migrate_tls_force in qemu.conf libvirt
+ * refuses to move it without that flag.
  */
 export function migrationFlags({ live }: MigrationOptions, secured: boolean): number {
   const { peer2peer, persistDestination, undefineSource, offline, abortOnError } = MigrateFlag;
-  const common = peer2peer | persistDestination | undefineSource;
+  const common = peer2peer | persistDestination | undefineSource | (secured ? MigrateFlag.tls : 0);
   if (live === undefined) return common | offline;
   return common | abortOnError | MigrateFlag.live |
-    (secured ? MigrateFlag.tls : 0) |
     (live.paused ? MigrateFlag.paused : 0) |
     (live.parallelConnections === undefined ? 0 : MigrateFlag.parallel) |
     (live.autoConverge === undefined ? 0 : MigrateFlag.autoConverge) |

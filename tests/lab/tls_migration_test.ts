@@ -10,6 +10,7 @@ import { foundAuthority } from "../../lib/pki/authority.ts";
 import { GuestConsole } from "../../scripts/lab/guest_console.ts";
 import type { LabHost } from "../../scripts/lab/host.ts";
 import { HostProcess } from "../../scripts/lab/host_process.ts";
+import { startLibvirtd } from "../../scripts/lab/services.ts";
 import { until } from "../../scripts/lab/until.ts";
 import { CLUSTER } from "../unit/pki/support/credentials.ts";
 import { installGuestImage } from "./support/lab_daemon.ts";
@@ -68,6 +69,30 @@ Deno.test("a guest moves to a secured host, and to no other", async (t) => {
     "libvirt lets only hosts of its cluster in, and what is wrong with a certificate is told",
     () => letsOnlyMembersIn(lab, secured),
   );
+});
+
+Deno.test("a libvirt that insists on TLS refuses virsh without it, but no migration of virtxd", async () => {
+  await using lab = await MigrationLab.up({ secured: true });
+  const { source, target, guest } = lab;
+  for (const host of [source, target]) {
+    await host.exec(["tee", "--append", "/etc/libvirt/qemu.conf"], { stdin: "migrate_tls_force = 1\n" });
+    await host.stopDaemon("libvirtd");
+    await startLibvirtd(host); // a boot would write the settings anew
+  }
+  const there = `qemu+tls://${target.address}/system`;
+  // Earlier versions of virtxd move a definition like the second of these.
+  for (const how of ["--live", "--offline"]) {
+    const { stderr } = await source.run(["virsh", "migrate", how, "--p2p", "--persistent", guest, there]);
+    assert.match(stderr, /only with VIR_MIGRATE_TLS/, `${how}: ${stderr}`);
+  }
+  await until("virtxd to reach libvirt again", () => lab.hypervisor.connected || undefined, PATIENCE_MS);
+  assert.equal(await lab.migrate(lab.options({})), "completed");
+  const back = [guest, `qemu+tls://${source.address}/system`, `tcp://${source.address}`];
+  const how = ["--live", "--tls", "--p2p", "--persistent", "--undefinesource"];
+  await target.exec(["virsh", "migrate", ...how, ...back], { timeoutMs: 2 * PATIENCE_MS });
+  await source.exec(["virsh", "destroy", guest]);
+  assert.equal(await lab.migrate(lab.options()), "completed");
+  assert.deepEqual(await lab.whereabouts(), ["virt2: shut off, 0 QEMU"]);
 });
 
 /** A guest stays where it is if a QEMU has no certificate, or that of another host or authority. */

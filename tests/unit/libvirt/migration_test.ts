@@ -39,10 +39,10 @@ Deno.test("a live migration takes the definition along, a definition alone moves
   assert.deepEqual(migrationParameters({ address: "10.0.0.2" }), []);
 });
 
-Deno.test("between secured hosts the memory of a guest is encrypted too; a definition has none", () => {
+Deno.test("between secured hosts every migration asks for TLS, as libvirt may be told to insist on it", () => {
   assert.equal(migrationFlags(LIVE, true), migrationFlags(LIVE, false) | MigrateFlag.tls);
   const definition = { address: "10.0.0.2" };
-  assert.equal(migrationFlags(definition, true), migrationFlags(definition, false));
+  assert.equal(migrationFlags(definition, true), migrationFlags(definition, false) | MigrateFlag.tls);
 });
 
 Deno.test("every option of a migration becomes libvirt's flag and parameters", () => {
