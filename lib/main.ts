@@ -33,7 +33,7 @@ export async function main(args: readonly string[], version: string): Promise<nu
   if (await calledAs() === CLIENT) return await client(args, CLIENT, version);
   if (command === undefined || command.startsWith("-")) return await serve(args, version);
   if (command === "serve") return await serve(rest, version);
-  if (command === "init" || command === "join" || command === "leave") {
+  if (command === "init" || command === "join" || command === "leave" || command === "install") {
     const { setup } = await import("./setup/setup.ts");
     return await setup(command, rest);
   }

@@ -16,6 +16,7 @@ export function serveHelp(): string {
       "virtxd manages the virtual machines of this host through libvirt, and serves a REST API for the whole cluster.",
     ),
     "Usage: virtxd [serve] [options]\n",
+    section("A single host", [["virtxd install", "Make virtxd a service of this host, without a cluster."]]),
     section("Secure clusters", [
       ["virtxd init", "Begin a cluster with this host: keys, Serf, configuration and service."],
       ["virtxd join <token> <address>", "Add this host. virtx host invite prints the whole command."],

@@ -43,7 +43,7 @@ export function planSettings(
     "listen": `["${formatAddress({ hostname: address ?? "", port: API_PORT })}"]`,
     "serf-key-file": `"${SERF_FILES.rpcKey}"`,
   };
-  const { listen, "libvirt-uri": uri } = table;
+  const { listen } = table;
   const refuse = (line: string, why: string) =>
     problems.push({ what: `${path} has ${line}, ${why}`, todo: "remove that line" });
   if (table.insecure === true) refuse("insecure = true", "which would leave this host open to everybody");
@@ -68,8 +68,26 @@ export function planSettings(
   return {
     text: added + (existing ?? ""),
     problems,
-    libvirtUri: typeof uri === "string" ? uri : SETTINGS.libvirtUri.default,
+    libvirtUri: libvirtUriOf(table),
   };
+}
+
+/** Reads the configuration file of a host that is to be alone. One that may be in a cluster is not taken out. */
+export function singleHostSettings(text: string): Omit<SettingsPlan, "text"> {
+  const problems: Problem[] = [];
+  const table = readTable(text, problems);
+  const key = ["serf-rpc", "serf-key-file", "insecure"].find((key) => table[key]);
+  if (key !== undefined && table["serf-rpc"] !== "none") {
+    problems.push({
+      what: `${DEFAULT_CONFIG_PATH} has ${key}, as on a host of a cluster`,
+      todo: 'if this host is to be alone, set serf-rpc = "none" there',
+    });
+  }
+  return { problems, libvirtUri: libvirtUriOf(table) };
+}
+
+function libvirtUriOf({ "libvirt-uri": uri }: Readonly<Record<string, TomlValue>>): string {
+  return typeof uri === "string" ? uri : SETTINGS.libvirtUri.default;
 }
 
 /** Removes what only members of a cluster need. Returns an empty text if nothing is left. */

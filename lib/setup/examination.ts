@@ -26,7 +26,8 @@ import { planUnit } from "./service_unit.ts";
 import type { SetupOptions } from "./setup_arguments.ts";
 import { Systemd } from "./systemd.ts";
 
-const VIRTXD: Deno.UnixConnectOptions = { transport: "unix", path: "/run/virtxd/virtxd.sock" };
+/** Where virtxd listens if it runs. */
+export const VIRTXD: Deno.UnixConnectOptions = { transport: "unix", path: "/run/virtxd/virtxd.sock" };
 
 /** The ports that other hosts connect to, and who listens there if it runs already. */
 const PORTS = [
@@ -125,19 +126,8 @@ export async function planHost(
   problems.add(...unit.problems);
   const systemd = await Systemd.find();
   if (!replaceInsecure) problems.add(...await openDoors(systemd));
-  const serfProgram = await requirePrograms(problems);
-  const host = await problems.unless(
-    "systemctl start libvirtd; if there is none: apt-get install libvirt-daemon-system qemu-system-x86",
-    () => ask(settings.libvirtUri),
-  );
-  if (host !== undefined) problems.add(...await otherHostUuid(systemd, host.uuid));
-  await problems.unless(
-    "mount the shared storage at /vms; on new storage: mkdir -p /vms/ds",
-    () => examineStorage(),
-  );
-  if (Date.now() < EARLIEST_MS) {
-    problems.add({ what: `The clock says ${new Date().toISOString()}`, todo: "timedatectl set-ntp true" });
-  }
+  const serfProgram = await requireSerf(problems);
+  const host = await examineBasics(settings.libvirtUri, problems, ask);
   if (address !== undefined) await examinePorts(address, problems);
   if (address === undefined || host === undefined) return undefined;
   const names = new Set([hostname, host.name].map((name) => name.toLowerCase()).filter(isCertifiable));
@@ -154,6 +144,33 @@ export async function planHost(
   };
 }
 
+/**
+ * Checks what every host needs, also one without a cluster. Returns undefined if libvirt does not answer.
+ * @param problems receives what has to be changed first
+ */
+export async function examineBasics(
+  libvirtUri: string,
+  problems: Problems,
+  ask: (uri: string) => Promise<LibvirtHost> = askLibvirt,
+): Promise<LibvirtHost | undefined> {
+  if (await firstOf(["/usr/bin/qemu-img"]) === undefined) {
+    problems.add({ what: "There is no /usr/bin/qemu-img", todo: "apt-get install qemu-utils" });
+  }
+  const host = await problems.unless(
+    "systemctl start libvirtd; if there is none: apt-get install libvirt-daemon-system qemu-system-x86",
+    () => ask(libvirtUri),
+  );
+  if (host !== undefined) problems.add(...await otherHostUuid(await Systemd.find(), host.uuid));
+  await problems.unless(
+    "mount the shared storage at /vms; on new storage: mkdir -p /vms/ds",
+    () => examineStorage(),
+  );
+  if (Date.now() < EARLIEST_MS) {
+    problems.add({ what: `The clock says ${new Date().toISOString()}`, todo: "timedatectl set-ntp true" });
+  }
+  return host;
+}
+
 /** The address that an earlier setup has chosen. */
 async function earlierAddress(): Promise<string | undefined> {
   // A damaged file counts as missing, since it will be written again.
@@ -163,13 +180,10 @@ async function earlierAddress(): Promise<string | undefined> {
 }
 
 /** Returns the path of Serf, if it is installed. */
-async function requirePrograms(problems: Problems): Promise<string | undefined> {
+async function requireSerf(problems: Problems): Promise<string | undefined> {
   const path = (Deno.env.get("PATH") ?? "").split(":").filter((directory) => directory.startsWith("/"));
   const serf = await firstOf(path.map((directory) => `${directory}/serf`));
   if (serf === undefined) problems.add({ what: "Serf is not installed", todo: "apt-get install serf" });
-  if (await firstOf(["/usr/bin/qemu-img"]) === undefined) {
-    problems.add({ what: "There is no /usr/bin/qemu-img", todo: "apt-get install qemu-utils" });
-  }
   return serf;
 }
 

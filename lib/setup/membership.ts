@@ -13,6 +13,7 @@ import { SERF_FILES, serfSettings } from "./serf_settings.ts";
 import { SERF_UNIT_PATH } from "./serf_unit.ts";
 import { UNIT_PATH } from "./service_unit.ts";
 import type { SetupTools } from "./setup_tools.ts";
+import type { Systemd } from "./systemd.ts";
 
 /** The host's credentials and, on one host, the cluster's authority. */
 export const PKI_DIRECTORY = `${STATE_DIRECTORY}/pki`;
@@ -27,9 +28,8 @@ export const LEAVING = `${STATE_DIRECTORY}/leaving`;
 
 /** Has systemd make the group that may use virtxd, see sysusers.d(5). */
 export const GROUP_FILE = "/etc/sysusers.d/virtxd.conf";
-
-/** In the order in which they start. */
-const SERVICES = ["serf", "virtxd"];
+/** The text of that file. */
+export const GROUP = `g ${DEFAULT_SOCKET_GROUP} -\n`;
 
 /** How long Serf's agent may take to start. */
 const SERF_MS = 30_000;
@@ -72,11 +72,9 @@ export async function writeMembership(
   if (plan.serfUnit !== undefined) await write(SERF_UNIT_PATH, plan.serfUnit, READABLE, "Serf's service");
   await write(DEFAULT_CONFIG_PATH, plan.settings, READABLE, "virtxd's settings");
   if (plan.unit !== undefined) await write(UNIT_PATH, plan.unit, READABLE, "virtxd's service");
-  await write(GROUP_FILE, `g ${DEFAULT_SOCKET_GROUP} -\n`, READABLE, "the group that may use virtxd");
-  const [directory, name] = splitPath(plan.program);
-  if (await files.link(name, `${directory}/virtx`)) {
-    await note(true, `${directory}/virtx`, "the command line");
-  }
+  await write(GROUP_FILE, GROUP, READABLE, "the group that may use virtxd");
+  const link = await linkClient(tools, plan.program);
+  if (link !== undefined) await note(true, link, "the command line");
 
   if (await writeLibvirtFiles(tools, credentials)) changes++;
   await fault("/etc/pki");
@@ -89,6 +87,13 @@ export async function writeMembership(
   }
   await note(isNew, path, "this host's certificate and keys");
   if (changes === 0 && !wasUnfinished) await Deno.remove(UNFINISHED);
+}
+
+/** Makes `virtx` beside the executable. Returns its path, or undefined if there is something already. */
+export async function linkClient({ files }: SetupTools, program: string): Promise<string | undefined> {
+  const [directory, name] = splitPath(program);
+  const path = `${directory}/virtx`;
+  return await files.link(name, path) ? path : undefined;
 }
 
 /** Reads this host's credentials. Returns undefined if there are none, or if they cannot be used. */
@@ -106,7 +111,7 @@ export async function requireRestart({ files }: SetupTools): Promise<void> {
   await files.write(UNFINISHED, "", PRIVATE);
 }
 
-/** Replaces the unit of a member if an earlier version of virtxd has written it. */
+/** Writes virtxd's unit if it is missing, or if another version of virtxd has written it. */
 export async function renewUnit(tools: SetupTools, { unit }: Pick<HostPlan, "unit">): Promise<void> {
   if (unit === undefined || await readIfAny(UNIT_PATH) === unit) return;
   await requireRestart(tools);
@@ -125,14 +130,13 @@ async function isUnfinished(): Promise<boolean> {
  * @throws VirtxError unavailable
  */
 export async function startServices(
-  { systemd, report, fault }: SetupTools,
+  tools: SetupTools,
   { replaceInsecure }: Pick<HostPlan, "replaceInsecure">,
 ): Promise<boolean> {
+  const { systemd, report, fault } = tools;
   if (systemd === undefined) return false;
   const haveChanged = await isUnfinished();
-  if (haveChanged && !await systemd.makeGroups(GROUP_FILE)) {
-    report.line(`  Only root can use virtxd here, until you type groupadd --system ${DEFAULT_SOCKET_GROUP}`);
-  }
+  if (haveChanged) await makeGroup(systemd, tools);
   const libvirt = await servingDaemon(systemd);
   const socket = `${libvirt}-tls.socket`;
   const unwanted = replaceInsecure ? tcpSocket(libvirt) : undefined;
@@ -142,7 +146,31 @@ export async function startServices(
     report.step("started", libvirt);
     await fault(libvirt);
   } else report.step("kept", libvirt, "the service runs");
-  for (const service of SERVICES) {
+  await startInOrder(systemd, tools, ["serf", "virtxd"]);
+  return true;
+}
+
+/** Like {@link startServices}, on a host without a cluster, which needs virtxd only. */
+export async function startAlone(tools: SetupTools): Promise<void> {
+  const { systemd } = tools;
+  if (systemd === undefined) return;
+  if (await isUnfinished()) await makeGroup(systemd, tools);
+  await startInOrder(systemd, tools, ["virtxd"]);
+}
+
+async function makeGroup(systemd: Systemd, { report }: SetupTools): Promise<void> {
+  if (await systemd.makeGroups(GROUP_FILE)) return;
+  report.line(`  Only root can use virtxd here, until you type groupadd --system ${DEFAULT_SOCKET_GROUP}`);
+}
+
+/** Starts services that do not run, or all of them if files have changed. That finishes the setup. */
+async function startInOrder(
+  systemd: Systemd,
+  { report, fault }: SetupTools,
+  services: readonly string[],
+): Promise<void> {
+  const haveChanged = await isUnfinished();
+  for (const service of services) {
     if (!haveChanged && await systemd.isActive(service)) {
       report.step("kept", service, "the service runs");
       continue;
@@ -155,7 +183,6 @@ export async function startServices(
     await fault(service);
   }
   if (haveChanged) await Deno.remove(UNFINISHED);
-  return true;
 }
 
 function splitPath(path: string): [directory: string, name: string] {

@@ -22,19 +22,21 @@ export const UNIT_MARK = "# Written by virtxd init, which replaces this file.";
  * A start may take long, as the first one unpacks the runtime. It is repeated for ever, since what it fails for,
  * such as libvirt, may come back after hours. Memory dumps are left out, because they would have keys.
  * @param program the full path of the executable
+ * @param o.isAlone whether the host is in no cluster. Then nothing may start Serf, which would have no key.
  */
-export function serviceUnit(program: string): string {
+export function serviceUnit(program: string, { isAlone = false } = {}): string {
+  const serf = isAlone ? "" : " serf.service";
   return `${UNIT_MARK} To change it: systemctl edit virtxd
 [Unit]
 Description=virtxd, a manager of virtual machines
-After=network-online.target serf.service libvirtd.service
-Wants=network-online.target serf.service
+After=network-online.target${serf} libvirtd.service
+Wants=network-online.target${serf}
 RequiresMountsFor=/vms
 
 [Service]
 Type=notify
 NotifyAccess=main
-ExecStart=${program}
+ExecStart=${program}${isAlone ? " --serf-rpc none" : ""}
 TimeoutStartSec=5min
 WatchdogSec=2min
 Restart=on-failure

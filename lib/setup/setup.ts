@@ -14,7 +14,7 @@ import { setupHelp } from "./setup_help.ts";
 /** The longest text on standard input that can be a token. */
 const TOKEN_MAX = 1_024;
 
-/** `virtxd init`, `virtxd join` and `virtxd leave`. Returns the exit code. */
+/** `virtxd init`, `join`, `leave` and `install`. Returns the exit code. */
 export async function setup(command: SetupCommand, args: readonly string[]): Promise<ExitCode> {
   const out = terminalOf(Deno.stdout, false);
   const err = terminalOf(Deno.stderr, !Deno.env.get("NO_COLOR"));
@@ -39,6 +39,11 @@ export async function setup(command: SetupCommand, args: readonly string[]): Pro
       case "leave": {
         const { leave } = await import("./leave.ts");
         await leave(report);
+        break;
+      }
+      case "install": {
+        const { install } = await import("./install.ts");
+        await install(report);
         break;
       }
       case "join": {

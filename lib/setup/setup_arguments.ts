@@ -3,7 +3,7 @@ import { isIP } from "node:net";
 import { didYouMean } from "../model/suggest.ts";
 
 /** The commands that set a host up, or undo that. */
-export type SetupCommand = "init" | "join" | "leave";
+export type SetupCommand = "init" | "join" | "leave" | "install";
 
 /** What `virtxd init` and `virtxd join` have in common. */
 export interface SetupOptions {
@@ -20,7 +20,7 @@ export type SetupRequest =
   | { readonly kind: "help" }
   /** It cannot be understood, for this reason. */
   | { readonly kind: "mistake"; readonly message: string }
-  | { readonly kind: "leave" }
+  | { readonly kind: "leave" | "install" }
   /** `restore` is the path of a backup, if one is given. */
   | ({ readonly kind: "init"; readonly restore: string | undefined } & SetupOptions)
   /** `token` is "-" if it is on standard input. */
@@ -43,9 +43,9 @@ const FLAGS = ["--address", "--force", "--replace-insecure", "--restore", "--hel
 /** Reads the arguments behind one of the commands. */
 export function parseSetupArguments(command: SetupCommand, args: readonly string[]): SetupRequest {
   const mistake = (message: string): SetupRequest => ({ kind: "mistake", message });
-  if (command === "leave") {
+  if (command === "leave" || command === "install") {
     if (args.includes("--help") || args.includes("-h")) return { kind: "help" };
-    return args.length === 0 ? { kind: "leave" } : mistake(`leave takes no argument ${args[0]}`);
+    return args.length === 0 ? { kind: command } : mistake(`${command} takes no argument ${args[0]}`);
   }
   const words: string[] = [];
   let address: string | undefined;

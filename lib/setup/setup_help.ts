@@ -9,7 +9,7 @@ export function setupHelp(command: SetupCommand): string {
     paragraph(about),
     `Usage: ${usage}\n`,
     section("Options", [
-      ...command === "leave" ? [] : SETUP_OPTIONS,
+      ...command === "init" || command === "join" ? SETUP_OPTIONS : [],
       ...command === "init" ? [RESTORE] : [],
       ["-h, --help", "Print this."],
     ]),
@@ -60,6 +60,12 @@ const HELP: Readonly<
         "Read the token from standard input, which keeps it out of the shell's history.",
       ],
     ],
+  ],
+  install: [
+    "virtxd install",
+    "Makes virtxd a confined service of systemd on a host that is in no cluster, and starts it. It needs no Serf. " +
+    "It can be repeated, never changes files of an administrator, and if it fails the host is as before.",
+    [["virtxd install", "On a single host, and again after an upgrade."]],
   ],
   leave: [
     "virtxd leave",

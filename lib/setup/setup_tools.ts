@@ -31,7 +31,7 @@ export async function allOrNothing<T>(report: Report, task: (tools: SetupTools) 
   if (!await lock.tryLock(true)) {
     throw new VirtxError(
       "conflict",
-      "Another virtxd init, join or leave runs on this host: wait for its end",
+      "Another virtxd init, join, leave or install runs on this host: wait for its end",
     );
   }
   using files = new ChangedFiles();

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
-import { planSettings } from "../../../lib/setup/daemon_settings.ts";
+import { planSettings, singleHostSettings } from "../../../lib/setup/daemon_settings.ts";
 import { foreignSerfSettings } from "../../../lib/setup/serf_settings.ts";
 import { planSerfUnit, serfUnit } from "../../../lib/setup/serf_unit.ts";
 import { isOutdatedUnit, planUnit, serviceUnit } from "../../../lib/setup/service_unit.ts";
@@ -116,6 +116,27 @@ Deno.test("a unit is outdated if another version of virtxd has made it, wherever
   assert.deepEqual([unit, earlier].map(isOutdatedUnit), [false, true]);
   const own = "[Service]\nExecStart=/opt/virtxd\n";
   assert.deepEqual(["", own].map(isOutdatedUnit), [false, false]);
+});
+
+Deno.test("the unit of a single host is as confined as the others, and does not start Serf", () => {
+  const member = serviceUnit("/opt/virtxd").split("\n");
+  const alone = serviceUnit("/opt/virtxd", { isAlone: true }).split("\n");
+  assert.equal(alone.length, member.length);
+  assert.deepEqual(alone.filter((line) => !member.includes(line)), [
+    "After=network-online.target libvirtd.service",
+    "Wants=network-online.target",
+    "ExecStart=/opt/virtxd --serf-rpc none",
+  ]);
+});
+
+Deno.test("a host with the settings of a cluster is not made a single one", () => {
+  for (const line of ['serf-rpc = "127.0.0.1:7373"', 'serf-key-file = "/key"', "insecure = true"]) {
+    assert.match(wrong(singleHostSettings(line)), /as on a host of a cluster/, line);
+  }
+  for (const text of ["", "insecure = false", 'insecure = true\nserf-rpc = "none"']) {
+    assert.deepEqual(singleHostSettings(text).problems, [], text);
+  }
+  assert.equal(singleHostSettings('libvirt-uri = "test:///default"').libvirtUri, "test:///default");
 });
 
 Deno.test("virtxd makes a unit for Serf only where there is no other", async () => {

@@ -1,0 +1,47 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import assert from "node:assert/strict";
+import { TestLab } from "./support/test_lab.ts";
+
+const UNIT = "/etc/systemd/system/virtxd.service";
+const SETTINGS = "/etc/virtxd/virtxd.toml";
+const LIMIT = { timeoutMs: 240_000 };
+
+Deno.test("a single host gets its service by one command, and can begin a cluster later", async (t) => {
+  await using lab = await TestLab.up({ hosts: 1, bare: true });
+  const host = lab.host();
+  const sh = (script: string) => host.exec(["sh", "-ec", script], LIMIT);
+  const refusal = async () => {
+    const { code, stderr } = await host.run(["virtxd", "install"], LIMIT);
+    assert.notEqual(code, 0);
+    return stderr;
+  };
+
+  await t.step("an administrator's unit stays", async () => {
+    await sh(`echo '# mine' >${UNIT}`);
+    assert.match(await refusal(), /nothing was changed:\n {2}An administrator has written a unit/);
+    assert.equal(await sh(`cat ${UNIT} && rm ${UNIT}`), "# mine\n");
+  });
+
+  await t.step("the service runs without Serf and without a port, and the settings stay", async () => {
+    const settings = await sh(`cat ${SETTINGS}`);
+    assert.match(await sh("virtxd install"), /^ {2}started virtxd$/m);
+    await sh("systemctl is-enabled virtxd && virtx vm create --name web1 --memory 64MiB --disk size=1MiB");
+    assert.doesNotMatch(await sh("ss -ltnH"), /:(7373|7946|8080|8443|16514) /);
+    assert.equal(await sh(`cat ${SETTINGS}`), settings);
+  });
+
+  await t.step("a repetition changes nothing, except for the unit of another version", async () => {
+    assert.doesNotMatch(await sh("virtxd install"), /^ {2}(wrote|started)/m);
+    assert.match(
+      await sh(`sed -i /^WatchdogSec/d ${UNIT} && virtxd install`),
+      /wrote .*\n {2}started virtxd/,
+    );
+  });
+
+  await t.step("it begins a cluster with its VMs, and stays in that", async () => {
+    await sh("virtxd init --force");
+    assert.match(await sh("virtx vm list"), /web1/);
+    assert.match(await refusal(), /is in a cluster/);
+    assert.doesNotMatch(await sh(`cat ${UNIT}`), /--serf-rpc/);
+  });
+});
