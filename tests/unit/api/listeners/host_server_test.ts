@@ -123,6 +123,31 @@ Deno.test("a session that is resumed does not outlast the certificate with which
   }
 });
 
+Deno.test("a change that somebody has recorded on the network is not heard again", async () => {
+  using scene = await Scene.start();
+  const server = { hostname: "127.0.0.1", port: scene.port };
+  using tap = Deno.listen({ hostname: "127.0.0.1", port: 0 });
+  const answer = scene.say(CHANGE, { ...tlsOptions(await scene.other()), port: tap.addr.port });
+  const [client, upstream] = await Promise.all([tap.accept(), Deno.connect(server)]);
+  const recorded: Uint8Array[] = [];
+  const recorder = new TransformStream<Uint8Array, Uint8Array>({
+    transform(bytes, passed) {
+      recorded.push(bytes.slice());
+      passed.enqueue(bytes);
+    },
+  });
+  await Promise.allSettled([
+    client.readable.pipeThrough(recorder).pipeTo(upstream.writable),
+    upstream.readable.pipeTo(client.writable),
+  ]);
+  assert.match(await answer ?? "", /^HTTP\/1.1 200 /);
+
+  const again = await Deno.connect(server);
+  await again.write(Buffer.concat(recorded));
+  await Promise.allSettled([again.readable.pipeTo(new WritableStream())]); // until the server hangs up
+  assert.deepEqual(scene.heard, [`POST /change of ${OTHER}`]);
+});
+
 Deno.test("TLS 1.2 is refused, also after the certificate was renewed", async () => {
   using scene = await Scene.start();
   const host = tlsOptions(await scene.other());
