@@ -11,9 +11,6 @@ const POLL_MAX_MS = 1_000;
 /** A run state to wait for, or that the VM no longer exists. */
 export type AwaitedState = Runstate | "deleted";
 
-/** The states of a VM that is off. */
-export const OFF: readonly AwaitedState[] = [Runstate.poweroff, Runstate.crashed];
-
 /**
  * Waits until a VM is in one of these states, and returns that state. Goes on waiting while the state is
  * unknown.

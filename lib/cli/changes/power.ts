@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { Cluster } from "../../client/cluster.ts";
 import type { Named } from "../../client/resolve.ts";
-import { OFF, waitForState } from "../../client/wait_for_state.ts";
+import { waitForState } from "../../client/wait_for_state.ts";
+import { OFF } from "../../model/desired_state.ts";
 import type { VmBootOptions, VmShutdownOptions } from "../../model/vm.ts";
 import type { Input } from "../core/input.ts";
 import type { Change } from "./change.ts";

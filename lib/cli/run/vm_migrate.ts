@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { Directory } from "../../client/directory.ts";
 import type { VmItem } from "../../client/vms.ts";
-import { MigrationType, Runstate } from "../../model/enums.ts";
+import { OFF } from "../../model/desired_state.ts";
+import { MigrationType } from "../../model/enums.ts";
 import { VirtxError } from "../../model/error.ts";
 import { CONVERGENCE_MEASURES, type ConvergenceMeasure, type VmMigrateOptions } from "../../model/vm.ts";
 import { looseFields } from "../../std/fields.ts";
@@ -97,9 +98,7 @@ function typeOf({ runstate }: VmItem, input: Input): MigrationType {
   }
   if (input.flag("live")) return MigrationType.live;
   if (input.flag("cold")) return MigrationType.cold;
-  return runstate === Runstate.poweroff || runstate === Runstate.crashed
-    ? MigrationType.cold
-    : MigrationType.live;
+  return OFF.includes(runstate) ? MigrationType.cold : MigrationType.live;
 }
 
 function measures(text: string | undefined): readonly ConvergenceMeasure[] {

@@ -9,6 +9,7 @@ import { variablesFile } from "../../domain_xml/variables.ts";
 import { readDefinition } from "../../host/definition.ts";
 import type { DefinedDomain, HostMonitor } from "../../host/monitor.ts";
 import type { Hypervisor } from "../../libvirt/hypervisor.ts";
+import { OFF } from "../../model/desired_state.ts";
 import { DiskDevice } from "../../model/enums.ts";
 import { errorMessage, isInvalid, VirtxError } from "../../model/error.ts";
 import { lostLeases } from "../../model/lease_key.ts";
@@ -26,7 +27,7 @@ import {
 import type { Clock } from "../../std/clock.ts";
 import type { FileMark } from "../../storage/file_mark.ts";
 import type { Storage } from "../../storage/storage.ts";
-import { type LocalVms, OFF } from "../local/local_vms.ts";
+import type { LocalVms } from "../local/local_vms.ts";
 import type { OperationControl } from "../operations/operation_handle.ts";
 import type { DiskClaims } from "../ownership/claims.ts";
 import type { DiskOwners } from "../ownership/disk_owners.ts";

@@ -6,6 +6,7 @@ import { libvirtName } from "../../domain_xml/libvirt_name.ts";
 import type { DefinedDomain, HostMonitor, LocalDomain } from "../../host/monitor.ts";
 import { runstateOf } from "../../host/runstate.ts";
 import type { Hypervisor } from "../../libvirt/hypervisor.ts";
+import { type DesiredState, stepTowards } from "../../model/desired_state.ts";
 import { enumName, Runstate } from "../../model/enums.ts";
 import { VirtxError } from "../../model/error.ts";
 
@@ -18,9 +19,6 @@ export interface LocalVmsOptions {
   readonly isLeaving: (vm: string) => boolean;
   readonly log: Logger;
 }
-
-/** A definition and its disks can only be changed while the guest is off. */
-export const OFF: readonly Runstate[] = [Runstate.poweroff, Runstate.crashed];
 
 /**
  * The run states with a QEMU process. A migrating guest is not among them: it may be about to run elsewhere,
@@ -150,11 +148,17 @@ export function unknownVm(uuid: string, verb: string): VirtxError {
 /** The step that brings the VM from its state to an allowed one, or an empty text. */
 function firstStep(verb: string, runstate: Runstate, allowed: readonly Runstate[]): string {
   if (runstate === Runstate.migrating) return "; wait for its migration to end, or abort it";
-  if (allowed.includes(Runstate.poweroff)) return "; stop it first";
-  const isOff = runstate === Runstate.poweroff || runstate === Runstate.crashed;
-  if (allowed.length !== 1 || !allowed.includes(Runstate.running)) return "";
-  if (isOff) return verb === "stop" ? "" : "; start it first";
-  return runstate === Runstate.paused && verb !== "pause" ? "; resume it first, or do it by force" : "";
+  const desired = desiredBy(allowed);
+  const step = desired && stepTowards(desired, runstate);
+  if (step === "stop") return "; stop it first";
+  if (step === "start" && verb !== "stop") return "; start it first";
+  return step === "resume" && verb !== "pause" ? "; resume it first, or do it by force" : "";
+}
+
+/** The state that an operation needs. Undefined if it needs neither a running nor a stopped VM. */
+function desiredBy(allowed: readonly Runstate[]): DesiredState | undefined {
+  if (allowed.includes(Runstate.poweroff)) return "stopped";
+  return allowed.length === 1 && allowed.includes(Runstate.running) ? "running" : undefined;
 }
 
 function stateName(runstate: Runstate): string {
