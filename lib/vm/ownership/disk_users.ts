@@ -20,8 +20,8 @@ export interface HeldDisk {
   readonly user: string;
 }
 
-/** A source that knows which VMs have disks. */
-export interface DiskSource {
+/** Knows which VMs hold which disks. */
+export interface DiskHolders {
   /**
    * The disks of all VMs except one.
    * @param wanted the disks that matter: if it is not known what a VM has, it may have these
@@ -36,7 +36,7 @@ export type FoundUsers = Readonly<Record<HeldDisk["use"], ReadonlyMap<string, st
 /** Dependencies of {@link DiskUsers}. */
 export interface DiskUsersOptions {
   /** If several sources know the VM of a disk, the first one describes it. */
-  readonly sources: readonly DiskSource[];
+  readonly sources: readonly DiskHolders[];
   readonly storage: Pick<Storage, "sameFiles">;
   /** Finds backing files. Undefined if they do not matter. */
   readonly clones?: Pick<LinkedClones, "bases"> | undefined;

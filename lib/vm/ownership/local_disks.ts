@@ -7,7 +7,7 @@ import type { Hypervisor } from "../../libvirt/hypervisor.ts";
 import { Runstate } from "../../model/enums.ts";
 import { errorMessage, VirtxError } from "../../model/error.ts";
 import { DiskPaths } from "./disk_paths.ts";
-import { disksIn, type DiskSource, type HeldDisk } from "./disk_users.ts";
+import { type DiskHolders, disksIn, type HeldDisk } from "./disk_users.ts";
 
 /** libvirt may be busy with a guest for a moment: how long, and at which interval, to ask again. */
 const PATIENCE_MS = 5_000, PAUSE_MS = 250;
@@ -25,7 +25,7 @@ export interface LocalDisksOptions {
  * Reads the disks of this host's VMs from libvirt: all definitions, since other tools change them without an
  * event, and all running guests, which may have more disks than their definition.
  */
-export class LocalDisks implements DiskSource {
+export class LocalDisks implements DiskHolders {
   readonly #o: LocalDisksOptions;
 
   constructor(options: LocalDisksOptions) {
@@ -33,7 +33,7 @@ export class LocalDisks implements DiskSource {
   }
 
   /**
-   * See {@link DiskSource.held}. A guest that libvirt does not describe may have any disk. An arriving guest
+   * See {@link DiskHolders.held}. A guest that libvirt does not describe may have any disk. An arriving guest
    * is the exception: its source host has recorded its disks.
    * @throws VirtxError the error of libvirt
    */

@@ -9,7 +9,7 @@ import type { Disk } from "../../model/vm.ts";
 import type { Registry } from "../../registry/registry.ts";
 import type { Storage } from "../../storage/storage.ts";
 import { DiskPaths } from "./disk_paths.ts";
-import { disksIn, type DiskSource, type HeldDisk } from "./disk_users.ts";
+import { type DiskHolders, disksIn, type HeldDisk } from "./disk_users.ts";
 
 /** Dependencies of {@link RegisteredDisks}. */
 export interface RegisteredDisksOptions {
@@ -25,7 +25,7 @@ export interface RegisteredDisksOptions {
  * host.) Hosts tell where the volumes of their storage pools are, see common_names.ts. Earlier versions do
  * not, so a pool is expected to have the same directory on all hosts.
  */
-export class RegisteredDisks implements DiskSource {
+export class RegisteredDisks implements DiskHolders {
   readonly #o: RegisteredDisksOptions;
 
   constructor(options: RegisteredDisksOptions) {

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { HostMonitor } from "../../host/monitor.ts";
 import type { Registry } from "../../registry/registry.ts";
-import { disksIn, type DiskSource, type HeldDisk } from "./disk_users.ts";
+import { type DiskHolders, disksIn, type HeldDisk } from "./disk_users.ts";
 
 /** Dependencies of {@link undefinedVms}. */
 export interface UndefinedVmsSources {
@@ -26,7 +26,7 @@ export async function* undefinedVms(
  * Reads the disks of the {@link undefinedVms}. Other VMs may use them, because an administrator may have given
  * up such a VM; but they are not deleted, and the backing files of their images stay as they are.
  */
-export class UndefinedDisks implements DiskSource {
+export class UndefinedDisks implements DiskHolders {
   readonly #o: { readonly registry: Registry; readonly monitor: HostMonitor };
 
   constructor(options: { readonly registry: Registry; readonly monitor: HostMonitor }) {
