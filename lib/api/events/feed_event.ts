@@ -2,7 +2,7 @@
 import type { HostEntry, Inventory, VmEntry } from "../../cluster/inventory/inventory.ts";
 import type { TrackedOperation } from "../../vm/operations/operation_record.ts";
 import type { TrackedOperationJson } from "../../wire/operations.ts";
-import { type MemberOf, renderHost, renderVm, sealed, sealedHost } from "../lists/list_items.ts";
+import { completeHost, completeVm, type MemberOf, renderHost, renderVm } from "../lists/list_items.ts";
 import { toOperationJson } from "../schema/operation_json.ts";
 
 /** The topics of events, which are also the names of the events. */
@@ -86,7 +86,7 @@ export class InventoryEvents {
   host(uuid: string, host: HostEntry | undefined): FeedEvent {
     const render = () =>
       host
-        ? sealedHost(renderHost(host), this.#inventory.seen(uuid), this.#memberOf(uuid))
+        ? completeHost(renderHost(host), this.#inventory.seen(uuid), this.#memberOf(uuid))
         : removalJson(uuid);
     return { type: "host", vm: undefined, host: uuid, render };
   }
@@ -96,7 +96,7 @@ export class InventoryEvents {
     const inventory = this.#inventory;
     const render = (hosts?: readonly string[]) =>
       vm
-        ? sealed(renderVm(vm), inventory.seen(vm.host), inventory.otherHostsOf(vm, hosts))
+        ? completeVm(renderVm(vm), inventory.seen(vm.host), inventory.otherHostsOf(vm, hosts))
         : removalJson(uuid);
     return { type: "vm", vm: uuid, host: vm?.host, render };
   }

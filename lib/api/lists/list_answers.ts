@@ -8,8 +8,8 @@ import { ListBody } from "./list_body.ts";
 /** How many complete bodies are cached, and how large they may be together, in bytes. */
 const BODIES_MAX = 8;
 const BODIES_MAX_BYTES = 8 * 1024 * 1024;
-/** How old the parts that {@link ListSource.seal} adds may be. */
-const SEAL_MS = 5_000;
+/** How old the parts that {@link ListSource.complete} adds may be. */
+const COMPLETION_MS = 5_000;
 /** The longest query string, with the view, whose body is cached. */
 const QUERY_MAX = 256;
 
@@ -19,13 +19,13 @@ export interface ListSource<Query, Entry extends { readonly uuid: string }> {
   readonly path: string;
   /** A number that grows whenever an answer may change. */
   readonly version: () => number;
-  /** A number that grows whenever the parts that {@link seal} adds have changed and must be shown at once. */
-  readonly sealVersion: () => number;
+  /** A number that grows whenever the parts that {@link complete} adds have changed and must be shown at once. */
+  readonly completionVersion: () => number;
   readonly search: (query: Query) => Page<Entry>;
-  /** The JSON of an item without what {@link seal} adds. */
+  /** The JSON of an item without what {@link complete} adds. */
   readonly render: (entry: Entry, query: Query) => string;
   /** Adds the parts that can change while the entry stays the same. They may be some seconds old. */
-  readonly seal: (item: string, entry: Entry, query: Query) => string;
+  readonly complete: (item: string, entry: Entry, query: Query) => string;
   /**
    * Whether the query changes how items look. Otherwise the JSON of an item is cached as long as its entry
    * lives.
@@ -35,8 +35,8 @@ export interface ListSource<Query, Entry extends { readonly uuid: string }> {
 
 interface Body<Entry extends { readonly uuid: string }> {
   readonly version: number;
-  /** When its oldest item was sealed. */
-  readonly sealedMs: number;
+  /** When its oldest item was completed. */
+  readonly completedMs: number;
   readonly list: ListBody<Entry>;
   readonly next: string | undefined;
 }
@@ -52,8 +52,8 @@ export class ListAnswers<Query, Entry extends { readonly uuid: string }> {
   readonly #rendered = new WeakMap<Entry, string>();
   /** By view and query string, least recently used first. */
   readonly #bodies = new Map<string, Body<Entry>>();
-  /** The {@link ListSource.sealVersion} of the cached bodies. */
-  #sealVersion = 0;
+  /** The {@link ListSource.completionVersion} of the cached bodies. */
+  #completionVersion = 0;
   /** Part of each entity tag, since versions restart with the process. */
   readonly #epoch = crypto.randomUUID().slice(0, 8);
 
@@ -69,7 +69,7 @@ export class ListAnswers<Query, Entry extends { readonly uuid: string }> {
   answer(request: Request, query: Query, view = ""): Response {
     const version = this.#source.version();
     const seen = view && `-${createHash("sha256").update(view).digest("hex").slice(0, 16)}`;
-    // Weak (RFC 9110 §8.8.3), since what `seal` adds may differ.
+    // Weak (RFC 9110 §8.8.3), since what `complete` adds may differ.
     const etag = `W/"${this.#epoch}-${version.toString(36)}${seen}"`;
     const response = matches(request.headers.get("if-none-match"), etag)
       ? respondEmpty(304)
@@ -108,12 +108,17 @@ export class ListAnswers<Query, Entry extends { readonly uuid: string }> {
 
   /** @param before an earlier answer to the same query */
   #make(query: Query, version: number, now: number, before: Body<Entry> | undefined): Body<Entry> {
-    const { search, seal, isSpecial } = this.#source;
+    const { search, complete, isSpecial } = this.#source;
     const { items, next } = search(query);
     const tail = next === undefined ? "]}" : `],"next":${JSON.stringify(next)}}`;
     const render = isSpecial?.(query) ? this.#source.render : this.#renderOnce;
-    const list = new ListBody(items, tail, (entry) => seal(render(entry, query), entry, query), before?.list);
-    return { version, sealedMs: before?.sealedMs ?? now, list, next };
+    const list = new ListBody(
+      items,
+      tail,
+      (entry) => complete(render(entry, query), entry, query),
+      before?.list,
+    );
+    return { version, completedMs: before?.completedMs ?? now, list, next };
   }
 
   readonly #renderOnce = (entry: Entry, query: Query): string => {
@@ -124,13 +129,15 @@ export class ListAnswers<Query, Entry extends { readonly uuid: string }> {
     return json;
   };
 
-  /** Removes the bodies whose items have to be sealed anew. */
+  /** Removes the bodies whose items have to be completed anew. */
   #dropOutdated(now: number): void {
-    const sealVersion = this.#source.sealVersion();
-    for (const [key, { sealedMs }] of this.#bodies) {
-      if (sealVersion !== this.#sealVersion || Math.abs(now - sealedMs) >= SEAL_MS) this.#bodies.delete(key);
+    const completionVersion = this.#source.completionVersion();
+    for (const [key, { completedMs }] of this.#bodies) {
+      if (completionVersion !== this.#completionVersion || Math.abs(now - completedMs) >= COMPLETION_MS) {
+        this.#bodies.delete(key);
+      }
     }
-    this.#sealVersion = sealVersion;
+    this.#completionVersion = completionVersion;
   }
 
   /** Caches a body as the one used last. Removes those used least recently if there are too many. */

@@ -23,7 +23,7 @@ export interface MemberFacts {
 export type MemberOf = (host: string) => MemberFacts;
 
 /**
- * The items of lists as JSON that still lacks its end. {@link sealed} and {@link sealedHost} add how fresh
+ * The items of lists as JSON that still lacks its end. {@link completeVm} and {@link completeHost} add how fresh
  * the item is, which changes while the entry stays the same.
  */
 
@@ -63,13 +63,13 @@ export function renderHost({ uuid, def, cstate, conditions = [], resources, ts }
  * @param seen when its host last confirmed it, UTC milliseconds
  * @param otherHosts that have the VM as well, which is a mistake
  */
-export function sealed(item: string, seen: number | undefined, otherHosts: readonly string[]): string {
+export function completeVm(item: string, seen: number | undefined, otherHosts: readonly string[]): string {
   const others = otherHosts.length === 0 ? "" : `,"otherhosts":${JSON.stringify(otherHosts)}`;
   return `${item},"seen":${seen ?? 0}${others}}}`;
 }
 
 /** Completes the item of a host. */
-export function sealedHost(item: string, seen: number | undefined, member: MemberFacts): string {
+export function completeHost(item: string, seen: number | undefined, member: MemberFacts): string {
   return `${item},"seen":${seen ?? 0},${JSON.stringify(member).slice(1)}}`;
 }
 

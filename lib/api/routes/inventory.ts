@@ -7,7 +7,7 @@ import { visibleHosts } from "../../model/principal.ts";
 import type { Endpoints } from "../pipeline/endpoints.ts";
 import { HOST_FILTER, VM_FILTER } from "../../wire/filter_body.ts";
 import { ListAnswers } from "../lists/list_answers.ts";
-import { type MemberOf, renderHost, renderVm, sealed, sealedHost } from "../lists/list_items.ts";
+import { completeHost, completeVm, type MemberOf, renderHost, renderVm } from "../lists/list_items.ts";
 import type { Answer } from "../pipeline/operation.ts";
 import { respondBriefly, respondJson } from "../../http/respond.ts";
 import { HostAnswerSchema, HostListSchema } from "../schema/hosts.ts";
@@ -41,19 +41,20 @@ export function addInventoryOperations(
   const vms = new ListAnswers<VmQuery, VmEntry>({
     path: "/vms",
     version: () => inventory.vmTable.version + inventory.contests,
-    sealVersion: () => inventory.contests,
+    completionVersion: () => inventory.contests,
     search: (query) => searchVms(inventory, query),
     render: (vm, query) => renderVm(vm, query.custom),
-    seal: (item, vm, { hosts }) => sealed(item, inventory.seen(vm.host), inventory.otherHostsOf(vm, hosts)),
+    complete: (item, vm, { hosts }) =>
+      completeVm(item, inventory.seen(vm.host), inventory.otherHostsOf(vm, hosts)),
     isSpecial: (query) => query.custom !== undefined,
   }, clock);
   const hosts = new ListAnswers<HostQuery, HostEntry>({
     path: "/hosts",
     version: () => inventory.hostTable.version,
-    sealVersion: () => inventory.hostTable.version,
+    completionVersion: () => inventory.hostTable.version,
     search: (query) => searchHosts(inventory, query),
     render: renderHost,
-    seal: (item, { uuid }) => sealedHost(item, inventory.seen(uuid), memberOf(uuid)),
+    complete: (item, { uuid }) => completeHost(item, inventory.seen(uuid), memberOf(uuid)),
   }, clock);
 
   endpoints.add({
