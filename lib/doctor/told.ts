@@ -5,7 +5,7 @@ import { fieldsOf } from "../client/fields.ts";
 import type { HostItem } from "../client/hosts.ts";
 import type { Recertification } from "../client/recertification.ts";
 import { Server } from "../client/server.ts";
-import { errorMessage, VirtxError } from "../model/error.ts";
+import { errorMessage, isNotFound, VirtxError } from "../model/error.ts";
 
 const TIMEOUT_MS = 20_000;
 
@@ -49,6 +49,6 @@ export async function askVirtxd(): Promise<Told | { readonly away: string }> {
 
 /** Earlier versions have no such list. */
 function noneIfUnknown(error: unknown): readonly string[] {
-  if (error instanceof VirtxError && error.kind === "not_found") return [];
+  if (isNotFound(error)) return [];
   throw error;
 }
