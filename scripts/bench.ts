@@ -1,10 +1,11 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /**
  * `deno task bench [filter…] [--runs=N]`: measures what scripts/bench/ holds, prints a table and writes
- * dist/bench.json after each module. Exits 1 if a target was missed, or a run failed. A filter is the name of a
- * module, such as api.ts, or a part of several names, such as cluster.
+ * dist/bench.json after each module. Exits 1 if a target was missed, or a run failed. A filter is the name of
+ * a module, such as api.ts, or a part of several names, such as cluster.
  *
- * With `--against=COMMIT`, an earlier version is measured in turns with this one, and the table compares them.
+ * With `--against=COMMIT`, an earlier version is measured in turns with this one, and the table compares
+ * them.
  */
 import { parseArgs } from "node:util";
 import type { Bench, BenchRow } from "./bench/row.ts";

@@ -1,13 +1,15 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /**
- * Part of `deno task check`: finds floating promises, exports that nobody imports, and files without licence.
- * Deno's linter looks at single files without types, so this uses TypeScript's compiler.
+ * Part of `deno task check`: finds floating promises, exports that nobody imports, files without licence, and
+ * comments that are too wide. Deno's linter looks at single files without types, so this uses TypeScript's
+ * compiler.
  *
  * tests/fixtures/promises.ts contains one promise of each kind that must be found. If one is not found, types
  * are missing and the check is useless, so it fails.
  */
 import { fileURLToPath } from "node:url";
 import ts from "typescript";
+import config from "../deno.json" with { type: "json" };
 import { findDeadExports } from "./check/exports.ts";
 import { loadProgram } from "./check/program.ts";
 import { type Finding, findPromises, KINDS } from "./check/promises.ts";
@@ -20,6 +22,9 @@ const FIXTURE = "tests/fixtures/promises.ts";
 const MARK = "// must be found";
 /** The first line of each source file, or the second one after the name of an interpreter. */
 const LICENCE = /^(#!.*\n)?(\/\/|#) SPDX-License-Identifier: GPL-2\.0-or-later\n/;
+/** The width of `deno fmt`, which leaves comments as they are. */
+const WIDTH = config.fmt.lineWidth;
+const COMMENT = /^\s*(\/\/|\/\*|\*)/;
 
 function lineOf(file: ts.SourceFile, node: ts.Node): number {
   return file.getLineAndCharacterOfPosition(node.getStart(file)).line + 1;
@@ -52,6 +57,14 @@ for (const name of findDeadExports(files, ROOT)) {
 for (const path of ts.sys.readDirectory(ROOT, [".ts", ".sh", ".c"], ["dist", ".lab"])) {
   if (LICENCE.test(await Deno.readTextFile(path))) continue;
   faults.push(`${path.slice(ROOT.length + 1)}: begins without its licence, as other files do`);
+}
+for (const { fileName, text } of files) {
+  for (const [index, line] of text.split("\n").entries()) {
+    if (line.length <= WIDTH || !COMMENT.test(line)) continue;
+    faults.push(
+      `${fileName.slice(ROOT.length + 1)}:${index + 1}: the comment is wider than ${WIDTH} columns`,
+    );
+  }
 }
 if (!files.some(({ fileName }) => fileName === `${ROOT}/${FIXTURE}`)) faults.push(`${FIXTURE} is missing`);
 for (const fault of faults) print(`${fault}\n`);

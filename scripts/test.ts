@@ -4,15 +4,17 @@
  * tests: each as root, all else as the user who calls. The last line is always `N passed, N failed`; exits 1
  * unless all passed.
  *
- *     deno task test                tests/unit and tests/lab; where CI is set, as on a build server,
- *     tests/fresh as well deno task test unit/daemon    those below tests/unit/daemon
- *     deno task test --changed      those that depend on what differs from the branch main, without checking
- *     the source deno task test --changed unit only such unit tests: the executable, which the tests in the
- *     lab run, depends on all of lib/ deno task test fresh          on a Debian that is new, made for the
- *     purpose deno task test long           those that take too long for every day: tests/long, and
- *     tests/fresh deno task test campaign       ten minutes of random requests, other tools and failures, and
- *     that its checker sees what is broken … --seed 5                    what is random as it was with that
- *     seed
+ *     deno task test                 tests/unit and tests/lab; also tests/fresh if CI is set
+ *     deno task test unit/daemon     those below tests/unit/daemon
+ *     deno task test --changed       those that depend on what differs from the branch main, without checking
+ *                                    the source
+ *     deno task test --changed unit  only such unit tests. The tests in the lab run the executable, which
+ *                                    depends on all of lib/
+ *     deno task test fresh           on a new Debian that is made for the purpose
+ *     deno task test long            those that take too long for every day: tests/long and tests/fresh
+ *     deno task test campaign        ten minutes of random requests, other tools and failures, and the tests
+ *                                    of its checker
+ *     … --seed 5                     repeats the random choices of the run with that seed
  *
  * With VIRTX_TEST_EARLIER=/path/to/virtxd, one host of the campaign runs that executable, which is of an
  * earlier version.

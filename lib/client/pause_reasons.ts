@@ -5,8 +5,8 @@ import type { Cluster } from "./cluster.ts";
 import type { VmItem } from "./vms.ts";
 
 /**
- * Why I/O errors have paused guests, by the VM's UUID. Asks the cluster only if one of the VMs is paused. What
- * a host does not tell is left out.
+ * Why I/O errors have paused guests, by the VM's UUID. Asks the cluster only if one of the VMs is paused.
+ * What a host does not tell is left out.
  */
 export async function pauseReasons(
   cluster: Cluster,

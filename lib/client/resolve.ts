@@ -28,8 +28,8 @@ export interface Distinction<T> {
   /** What is listed beside name and UUID. */
   readonly about?: (candidate: T) => string;
   /**
-   * Whether the user sees nothing of the one that is found before it is gone. Then its name has to be whole, since
-   * a script that deletes "web1" again must not find "web10". Beginnings of UUIDs are accepted.
+   * Whether the user sees nothing of the one that is found before it is gone. Then its name has to be whole,
+   * since a script that deletes "web1" again must not find "web10". Beginnings of UUIDs are accepted.
    */
   readonly isUnasked?: boolean | undefined;
 }

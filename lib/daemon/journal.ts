@@ -7,9 +7,9 @@ import type { LogFormat } from "./log.ts";
 const PRIORITIES: Readonly<Record<LogLevel, number>> = { debug: 7, info: 6, warn: 4, error: 3 };
 
 /**
- * The longest line, in UTF-16 units, each of which takes at most 3 bytes. The journal splits lines after 48 KiB
- * (LineMax in journald.conf(5)) and reads a priority at the beginning of each part. A client could write log
- * entries of its own by a text that long.
+ * The longest line, in UTF-16 units, each of which takes at most 3 bytes. The journal splits lines after 48
+ * KiB (LineMax in journald.conf(5)) and reads a priority at the beginning of each part. A client could write
+ * log entries of its own by a text that long.
  */
 const LINE_MAX = 16_000;
 

@@ -97,8 +97,8 @@ export class ServiceManager implements Disposable {
 }
 
 /**
- * Returns one line, since a further one would be another message. Every user of the host can read it, so it does
- * not name the faults that are about VMs.
+ * Returns one line, since a further one would be another message. Every user of the host can read it, so it
+ * does not name the faults that are about VMs.
  */
 function statusText({ ready, reasons, degraded }: Readiness): string {
   if (!ready) return `Not ready: ${reasons.join("; ").replace(/\p{Cc}+/gu, " ").slice(0, STATUS_LENGTH)}`;

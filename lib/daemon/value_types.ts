@@ -2,7 +2,9 @@
 import { formatAddress, parseAddress, type SocketAddress } from "../std/address.ts";
 import { FLAG, type Shape } from "../std/fields.ts";
 
-/** The type of a setting, in TOML and in other sources. Its readers return `undefined` for an invalid value. */
+/**
+ * The type of a setting, in TOML and in other sources. Its readers return `undefined` for an invalid value.
+ */
 export interface ValueType<T> extends Shape<T> {
   /** Follows the flag in the help. Empty if the flag takes no value. */
   readonly placeholder: string;

@@ -125,8 +125,9 @@ const ESCAPES: Readonly<Record<string, string>> = {
 };
 
 /**
- * Escapes text for element content and attribute values. @throws VirtxError `internal` for characters that
- * XML 1.0 §2.2 does not allow; the model's validation should have refused them
+ * Escapes text for element content and attribute values.
+ * @throws VirtxError `internal` for characters that XML 1.0 §2.2 does not allow; the model's validation
+ * should have refused them
  */
 export function escapeXml(text: string): string {
   // deno-lint-ignore no-control-regex -- control characters are what is looked for

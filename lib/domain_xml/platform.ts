@@ -41,8 +41,8 @@ export interface Platform {
 }
 
 /**
- * Reads domain XML that libvirt printed. @throws VirtxError `internal` if it is not well-formed or not a
- * `<domain>`
+ * Reads domain XML that libvirt printed.
+ * @throws VirtxError `internal` if it is not well-formed or not a `<domain>`
  */
 export function parsePlatform(xml: string): Platform {
   const domain = readXml(xml, "domain", "kept");

@@ -13,7 +13,9 @@ export function isStreamed(response: Response): boolean {
   return streamed.has(response);
 }
 
-/** The body that stays in memory until the client has read it. Undefined if the answer is small or a stream. */
+/**
+ * The body that stays in memory until the client has read it. Undefined if the answer is small or a stream.
+ */
 export function largeBodyOf(response: Response): LargeBody | undefined {
   return streamed.get(response);
 }

@@ -23,8 +23,8 @@ export class Connections implements AsyncDisposable {
   }
 
   /**
-   * Lends a connection to the caller alone, until it is returned with {@link give}. @throws VirtxError
-   * `unavailable`
+   * Lends a connection to the caller alone, until it is returned with {@link give}.
+   * @throws VirtxError `unavailable`
    */
   async take(): Promise<Connection> {
     if (this.#closed) throw libvirtAway("virtxd is ending");

@@ -203,8 +203,8 @@ export class Domain implements Disposable {
   }
 
   /**
-   * virDomainGetAutostart, virDomainGetAutostartOnce, virDomainHasManagedSaveImage, virDomainSnapshotNum, virDomainListAllCheckpoints. A
-   * driver that does not support one of them has nothing to store.
+   * virDomainGetAutostart, virDomainGetAutostartOnce, virDomainHasManagedSaveImage, virDomainSnapshotNum,
+   * virDomainListAllCheckpoints. A driver that does not support one of them has nothing to store.
    */
   async kept(): Promise<KeptState> {
     const autostart = new Int32Array(1);

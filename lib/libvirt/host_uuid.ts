@@ -10,16 +10,16 @@ export function configurationOf(daemon: string): string {
 }
 
 /**
- * The UUID in the text of a configuration file, or undefined if it has none. Of several lines the first counts
- * (virConfGetValue).
+ * The UUID in the text of a configuration file, or undefined if it has none. Of several lines the first
+ * counts (virConfGetValue).
  */
 export function configuredHostUuid(text: string): string | undefined {
   return /^[ \t]*host_uuid[ \t]*=[ \t]*(["'])(.*?)\1/m.exec(text)?.[2];
 }
 
 /**
- * The UUID in the text of a configuration file if it differs from the one that libvirt has now. It counts from
- * libvirt's next start.
+ * The UUID in the text of a configuration file if it differs from the one that libvirt has now. It counts
+ * from libvirt's next start.
  */
 export function pendingHostUuid(text: string, now: string): string | undefined {
   const plain = (uuid: string) => uuid.replaceAll("-", "").toLowerCase(); // libvirt accepts it so as well
@@ -28,8 +28,8 @@ export function pendingHostUuid(text: string, now: string): string | undefined {
 }
 
 /**
- * The command with which an administrator sets the UUID in a configuration file. It removes earlier lines, and
- * works even if the last line has no end.
+ * The command with which an administrator sets the UUID in a configuration file. It removes earlier lines,
+ * and works even if the last line has no end.
  */
 export function setHostUuid(uuid: string, path: string): string {
   return `sed -i -e '$a host_uuid = "${uuid}"' -e '/^[[:blank:]]*host_uuid/d' ${path}`;

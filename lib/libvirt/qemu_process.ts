@@ -82,8 +82,8 @@ function statusOf(libc: Libc, pid: number): string | undefined {
 }
 
 /**
- * Undefined also if the process ends while it is read. Other failures, as for want of descriptors, say nothing
- * about the process: a guest that counts as ended could be started a second time.
+ * Undefined also if the process ends while it is read. Other failures, as for want of descriptors, say
+ * nothing about the process: a guest that counts as ended could be started a second time.
  */
 function readIfAny(libc: Libc, path: string): string | undefined {
   try {

@@ -11,7 +11,9 @@ export interface User {
   /** For logs and operations: `local` on the unix socket, `anyone` without authentication, a token's name. */
   readonly name: string;
   readonly role: Role;
-  /** The VMs that the user may change, and the hosts that the user may see. Undefined if there is no limit. */
+  /**
+   * The VMs that the user may change, and the hosts that the user may see. Undefined if there is no limit.
+   */
   readonly scope?: VmScope | undefined;
 }
 

@@ -20,8 +20,8 @@ export interface PendingCall {
 export const OWN = "";
 
 /**
- * Calls of one kind. A limited number is open at a time; the others wait in order. Each file system inside the
- * storage can only take half of the places, so that one that hangs leaves some to the others.
+ * Calls of one kind. A limited number is open at a time; the others wait in order. Each file system inside
+ * the storage can only take half of the places, so that one that hangs leaves some to the others.
  *
  * The lane measures how long there has been no answer at all of each file system: any answer shows that it is
  * alive. Time only passes in {@link tick}, so a delay of the event loop does not look like a delay of the

@@ -32,7 +32,9 @@ import {
 
 /** Larger than any file of /proc or /sys that is read here. */
 const KERNEL_FILE_LIMIT = 16 << 20;
-/** struct dirent { ino_t d_ino; off_t d_off; unsigned short d_reclen; unsigned char d_type; char d_name[]; } */
+/**
+ * struct dirent { ino_t d_ino; off_t d_off; unsigned short d_reclen; unsigned char d_type; char d_name[]; }
+ */
 const DIRENT_NAME_OFFSET = 19;
 /** The fields to request. */
 const STATX_TOLD = STATX_BASIC | STATX_BTIME;
@@ -245,8 +247,8 @@ export class Libc implements Disposable {
   }
 
   /**
-   * The content of a regular file that has this many bytes. Undefined if it cannot be read, or has another size.
-   * Unlike Deno's own functions, this does not close the file on the thread of the caller.
+   * The content of a regular file that has this many bytes. Undefined if it cannot be read, or has another
+   * size. Unlike Deno's own functions, this does not close the file on the thread of the caller.
    */
   async readWhole(path: string, bytes: number): Promise<Uint8Array<ArrayBuffer> | undefined> {
     const { openOnPool, readOnPool, closeOnPool } = this.#library.symbols;

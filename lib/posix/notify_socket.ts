@@ -52,7 +52,9 @@ export class NotifySocket implements Disposable {
   }
 }
 
-/** Returns a struct sockaddr_un, see unix(7). An abstract address begins with NUL, and ends with its length. */
+/**
+ * Returns a struct sockaddr_un, see unix(7). An abstract address begins with NUL, and ends with its length.
+ */
 function socketAddress(address: string): Uint8Array<ArrayBuffer> {
   const name = new TextEncoder().encode(address.replace(/^@/, "\0"));
   const bytes = new Uint8Array(2 + name.length);

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-/** The kernel's number for each architecture (AUDIT_ARCH_…), and for socket(2) and io_uring_setup(2) there. */
+/**
+ * The kernel's number for each architecture (AUDIT_ARCH_…), and for socket(2) and io_uring_setup(2) there.
+ */
 const NUMBERS = {
   x86_64: { arch: 0xc000003e, socket: 41, ioUringSetup: 425 },
   aarch64: { arch: 0xc00000b7, socket: 198, ioUringSetup: 425 },
@@ -19,7 +21,9 @@ const X32 = 0x40000000;
  */
 export function withoutSockets(build: keyof typeof NUMBERS = Deno.build.arch): Uint8Array<ArrayBuffer> {
   const { arch, socket, ioUringSetup } = NUMBERS[build];
-  /** Operation, instructions to skip if the comparison is true, instructions to skip if it is false, operand. */
+  /**
+   * Operation, instructions to skip if the comparison is true, instructions to skip if it is false, operand.
+   */
   const instructions = [
     [LOAD, 0, 0, ARCH],
     [IF_EQUAL, 0, 5, arch],

@@ -19,8 +19,8 @@ const LOOKS: ReadonlySet<FileCall> = new Set([
   "fileSystem",
 ]);
 /**
- * How many of the isolate's 32 threads may wait for the storage. libvirt can hold up the other 30 (scheduler.ts), and
- * does if the disks of its guests are on the same storage.
+ * How many of the isolate's 32 threads may wait for the storage. libvirt can hold up the other 30
+ * (scheduler.ts), and does if the disks of its guests are on the same storage.
  */
 const PLACES = 2;
 /** If a look takes longer, the storage may hang. Then the others are left to the Worker. */
@@ -29,8 +29,9 @@ const SLOW_MS = 500;
 const IDLE_MS = 60_000;
 
 /**
- * A Worker for files that only exists while it is needed, because it takes 10 MiB. At rest, the daemon only looks
- * at the storage now and then. A few threads of this isolate do that, as long as the storage answers quickly.
+ * A Worker for files that only exists while it is needed, because it takes 10 MiB. At rest, the daemon only
+ * looks at the storage now and then. A few threads of this isolate do that, as long as the storage answers
+ * quickly.
  */
 export class ThriftyWorker implements FilesPort {
   onmessage: FilesPort["onmessage"] = null;

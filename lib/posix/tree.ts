@@ -15,7 +15,8 @@ export class Tree {
   constructor(readonly root: string, readonly files: Files) {}
 
   /**
-   * The absolute path of a name in the tree. @throws PosixError EINVAL unless the name is plain, like `a/b/c`
+   * The absolute path of a name in the tree.
+   * @throws PosixError EINVAL unless the name is plain, like `a/b/c`
    */
   at(name: string): string {
     for (const part of name.split("/")) {
@@ -55,8 +56,8 @@ export class Tree {
   }
 
   /**
-   * The names of the directories in a directory of the tree, or none if it does not exist. @throws like
-   * {@link missing}
+   * The names of the directories in a directory of the tree, or none if it does not exist.
+   * @throws like {@link missing}
    */
   async directories(directory: string): Promise<string[]> {
     if ((await this.missing(directory)).length > 0) return [];
@@ -64,8 +65,8 @@ export class Tree {
   }
 
   /**
-   * Creates a directory of the tree durably, with its missing parents but without the root. @throws like
-   * {@link missing}
+   * Creates a directory of the tree durably, with its missing parents but without the root.
+   * @throws like {@link missing}
    */
   async make(directory: string, mode: number): Promise<void> {
     for (const name of await this.missing(directory)) await this.files.mkdir(this.at(name), mode);

@@ -214,8 +214,8 @@ export class Registry {
   }
 
   /**
-   * Yields the definitions of all other hosts, to find out what they name. Those that disappear in the meantime
-   * are left out. One file that is damaged does not keep the others from being read.
+   * Yields the definitions of all other hosts, to find out what they name. Those that disappear in the
+   * meantime are left out. One file that is damaged does not keep the others from being read.
    */
   async *ofOthers(): AsyncGenerator<RecordedDefinition> {
     const { tree, hostUuid } = this.#o;
@@ -234,8 +234,8 @@ export class Registry {
   }
 
   /**
-   * Returns a definition to find out what it names. It need not be text in UTF-8. One that is too large for libvirt
-   * counts as missing.
+   * Returns a definition to find out what it names. It need not be text in UTF-8. One that is too large for
+   * libvirt counts as missing.
    */
   async skim(uuid: string): Promise<string | undefined> {
     try {

@@ -41,10 +41,10 @@ const MAX_WAITING_EVENTS = 8_192;
 const MAX_WAITING_BYTES = 8 << 20;
 
 /**
- * This host's Serf agent, accessed by its RPC (protocol.md §2; agents 0.8.2 to 0.10.2). Errors are {@link
- * VirtxError}s whose message begins with the failed action and ends with the reason: `unavailable` (the agent
- * is away; with `retryAfterS`), `timeout` (no answer; the command may still take effect), or `refused` (with
- * the agent's reason).
+ * This host's Serf agent, accessed by its RPC (protocol.md §2; agents 0.8.2 to 0.10.2). Errors are
+ * {@link VirtxError}s whose message begins with the failed action and ends with the reason: `unavailable`
+ * (the agent is away; with `retryAfterS`), `timeout` (no answer; the command may still take effect), or
+ * `refused` (with the agent's reason).
  */
 export class SerfAgent implements AsyncDisposable {
   /**

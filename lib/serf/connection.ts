@@ -91,8 +91,8 @@ export class Connection implements AsyncDisposable {
   }
 
   /**
-   * Subscribes to all events. They are stored until {@link flow} is called. @throws the errors of {@link
-   * call}
+   * Subscribes to all events. They are stored until {@link flow} is called.
+   * @throws the errors of {@link call}
    */
   async subscribe(): Promise<void> {
     this.#streamSeq = this.#lastSeq + 1;

@@ -45,8 +45,8 @@ export type SerfEvent =
   | { readonly kind: "disconnected"; readonly reason: string };
 
 /**
- * Reads a record of the stream. Undefined for queries, which virtxd does not use. @throws VirtxError
- * `invalid`
+ * Reads a record of the stream. Undefined for queries, which virtxd does not use.
+ * @throws VirtxError `invalid`
  */
 export function parseEvent(record: unknown): StreamedEvent | undefined {
   const fields = structOf(record, "an event");

@@ -45,7 +45,8 @@ export class Link implements AsyncDisposable {
   }
 
   /**
-   * Connects for the first time. @throws VirtxError `unavailable`, or the signal's reason if it aborts first
+   * Connects for the first time.
+   * @throws VirtxError `unavailable`, or the signal's reason if it aborts first
    */
   async connect(signal: AbortSignal | undefined): Promise<void> {
     signal?.throwIfAborted();

@@ -19,8 +19,8 @@ export const UNIT_MARK = "# Written by virtxd init, which replaces this file.";
  * anywhere, and mounts that come and go below /vms. virtxd sets the umask itself for what others read.
  * CAP_KILL is for QEMUs that libvirt does not end.
  *
- * A start may take long, as the first one unpacks the runtime. It is repeated for ever, since what it fails for,
- * such as libvirt, may come back after hours. Memory dumps are left out, because they would have keys.
+ * A start may take long, as the first one unpacks the runtime. It is repeated for ever, since what it fails
+ * for, such as libvirt, may come back after hours. Memory dumps are left out, because they would have keys.
  * @param program the full path of the executable
  * @param o.isAlone whether the host is in no cluster. Then nothing may start Serf, which would have no key.
  */

@@ -123,8 +123,8 @@ function cannotStart(service: string): VirtxError {
 }
 
 /**
- * Waits for the end of the old process, but not until the new one is ready: virtxd may need hosts that change at
- * the same time, and tries again if something is missing. Returns whether it succeeded.
+ * Waits for the end of the old process, but not until the new one is ready: virtxd may need hosts that change
+ * at the same time, and tries again if something is missing. Returns whether it succeeded.
  */
 async function restart(service: string): Promise<boolean> {
   return await systemctl("stop", service) && await systemctl("start", "--no-block", service);

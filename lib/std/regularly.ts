@@ -13,9 +13,9 @@ let timer: ReturnType<typeof setInterval> | undefined;
 let beats = 0;
 
 /**
- * Runs a task periodically until disposed, the first time within one period. All tasks share one timer, so that
- * those that are due together wake the process up once: at rest, that is most of what it does. They do not keep
- * the process alive.
+ * Runs a task periodically until disposed, the first time within one period. All tasks share one timer, so
+ * that those that are due together wake the process up once: at rest, that is most of what it does. They do
+ * not keep the process alive.
  *
  * @param ms the period. One that is no multiple of {@link BEAT_MS} has a timer of its own
  */

@@ -74,8 +74,8 @@ export class ImageReach {
   }
 
   /**
-   * The backing file that the header of an image names, with the path that libvirt builds. Undefined if there is
-   * none below /vms/ds.
+   * The backing file that the header of an image names, with the path that libvirt builds. Undefined if there
+   * is none below /vms/ds.
    * @param file the image, without symbolic links
    */
   async #baseOf(path: string, file: string): Promise<ReachedFile | undefined> {
@@ -116,7 +116,9 @@ export class ImageReach {
   }
 }
 
-/** QEMU writes this instead of a path if it was given options, also if these say no more than the path does. */
+/**
+ * QEMU writes this instead of a path if it was given options, also if these say no more than the path does.
+ */
 const PATH_AS_JSON =
   /^json:\{"driver": ?"(?:raw|qcow2)", ?"file": ?\{"driver": ?"file", ?"filename": ?"(\/[^"\\]+)"\}\}$/;
 

@@ -27,8 +27,8 @@ export interface PoolsOptions {
  * nothing below it, until an administrator removes the record.
  *
  * A file system that several hosts can use has an id, which is recorded as well. Where another one is mounted
- * in its place, the same paths are other files, so no VM of that host may use them. File systems that only one
- * host can use differ anyway. Beside the id is the path at which all hosts have to mount the file system:
+ * in its place, the same paths are other files, so no VM of that host may use them. File systems that only
+ * one host can use differ anyway. Beside the id is the path at which all hosts have to mount the file system:
  * otherwise one file has two paths, and two VMs could get it.
  */
 export class Pools {
@@ -78,9 +78,9 @@ export class Pools {
   }
 
   /**
-   * Makes sure that all hosts have the files of a path's file system by the same paths. It must not be mounted
-   * inside another one below /vms/ds: a host with only one of them would find other files there. And other
-   * hosts must not have it at another place.
+   * Makes sure that all hosts have the files of a path's file system by the same paths. It must not be
+   * mounted inside another one below /vms/ds: a host with only one of them would find other files there. And
+   * other hosts must not have it at another place.
    * @throws VirtxError storage
    */
   async requireOnePlace(path: string): Promise<void> {

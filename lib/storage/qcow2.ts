@@ -101,8 +101,8 @@ export function hasDataFile(start: Uint8Array<ArrayBuffer>): boolean {
 /**
  * The reference to the backing file as it is in the header: a path, a URL, or options as JSON. Undefined if
  * there is none. It ends at the first zero byte, as for QEMU and libvirt.
- * @throws VirtxError invalid: the reference is not within these bytes, or not in UTF-8, so that no file could be
- *   found by it here
+ * @throws VirtxError invalid: the reference is not within these bytes, or not in UTF-8, so that no file could
+ * be found by it here
  */
 export function backingReference(start: Uint8Array<ArrayBuffer>): string | undefined {
   const view = new DataView(start.buffer, start.byteOffset, start.byteLength);

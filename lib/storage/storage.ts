@@ -286,8 +286,9 @@ export class Storage {
   }
 
   /**
-   * Finds those of the other paths that lead to the file of one of the paths, by links, mounts or loop devices,
-   * including those of this host alone, or to its LUN or a part of that. Paths that lead nowhere are left out.
+   * Finds those of the other paths that lead to the file of one of the paths, by links, mounts or loop
+   * devices, including those of this host alone, or to its LUN or a part of that. Paths that lead nowhere are
+   * left out.
    *
    * Shared file systems that have none of the paths are not asked: they cannot have the file either, and if
    * one of them hangs, that must not keep VMs on others from changes.
@@ -327,8 +328,8 @@ export class Storage {
 
   /**
    * The path below /vms/ds by which other hosts know a file that has another path on this host, by links,
-   * mounts or a loop device. Undefined if it is not there. Other shared file systems are not asked, since they
-   * may hang.
+   * mounts or a loop device. Undefined if it is not there. Other shared file systems are not asked, since
+   * they may hang.
    */
   async commonPath(name: string): Promise<string | undefined> {
     const path = this.#devices.backingFile(name) ?? name;
@@ -342,7 +343,10 @@ export class Storage {
     });
   }
 
-  /** When a file was last written to, in UTC milliseconds on the clock of the storage. Undefined if it is gone. */
+  /**
+   * When a file was last written to, in UTC milliseconds on the clock of the storage. Undefined if it is
+   * gone.
+   */
   async modifiedAt(path: string): Promise<number | undefined> {
     const what = `Cannot tell when "${path}" was written to`;
     return (await onStorage(what, () => this.#files.lstat(this.#at(path))))?.modifiedAt;

@@ -34,7 +34,9 @@ export function atMost(name: string, value: number, unit: string, most: number):
   return { name, value, unit, target: `≤ ${most} ${unit}`, ok: value <= most };
 }
 
-/** The row with the median of the values. With an even number of rows, the greater of the two in the middle. */
+/**
+ * The row with the median of the values. With an even number of rows, the greater of the two in the middle.
+ */
 export function medianRow(rows: readonly BenchRow[]): BenchRow {
   const sorted = rows.toSorted((a, b) => a.value - b.value);
   const row = sorted[Math.floor(sorted.length / 2)];

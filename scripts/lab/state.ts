@@ -89,16 +89,16 @@ export async function writeLab(record: LabRecord): Promise<void> {
 }
 
 /**
- * Ensures that only one script at a time changes a lab, whether it exists already or not. Its directory exists
- * from then on. Whoever also needs {@link lockLabs} takes this lock first.
+ * Ensures that only one script at a time changes a lab, whether it exists already or not. Its directory
+ * exists from then on. Whoever also needs {@link lockLabs} takes this lock first.
  */
 export async function lockLab(name: string): Promise<Disposable> {
   return await lockDirectory(labDirectory(name));
 }
 
 /**
- * Ensures that only one script at a time chooses a subnet or removes a lab's files on this machine. On release,
- * the directory of all labs is removed if there is no lab left.
+ * Ensures that only one script at a time chooses a subnet or removes a lab's files on this machine. On
+ * release, the directory of all labs is removed if there is no lab left.
  */
 export async function lockLabs(): Promise<AsyncDisposable> {
   const file = await lockDirectory(BASE);
@@ -106,8 +106,8 @@ export async function lockLabs(): Promise<AsyncDisposable> {
 }
 
 /**
- * Locks a directory with flock(2), and creates it if necessary. The kernel releases the lock however the script
- * ends.
+ * Locks a directory with flock(2), and creates it if necessary. The kernel releases the lock however the
+ * script ends.
  */
 async function lockDirectory(path: string): Promise<Deno.FsFile> {
   for (;;) {

@@ -18,7 +18,9 @@ export function failuresIn(transcript: string): string {
   return lines.slice(errors + 1, end === -1 ? undefined : end).slice(0, MOST_LINES).join("\n").trim();
 }
 
-/** The maximum numbers of lines and columns of {@link summary}, because some tools only show the end of a log. */
+/**
+ * The maximum numbers of lines and columns of {@link summary}, because some tools only show the end of a log.
+ */
 const SUMMARY_LINES = 24;
 const SUMMARY_COLUMNS = 200;
 
@@ -54,7 +56,9 @@ function withoutStack(lines: readonly string[]): readonly string[] {
   return lines.filter((line, at) => !/^\s*$|^\s+at /.test(line) && !isCaret(line) && !isCaret(lines[at + 1]));
 }
 
-/** The first and the last lines: an error begins with what it is, and the output of a program ends with it. */
+/**
+ * The first and the last lines: an error begins with what it is, and the output of a program ends with it.
+ */
 function shortened(lines: readonly string[], room: number): readonly string[] {
   if (lines.length <= room) return lines;
   const first = Math.max(2, Math.floor(room / 3));

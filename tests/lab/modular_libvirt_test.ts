@@ -8,8 +8,8 @@ import { TestLab } from "./support/test_lab.ts";
 const TIMEOUT_MS = 240_000;
 
 /**
- * Has libvirt of a host a daemon for each driver, as it is on Fedora and openSUSE. Debian has no such daemons:
- * there libvirtd plays them, see scripts/lab/systemctl.sh.
+ * Has libvirt of a host a daemon for each driver, as it is on Fedora and openSUSE. Debian has no such
+ * daemons: there libvirtd plays them, see scripts/lab/systemctl.sh.
  */
 const MODULAR = `cd /etc/libvirt
 systemctl stop libvirtd

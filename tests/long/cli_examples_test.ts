@@ -44,7 +44,9 @@ const PREPARATIONS: Readonly<Record<string, readonly string[]>> = {
   ],
 };
 
-/** Additional arguments for the examples of commands that run until they are interrupted, or ask questions. */
+/**
+ * Additional arguments for the examples of commands that run until they are interrupted, or ask questions.
+ */
 const ENDINGS: Readonly<Record<string, string>> = {
   "vm watch": " --timeout 5s",
   "host top": " --once",

@@ -22,7 +22,9 @@ Deno.test("a migration ends when it is aborted, or by the measures that are allo
     await web.begin(other(), { bandwidth: 16, ...options }, other());
     return await web.followed(other());
   };
-  /** Migrates so slowly that any guest writes too fast, until a report matches. Then the migration may end. */
+  /**
+   * Migrates so slowly that any guest writes too fast, until a report matches. Then the migration may end.
+   */
   const hurried = async (
     convergence: VmMigrateOptions["convergence"],
     isTold: (progress: MigrationInfo["progress"]) => boolean,

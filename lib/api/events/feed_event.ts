@@ -23,7 +23,9 @@ export interface FeedEvent {
   readonly type: EventType | "resync";
   /** The VM that it is about, if any. */
   readonly vm: string | undefined;
-  /** The host that it is about, or that has the VM or carries out the operation. Undefined if there is none. */
+  /**
+   * The host that it is about, or that has the VM or carries out the operation. Undefined if there is none.
+   */
   readonly host: string | undefined;
   /** Whether it is an operation of another host, or says that such operations are missing. */
   readonly isRelayed?: boolean;

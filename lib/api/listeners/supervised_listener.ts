@@ -51,8 +51,8 @@ export interface OpenListener {
   /** Why clients can no longer reach it, or undefined if they can. */
   lost?(): string | undefined;
   /**
-   * Whether a second listener can be opened at this address before this one is closed. New connections then go
-   * to the second one.
+   * Whether a second listener can be opened at this address before this one is closed. New connections then
+   * go to the second one.
    */
   readonly sharesAddress: boolean;
   /** Whether one that is opened now would be different, although this one works. */

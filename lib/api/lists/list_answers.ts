@@ -19,7 +19,9 @@ export interface ListSource<Query, Entry extends { readonly uuid: string }> {
   readonly path: string;
   /** A number that grows whenever an answer may change. */
   readonly version: () => number;
-  /** A number that grows whenever the parts that {@link complete} adds have changed and must be shown at once. */
+  /**
+   * A number that grows whenever the parts that {@link complete} adds have changed and must be shown at once.
+   */
   readonly completionVersion: () => number;
   readonly search: (query: Query) => Page<Entry>;
   /** The JSON of an item without what {@link complete} adds. */

@@ -23,8 +23,8 @@ export interface MemberFacts {
 export type MemberOf = (host: string) => MemberFacts;
 
 /**
- * The items of lists as JSON that still lacks its end. {@link completeVm} and {@link completeHost} add how fresh
- * the item is, which changes while the entry stays the same.
+ * The items of lists as JSON that still lacks its end. {@link completeVm} and {@link completeHost} add how
+ * fresh the item is, which changes while the entry stays the same.
  */
 
 /** @param wanted the custom field to show; by default the first one */

@@ -146,7 +146,8 @@ export class Forwarder {
 }
 
 /**
- * Checks that the user may see something of the host. Its VM can have moved there since the request was checked.
+ * Checks that the user may see something of the host. Its VM can have moved there since the request was
+ * checked.
  * @throws VirtxError denied
  */
 function requireVisible({ principal }: Pick<Exchange, "principal">, host: string): void {
@@ -155,8 +156,8 @@ function requireVisible({ principal }: Pick<Exchange, "principal">, host: string
 }
 
 /**
- * The prototype would ignore what it does not know, and carry the request out. @throws VirtxError
- * prototype_host
+ * The prototype would ignore what it does not know, and carry the request out.
+ * @throws VirtxError prototype_host
  */
 function requireKnownToPrototype({ url, headers }: Request, { name }: Peer, what: string): void {
   if (new URL(url).searchParams.get("dry_run") === "true") {

@@ -37,8 +37,8 @@ interface OpenChange {
 }
 
 /**
- * Keeps the VMs of a token within its limits, as far as this host knows them. What a change adds counts from its
- * beginning, but only on this host, and only until it is answered. So changes at several hosts, or in the
+ * Keeps the VMs of a token within its limits, as far as this host knows them. What a change adds counts from
+ * its beginning, but only on this host, and only until it is answered. So changes at several hosts, or in the
  * background, can exceed a limit together. No VM can be started then.
  */
 export class TokenLimits {

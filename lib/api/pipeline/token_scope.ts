@@ -17,8 +17,8 @@ export interface KnownObjects {
 }
 
 /**
- * Checks that a user whose token is limited changes only the VMs that it is for, and makes none that would not
- * be among them. If it is for certain hosts, nothing of others can be seen. Only the host that receives a
+ * Checks that a user whose token is limited changes only the VMs that it is for, and makes none that would
+ * not be among them. If it is for certain hosts, nothing of others can be seen. Only the host that receives a
  * request checks this.
  *
  * @returns what to wait for, or undefined if it is decided

@@ -63,8 +63,8 @@ const STATE_KEYS: ReadonlyMap<string, string> = new Map([
 ]);
 
 /**
- * The query for "state=running,name=web,custom.owner=me". A filter that the query cannot have beside another one
- * is refused: without it, the command would change more VMs than are meant.
+ * The query for "state=running,name=web,custom.owner=me". A filter that the query cannot have beside another
+ * one is refused: without it, the command would change more VMs than are meant.
  */
 function parseSelector(selector: string, hostNamed: (ref: string) => string): Query {
   const query: Record<string, string> = {};

@@ -88,8 +88,8 @@ async function edited(context: Context, def: Vmdef, format: Format): Promise<Vmd
 }
 
 /**
- * Writes a new file for the user alone, and returns its path. The variables that name directories for that may
- * be those of another user, as after su(1).
+ * Writes a new file for the user alone, and returns its path. The variables that name directories for that
+ * may be those of another user, as after su(1).
  */
 function createTemporary(files: UserFiles, { env }: Context, name: string, text: string): string {
   for (const directory of [env("XDG_RUNTIME_DIR"), env("TMPDIR")]) {

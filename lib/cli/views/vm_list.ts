@@ -8,8 +8,8 @@ import { runstateStyle } from "./states.ts";
 
 /**
  * VMs as `vm list` prints them.
- * @param o.why why I/O errors have paused guests, by UUID. Undefined if nobody has asked. The table only has it
- * if there are such guests.
+ * @param o.why why I/O errors have paused guests, by UUID. Undefined if nobody has asked. The table only has
+ * it if there are such guests.
  */
 export function vmListView(
   o: {

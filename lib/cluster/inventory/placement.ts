@@ -40,8 +40,8 @@ export function isOverloaded(load: number): boolean {
 
 /**
  * The hosts to ask, the emptiest first: active, without conditions, of the right architecture, and with
- * enough memory as far as is known. Each decides for itself with its own figures. Then {@link
- * compareVerdicts} chooses.
+ * enough memory as far as is known. Each decides for itself with its own figures. Then
+ * {@link compareVerdicts} chooses.
  */
 export function candidates(
   hosts: Iterable<HostEntry>,

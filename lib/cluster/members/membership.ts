@@ -58,8 +58,8 @@ export class Membership implements Disposable {
   }
 
   /**
-   * Sets the tags, reads the members, and follows the agent until disposed. @throws VirtxError the errors of
-   * the agent
+   * Sets the tags, reads the members, and follows the agent until disposed.
+   * @throws VirtxError the errors of the agent
    */
   async join(): Promise<void> {
     const { serf, self, members, timers, log } = this.#o;

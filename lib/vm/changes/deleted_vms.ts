@@ -82,7 +82,8 @@ export class DeletedVms implements TrashUseCases {
     let vm = "";
     const attempt = crypto.randomUUID();
     let reclaimed: readonly string[] = [];
-    // Another VM may name one of the paths. It must not start between the return of the file and the definition.
+    // Another VM may name one of the paths. It must not start between the return of the file and the
+    // definition.
     const prepare = async (info: TrashInfo, free: readonly string[]) => {
       if (info.xml === undefined || await this.#hostOf(info) !== undefined) return;
       reclaimed = free.filter((path) => path !== variablesPath(info.vm));

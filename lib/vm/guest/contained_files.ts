@@ -14,8 +14,8 @@ export interface ContainedFilesOptions {
 }
 
 /**
- * Makes sure that the files of a VM on the shared storage do not lead to files of this host. Others can change
- * that at any time.
+ * Makes sure that the files of a VM on the shared storage do not lead to files of this host. Others can
+ * change that at any time.
  * @param what could not be done otherwise, such as `Cannot start VM "web"`
  * @throws VirtxError conflict, invalid: see {@link ImageReach.requireContained}
  */

@@ -36,8 +36,8 @@ export interface ImageLocksOptions {
 }
 
 /**
- * QEMU locks the images of a guest. When a host loses its power, the storage keeps its locks until their lease
- * has run out (RFC 8881 §8.4.3). Until then, the guest cannot start elsewhere.
+ * QEMU locks the images of a guest. When a host loses its power, the storage keeps its locks until their
+ * lease has run out (RFC 8881 §8.4.3). Until then, the guest cannot start elsewhere.
  */
 export class ImageLocks {
   readonly #o: ImageLocksOptions;

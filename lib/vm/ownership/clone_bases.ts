@@ -56,9 +56,9 @@ export class CloneBases {
   }
 
   /**
-   * Brings this host's record up to date. Only images of VMs that have changed or run are looked at. While the
-   * backing files of some images are unknown, nothing is taken out of the record: one that is too many costs a
-   * look, and one that is missing may cost the clones.
+   * Brings this host's record up to date. Only images of VMs that have changed or run are looked at. While
+   * the backing files of some images are unknown, nothing is taken out of the record: one that is too many
+   * costs a look, and one that is missing may cost the clones.
    */
   async tell(): Promise<void> {
     const { monitor, records, storage } = this.#o;

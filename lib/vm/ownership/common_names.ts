@@ -7,9 +7,9 @@ import { DiskPaths } from "./disk_paths.ts";
 import { isCommon } from "./registered_disks.ts";
 
 /**
- * Finds the disks below /vms/ds that a VM of this host has by names which mean nothing to other hosts: by links
- * and mounts outside of the storage, by loop devices, and as volumes of libvirt's storage pools. virtxd gives
- * its own VMs no such names, but other tools do.
+ * Finds the disks below /vms/ds that a VM of this host has by names which mean nothing to other hosts: by
+ * links and mounts outside of the storage, by loop devices, and as volumes of libvirt's storage pools. virtxd
+ * gives its own VMs no such names, but other tools do.
  *
  * @returns their paths below /vms/ds, with their use; none if the definition cannot be read
  * @throws VirtxError that cannot be found out now

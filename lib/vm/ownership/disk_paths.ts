@@ -6,8 +6,8 @@ import { VirtxError } from "../../model/error.ts";
 
 /**
  * Finds the paths of disks in definitions. Tools such as Terraform do not write a path, but a volume of a
- * storage pool, which can have another directory on each host. Each pool is looked up once, so use a new object
- * for each task.
+ * storage pool, which can have another directory on each host. Each pool is looked up once, so use a new
+ * object for each task.
  */
 export class DiskPaths {
   readonly #hypervisor: Pick<Hypervisor, "poolDirectory">;
@@ -42,8 +42,8 @@ export class DiskPaths {
   }
 
   /**
-   * The paths by which a disk may be one of the wanted ones. If this host does not have its pool, or if the pool
-   * hangs, only the name of the volume is known: VMs with other disks must not be kept from changes.
+   * The paths by which a disk may be one of the wanted ones. If this host does not have its pool, or if the
+   * pool hangs, only the name of the volume is known: VMs with other disks must not be kept from changes.
    */
   async candidates(
     source: UsedDisk["source"],

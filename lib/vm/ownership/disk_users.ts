@@ -10,8 +10,8 @@ import type { LinkedClones } from "./linked_clones.ts";
 export interface HeldDisk {
   readonly path: string;
   /**
-   * base: it is the backing file of an image of the VM. perhaps: it may be one, or a disk of the VM, but an image
-   * cannot be read, or only another host knows where it is.
+   * base: it is the backing file of an image of the VM. perhaps: it may be one, or a disk of the VM, but an
+   * image cannot be read, or only another host knows where it is.
    */
   readonly use: DiskUse | "base" | "perhaps";
   /** See {@link UsedDisk}. */

@@ -58,8 +58,8 @@ export class LinkedClones {
   }
 
   /**
-   * Warnings about images that were in the trash, where they do not protect their backing files: those that have
-   * changed or gone since. A change may only be one of the file's times.
+   * Warnings about images that were in the trash, where they do not protect their backing files: those that
+   * have changed or gone since. A change may only be one of the file's times.
    * @param since UTC milliseconds
    */
   async damages(images: readonly string[], since: number): Promise<readonly string[]> {

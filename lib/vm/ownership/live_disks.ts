@@ -37,8 +37,8 @@ interface Told {
  * Tells other hosts which disks the VMs of this host have that their definitions do not tell, so that nobody
  * else takes or deletes them: those that `virsh attach-disk --live` gives to guests, and those that have
  * another name on this host ({@link commonNames}). Such a VM's live XML is put beside the registry as long as
- * it, or its saved memory, has the disks, and stays there while this host is away. Since other hosts may see a
- * new file late, the disks are also recorded as the VM's.
+ * it, or its saved memory, has the disks, and stays there while this host is away. Since other hosts may see
+ * a new file late, the disks are also recorded as the VM's.
  *
  * virsh asks nobody. So another VM may have the disk already, which can only be reported.
  */

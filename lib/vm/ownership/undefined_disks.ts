@@ -23,8 +23,8 @@ export async function* undefinedVms(
 }
 
 /**
- * Reads the disks of the {@link undefinedVms}. Other VMs may use them, because an administrator may have given
- * up such a VM; but they are not deleted, and the backing files of their images stay as they are.
+ * Reads the disks of the {@link undefinedVms}. Other VMs may use them, because an administrator may have
+ * given up such a VM; but they are not deleted, and the backing files of their images stay as they are.
  */
 export class UndefinedDisks implements DiskHolders {
   readonly #o: { readonly registry: Registry; readonly monitor: HostMonitor };

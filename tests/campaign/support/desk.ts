@@ -119,7 +119,10 @@ export class Desk {
     return act.outcome;
   }
 
-  /** Does something with an entry of the trash. @param choose gets the number of entries, and returns an index */
+  /**
+   * Does something with an entry of the trash.
+   * @param choose gets the number of entries, and returns an index
+   */
   async trash(what: "restore" | "empty", choose: (count: number) => number): Promise<Outcome> {
     const list = await ask(this.#api, "GET", "/trash");
     const { items = [] } = list.body as {

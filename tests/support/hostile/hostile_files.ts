@@ -61,7 +61,9 @@ export async function tryHostileJournalFiles(count: number): Promise<void> {
   }
 }
 
-/** Damages the list of who has access. Nobody gets in by that, nobody is kept out, and the list is repaired. */
+/**
+ * Damages the list of who has access. Nobody gets in by that, nobody is kept out, and the list is repaired.
+ */
 export async function tryHostileTokenFiles(count: number): Promise<void> {
   await using hosts = await AccessHosts.create();
   await using signer = await hosts.open({ isSigner: true, readMs: HOUR_MS });

@@ -15,7 +15,10 @@ const CONTEXT: DomainContext = {
   capabilities: undefined,
 };
 
-/** Sends definitions with hostile texts to the API, and has libvirt's test driver validate and keep the others. */
+/**
+ * Sends definitions with hostile texts to the API, and has libvirt's test driver validate and keep the
+ * others.
+ */
 export async function tryHostileTexts(count: number): Promise<{ refused: number; kept: number }> {
   await using hypervisor = await Hypervisor.open({ uri: "test:///default", log: silentLogger });
   const api = apiFixture();

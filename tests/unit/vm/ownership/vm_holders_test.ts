@@ -42,7 +42,9 @@ const NOTHING_KEPT = {
     }),
 };
 
-/** A host with a VM, and another host, alive or not, which has the VM according to a record of an hour ago. */
+/**
+ * A host with a VM, and another host, alive or not, which has the VM according to a record of an hour ago.
+ */
 async function withVmOfOther(alive: boolean, fault?: string) {
   const peers = new ScriptedPeers();
   if (alive) peers.addresses.set(OTHER_HOST, "192.0.2.2");
