@@ -299,7 +299,7 @@ Deno.test("a host that was removed, and has missed a new authority, does not bri
   for (const { health } of [removed, back]) {
     await eventually("the list to be refused", () => health.conditions.length > 0);
   }
-  await delay(20 * READ_MS);
+  await delay(20 * READ_MS); // nothing may happen while all hosts read the list again and again
   assert.deepEqual(signer.lines.filter(({ level }) => level === "error"), []);
   const tree = new Tree(hosts.dir.path, new LocalFiles());
   assert.ok(await wasRemoved(tree, back.credentials.current));

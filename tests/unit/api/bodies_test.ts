@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { fileURLToPath } from "node:url";
 import { type BodyOptions, BodyReader } from "../../../lib/http/body.ts";
-import { BodyBudget } from "../../../lib/http/body_budget.ts";
+import { BodyBudget, type BodyShare } from "../../../lib/http/body_budget.ts";
 import { HttpError } from "../../../lib/http/problem.ts";
 import { Listeners } from "../../../lib/api/listeners/listen.ts";
 import { VirtxError } from "../../../lib/model/error.ts";
@@ -30,12 +30,28 @@ function request(body: ReadableStream<Uint8Array>): Request {
   });
 }
 
-/** A body that begins with this number of spaces, and then sends nothing until it is cancelled. */
-function standing(bytes: number, cancelled?: () => void): ReadableStream<Uint8Array> {
-  return new ReadableStream({
+/**
+ * A body that begins with this number of spaces, and then sends nothing until it is cancelled. `taken`
+ * resolves when the reader has stored the spaces and asks for more.
+ */
+function standing(bytes: number, cancelled?: () => void) {
+  const { promise: taken, resolve } = Promise.withResolvers<void>();
+  const body = new ReadableStream<Uint8Array>({
     start: (controller) => controller.enqueue(new Uint8Array(bytes).fill(0x20)),
+    pull: () => resolve(),
     ...(cancelled && { cancel: cancelled }),
-  });
+  }, { highWaterMark: 0 });
+  return { body, taken };
+}
+
+/** A budget that tells whether the server has begun to read a body. */
+class WatchedBudget extends BodyBudget {
+  isUsed = false;
+
+  override share(giveUp: (reason: VirtxError) => void): BodyShare {
+    this.isUsed = true;
+    return super.share(giveUp);
+  }
 }
 
 function isUnavailable(error: unknown): boolean {
@@ -74,11 +90,12 @@ for (
 }
 
 Deno.test("a client that hangs up in its body is no defect, but one line at level info", async () => {
-  await using api = await serve({});
+  const budget = new WatchedBudget();
+  await using api = await serve({ budget });
   {
     using connection = await Deno.connect({ port: api.port });
     await connection.write(new TextEncoder().encode(`${HEAD}Content-Length: 100\r\n\r\n{"vm`));
-    await new Promise((resolve) => setTimeout(resolve, 50));
+    await until("the body to be read", () => budget.isUsed || undefined, 60_000);
   }
   const line = await until("the log line", () => api.lines[0], 60_000);
   assert.deepEqual([line.level, line.message], ["info", "request refused"]);
@@ -87,13 +104,12 @@ Deno.test("a client that hangs up in its body is no defect, but one line at leve
 });
 
 Deno.test("quick clients get in while slow ones hold all the memory for bodies, and those are given up", async () => {
-  const budget = new BodyBudget({ totalBytes: 1_000_000, slowMs: 100 });
+  const budget = new BodyBudget({ totalBytes: 1_000_000, slowMs: 0 }); // each unfinished body counts as slow
   const bodies = new BodyReader({ budget });
   let cancelled = 0;
-  const slow = [300_000, 300_000, 300_000].map((bytes) =>
-    bodies.json(request(standing(bytes, () => cancelled++))).catch((error: unknown) => error)
-  );
-  await new Promise((resolve) => setTimeout(resolve, 200));
+  const begun = [300_000, 300_000, 300_000].map((bytes) => standing(bytes, () => cancelled++));
+  const slow = begun.map(({ body }) => bodies.json(request(body)).catch((error: unknown) => error));
+  await Promise.all(begun.map(({ taken }) => taken));
   const text = JSON.stringify("x".repeat(400_000));
   const quick = await bodies.json(new Request(request(new Blob([text]).stream())));
   assert.equal(quick.bytes.length, text.length);
@@ -104,9 +120,10 @@ Deno.test("quick clients get in while slow ones hold all the memory for bodies, 
 Deno.test("if all clients are quick, one for which there is no memory is told to try again later", async () => {
   const budget = new BodyBudget({ totalBytes: 1_000_000, slowMs: 60_000 });
   const bodies = new BodyReader({ budget, stallMs: 100 });
-  const first = bodies.json(request(standing(900_000))).catch((error: unknown) => error);
-  await new Promise((resolve) => setTimeout(resolve, 10));
-  await assert.rejects(bodies.json(request(standing(200_000))), isUnavailable);
+  const { body, taken } = standing(900_000);
+  const first = bodies.json(request(body)).catch((error: unknown) => error);
+  await taken;
+  await assert.rejects(bodies.json(request(standing(200_000).body)), isUnavailable);
   const error = await first;
   assert.ok(error instanceof HttpError && error.kind === "body_too_slow", String(error));
   // Both have given back what they had.

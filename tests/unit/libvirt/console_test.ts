@@ -137,7 +137,15 @@ Deno.test("input that libvirt does not take ends the console instead of piling u
   let ended = false;
   inBackground(opened.console.ended.then(() => ended = true));
   // More than the socket holds, in messages as long as they get, so that sending waits.
-  while (!ended) await opened.console.write(bytes("x".repeat(4_096)));
+  await until(
+    "the console to end",
+    async () => {
+      await opened.console.write(bytes("x".repeat(4_096)));
+      return ended || undefined;
+    },
+    120_000,
+    0,
+  );
   assert.equal((await opened.console.ended).kind, "untaken");
   assert.equal(await opened.hypervisor.isActive(uuid), false);
   resolve();

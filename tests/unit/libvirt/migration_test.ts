@@ -142,7 +142,7 @@ Deno.test("a migration has no deadline, and no part in other calls' connections"
   const fifth = hypervisor.migrations.run(uuid, LIVE, giveUp.signal); // waits for its turn
   giveUp.abort();
   assert.equal(await fifth, "aborted");
-  await new Promise((resolve) => setTimeout(resolve, 1_200));
+  await new Promise((resolve) => setTimeout(resolve, 1_200)); // the migrations must outlast both timeouts
   assert.equal((await hypervisor.state(uuid)).state, 5);
   await hypervisor.start(uuid);
   server.release(Procedure.migrate);

@@ -227,6 +227,7 @@ Deno.test("a defect while another host is followed is told as one, and not tried
   };
   const { relay, lines } = relayOf(cluster, client, () => {});
   using _relay = relay;
+  await eventually("the defect to be told", () => lines.length > 0);
   await new Promise((resolve) => setTimeout(resolve, 2_500)); // longer than from one attempt to the next
   assert.equal(attempts, 1);
   assert.deepEqual(lines.map(({ level, message }) => `${level}: ${message}`), [

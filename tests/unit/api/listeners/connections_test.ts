@@ -237,7 +237,7 @@ Deno.test("a client whose body is refused can go on using its connection", async
   assert.match(await receive(malformed), /^HTTP\/1\.1 400 /);
   assert.match(await receive(large), /^HTTP\/1\.1 413 /);
   await ask(large);
-  await delay(2_500); // connections with the rest of a body are closed by then
+  await delay(2_500); // neither may be closed, as one with the rest of a body would be by then
   await ask(malformed);
   await ask(large);
 });

@@ -6,6 +6,7 @@ import { fileURLToPath } from "node:url";
 import { Listeners, type ListenOptions } from "../../../../lib/api/listeners/listen.ts";
 import { CurrentCredentials } from "../../../../lib/pki/current_credentials.ts";
 import { tlsOptions } from "../../../../lib/pki/tls_options.ts";
+import { settlesWithin } from "../../../../lib/std/timeout.ts";
 import { RUNTIME_FLAGS } from "../../../../scripts/build/runtime_flags.ts";
 import { until } from "../../../../scripts/lab/until.ts";
 import { type ApiFixture, apiFixture, HERE } from "../../../support/api_fixture.ts";
@@ -147,7 +148,13 @@ Deno.test("a host that has run out of descriptors hears the others again when th
   await using process = new Deno.Command("prlimit", { args, stdout: "piped" }).spawn();
   const reader = process.stdout.getReader();
   let told = "";
-  while (!told.includes("\n")) told += new TextDecoder().decode((await reader.read()).value);
+  while (!told.includes("\n")) {
+    const reading = reader.read();
+    assert.ok(await settlesWithin(PATIENCE_MS, reading), "the host has not told its port");
+    const { done, value } = await reading;
+    assert.ok(!done, `the host has ended before it told its port: ${told}`);
+    told += new TextDecoder().decode(value);
+  }
   const { port, options } = JSON.parse(told);
   using caller = new Caller(port, options, 2_000);
   await until("an answer", async () => await caller.status() === 200 || undefined, PATIENCE_MS);

@@ -90,7 +90,7 @@ Deno.test("a request that is given up does not end the others on its connection"
   assert.equal(refused.status, 413);
   await refused.body?.cancel();
   assert.equal(host.listeners.connections, 1);
-  await delay(2_500);
+  await delay(2_500); // the connection must outlast the time after which it would be closed
   host.inventory.putVm(vmInfo({ uuid: numberedUuid(2), host: HERE }));
   assert.equal((await events.next())?.name, "vm");
 });
@@ -291,6 +291,6 @@ Deno.test("the end of a token does not cut off the next user of its connection, 
   using kept = await KeptConnection.open(host);
   assert.equal(await kept.ask("HEAD /events", viewer), "HTTP/1.1 200");
   await host.access.revokeToken("a-viewer");
-  await delay(2_500); // connections are checked every second
+  await delay(2_500); // the connection must outlast the checks, which come every second
   assert.equal(await kept.ask("GET /whoami", operator), "HTTP/1.1 200");
 });
