@@ -12,9 +12,9 @@ export const DEVICE_PATTERN_RULE =
   "for anything";
 
 /**
- * Reads a pattern of block devices that VMs may use on every host. World-wide names can be written as sysfs
- * and udev have them.
- * @returns undefined if it is none
+ * Reads a pattern of block devices that VMs may use on every host. World-wide names can be written as in
+ * sysfs or as in udev.
+ * @returns undefined if the text is not a valid pattern
  */
 export function devicePattern(text: string): string | undefined {
   if (isBelow(text, DEVICES_ROOT)) return text.length <= 256 && PATH.test(text) ? text : undefined;
@@ -22,7 +22,7 @@ export function devicePattern(text: string): string | undefined {
   return NAME.test(name) ? name : undefined;
 }
 
-/** Whether a pattern is one of paths. */
+/** Whether a pattern matches paths rather than world-wide names. */
 export function isPathPattern(pattern: string): boolean {
   return isBelow(pattern, DEVICES_ROOT);
 }

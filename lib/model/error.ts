@@ -77,7 +77,7 @@ export function isInvalid(error: unknown): boolean {
   return error instanceof VirtxError && error.kind === "invalid";
 }
 
-/** Whether the error says that there is no such VM, host or other thing, or none any more. */
+/** Whether the error says that a VM, a host or another thing does not exist, or no longer exists. */
 export function isNotFound(error: unknown): error is VirtxError {
   return error instanceof VirtxError && error.kind === "not_found";
 }

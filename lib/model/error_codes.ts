@@ -95,7 +95,7 @@ export function kindOfCode(code: ErrorCode): ErrorKind {
   return isClientCode(code) ? CLIENT_CODES[code] : code;
 }
 
-/** Whether a server may answer with this code, beside the kinds. */
+/** Whether a server may answer with this code. Kinds do not count. */
 export function isSpecificCode(code: string): code is keyof typeof SPECIFIC_CODES {
   return Object.hasOwn(SPECIFIC_CODES, code);
 }

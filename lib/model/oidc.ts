@@ -21,7 +21,7 @@ export const ISSUER_URL_PATTERN =
 
 const ISSUER_URL = new RegExp(ISSUER_URL_PATTERN);
 
-/** Whether a URL may be one of an issuer. */
+/** Whether a URL is acceptable for an issuer. */
 export function isIssuerUrl(url: string): boolean {
   return ISSUER_URL.test(url);
 }

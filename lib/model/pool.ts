@@ -5,7 +5,7 @@ import { v5 as namedUuid } from "uuid";
  * What a pool of files is, by the type of its file system:
  * - `nfs`: the directory of an NFS server.
  * - `shared`: another file system that several hosts can use at a time.
- * - `local`: one for a single host, or one of which that cannot be told, such as a bind mount.
+ * - `local`: a file system for a single host, or one of unknown kind, such as a bind mount.
  *
  * A LUN is shown like a pool, with the kind `lun`.
  */
@@ -31,7 +31,7 @@ export interface PoolFault {
   readonly reason: string;
 }
 
-/** What was measured of a pool the last time that it answered. */
+/** The figures of a pool from the last time that it answered. */
 export interface PoolFigures {
   /** MiB. */
   readonly capacity: number;
@@ -51,7 +51,10 @@ export interface PoolView {
   readonly type: string;
   /** What is mounted: "filer:/vms". */
   readonly source: string;
-  /** Undefined if it has not answered since virtxd started. They may be old if it does not answer now. */
+  /**
+   * Undefined if the pool has not answered since virtxd started. The figures may be old if it does not answer
+   * now.
+   */
   readonly figures: PoolFigures | undefined;
   /** Undefined if it is in order. */
   readonly fault: PoolFault | undefined;

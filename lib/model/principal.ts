@@ -20,12 +20,12 @@ export interface User {
 /** Who sent a request: a user, or another host of the cluster. */
 export type Principal = User | { readonly kind: "host"; readonly uuid: string };
 
-/** The UUIDs of the hosts of which a principal may see something. Undefined if it may see all. */
+/** The UUIDs of the hosts that a principal may see. Undefined if it may see all. */
 export function visibleHosts(principal: Principal | undefined): readonly string[] | undefined {
   return principal?.kind === "user" ? principal.scope?.hosts : undefined;
 }
 
-/** Whether a principal may see something of the host with this UUID. */
+/** Whether a principal may see the host with this UUID. */
 export function maySee(principal: Principal | undefined, host: string): boolean {
   return visibleHosts(principal)?.includes(host) ?? true;
 }

@@ -48,10 +48,7 @@ export function validateVmdef(def: Vmdef, old?: Vmdef): readonly FieldIssue[] {
   });
 }
 
-/**
- * The positions of the items that are also in the old list. If an item occurs more often than there, only as
- * many count.
- */
+/** The positions of the items that are also in the old list. Each old item matches only one new item. */
 function stayingItems<T>(items: readonly T[], old: readonly T[]): ReadonlySet<number> {
   const left = [...old];
   return new Set(items.flatMap((item, position) => {

@@ -1,24 +1,24 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { CustomField } from "./vm.ts";
 
-/** The VMs that somebody may change. What is given has to match. */
+/** The VMs that somebody may change. A VM has to match each field that is set. */
 export interface VmScope {
   /** A name, in which `*` stands for anything. */
   readonly name?: string | undefined;
   readonly custom?: CustomField | undefined;
-  /** UUIDs of the hosts that have the VMs. Nothing of other hosts may be seen either. */
+  /** UUIDs of the hosts that have the VMs. Other hosts are hidden from that user. */
   readonly hosts?: readonly string[] | undefined;
-  /** What the VMs may have together. */
+  /** The limits for all of these VMs together. */
   readonly limits?: VmAmounts | undefined;
 }
 
-/** What can be limited, as messages call it. Memory and disks are in MiB. */
+/** The amounts that can be limited, with their names in messages. Memory and disks are in MiB. */
 export const LIMITED = { vms: "VMs", vcpus: "vCPUs", memory: "MiB of memory", disk: "MiB of disks" } as const;
 
 /** Amounts of what VMs have. */
 export type VmAmounts = { readonly [What in keyof typeof LIMITED]?: number | undefined };
 
-/** What has to match, as of a VM or of the definition of a new one. */
+/** The fields of a VM, or of a new definition, that are compared with a scope. */
 interface Scoped {
   readonly name: string;
   readonly custom: readonly CustomField[];
