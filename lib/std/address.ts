@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /** Where something listens on the network. */
 export interface SocketAddress {
-  /** A name or an IP address; IPv6 without the brackets that it has in writing. */
+  /** A name or an IP address; an IPv6 address has no brackets. */
   readonly hostname: string;
   readonly port: number;
 }

@@ -32,7 +32,7 @@ export class ByteBuffer {
     return this.#end - this.#start;
   }
 
-  /** What is there now; valid until the next change. */
+  /** The current content. It is valid until the next change. */
   get bytes(): Uint8Array<ArrayBuffer> {
     return this.#buffer.subarray(this.#start, this.#end);
   }

@@ -13,7 +13,7 @@ export class Coalescer<K> {
     this.#task = task;
   }
 
-  /** Settles as the run that serves this call does. */
+  /** Resolves or rejects with the run that serves this call. */
   run(key: K): Promise<void> {
     const running = this.#running.get(key);
     if (!running) return this.#start(key);

@@ -16,8 +16,8 @@ export async function forEachConcurrently<T>(
 }
 
 /**
- * A generator ends for all who iterate over it as soon as one of them breaks off, which an array's iterator
- * does not.
+ * When one loop over a generator breaks off, the generator ends for all loops. An array's iterator would go
+ * on.
  */
 function* generate<T>(items: Iterable<T>): Generator<T, void, void> {
   yield* items;

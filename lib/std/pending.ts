@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-/** The promises that are under way, for those who have to wait for them before they end. */
+/** Tracks promises that are under way, so that their owner can wait for them before it ends. */
 export class Pending {
   readonly #promises = new Set<Promise<unknown>>();
 
@@ -16,7 +16,10 @@ export class Pending {
     return promise;
   }
 
-  /** Resolves when all that are under way now have settled. What they lead to may have been added since. */
+  /**
+   * Resolves when the promises that are under way now have settled. It does not wait for those that are added
+   * later.
+   */
   async settled(): Promise<void> {
     await Promise.allSettled(this.#promises);
   }

@@ -6,7 +6,7 @@
  */
 export class Queue<T> implements AsyncIterable<T>, Disposable {
   #items: T[] = [];
-  /** What the consumer works through while further items arrive. */
+  /** The items that the consumer is working through. New items wait for the next batch. */
   #batch = new Array<T>().values();
   #size = 0;
   #closed = false;

@@ -14,10 +14,10 @@ let beats = 0;
 
 /**
  * Runs a task periodically until disposed, the first time within one period. All tasks share one timer, so
- * that those that are due together wake the process up once: at rest, that is most of what it does. They do
- * not keep the process alive.
+ * that tasks that are due together wake the process up only once. At rest, waking up is most of its work. The
+ * tasks do not keep the process alive.
  *
- * @param ms the period. One that is no multiple of {@link BEAT_MS} has a timer of its own
+ * @param ms the period. If it is not a multiple of {@link BEAT_MS}, the task gets its own timer
  */
 export function regularly(ms: number, task: () => void): Disposable {
   if (ms % BEAT_MS !== 0) {
