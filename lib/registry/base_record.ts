@@ -6,7 +6,7 @@ import type { Tree } from "../posix/tree.ts";
 import { noFault } from "../std/fault.ts";
 import { RecordDirectory } from "./record_directory.ts";
 
-/** The backing files of the images of a host's VMs, as linked clones have them. */
+/** The backing files that the linked clones of a host use. */
 export interface BaseRecord {
   /** The host's UUID. */
   readonly host: string;

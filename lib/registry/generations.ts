@@ -18,7 +18,7 @@ const FILE_MODE = 0o640;
 const GENERATION_NAME = /^([1-9]\d{0,14})\.json$/;
 const KEY = /^[0-9a-f-]{32,36}$/;
 const TEMP_NAME = /^\..*\.tmp$/;
-/** Temporary files of this age have no writer any more. */
+/** Nobody is still writing a temporary file of this age. */
 const LEFTOVER_MS = 3_600_000;
 /**
  * Keys that have been free for this time may be removed. It is far longer than any host is suspended between

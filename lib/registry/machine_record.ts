@@ -21,7 +21,7 @@ export type MachineRecords = RecordDirectory<MachineRecord>;
 
 const StoredRecord = z.object({ host: z.string().refine(isUuid), name: z.string(), machine: StoredMachine });
 
-/** The machines that own host UUIDs, by these. */
+/** The machine that owns each host UUID. */
 export function machineRecords({ tree, log }: { readonly tree: Tree; readonly log: Logger }): MachineRecords {
   return new RecordDirectory<MachineRecord>({
     tree,

@@ -19,9 +19,9 @@ const VERSION = RECORD_FORMATS.journal;
 
 const FILE_MODE = 0o600;
 const SUFFIX = ".json";
-/** The end of a signed record, whose last field is the signature of all before it. */
+/** The end of a signed record, whose last field is the signature of everything before it. */
 const SIGNED_END = /,"signature":"([^"]*)"\}$/;
-/** Follows it in the name of a record that was set aside. */
+/** The end of the file name of a record that was set aside. */
 const BROKEN = ".broken";
 
 export interface RecordDirectoryOptions<T> {

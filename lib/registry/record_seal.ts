@@ -6,7 +6,7 @@ import { pemBlocks } from "../pki/pem.ts";
 import type { Clock } from "../std/clock.ts";
 import type { SeenNumbers } from "./seen_numbers.ts";
 
-/** Begins what is signed, so that a signature cannot be used for anything else. */
+/** The prefix of each signed text, so that a signature cannot be used for anything else. */
 const PURPOSE = "virtx-record-1";
 /** The number, the certificate of the host (DER) and the Ed25519 signature, both in base64. */
 const SIGNATURE = /^([1-9]\d{0,14}) ([A-Za-z0-9+/]{1,8000}={0,2}) ([A-Za-z0-9+/]{86}==)$/;
@@ -15,9 +15,9 @@ const NUMBER_MAX = 999_999_999_999_999;
 /** How many certificates are remembered after they were checked. */
 const SIGNERS_MAX = 1_000;
 
-/** What a record on the shared storage is worth. */
+/** Whether a record on the shared storage can be trusted. */
 export interface Verdict {
-  /** Why it is not to be trusted, to follow "its file …". Undefined if it is. */
+  /** Why it cannot be trusted, as the end of the sentence "its file …". Undefined if it can. */
   readonly flaw?: string | undefined;
   /** The host that signed it, if it is to be trusted. */
   readonly signer?: string | undefined;
@@ -66,7 +66,7 @@ export class RecordSeal {
     this.#o.seen.note(name, numberOf(signature));
   }
 
-  /** Remembers that a record is removed: none that was written until now counts any more. */
+  /** Remembers that a record is removed. All versions of it that were written so far are outdated. */
   removed(name: string): void {
     this.#o.seen.note(name, this.#next(name));
   }
@@ -141,16 +141,16 @@ export class RecordSeal {
   }
 }
 
-/** The number in a signature, or 0 if it is none. */
+/** The number in a signature, or 0 if the signature is malformed. */
 function numberOf(signature: string): number {
   return Number(SIGNATURE.exec(signature)?.[1] ?? 0);
 }
 
 /**
- * Reads the certificate of a host, whose end does not matter: what the host signed before stays true.
+ * Reads the certificate of a host. It may have expired: what the host signed before stays valid.
  * @param certificate DER in base64
  * @param trusted the certificates of the cluster's authorities: PEM, one after the other
- * @returns undefined if it is none, or none of them signed it
+ * @returns undefined if it is not a host's certificate, or if none of the authorities signed it
  */
 function certifiedHost(certificate: string, trusted: string): HostCertificate | undefined {
   const der = new Uint8Array(Buffer.from(certificate, "base64"));

@@ -18,14 +18,14 @@ export interface RecordedDefinition {
   readonly xml: string;
   /** The path of the file. */
   readonly file: string;
-  /** What its signature is worth. Undefined if that does not matter: see RecordSeal.judge. */
+  /** Whether its signature can be trusted. Undefined if that does not matter: see RecordSeal.judge. */
   readonly verdict?: Verdict | undefined;
 }
 
 /** What a host has recorded of one of its own VMs. */
 export interface OwnDefinition {
   readonly xml: string;
-  /** Whether it has the signature that it should have: that of its host, if that is secured. */
+  /** Whether its host has signed it. Always true if the host is not secured. */
   readonly isSigned: boolean;
 }
 
@@ -34,7 +34,7 @@ const XML_LIMIT_BYTES = 4 << 20;
 
 const SUFFIX = ".xml";
 
-/** Around the signature at the end of a file. To libvirt and others it is a comment. */
+/** The text around the signature at the end of a file. libvirt and other tools read it as a comment. */
 const SIGNATURE = { begin: "<!-- virtx-signature ", end: " -->\n" } as const;
 
 /** The content of a file. */
@@ -170,7 +170,7 @@ export class Registry {
   }
 
   /**
-   * The live XML of VMs that have disks which their definitions do not tell other hosts, in /vms/xml/<host
+   * The live XML of VMs with disks that other hosts cannot see in their definitions, in /vms/xml/<host
    * uuid>/.live/<vm uuid>.xml. It only tells which disks are in use; no VM is ever defined from it.
    */
   get live(): Registry {
@@ -214,8 +214,9 @@ export class Registry {
   }
 
   /**
-   * Yields the definitions of all other hosts, to find out what they name. Those that disappear in the
-   * meantime are left out. One file that is damaged does not keep the others from being read.
+   * Yields the definitions of all other hosts, so that the caller can search them for disks and ids. Those
+   * that disappear in the meantime are left out. One file that is damaged does not keep the others from being
+   * read.
    */
   async *ofOthers(): AsyncGenerator<RecordedDefinition> {
     const { tree, hostUuid } = this.#o;
@@ -234,8 +235,8 @@ export class Registry {
   }
 
   /**
-   * Returns a definition to find out what it names. It need not be text in UTF-8. One that is too large for
-   * libvirt counts as missing.
+   * Returns a definition for a search, even if it is not valid UTF-8. A file that is too large for libvirt
+   * counts as missing.
    */
   async skim(uuid: string): Promise<string | undefined> {
     try {
@@ -258,7 +259,7 @@ export class Registry {
           ? []
           : [{ host, vm, ...stored, file: tree.at(`${this.#directoryOf(host)}/${fileName(vm)}`) }];
       }));
-      // Only when all were read is it known which of them are old.
+      // Which of them are outdated is only known after all were read.
       return found.flat().map(({ signature, ...recorded }) => ({
         ...recorded,
         verdict: seal?.judge(vm, recorded.xml, signature),

@@ -9,7 +9,9 @@ import { parseIfJson } from "../std/json.ts";
 
 /** How long a new number may wait until it is written. A crash of the machine loses only those. */
 const SAVE_MS = 60_000;
-/** Far more records than a cluster has. Those that were heard of the longest ago are forgotten. */
+/**
+ * Far more records than a cluster has. Beyond it, the records that were seen least recently are forgotten.
+ */
 const NUMBERS_MAX = 20_000;
 
 const Stored = z.object({ format: z.literal(1), numbers: z.record(z.string(), z.int().min(1)) });
@@ -46,8 +48,8 @@ export class SeenNumbers implements AsyncDisposable {
   }
 
   /**
-   * Whether the numbers are in the file. At the first start of a virtxd that signs such records there is none
-   * until {@link keep} is called.
+   * Whether the numbers are in the file. When a virtxd that signs records starts for the first time, the file
+   * does not exist until {@link keep} is called.
    */
   get isKept(): boolean {
     return this.#isKept;

@@ -8,7 +8,10 @@ const DIRECTORY = ".virtxd/alive";
 const DIRECTORY_MODE = 0o750;
 const FILE_MODE = 0o640;
 
-/** By the shared storage, hosts show that they live, also while the network between them has failed. */
+/**
+ * Hosts show on the shared storage that they are alive. This also works while the network between them is
+ * down.
+ */
 export class SignsOfLife {
   readonly #tree: Tree;
   readonly #signs: AtomicDirectory;
@@ -19,8 +22,8 @@ export class SignsOfLife {
   }
 
   /**
-   * Gives a sign of this host. The last one stays until then: a host without any counts as one of an earlier
-   * version, whose VMs may be taken over.
+   * Writes a new sign of this host. The previous sign stays until it is replaced, because a host without a
+   * sign counts as an earlier version, whose VMs may be taken over.
    * @throws VirtxError of the storage
    */
   async give(host: string): Promise<void> {
@@ -38,7 +41,7 @@ export class SignsOfLife {
     return await onStorage(`Cannot find out whether host ${host} lives`, async () => {
       const { files } = this.#tree;
       await this.#tree.make(DIRECTORY, DIRECTORY_MODE);
-      // A client of NFS looks into its cache unless it has just changed the directory.
+      // An NFS client answers from its cache unless it has just changed the directory.
       const probe = this.#at(crypto.randomUUID());
       await files.create(probe, FILE_MODE);
       const now = await files.lstat(probe);
