@@ -21,7 +21,9 @@ import type { Cluster } from "./cluster.ts";
 const JOIN_PORT = 8080;
 /** How long a host may take from its admission until the others see it. */
 const JOINING_MS = 5 * 60_000;
-/** How many refused tokens are answered in a second. Nobody can guess a valid one at any rate. */
+/**
+ * How many refused tokens are answered in a second. Guessing a valid one is hopeless even without this limit.
+ */
 const REFUSALS = 10;
 /** How many members a new host learns. It needs one that answers. */
 const MEMBERS = 16;
@@ -54,7 +56,7 @@ export class Admission {
     this.#o = options;
   }
 
-  /** Whether a host was admitted a moment ago that is not seen yet. */
+  /** Whether a host was admitted a moment ago and is not a member yet. */
   get hasNewcomer(): boolean {
     const { cluster, invitations, isRevoked } = this.#o;
     for (const [host, issued] of this.#admitted) {
@@ -77,8 +79,8 @@ export class Admission {
   }
 
   /**
-   * Whether this host begins what only one may do. Two hosts have the cluster's authority while one hands it
-   * over to the other.
+   * Whether this host may begin tasks that only one host may do. During a handover two hosts have the
+   * cluster's authority, and the one with the lower UUID leads.
    */
   get leads(): boolean {
     const { cluster, self } = this.#o;
@@ -86,7 +88,7 @@ export class Admission {
       .some(({ peer, cstate }) => peer.isSigner && cstate === HostState.active && peer.uuid < self);
   }
 
-  /** The UUID of a live host beside this one that admits others. Undefined if there is none. */
+  /** The UUID of another live host that admits hosts. Undefined if there is none. */
   get otherAdmittingHost(): string | undefined {
     const { cluster, self } = this.#o;
     return Iterator.from(cluster.hosts())
@@ -122,7 +124,7 @@ export class Admission {
     const { host, names, addresses, tlsKey, signingKey } = request;
     const invitee = { name, request: JSON.stringify([host, names, addresses, tlsKey, signingKey]) };
     try {
-      // The token is checked first: signatures take time, and nobody without a token may use it up.
+      // The token is checked first: signatures take time, and nobody without a token may cause that work.
       await invitations.use(new Uint8Array(Buffer.from(secret, "hex")), invitee, (isFirst) => {
         requirePossession(request, secret);
         this.#requireValid(host);
@@ -177,7 +179,10 @@ export class Admission {
     return await this.#o.signer.revoke(this.#o.isRevoked);
   }
 
-  /** Checks that a certificate which is made now would count. @throws VirtxError unavailable */
+  /**
+   * Checks that a certificate which is made now would be accepted.
+   * @throws VirtxError unavailable
+   */
   #requireValid(host: string): void {
     const issued = issuedAt(this.#o.invitations.clock());
     if (!this.#o.isRevoked({ host, issued })) return;
@@ -235,7 +240,8 @@ export class Admission {
 }
 
 /**
- * Whether a certificate of one of the authorities, though expired, is that of the host with this signing key.
+ * Whether one of the authorities has issued the certificate to this host and this signing key. It may have
+ * expired.
  */
 function provesHost(
   certificate: string,

@@ -38,7 +38,9 @@ import { Notices } from "./watch/notices.ts";
 import { PeerComplaints } from "./watch/peer_complaints.ts";
 import { StorageComparison } from "./watch/storage_comparison.ts";
 
-/** How long a host that has started waits for the others to send their VMs, until it does without. */
+/**
+ * How long a host that has started waits for the others to send their VMs. Then it continues without them.
+ */
 const CATCHING_UP_MS = 10_000;
 
 /** Dependencies of {@link Cluster}. */
@@ -98,7 +100,7 @@ export class Cluster implements Disposable {
   #peers: readonly Peer[] = [];
   /** Hosts that an administrator has removed, although Serf remembers them. */
   readonly #dismissed = new Set<string>();
-  /** What this host lacks, Serf excepted. */
+  /** The faults of this host, except for a lost Serf. */
   #faults: readonly HostFault[] = [];
 
   constructor(options: ClusterOptions) {
@@ -263,7 +265,7 @@ export class Cluster implements Disposable {
     return this.#members.hosts();
   }
 
-  /** Whether this host knows the VMs of another one, which was a member ever since. */
+  /** Whether another host has sent all of its VMs, and has been a member ever since. */
   hasTold(uuid: string): boolean {
     return this.#replication.replicas.hasTold(uuid) || this.#prototypes.hasTold(uuid);
   }
@@ -378,7 +380,7 @@ export class Cluster implements Disposable {
     this.#held.dispose();
   }
 
-  /** Broadcasts only as a host. */
+  /** Starts or pauses broadcasts: this machine only broadcasts while it counts as a host. */
   #speak(): void {
     if (this.#membership.joinedAt === undefined) return;
     if (this.standing === "host") this.#gossip.start();

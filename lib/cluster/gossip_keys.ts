@@ -18,7 +18,7 @@ const CAUSE = "serf key";
 export interface GossipKeysOptions {
   /** Connects to this host's agent. Its commands about keys wait for all agents of the cluster. */
   readonly agent: () => Promise<Pick<SerfAgent, "members" | "keys" | "changeKey"> & AsyncDisposable>;
-  /** Remembers a replacement that was interrupted. New hosts get the key that is in it as well. */
+  /** Remembers a replacement that was interrupted. New hosts also get the key in this file. */
   readonly file: KeyRotationFile;
   /** When hosts were removed from the cluster, in UTC milliseconds. */
   readonly removals: () => Iterable<number>;
@@ -74,9 +74,9 @@ export class GossipKeys {
   }
 
   /**
-   * Each step can be repeated. A replacement that was interrupted is finished with the same key, unless that
-   * may be known already.
-   * @param known who knew the keys until then must not know the new one: UTC milliseconds
+   * Each step can be repeated. A replacement that was interrupted is finished with the same key, unless a
+   * removed host may know that key.
+   * @param known UTC milliseconds. Hosts that were removed up to this time must not know the new key
    */
   async #replace(known: number): Promise<void> {
     using _turn = await this.#turns.lock();
@@ -87,8 +87,8 @@ export class GossipKeys {
     const { next, made } = stored.next !== undefined && stored.made !== undefined && stored.made > known
       ? { next: stored.next, made: stored.made }
       : { next: newSerfKey(), made: Math.max(issuedAt(clock()), known + 1) };
-    // Before the hosts are counted: one that is admitted from now on gets this key, too, and others are
-    // waited for.
+    // Store the key before the hosts are counted. A host that is admitted from now on gets it too. A host
+    // that was admitted earlier delays the replacement until it has joined.
     await file.write({ replaced: stored.replaced, next, made });
     const names = await this.#requireRight(agent);
     // An agent that has failed since then is not asked. Without the key, it would be alone for good.
@@ -110,10 +110,10 @@ export class GossipKeys {
 
   /**
    * Returns the names of the agents that are alive.
-   * @throws VirtxError unavailable if they are not those that may have the key
+   * @throws VirtxError unavailable if these are not exactly the hosts that may have the key
    */
   async #requireRight(agent: Pick<SerfAgent, "members">): Promise<ReadonlySet<string>> {
-    // First, because a newcomer that is seen by now is among the members that are asked for next.
+    // Check this first: a newcomer that has joined by now is in the list of members that is read next.
     if (this.#o.hasNewcomer()) throw cannotReplace("a host is just joining");
     const alive = (await agent.members()).filter(({ status }) => status === "alive");
     const names = new Set(alive.map(({ name }) => name));

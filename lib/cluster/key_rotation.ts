@@ -7,15 +7,18 @@ const FORMAT = 1;
 
 const Stored = z.object({
   format: z.literal(FORMAT),
-  /** Hosts that were removed until then do not know the key: UTC milliseconds, or 0. */
+  /**
+   * When the current key was made, in UTC milliseconds, or 0 if it was never replaced. Hosts that were
+   * removed up to this time do not know it.
+   */
   replaced: z.int(),
   /** The new key of a replacement that is not finished. */
   next: z.string().optional(),
-  /** When that key was made. Earlier versions do not tell. */
+  /** When that key was made. Earlier versions do not write this. */
   made: z.int().optional(),
 });
 
-/** How far the key of gossip has been replaced. */
+/** The progress of replacing the key that encrypts gossip. */
 export type KeyRotation = Omit<z.output<typeof Stored>, "format">;
 
 /** Remembers a replacement of the key of gossip, in a local file for root alone. */

@@ -49,10 +49,10 @@ export interface RecertificationOptions {
    * @throws VirtxError unavailable if they are not known yet
    */
   readonly others: () => readonly OtherHost[];
-  /** Whether a host was admitted that is not seen yet. */
+  /** Whether a host was admitted and is not a member yet. */
   readonly hasNewcomer: () => boolean;
   /**
-   * Has another host trust exactly these authorities, and get its certificates from the first of them.
+   * Makes another host trust exactly these authorities, and get its certificates from the first of them.
    * @throws VirtxError not_found if it runs an earlier version; why it cannot
    */
   readonly adopt: (peer: Peer, authorities: string) => Promise<void>;
@@ -74,15 +74,15 @@ interface UnderWay {
 /** What keeps a host from the current phase. */
 interface Obstacle {
   readonly reason: string;
-  /** Whether it stays until somebody does something about it. Then no rotation is begun. */
+  /** Whether it stays until an administrator acts. Then no rotation is begun. */
   readonly isLasting: boolean;
 }
 
 /**
  * Replaces the cluster's authority and all certificates while everything runs, on the host that has the
- * authority. A phase is over when every host has confirmed it, so at no time does a host meet a certificate
- * that it does not trust. A host that is away keeps the phase open until it is back or was removed. Each step
- * can be repeated.
+ * authority. A phase is over when every host has confirmed it, so a host never meets a certificate that it
+ * does not trust. A host that is away keeps the phase open until it is back or was removed. Each step can be
+ * repeated.
  */
 export class Recertification {
   readonly #o: RecertificationOptions;
@@ -95,7 +95,10 @@ export class Recertification {
     this.#o = options;
   }
 
-  /** How far it is. @throws VirtxError unavailable if this host does not have the authority */
+  /**
+   * The progress of the rotation.
+   * @throws VirtxError unavailable if this host does not have the authority
+   */
   async state(): Promise<RecertificationState> {
     const found = await this.#read();
     if (found === undefined) return { phase: "none", waiting: [], signsFrom: 0, fingerprint: "" };
@@ -131,7 +134,7 @@ export class Recertification {
 
   /**
    * Carries out the next steps for which all hosts are ready.
-   * @param adoptHere has this host adopt authorities, like `adopt` the others
+   * @param adoptHere does for this host what `adopt` does for the others
    * @returns whether all is in order. If not, it has to be tried again soon.
    */
   async advance(adoptHere: (authorities: string) => Promise<void>): Promise<boolean> {
@@ -191,10 +194,10 @@ export class Recertification {
     return true;
   }
 
-  /** Has all other hosts adopt authorities. Returns what keeps some of them from that. */
+  /** Makes all other hosts adopt authorities. Returns the obstacles at those that cannot. */
   async #tell(authorities: string): Promise<readonly Obstacle[]> {
     const obstacles: Obstacle[] = [];
-    // First, because a newcomer that is seen by now is among the hosts that are asked next.
+    // Check this first: a newcomer that has joined by now is among the hosts that are asked next.
     if (this.#o.hasNewcomer()) obstacles.push({ reason: "a host is just joining", isLasting: false });
     const others = this.#o.others();
     const second = others.find(({ peer }) => peer?.isSigner);

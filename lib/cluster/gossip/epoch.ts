@@ -41,7 +41,7 @@ export class EpochFile {
     }
   }
 
-  /** A crash can truncate the file. Then the clock and the other hosts have to do. */
+  /** A crash can truncate the file. Then the epoch depends on the clock and on what other hosts remember. */
   async #last(): Promise<number> {
     try {
       const epoch = Number(await readIfAny(this.#path));

@@ -78,7 +78,8 @@ export class PrototypeHosts implements Disposable {
       }
       case "event": {
         const event = { ...record.event, ts: ts(record.event) };
-        // A VM that comes from another host keeps its name. For an unknown VM the next repetition has more.
+        // A VM that comes from another host keeps its name. The details of an unknown VM arrive with the next
+        // repetition.
         const known = this.#inventory.claimsOf(event.host).get(event.uuid) ?? this.#inventory.vm(event.uuid);
         return this.#receiveVm(event, known && { ...toVmInfo(known), ...event });
       }

@@ -11,7 +11,7 @@ const RENEWAL_MS = 5_000;
 /** Dependencies of {@link Renewal}. */
 export interface RenewalOptions {
   readonly origin: LocalOrigin;
-  /** Whether another live member has this host's UUID. The two must not outdo each other for ever. */
+  /** Whether another live member has this host's UUID. The two must not raise the epoch in turns for ever. */
   readonly isContested: () => boolean;
   /** Called with the new epoch, which has to be stored and announced. */
   readonly onEpoch: (epoch: number) => void;

@@ -4,7 +4,10 @@ import { inBackground } from "../../std/background.ts";
 import { RateLimit } from "../../std/rate_limit.ts";
 import type { Timers } from "../../std/timers.ts";
 
-/** A check takes 40 µs. Records beyond this are dropped, and requested from their hosts if they were true. */
+/**
+ * A check takes 40 µs. Records beyond this are dropped, and the genuine ones are requested from their hosts
+ * later.
+ */
 const CHECKS_PER_SECOND = 2_000;
 /** How often a host whose signature does not fit is asked, since its key may be new. */
 const ASK_MS = 10_000;
@@ -21,7 +24,8 @@ export interface SealedRecordsOptions {
 
 /**
  * Lets only records pass that their hosts have signed. The key of a host is learned from its certificate. If
- * it is unknown or does not fit, the host is asked, and tells at once what the record was about.
+ * it is unknown or does not fit, this host requests the state of the sender. The answer brings the key, and
+ * the content of the record as well.
  */
 export class SealedRecords {
   readonly #o: SealedRecordsOptions;

@@ -16,9 +16,12 @@ export const TAGS = {
   api: "api",
   /** The port for other hosts, which use mutual TLS there. Only secured hosts have it. */
   hosts: "hosts",
-  /** On secured hosts that sign the definitions which they record. Earlier versions do not. */
+  /** Set on secured hosts that sign the definitions which they record. Earlier versions do not. */
   signs: "signs",
-  /** On the host that has the cluster's authority: it certifies hosts, and signs who has access. */
+  /**
+   * Set on the host that has the cluster's authority. It certifies hosts, and signs the list of who has
+   * access.
+   */
   signer: "signer",
   /** The id of its storage. It shows whether two hosts have different ones. */
   storage: "storage",
@@ -90,7 +93,7 @@ export class Members {
     return this.#refused.values().some((name) => this.#members.get(name)?.tags.get(TAGS.uuid) === uuid);
   }
 
-  /** All members, including those that are no hosts. */
+  /** All members, including those that are not hosts. */
   all(): Iterable<Member> {
     return this.#members.values();
   }
@@ -184,8 +187,8 @@ export class Members {
   }
 
   /**
-   * The member as a host, or undefined if it is none. After a restart, an agent has no tags until virtxd has
-   * set them. Meanwhile the host counts as failed.
+   * The member as a host, or undefined if it is not a host. After a restart, an agent has no tags until
+   * virtxd has set them. Meanwhile the host counts as failed.
    */
   #asHost(member: Member): HostMember | undefined {
     const known = this.#hostTags.get(member.name);

@@ -27,8 +27,8 @@ const HELD_MAX = 64;
 const CONTRADICTION_MS = 10_000;
 
 /**
- * After an answer of the host itself with its whole state or with nothing new, no further request is made for
- * this time. It doubles with each further answer with nothing new.
+ * The pause before the next request, if the host itself has answered with its whole state or with nothing
+ * new. It doubles with each further answer with nothing new.
  */
 const REST_MS = 500;
 const REST_MAX_MS = 10_000;
@@ -340,7 +340,10 @@ export class Replicas {
     this.#verify(uuid, origin, digest);
   }
 
-  /** Applies the version that the host itself gave. Later records from before the request were forged. */
+  /**
+   * Applies the version that the host itself gave. Records that claim a later version, but arrived before the
+   * request, were forged.
+   */
   #settle(state: OriginState, origin: Origin, { askedAt }: { readonly askedAt: Time }): void {
     origin.disputed = false;
     origin.latest = { epoch: state.epoch, seq: state.seq, digest: state.digest };

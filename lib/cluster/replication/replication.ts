@@ -130,7 +130,10 @@ export class Replication implements Disposable {
     }
   }
 
-  /** This host and a peer know the same of a host. @param doubted whether the peer's copy may be outdated */
+  /**
+   * Called when a peer has the same copy of a host's state.
+   * @param doubted whether the peer's copy may be outdated
+   */
   #share(uuid: string, doubted: boolean): void {
     const { inventory, origin, isKnown, isAway } = this.#o;
     if (uuid === origin.uuid || !isKnown(uuid)) return;

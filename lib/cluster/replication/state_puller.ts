@@ -107,7 +107,10 @@ export class StatePuller implements Disposable {
     this.#plan(uuid, attempts + 1, Math.max(replicas.backoffMs(uuid), retryMs));
   }
 
-  /** The host itself. Another one for every second attempt, or if the host cannot be asked. */
+  /**
+   * Chooses whom to ask: the host itself, but another one at every second attempt, or if the host cannot be
+   * asked.
+   */
   #choose(uuid: string, attempts: number): Peer | undefined {
     const peers = this.#o.peers();
     const origin = peers.find((peer) => peer.uuid === uuid);

@@ -51,7 +51,7 @@ export class UntoldHosts {
     return names;
   }
 
-  /** Has the names determined anew, after members have changed. */
+  /** Forgets the cached names. Call it after members have changed. */
   reset(): void {
     this.#cache = undefined;
   }

@@ -47,9 +47,9 @@ export interface ConditionsOptions {
 const NONE: readonly HostCondition[] = [];
 
 /**
- * Determines from the reports of all hosts what each of them lacks. A host's report on itself counts. That
- * its virtxd does not answer takes the reports of two hosts that have probed it, or of the only one that can.
- * Nothing is known of a host that Serf does not reach.
+ * Determines from the reports of all hosts what each of them lacks. A host's report on itself counts. Its
+ * virtxd counts as away if two hosts that have probed it say so, or the only host that can probe it. Nothing
+ * is known of a host that Serf does not reach.
  */
 export class Conditions implements Disposable {
   readonly #o: ConditionsOptions;

@@ -11,7 +11,7 @@ const CONTRADICTS = { does: "sends changes that contradict each other, and is as
 const FORGED = { does: "is the alleged sender of records that it has not signed" };
 const IMPOSSIBLE_EPOCH = { does: "sends an epoch of this host that is too far in the future" };
 
-/** The sender of a record can be made up, so that no host has its UUID. */
+/** The sender of a record can be forged, so there may be no host with its UUID. */
 const SOMEBODY = "somebody";
 
 /**

@@ -14,7 +14,7 @@ export interface RingPlace {
 /** The number of hosts that watch each one. */
 export const WATCHERS = 3;
 
-/** The maximum number of hosts that one host watches, where few do. */
+/** The maximum number of hosts that one host watches. It matters if few hosts can watch. */
 const WATCHED_MAX = 24;
 
 /**
