@@ -4,8 +4,8 @@ import type { Libc } from "../posix/libc.ts";
 /** Options of {@link isBridge}. */
 export interface BridgeOptions {
   /**
-   * Whether a bridge of Open vSwitch will do as well. The kernel does not tell these from other interfaces,
-   * so where Open vSwitch is in use, each interface may be one. Default: false.
+   * Whether a bridge of Open vSwitch counts too. The kernel does not distinguish these from other interfaces.
+   * So on a host with Open vSwitch, every interface counts. Default: false.
    */
   readonly orSwitch?: boolean;
 }

@@ -11,7 +11,7 @@ import { isActive } from "./local_domains.ts";
 import type { HostMonitor } from "./monitor.ts";
 import type { DiskSizes } from "./vm_figures.ts";
 
-/** The storage of disks, which never keeps anybody waiting for long. */
+/** The storage of disks. Its calls return soon, even if it hangs. */
 interface MeasuredStorage {
   /** @throws VirtxError */
   measure(path: string): Promise<DiskSizes>;

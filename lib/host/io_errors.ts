@@ -10,7 +10,7 @@ import { listed } from "../std/listed.ts";
 /** The condition's name in {@link Health}. */
 const CAUSE = "io errors";
 
-/** What is said until libvirt has told which disk has failed. */
+/** The reason that is shown until libvirt has reported which disk has failed. */
 const UNTOLD = "a disk is full, or cannot be read or written";
 
 /** A guest that QEMU has paused because of an I/O error. */
@@ -35,7 +35,7 @@ export interface IoErrorsOptions {
 export class IoErrors {
   readonly #o: IoErrorsOptions;
   readonly #paused = new Map<string, IoPause>();
-  /** Resolves when all that was learned is logged, so that the log has it in order. */
+  /** Resolves when all earlier changes are logged. This keeps the lines in order. */
   #logged: Promise<void> = Promise.resolve();
 
   constructor(options: IoErrorsOptions) {

@@ -34,7 +34,7 @@ export class LibvirtCertificates {
   }
 
   /**
-   * Writes what is missing or old, and has libvirt use it. Reports what prevents that.
+   * Writes what is missing or old, and makes libvirt use it. Reports what prevents that.
    * @param libvirt undefined before it is connected. It may not start without the files.
    * @returns whether all is in order
    */
@@ -50,7 +50,7 @@ export class LibvirtCertificates {
   }
 
   /**
-   * Has libvirt and QEMU refuse the certificates of hosts that were removed. Reports what prevents that.
+   * Makes libvirt and QEMU refuse the certificates of hosts that were removed. Reports what prevents that.
    * @param list requests the lists of revoked certificates
    * @returns whether all is in order
    */

@@ -148,10 +148,10 @@ export class LocalDomains {
   }
 
   /**
-   * The paths of the disks that a guest had in the last sample, with those that its definition lacks, with
-   * the backing files, and with the images to which disks are copied. Empty if the guest does not run, and
-   * undefined if libvirt has not told them. As long as a guest has the same disks, this is the same object,
-   * so that they need not be compared after each sample.
+   * The paths of the disks that a guest had in the last sample. They include disks that its definition lacks,
+   * backing files, and the targets of copies. Empty if the guest does not run, and undefined if libvirt has
+   * not told them. As long as a guest has the same disks, this is the same object, so that they need not be
+   * compared after each sample.
    */
   guestDisks(uuid: string): readonly string[] | undefined {
     const entry = this.#entries.get(uuid);
@@ -288,7 +288,10 @@ export class LocalDomains {
     });
   }
 
-  /** Updates the figures of a VM that is off by the sizes of its disks. libvirt tells those of a guest. */
+  /**
+   * Updates the figures of a VM that is off by the sizes of its disks. For a running guest, libvirt reports
+   * them.
+   */
   measureDisks(uuid: string, disks: readonly DiskSizes[]): void {
     const entry = this.#entries.get(uuid);
     if (!entry || isActive(entry.domain)) return;
@@ -371,12 +374,15 @@ export class LocalDomains {
   }
 }
 
-/** What is known of a VM's run, unless that is over. */
+/** The counters and disks of a VM's current run. Both are undefined if the guest has ended. */
 function ofThisRun({ counters, disks }: Entry, runstate: Runstate): Pick<Entry, "counters" | "disks"> {
   return ACTIVE.has(runstate) ? { counters, disks } : { counters: undefined, disks: undefined };
 }
 
-/** The paths of a domain's disks: those that were known if libvirt tells none, as of a QEMU that hangs. */
+/**
+ * The paths of a domain's disks. If libvirt reports none, for example because QEMU hangs, the known ones
+ * stay.
+ */
 function diskPaths(stats: DomainStats, known?: readonly string[]): readonly string[] | undefined {
   if (stats.block.length === 0) return known;
   const paths = [...stats.block.flatMap(({ path }) => path ?? []), ...stats.otherImages];

@@ -474,7 +474,7 @@ export class HostMonitor implements AsyncDisposable {
     this.#unread.delete(uuid);
     this.#readings.run(uuid).catch((error) => {
       this.#unread.add(uuid);
-      // That libvirt does not answer is reported once, elsewhere.
+      // If libvirt does not answer, that is reported once, elsewhere.
       const level = isAway(error) ? "debug" : "warn";
       logFailure(this.#o.log, level, "cannot read a domain", error, { vm: uuid });
     });
