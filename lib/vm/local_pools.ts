@@ -19,7 +19,10 @@ export interface LocalPoolsOptions {
 /** The pools of files and LUNs of this host, and which of its VMs use them. */
 export class LocalPools implements PoolUseCases {
   readonly #o: LocalPoolsOptions;
-  /** The disks in each definition, whose summary is the same object until the definition changes. */
+  /**
+   * The disks in each definition. The key is its summary, which stays the same object until the definition
+   * changes.
+   */
   readonly #defined = new WeakMap<DomainSummary, readonly string[]>();
 
   constructor(options: LocalPoolsOptions) {

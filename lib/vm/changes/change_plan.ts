@@ -10,8 +10,8 @@ import { disksOf } from "../ownership/registered_disks.ts";
 import type { PlannedDisk } from "./disks.ts";
 
 /**
- * What a change is to do: the VM's definition before and after it, each undefined if there is none, and the
- * disks.
+ * The plan of a change: the VM's old and new definition, and the disks to create and to delete. A new VM has
+ * no old definition, and a deleted VM no new one.
  */
 export interface ChangePlan {
   readonly op: Change["op"];
@@ -22,7 +22,8 @@ export interface ChangePlan {
   readonly secret?: SecretDefinition | undefined;
   readonly provision: readonly PlannedDisk[];
   /**
-   * The disks to delete once the new definition is in force: path → which file it was when that was decided.
+   * The disks to delete once the new definition is in force: for each path, the identity of its file when the
+   * deletion was decided.
    */
   readonly remove: ReadonlyMap<string, FileMark | undefined>;
   /** Whether to delete them at once instead of moving them to the trash. */

@@ -370,8 +370,8 @@ export class Changes {
   }
 
   /**
-   * Which disks of a change that recovery found other VMs have by now, so that they must not be deleted, each
-   * with a description of its VM.
+   * For a change that recovery found: the disks that other VMs have got in the meantime, each with a
+   * description of its VM. They must not be deleted.
    */
   async #othersOf({ vm, phase, newXml, created, removed }: Change): Promise<ReadonlyMap<string, string>> {
     const users = await this.#o.owners.users([...created.map(({ path }) => path), ...removed], vm, "any");

@@ -283,7 +283,7 @@ function unlessIn(
   return obstacles.filter(({ code, field }) => code !== "disk_in_use" || !fields.includes(field));
 }
 
-/** The obstacles that another VM has the path of a disk that belongs to this one, and came back with it. */
+/** The obstacles which say that another VM has the path of a managed disk that was restored with this VM. */
 function ownDisksInUse(def: Vmdef, { obstacles }: CheckedDefinition): readonly DefinitionObstacle[] {
   const own = namedDisks(def).filter(([, disk]) => ownsStorage(disk)).map(([field]) => `${field}.path`);
   return obstacles.filter(({ code, field }) => code === "disk_in_use" && own.includes(field));

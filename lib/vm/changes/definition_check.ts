@@ -89,7 +89,7 @@ export class DefinitionChecker {
       obstacles: [
         ...(duplicateName || def.name === old?.name ? [] : this.#namesakes(vm, def)),
         ...others,
-        // that another VM has it explains more
+        // If another VM has the disk, that obstacle explains more than these.
         ...[...obstacles, ...aliased].filter(({ field }) => !known.has(field)),
         ...rooms.flatMap(({ obstacles }) => obstacles),
         ...this.#platform(def, old),

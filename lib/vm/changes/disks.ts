@@ -89,7 +89,8 @@ export async function planDisks(
 
 /**
  * Whether a disk does not change. Then it does not matter whether virtxd would give it to a new VM: another
- * tool may have chosen it, or it may be gone. Only a size that is asked for cannot be confirmed without it.
+ * tool may have chosen it, or it may be gone. A disk with a requested size does not count, because only its
+ * file can confirm that size.
  */
 function staysAsItIs(disk: Disk, old: Disk): boolean {
   return disk.size === 0 && isDeepStrictEqual({ ...disk, size: 0 }, { ...old, size: 0 });

@@ -170,7 +170,7 @@ export class LibvirtStep {
     await this.#replace(change.vm, secret?.oldXml ?? this.#locked(change, oldXml));
   }
 
-  /** Defines a VM whatever libvirt has of it now. */
+  /** Defines a VM, and replaces any definition that libvirt has now. */
   async #replace(vm: string, xml: string): Promise<void> {
     const { hypervisor } = this.#o;
     await hypervisor.define(xml, await hypervisor.definitionWithSecrets(vm).catch(ignoreNotFound));

@@ -31,7 +31,7 @@ export class SharedDefinitions {
    * @param from the kind of file that it comes from
    * @param known the definition in this host's libvirt, if there is one; whatever is in it is accepted
    * @param file its path, if the administrator may define it as it is
-   * @param verdict what its signature is worth, if that matters
+   * @param verdict whether its signature can be trusted, if that matters
    * @throws VirtxError `conflict`: it is not signed as it should be, or contains elements that guests may not
    * have, each of which is named; or it defines another VM, or cannot be parsed
    */

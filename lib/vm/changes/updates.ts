@@ -146,7 +146,8 @@ export class Updates {
       if (deletestorage) await holders.requireSole(uuid);
       await this.#requireTag(uuid, precondition, "delete");
       const { def } = readable(domain, "delete");
-      // A saved memory has what the guest has not written to its disks yet. So it only goes with all of them.
+      // Saved memory contains data that the guest has not written to its disks yet. So it may only be deleted
+      // together with all of these disks.
       const isAllDeleted = deletestorage && !allDisks(def).some(staysWritten);
       if (!isAllDeleted) await this.#requireNoSavedMemory(uuid, "delete");
       await vms.endCrashed(domain);
@@ -237,7 +238,7 @@ export class Updates {
   }
 
   /**
-   * Makes sure that the leases can end of the disks that the VM loses, also of those that stay.
+   * Makes sure that nobody holds the lease of a disk that the VM loses, even if the disk is not deleted.
    * @throws VirtxError conflict, which names the holder of one
    */
   async #requireLeasesFree(uuid: string, old: Vmdef, def?: Vmdef): Promise<void> {

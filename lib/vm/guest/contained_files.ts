@@ -16,7 +16,7 @@ export interface ContainedFilesOptions {
 /**
  * Makes sure that the files of a VM on the shared storage do not lead to files of this host. Others can
  * change that at any time.
- * @param what could not be done otherwise, such as `Cannot start VM "web"`
+ * @param the beginning of the error message, such as `Cannot start VM "web"`
  * @throws VirtxError conflict, invalid: see {@link ImageReach.requireContained}
  */
 export async function requireContainedFiles(

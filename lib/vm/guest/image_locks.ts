@@ -47,8 +47,8 @@ export class ImageLocks {
   }
 
   /**
-   * Starts a guest. If an image is locked, and a host was lost so recently that it may be due to that, it is
-   * tried again until the storage must have freed the lock.
+   * Starts a guest. A lock on an image may be left by a host that was lost recently. In that case the start
+   * is repeated until the storage must have freed the lock.
    * @throws VirtxError as `start`; if another VM has the image, with its name; cancelled; shutting_down
    */
   async around(vm: string, start: () => Promise<void>, control?: OperationControl): Promise<void> {
@@ -82,8 +82,8 @@ export class ImageLocks {
   }
 
   /**
-   * The hosts that Serf has lost within this time, and how long it lasts for the last one. Undefined if there
-   * are none.
+   * The hosts that Serf has lost within this time, and how much of the time is left for the latest loss.
+   * Undefined if there are none.
    */
   #lostWithin(ms: number): { readonly names: string; readonly leftMs: number } | undefined {
     const now = this.#o.clock();
@@ -99,7 +99,10 @@ export class ImageLocks {
   }
 }
 
-/** When this host learned that Serf does not reach another one, UTC milliseconds; -Infinity: it does. */
+/**
+ * When this host learned that Serf does not reach another one, in UTC milliseconds. -Infinity if Serf reaches
+ * it.
+ */
 function lostSince({ cstate, conditions = [] }: HostEntry): number {
   if (cstate !== HostState.failed) return -Infinity;
   return conditions.find(({ part }) => part === "serf")?.since ?? -Infinity;

@@ -99,8 +99,8 @@ export interface VmUseCases {
   ): Promise<DefinitionVerdict>;
   get(uuid: string): Promise<Vm>;
   /**
-   * The first of these hosts that has the VM according to the shared storage, otherwise another one that has
-   * it according to that, or undefined.
+   * The host that has the VM according to the shared storage, or undefined. The claimants are preferred, in
+   * their order.
    */
   recordedHost(uuid: string, claimants: readonly string[]): Promise<string | undefined>;
   /** The UUIDs of this host's VMs that have this name in libvirt. Does not ask libvirt. */

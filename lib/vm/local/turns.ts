@@ -12,7 +12,7 @@ interface Turn {
   cutOffBy: Promise<void> | undefined;
 }
 
-/** What an operation tells of itself when it asks for a turn. */
+/** Describes an operation that asks for a turn. */
 export interface TurnOptions {
   /** The operation and its VM, for messages: `boot VM "web1"`. */
   readonly what: string;

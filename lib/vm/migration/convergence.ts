@@ -2,7 +2,7 @@
 import type { DomainJob } from "../../libvirt/job.ts";
 import type { VmMigrateOptions } from "../../model/vm.ts";
 
-/** What to do now for a migration to end. */
+/** What to do now so that a migration ends. */
 export type ConvergenceAction =
   | { readonly kind: "none" }
   /** Allow the guest to be paused for this long at the end of the migration. */

@@ -149,7 +149,7 @@ async function objects(libvirt: AskedLibvirt, request: TargetCheck, obstacles: O
   }
 }
 
-/** How to define objects, by the ends of their kinds. */
+/** How to define each kind of object, by the last word of the kind. */
 const DEFINING = [
   ["secret", "virsh secret-define, secret-set-value"],
   ["filter", "virsh nwfilter-define"],

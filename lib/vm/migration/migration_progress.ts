@@ -73,7 +73,7 @@ export interface Arrival {
 
 /**
  * The last migration of a VM according to its record, for a host that did not carry it out in this process:
- * the target, or the source after a restart. It counts as finished only once it has for its source.
+ * the target, or the source after a restart. It counts as active until its source has settled it.
  */
 export function lastMigration(
   operation: Operation | undefined,

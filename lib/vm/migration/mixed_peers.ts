@@ -146,7 +146,7 @@ const RUNSTATES: Partial<Record<DomainStatus["presence"], Runstate>> = {
   paused: Runstate.paused,
 };
 
-/** The needs of this VM that libvirt does not tell anything about, for messages. */
+/** What the VM needs and libvirt cannot check, for messages. */
 function untold({ disks, nets }: TargetCheck): string {
   const bridges = nets.filter(({ nettype }) => nettype === NetType.bridge).map(({ name }) => `"${name}"`);
   const questions = [

@@ -54,7 +54,7 @@ export class OperationLog {
   /**
    * Records and logs how an operation ended.
    * @param ts when it started
-   * @param failure why it failed; left out: it completed
+   * @param failure why it failed, or undefined if it completed
    */
   async end(op: RecordedOperation, vm: string, ts: number, failure?: string, msg = ""): Promise<void> {
     const te = this.#clock();

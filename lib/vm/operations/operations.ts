@@ -45,7 +45,7 @@ export interface OperationStart {
   readonly by?: string | undefined;
   /** Chosen by the client, so that a repeated request is not carried out twice. */
   readonly key?: string | undefined;
-  /** Of the request: requests with the same key must have the same fingerprint. */
+  /** The fingerprint of the request. Requests with the same key must have the same fingerprint. */
   readonly fingerprint?: string | undefined;
 }
 

@@ -82,7 +82,7 @@ export interface TakenId {
   readonly host: string;
   /** The field that asks for it. */
   readonly field: string;
-  /** What to say of the VM that has it. */
+  /** The message if another VM has it. */
   readonly rule: string;
 }
 
@@ -126,12 +126,12 @@ interface Exclusive {
   readonly value: string;
   /** The field's name in a request. */
   readonly field: string;
-  /** What to say of the VM that has it. */
+  /** The message if another VM has it. */
   readonly rule: string;
 }
 
 function exclusives(def: Vmdef, old?: Vmdef): readonly Exclusive[] {
-  // VMs that have had one LUN together can still be changed.
+  // VMs that already share a LUN can still be changed.
   const devices = old === undefined
     ? []
     : allDisks(old).map(({ path }) => path).filter((path) => isBelow(path, DEVICES_ROOT));

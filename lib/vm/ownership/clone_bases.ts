@@ -33,7 +33,7 @@ export interface CloneBasesOptions {
   readonly log: Logger;
 }
 
-/** The bases of a VM's images, and the VM as it was then. */
+/** The backing files of a VM's images, with the state of the VM when they were read. */
 interface KnownBases extends Pick<LocalDomain, "xml" | "ts"> {
   readonly bases: readonly string[];
 }
@@ -57,8 +57,8 @@ export class CloneBases {
 
   /**
    * Brings this host's record up to date. Only images of VMs that have changed or run are looked at. While
-   * the backing files of some images are unknown, nothing is taken out of the record: one that is too many
-   * costs a look, and one that is missing may cost the clones.
+   * the backing files of some images are unknown, nothing is taken out of the record: a needless entry only
+   * causes a check, but a missing one may let a VM destroy the clones.
    */
   async tell(): Promise<void> {
     const { monitor, records, storage } = this.#o;

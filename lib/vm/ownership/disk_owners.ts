@@ -52,8 +52,8 @@ export interface DiskOwnersOptions {
  * A LUN can have another path on each host, so its record is found by its world-wide name, and has the path
  * by which its VM has it. Devices without such a name have no record, unless the cluster's list says that
  * their path is the same on all hosts. A LUN, its partitions and the LVM volumes on it have records of their
- * own, and whoever takes one looks at those of the others, before and afterwards: of two hosts that do so at
- * the same instant, one at least sees the other.
+ * own. A host that takes one of them reads the records of the others, before and afterwards. If two hosts do
+ * so at the same instant, at least one sees the other.
  */
 export class DiskOwners {
   readonly #o: DiskOwnersOptions;
@@ -110,9 +110,7 @@ export class DiskOwners {
     return new Map([...await this.hold(vm, paths), ...await this.users(paths, vm, "any")]);
   }
 
-  /**
-   * Those of the disks that have no record that they are the VM's. Disks that cannot have one are left out.
-   */
+  /** The disks that are not recorded as the VM's. Disks that cannot have a record are left out. */
   async unrecorded(vm: string, paths: readonly string[]): Promise<readonly string[]> {
     const lacking: string[] = [];
     for (const path of paths) {
@@ -196,8 +194,8 @@ export class DiskOwners {
   }
 
   /**
-   * The VM that has a disk according to a valid record, described in words, or undefined if it is no other VM
-   * than `except`.
+   * The VM that has a disk according to a valid record, described in words, or undefined if there is none, or
+   * if it is `except`.
    */
   async recorded(path: string, except: string): Promise<string | undefined> {
     const key = this.#keyOf(path);
@@ -238,7 +236,10 @@ export class DiskOwners {
     return user;
   }
 
-  /** The VM that has a part of a block device, or a whole of which it is a part, by a valid record. */
+  /**
+   * The VM whose valid record is for an overlapping block device: a part of this one, or one that contains
+   * it.
+   */
   async #userOfOverlap(path: string, key: string, except: string): Promise<string | undefined> {
     for (const other of this.#o.storage.overlappingDevices(path)) {
       const isSame = this.#keyOf(other) === key; // one of the ways to a LUN, or its multipath device
@@ -264,8 +265,8 @@ export class DiskOwners {
   }
 
   /**
-   * Whether an administrator has removed a host. If it comes back, it checks whose its disks are by then, and
-   * leaves those alone.
+   * Whether an administrator has removed a host. If it comes back, it checks who owns its disks by then, and
+   * leaves those of other VMs alone.
    */
   async #isRemoved(host: string): Promise<boolean> {
     const now = await this.#o.hostRecords.read(host);

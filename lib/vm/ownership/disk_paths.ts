@@ -43,7 +43,8 @@ export class DiskPaths {
 
   /**
    * The paths by which a disk may be one of the wanted ones. If this host does not have its pool, or if the
-   * pool hangs, only the name of the volume is known: VMs with other disks must not be kept from changes.
+   * pool hangs, only the name of the volume is known. Then only wanted disks with that name count, so that
+   * VMs with other disks can still be changed.
    */
   async candidates(
     source: UsedDisk["source"],

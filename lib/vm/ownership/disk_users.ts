@@ -10,8 +10,8 @@ import type { LinkedClones } from "./linked_clones.ts";
 export interface HeldDisk {
   readonly path: string;
   /**
-   * base: it is the backing file of an image of the VM. perhaps: it may be one, or a disk of the VM, but an
-   * image cannot be read, or only another host knows where it is.
+   * `base` means that it is the backing file of one of the VM's images. `perhaps` means that it may be a
+   * backing file or a disk of the VM: an image cannot be read, or only another host knows where it is.
    */
   readonly use: DiskUse | "base" | "perhaps";
   /** See {@link UsedDisk}. */

@@ -58,8 +58,8 @@ export class LinkedClones {
   }
 
   /**
-   * Warnings about images that were in the trash, where they do not protect their backing files: those that
-   * have changed or gone since. A change may only be one of the file's times.
+   * Warns about restored images whose backing files have changed or disappeared. An image in the trash does
+   * not protect its backing file. Only the time of modification is compared, so a warning may be needless.
    * @param since UTC milliseconds
    */
   async damages(images: readonly string[], since: number): Promise<readonly string[]> {

@@ -25,7 +25,7 @@ export interface LiveDisksOptions {
   readonly log: Logger;
 }
 
-/** The disks of a VM that other hosts are told, by their paths. */
+/** The paths of a VM's disks that are published for other hosts. */
 interface Told {
   /** Those that it has beyond its definition. */
   readonly beyond: readonly string[];
@@ -34,11 +34,11 @@ interface Told {
 }
 
 /**
- * Tells other hosts which disks the VMs of this host have that their definitions do not tell, so that nobody
- * else takes or deletes them: those that `virsh attach-disk --live` gives to guests, and those that have
- * another name on this host ({@link commonNames}). Such a VM's live XML is put beside the registry as long as
- * it, or its saved memory, has the disks, and stays there while this host is away. Since other hosts may see
- * a new file late, the disks are also recorded as the VM's.
+ * Tells other hosts about disks that they cannot see in the definitions of this host's VMs, so that nobody
+ * else takes or deletes them. These are the disks that `virsh attach-disk --live` gives to guests, and those
+ * that have another name on this host ({@link commonNames}). Such a VM's live XML is put beside the registry
+ * as long as it, or its saved memory, has the disks, and stays there while this host is away. Since other
+ * hosts may see a new file late, the disks are also recorded as the VM's.
  *
  * virsh asks nobody. So another VM may have the disk already, which can only be reported.
  */
@@ -48,12 +48,18 @@ export class LiveDisks implements AsyncDisposable {
   readonly #looks = new Coalescer<"all">(() => this.#look());
   /** The VMs that have a file, each with the disks for which it was written; none if that is not known. */
   readonly #recorded = new Map<string, Told>();
-  /** By the disks of a guest: those that this definition lacks. Most looks find both unchanged. */
+  /**
+   * Caches which of a guest's disks its definition lacks. Usually neither the disks nor the definition have
+   * changed.
+   */
   readonly #compared = new WeakMap<
     readonly string[],
     { readonly xml: string; readonly beyond: readonly string[] }
   >();
-  /** The {@link commonNames} of each definition, whose summary is the same object until it changes. */
+  /**
+   * The {@link commonNames} of each definition. The key is its summary, which stays the same object until the
+   * definition changes.
+   */
   readonly #common = new WeakMap<DomainSummary, ReadonlyMap<string, DiskUsage>>();
   #following: Disposable | undefined;
 
@@ -139,8 +145,8 @@ export class LiveDisks implements AsyncDisposable {
       return; // its next start continues with the saved memory, and with the disks
     }
     if (disks.length === 0) {
-      // The VM may have moved. Its new host tells of the disks after its next sample, and until then the
-      // records have to do, which only count while they are new.
+      // The VM may have moved. Its new host publishes the disks after its next sample. Until then only the
+      // records protect them. These count only while they are new, so they are renewed.
       if (!isHere) await owners.hold(vm, ownAmong(before?.beyond ?? [], await this.#live.read(vm) ?? ""));
       await this.#live.remove(vm);
       this.#recorded.delete(vm);

@@ -8,7 +8,7 @@ import type { Storage } from "../../storage/storage.ts";
 import type { MigrationPeers } from "../interfaces/migration_peers.ts";
 import { writtenDevices } from "./registered_disks.ts";
 
-/** How often a host shows that it lives. */
+/** How often a host shows that it is alive. */
 export const SIGN_MS = 10_000;
 /** A host whose last sign is older does not use the storage any more. */
 const SILENT_MS = 45_000;
@@ -28,7 +28,7 @@ export interface LunGuestsOptions {
  * Protects the LUNs of guests whose host nobody reaches. An administrator can have another host take such a
  * VM over, and may be wrong: perhaps only the network has failed. QEMU's locks on image files would keep the
  * VM from running twice, but LUNs have none. So a host with such guests shows on the shared storage that it
- * lives.
+ * is alive.
  */
 export class LunGuests {
   readonly #o: LunGuestsOptions;
@@ -37,7 +37,7 @@ export class LunGuests {
     this.#o = options;
   }
 
-  /** Shows that this host lives, if a guest here has a block device. */
+  /** Shows that this host is alive, if a guest here has a block device. */
   async tell(): Promise<void> {
     const hasGuest = [...this.#o.monitor.domains()].some(({ runstate, xml }) =>
       runstate !== Runstate.poweroff && xml?.includes("dev='/dev/")

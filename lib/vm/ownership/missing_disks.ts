@@ -34,11 +34,13 @@ export class MissingDisks implements Disposable {
   readonly #o: MissingDisksOptions;
   readonly #looks: Disposable;
   /**
-   * The VMs that lacked disks at the last look, and which. One that is being changed may lack a disk for a
-   * moment.
+   * The disks that each VM lacked at the last look. A VM that is being changed may lack a disk for a moment.
    */
   #lacking: ReadonlyMap<string, string> = new Map();
-  /** The managed disks in each definition, whose summary is the same object until the definition changes. */
+  /**
+   * The managed disks in each definition. The key is its summary, which stays the same object until the
+   * definition changes.
+   */
   readonly #managed = new WeakMap<DomainSummary, readonly string[]>();
 
   constructor(options: MissingDisksOptions) {
@@ -93,7 +95,7 @@ export class MissingDisks implements Disposable {
     try {
       return await this.#o.storage.exists(path);
     } catch (error) {
-      // One that cannot be looked at must not keep the others from it.
+      // If one disk cannot be checked, the others still have to be.
       if (error instanceof VirtxError && ["invalid", "storage"].includes(error.kind)) return true;
       throw error;
     }

@@ -5,15 +5,15 @@ import type { Registry } from "../../registry/registry.ts";
 
 /** Where the shared storage says which host has a VM. */
 interface HostEvidence {
-  /** Hosts of the prototype have this alone. */
+  /** Hosts of the prototype write only this. */
   readonly registry: Pick<Registry, "of" | "everywhere">;
   readonly vmRecords: Pick<VmRecords, "read">;
   readonly migrations: Pick<MigrationRecords, "leadingTo">;
 }
 
 /**
- * The first of the hosts that claim a VM whose claim the shared storage confirms. If it confirms none,
- * another host that it names, or undefined if it names none.
+ * Returns the first claimant that has the VM according to the shared storage. If there is none, returns any
+ * host that has it according to the storage, or undefined.
  */
 export async function recordedHost(
   { registry, vmRecords, migrations }: HostEvidence,

@@ -195,8 +195,8 @@ function isOpenMigration({ op, status }: Operation): boolean {
 }
 
 /**
- * Whether a VM that has arrived is certainly not its source's any more. If a guest is paused, the source may
- * still have the one that runs on. If no source is told, as by the prototype, only a running guest proves it.
+ * Whether a VM that has arrived has certainly left its source. If the guest is paused here, it may still run
+ * on the source. If the record names no source, like those of the prototype, only a running guest proves it.
  */
 function hasLeftSource({ msg }: Operation, runstate: Runstate | undefined): boolean {
   return originOf(msg) === "" ? runstate === Runstate.running : runstate !== Runstate.paused;

@@ -32,7 +32,7 @@ export interface UnrecordedDisksOptions {
   readonly monitor: Pick<HostMonitor, "domains">;
   readonly registry: Pick<Registry, "ofOthers">;
   readonly storage: Pick<Storage, "refusal">;
-  /** Those of the disks that have no record that they are the VM's. */
+  /** The disks that are not recorded as the VM's. */
   readonly unrecorded: (vm: string, paths: readonly string[]) => Promise<readonly string[]>;
   /** Records disks as the VM's. Returns those that other VMs have, each with a description of its VM. */
   readonly record: (vm: string, paths: readonly string[]) => Promise<ReadonlyMap<string, string>>;
@@ -50,7 +50,7 @@ interface User {
 /**
  * Records the disks of this host's VMs that virtxd has neither made nor started: those of other tools and of
  * earlier versions. If several VMs have a disk, none of them gets a record. That is reported, since only an
- * administrator can tell whose the disk is.
+ * administrator can tell which VM owns the disk.
  */
 export class UnrecordedDisks implements Disposable {
   readonly #o: UnrecordedDisksOptions;
@@ -100,7 +100,7 @@ export class UnrecordedDisks implements Disposable {
     this.#report(contested);
   }
 
-  /** Runs the task for several VMs at a time. One that fails does not keep the others from it. */
+  /** Runs the task for several VMs at a time. If it fails for one VM, it still runs for the others. */
   async #each(vms: readonly LocalDomain[], task: (vm: LocalDomain) => Promise<void>): Promise<void> {
     await forEachConcurrently(VMS, vms, async (vm) => {
       try {

@@ -253,8 +253,8 @@ export class VmHolders {
 
   /**
    * Refuses to go on with a VM whose memory is saved here.
-   * @param host the one that may have run it since; undefined if the record has none any more, since another
-   * host may have deleted the VM
+   * @param host the one that may have run it since; undefined if the record names no host any more, because
+   * another host may have deleted the VM
    */
   async #requireNoOldMemory(vm: string, host: string | undefined, what: string): Promise<void> {
     const { hypervisor, hostName } = this.#o;
