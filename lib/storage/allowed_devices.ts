@@ -14,7 +14,7 @@ export class AllowedDevices {
     this.#own = own.map(toRegExp);
   }
 
-  /** Replaces the patterns of the cluster. */
+  /** Replaces the patterns that come from the cluster's list. */
   follow(common: readonly string[]): void {
     this.#common = common.map(toRegExp);
   }

@@ -58,7 +58,7 @@ export class BlockDevices implements DiskSource {
     return { identity: isCommon ? path : identity, sizeMiB };
   }
 
-  /** The same of any device, allowed or not. Undefined if there is none at the path. */
+  /** Identifies any device, allowed or not. Undefined if there is none at the path. */
   find(path: string): DiskIdentity | undefined {
     return ifThere(path, () => ({
       identity: this.#libc.blockDeviceName(path) ?? "",
@@ -175,18 +175,18 @@ const SWAPS_FILE = "/proc/swaps";
 /** The identifiers of SCSI and NVMe devices, and those of multipath devices that lead to them. */
 const LUN = /^(?:mpath-[23]|(?:mpath-)?(?:naa|eui)\.)([0-9a-f]{16,32})$/;
 /**
- * Those of other NVMe devices, LVM, Ceph and LUKS, of which the last have a name of the host behind them.
- * Also a path that all hosts have in common.
+ * The identifiers of other NVMe devices, LVM, Ceph and LUKS, and paths that all hosts have in common. A LUKS
+ * identifier ends with a name that only this host uses, which is cut off.
  */
 const OTHER = /^(?:mpath-)?(uuid\..+|LVM-.+|rbd-.+|CRYPT-LUKS\d-[0-9a-f]{32}(?=-)|\/dev\/.+)/;
 /** The identifier of a partition, or of a whole device: that of kpartx(8) begins with the number. */
 const PARTITION = /^(?:part(\d+)-)?(.*?)(?:-part(\d+))?$/;
 
 /**
- * What identifies a device by any of its identifiers in the kernel: a LUN has "naa.600…" by itself, and
- * "mpath-3600…" on hosts that use multipath; a partition of it has "naa.600…-part1" or "part1-mpath-3600…".
- * Undefined for identifiers of other types: they are made of a model and a serial number, which virtual
- * hardware repeats.
+ * Converts any of the kernel's identifiers of a device to the name that all hosts share. A LUN has "naa.600…"
+ * by itself, and "mpath-3600…" on hosts that use multipath; a partition of it has "naa.600…-part1" or
+ * "part1-mpath-3600…". Undefined for identifiers of other types: they are made of a model and a serial
+ * number, which virtual hardware repeats.
  */
 export function worldWideName(identifier: string): string | undefined {
   const [, before, whole = "", behind] = PARTITION.exec(identifier) ?? [];
@@ -195,7 +195,9 @@ export function worldWideName(identifier: string): string | undefined {
   return name === undefined || part === undefined ? name : `${name}-part${part}`;
 }
 
-/** Whether a world-wide name is that of a whole disk, and not of a partition or of what stands on disks. */
+/**
+ * Whether a world-wide name is that of a whole disk, and not of a partition or of a volume on top of disks.
+ */
 export function isLun(name: string): boolean {
   return /^(?:[0-9a-f]{16,32}|uuid\..+|rbd-.+)$/.test(name) && !/-part\d+$/.test(name);
 }

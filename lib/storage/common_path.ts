@@ -18,7 +18,7 @@ export async function nameWithin(
 ): Promise<string | undefined> {
   const isThere = await files.identity(path, { follow: true }) !== undefined;
   const existing = isThere ? path : dirname(path);
-  // Other tools may name anything, also what leads nowhere or cannot be a path.
+  // Other tools may name anything, even a missing file or an invalid path.
   if (!isThere && await files.identity(existing, { follow: true }) === undefined) return undefined;
   const root = await files.realPath(directory);
   const real = await files.realPath(existing);

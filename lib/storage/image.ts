@@ -46,7 +46,7 @@ export async function inspectImage(files: Files, path: string, format: ImageForm
   };
 }
 
-/** The sizes of a disk in bytes, as libvirt tells them of a domain that is off. */
+/** The sizes of a disk in bytes, as libvirt reports them for a domain that is off. */
 export interface DiskSizes {
   /** The size that the guest sees. */
   readonly capacity: number;

@@ -6,8 +6,8 @@ import type { Tree } from "../posix/tree.ts";
 import { backingFormats, backingReference, hasDataFile, hasRawBase, QCOW2_START_BYTES } from "./qcow2.ts";
 
 /**
- * The formats of backing files whose content is all in one file, or which are followed here. VMDK images can
- * consist of any files.
+ * The formats that a backing file may have: an image in these formats is a single file, or its further files
+ * are checked here. VMDK images can consist of any files.
  */
 const CONTAINED = ["raw", "qcow2", "qcow", "vdi", "vpc"];
 /** libvirt recognises VMDK images by this if no format is named. */
@@ -116,9 +116,7 @@ export class ImageReach {
   }
 }
 
-/**
- * QEMU writes this instead of a path if it was given options, also if these say no more than the path does.
- */
+/** QEMU writes this instead of a path if it was given options, even if the options only contain the path. */
 const PATH_AS_JSON =
   /^json:\{"driver": ?"(?:raw|qcow2)", ?"file": ?\{"driver": ?"file", ?"filename": ?"(\/[^"\\]+)"\}\}$/;
 

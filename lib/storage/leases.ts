@@ -24,7 +24,7 @@ const NUMBER_BYTES = 32;
  * The leases that hosts of the prototype hold on managed disks (protocol.md §3), one file per disk:
  * `/vms/lock/<key>/<key>`. They are only read, and removed when the disk or its VM is deleted; sanlock alone
  * acquires and releases them. A lease that was not released counts as held until its host has left the
- * lockspace or joined it again. That the host is dead only sanlock could tell.
+ * lockspace or joined it again. Only sanlock could tell whether the host is dead.
  */
 export class Leases {
   readonly #tree: Tree;
@@ -36,7 +36,7 @@ export class Leases {
 
   /**
    * Makes sure that no host holds the lease of a disk that is to be deleted, if it has one.
-   * @param vm only this VM loses the disk, which stays: a lease of another VM does not matter
+   * @param vm set if the disk stays and only this VM loses it. Then a lease of another VM does not matter
    * @throws VirtxError conflict, which names the holder; storage
    */
   async requireFree(path: string, vm?: string): Promise<void> {
@@ -48,8 +48,8 @@ export class Leases {
   }
 
   /**
-   * Removes the lease of a disk that was deleted, or that its VM has lost. It would keep hosts of the
-   * prototype from the disk's path for ever. Does nothing if there is none.
+   * Removes the lease of a disk that was deleted, or that its VM has lost. Otherwise hosts of the prototype
+   * could never use the disk's path again. Does nothing if there is none.
    * @param vm the VM that had the disk: as long as the disk exists, a lease of another VM stays
    * @throws VirtxError as {@link requireFree}
    */
@@ -65,7 +65,10 @@ export class Leases {
     });
   }
 
-  /** The lease file of a disk, or undefined if it has none, or only one of another VM than the given one. */
+  /**
+   * The lease file of a disk, or undefined if it has none. The lease of another VM than `vm` is ignored while
+   * the disk exists.
+   */
   async #find(path: string, vm: string | undefined): Promise<string | undefined> {
     const key = leaseKey(path);
     if (key === undefined) return undefined;

@@ -20,14 +20,14 @@ export interface LunView {
 
 /**
  * The LUNs of this host, allowed to VMs or not: whole disks with a world-wide name, each of them once,
- * whatever ways lead to it. This only reads sysfs, since opening a device can hang.
+ * however many paths lead to it. This only reads sysfs, since opening a device can hang.
  */
 export async function listLuns(
   libc: Pick<Libc, "kernelNames" | "findKernelFile">,
   devices: BlockDevices,
 ): Promise<readonly LunView[]> {
   const luns = new Map<string, LunView>();
-  // Multipath devices first: their LUNs are not to be used by one of the ways alone.
+  // Multipath devices first: their LUNs should not be used through a single path.
   const isMapped = (name: string) => Number(name.startsWith("dm-"));
   const kernelNames = libc.kernelNames(BLOCK).toSorted((a, b) => isMapped(b) - isMapped(a));
   for (const [at, kernelName] of kernelNames.entries()) {
@@ -42,7 +42,7 @@ export async function listLuns(
   return [...luns.values()];
 }
 
-/** What is at a path below /dev. Undefined if there is nothing, or nothing that other hosts know. */
+/** What is at a path below /dev. Undefined if there is no device, or if other hosts cannot identify it. */
 export function lunAt(devices: BlockDevices, path: string): LunView | undefined {
   const name = devices.worldWideName(path);
   const found = devices.find(path);

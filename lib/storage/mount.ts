@@ -233,8 +233,7 @@ export class StorageMount implements Mounted, Disposable {
 
   async #find(): Promise<(FoundStorage & { readonly guard: WriteGuard | undefined }) | undefined> {
     const { root, host, files } = this.#o;
-    // Only this way does an unreadable directory give its reason. The "." makes the root follow a symbolic
-    // link.
+    // If a directory cannot be read, lstat reports the reason. The "." makes the root follow a symbolic link.
     if (!(await files.lstat(`${root}/.`)) || !(await files.lstat(`${root}/ds/.`))) return undefined;
     const [at, images, file, content, format, system] = await Promise.all([
       files.mountedFile(`${root}/.`),

@@ -2,8 +2,8 @@
 import type { Libc } from "../posix/libc.ts";
 
 /**
- * The other block devices of this host that have blocks in common with one: of a partition its disk, of a
- * disk its partitions, and the LVM, multipath and RAID devices above and below either. Two partitions of a
+ * The other block devices of this host that have blocks in common with this one: the disk of a partition, the
+ * partitions of a disk, and the LVM, multipath and RAID devices above and below them. Two partitions of a
  * disk have none in common. This only reads sysfs, since opening a device can hang.
  * @param number of the device, "major:minor"
  * @returns paths: "/dev/sda1", "/dev/dm-3"

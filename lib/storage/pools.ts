@@ -21,10 +21,10 @@ export interface PoolsOptions {
 }
 
 /**
- * The file systems that are mounted below /vms/ds. Without one, its mount point is an ordinary directory: new
- * disks would be written below the mount, and deleted ones would seem to be gone already. So the first host
- * that has a mount point records it on the shared storage, and hosts where nothing is mounted there change
- * nothing below it, until an administrator removes the record.
+ * The file systems that are mounted below /vms/ds. If one is not mounted, its mount point is an ordinary
+ * directory: new disks would be written below the mount, and deleted ones would seem to be gone already. So
+ * the first host that has a mount point records it on the shared storage, and hosts where nothing is mounted
+ * there change nothing below it, until an administrator removes the record.
  *
  * A file system that several hosts can use has an id, which is recorded as well. Where another one is mounted
  * in its place, the same paths are other files, so no VM of that host may use them. File systems that only
@@ -67,7 +67,7 @@ export class Pools {
   }
 
   /**
-   * Makes sure that no other file system is mounted in the place of that of a path.
+   * Makes sure that the file system at a path is the recorded one, not another one in its place.
    * @throws VirtxError storage, which names the mount point
    */
   async requireRight(path: string): Promise<void> {
@@ -78,9 +78,9 @@ export class Pools {
   }
 
   /**
-   * Makes sure that all hosts have the files of a path's file system by the same paths. It must not be
-   * mounted inside another one below /vms/ds: a host with only one of them would find other files there. And
-   * other hosts must not have it at another place.
+   * Makes sure that all hosts reach the files of this file system by the same paths. It must not be mounted
+   * inside another one below /vms/ds: a host with only one of them would find other files there. And other
+   * hosts must not have it at another place.
    * @throws VirtxError storage
    */
   async requireOnePlace(path: string): Promise<void> {
@@ -126,7 +126,7 @@ export class Pools {
   }
 
   /**
-   * Tells whether another file system is mounted at a mount point than the cluster has there, in words.
+   * Describes the fault if this host has mounted a different file system there than the cluster has recorded.
    * Undefined if it is the same, or if that is not known. Writes nothing.
    */
   async intruderAt(path: string): Promise<string | undefined> {
@@ -138,7 +138,8 @@ export class Pools {
   async #requireRecorded(path: string): Promise<void> {
     const own = await this.#idAt(path);
     if (own === undefined) return;
-    // One that belongs elsewhere is not recorded here, but may be in the place of the right one.
+    // A file system that belongs at another mount point is not recorded for this one. But it is still
+    // compared with the record.
     const isAtHome = own.path === undefined || own.path === path;
     const recorded = await this.#idIn(idRecordOf(path), isAtHome ? { id: own.id } : undefined);
     const intruder = intruderText(path, own, recorded);

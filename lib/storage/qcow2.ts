@@ -63,8 +63,8 @@ export function parseQcow2Header(header: Uint8Array<ArrayBuffer>, fileBytes: num
 }
 
 /**
- * The virtual size of an image in bytes, as its header has it. Nothing else is checked, so this is only for
- * images that are not opened for it.
+ * The virtual size of an image in bytes, as its header has it. Nothing else is checked, so the result does
+ * not mean that QEMU may open the image.
  * @throws VirtxError invalid
  */
 export function qcow2Capacity(header: Uint8Array<ArrayBuffer>): number {
@@ -101,8 +101,8 @@ export function hasDataFile(start: Uint8Array<ArrayBuffer>): boolean {
 /**
  * The reference to the backing file as it is in the header: a path, a URL, or options as JSON. Undefined if
  * there is none. It ends at the first zero byte, as for QEMU and libvirt.
- * @throws VirtxError invalid: the reference is not within these bytes, or not in UTF-8, so that no file could
- * be found by it here
+ * @throws VirtxError invalid: the reference is not within these bytes, or not in UTF-8, so that virtxd cannot
+ * find the file
  */
 export function backingReference(start: Uint8Array<ArrayBuffer>): string | undefined {
   const view = new DataView(start.buffer, start.byteOffset, start.byteLength);

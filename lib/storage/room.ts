@@ -9,8 +9,8 @@ const FRESH_MS = 5_000;
 const PATIENCE_MS = 500;
 
 /**
- * Whether an error reports a lack of space. Its code and errno tell, not its message, which may contain any
- * name of a file.
+ * Whether an error reports a lack of space. Only its code and errno count. Its message does not, because a
+ * file name in it could contain any words.
  */
 export function isFull(error: unknown): boolean {
   return ["ENOSPC", "EDQUOT"].includes(errnoCode(error) ?? "") ||

@@ -53,7 +53,7 @@ export interface StorageOptions {
   readonly tree: Tree;
   /** This host's UUID. */
   readonly hostUuid: string;
-  /** Tells whether the storage is there. Left out: it always is. */
+  /** Tells whether the storage is there. By default it always is. */
   readonly mount?: Mounted | undefined;
   /** The block devices that VMs may use here, beside {@link Storage.allowDevices}: see AllowedDevices. */
   readonly blockDevices: readonly string[];
@@ -63,7 +63,7 @@ export interface StorageOptions {
   readonly concurrency?: number | undefined;
   /** How long the creation of one disk may take, including the wait for others. Default: half an hour. */
   readonly timeoutMs?: number | undefined;
-  /** How long deleted disks can be restored. Default: one day; 0: not at all. */
+  /** How long deleted disks can be restored. With 0 they are deleted at once. Default: one day. */
   readonly trashMs?: number | undefined;
   /** This host's clock. Default: that of the system. */
   readonly clock?: Clock | undefined;
@@ -194,8 +194,8 @@ export class Storage {
   }
 
   /**
-   * Makes sure that an existing file is known by one path alone before a VM begins to write to it. By another
-   * one, it could be another VM's.
+   * Makes sure that an existing file has only one path before a VM begins to write to it. Another VM could
+   * use it by a second path.
    * @throws VirtxError storage
    */
   async requireSoleName(path: string): Promise<void> {
@@ -257,7 +257,7 @@ export class Storage {
     return this.#devices.worldWideName(path);
   }
 
-  /** The same of any block device, whether VMs may use it or not. Undefined if there is none at the path. */
+  /** Identifies any block device, whether VMs may use it or not. Undefined if there is none at the path. */
   identifyDevice(path: string): DiskIdentity | undefined {
     return this.#devices.find(path);
   }
@@ -280,18 +280,21 @@ export class Storage {
     return lunAt(this.#devices, path);
   }
 
-  /** The other devices of this host that have blocks in common with one: its disk, or what stands on it. */
+  /**
+   * The other devices of this host that have blocks in common with one: its disk, its partitions, or volumes
+   * on it.
+   */
   overlappingDevices(path: string): readonly string[] {
     return this.#devices.overlapping(path);
   }
 
   /**
-   * Finds those of the other paths that lead to the file of one of the paths, by links, mounts or loop
-   * devices, including those of this host alone, or to its LUN or a part of that. Paths that lead nowhere are
-   * left out.
+   * Finds the other paths that lead to the same file as one of `paths`, or to the same LUN or a part of it.
+   * It follows links, mounts and loop devices, even those that only this host has. Paths that lead nowhere
+   * are left out.
    *
    * Shared file systems that have none of the paths are not asked: they cannot have the file either, and if
-   * one of them hangs, that must not keep VMs on others from changes.
+   * one of them hangs, VMs on other file systems must still be changeable.
    */
   async sameFiles(
     paths: readonly string[],
@@ -502,7 +505,8 @@ export class Storage {
   }
 
   /**
-   * Where a file is that a definition or an image names, below /vms/ds or elsewhere. It may have any name.
+   * The real location of a path from a definition or an image, below /vms/ds or elsewhere. The path is not
+   * validated.
    */
   #at(path: string): string {
     return isBelow(path, IMAGES_ROOT) ? `${this.#tree.root}${path.slice(IMAGES_ROOT.length)}` : path;

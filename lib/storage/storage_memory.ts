@@ -15,7 +15,7 @@ export interface RememberedStorage {
   readonly mounted: boolean;
   /** Whether its directory of images was a mounted file system too. */
   readonly imagesMounted: boolean;
-  /** Set if another machine wrote this, so this one has a copy of its disk. */
+  /** Set if another machine wrote the file. Then this machine runs from a copy of that one's disk. */
   readonly copied?: true;
 }
 
@@ -23,7 +23,7 @@ const Stored = z.object({
   id: z.string().refine(isUuid),
   mounted: z.boolean(),
   imagesMounted: z.boolean(),
-  /** On which this was written; left out by earlier versions. */
+  /** The machine that wrote the file. Earlier versions leave it out. */
   machine: StoredMachine.optional(),
 });
 
@@ -35,12 +35,12 @@ const Stored = z.object({
 export class StorageMemory {
   /**
    * @param path of the file; its directory is created if needed
-   * @param machine this one
+   * @param machine the machine that virtxd runs on
    */
   constructor(readonly path: string, readonly machine: Machine) {}
 
   /**
-   * Returns undefined if there is nothing, or nothing that can be parsed.
+   * Returns undefined if the file is missing or cannot be parsed.
    * @throws VirtxError `unavailable`: it cannot be read
    */
   async read(): Promise<RememberedStorage | undefined> {

@@ -23,7 +23,7 @@ const PROBE = /^\.now\.[0-9a-f-]{36}\.tmp$/;
 /** More than a new entry needs on any file system, beside the files that are moved into it. */
 const ENTRY_BYTES = 1 << 20;
 
-/** The trash asks this about VMs. */
+/** What the trash needs to know about VMs. */
 export interface KnownVms {
   /**
    * Whether any host has defined the VM.
@@ -188,8 +188,8 @@ export class Trash {
 
   /**
    * Settles what was interrupted when virtxd or this host ended. A restore that lacked only its clean-up is
-   * finished. Of any other, the restored files are taken back unless a VM uses them by now, and the entry can
-   * be restored or emptied again.
+   * finished. For any other restore, the files return to the trash unless a VM uses them by now, and the
+   * entry can be restored or emptied again.
    * @returns whether everything is settled; otherwise try again
    */
   async settle(vms: KnownVms): Promise<boolean> {

@@ -24,7 +24,10 @@ export function entryName(id: string): string {
   return `${TRASH}/${id}`;
 }
 
-/** The id of the entry in a directory of the trash, claimed or not, or undefined if it is none. */
+/**
+ * The id of the entry in a directory of the trash, claimed or not, or undefined if the directory is not an
+ * entry.
+ */
 export function entryOf(directory: string): string | undefined {
   const id = CLAIMED.exec(directory)?.[1] ?? directory;
   return isUuid(id) ? id : undefined;
