@@ -58,7 +58,7 @@ export interface DiskError {
 export interface KeptState {
   /** Whether it starts with its host. */
   readonly autostart: boolean;
-  /** Whether it starts with its host the next time alone. */
+  /** Whether it starts with its host once, at the next boot. */
   readonly autostartOnce: boolean;
   /** Whether its memory was saved, so that the next start restores it. */
   readonly managedSave: boolean;

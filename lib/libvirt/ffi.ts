@@ -200,8 +200,7 @@ const SYMBOLS = {
     nonblocking: true,
     optional: true,
   },
-  // Only tells whether the library has that one: null if not. Deno does not tell it of a nonblocking
-  // function.
+  // Null if the library lacks that function. Deno does not report this for a nonblocking function.
   hasAutostartOnce: { name: "virDomainGetAutostartOnce", parameters: [], result: "void", optional: true },
   // int virDomainSetAutostart(virDomainPtr domain, int autostart);
   virDomainSetAutostart: { parameters: ["pointer", "i32"], result: "i32", nonblocking: true },

@@ -16,13 +16,15 @@ export interface ForcedEndsOptions {
   readonly log: Logger;
 }
 
-/** Shares of the patience: how long libvirt is left alone, and how long it may tidy up after a QEMU. */
+/**
+ * Shares of `patienceMs`: how long libvirt may try before virtxd ends the QEMU itself, and how long virtxd
+ * then waits for libvirt to clean up.
+ */
 const ALONE_SHARE = 1 / 5, CLEANUP_SHARE = 1 / 10;
 
 /**
  * Ends domains by force, also if libvirt is away or does not get to it. While a storage hangs, libvirt waits
- * for each QEMU that uses it and for the disks of those that have ended, and so keeps the places of other
- * calls.
+ * for each QEMU that uses it and for the disks of those that have ended, and these calls block the others.
  */
 export class ForcedEnds {
   readonly #o: ForcedEndsOptions;
@@ -35,8 +37,8 @@ export class ForcedEnds {
 
   /**
    * Ends a domain.
-   * @param pidFile contains the number of its QEMU. Without it, only libvirt can end the domain
-   * @param destroy has libvirt do it. The signal tells that this is not needed any more
+   * @param pidFile contains the pid of its QEMU. Without it, only libvirt can end the domain
+   * @param destroy asks libvirt to end it. The signal aborts when that is no longer needed
    * @returns false if the QEMU has ended, and libvirt has not said so
    * @throws the error of `destroy`; VirtxError `unavailable` if the QEMU will only end when its storage
    *   answers
@@ -73,8 +75,8 @@ export class ForcedEnds {
   }
 
   /**
-   * Corrects a state that libvirt reports: it takes a QEMU that ended without it for a crash, until the next
-   * start.
+   * Corrects a state that libvirt reports. If virtxd has ended a QEMU itself, libvirt reports a crash until
+   * the next start.
    */
   correct<T extends StateReason>(uuid: string, told: T): T {
     const isCrash = told.state === DomainState.shutoff && told.reason === ShutoffReason.crashed;

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-/** The host's UUID in the configuration of the daemon of libvirt that runs VMs. */
+/** The host's UUID in the configuration of the libvirt daemon that runs VMs. */
 
-/** The daemons that can run VMs. virtqemud does where each driver has a daemon of its own. */
+/** The daemons that can run VMs. virtqemud runs them on hosts where each driver has its own daemon. */
 export type VmDaemon = "libvirtd" | "virtqemud";
 
 /** The configuration file of a daemon of libvirt. */
@@ -29,7 +29,7 @@ export function pendingHostUuid(text: string, now: string): string | undefined {
 
 /**
  * The command with which an administrator sets the UUID in a configuration file. It removes earlier lines,
- * and works even if the last line has no end.
+ * and works even if the file does not end with a line break.
  */
 export function setHostUuid(uuid: string, path: string): string {
   return `sed -i -e '$a host_uuid = "${uuid}"' -e '/^[[:blank:]]*host_uuid/d' ${path}`;

@@ -77,8 +77,8 @@ const GRACE_MS = 2_000;
 const QUERY_TIMEOUT_MS = 30_000, OPERATION_TIMEOUT_MS = 120_000, CHANGE_TIMEOUT_MS = 40_000;
 const PATIENCE_MS = 10_000;
 /**
- * Multiples of it for starts and ends. A start may have to fill memory first, and libvirt gives a QEMU up to
- * 25 s to end.
+ * Starts and ends get these multiples of the patience. A start may have to fill memory first, and libvirt
+ * gives a QEMU up to 25 s to end.
  */
 const START_PATIENCE = 6, END_PATIENCE = 3;
 
@@ -277,7 +277,7 @@ export class Hypervisor implements AsyncDisposable {
     return this.#scheduler.print("get the XML of", uuid, (domain) => domain.liveXml());
   }
 
-  /** Returns what is available whatever the domain is busy with. */
+  /** Returns what libvirt can report even while the domain is busy. */
   glimpse(uuid: string): Promise<DomainGlimpse> {
     return this.#scheduler.look("get the title of", uuid, (domain) => domain.glimpse());
   }
@@ -416,7 +416,8 @@ export class Hypervisor implements AsyncDisposable {
   }
 
   /**
-   * Why guests can neither leave nor come, because their memory cannot be encrypted. Undefined if they can.
+   * Why the memory of migrating guests cannot be encrypted, so that none can leave or arrive. Undefined if it
+   * can.
    */
   get encryptionProblem(): string | undefined {
     const identity = this.#identity();

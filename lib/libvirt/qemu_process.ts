@@ -7,9 +7,12 @@ import { delay } from "../std/delay.ts";
 /** How often to look whether a process has ended. */
 const LOOK_MS = 100;
 
-/** In /proc/PID/status: it is a QEMU, not another process that has got the number since. */
+/** In /proc/PID/status: it is a QEMU, not another process that has reused the pid. */
 const QEMU = /^Name:\s+qemu/;
-/** Only its entry is left. With more threads, some still wait for a disk or a network storage. */
+/**
+ * The process has ended, and only its entry is left. If it has further threads, these still wait for a disk
+ * or a network storage.
+ */
 const ENDED = /^State:\s+[XZ] [^]*^Threads:\s+1$/m;
 
 /** A process as the kernel shows it. */
@@ -20,8 +23,8 @@ export interface ProcessStatus {
 }
 
 /**
- * The process whose number a file contains, or undefined if there is none. Only the kernel is asked. It
- * answers at once, even if the process waits for a storage that hangs.
+ * The process whose pid is in a file, or undefined if there is none. Only the kernel is asked. It answers at
+ * once, even if the process waits for a storage that hangs.
  * @throws PosixError if the kernel cannot tell
  */
 export function processOf(libc: Libc, pidFile: string): ProcessStatus | undefined {
@@ -33,7 +36,7 @@ export function processOf(libc: Libc, pidFile: string): ProcessStatus | undefine
 /** The process that runs a domain. */
 export interface Qemu {
   readonly pid: number;
-  /** The domain's. It is among the arguments of the process. */
+  /** The UUID of the domain. It is among the arguments of the process. */
   readonly uuid: string;
 }
 
@@ -53,8 +56,8 @@ export function findQemu(pidFile: string, uuid: string): Qemu | undefined {
  * Ends a QEMU as libvirt does: by SIGTERM, and after `patienceMs` by SIGKILL. This is for when libvirt does
  * not get to it, or is away. It occupies no thread.
  * @param signal stops this. The QEMU may have been told to end by then
- * @returns whether it has ended within half that time more. If it waits for its storage, it only ends when
- *   that answers
+ * @returns whether it has ended. After SIGKILL it has half of `patienceMs` for that. A QEMU that waits for
+ * its storage only ends when the storage answers
  * @throws PosixError EPERM; EMFILE and others if the kernel cannot tell whether it has ended
  */
 export async function endQemu(qemu: Qemu, patienceMs: number, signal: AbortSignal): Promise<boolean> {
@@ -69,7 +72,7 @@ export async function endQemu(qemu: Qemu, patienceMs: number, signal: AbortSigna
   return false;
 }
 
-/** False also if another process has got its number since, such as the QEMU of another domain. */
+/** False also if another process has reused its pid, such as the QEMU of another domain. */
 function runs(libc: Libc, { pid, uuid }: Qemu): boolean {
   const status = statusOf(libc, pid) ?? "";
   if (!QEMU.test(status) || ENDED.test(status)) return false;
@@ -82,8 +85,9 @@ function statusOf(libc: Libc, pid: number): string | undefined {
 }
 
 /**
- * Undefined also if the process ends while it is read. Other failures, as for want of descriptors, say
- * nothing about the process: a guest that counts as ended could be started a second time.
+ * Undefined also if the process ends while it is read. Other failures, such as a lack of descriptors, are
+ * thrown. They say nothing about the process, and a guest that counts as ended could be started a second
+ * time.
  */
 function readIfAny(libc: Libc, path: string): string | undefined {
   try {

@@ -3,18 +3,18 @@ import { Libc } from "../posix/libc.ts";
 import { delay } from "../std/delay.ts";
 import { processOf } from "./qemu_process.ts";
 
-/** A QEMU that works waits for a disk at times, but not so long for the same one. */
+/** A healthy QEMU sometimes waits for a disk, but no single wait takes this long. */
 const STANDSTILL_MS = 500;
 /**
  * In /proc/PID/status, which describes the thread that answers libvirt: it is stopped (T, t), or waits for a
- * disk or a network storage (D). How often it has waited tells this wait from others.
+ * disk or a network storage (D). The number of its context switches identifies the wait.
  */
 const STANDING = /^State:\s+[DTt] [^]*^voluntary_ctxt_switches:\s+(\d+)$/m;
 
 /**
  * Whether a QEMU stands still, so that libvirt would wait for it in vain. The kernel tells that, and nobody
  * else is asked. A QEMU can also hang in ways that do not show here, such as a deadlock.
- * @param pidFile contains the number of the process. It only exists while the domain runs
+ * @param pidFile contains the pid of the process. It only exists while the domain runs
  */
 export async function standsStill(pidFile: string): Promise<boolean> {
   using libc = Libc.open();

@@ -48,7 +48,7 @@ export interface DomainStats {
     readonly rssKiB: number | undefined;
   };
   readonly net: readonly NetStats[];
-  /** None of a domain that is off. */
+  /** Empty if the domain is off. */
   readonly block: readonly BlockStats[];
   /** The paths of its disks' backing files, and of the images to which other tools copy the disks now. */
   readonly otherImages: readonly string[];
@@ -82,9 +82,10 @@ type RecordsCall = (connection: Deno.PointerObject, records: BigUint64Array) => 
  * call (virDomainGetInfo).
  *
  * libvirt must not be asked for the disks of a domain that is off: it would look at the images itself, under
- * the domain's lock. If their storage hangs, so does that lock, and then libvirt answers about no domain as
- * soon as somebody defines this one. So it is asked about one domain at a time: libvirt selects the domains
- * that run before it looks at the first, and while a QEMU keeps it waiting, others in its list may end.
+ * the domain's lock. If their storage hangs, so does that lock, and then libvirt stops answering about all
+ * domains as soon as somebody defines this one. So it is asked about one domain at a time: libvirt selects
+ * the domains that run before it looks at the first, and while a QEMU keeps it waiting, others in its list
+ * may end.
  */
 export async function allDomainStats(
   connection: Connection,

@@ -7,14 +7,15 @@ import { cString, takeString } from "./memory.ts";
 import type { Scheduler } from "./scheduler.ts";
 
 /**
- * How many storage pools may hang, each with a call that stays open. Other questions need the places left.
+ * How many storage pools may hang, each with a call that stays open. The remaining places are needed for
+ * other calls.
  */
 const SILENT_MAX = 2;
 
 /**
  * Finds the directories of storage pools. libvirt does not answer calls about a pool whose storage hangs, and
- * calls cannot be cancelled. So there is never more than one about each pool: they would take all places of
- * the questions about the host, and nothing could be asked any more.
+ * calls cannot be cancelled. So at most one call is open for each pool. Otherwise such calls would fill the
+ * lane of queries, and block all other queries.
  */
 export class PoolDirectories {
   readonly #scheduler: Pick<Scheduler, "ask">;

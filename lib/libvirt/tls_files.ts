@@ -116,7 +116,7 @@ async function disconnect(connection: Deno.UnixConn, daemon: string, removed: Re
     if (view.getUint32(TRANSPORT_OFFSET) !== TLS) continue;
     const since = Number(view.getBigInt64(SINCE_OFFSET)) * 1_000;
     const args = concatBytes([client, flags]);
-    // The info has the name in the certificate, once the client has said what it wants.
+    // The info has the name in the certificate, once the client has sent its first request.
     const info = await unlessRefused(call(connection, Procedure.clientGetInfo, args));
     const name = info && new TextDecoder("latin1").decode(info);
     const isOut = removed.entries().some(([host, until]) =>

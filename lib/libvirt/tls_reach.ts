@@ -12,7 +12,7 @@ const LIBVIRT_TLS_PORT = 16_514;
 
 const LISTENS = "is libvirtd-tls.socket (or virtproxyd-tls.socket) enabled there? virtxd join sees to it";
 
-/** With which this host proves to others who it is. */
+/** The credentials with which this host proves its identity. */
 export type Identity = Pick<
   Credentials,
   "cluster" | "trusted" | "certificate" | "key" | "validUntil" | "qemu"
@@ -20,8 +20,7 @@ export type Identity = Pick<
 
 /**
  * Checks that a libvirt daemon of the same cluster accepts this host's certificate. It confirms that with a
- * first byte. What libvirt itself says about certificates does not tell what to do, and virConnectOpen has no
- * timeout.
+ * first byte. libvirt's own errors about certificates give no advice, and virConnectOpen has no timeout.
  *
  * @param port the daemon's port, for tests
  * @throws VirtxError unreachable, with advice on how to fix it

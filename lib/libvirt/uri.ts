@@ -12,7 +12,7 @@ export function socketDirectory(uri: string): string {
   return socket === null ? "/run/libvirt" : socket.slice(0, socket.lastIndexOf("/"));
 }
 
-/** The file with the number of a domain's QEMU. It only exists while that runs. */
+/** The file with the pid of a domain's QEMU. It only exists while QEMU runs. */
 export function pidFile(uri: string, domain: string): string {
   return `${socketDirectory(uri)}/qemu/${domain}.pid`;
 }
