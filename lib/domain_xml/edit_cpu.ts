@@ -62,7 +62,7 @@ function isOwnNuma(numa: XmlNode | undefined): boolean {
 }
 
 /**
- * Gives the NUMA cells the new number of processors and the new memory, each its share as before. libvirt
+ * Gives the NUMA cells the new number of processors and the new memory. Each cell keeps its share. libvirt
  * takes the guest's memory from them, and refuses cells with more processors than the VM has.
  */
 export function editCells({ domain, from, to }: Edit): void {

@@ -106,12 +106,12 @@ const NO_PLACE = { position: 0, boot: undefined, iothread: undefined, alias: "",
 /** The elements that {@link diskElement} writes. Other elements of a `<disk>` are from other tools. */
 const OURS = ["driver", "source", "target", "readonly", "boot", "alias", "address", "backingStore"];
 
-/** Attributes of a disk, its driver and its target that libvirt accepts for virtio-blk alone. */
+/** Attributes of a disk, its driver and its target that libvirt only accepts for virtio-blk. */
 const VIRTIO_ALONE = [
   ...["model", "iothread", "queues", "queue_size", "ioeventfd", "event_idx"],
   ...["iommu", "ats", "packed", "page_per_vq"],
 ];
-/** Those that it accepts for other buses alone. */
+/** Those that it only accepts for other buses. */
 const NEVER_VIRTIO = ["rotation_rate", "removable"];
 
 /** Finds places for disks on buses and controllers. */
@@ -146,7 +146,7 @@ class Places {
     return this.#edit.devices.put(fresh, node);
   }
 
-  /** Makes another kind of device of a disk. Only what virtxd never sets stays. */
+  /** Turns a disk into another kind of device. Only the elements of other tools are kept. */
   replace(node: XmlNode, disk: Disk): XmlNode {
     const fresh = this.#renew(node, disk);
     for (const other of node.children) if (!OURS.includes(other.name)) fresh.append(other);
@@ -262,14 +262,20 @@ class Places {
   }
 }
 
-/** The ids of so many I/O threads: those that are listed, then the lowest free ones, as libvirt has it. */
+/**
+ * The ids of this number of I/O threads, as libvirt assigns them: first the listed ones, then the lowest free
+ * ones.
+ */
 function threadIds(listed: XmlNode | undefined, count: number): readonly number[] {
   const ids = children(listed, "iothread").map((thread) => integer(attribute(thread, "id")) ?? 0);
   for (let id = 1; ids.length < count; id++) if (!ids.includes(id)) ids.push(id);
   return ids;
 }
 
-/** Gives a disk the place of its new element on another bus. What only the old bus knows is removed. */
+/**
+ * Gives a disk the place of its new element on another bus. Settings that only the old bus supports are
+ * removed.
+ */
 function takePlace(node: XmlNode, fresh: XmlNode, bus: DiskBus): void {
   const [driver, target] = [node.child("driver"), node.child("target")];
   for (const name of bus === DiskBus.virtioBlk ? NEVER_VIRTIO : VIRTIO_ALONE) {

@@ -70,7 +70,7 @@ function change({ node, before, after }: Kept): void {
   if (before.name !== after.name || before.nettype !== after.nettype) {
     node.set("type", attribute(fresh, "type"));
     node.put(node.child("source"), child(fresh, "source") ?? element("source"));
-    // A network has its own kind of ports, and a bridge of the host cannot have those of a network.
+    // A `<virtualport>` for a network does not fit a bridge of the host, nor the other way round.
     if (before.nettype !== after.nettype) node.remove(node.child("virtualport"));
   }
   if (before.model !== after.model) node.put(node.child("model"), child(fresh, "model") ?? element("model"));

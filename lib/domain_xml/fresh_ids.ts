@@ -15,7 +15,7 @@ export interface DomainIds {
   readonly macs: readonly string[];
   /** Lower case. Undefined if there is none or libvirt generates it. */
   readonly genid: string | undefined;
-  /** Whether the document describes a running guest, with what libvirt has made for it alone. */
+  /** Whether the document describes a running guest, with the values that libvirt has chosen for this run. */
   readonly isLive: boolean;
 }
 

@@ -105,7 +105,7 @@ function boundParts(domain: XmlElement): readonly string[] {
   const files = [
     ...["kernel", "initrd", "dtb"].map((name) => descend(domain, "os", name)),
     ...children(descend(domain, "os", "acpi"), "table"),
-    // Persistent memory (nvdimm, virtio-pmem) has what a disk has.
+    // Persistent memory (nvdimm, virtio-pmem) holds data, like a disk.
     ...children(devices, "memory").map((memory) => descend(memory, "source", "path")),
   ].map(trimmedText);
   return [

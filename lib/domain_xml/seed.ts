@@ -16,7 +16,7 @@ const places = (bus: Place["bus"], ...at: readonly (readonly [channel: number, u
 
 /** virtio-scsi controller 0 is reserved for the seed (protocol.md §3, §4). */
 const OWN_PLACE: Place = { bus: "scsi", address: driveAddress(0, 0) };
-/** Where the VMs of other tools can have room, on controllers that they have already. */
+/** The places to try in VMs of other tools, on controllers that they already have. */
 const PLACES: readonly Place[] = [
   OWN_PLACE,
   ...places("scsi", [0, 1], [0, 2], [0, 3], [0, 4], [0, 5], [0, 6]),
@@ -27,7 +27,7 @@ const PLACES: readonly Place[] = [
 /**
  * The cloud-init seed of a VM as a read-only device for virDomainAttachDeviceFlags and
  * virDomainDetachDeviceFlags.
- * @param xml the definition of the VM, whose seed does not matter if it has one
+ * @param xml the definition of the VM. A seed that is already in it is ignored
  */
 export function seedDeviceXml(uuid: string, xml: string): string {
   const { bus, address } = ifReadable(() => freePlace(readXml(xml, "domain"))) ?? OWN_PLACE;
@@ -57,7 +57,7 @@ function freePlace(domain: XmlElement): Place | undefined {
     devices.some((device) =>
       device.name === "controller" && attribute(device, "type") === bus &&
       attribute(device, "index") === "0" &&
-      // Images for the cloud have no driver for other models.
+      // Cloud images have no driver for other models.
       (bus !== "scsi" || attribute(device, "model") === "virtio-scsi")
     );
   const isTaken = ({ bus, address }: Place) =>

@@ -36,7 +36,7 @@ export interface PoolVolume {
 
 /** How a VM uses a disk. */
 export interface DiskUsage {
-  /** The most exclusive use that is true. It includes others: see {@link COUNTS_AS}. */
+  /** The most exclusive use that applies. It implies the weaker ones, see {@link COUNTS_AS}. */
   readonly use: DiskUse;
   /** Whether it is read as raw, and so has no backing file, whatever its guest writes to it. */
   readonly isRaw?: boolean;
@@ -87,7 +87,7 @@ export function writableDisks(xml: string): readonly string[] {
  * The {@link writableDisks}, their backing files, and the targets of copies in progress, which live XML
  * shows. Nobody else may write to these.
  *
- * @param use any: the same of all disks, which nobody else may delete
+ * @param use with `any`, the result covers all disks, including read-only ones. Nobody else may delete these
  * @throws VirtxError `internal` if the document is not well-formed or not a `<domain>`
  */
 export function heldDisks(xml: string, use: DiskUse = "own"): readonly string[] {
@@ -158,7 +158,7 @@ function disksIn(domain: XmlElement): readonly XmlElement[] {
   ];
 }
 
-/** The least that tells how a VM uses a disk. */
+/** A minimal `<disk>` element that shows how a VM uses the disk. */
 function diskWith(path: string, { use, isRaw }: DiskUsage): XmlElement {
   const sharing = { own: undefined, write: "shareable", any: "readonly" }[use];
   return element(
@@ -171,7 +171,7 @@ function diskWith(path: string, { use, isRaw }: DiskUsage): XmlElement {
 }
 
 /**
- * Adds disks to a definition from which no VM is defined, but which only tells what is in use.
+ * Adds disks to a definition that only shows which disks are in use. No VM is defined from it.
  * @throws VirtxError `internal` if the document is not well-formed or not a `<domain>`
  */
 export function withUsedDisks(xml: string, disks: ReadonlyMap<string, DiskUsage>): string {
