@@ -89,8 +89,8 @@ export class Renewal {
     };
     const keys = { ...newHostKeys(), qemu: newTlsKey() };
     const answer = await request(requestCertificates(names, keys, RENEWAL));
-    // Any member can claim to have the authority. A new authority counts only after an old one has been
-    // trusted with it.
+    // Any member can claim to have the authority. So an authority that this host already trusts must have
+    // signed the new certificate. Otherwise this throws.
     toCredentials(trusted, answer.certificate, keys);
     const next = {
       ...toCredentials(answer.trusted, answer.certificate, keys),

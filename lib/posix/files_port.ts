@@ -9,8 +9,8 @@ export interface FileRequest {
   readonly call: FileCall;
   readonly args: readonly unknown[];
   /**
-   * The condition for the operation. A write is only done if the condition holds. A read only needs it if
-   * something is missing. Without it, there is no condition.
+   * Proves that the expected storage is still mounted. It is checked before a write, and after a read that
+   * has found something missing. If it is undefined, nothing is checked.
    */
   readonly provided?: WriteGuard | undefined;
 }
