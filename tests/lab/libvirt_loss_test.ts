@@ -17,7 +17,7 @@ async function libvirtdPid(host: LabHost): Promise<string> {
   return (await host.exec(["cat", "/run/libvirtd.pid"])).trim();
 }
 
-/** For how many seconds the API says that it answers from memory; undefined: its answers are fresh. */
+/** For how many seconds the API says that it answers from memory, or null if its answers are fresh. */
 async function staleness(daemon: LabDaemon): Promise<string | null> {
   return (await daemon.api.request("GET", "/vms")).headers.get("x-virtx-stale");
 }

@@ -35,7 +35,7 @@ async function shown(cluster: LabCluster, observer: number): Promise<Shown> {
   return found.fields;
 }
 
-/** Waits until these hosts show the subject to be without just that; undefined: nothing. */
+/** Waits until these hosts show that the subject lacks exactly this part, or nothing if it is undefined. */
 async function seen(
   cluster: LabCluster,
   part: string | undefined,

@@ -66,7 +66,7 @@ class Scene implements AsyncDisposable {
     return scene;
   }
 
-  /** By a host; 0: the one that the VM is not on. */
+  /** Opens the console through a host. Host 0 is the one that the VM is not on. */
   async open(by: number, o: OpenOptions = {}): Promise<RemoteConsole> {
     return new RemoteConsole(await openSocket(addressOf(this.cluster.host(by)), this.vm, o));
   }

@@ -18,7 +18,7 @@ Deno.test("the key of a lease is made from the disk's path, or from the LUN's na
   assert.equal(leaseKey("/dev/sda"), undefined);
 });
 
-Deno.test("a lease that nobody holds ends with its directory; none is fine", async () => {
+Deno.test("a lease that nobody holds is removed with its directory, and a missing lease is no error", async () => {
   await using shared = await SharedStorage.create();
   const leases = new Leases(shared.tree);
   await leases.end(DISK);

@@ -14,9 +14,7 @@ function partsOf(observer: SimHost, subject: SimHost): readonly HostPart[] {
   return observer.inventory.host(subject.uuid)?.conditions?.map(({ part }) => part) ?? [];
 }
 
-/**
- * How long it takes until all of these show a host to be without that, in milliseconds; undefined: nothing.
- */
+/** The milliseconds until all observers show that a host lacks this part, or nothing if it is undefined. */
 async function untilSeen(
   sim: ClusterSim,
   subject: SimHost,

@@ -18,7 +18,7 @@ const LOCKED = new VirtxError(
 
 /**
  * A start that fails `times` times.
- * @param o.lostAt when Serf lost another host; undefined: it has not
+ * @param o.lostAt when Serf lost another host, or undefined if it has not
  * @param o.user who has the image
  * @param o.isClosing whether virtxd stops as soon as the first start has failed
  */

@@ -38,8 +38,8 @@ const STORAGE = {
 };
 
 /**
- * VMs by what libvirt has of them: the definition, which it may not tell, and what runs; undefined: it is
- * off.
+ * The disks of VMs in a fake libvirt. Without `inactive`, libvirt withholds the definition. Without `live`,
+ * the VM is off.
  */
 function localDisks(
   vms: Readonly<Record<string, { inactive?: string; live?: string | Error; arriving?: true }>>,
