@@ -229,7 +229,12 @@ Deno.test("guests that write to storage that hangs are all ended by force, at th
   {
     await using writers = new AsyncDisposableStack();
     for (const vm of guests) writers.use(keepWriting(host, vm));
-    await new Promise((resolve) => setTimeout(resolve, 5_000));
+    await until("all guests to write", async () => {
+      const usedKiB = (await host.exec(["find", "/vms/ds", "-name", "*.qcow2", "-printf", "%k\\n"])).split(
+        "\n",
+      );
+      return usedKiB.filter((used) => Number(used) >= 8 * 1024).length === GUESTS || undefined;
+    }, PATIENCE_MS);
     using _hang = storage.hang();
     await writers.disposeAsync(); // each has a write under way, or one that its QEMU waits to begin
     await Promise.all(guests.map((vm) => kill(daemon, vm)));
@@ -255,7 +260,11 @@ Deno.test("while storage hangs, VMs on it that are off can be defined anew, and 
     return stats.disk_capacity === 16 || undefined;
   }, PATIENCE_MS);
   using _hang = storage.hang();
-  await new Promise((resolve) => setTimeout(resolve, 5_000)); // several samples
+  const samples = new Set<number | undefined>();
+  await until("several samples", async () => {
+    const { items } = await daemon.json<{ items: { fields: { ts: number } }[] }>("GET", "/hosts");
+    return samples.add(items[0]?.fields.ts).size > 4 || undefined;
+  }, PATIENCE_MS);
   for (const vm of vms) {
     const file = `/tmp/${vm}.xml`;
     await host.exec(["bash", "-c", `timeout 20 virsh dumpxml --security-info ${vm} >${file}`]);
@@ -272,7 +281,7 @@ Deno.test("on storage that hangs virtxd ends in time, and does not start, but sa
   await using daemon = await LabDaemon.start(host, { args });
   // A request that the FUSE server has taken, and not answered when it hangs, keeps the kernel from ending a
   // process. So what virtxd does with the storage at its start is to be over.
-  await new Promise((resolve) => setTimeout(resolve, 3_000));
+  await storage.untilIdle();
   {
     using _hang = storage.hang();
     const pending = create(daemon, "new").catch(() => {});

@@ -36,6 +36,22 @@ export class FuseStorage implements AsyncDisposable {
     }
   }
 
+  /** Waits until the server has had no request for a second. Each one counts as a read: proc_pid_io(5). */
+  async untilIdle(): Promise<void> {
+    let before: string | undefined;
+    await until(
+      "the storage to be idle",
+      async () => {
+        const now = await Deno.readTextFile(`/proc/${this.server.pid}/io`);
+        const isIdle = now === before;
+        before = now;
+        return isIdle || undefined;
+      },
+      60_000,
+      1_000,
+    );
+  }
+
   /** Stops answering until the result is disposed. */
   hang(): Disposable {
     this.server.kill("SIGSTOP");
