@@ -8,6 +8,8 @@ export interface FileRequest {
   readonly id: number;
   readonly call: FileCall;
   readonly args: readonly unknown[];
+  /** Tells the file system that it is about from the others of the storage. */
+  readonly mount: string;
   /**
    * Proves that the expected storage is still mounted. It is checked before a write, and after a read that
    * has found something missing. If it is undefined, nothing is checked.

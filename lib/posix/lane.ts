@@ -19,9 +19,16 @@ export interface PendingCall {
 /** The file system of the storage itself. */
 export const OWN = "";
 
+/** The calls to one file system. */
+interface Queue {
+  open: number;
+  readonly waiting: PendingCall[];
+  silentMs: number;
+}
+
 /**
- * Calls of one kind. A limited number is open at a time; the others wait in order. Each file system inside
- * the storage can only take half of the places, so that one that hangs leaves some to the others.
+ * Calls of one kind. Each file system has a limited number open at a time; its others wait in order. So a call
+ * only ever waits for the file system that it is about, however many others hang.
  *
  * The lane measures how long there has been no answer at all of each file system: any answer shows that it is
  * alive. Time only passes in {@link tick}, so a delay of the event loop does not look like a delay of the
@@ -31,10 +38,10 @@ export class Lane {
   readonly kind: CallKind;
   readonly #places: number;
   readonly #open = new Map<number, PendingCall>();
-  #waiting: PendingCall[] = [];
-  /** By file system, for those with open calls. */
-  readonly #silentMs = new Map<string, number>();
+  /** By file system, for those with calls. */
+  readonly #queues = new Map<string, Queue>();
 
+  /** @param places of each file system */
   constructor(kind: CallKind, places: number) {
     this.kind = kind;
     this.#places = places;
@@ -42,20 +49,21 @@ export class Lane {
 
   /** How long there has been no answer of a file system, in milliseconds. 0 if it has no open call. */
   silentMs(mount = OWN): number {
-    return this.#silentMs.get(mount) ?? 0;
+    return this.#queues.get(mount)?.silentMs ?? 0;
   }
 
-  /** The file systems with open calls. */
+  /** The file systems with calls. */
   get mounts(): readonly string[] {
-    return [...this.#silentMs.keys()];
+    return [...this.#queues.keys()];
   }
 
-  get isFull(): boolean {
-    return this.#open.size >= this.#places;
+  isFull(mount: string): boolean {
+    return (this.#queues.get(mount)?.open ?? 0) >= this.#places;
   }
 
-  get waiting(): number {
-    return this.#waiting.length;
+  /** How many calls wait for a file system. */
+  waiting(mount: string): number {
+    return this.#queues.get(mount)?.waiting.length ?? 0;
   }
 
   /** The open calls, the longest open first. */
@@ -64,29 +72,32 @@ export class Lane {
   }
 
   enter(call: PendingCall): void {
-    this.#waiting.push(call);
+    const queue = this.#queues.get(call.mount) ?? { open: 0, waiting: [], silentMs: 0 };
+    this.#queues.set(call.mount, queue);
+    queue.waiting.push(call);
   }
 
-  /** Opens the next waiting call if there is room for it, and returns it. */
+  /** Opens the next waiting call for which there is room, and returns it. */
   next(): PendingCall | undefined {
-    if (this.isFull) return undefined;
-    const at = this.#waiting.findIndex(({ mount }) => mount === OWN || this.#count(mount) < this.#places / 2);
-    const [call] = at < 0 ? [] : this.#waiting.splice(at, 1);
-    if (call) {
-      if (this.#count(call.mount) === 0) this.#silentMs.set(call.mount, 0);
+    for (const queue of this.#queues.values()) {
+      const call = queue.open < this.#places ? queue.waiting.shift() : undefined;
+      if (!call) continue;
+      queue.open++;
       this.#open.set(call.id, call);
+      return call;
     }
-    return call;
+    return undefined;
   }
 
   /** Removes an open call that has been answered. Returns it, or undefined if it is not in this lane. */
   close(id: number): PendingCall | undefined {
     const call = this.#open.get(id);
-    if (call) {
-      this.#open.delete(id);
-      if (this.#count(call.mount) === 0) this.#silentMs.delete(call.mount);
-      else this.#silentMs.set(call.mount, 0);
-    }
+    const queue = call && this.#queues.get(call.mount);
+    if (!call || !queue) return undefined;
+    this.#open.delete(id);
+    queue.open--;
+    queue.silentMs = 0;
+    this.#dropIfEmpty(call.mount);
     return call;
   }
 
@@ -95,20 +106,19 @@ export class Lane {
    * @param mount only those to this file system
    */
   takeWaiting(mount?: string): readonly PendingCall[] {
-    const waiting = this.#waiting;
-    const isTaken = (call: PendingCall) => mount === undefined || call.mount === mount;
-    this.#waiting = waiting.filter((call) => !isTaken(call));
-    return waiting.filter(isTaken);
+    if (mount === undefined) return this.mounts.flatMap((each) => this.takeWaiting(each));
+    const waiting = this.#queues.get(mount)?.waiting.splice(0) ?? [];
+    this.#dropIfEmpty(mount);
+    return waiting;
   }
 
   /** Tells the lane that this much time has passed. */
   tick(ms: number): void {
-    for (const [mount, silentMs] of this.#silentMs) this.#silentMs.set(mount, silentMs + ms);
+    for (const queue of this.#queues.values()) if (queue.open > 0) queue.silentMs += ms;
     for (const call of this.#open.values()) call.openMs += ms;
   }
 
-  /** How many calls to a file system are open. */
-  #count(mount: string): number {
-    return this.open.filter((call) => call.mount === mount).length;
+  #dropIfEmpty(mount: string): void {
+    if (this.#queues.get(mount)?.open === 0 && this.waiting(mount) === 0) this.#queues.delete(mount);
   }
 }

@@ -28,11 +28,11 @@ import type { FileSystemFacts } from "./structs.ts";
 import { regularly } from "../std/regularly.ts";
 
 /**
- * How many calls of each kind are open at a time. Together with the probe, these are fewer than the 32
- * threads of a Worker.
+ * How many calls of each kind are open at a time on one file system. Together they are fewer than the 32 threads
+ * of its Worker.
  */
 const PLACES: Readonly<Record<CallKind, number>> = { read: 12, write: 12, bulk: 6 };
-/** How many calls of a kind may wait. */
+/** How many calls of a kind may wait for one file system. */
 const MAX_WAITING = 4_000;
 
 const TICK_MS = 500;
@@ -53,7 +53,10 @@ const RETRY_AFTER_S = 10;
 export interface RemoteFilesOptions {
   /** The root of the storage: "/vms". */
   readonly root: string;
-  /** Starts the Worker, which must run {@link serveFiles}. */
+  /**
+   * Starts the Worker, which must run {@link serveFiles}. With `mounts`, it needs threads for each file system,
+   * as a ThriftyWorker has.
+   */
   readonly worker: () => FilesPort;
   /** The file systems that are mounted inside the storage. Must be quick. Default: none. */
   readonly mounts?: (() => readonly Pick<Mount, "id" | "path">[]) | undefined;
@@ -255,11 +258,12 @@ export class RemoteFiles implements Files, Responsive, Disposable {
     ...args: Parameters<Files[C]>
   ): Promise<Awaited<ReturnType<Files[C]>>> {
     const lane = this.#lanes[CALL_KINDS[call]];
-    const refusal = this.#refusalOf(lane.kind) ?? this.#refusalAt(this.#mountOf(args), lane.kind);
+    const mount = this.#mountOf(args);
+    const refusal = this.#refusalOf(lane.kind) ?? this.#refusalAt(mount, lane.kind);
     if (refusal) throw refusal;
     const provided = isRestricted(call) ? this.#writes : call === "lstatDown" ? this.#known : undefined;
     if (provided instanceof VirtxError) throw provided;
-    if (lane.waiting >= MAX_WAITING) {
+    if (lane.waiting(mount) >= MAX_WAITING) {
       throw new VirtxError("overloaded", `storage "${this.#o.root}" is overloaded`, {
         retryAfterS: RETRY_AFTER_S,
       });
@@ -278,8 +282,8 @@ export class RemoteFiles implements Files, Responsive, Disposable {
   #begin(lane: Lane): void {
     for (let next = lane.next(); next; next = lane.next()) {
       this.#worker ??= this.#start();
-      const { id, call, args, provided } = next;
-      const request: FileRequest = { id, call, args, provided };
+      const { id, call, args, mount, provided } = next;
+      const request: FileRequest = { id, call, args, mount, provided };
       if (this.#early) this.#early.push(request);
       else this.#worker.postMessage(request);
     }
@@ -347,7 +351,7 @@ export class RemoteFiles implements Files, Responsive, Disposable {
   #probe(): void {
     this.#untilProbe = Math.max(PROBE_MS, this.#hungFor ?? 0);
     this.#learnMounts();
-    if (this.#lanes.read.isFull) return; // the open calls show as much
+    if (this.#lanes.read.isFull(OWN)) return; // the open calls show as much
     // even an error is an answer
     this.#enter(this.#lanes.read, "fileSystem", [this.#o.root]).catch(() => {});
   }

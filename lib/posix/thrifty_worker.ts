@@ -25,13 +25,25 @@ const LOOKS: ReadonlySet<FileCall> = new Set([
 const PLACES = 2;
 /** If a look takes longer, the storage may hang. Then the others are left to the Worker. */
 const SLOW_MS = 500;
-/** The Worker ends when nobody has needed it for this long. */
+/** A Worker ends when nobody has needed it for this long. */
 const IDLE_MS = 60_000;
 
+/** The Worker of one file system. */
+interface Helper {
+  readonly worker: Worker;
+  /** Its open requests, by their ids. */
+  readonly open: Map<number, FileRequest>;
+  /** Requests that are sent once it listens. Undefined if it already does. */
+  early: FileRequest[] | undefined;
+  end: ReturnType<typeof setTimeout> | undefined;
+}
+
 /**
- * A Worker for files that only exists while it is needed, because it takes 10 MiB. At rest, the daemon only
- * looks at the storage now and then. A few threads of this isolate do that, as long as the storage answers
- * quickly.
+ * Workers for files that only exist while they are needed, because each takes 10 MiB. At rest, the daemon only looks
+ * at the storage now and then. A few threads of this isolate do that, as long as the storage answers quickly.
+ *
+ * Each file system has its own Worker. One that hangs keeps the threads of its calls, and closing one of its files
+ * stops the whole Worker.
  */
 export class ThriftyWorker implements FilesPort {
   onmessage: FilesPort["onmessage"] = null;
@@ -42,16 +54,12 @@ export class ThriftyWorker implements FilesPort {
   /** When the looks of this isolate began, by their requests' ids. The first is the oldest. */
   readonly #looks = new Map<number, number>();
   #waiting: FileRequest[] = [];
-  #worker: Worker | undefined;
-  /** The ids of the Worker's open requests. */
-  readonly #open = new Set<number>();
-  /** Requests that are sent once the Worker listens. Undefined if it already does. */
-  #early: FileRequest[] | undefined;
+  /** By file system. */
+  readonly #helpers = new Map<string, Helper>();
   #hurry: ReturnType<typeof setTimeout> | undefined;
-  #end: ReturnType<typeof setTimeout> | undefined;
 
   /**
-   * @param start starts the real Worker, which must run serveFiles
+   * @param start starts a real Worker, which must run serveFiles
    * @param files looks at the storage from this isolate
    * @param idleMs replaces {@link IDLE_MS}, for tests
    */
@@ -70,10 +78,8 @@ export class ThriftyWorker implements FilesPort {
 
   terminate(): void {
     clearTimeout(this.#hurry);
-    clearTimeout(this.#end);
     this.#waiting = [];
-    this.#worker?.terminate();
-    this.#worker = undefined;
+    for (const mount of this.#helpers.keys()) this.#rest(mount);
   }
 
   get #isSlow(): boolean {
@@ -105,39 +111,47 @@ export class ThriftyWorker implements FilesPort {
   }
 
   #send(request: FileRequest): void {
-    const worker = this.#worker ??= this.#begin();
-    this.#open.add(request.id);
-    if (this.#early) this.#early.push(request);
-    else worker.postMessage(request);
-    clearTimeout(this.#end);
-    this.#end = undefined;
+    const helper = this.#runnerOf(request) ?? this.#helpers.get(request.mount) ?? this.#begin(request.mount);
+    helper.open.set(request.id, request);
+    if (helper.early) helper.early.push(request);
+    else helper.worker.postMessage(request);
+    clearTimeout(helper.end);
   }
 
-  #begin(): Worker {
+  /** The Worker that runs the program which a request is to stop. Such a request names no file. */
+  #runnerOf({ call, args: [program] }: FileRequest): Helper | undefined {
+    if (call !== "stop") return undefined;
+    return this.#helpers.values().find(({ open }) =>
+      open.values().some(({ call, args: [, id] }) => call === "run" && id === program)
+    );
+  }
+
+  #begin(mount: string): Helper {
     const worker = this.#start();
-    this.#early = [];
+    const helper: Helper = { worker, open: new Map(), early: [], end: undefined };
     worker.onmessage = ({ data }: MessageEvent<FileReply | typeof LISTENING>) => {
       if (data === LISTENING) {
-        const early = this.#early ?? [];
-        this.#early = undefined;
-        for (const request of early) worker.postMessage(request);
+        for (const request of helper.early ?? []) worker.postMessage(request);
+        helper.early = undefined;
         return;
       }
-      this.#open.delete(data.id);
-      if (this.#open.size === 0) this.#end ??= setTimeout(() => this.#rest(), this.#idleMs);
+      helper.open.delete(data.id);
+      if (helper.open.size === 0) helper.end = setTimeout(() => this.#rest(mount), this.#idleMs);
       this.#tell(data);
     };
     worker.onerror = (event) => {
       this.terminate();
       this.onerror?.(event);
     };
-    return worker;
+    this.#helpers.set(mount, helper);
+    return helper;
   }
 
-  #rest(): void {
-    this.#end = undefined;
-    this.#worker?.terminate();
-    this.#worker = undefined;
+  #rest(mount: string): void {
+    const helper = this.#helpers.get(mount);
+    this.#helpers.delete(mount);
+    clearTimeout(helper?.end);
+    helper?.worker.terminate();
   }
 
   #tell(data: FileReply | typeof LISTENING): void {

@@ -10,6 +10,9 @@ import type { Files } from "../../../lib/posix/files.ts";
 import { THE_FILE } from "../../../lib/posix/file_programs.ts";
 import { LocalFiles } from "../../../lib/posix/local_files.ts";
 import { RemoteFiles } from "../../../lib/posix/remote_files.ts";
+import { Libc } from "../../../lib/posix/libc.ts";
+import { LookingFiles, ThriftyWorker } from "../../../lib/posix/thrifty_worker.ts";
+import { settlesWithin } from "../../../lib/std/timeout.ts";
 import { run } from "../../support/run.ts";
 import { Tree } from "../../../lib/posix/tree.ts";
 import { TempDir } from "../../support/temp_dir.ts";
@@ -190,6 +193,42 @@ Deno.test("a file system inside the storage that hangs keeps nobody from the oth
   await write;
   await until("the file system to answer again", () => Promise.resolve(share.returns || undefined), 60_000);
   await files.create(dir.at("pool/a"), 0o600);
+});
+
+Deno.test("however many file systems inside the storage hang, the storage and the others go on", async () => {
+  await using dir = await TempDir.create();
+  using libc = Libc.open();
+  const hung = ["a", "b", "c"];
+  const mounts = [...hung, "healthy"].map((id) => ({ id, path: dir.at(id) }));
+  for (const { path } of mounts) await Deno.mkdir(path);
+  const fifos = hung.map((id) => dir.at(`${id}/fifo`));
+  await run("mkfifo", ...fifos);
+  using files = new RemoteFiles({
+    root: dir.path,
+    worker: () => new ThriftyWorker(() => new Worker(PROGRAM, { type: "module" }), new LookingFiles(libc)),
+    mounts: () => mounts,
+    health: new Health(),
+    log: silentLogger,
+    hungMs: Infinity, // nobody has to wait until a hang is known
+  });
+  // Together they need more threads than a Worker has.
+  const calls = fifos.flatMap((fifo) =>
+    Array.from({ length: MANY }, () => [files.readStart(fifo, 1), files.syncDirectory(fifo)]).flat()
+  );
+  const ended = Promise.allSettled(calls);
+  const use = async (path: string) => {
+    await files.write(path, new Uint8Array([7]), 0o600);
+    assert.deepEqual(await files.readStart(path, 1), new Uint8Array([7]));
+  };
+  const used = Promise.all([use(dir.at("file")), use(dir.at("healthy/file"))]);
+  const isUsed = await settlesWithin(60_000, used);
+  // The open calls return, and the others find no FIFO.
+  for (const fifo of fifos) {
+    using _writer = await Deno.open(fifo, { read: true, write: true });
+    await Deno.remove(fifo);
+  }
+  assert.ok(isUsed, "calls wait for file systems that they are not about");
+  await Promise.all([used, ended]);
 });
 
 Deno.test("a file that takes long to sync does not make the storage count as hung", async () => {

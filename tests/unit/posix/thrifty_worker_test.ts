@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import type { FileCall, FileFacts } from "../../../lib/posix/files.ts";
 import { type FileReply, LISTENING } from "../../../lib/posix/files_port.ts";
+import { OWN } from "../../../lib/posix/lane.ts";
 import { Libc } from "../../../lib/posix/libc.ts";
 import { LookingFiles, ThriftyWorker } from "../../../lib/posix/thrifty_worker.ts";
 import { until } from "../../../scripts/lab/until.ts";
@@ -46,10 +47,14 @@ class Fixture implements AsyncDisposable {
   }
 
   ask(call: FileCall, ...args: readonly unknown[]): Promise<FileReply> {
+    return this.askAt(OWN, call, ...args);
+  }
+
+  askAt(mount: string, call: FileCall, ...args: readonly unknown[]): Promise<FileReply> {
     const id = ++this.#lastId;
     const { promise, resolve } = Promise.withResolvers<FileReply>();
     this.#answers.set(id, resolve);
-    this.#worker.postMessage({ id, call, args });
+    this.#worker.postMessage({ id, call, args, mount });
     return promise;
   }
 
@@ -113,4 +118,16 @@ Deno.test("if looks do not return, the Worker takes over those that wait, and th
   assert.equal(files.begun, 2, "libvirt may need the other threads");
   resolve();
   for (const reply of await Promise.all(looks)) assert.ok("value" in reply);
+});
+
+Deno.test("a program is stopped by the Worker of the file system on which it runs", async () => {
+  await using fixture = await Fixture.create();
+  const path = fixture.dir.at("image");
+  await Deno.writeTextFile(path, "");
+  const limits = { memoryBytes: 1 << 30, cpuSeconds: 60, fileBytes: 0 };
+  const script = `: >"${path}.began"; exec sleep 100`;
+  const ended = fixture.askAt("7", "run", path, "job", { program: "/bin/sh", args: ["-c", script], limits });
+  await until("it to run", () => Deno.stat(`${path}.began`).catch(() => undefined), 60_000);
+  await fixture.ask("stop", "job");
+  assert.match(JSON.stringify(await ended), /SIGKILL/);
 });
