@@ -21,9 +21,6 @@ export const SERF_FILES = {
   snapshot: `${STATE_DIRECTORY}/serf/snapshot`,
 } as const;
 
-/** The limit of the prototype; virtxd sends less (protocol.md §2). */
-const EVENT_LIMIT_BYTES = 1024;
-
 /**
  * The settings of this host's Serf agent.
  * @param join addresses of members. Later, the agent finds the others by its snapshot.
@@ -38,7 +35,6 @@ export function serfSettings(address: string, join: readonly string[], rpcKey: s
     snapshot_path: SERF_FILES.snapshot,
     // A stopped agent leaves the cluster. Without this it would be alone after a restart.
     rejoin_after_leave: true,
-    user_event_size_limit: EVENT_LIMIT_BYTES,
   };
   return JSON.stringify(settings, undefined, 2) + "\n";
 }

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
 import { planSettings, singleHostSettings } from "../../../lib/setup/daemon_settings.ts";
-import { foreignSerfSettings } from "../../../lib/setup/serf_settings.ts";
+import { foreignSerfSettings, serfSettings } from "../../../lib/setup/serf_settings.ts";
 import { planSerfUnit, serfUnit } from "../../../lib/setup/serf_unit.ts";
 import { isOutdatedUnit, planUnit, serviceUnit } from "../../../lib/setup/service_unit.ts";
 import { run } from "../../../scripts/command.ts";
@@ -177,4 +177,8 @@ Deno.test("systemd understands every line of the units", async () => {
     assert.deepEqual(complaints, []);
     assert.ok(code === 0 || stderr !== "", `${code}`);
   }
+});
+
+Deno.test("Serf's settings leave the size of events alone, because serf 0.8.2 does not start with that key", () => {
+  assert.equal("user_event_size_limit" in JSON.parse(serfSettings(ADDRESS, [], "key")), false);
 });
