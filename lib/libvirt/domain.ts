@@ -514,6 +514,8 @@ export async function knownDomains(connection: Connection): Promise<KnownDomain[
 export interface UndefineOptions {
   readonly keepVariables?: boolean;
   readonly keepTpm?: boolean;
+  /** Whether a saved memory is kept. Default: as the TPM's state. */
+  readonly keepMemory?: boolean;
 }
 
 /**
@@ -526,7 +528,7 @@ export interface UndefineOptions {
 export function undefineFlags(driver: string, o: UndefineOptions): number {
   const { managedSave, snapshotsMetadata, nvram, keepNvram, checkpointsMetadata, tpm, keepTpm } =
     UndefineFlag;
-  const common = (o.keepTpm ? 0 : managedSave) | snapshotsMetadata;
+  const common = ((o.keepMemory ?? o.keepTpm) ? 0 : managedSave) | snapshotsMetadata;
   const firmware = (o.keepVariables ? keepNvram : nvram) | (o.keepTpm ? keepTpm : tpm);
   return driver === "QEMU" ? common | checkpointsMetadata | firmware : common;
 }

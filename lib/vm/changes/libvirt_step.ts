@@ -83,7 +83,9 @@ export class LibvirtStep {
   async retract(change: Change): Promise<boolean> {
     const { vm, oldXml, newXml } = change;
     if (await this.#hasStarted(change)) return false;
-    if (oldXml === undefined) await this.#undefine(vm);
+    // A VM that is imported or restored may have had UEFI variables and a TPM's state before this change.
+    const kept = { keepVariables: true, keepTpm: true, keepMemory: false };
+    if (oldXml === undefined) await this.#undefine(vm, kept);
     else if (!await this.#hasOld(change)) await this.#revert(change, oldXml);
     if (newXml === undefined || !await this.#hasStarted(change)) return true;
     await this.redefine(change, newXml);

@@ -58,7 +58,7 @@ export class DoubleDefinitions implements Disposable {
       const hosts = settled.map(({ host }) => hostName(host)).sort();
       const reason =
         `VM "${name}" (${uuid}) is defined on hosts ${hosts.join(" and ")}; on the one that is not to ` +
-        `have it, virsh undefine --keep-nvram ${uuid}`;
+        `have it, virsh undefine --keep-nvram --keep-tpm ${uuid}`;
       if (health.report(causeOf(uuid), { reason, blocking: false })) {
         log.error("a VM is defined on two hosts", { vm: uuid, reason });
       }

@@ -237,7 +237,7 @@ export class VmHolders {
       }, which is not active and has its ` +
         `definition in ${theirs.file}; if it is sure that it does not run there, and it is to stay on ` +
         `${hostName(monitor.uuid)}, virtx vm register ${vm} --host ${hostName(monitor.uuid)}; ` +
-        `if not, virsh undefine --keep-nvram ${vm} there`,
+        `if not, virsh undefine --keep-nvram --keep-tpm ${vm} there`,
     );
   }
 
@@ -345,7 +345,7 @@ export class VmHolders {
     return new VirtxError(
       "vm_on_other_host",
       `Cannot ${what} on host ${hostName(monitor.uuid)}: host ${hostName(host)} has it, ${found}; ` +
-        `on the host that is not to have it, virsh undefine --keep-nvram ${vm}`,
+        `on the host that is not to have it, virsh undefine --keep-nvram --keep-tpm ${vm}`,
     );
   }
 

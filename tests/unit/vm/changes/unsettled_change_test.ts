@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
+import { UndefineFlag } from "../../../../lib/libvirt/constants.ts";
+import { undefineFlags } from "../../../../lib/libvirt/domain.ts";
 import { Hypervisor } from "../../../../lib/libvirt/hypervisor.ts";
 import { VirtxError } from "../../../../lib/model/error.ts";
 import type { Vmdef } from "../../../../lib/model/vm.ts";
@@ -79,4 +81,20 @@ Deno.test("a change is finished if other tools have started the guest with the n
   assert.deepEqual(await host.shared.names(), ["more.raw", "web.raw"]);
   assert.equal(await host.registry.read(vm), await host.host.hypervisor.definition(vm));
   assert.deepEqual(await host.journal.list(), []);
+});
+
+Deno.test("a creation that is undone keeps UEFI variables and a TPM's state: a VM that comes back had them before", async () => {
+  await using host = await VmHost.start((point) => {
+    if (point === "create.registered") throw new VirtxError("unavailable", "injected");
+  });
+  const { hypervisor } = host.host;
+  const flags: number[] = [];
+  hypervisor.undefine = (vm, options = {}) => {
+    flags.push(undefineFlags("QEMU", options));
+    return Hypervisor.prototype.undefine.call(hypervisor, vm, options);
+  };
+  await assert.rejects(host.vms.create({ vmdef: WEB, host: "" }), /injected/);
+  const { nvram, keepNvram, tpm, keepTpm, managedSave } = UndefineFlag;
+  const wanted = keepNvram | keepTpm | managedSave;
+  assert.deepEqual(flags.map((given) => given & (wanted | nvram | tpm)), [wanted]);
 });

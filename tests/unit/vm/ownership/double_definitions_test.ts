@@ -39,7 +39,10 @@ Deno.test("a VM that two hosts have defined is reported after a while, with what
   assert.deepEqual(w.told(0), []);
   assert.deepEqual(w.told(29_000), []);
   const [reason = ""] = w.told(31_000);
-  assert.match(reason, /^VM "web" \(.*\) is defined on hosts virt1 and virt2; .*virsh undefine --keep-nvram/);
+  assert.match(
+    reason,
+    /^VM "web" \(.*\) is defined on hosts virt1 and virt2; .*virsh undefine --keep-nvram --keep-tpm /,
+  );
   w.inventory.removeVm(VM, Infinity, HERE);
   assert.deepEqual(w.told(32_000), []);
 });

@@ -104,7 +104,7 @@ Deno.test("a VM that another host has, by record and in its libvirt, is not chan
   peers.there = "off";
   for (const [verb, change] of Object.entries(changesOf(host, vm))) {
     const message = new RegExp(
-      `^Cannot ${verb} VM "web" .*: host ${OTHER_HOST} has it, off; .*virsh undefine`,
+      `^Cannot ${verb} VM "web" .*: host ${OTHER_HOST} has it, off; .*virsh undefine --keep-nvram --keep-tpm `,
     );
     await assert.rejects(change(), isTold("conflict", message));
   }
@@ -168,7 +168,7 @@ Deno.test("storage is not deleted while another host has the VM, even off; the d
   };
   claim(host, vm, Runstate.poweroff);
   peers.there = "off";
-  await areRefused(/^Cannot delete storage of VM .* has it, off; .*virsh undefine/);
+  await areRefused(/^Cannot delete storage of VM .* has it, off; .*virsh undefine --keep-nvram --keep-tpm /);
   await theirs.write(vm, await registry.read(vm) ?? "");
   peers.addresses.delete(OTHER_HOST);
   await areRefused(/^Cannot delete storage of VM .* not active, has its definition, too, by .*\.xml; /);
