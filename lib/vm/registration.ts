@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { logFailure } from "../diagnostics/defect.ts";
 import type { Logger } from "../diagnostics/log.ts";
+import { leftBehind } from "../domain_xml/left_behind.ts";
 import { lockedScreensWarning } from "../domain_xml/secrets.ts";
 import type { HostMonitor } from "../host/monitor.ts";
 import type { Hypervisor } from "../libvirt/hypervisor.ts";
@@ -12,6 +13,7 @@ import type { SharedDefinitions } from "./changes/shared_definitions.ts";
 import { type LocalVms, unknownVm } from "./local/local_vms.ts";
 import type { Migrations } from "./migration/migrations.ts";
 import type { VmWork } from "./changes/work.ts";
+import type { OperationControl } from "./operations/operation_handle.ts";
 import type { DiskOwners } from "./ownership/disk_owners.ts";
 import type { LunGuests } from "./ownership/lun_guests.ts";
 import { baseOfClone } from "./ownership/linked_clones.ts";
@@ -45,7 +47,7 @@ export class Registration {
   }
 
   /** See VmUseCases.register. */
-  async register(uuid: string): Promise<"refreshed" | "defined" | "locked"> {
+  async register(uuid: string, control?: OperationControl): Promise<"refreshed" | "defined" | "locked"> {
     const { hypervisor, monitor, registry, vms, work, migrations, shared, holders, log } = this.#o;
     let back: { readonly ended: Promise<void> } | undefined;
     const outcome = await work.onStorage(uuid, "register", async () => {
@@ -64,11 +66,15 @@ export class Registration {
       shared.require(chosen.xml, { ...chosen, from: "registry" });
       const hosts = recorded.map(({ host }) => host);
       await this.#requireNoLunGuest(uuid, chosen.xml, hosts);
+      const warnings = chosen.host === monitor.uuid ? [] : [...leftBehind(chosen.xml)];
       await this.#takeOver(uuid, chosen.xml, hosts);
       await vms.refresh(uuid);
       if (chosen.host !== monitor.uuid) await this.#moveHere(chosen);
       const locked = lockedScreensWarning(uuid, chosen.xml);
-      log.info("VM defined from the registry", { vm: uuid, file: chosen.file, warning: locked });
+      if (locked !== undefined) warnings.push(locked);
+      const warning = warnings.join("; ") || undefined;
+      if (warning !== undefined) control?.warn(warning);
+      log.info("VM defined from the registry", { vm: uuid, file: chosen.file, warning });
       return locked === undefined ? "defined" : "locked";
     });
     await back?.ended;

@@ -46,8 +46,6 @@ const TRASH_HEADERS = {
     "nothing can",
 };
 
-const LOCKED = "its screen lets nobody in, as the registry has no passwords; virsh edit can set a new one";
-
 /** Answers to a change that succeeded. */
 const CHANGED = {
   200: {
@@ -302,7 +300,10 @@ export function addVmOperations(
       200: { description: "The registry was refreshed from libvirt" },
       201: {
         description: "The VM was defined in libvirt from the registry",
-        headers: { Warning: "The VM's screen accepts no login until it gets a password" },
+        headers: {
+          Warning:
+            "The VM's screen accepts no login until it gets a password, or the state of its TPM or its UEFI variables stay on the host that had it",
+        },
       },
     },
     at: ({ body }) => body.host,
@@ -310,13 +311,9 @@ export function addVmOperations(
     failures: ["conflict", "refused", "unavailable", "timeout", "storage"],
   }, (input) =>
     tracking.answer(input, {
-      run: (uuid) => vms.register(uuid),
+      run: (uuid, control) => vms.register(uuid, control),
       needsStorage: true,
-      answer: (outcome) => {
-        const response = respondEmpty(outcome === "refreshed" ? 200 : 201);
-        if (outcome === "locked") addWarning(response, LOCKED);
-        return response;
-      },
+      answer: (outcome) => respondEmpty(outcome === "refreshed" ? 200 : 201),
     }));
 }
 

@@ -14,7 +14,7 @@ import { ExitCode } from "../core/exit_code.ts";
 import type { Input } from "../core/input.ts";
 import { sanitize } from "../output/sanitize.ts";
 
-/** Descriptions of the results of a registration. */
+/** Descriptions of the results of a registration. Only earlier versions tell "locked" without a warning. */
 const RESULTS: Readonly<Record<string, string>> = {
   defined: "defined in libvirt from the registry",
   locked: "defined in libvirt from the registry, which has no passwords: nobody can open its screen until " +
@@ -39,7 +39,10 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
     method: "PUT",
     path: `/vms/${vm.uuid}/register`,
     body: { host },
-    done: (result) => typeof result === "string" && RESULTS[result] || "registered",
+    done: (result, warning) =>
+      warning === ""
+        ? typeof result === "string" && RESULTS[result] || "registered"
+        : `${RESULTS.defined}; ${warning}`,
     begun: "registering",
   }, { context, cluster, tracker, noWait: false });
   if (!context.options.quiet) tracker.print(outcomeLine(outcome));
@@ -54,7 +57,8 @@ function riskQuestion(vm: VmItem, host: string, { hostName }: Directory): string
   if (vm.cstate !== HostState.active && host !== vm.host) {
     return `Host ${
       sanitize(hostName(vm.host))
-    } is away, and nobody can tell whether ${name} runs there still; ` +
+    } is away, and nobody can tell whether ${name} runs there still. ` +
+      "If it has a TPM, or UEFI variables on that host, they stay there. " +
       "If it runs twice, its disks are destroyed. Are you sure that it does not run there?";
   }
   if (vm.runstate !== Runstate.migrating) return undefined;

@@ -122,9 +122,9 @@ export interface VmUseCases {
   /**
    * Refreshes the registry from libvirt, or defines a VM in libvirt that only the registry has. "locked"
    * means that it was defined without the passwords of its screens, which the registry does not hold: nobody
-   * can connect to them.
+   * can connect to them. The operation warns of that, and of what stays on the host that had the VM.
    */
-  register(uuid: string): Promise<"refreshed" | "defined" | "locked">;
+  register(uuid: string, control?: OperationControl): Promise<"refreshed" | "defined" | "locked">;
   /**
    * Begins a migration, after the target has confirmed that it can take the VM. The migration continues after
    * this has resolved. Live migration needs RUNNING or PAUSED, cold migration POWEROFF or CRASHED.

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
 import { Registry } from "../../../lib/registry/registry.ts";
+import { OperationHandle } from "../../../lib/vm/operations/operation_handle.ts";
 import { eventually } from "../../support/monitored_host.ts";
 import { VmHost } from "../../support/vm_host.ts";
 import { numberedUuid } from "../../support/vm_info.ts";
@@ -47,4 +48,29 @@ Deno.test("a definition that an earlier version has recorded without a signature
     const [recorded] = await host.registry.everywhere(VM);
     return recorded?.verdict?.signer === HERE;
   });
+});
+
+Deno.test("a takeover warns of the TPM's state and the UEFI variables that stay on the other host", async () => {
+  await using host = await VmHost.start();
+  const warningOf = async (n: number, owner: string, variables: string, devices: string) => {
+    const vm = numberedUuid(n);
+    await host.registry.of(owner).write(
+      vm,
+      `<domain type='test'><name>vm${n}</name><uuid>${vm}</uuid><memory unit='MiB'>64</memory><vcpu>1</vcpu>
+      <os><type>hvm</type><loader readonly='yes' type='pflash'>/usr/share/OVMF/OVMF_CODE.fd</loader>
+      <nvram>${variables}/${vm}.fd</nvram></os><devices>${devices}</devices></domain>`,
+    );
+    const operation = new OperationHandle();
+    assert.equal(await host.vms.register(vm, operation), "defined");
+    return operation.warning;
+  };
+  const tpm = "<tpm model='tpm-tis'><backend type='emulator' version='2.0'/></tpm>";
+  const [local, shared] = ["/var/lib/libvirt/qemu/nvram", "/vms/ds/nvram"];
+  assert.match(await warningOf(60, THERE, shared, tpm) ?? "", /^the state of its TPM stays on [^;]*$/);
+  assert.match(
+    await warningOf(61, THERE, local, "") ?? "",
+    /^its UEFI variables stay on .*qemu\/nvram[^;]*$/,
+  );
+  assert.equal(await warningOf(62, THERE, shared, ""), undefined);
+  assert.equal(await warningOf(63, host.host.monitor.uuid, local, tpm), undefined);
 });
