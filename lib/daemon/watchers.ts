@@ -2,6 +2,7 @@
 import { IdleDisks } from "../host/idle_disks.ts";
 import { systemTimers } from "../std/timers.ts";
 import { DoubleDefinitions } from "../vm/ownership/double_definitions.ts";
+import { DoubleFiles } from "../vm/ownership/double_files.ts";
 import { SIGN_MS } from "../vm/ownership/lun_guests.ts";
 import { MissingDisks } from "../vm/ownership/missing_disks.ts";
 import { lookRegularly } from "../vm/ownership/regular_look.ts";
@@ -61,19 +62,18 @@ export function startWatchers(
       log,
     }),
   );
-  held.use(
-    new UndefinedVms({
-      inventory,
-      monitor,
-      registry,
-      isOpen: (vm) => vms.isOpen(vm),
-      unsure: () => cluster.unsure ?? hosts.unsure,
-      refusal: () => storage.refusal(),
-      hostName,
-      health,
-      clock,
-      timers,
-      log,
-    }),
-  );
+  const comparing = {
+    inventory,
+    monitor,
+    registry,
+    isOpen: (vm: string) => vms.isOpen(vm),
+    unsure: () => cluster.unsure ?? hosts.unsure,
+    refusal: () => storage.refusal(),
+    hostName,
+    health,
+    timers,
+    log,
+  };
+  held.use(new UndefinedVms({ ...comparing, clock }));
+  held.use(new DoubleFiles(comparing));
 }

@@ -163,6 +163,12 @@ export class Registry {
     );
   }
 
+  /** The path of a VM's file, whether it exists or not. */
+  fileOf(uuid: string): string {
+    const { tree, hostUuid } = this.#o;
+    return tree.at(`${this.#directoryOf(hostUuid)}/${fileName(uuid)}`);
+  }
+
   /** Returns the registry of another host. */
   of(host: string): Registry {
     const { tree, isLive = false, seal } = this.#o;
@@ -281,12 +287,10 @@ export class Registry {
    * and an administrator must find it.
    */
   #decode(uuid: string, content: Uint8Array<ArrayBuffer>): string {
-    const { tree, hostUuid } = this.#o;
     try {
       return new TextDecoder("utf-8", { fatal: true }).decode(content);
     } catch (cause) {
-      const file = tree.at(`${this.#directoryOf(hostUuid)}/${fileName(uuid)}`);
-      throw new TypeError(`"${file}" is not text in UTF-8`, { cause });
+      throw new TypeError(`"${this.fileOf(uuid)}" is not text in UTF-8`, { cause });
     }
   }
 

@@ -1,0 +1,122 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import type { Inventory } from "../../cluster/inventory/inventory.ts";
+import type { Health } from "../../diagnostics/health.ts";
+import type { Logger } from "../../diagnostics/log.ts";
+import type { HostMonitor } from "../../host/monitor.ts";
+import { HostState, Runstate } from "../../model/enums.ts";
+import type { VirtxError } from "../../model/error.ts";
+import type { Registry } from "../../registry/registry.ts";
+import type { Timers } from "../../std/timers.ts";
+import { lookRegularly } from "./regular_look.ts";
+
+const LOOK_MS = 15_000;
+/** How many directories a look lists in turn. So a host costs the storage the same in a cluster of any size. */
+const LOOKED_AT = 2;
+/** At the end of a migration or a takeover, both hosts have a file for a moment. */
+const GRACE_MS = 60_000;
+/** The states of a VM that is arriving or leaving. */
+const PASSING: readonly Runstate[] = [Runstate.migrating, Runstate.startup];
+
+/** Dependencies of {@link DoubleFiles}. */
+export interface DoubleFilesOptions {
+  readonly inventory: Pick<Inventory, "claimsTo" | "host" | "vm">;
+  readonly monitor: Pick<HostMonitor, "uuid" | "domain" | "staleSince">;
+  readonly registry: Registry;
+  /** Whether a change or a migration of a VM is open, which updates its file. */
+  readonly isOpen: (vm: string) => Promise<boolean>;
+  /** Why this host may not know all VMs of the others, or undefined if it does. */
+  readonly unsure: () => string | undefined;
+  /** Why the storage cannot be used, or undefined if it can. */
+  readonly refusal: () => Promise<VirtxError | undefined>;
+  readonly hostName: (uuid: string) => string;
+  readonly health: Health;
+  readonly timers: Pick<Timers, "now">;
+  readonly log: Logger;
+}
+
+/**
+ * Reports VMs of this host that have a second file in the registry, in the directory of another host. A takeover
+ * could define the VM from that one, which nobody keeps up to date. If that host is active and has the VM as
+ * well, DoubleDefinitions reports it instead.
+ */
+export class DoubleFiles implements Disposable {
+  readonly #o: DoubleFilesOptions;
+  readonly #looks: Disposable;
+  /** The hosts whose directories are still to be listed in this round. */
+  #round: string[] = [];
+  /** By host and VM: when each second file was first seen, in milliseconds of the timers' clock. */
+  readonly #since = new Map<string, ReadonlyMap<string, number>>();
+
+  constructor(options: DoubleFilesOptions) {
+    this.#o = options;
+    this.#looks = lookRegularly(() => this.look(), {
+      intervalMs: LOOK_MS,
+      failure: "cannot compare the registry with those of other hosts",
+      log: options.log,
+    });
+  }
+
+  [Symbol.dispose](): void {
+    this.#looks[Symbol.dispose]();
+  }
+
+  /** Checks the next directories and those that had second files, and reports or clears problems. */
+  async look(): Promise<void> {
+    const { monitor, unsure, refusal } = this.#o;
+    if (monitor.staleSince !== undefined || unsure() !== undefined || await refusal() !== undefined) return;
+    if (this.#round.length === 0) this.#round = await this.#otherHosts();
+    for (const host of new Set([...this.#since.keys(), ...this.#round.splice(0, LOOKED_AT)])) {
+      await this.#lookAt(host);
+    }
+  }
+
+  /** Those that are away come first: an active host hands over the files of VMs that have left it. */
+  async #otherHosts(): Promise<string[]> {
+    const { registry, monitor, inventory } = this.#o;
+    const rank = (host: string) => inventory.host(host)?.cstate === HostState.active ? 1 : 0;
+    return (await registry.hosts()).filter((host) => host !== monitor.uuid).sort((a, b) => rank(a) - rank(b));
+  }
+
+  async #lookAt(host: string): Promise<void> {
+    const { registry, timers, health, log } = this.#o;
+    const before = this.#since.get(host);
+    const found = new Map<string, number>();
+    for (const vm of await registry.of(host).list()) {
+      if (await this.#isSecond(host, vm)) found.set(vm, before?.get(vm) ?? timers.now());
+    }
+    if (found.size > 0) this.#since.set(host, found);
+    else this.#since.delete(host);
+    for (const [vm, since] of found) if (timers.now() - since >= GRACE_MS) this.#report(host, vm);
+    for (const vm of before?.keys() ?? []) {
+      if (found.has(vm) || !health.clear(causeOf(host, vm))) continue;
+      log.info("a second file of a VM in the registry is settled", { vm, host });
+    }
+  }
+
+  /** Whether another host's file is of a VM that rests here, and has its own file here. */
+  async #isSecond(host: string, vm: string): Promise<boolean> {
+    const { monitor, inventory, registry, isOpen } = this.#o;
+    const domain = monitor.domain(vm);
+    if (domain === undefined || PASSING.includes(domain.runstate)) return false;
+    const isClaimed = inventory.claimsTo(vm).some((claim) =>
+      claim.host === host && claim.cstate === HostState.active
+    );
+    return !isClaimed && !await isOpen(vm) && await registry.skim(vm) !== undefined;
+  }
+
+  #report(host: string, vm: string): void {
+    const { monitor, inventory, registry, hostName, health, log } = this.#o;
+    const [here, there] = [hostName(monitor.uuid), hostName(host)];
+    const reason =
+      `VM "${inventory.vm(vm)?.name ?? vm}" (${vm}) is registered on hosts ${here} and ${there}; ` +
+      `if it is sure that it does not run on ${there}, and it is to stay on ${here}, ` +
+      `rm ${registry.of(host).fileOf(vm)}`;
+    if (health.report(causeOf(host, vm), { reason, blocking: false })) {
+      log.error("a VM has two files in the registry", { vm, reason });
+    }
+  }
+}
+
+function causeOf(host: string, vm: string): string {
+  return `VM ${vm} also in the registry of ${host}`;
+}
