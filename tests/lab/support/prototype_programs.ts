@@ -49,8 +49,8 @@ export class RealPrototype implements AsyncDisposable {
 
 /**
  * Runs the prototype's client on a host with that host's server, and returns its output. Fails if the client
- * fails.
+ * fails. It adds the port to the address by itself.
  */
 export async function prototypeClient(host: LabHost, ...args: readonly string[]): Promise<string> {
-  return await host.exec([CLIENT, "-A", `${host.address}:8080`, ...args]);
+  return await host.exec([CLIENT, "-A", host.address, ...args]);
 }
