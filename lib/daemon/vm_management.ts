@@ -111,6 +111,7 @@ export async function openVms(
     }),
   );
   const deleted = new DeletedVms({
+    hostUuid,
     trash: storage.trash,
     inventory,
     registry,

@@ -4,24 +4,29 @@ import { attribute, child, children } from "./element.ts";
 import { readXml } from "./read.ts";
 import { variablesFile } from "./variables.ts";
 
+/** The warning for a VM that is defined anew on another host, if {@link hasLocalTpm}. */
+export const TPM_LEFT_BEHIND =
+  "the state of its TPM stays on the host that had it (/var/lib/libvirt/swtpm): unless that is copied " +
+  "before it starts, the guest lacks its keys, such as those of encrypted disks";
+
 /**
- * Warnings of what a VM lacks if it is defined anew on another host: libvirt keeps it on the host that had the VM.
- *
+ * Whether a VM has an emulated TPM whose state libvirt keeps on the host.
+ * @throws VirtxError `internal` if the document is not well-formed or not a `<domain>`
+ */
+export function hasLocalTpm(xml: string): boolean {
+  return children(child(readXml(xml, "domain", "kept"), "devices"), "tpm")
+    .map((tpm) => child(tpm, "backend"))
+    .some((tpm) => attribute(tpm, "type") === "emulator" && isLocal(attribute(child(tpm, "source"), "path")));
+}
+
+/**
+ * Warnings of what a VM lacks if it is defined anew on another host: libvirt keeps it on the host that had
+ * the VM.
  * @throws VirtxError `internal` if the document is not well-formed or not a `<domain>`
  */
 export function leftBehind(xml: string): readonly string[] {
-  const isLocal = (path: string | undefined) => path === undefined || !isBelow(path, SHARED_ROOT);
-  const hasTpm = children(child(readXml(xml, "domain", "kept"), "devices"), "tpm")
-    .map((tpm) => child(tpm, "backend"))
-    .some((tpm) => attribute(tpm, "type") === "emulator" && isLocal(attribute(child(tpm, "source"), "path")));
+  const warnings = hasLocalTpm(xml) ? [TPM_LEFT_BEHIND] : [];
   const variables = variablesFile(xml);
-  const warnings: string[] = [];
-  if (hasTpm) {
-    warnings.push(
-      "the state of its TPM stays on the host that had it (/var/lib/libvirt/swtpm): unless that is copied " +
-        "before it starts, the guest lacks its keys, such as those of encrypted disks",
-    );
-  }
   if (variables !== undefined && isLocal(variables)) {
     warnings.push(
       `its UEFI variables stay on the host that had it (${variables}): unless they are copied before it ` +
@@ -29,4 +34,8 @@ export function leftBehind(xml: string): readonly string[] {
     );
   }
   return warnings;
+}
+
+function isLocal(path: string | undefined): boolean {
+  return path === undefined || !isBelow(path, SHARED_ROOT);
 }

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { withoutLeases } from "../../domain_xml/leases.ts";
+import { hasLocalTpm, TPM_LEFT_BEHIND } from "../../domain_xml/left_behind.ts";
 import { lockedScreensWarning, withholdSecrets } from "../../domain_xml/secrets.ts";
 import { parseDomainXml } from "../../domain_xml/parse.ts";
 import type { Inventory } from "../../cluster/inventory/inventory.ts";
@@ -20,6 +21,7 @@ import type { Creations } from "./creations.ts";
 const HOUR_MS = 3_600_000;
 
 export interface DeletedVmsOptions {
+  readonly hostUuid: string;
   readonly trash: Trash;
   readonly inventory: Inventory;
   readonly registry: Registry;
@@ -125,6 +127,7 @@ export class DeletedVms implements TrashUseCases {
       if (isUefi && !back.includes(variablesPath(info.vm))) {
         warnings.push("the trash does not have its UEFI variables: the firmware starts with new ones");
       }
+      if (info.host !== this.#o.hostUuid && hasLocalTpm(info.xml)) warnings.push(TPM_LEFT_BEHIND);
     }, prepare);
     const files = await restoring.catch(async (error) => {
       // If the records stay, they expire soon.

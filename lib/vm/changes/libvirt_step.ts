@@ -119,7 +119,9 @@ export class LibvirtStep {
     const keepVariables = keepsFirmware || !hasLocalVariables(oldXml);
     const withSecrets = await hypervisor.definitionWithSecrets(vm);
     if (change.removed.length > 0) await this.#keepSecrets(change, withSecrets);
-    await this.#undefine(vm, { keepVariables, keepTpm: keepsFirmware });
+    // Disks that come back from the trash may be encrypted with keys that only the TPM has.
+    const keepTpm = keepsFirmware || (change.removed.length > 0 && !change.now);
+    await this.#undefine(vm, { keepVariables, keepTpm, keepMemory: keepsFirmware });
     if (!await this.#defined(vm)) return;
     await hypervisor.define(withSecrets, withSecrets);
     throw refusal();

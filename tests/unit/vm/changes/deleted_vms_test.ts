@@ -1,6 +1,9 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
 import { buildDomainXml } from "../../../../lib/domain_xml/build.ts";
+import { UndefineFlag } from "../../../../lib/libvirt/constants.ts";
+import { undefineFlags } from "../../../../lib/libvirt/domain.ts";
+import { Hypervisor } from "../../../../lib/libvirt/hypervisor.ts";
 import { Firmware, NetType } from "../../../../lib/model/enums.ts";
 import { imageKey, leaseKey } from "../../../../lib/model/lease_key.ts";
 import { VirtxError } from "../../../../lib/model/error.ts";
@@ -27,8 +30,10 @@ function deletedOf(
   define = async (...args: Parameters<VmService["redefine"]>): Promise<string | undefined> =>
     await vms.redefine(...args),
   fault?: FaultHook,
+  hostUuid = host.monitor.uuid,
 ): DeletedVms {
   return new DeletedVms({
+    hostUuid,
     trash: shared.storage(fault && { fault }).trash,
     owners: vms.owners,
     damages: (...args) => vms.cloneDamages(...args),
@@ -425,4 +430,33 @@ Deno.test("the passwords of a deleted VM stay on its host alone, for as long as 
       assert.deepEqual(await host.journal.list(), []);
     });
   }
+});
+
+Deno.test("a TPM's state stays on the host while the deletion can be undone, and another host says that it lacks it", async () => {
+  await using host = await VmHost.start();
+  const { vms, host: { hypervisor, monitor } } = host;
+  const { tpm, keepTpm, managedSave } = UndefineFlag;
+  let flags = 0;
+  hypervisor.undefine = (vm, options = {}) => {
+    flags = undefineFlags("QEMU", options) & (tpm | keepTpm | managedSave);
+    return Hypervisor.prototype.undefine.call(hypervisor, vm, options);
+  };
+  const uuid = await vms.create({ vmdef: WEB, host: "" });
+  const device = "<tpm model='tpm-tis'><backend type='emulator' version='2.0'/></tpm>";
+  const xml = (await hypervisor.definition(uuid)).replace("</devices>", `${device}</devices>`);
+  await hypervisor.define(xml, xml);
+  await monitor.refresh(uuid);
+  const warningsAt = async (restorer: string) => {
+    await vms.delete(uuid, { deletestorage: true });
+    assert.equal(flags, keepTpm | managedSave);
+    const deleted = deletedOf(host, undefined, undefined, restorer);
+    return (await deleted.restore((await deleted.list())[0]?.id ?? "")).warnings;
+  };
+  assert.deepEqual(await warningsAt(monitor.uuid), []);
+  assert.match(
+    (await warningsAt(numberedUuid(9))).join(),
+    /^the state of its TPM stays on the host that had/,
+  );
+  await vms.delete(uuid, { deletestorage: true, now: true });
+  assert.equal(flags, tpm | managedSave);
 });
