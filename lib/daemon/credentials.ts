@@ -34,7 +34,8 @@ export async function openCredentials(
 }
 
 /**
- * Reads the authorities of people and programs. Undefined if there are none, or this host serves nobody by TLS.
+ * Reads the authorities of people and programs. Undefined if there are none, or this host serves nobody by
+ * TLS.
  * @throws StartFailure
  */
 export async function openClientAuthorities(

@@ -27,8 +27,8 @@ interface Queue {
 }
 
 /**
- * Calls of one kind. Each file system has a limited number open at a time; its others wait in order. So a call
- * only ever waits for the file system that it is about, however many others hang.
+ * Calls of one kind. Each file system has a limited number open at a time; its others wait in order. So a
+ * call only ever waits for the file system that it is about, however many others hang.
  *
  * The lane measures how long there has been no answer at all of each file system: any answer shows that it is
  * alive. Time only passes in {@link tick}, so a delay of the event loop does not look like a delay of the

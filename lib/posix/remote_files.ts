@@ -28,8 +28,8 @@ import type { FileSystemFacts } from "./structs.ts";
 import { regularly } from "../std/regularly.ts";
 
 /**
- * How many calls of each kind are open at a time on one file system. Together they are fewer than the 32 threads
- * of its Worker.
+ * How many calls of each kind are open at a time on one file system. Together they are fewer than the 32
+ * threads of its Worker.
  */
 const PLACES: Readonly<Record<CallKind, number>> = { read: 12, write: 12, bulk: 6 };
 /** How many calls of a kind may wait for one file system. */
@@ -54,8 +54,8 @@ export interface RemoteFilesOptions {
   /** The root of the storage: "/vms". */
   readonly root: string;
   /**
-   * Starts the Worker, which must run {@link serveFiles}. With `mounts`, it needs threads for each file system,
-   * as a ThriftyWorker has.
+   * Starts the Worker, which must run {@link serveFiles}. With `mounts`, it needs threads for each file
+   * system, as a ThriftyWorker has.
    */
   readonly worker: () => FilesPort;
   /** The file systems that are mounted inside the storage. Must be quick. Default: none. */

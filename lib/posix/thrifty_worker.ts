@@ -39,11 +39,12 @@ interface Helper {
 }
 
 /**
- * Workers for files that only exist while they are needed, because each takes 10 MiB. At rest, the daemon only looks
- * at the storage now and then. A few threads of this isolate do that, as long as the storage answers quickly.
+ * Workers for files that only exist while they are needed, because each takes 10 MiB. At rest, the daemon
+ * only looks at the storage now and then. A few threads of this isolate do that, as long as the storage
+ * answers quickly.
  *
- * Each file system has its own Worker. One that hangs keeps the threads of its calls, and closing one of its files
- * stops the whole Worker.
+ * Each file system has its own Worker. One that hangs keeps the threads of its calls, and closing one of its
+ * files stops the whole Worker.
  */
 export class ThriftyWorker implements FilesPort {
   onmessage: FilesPort["onmessage"] = null;

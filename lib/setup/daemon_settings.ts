@@ -72,7 +72,9 @@ export function planSettings(
   };
 }
 
-/** Reads the configuration file of a host that is to be alone. One that may be in a cluster is not taken out. */
+/**
+ * Reads the configuration file of a host that is to be alone. One that may be in a cluster is not taken out.
+ */
 export function singleHostSettings(text: string): Omit<SettingsPlan, "text"> {
   const problems: Problem[] = [];
   const table = readTable(text, problems);

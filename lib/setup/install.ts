@@ -16,8 +16,9 @@ import { allOrNothing } from "./setup_tools.ts";
 import { Systemd } from "./systemd.ts";
 
 /**
- * `virtxd install`: makes virtxd a service of a host that is in no cluster. Can be repeated. The configuration
- * file stays as it is, so that `virtxd init` and `virtxd join` only have to replace the unit later.
+ * `virtxd install`: makes virtxd a service of a host that is in no cluster. Can be repeated. The
+ * configuration file stays as it is, so that `virtxd init` and `virtxd join` only have to replace the unit
+ * later.
  * @throws VirtxError; this host is then as it was before
  */
 export async function install(report: Report): Promise<void> {

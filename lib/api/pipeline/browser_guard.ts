@@ -27,7 +27,8 @@ export function isSafe({ method, headers }: Request): boolean {
  *   loopback listener, elsewhere for changes with an `Origin`.
  * - Forms can only send bodies that the API refuses with 415.
  * - Browsers present a client certificate by themselves, whichever page asks. With one, other sites may not
- *   even read, and a page that came without TLS counts as one of another site: anybody on the way can forge it.
+ *   even read, and a page that came without TLS counts as one of another site: anybody on the way can forge
+ *   it.
  */
 export class BrowserGuard {
   readonly #ownNames: () => Iterable<string>;

@@ -57,8 +57,8 @@ export interface PeerPort {
   /** The requested states, without those that the peer does not know. */
   states(peer: Peer, wants: readonly Want[], signal: AbortSignal): Promise<readonly OriginState[]>;
   /**
-   * Resolves if the peer answers at all, with its time in UTC milliseconds. The prototype and earlier versions
-   * answer without a time.
+   * Resolves if the peer answers at all, with its time in UTC milliseconds. The prototype and earlier
+   * versions answer without a time.
    */
   probe(peer: Peer, signal: AbortSignal): Promise<number | undefined>;
 }

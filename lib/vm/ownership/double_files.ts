@@ -10,7 +10,9 @@ import type { Timers } from "../../std/timers.ts";
 import { lookRegularly } from "./regular_look.ts";
 
 const LOOK_MS = 15_000;
-/** How many directories a look lists in turn. So a host costs the storage the same in a cluster of any size. */
+/**
+ * How many directories a look lists in turn. So a host costs the storage the same in a cluster of any size.
+ */
 const LOOKED_AT = 2;
 /** At the end of a migration or a takeover, both hosts have a file for a moment. */
 const GRACE_MS = 60_000;
@@ -35,9 +37,9 @@ export interface DoubleFilesOptions {
 }
 
 /**
- * Reports VMs of this host that have a second file in the registry, in the directory of another host. A takeover
- * could define the VM from that one, which nobody keeps up to date. If that host is active and has the VM as
- * well, DoubleDefinitions reports it instead.
+ * Reports VMs of this host that have a second file in the registry, in the directory of another host. A
+ * takeover could define the VM from that one, which nobody keeps up to date. If that host is active and has
+ * the VM as well, DoubleDefinitions reports it instead.
  */
 export class DoubleFiles implements Disposable {
   readonly #o: DoubleFilesOptions;
