@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { X509Certificate } from "node:crypto";
-import { connect } from "node:tls";
 import { errorMessage, VirtxError } from "../model/error.ts";
 import type { Credentials } from "../pki/credentials.ts";
 import { readHostCertificate, scopeOf } from "../pki/host_certificate.ts";
+import { connectTls, peerCertificate } from "../pki/peer_certificate.ts";
 import { dayOf } from "../std/clock.ts";
 import { KNOCK_MS, unreachable } from "./reach.ts";
 
@@ -33,7 +33,7 @@ export async function knockWithTls(
   const at = `at ${host} port ${port}`;
   const { promise: ended, resolve, reject } = Promise.withResolvers<void>();
   let phase: "connecting" | "greeting" | "accepted" = "connecting";
-  const daemon = connect({
+  const daemon = connectTls({
     host,
     port,
     ca: identity.trusted,
@@ -51,7 +51,7 @@ export async function knockWithTls(
   daemon.once("secureConnect", () => {
     phase = "accepted";
     if (daemon.authorized) return;
-    reject(unreachable(`${at} ${objectionTo(daemon.getPeerX509Certificate(), identity, Date.now())}`));
+    reject(unreachable(`${at} ${objectionTo(peerCertificate(daemon), identity, Date.now())}`));
   });
   daemon.once("data", () => resolve());
   const fail = (reason: string) => {

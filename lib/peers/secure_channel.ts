@@ -1,15 +1,16 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { X509Certificate } from "node:crypto";
+import type { X509Certificate } from "node:crypto";
 import type { ClientRequest } from "node:http";
 import { Agent, request as prepareRequest } from "node:https";
 import type { Duplex } from "node:stream";
-import { connect, type TLSSocket } from "node:tls";
+import type { TLSSocket } from "node:tls";
 import type { Peer } from "../cluster/members/ports.ts";
 import { sendRequest } from "../http/node_messages.ts";
 import { exchange, type Outgoing } from "../http/transport.ts";
 import { errorMessage } from "../model/error.ts";
 import type { CurrentCredentials } from "../pki/current_credentials.ts";
 import { type HostCertificate, readHostCertificate } from "../pki/host_certificate.ts";
+import { connectTls, peerCertificate } from "../pki/peer_certificate.ts";
 import { tlsOptions } from "../pki/tls_options.ts";
 
 /** How many idle connections to each host are kept, and for how long. */
@@ -60,14 +61,14 @@ export class SecureChannel implements Disposable {
     const fault = this.#credentials.fault(Date.now());
     if (fault !== undefined) throw new Error(fault);
     let isChecked = false;
-    const socket = connect({
+    const socket: TLSSocket = connectTls({
       ...tlsOptions(this.#credentials.current),
       host: peer.address,
       port: peer.hostPort,
       // The name in the certificate is the host's UUID. Its address may have changed since.
-      checkServerIdentity: (_name, { raw }) => {
+      checkServerIdentity: () => {
         isChecked = true;
-        return this.#objection(new Uint8Array(raw), peer);
+        return this.#objection(peerCertificate(socket), peer);
       },
     });
     socket.cork(); // node:tls would send it together with the end of the handshake
@@ -133,14 +134,15 @@ export class SecureChannel implements Disposable {
   }
 
   /** Why this is not the certificate of the host, or undefined if it is. */
-  #objection(certificate: Uint8Array<ArrayBuffer>, { uuid }: Peer): Error | undefined {
+  #objection(certificate: X509Certificate | undefined, { uuid }: Peer): Error | undefined {
+    if (certificate === undefined) return new Error("its certificate cannot be used: it is malformed");
     let told: HostCertificate;
     try {
-      told = readHostCertificate(certificate);
+      told = readHostCertificate(new Uint8Array(certificate.raw));
     } catch (error) {
       return new Error(`its certificate cannot be used: ${errorMessage(error)}`);
     }
-    if (!this.#credentials.authorities.vouchFor(new X509Certificate(certificate), Date.now())) {
+    if (!this.#credentials.authorities.vouchFor(certificate, Date.now())) {
       return new Error("its certificate is not trusted");
     }
     if (told.host !== uuid) return new Error(`another host answers there (${told.host})`);

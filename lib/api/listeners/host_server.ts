@@ -3,6 +3,7 @@ import type { Socket } from "node:net";
 import { TLSSocket } from "node:tls";
 import type { CurrentCredentials } from "../../pki/current_credentials.ts";
 import { type HostCertificate, readHostCertificate } from "../../pki/host_certificate.ts";
+import { peerCertificate } from "../../pki/peer_certificate.ts";
 import type { SocketAddress } from "../../std/address.ts";
 import { type NodeRequest, NodeServer } from "./node_server.ts";
 import type { OpenServer } from "./supervised_listener.ts";
@@ -77,7 +78,7 @@ export class HostServer implements OpenServer, Disposable {
   /** The certificate of the host at the other end, or undefined if it does not count. */
   #certificateOf(socket: Socket): HostCertificate | undefined {
     if (!(socket instanceof TLSSocket) || !socket.authorized) return undefined;
-    const x509 = socket.getPeerX509Certificate();
+    const x509 = peerCertificate(socket);
     if (x509 === undefined || !this.#credentials.authorities.vouchFor(x509, Date.now())) return undefined;
     let certificate: HostCertificate;
     try {

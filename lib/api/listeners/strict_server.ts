@@ -4,6 +4,7 @@ import type { Socket } from "node:net";
 import { TLSSocket } from "node:tls";
 import { fingerprintOf } from "../../pki/client_certificate.ts";
 import type { CurrentCredentials } from "../../pki/current_credentials.ts";
+import { peerCertificate } from "../../pki/peer_certificate.ts";
 import type { TrustedAuthorities } from "../../pki/trusted_authorities.ts";
 import type { SocketAddress } from "../../std/address.ts";
 import { type NodeHandler, NodeServer } from "./node_server.ts";
@@ -41,7 +42,7 @@ export async function openStrictServer(
 
 function certificateOf(socket: Socket, authorities: TrustedAuthorities): string | undefined {
   if (!(socket instanceof TLSSocket) || !socket.authorized) return undefined;
-  const x509 = socket.getPeerX509Certificate();
+  const x509 = peerCertificate(socket);
   return x509 && authorities.vouchFor(x509, Date.now()) ? fingerprintOf(x509) : undefined;
 }
 

@@ -2,7 +2,8 @@
 import assert from "node:assert/strict";
 import { knockWithTls, qemuProblem } from "../../../lib/libvirt/tls_reach.ts";
 import { daemon, HOSTNAME } from "../../support/tcp_daemon.ts";
-import { certifiedQemu, securedHost } from "../pki/support/credentials.ts";
+import { certifiedQemu, NO_CERTIFICATE, securedHost } from "../pki/support/credentials.ts";
+import { certified } from "../pki/support/people.ts";
 
 const DAY_MS = 86_400_000;
 
@@ -23,6 +24,17 @@ Deno.test("a daemon that is not there, speaks no TLS or hangs is told apart", as
   using silent = daemon((connection) => void held.push(connection));
   await assert.rejects(knockWithTls(HOSTNAME, credentials, silent.port), /does not answer within 3 s/);
   for (const connection of held) connection.close();
+});
+
+Deno.test("a stranger is told apart, also with nonsense behind its certificate", async () => {
+  const { credentials } = await securedHost();
+  const { cert, key } = await certified("stranger", { isAuthority: false });
+  using stranger = Deno.listenTls({ hostname: HOSTNAME, port: 0, cert: cert + NO_CERTIFICATE, key });
+  const knocking = knockWithTls(HOSTNAME, credentials, stranger.addr.port);
+  const refused = assert.rejects(knocking, /a certificate that is not of this cluster/);
+  using connection = await stranger.accept();
+  await Promise.allSettled([connection.handshake(), refused]);
+  await refused;
 });
 
 Deno.test("QEMU can encrypt only with a valid certificate", async () => {

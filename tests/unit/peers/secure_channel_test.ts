@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
 import { once } from "node:events";
+import { createServer as createTcpServer } from "node:net";
 import { createServer } from "node:tls";
 import { type HostHandler, HostServer } from "../../../lib/api/listeners/host_server.ts";
 import { VirtxError } from "../../../lib/model/error.ts";
@@ -11,7 +12,15 @@ import { CurrentCredentials } from "../../../lib/pki/current_credentials.ts";
 import { tlsOptions } from "../../../lib/pki/tls_options.ts";
 import { delay } from "../../../lib/std/delay.ts";
 import { until } from "../../../scripts/lab/until.ts";
-import { asVersion1, CLUSTER, HOST as HERE, securedHost } from "../pki/support/credentials.ts";
+import {
+  asVersion1,
+  CLUSTER,
+  HOST as HERE,
+  NO_CERTIFICATE,
+  respelled,
+  securedHost,
+} from "../pki/support/credentials.ts";
+import { impostorsAnswer } from "./support/impostor.ts";
 
 const THERE = "0e7f0c2a-0000-4000-8000-000000000002";
 const THIRD = "0e7f0c2a-0000-4000-8000-000000000003";
@@ -140,6 +149,37 @@ for (
     assert.deepEqual(scene.here.certificatesOf(THERE), []); // or it could sign in that host's name
   });
 }
+
+/** Checks that a server is not believed that has these certificates, but no key, and answers unasked. */
+async function assertUnmasked(scene: Scene, chain: string, which: string): Promise<void> {
+  const answer = "HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\n{}";
+  await using impostor = createTcpServer((socket) => {
+    socket.on("error", () => {}).resume();
+    socket.once("data", (hello: Buffer) => socket.end(impostorsAnswer(hello, chain, answer)));
+  });
+  await once(impostor.listen(0, HOSTNAME), "listening");
+  const address = impostor.address();
+  assert.ok(typeof address === "object" && address !== null);
+  const peer = { uuid: THERE, name: "virt2", address: HOSTNAME, port: 80, hostPort: address.port };
+  for (const method of ["GET", "POST"]) {
+    const asking = scene.client.askJson({ ...peer, prototype: false }, { method, path: "/" });
+    await assert.rejects(asking, { kind: "unreachable", message: /its certificate/ }, which);
+  }
+}
+
+Deno.test("a copy of a host's certificate is of no use without its key, however it is spelled", async () => {
+  using scene = await Scene.start();
+  const { certificate } = scene.there.current;
+  for (const [which, copy] of Object.entries({ "as it is": certificate, ...respelled(certificate) })) {
+    await assertUnmasked(scene, copy, which);
+  }
+});
+
+Deno.test("nonsense behind a forged certificate does not keep that from being checked", async () => {
+  using scene = await Scene.start();
+  const { certificate } = (await securedHost({ host: THERE })).credentials;
+  await assertUnmasked(scene, asVersion1(certificate) + NO_CERTIFICATE, "believed");
+});
 
 Deno.test("a host that was removed is asked nothing, also on connections that are open", async () => {
   using scene = await Scene.start();

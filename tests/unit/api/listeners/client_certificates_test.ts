@@ -13,7 +13,7 @@ import { EventReader } from "../../../support/event_reader.ts";
 import { MemoryConsoles } from "../../../support/memory_consoles.ts";
 import { numberedUuid, vmInfo } from "../../../support/vm_info.ts";
 import { AccessHosts } from "../../access/support/access_hosts.ts";
-import { asVersion1, certifiedQemu, securedHost } from "../../pki/support/credentials.ts";
+import { asVersion1, certifiedQemu, NO_CERTIFICATE, securedHost } from "../../pki/support/credentials.ts";
 import { certified } from "../../pki/support/people.ts";
 
 const VM = numberedUuid(1);
@@ -128,6 +128,16 @@ Deno.test("a certificate is of no use without its key, neither in the handshake 
   const { stdout, stderr } = await ask();
   assert.equal(stdout, "");
   assert.match(stderr, /alert decrypt error/);
+});
+
+Deno.test("only the first certificate of a client counts, whatever follows it", async () => {
+  await using host = await scene();
+  const { ada } = host;
+  await host.register("ada", ada);
+  const eve = await certified("eve", { by: host.organisation });
+  assert.equal(await host.whoami({ ...eve, cert: eve.cert + ada.cert }), 401);
+  assert.equal(await host.whoami({ ...eve, cert: eve.cert + NO_CERTIFICATE }), 401);
+  assert.equal(await host.whoami({ ...ada, cert: ada.cert + NO_CERTIFICATE }), "ada");
 });
 
 Deno.test("a person's certificate opens nothing that is for hosts, and has only its role", async () => {

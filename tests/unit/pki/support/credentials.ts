@@ -60,6 +60,33 @@ export async function certifiedQemu(
 export function asVersion1(certificate: string): string {
   const der = Buffer.from(new X509Certificate(certificate).raw);
   der.write("a003020100", der.indexOf("a003020102", 0, "hex"), "hex"); // RFC 5280 §4.1
+  return toPem(der);
+}
+
+/** Bytes that are no certificate, as PEM. Anybody can send them behind their own certificate. */
+export const NO_CERTIFICATE = toPem(Buffer.from([1, 2, 3]));
+
+/** Other spellings of a certificate, as PEM. They are no DER, but the authority's signature still fits. */
+export function respelled(certificate: string): Readonly<Record<string, string>> {
+  const { raw } = new X509Certificate(certificate);
+  const parts = raw.subarray(4);
+  const algorithmAt = 4 + parts.readUInt16BE(2);
+  const signatureAt = algorithmAt + 2 + parts.readUInt8(algorithmAt + 1);
+  const inserted = (at: number, ...bytes: number[]) => {
+    const length = parts.length + bytes.length;
+    const head = Buffer.from([0x30, 0x82, length >> 8, length & 0xff]);
+    return toPem(Buffer.concat([head, parts.subarray(0, at), Buffer.from(bytes), parts.subarray(at)]));
+  };
+  return {
+    "a byte behind it": toPem(Buffer.concat([raw, Buffer.from([0])])),
+    "a zero before its length": toPem(Buffer.concat([Buffer.from([0x30, 0x83, 0]), raw.subarray(2)])),
+    "a fourth part": inserted(parts.length, 0x05, 0),
+    "a long length of the algorithm": inserted(algorithmAt + 1, 0x81),
+    "a long length of the signature": inserted(signatureAt + 1, 0x81),
+  };
+}
+
+function toPem(der: Buffer): string {
   const lines = der.toString("base64").replace(/.{1,64}/g, "$&\n");
   return `-----BEGIN CERTIFICATE-----\n${lines}-----END CERTIFICATE-----\n`;
 }
