@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { wasRemoved } from "../access/removal.ts";
+import { trustOnlyGivenAuthorities } from "../cli/config/servers.ts";
 import { VirtxError } from "../model/error.ts";
 import { SHARED_ROOT } from "../model/paths.ts";
 import { AuthorityFile } from "../pki/authority_file.ts";
@@ -36,6 +37,7 @@ export async function join(
   { token: text, at: address, hosts: wanted, ...options }: JoinOptions,
   report: Report,
 ): Promise<void> {
+  trustOnlyGivenAuthorities();
   const token = parseJoinToken(text);
   const at = joinAddress(address);
   const plan = await examineHost(options);
