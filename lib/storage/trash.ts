@@ -30,6 +30,8 @@ export interface KnownVms {
    * @throws VirtxError if that is unknown at the moment
    */
   isDefined(vm: string): Promise<boolean>;
+  /** Gives up the paths that a restore has reserved for a VM which was not defined after all. */
+  release(vm: string, paths: readonly string[]): Promise<void>;
   /** Which of the files VMs use. */
   used(paths: readonly string[]): Promise<{ has(path: string): boolean }>;
 }
@@ -279,9 +281,10 @@ export class Trash {
     const { info, files } = known;
     const back: Located[] = [];
     for (const file of files) if (await this.#entries.isBack(file)) back.push(file);
+    const lacksVm = files.length > 0 && info.xml !== undefined && !await vms.isDefined(info.vm);
+    if (lacksVm) await vms.release(info.vm, files.map(({ path }) => path));
     // All files are back, and the VM is defined, before the first name in the trash is removed.
-    const isWhole = back.length === files.length;
-    if (files.length === 0 || (isWhole && (info.xml === undefined || await vms.isDefined(info.vm)))) {
+    if (back.length === files.length && !lacksVm) {
       for (const { trashed } of files) await this.#files.unlink(trashed);
       await this.#forget(id, directory, info);
       return true;

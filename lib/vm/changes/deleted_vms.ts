@@ -169,12 +169,13 @@ export class DeletedVms implements TrashUseCases {
    * Finishes the restores and deletions that a restart of this host interrupted; see {@link Trash.settle}.
    */
   async settle(): Promise<void> {
-    const { trash, registry, settle, users } = this.#o;
+    const { trash, registry, settle, owners, users } = this.#o;
     await trash.settle({
       isDefined: async (vm) => {
         await settle(vm);
         return (await registry.everywhere(vm)).length > 0;
       },
+      release: (vm, paths) => owners.release(vm, paths),
       used: (paths) => users(paths),
     });
   }

@@ -26,6 +26,7 @@ const [HERE, THERE] = [numberedUuid(8), numberedUuid(9)];
 /** What is known of VMs where there are none. */
 const NO_VMS: KnownVms = {
   isDefined: () => Promise.resolve(false),
+  release: () => Promise.resolve(),
   used: () => Promise.resolve(new Set<string>()),
 };
 

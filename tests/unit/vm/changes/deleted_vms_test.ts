@@ -222,6 +222,23 @@ Deno.test("no other VM starts with a disk while that is being restored, and any 
   assert.equal((await diskRecords.read(imageKey(PATH) ?? ""))?.value, undefined);
 });
 
+Deno.test("a restore that was cut off before the VM was defined leaves its path free", async () => {
+  await using host = await VmHost.start();
+  const { vms, shared } = host;
+  await vms.delete(await vms.create({ vmdef: WEB, host: "" }), { deletestorage: true });
+  const cut = Promise.withResolvers<void>();
+  const killed = deletedOf(host, undefined, async (point) => {
+    if (point !== "trash.linked") return;
+    cut.resolve();
+    await new Promise(() => {});
+  });
+  const [{ id } = assert.fail()] = await killed.list();
+  await Promise.race([killed.restore(id), cut.promise]);
+  await deletedOf(host).settle();
+  assert.deepEqual(await shared.names(), []);
+  await vms.create({ vmdef: WEB, host: "" });
+});
+
 Deno.test("a restored clone comes with a warning if its backing file has changed or gone since the deletion", async () => {
   await using host = await VmHost.start();
   const { vms, shared } = host;
