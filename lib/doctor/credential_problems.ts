@@ -1,9 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { wasRemoved } from "../access/removal.ts";
-import { SHARED_ROOT } from "../model/paths.ts";
 import type { Credentials } from "../pki/credentials.ts";
-import { LocalFiles } from "../posix/local_files.ts";
-import { Tree } from "../posix/tree.ts";
+import type { Tree } from "../posix/tree.ts";
 import type { HostPlan } from "../setup/examination.ts";
 import type { Problem } from "../setup/problems.ts";
 import { dayOf } from "../std/clock.ts";
@@ -11,10 +9,15 @@ import { dayOf } from "../std/clock.ts";
 /** How a host gets a new certificate. */
 export const NEW_CERTIFICATE = "type virtx host invite on another host, and here the command that it prints";
 
-/** Why the other hosts refuse the certificate of this one. @param now UTC milliseconds */
+/**
+ * Why the other hosts refuse the certificate of this one.
+ * @param storage the shared storage
+ * @param now UTC milliseconds
+ */
 export async function credentialProblems(
   credentials: Credentials,
   { uuid }: Pick<HostPlan, "uuid">,
+  storage: Tree,
   now: number,
 ): Promise<readonly Problem[]> {
   const { host, validFrom, validUntil } = credentials;
@@ -32,7 +35,7 @@ export async function credentialProblems(
       todo: NEW_CERTIFICATE,
     }];
   }
-  if (await wasRemoved(new Tree(SHARED_ROOT, new LocalFiles()), credentials)) {
+  if (await wasRemoved(storage, credentials)) {
     return [{ what: "This host was removed from its cluster", todo: NEW_CERTIFICATE }];
   }
   return [];

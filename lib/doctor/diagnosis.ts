@@ -1,9 +1,12 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { ConfigError, loadConfig } from "../daemon/config.ts";
 import type { Config } from "../daemon/settings.ts";
+import { SHARED_ROOT } from "../model/paths.ts";
 import type { Credentials } from "../pki/credentials.ts";
 import { CredentialStore } from "../pki/credentials.ts";
 import { Libc } from "../posix/libc.ts";
+import { LocalFiles } from "../posix/local_files.ts";
+import { Tree } from "../posix/tree.ts";
 import { type HostPlan, planHost, requireRoot } from "../setup/examination.ts";
 import { passingHostUuid } from "../setup/libvirt_setup.ts";
 import { PKI_DIRECTORY } from "../setup/membership.ts";
@@ -78,7 +81,8 @@ async function certificateProblems(
   credentials: Credentials | undefined,
   plan: HostPlan | undefined,
 ): Promise<readonly Problem[]> {
-  return credentials && plan ? await credentialProblems(credentials, plan, Date.now()) : [];
+  const storage = new Tree(SHARED_ROOT, new LocalFiles());
+  return credentials && plan ? await credentialProblems(credentials, plan, storage, Date.now()) : [];
 }
 
 /** Undefined if the configuration file has mistakes. */

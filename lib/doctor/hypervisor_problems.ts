@@ -26,36 +26,46 @@ export async function hypervisorProblems(
 ): Promise<readonly Problem[]> {
   try {
     await using hypervisor = await Hypervisor.open({ uri, log: silentLogger });
-    const capabilities = parseCapabilities(await hypervisor.capabilities());
-    const { arch } = capabilities.host;
-    const virttype = domainTypeOf(hypervisor.driver, capabilities, domainType);
-    const problems: Problem[] = isShared ? [...await autostartProblems(hypervisor)] : [];
-    if (virttype === "qemu" && domainType === "auto") {
-      // Before QEMU 9.0, the emulator could miss pages that a guest writes during a migration. KVM does not.
-      const flaw = await hypervisor.hypervisorVersion() < QEMU_9
-        ? " and can crash after a live migration"
-        : "";
-      problems.push({
-        what: `VMs are emulated, which is slow${flaw}: this host has no /dev/kvm`,
-        todo: enableKvm(libc),
-      });
-    }
-    const machine = machineType(arch, Firmware.uefi);
-    const offered = await hypervisor.domainCapabilities({ arch, machine, virttype });
-    if (!parseDomainCapabilities(offered).firmware.has("efi")) {
-      problems.push({
-        what: "VMs with UEFI cannot be created here: the firmware is missing",
-        todo: "apt-get install ovmf",
-      });
-    }
-    return problems;
+    return [
+      ...isShared ? await autostartProblems(hypervisor) : [],
+      ...await capabilityProblems(hypervisor, libc, domainType),
+    ];
   } catch (error) {
     if (error instanceof VirtxError && !error.isDefect) return [];
     throw error;
   }
 }
 
-function enableKvm(libc: Libc): string {
+/** What this host lacks to run VMs fast, and with each firmware. */
+export async function capabilityProblems(
+  hypervisor: Pick<Hypervisor, "driver" | "capabilities" | "domainCapabilities" | "hypervisorVersion">,
+  libc: Pick<Libc, "findKernelFile">,
+  domainType: Config["domainType"],
+): Promise<readonly Problem[]> {
+  const capabilities = parseCapabilities(await hypervisor.capabilities());
+  const { arch } = capabilities.host;
+  const virttype = domainTypeOf(hypervisor.driver, capabilities, domainType);
+  const problems: Problem[] = [];
+  if (virttype === "qemu" && domainType === "auto") {
+    // Before QEMU 9.0, the emulator could miss pages that a guest writes during a migration. KVM does not.
+    const flaw = await hypervisor.hypervisorVersion() < QEMU_9 ? " and can crash after a live migration" : "";
+    problems.push({
+      what: `VMs are emulated, which is slow${flaw}: this host has no /dev/kvm`,
+      todo: enableKvm(libc),
+    });
+  }
+  const machine = machineType(arch, Firmware.uefi);
+  const offered = await hypervisor.domainCapabilities({ arch, machine, virttype });
+  if (!parseDomainCapabilities(offered).firmware.has("efi")) {
+    problems.push({
+      what: "VMs with UEFI cannot be created here: the firmware is missing",
+      todo: "apt-get install ovmf",
+    });
+  }
+  return problems;
+}
+
+function enableKvm(libc: Pick<Libc, "findKernelFile">): string {
   const [, flag] = /^flags\s*:.*\b(vmx|svm)\b/m.exec(libc.findKernelFile("/proc/cpuinfo") ?? "") ?? [];
   if (flag === undefined) return "switch virtualization on in the firmware of this machine (VT-x or AMD-V)";
   return `modprobe ${flag === "vmx" ? "kvm_intel" : "kvm_amd"}`;

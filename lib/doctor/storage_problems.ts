@@ -14,7 +14,10 @@ const LEAST = [
 ];
 
 /** What is wrong with the mounts and the free space. @param isShared whether there are other hosts */
-export async function storageProblems(libc: Libc, isShared: boolean): Promise<readonly Problem[]> {
+export async function storageProblems(
+  libc: Pick<Libc, "readKernelFile" | "fileSystem">,
+  isShared: boolean,
+): Promise<readonly Problem[]> {
   const problems = [...mountProblems(libc.readKernelFile(MOUNTS_FILE), isShared)];
   for (const { path, mib, todo } of LEAST) {
     const free = (await libc.fileSystem(path))?.available;

@@ -4,10 +4,17 @@ import { bridgeProblems } from "../../../lib/doctor/bridge_problems.ts";
 import { clusterProblems } from "../../../lib/doctor/cluster_problems.ts";
 import { credentialProblems } from "../../../lib/doctor/credential_problems.ts";
 import { parseDoctorArguments } from "../../../lib/doctor/doctor.ts";
-import { mountProblems } from "../../../lib/doctor/storage_problems.ts";
+import { capabilityProblems } from "../../../lib/doctor/hypervisor_problems.ts";
+import { mountProblems, storageProblems } from "../../../lib/doctor/storage_problems.ts";
 import type { HostItem } from "../../../lib/client/hosts.ts";
 import { HostState } from "../../../lib/model/enums.ts";
+import { Libc } from "../../../lib/posix/libc.ts";
+import { LocalFiles } from "../../../lib/posix/local_files.ts";
+import { Tree } from "../../../lib/posix/tree.ts";
 import type { Problem } from "../../../lib/setup/problems.ts";
+import { fixture } from "../../support/fixtures.ts";
+import { numberedUuid } from "../../support/vm_info.ts";
+import { AccessHosts } from "../access/support/access_hosts.ts";
 import { securedHost } from "../pki/support/credentials.ts";
 
 const DAY_MS = 86_400_000;
@@ -80,13 +87,67 @@ Deno.test("a bridge whose hardware address depends on its guests is found", () =
 });
 
 Deno.test("a certificate that the other hosts refuse is explained", async () => {
-  const { credentials } = await securedHost();
+  await using hosts = await AccessHosts.create();
+  await using signer = await hosts.open({ isSigner: true });
+  const { authority } = hosts;
+  const { credentials } = await securedHost({ authority, host: numberedUuid(5), now: Date.now() - DAY_MS });
   const { host, issued } = credentials;
+  const storage = new Tree(hosts.dir.path, new LocalFiles());
   const problems = async (now: number, uuid = host) =>
-    text(await credentialProblems(credentials, { uuid }, now));
+    text(await credentialProblems(credentials, { uuid }, storage, now));
   assert.match(await problems(issued + 31 * DAY_MS), /expired on .* -> type virtx host invite/);
   assert.match(await problems(issued - DAY_MS), /valid only from .* -> timedatectl/);
   assert.match(await problems(issued, crypto.randomUUID()), /is that of host .*, but this is/);
+  assert.equal(await problems(issued), "");
+  await signer.access.revokeHost(host);
+  assert.match(await problems(issued), /^This host was removed from its cluster -> type virtx host invite/);
+});
+
+Deno.test("a host without KVM or without UEFI firmware is told how to get them", async () => {
+  const capabilities = fixture("domain_xml/libvirt-9.0/capabilities.xml");
+  const offered = fixture("domain_xml/libvirt-9.0/domcapabilities-q35.xml");
+  const problems = async (
+    { kvm = true, uefi = true, qemu = 9_000_000, flags = "fpu vmx", chosen = false },
+  ) => {
+    const hypervisor = {
+      driver: "QEMU",
+      capabilities: () =>
+        Promise.resolve(kvm ? capabilities : capabilities.replaceAll("<domain type='kvm'/>", "")),
+      domainCapabilities: () => Promise.resolve(uefi ? offered : offered.replace("<value>efi</value>", "")),
+      hypervisorVersion: () => Promise.resolve(qemu),
+    };
+    const libc = { findKernelFile: () => `processor\t: 0\nflags\t\t: ${flags}\n` };
+    return text(await capabilityProblems(hypervisor, libc, chosen ? "qemu" : "auto"));
+  };
+  assert.equal(await problems({}), "");
+  assert.match(await problems({ kvm: false }), /is slow: this host has no \/dev\/kvm -> modprobe kvm_intel$/);
+  assert.match(await problems({ kvm: false, flags: "fpu svm" }), / -> modprobe kvm_amd$/);
+  assert.match(await problems({ kvm: false, flags: "fpu" }), / -> switch virtualization on in the firmware/);
+  assert.match(await problems({ kvm: false, qemu: 7_002_000 }), /can crash after a live migration/);
+  assert.equal(await problems({ kvm: false, chosen: true }), "");
+  assert.match(
+    await problems({ uefi: false }),
+    /^VMs with UEFI cannot be created .* -> apt-get install ovmf$/,
+  );
+});
+
+Deno.test("little free space is found, for the host's own state and on the shared storage", async () => {
+  using libc = Libc.open();
+  const facts = await libc.fileSystem("/");
+  assert.ok(facts);
+  const problems = async (freeMiB: Readonly<Record<string, number>>) => {
+    const fileSystem = (path: string) => {
+      const mib = freeMiB[path];
+      return Promise.resolve(mib === undefined ? undefined : { ...facts, available: mib * 2 ** 20 });
+    };
+    return text(await storageProblems({ readKernelFile: () => "", fileSystem }, true));
+  };
+  assert.equal(await problems({ "/var/lib/virtxd": 100, "/vms": 1_024 }), "");
+  assert.match(
+    await problems({ "/var/lib/virtxd": 99.5 }),
+    /^Only 99 MiB are free in \S+virtxd -> make room/,
+  );
+  assert.match(await problems({ "/vms": 1_023 }), /^Only 1023 MiB are free in \/vms -> virtx trash empty/);
 });
 
 Deno.test("faults of other hosts are reported once, with what to do", () => {
