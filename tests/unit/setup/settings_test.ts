@@ -110,6 +110,11 @@ Deno.test("virtxd makes its unit, and leaves an administrator's alone", async ()
   });
 });
 
+Deno.test("the unit of virtxd allows no memory dumps, because they would have its keys", () => {
+  const [, service = ""] = /^\[Service\]\n([^[]*)/m.exec(serviceUnit("/opt/virtxd")) ?? [];
+  assert.deepEqual(service.match(/^LimitCORE=.*/gm), ["LimitCORE=0"]);
+});
+
 Deno.test("a unit is outdated if another version of virtxd has made it, wherever the program is", () => {
   const unit = serviceUnit("/opt/virtxd");
   const earlier = unit.replace(/^WatchdogSec=.*\n/m, "");
