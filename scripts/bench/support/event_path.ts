@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { fileURLToPath } from "node:url";
+import { SERF_FILES } from "../../../lib/setup/serf_settings.ts";
 import type { LabHost } from "../../lab/host.ts";
 import { until } from "../../lab/until.ts";
 
@@ -47,7 +48,8 @@ class Probe implements AsyncDisposable {
 
   static async start(host: LabHost): Promise<Probe> {
     const realm = await host.realm();
-    const [program = "", ...args] = realm.enter(["net"], [Deno.execPath(), "run", "--allow-all", PROBE]);
+    const command = [Deno.execPath(), "run", "--allow-all", PROBE, host.disk + SERF_FILES.rpcKey];
+    const [program = "", ...args] = realm.enter(["net"], command);
     const probe = new Probe(new Deno.Command(program, { args, stdin: "piped", stdout: "piped" }).spawn());
     await until("the probe to reach the agent", () => probe.#said.includes("ready") || undefined, TIMEOUT_MS);
     return probe;
