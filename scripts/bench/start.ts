@@ -7,6 +7,7 @@ import type { LabHost } from "../lab/host.ts";
 import { HostProcess } from "../lab/host_process.ts";
 import { until } from "../lab/until.ts";
 import type { Bench, BenchRow } from "./row.ts";
+import { findRuntime, spawnRuntime } from "./support/bare_runtime.ts";
 import { isBuilt } from "./support/executable.ts";
 import { percentile } from "./support/stall.ts";
 import { TestBed } from "./support/test_bed.ts";
@@ -25,7 +26,7 @@ const bench: Bench = async ({ skip }) => {
     skip("start and memory", Deno.uid() === 0 ? "run deno task build first" : "a lab needs root");
     return [];
   }
-  await using lab = await TestLab.up({ hosts: 1 });
+  await using lab = await TestLab.up({ hosts: 1, certified: false }); // the daemon is started --insecure
   const host = lab.host();
   {
     await using _first = await LabDaemon.start(host); // Unpacks the runtime, which is done once on a host.
@@ -103,12 +104,9 @@ async function isReady(url: string): Promise<boolean> {
 
 /** The runtime that the executable carries, with a program that does nothing. */
 async function startRuntime(host: LabHost): Promise<Start> {
-  const [runtime = ""] = (await host.exec(["find", "/var/cache/virtxd", "-name", "deno"])).split("\n");
-  const program = 'console.log("ready"); setInterval(() => {}, 1e6);';
+  const runtime = await findRuntime(host);
   const began = performance.now();
-  await using process = await HostProcess.spawn(host, [runtime, "eval", "--no-config", program], {
-    env: { DENO_DIR: "/tmp/deno" },
-  });
+  await using process = await spawnRuntime(host, runtime);
   await until("the runtime to start", () => Promise.resolve(process.output !== "" || undefined), 20_000, 2);
   return await settled(process, began);
 }

@@ -45,15 +45,21 @@ export async function hold(
  * the figure hardly depends on other load on the machine.
  */
 async function measure(load: Omit<Load, "durationMs">): Promise<number> {
-  const script = fileURLToPath(new URL("http_load.ts", import.meta.url));
   const before = cpuUsage();
+  const answered = await sendLoad({ ...load, durationMs: ROUND_MS });
+  const { user, system } = cpuUsage(before);
+  return answered / ((user + system) / 1e6);
+}
+
+/** Has another process send requests. Returns how many were answered. */
+export async function sendLoad(load: Load): Promise<number> {
+  const script = fileURLToPath(new URL("http_load.ts", import.meta.url));
   const { success, stdout } = await new Deno.Command(Deno.execPath(), {
-    args: ["run", "--quiet", "--allow-all", script, JSON.stringify({ ...load, durationMs: ROUND_MS })],
+    args: ["run", "--quiet", "--allow-all", script, JSON.stringify(load)],
     stderr: "inherit",
   }).output();
-  const { user, system } = cpuUsage(before);
   if (!success) throw new Error(`The load on ${load.path} failed`);
-  return Number(new TextDecoder().decode(stdout)) / ((user + system) / 1e6);
+  return Number(new TextDecoder().decode(stdout));
 }
 
 function medianRound(rounds: readonly Rates[]): Rates {

@@ -46,7 +46,8 @@ export class TestBed implements AsyncDisposable {
   /** Defines so many domains through virtxd's own XML, each with a disk that need not exist; their UUIDs. */
   async define(count: number): Promise<string[]> {
     const uuids: string[] = [];
-    const names = Array.from({ length: count }, (_, n) => `bench${n}`);
+    const known = [...this.monitor.domains()].length;
+    const names = Array.from({ length: count }, (_, n) => `bench${known + n}`);
     await forEachConcurrently(AT_A_TIME, names, async (name) => void uuids.push(await this.#define(name)));
     return uuids;
   }
