@@ -13,6 +13,7 @@ import type { VmManagement } from "./vm_management.ts";
 const TIMEOUT_MS = 60_000;
 /** Meanwhile, the connection answers nothing else, so it must not be checked. */
 const HEARTBEAT_MS = 3_600_000;
+const KEEP_OUT = "Stop its Serf agent, or keep it out by a firewall";
 
 /** What this host knows about the others. */
 interface Known {
@@ -34,14 +35,16 @@ export function obstacleToKey(known: Known, alive: ReadonlySet<string>): string 
   if (!isComplete) return "this host has just started, and does not know all others yet";
   const running = members.filter(({ name }) => alive.has(name));
   const removed = running.filter(({ uuid }) => isOut(uuid)).map(({ name }) => name);
-  if (removed.length > 0) {
-    const remedy = "Stop its Serf agent, or keep it out by a firewall";
-    return `${listed(removed)} would learn the new one, although removed. ${remedy}`;
-  }
+  if (removed.length > 0) return `${listed(removed)} would learn the new one, although removed. ${KEEP_OUT}`;
   const present = new Set(running.map(({ uuid }) => uuid));
   const away = hosts.filter(({ uuid }) => !isOut(uuid) && !present.has(uuid)).map(({ def }) => def.name);
-  if (away.length === 0) return undefined;
-  return `${listed(away)} would miss the new one. Start what is away, or remove it with virtx host remove`;
+  if (away.length > 0) {
+    return `${listed(away)} would miss the new one. Start what is away, or remove it with virtx host remove`;
+  }
+  // Only its tags tell whose an agent is, and a removed host can leave them out.
+  const strangers = [...alive.difference(new Set(running.map(({ name }) => name)))];
+  if (strangers.length === 0) return undefined;
+  return `${listed(strangers)} would learn the new one, although no host of this cluster. ${KEEP_OUT}`;
 }
 
 /** Constructs what replaces the key of gossip. Undefined if this host is not secured, or alone. */

@@ -24,3 +24,9 @@ Deno.test("a new key of Serf waits until all hosts that belong to the cluster ge
   );
   assert.match(obstacleToKey(REMOVED, all) ?? "", /^virt3 would learn the new one, although removed/);
 });
+
+Deno.test("a removed host does not get the new key of Serf by an agent that does not say whose it is", () => {
+  const withoutTags = { ...REMOVED, members: KNOWN.members.slice(0, 2) };
+  assert.match(obstacleToKey(withoutTags, new Set(NAMES)) ?? "", /^virt3 would learn the new one/);
+  assert.equal(obstacleToKey(withoutTags, new Set(["virt1", "virt2"])), undefined);
+});
