@@ -26,7 +26,7 @@ const bench: Bench = async ({ skip }) => {
     skip("the monitor", "a lab needs root");
     return [];
   }
-  await using lab = await TestLab.up({ hosts: 1 });
+  await using lab = await TestLab.up({ hosts: 1, certified: false }); // no virtxd runs here
   return [...await testDriver(lab.host()), ...await qemu(lab.host())];
 };
 export default bench;

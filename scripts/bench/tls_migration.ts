@@ -33,7 +33,7 @@ const bench: Bench = async ({ skip }) => {
     skip("live migration by TLS", "a lab needs root");
     return [];
   }
-  await using lab = await TestLab.up({ hosts: 2 });
+  await using lab = await TestLab.up({ hosts: 2, certified: false }); // secureLab adds them
   const secured = await secureLab(lab);
   const guest = await startFullGuest(lab.host(1));
   const unshaped = await compare(secured, guest, "as fast as the machine");

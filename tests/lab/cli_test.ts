@@ -44,7 +44,7 @@ async function enter(terminal: LabTerminal, line: string, pattern: RegExp) {
 }
 
 Deno.test("the command line shows a cluster to a person", async (t) => {
-  await using lab = await TestLab.up({ hosts: 2 });
+  await using lab = await TestLab.up({ hosts: 2, certified: false }); // --server is used without a token
   await using cluster = await LabCluster.start(lab);
   const desk = await CliHost.set(cluster);
   const web1 = await desk.createGuest("web1");

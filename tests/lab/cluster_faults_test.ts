@@ -53,7 +53,7 @@ async function reachable(from: LabHost, to: LabHost): Promise<boolean> {
 }
 
 Deno.test("faults do to a lab what they are for, and no more when they are over", async (t) => {
-  await using lab = await TestLab.up({ hosts: 3 });
+  await using lab = await TestLab.up({ hosts: 3, certified: false }); // no virtxd runs here
   await t.step("packet loss: by direction, by port, by chance, and no more when it is over", async (t) => {
     const [one, two, three] = [lab.host(1), lab.host(2), lab.host(3)];
     const reached = async (wanted: readonly boolean[]) => {

@@ -160,7 +160,7 @@ for (const { what, breach, account } of BREACHES) {
 }
 
 Deno.test("the checker sees what is the case: domains, processes, the registry, what is left", async () => {
-  await using lab = await TestLab.up({ hosts: 3 });
+  await using lab = await TestLab.up({ hosts: 3, certified: false }); // no virtxd runs here
   const [one, two, three] = [lab.host(1), lab.host(2), lab.host(3)];
   const observed = [one, two, three].map((host) => ({ host, api: undefined }));
   assert.deepEqual(violations(await observe(observed)), []);

@@ -91,7 +91,7 @@ async function serfHealed(cluster: LabCluster): Promise<void> {
 }
 
 Deno.test("hosts tell what is: what they have answered, and nothing that they do not know yet", async (t) => {
-  await using lab = await TestLab.up({ hosts: 2 });
+  await using lab = await TestLab.up({ hosts: 2, certified: false }); // one step asks by plain HTTP
   await using cluster = await LabCluster.start(lab, { env: DEAD_PROXIES });
   await t.step(
     "a host shows what it has answered, without asking another one",
@@ -429,7 +429,7 @@ async function answersForAll(t: Deno.TestContext, cluster: LabCluster): Promise<
 }
 
 Deno.test("clocks and old states do not decide what is true", async (t) => {
-  await using lab = await TestLab.up({ hosts: 3 });
+  await using lab = await TestLab.up({ hosts: 3, certified: false }); // a certificate would fix the UUID
   await using cluster = await LabCluster.start(lab);
   const vm = await create(cluster, "web", 2);
   for (const hours of [1, -1]) {

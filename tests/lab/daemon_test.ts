@@ -16,7 +16,7 @@ const PATIENCE_MS = 60_000;
 const HALTING = { VIRTX_TEST_STOP_AT: "create.provisioned" };
 
 Deno.test("the executable runs without Deno or Node, with a read-only home, and leaves nothing there", async () => {
-  await using lab = await TestLab.up({ hosts: 1 });
+  await using lab = await TestLab.up({ hosts: 1, certified: false }); // a host as it is before virtxd init
   const host = lab.host();
   assert.notEqual((await host.run(["touch", "/root/file"])).code, 0); // so the lab's promise holds
   await using daemon = await LabDaemon.start(host);
@@ -39,7 +39,7 @@ Deno.test("the executable runs without Deno or Node, with a read-only home, and 
 });
 
 Deno.test("systemd hears that virtxd is ready when it serves, and that it lives while libvirt hangs", async () => {
-  await using lab = await TestLab.up({ hosts: 1 });
+  await using lab = await TestLab.up({ hosts: 1, certified: false }); // a host as it is before virtxd init
   const host = lab.host();
   const path = "/run/notify";
   using systemd = new Notified(await host.path(path));
@@ -62,7 +62,7 @@ Deno.test("systemd hears that virtxd is ready when it serves, and that it lives 
 });
 
 Deno.test("by default only root and the group virtx get in; anybody else is told what to do", async () => {
-  await using lab = await TestLab.up({ hosts: 1 });
+  await using lab = await TestLab.up({ hosts: 1, certified: false }); // a host as it is before virtxd init
   const host = lab.host();
   await host.install(EXECUTABLE, "/usr/local/bin/virtxd");
   await host.exec(["ln", "-sf", "virtxd", "/usr/local/bin/virtx"]);
@@ -94,7 +94,7 @@ Deno.test("by default only root and the group virtx get in; anybody else is told
 });
 
 Deno.test("SIGTERM lets a creation that is under way end and answers it, refuses new ones, and exits 0", async () => {
-  await using lab = await TestLab.up({ hosts: 1 });
+  await using lab = await TestLab.up({ hosts: 1, certified: false }); // a host as it is before virtxd init
   const host = lab.host();
   await using daemon = await LabDaemon.start(host, { env: HALTING, args: ["--shutdown-timeout", "5m"] });
   const vmdef = { ...SMALL_VMDEF, osdisk: disk("/vms/ds/a.qcow2", { man: 1, prov: 1, size: 8 }) };
@@ -112,7 +112,7 @@ Deno.test("SIGTERM lets a creation that is under way end and answers it, refuses
 });
 
 Deno.test("a client that goes away does not stop a creation half-way", async () => {
-  await using lab = await TestLab.up({ hosts: 1 });
+  await using lab = await TestLab.up({ hosts: 1, certified: false }); // a host as it is before virtxd init
   const host = lab.host();
   await using daemon = await LabDaemon.start(host, { env: HALTING });
   const vmdef = { ...SMALL_VMDEF, osdisk: disk("/vms/ds/a.qcow2", { man: 1, prov: 1, size: 8 }) };
@@ -141,7 +141,7 @@ Deno.test("a client that goes away does not stop a creation half-way", async () 
 });
 
 Deno.test("a boot that libvirt refuses tells why, in the answer and in the operation record", async () => {
-  await using lab = await TestLab.up({ hosts: 1 });
+  await using lab = await TestLab.up({ hosts: 1, certified: false }); // a host as it is before virtxd init
   const host = lab.host();
   await using daemon = await LabDaemon.start(host);
   await installGuestImage(host, "/vms/ds/guest.qcow2");

@@ -59,7 +59,7 @@ async function assertHeard(cluster: LabCluster, n: number, other: number, name: 
 }
 
 Deno.test("records that another member of Serf sends in a host's name do not mute that host", async (t) => {
-  await using lab = await TestLab.up({ hosts: 2 });
+  await using lab = await TestLab.up({ hosts: 2, certified: false }); // secured hosts refuse unsigned records
   await using cluster = await LabCluster.start(lab);
   const digest = "0123456789abcdef";
   const now = Date.now();

@@ -9,6 +9,7 @@ import { disk, SMALL_VMDEF } from "../support/vmdef_examples.ts";
 import { ageRecords } from "./support/age_records.ts";
 import { CliHost } from "./support/cli_host.ts";
 import { LabCluster, type Listed } from "./support/lab_cluster.ts";
+import { certifyAgain } from "./support/secured_hosts.ts";
 import { TestLab } from "./support/test_lab.ts";
 
 /** Generous: Serf removes old members every 15 s. */
@@ -146,7 +147,7 @@ Deno.test("a host that Serf forgets stays with its VMs until it is removed", asy
     assert.match(started.stderr, /host "virt3" is gone: .* virtx vm register/);
     const refused = await desk.sh("virtx host remove virt3 --yes");
     assert.match(refused.stderr, /2 VMs are registered there: .*virtx vm register.*--force/);
-    assert.match((await desk.sh("virtx host remove virt2 --yes --force")).stderr, /it is active/);
+    assert.match((await desk.sh("virtx host remove virt2 --yes")).stderr, /it is active/);
   });
 
   await t.step("its VM is registered on another host, and runs there", async () => {
@@ -172,12 +173,16 @@ Deno.test("a host that Serf forgets stays with its VMs until it is removed", asy
     assert.match(await desk.must(`virtx host remove ${cluster.uuid(3)} --yes 2>&1`), /removed/);
     await removed(cluster, rest, 3);
     assert.deepEqual((await cluster.vms(1)).map(({ fields }) => fields.name), ["web"]);
-    await until("the hosts to agree", async () => {
-      return (await desk.sh("virtx cluster verify")).code === 0 || undefined;
+    // The agent of virt3 still runs, so it would learn a new key as well.
+    const oldKey = /^virt1 says: .* still know the key of Serf: .*virt3 would learn.*\n$/;
+    await until("the hosts to agree, and only the key of Serf to be reported", async () => {
+      const { stdout, stderr } = await desk.sh("virtx cluster verify");
+      return (stdout === "" && oldKey.test(stderr)) || undefined;
     }, PATIENCE_MS);
   });
 
-  await t.step("it comes back, and does not start what another host has by now", async () => {
+  await t.step("it joins again, and does not start what another host has by now", async () => {
+    await certifyAgain(lab, cluster.host(3));
     await cluster.boot(3);
     await cluster.complete();
     for (const n of cluster.numbers) await listed(cluster, n, db, 3, Runstate.poweroff);

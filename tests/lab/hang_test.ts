@@ -93,7 +93,7 @@ async function powerOff(daemon: LabDaemon, uuid: string, force = 2): Promise<voi
 }
 
 Deno.test("guests that hang cost others nothing, are told at /readyz, and powered off as fast as libvirt can", async (t) => {
-  await using lab = await TestLab.up({ hosts: 1 });
+  await using lab = await TestLab.up({ hosts: 1, certified: false }); // not yet tried with certificates
   const host = lab.host();
   const [healthy = "", ...others] = await runningGuests(host, 13);
   await using daemon = await LabDaemon.start(host, { args: ["--sample-interval", "2s"] });
@@ -194,7 +194,7 @@ Deno.test("guests that hang cost others nothing, are told at /readyz, and powere
 });
 
 Deno.test("clients who take a VM's console from each other, over and over, do libvirtd no harm", async () => {
-  await using lab = await TestLab.up({ hosts: 1 });
+  await using lab = await TestLab.up({ hosts: 1, certified: false }); // not yet tried with certificates
   const host = lab.host();
   const [vm = ""] = await runningGuests(host, 1);
   await using daemon = await LabDaemon.start(host);
@@ -220,7 +220,7 @@ Deno.test("clients who take a VM's console from each other, over and over, do li
 });
 
 Deno.test("libvirtd that stands still is noticed, answered for in bounded time, and used again when it goes on", async () => {
-  await using lab = await TestLab.up({ hosts: 1 });
+  await using lab = await TestLab.up({ hosts: 1, certified: false }); // not yet tried with certificates
   const host = lab.host();
   const [vm = ""] = await runningGuests(host, 1);
   await using daemon = await LabDaemon.start(host, { args: ["--sample-interval", "2s"] });
@@ -287,7 +287,7 @@ async function keepBusy(host: LabHost, vm: string): Promise<{ readonly ended: Pr
 }
 
 Deno.test("a VM that another tool keeps busy is told as that, soon; it is powered off all the same", async () => {
-  await using lab = await TestLab.up({ hosts: 1 });
+  await using lab = await TestLab.up({ hosts: 1, certified: false }); // not yet tried with certificates
   const host = lab.host();
   const [vm = "", other = ""] = await runningGuests(host, 2);
   await using daemon = await LabDaemon.start(host);
@@ -300,7 +300,7 @@ Deno.test("a VM that another tool keeps busy is told as that, soon; it is powere
 });
 
 Deno.test("virtxd starts while another tool waits for guests that hang, shows them, and learns the rest when they go on", async () => {
-  await using lab = await TestLab.up({ hosts: 1 });
+  await using lab = await TestLab.up({ hosts: 1, certified: false }); // not yet tried with certificates
   const host = lab.host();
   const [other = "", ...hung] = await runningGuests(host, 5);
   const held = await Promise.all(hung.map((vm) => keepBusy(host, vm)));

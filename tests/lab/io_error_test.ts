@@ -14,7 +14,7 @@ const DISK_WRITER = "31c08ed88ec0bc007c8816217cbe247c8a16217cb80043cd136683062c7
   "6690100040000080000040000000" + "00000000";
 
 Deno.test("a guest whose storage is full says so, and that resuming it did not help", async () => {
-  await using lab = await TestLab.up({ hosts: 2 });
+  await using lab = await TestLab.up({ hosts: 2, certified: false }); // --server is used without a token
   await using cluster = await LabCluster.start(lab);
   const desk = await CliHost.set(cluster);
   const [one, daemon] = [cluster.host(1), cluster.daemon(1)];

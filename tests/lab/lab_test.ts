@@ -26,7 +26,7 @@ async function pidOf(host: LabHost): Promise<number> {
 }
 
 Deno.test("up changes nothing that is in order, and adds the hosts that are wanted more", async () => {
-  await using lab = await TestLab.up({ hosts: 1 });
+  await using lab = await TestLab.up({ hosts: 1, certified: false }); // no virtxd runs here
   const before = [await pidOf(lab.host()), await services(lab.host()), lab.host().record];
   await Lab.up({ name: lab.name, hosts: 2, progress: silentProgress });
   const larger = await Lab.find(lab.name);
@@ -42,7 +42,7 @@ Deno.test("up changes nothing that is in order, and adds the hosts that are want
 });
 
 Deno.test("hosts are like machines, until down leaves nothing of them", async (t) => {
-  await using lab = await TestLab.up({ hosts: 2 });
+  await using lab = await TestLab.up({ hosts: 2, certified: false }); // no virtxd runs here
   await t.step(
     "a host is its own: identity, files, processes; and it has neither Deno nor Node",
     async () => {
@@ -113,8 +113,8 @@ Deno.test("hosts are like machines, until down leaves nothing of them", async (t
 });
 
 Deno.test("two labs side by side do not know each other", async () => {
-  await using one = await TestLab.up({ hosts: 1 });
-  await using two = await TestLab.up({ hosts: 1 });
+  await using one = await TestLab.up({ hosts: 1, certified: false }); // no virtxd runs here
+  await using two = await TestLab.up({ hosts: 1, certified: false }); // no virtxd runs here
   assert.notEqual(one.host().address, two.host().address);
   assert.notEqual(
     (await one.host().run(["virsh", `--connect=qemu+tcp://${two.host().address}/system`, "uri"])).code,

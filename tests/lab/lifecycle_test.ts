@@ -31,7 +31,7 @@ async function exists(daemon: LabDaemon, path: string): Promise<boolean> {
 }
 
 Deno.test("guests live and end by REST", async (t) => {
-  await using lab = await TestLab.up({ hosts: 1 });
+  await using lab = await TestLab.up({ hosts: 1, certified: false }); // not yet tried with certificates
   await using daemon = await LabDaemon.start(lab.host(), { args: ["--sample-interval", "1s"] });
   for (const [name, firmware] of [["BIOS", Firmware.bios], ["UEFI", Firmware.uefi]] as const) {
     await t.step(

@@ -7,7 +7,7 @@ import { startLibvirtd } from "../../scripts/lab/services.ts";
 import { MigrationCluster, Traveller } from "./support/migration_cluster.ts";
 
 Deno.test("a target whose libvirt cannot be reached is refused before the migration begins, with what helps", async (t) => {
-  await using up = await MigrationCluster.up(2, { certified: false });
+  await using up = await MigrationCluster.up(2, { certified: false }); // libvirt is reached without TLS
   const { cluster } = up;
   const target = cluster.host(2);
   const web = await Traveller.idle(cluster, "web");

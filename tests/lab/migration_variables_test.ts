@@ -27,7 +27,7 @@ async function names(host: LabHost, directory: string): Promise<string[]> {
 }
 
 Deno.test("the UEFI variables of a VM are where it is", async (t) => {
-  await using up = await MigrationCluster.up(2, { certified: false });
+  await using up = await MigrationCluster.up(2, { certified: false }); // the test acts as another host would
   const { cluster } = up;
   const [here, there] = [cluster.host(1), cluster.host(2)];
   const arrives = async (traveller: Traveller, to: number, options = {}) => {

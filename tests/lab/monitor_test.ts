@@ -35,7 +35,7 @@ async function monitorOf(host: LabHost): Promise<MonitoredHost> {
 }
 
 Deno.test("a disk that virsh attaches without an event is noticed when the next sample is taken", async () => {
-  await using lab = await TestLab.up({ hosts: 1 });
+  await using lab = await TestLab.up({ hosts: 1, certified: false }); // no virtxd runs here
   const host = lab.host();
   await define(host, KEPT, "off");
   await define(host, NEW, "on");
@@ -53,7 +53,7 @@ Deno.test("a disk that virsh attaches without an event is noticed when the next 
 });
 
 Deno.test("changes by virsh are seen", async () => {
-  await using lab = await TestLab.up({ hosts: 1 });
+  await using lab = await TestLab.up({ hosts: 1, certified: false }); // no virtxd runs here
   const host = lab.host();
   await using monitored = await monitorOf(host);
   const { inventory, monitor } = monitored;
@@ -84,7 +84,7 @@ Deno.test("changes by virsh are seen", async () => {
 });
 
 Deno.test("while libvirt is away all stays readable; when it is back, ghosts vanish and new VMs are there", async () => {
-  await using lab = await TestLab.up({ hosts: 1 });
+  await using lab = await TestLab.up({ hosts: 1, certified: false }); // no virtxd runs here
   const host = lab.host();
   await define(host, KEPT, "kept");
   await define(host, GHOST, "ghost");

@@ -115,24 +115,10 @@ async function deletesNothingLate(cluster: LabCluster): Promise<void> {
   assert.deepEqual([...(await images(cluster)).keys()], []);
 }
 
-/** Has a VM's registry file lie in the directories of these hosts, as after a copy by hand. */
-async function putInRegistryOf(
-  cluster: LabCluster,
-  vm: string,
-  hosts: readonly number[],
-  xml: string,
-): Promise<void> {
-  for (const n of hosts) {
-    const file = `/vms/xml/${cluster.uuid(n)}/${vm}.xml`;
-    await cluster.host(n).exec([
-      "sh",
-      "-c",
-      `mkdir -p "$(dirname "$1")" && printf %s "$2" > "$1"`,
-      "sh",
-      file,
-      xml,
-    ]);
-  }
+/** Copies a VM's registry file with its signature from the directory of one host to that of the other. */
+async function copyToOther(cluster: LabCluster, vm: string, from: number): Promise<void> {
+  const [source, target] = [from, 3 - from].map((n) => `/vms/xml/${cluster.uuid(n)}`);
+  await cluster.host(from).exec(["install", "-D", "-m", "600", `${source}/${vm}.xml`, `${target}/${vm}.xml`]);
 }
 
 async function definedOn(cluster: LabCluster, vm: string): Promise<number[]> {
@@ -150,25 +136,25 @@ async function isRegisteredOnce(cluster: LabCluster): Promise<void> {
     vmdef: { ...vmdef("/vms/ds/once.qcow2"), name: "once" },
     host: cluster.uuid(1),
   });
-  const xml = await cluster.host(1).exec(["virsh", "dumpxml", "--inactive", vm]);
   const register = (n: number) =>
     cluster.daemon(n).json("PUT", `/vms/${vm}/register`, { host: cluster.uuid(n) });
 
-  await putInRegistryOf(cluster, vm, [2], xml);
+  await copyToOther(cluster, vm, 1);
   await assert.rejects(register(2), { kind: "conflict", message: /host virt1 has it, off/ });
   await cluster.host(1).exec(["rm", "-r", "/vms/.virtxd/vms"]); // as before there were records
   await assert.rejects(register(2), { kind: "conflict", message: /host virt1 has it, off/ });
   assert.deepEqual(await definedOn(cluster, vm), [1]);
 
   for (let round = 0; round < 5; round++) {
-    for (const n of await definedOn(cluster, vm)) await cluster.host(n).exec(["virsh", "undefine", vm]);
-    await putInRegistryOf(cluster, vm, [1, 2], xml);
-    await ageRecords(cluster.host(1));
+    const [last = 0] = await definedOn(cluster, vm);
+    await cluster.host(last).exec(["virsh", "undefine", vm]);
     await until("both daemons to know that nobody has the VM", async () => {
       const known = await Promise.all(cluster.numbers.map((n) => cluster.vm(n, vm)));
       // After half a minute it is listed as one that only the registry has.
       return known.every((entry) => (entry?.runstate ?? Runstate.none) === Runstate.none) || undefined;
     }, 90_000);
+    await copyToOther(cluster, vm, last); // the latest file, because hosts refuse an older one
+    await ageRecords(cluster.host(1));
     const answers = await Promise.allSettled(cluster.numbers.map(register));
     const won = answers.flatMap(({ status }, at) => status === "fulfilled" ? [at + 1] : []);
     assert.equal(

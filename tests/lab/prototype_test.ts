@@ -18,7 +18,7 @@ const PROTOTYPE = 3;
 const PATIENCE_MS = 120_000;
 
 Deno.test("VMs migrate to a host of the prototype and back, live and cold", async (t) => {
-  await using lab = await TestLab.up({ hosts: 3 });
+  await using lab = await TestLab.up({ hosts: 3, certified: false }); // the prototype has no certificates
   await using prototype = await PrototypeHost.start(lab, PROTOTYPE);
   await using cluster = await LabCluster.start(lab, { on: [1, 2] });
   const web = await Traveller.create(cluster, "web");
@@ -98,7 +98,7 @@ Deno.test({
   name: "the prototype's own programs, where VIRTX_PROTOTYPE names their directory, beside two hosts of ours",
   ignore: PROTOTYPE_PROGRAMS === undefined,
   async fn(t) {
-    await using lab = await TestLab.up({ hosts: 3 });
+    await using lab = await TestLab.up({ hosts: 3, certified: false }); // the prototype has no certificates
     await using _prototype = await RealPrototype.start(lab, PROTOTYPE);
     await using cluster = await LabCluster.start(lab, { on: [1, 2] }); // which lists all three as active
     const [ours, theirs] = [cluster.host(1), cluster.host(PROTOTYPE)];

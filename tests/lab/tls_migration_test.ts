@@ -26,7 +26,7 @@ const PATIENCE_MS = 60_000;
 const MARKER = 'tell "guest';
 
 Deno.test("guests move both ways between secured hosts, and nobody on the network sees their memory", async () => {
-  await using lab = await TestLab.up({ hosts: 2 });
+  await using lab = await TestLab.up({ hosts: 2, certified: false }); // secureLab adds them
   const secured = await secureLab(lab);
   const [one, two] = [lab.host(1), lab.host(2)];
   await installGuestImage(one, IMAGE);

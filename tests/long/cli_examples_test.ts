@@ -97,7 +97,7 @@ async function patiently(path: string, run: () => Promise<CommandOutput>): Promi
 }
 
 Deno.test("every example works as it stands, from top to bottom", async (t) => {
-  await using lab = await TestLab.up({ hosts: 2 });
+  await using lab = await TestLab.up({ hosts: 2, certified: false }); // not yet tried with certificates
   await using cluster = await LabCluster.start(lab);
   const desk = await CliHost.set(cluster);
   const guests: Record<string, string> = {

@@ -44,7 +44,7 @@ function tamer(): (request: DrawnRequest) => DrawnRequest | undefined {
 }
 
 Deno.test("5,000 random requests to the executable on a real host bring no defect and no stall", async () => {
-  await using lab = await TestLab.up({ hosts: 1 });
+  await using lab = await TestLab.up({ hosts: 1, certified: false }); // the fuzzer speaks plain HTTP
   const host = lab.host();
   await using daemon = await LabDaemon.start(host, { args: ["--log-level", "warn"] });
   const known = [host.record.uuid];

@@ -90,7 +90,7 @@ async function exists(cluster: LabCluster, path: string): Promise<boolean> {
 
 Deno.test("a cluster is upgraded host by host while a VM runs, and taken back", async (t) => {
   const before = { executable: await versionBefore() };
-  await using up = await MigrationCluster.up(3, { certified: false, ...before });
+  await using up = await MigrationCluster.up(3, { certified: false, ...before }); // that version has no TLS
   const { cluster } = up;
   const restart = async (n: number, options: LabDaemonOptions) => {
     await cluster.startDaemon(n, options);

@@ -42,7 +42,7 @@ export class MigrationLab implements AsyncDisposable {
   /** @param secured whether both hosts get certificates of one cluster */
   static async up({ secured = false } = {}): Promise<MigrationLab> {
     await using undo = new AsyncDisposableStack();
-    const lab = undo.use(await TestLab.up({ hosts: 2 }));
+    const lab = undo.use(await TestLab.up({ hosts: 2, certified: false })); // secureLab adds them, if wanted
     const hosts = secured ? await secureLab(lab) : undefined;
     const host = lab.host();
     await installGuestImage(host, IMAGE);

@@ -68,14 +68,25 @@ export async function isCertified({ disk }: LabHost): Promise<boolean> {
 export async function certifier(): Promise<(host: LabHost) => Promise<void>> {
   const authority = await foundAuthority(CLUSTER, Date.now());
   return async (host) => {
-    const certified = await certify(host, { authority });
-    await Deno.mkdir(`${host.disk}/var/lib/libvirt/qemu`, { recursive: true }); // else libvirtd makes it
-    await deploy(host, certified);
-    const pki = `${host.disk}${PKI}`;
-    await Deno.mkdir(pki, { recursive: true, mode: 0o700 });
-    await new CredentialStore(pki).write({ ...certified.host, qemu: certified.qemu });
-    if (host.name === "virt1") await new AuthorityFile(pki).write(authority);
+    await admit(host, authority);
+    if (host.name === "virt1") await new AuthorityFile(`${host.disk}${PKI}`).write(authority);
   };
+}
+
+/** Gives a host that was removed new certificates, as it gets them when it joins again. */
+export async function certifyAgain(lab: TestLab, host: LabHost): Promise<void> {
+  const authority = await new AuthorityFile(`${lab.host(1).disk}${PKI}`).read();
+  if (authority === undefined) throw new Error(`Lab ${lab.name} is not certified`);
+  await admit(host, authority);
+}
+
+async function admit(host: LabHost, authority: Authority): Promise<void> {
+  const certified = await certify(host, { authority });
+  await Deno.mkdir(`${host.disk}/var/lib/libvirt/qemu`, { recursive: true }); // else libvirtd makes it
+  await deploy(host, certified);
+  const pki = `${host.disk}${PKI}`;
+  await Deno.mkdir(pki, { recursive: true, mode: 0o700 });
+  await new CredentialStore(pki).write({ ...certified.host, qemu: certified.qemu });
 }
 
 /** An authority, and the hosts of a lab that it certifies. */

@@ -20,15 +20,17 @@ export class TestLab implements AsyncDisposable {
 
   /**
    * @param o.certified whether the hosts have certificates of one cluster, so that the {@link LabDaemon} of
-   *     each is a secured one. This takes less than `secure`, with which virtxd itself sets the hosts up
+   *     each is a secured one. This takes less than `secure`, with which virtxd itself sets the hosts up.
+   *     It is the default, unless the hosts are bare or `secure`. A test that switches it off says why
    */
   static async up(
-    { certified = false, ...options }:
+    { certified, ...options }:
       & Pick<LabOptions, "hosts" | "bare" | "secure" | "real">
       & { readonly certified?: boolean },
   ): Promise<TestLab> {
     await Lab.downOrphans();
-    const prepare = certified ? { prepare: await certifier() } : {};
+    const isCertified = certified ?? !(options.bare || options.secure);
+    const prepare = isCertified ? { prepare: await certifier() } : {};
     const name = `test-${crypto.randomUUID().slice(0, 8)}`;
     const owner = await thisProcess();
     try {

@@ -66,7 +66,8 @@ export class Soak implements AsyncDisposable {
 
   static async up(seed: number): Promise<Soak> {
     await using held = new AsyncDisposableStack();
-    const lab = held.use(await TestLab.up({ hosts: HOSTS + 1 }));
+    // The abusers speak plain HTTP.
+    const lab = held.use(await TestLab.up({ hosts: HOSTS + 1, certified: false }));
     const targets: Target[] = [];
     for (let n = 1; n <= HOSTS; n++) {
       const host = lab.host(n);
