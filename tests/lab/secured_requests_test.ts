@@ -23,33 +23,38 @@ Deno.test("secured hosts ask each other by mutual TLS, and nobody else gets an a
     await here.exec(["virtx", "vm", "kill", "web1", "--yes"]);
   });
 
-  await t.step("nothing listens but what has to, and that asks for credentials", async () => {
-    const { address } = there;
-    const lines = (await there.exec(["ss", "--no-header", "--listening", "--numeric", "--tcp", "--udp"]))
-      .trim();
-    const listeners = lines.split("\n").map((line) => {
-      const [protocol = "", , , , local = ""] = line.split(/\s+/);
-      return `${protocol} ${local}`;
-    });
-    assert.deepEqual(
-      [...new Set(listeners)].sort(),
-      [
-        `tcp ${address}:7946`, // Serf, encrypted
-        `tcp ${address}:8080`, // people and programs: TLS and a token
-        `tcp ${address}:8443`, // hosts: TLS with certificates on both sides
-        "tcp 0.0.0.0:16514", // libvirt, likewise
-        "tcp 127.0.0.1:7373", // Serf's RPC, with a key
-        "tcp [::]:16514",
-        `udp ${address}:7946`,
-      ].sort(),
+  for (const [host, other] of [[here, there], [there, here]] as const) {
+    await t.step(
+      `nothing listens on ${host.name} but what has to, and that asks for credentials`,
+      async () => {
+        const { address } = host;
+        const lines = (await host.exec(["ss", "--no-header", "--listening", "--numeric", "--tcp", "--udp"]))
+          .trim();
+        const listeners = lines.split("\n").map((line) => {
+          const [protocol = "", , , , local = ""] = line.split(/\s+/);
+          return `${protocol} ${local}`;
+        });
+        assert.deepEqual(
+          [...new Set(listeners)].sort(),
+          [
+            `tcp ${address}:7946`, // Serf, encrypted
+            `tcp ${address}:8080`, // people and programs: TLS and a token
+            `tcp ${address}:8443`, // hosts: TLS with certificates on both sides
+            "tcp 0.0.0.0:16514", // libvirt, likewise
+            "tcp 127.0.0.1:7373", // Serf's RPC, with a key
+            "tcp [::]:16514",
+            `udp ${address}:7946`,
+          ].sort(),
+        );
+        const plain = await other.run(["curl", "--silent", `http://${address}:8080/vms`]);
+        assert.deepEqual([plain.code === 0, plain.stdout], [false, ""]);
+        const rpc = await host.run(["serf", "members"]);
+        assert.notEqual(rpc.code, 0);
+        const libvirt = await other.run(["virsh", "--connect", `qemu+tcp://${address}/system`, "list"]);
+        assert.notEqual(libvirt.code, 0);
+      },
     );
-    const plain = await here.run(["curl", "--silent", `http://${address}:8080/vms`]);
-    assert.deepEqual([plain.code === 0, plain.stdout], [false, ""]);
-    const rpc = await there.run(["serf", "members"]);
-    assert.notEqual(rpc.code, 0);
-    const libvirt = await here.run(["virsh", "--connect", `qemu+tcp://${address}/system`, "list"]);
-    assert.notEqual(libvirt.code, 0);
-  });
+  }
 
   await t.step("a certificate of the cluster is needed", async () => {
     const url = `https://${there.address}:${SETTINGS.hostPort.default}/cluster/vector`;
