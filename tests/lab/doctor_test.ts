@@ -65,6 +65,7 @@ const SERVICES: readonly (readonly [...Provocation, undo: string])[] = [
     /virtxd does not answer: .* -> systemctl restart virtxd/,
     "systemctl start virtxd",
   ],
+  ["systemctl stop serf", /Serf does not run, .* -> systemctl start serf/, "systemctl start serf"],
   [
     "systemctl stop libvirtd-tls.socket",
     /no VM can migrate to this one -> systemctl stop libvirtd, then/,
