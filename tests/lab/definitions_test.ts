@@ -91,7 +91,7 @@ async function degraded(daemon: LabDaemon): Promise<string> {
 }
 
 Deno.test("whatever others define, the daemon starts and goes on, and all VMs are listed and told", async (t) => {
-  await using lab = await TestLab.up({ hosts: 1, certified: false }); // not yet tried with certificates
+  await using lab = await TestLab.up({ hosts: 1 });
   const host = lab.host();
   const cases = Object.entries(FOREIGN);
   const half = cases.length >> 1;

@@ -59,7 +59,7 @@ function missing(from: string, others: string): string[] {
 }
 
 Deno.test("an update changes what its user changed, and nothing that others have set", async (t) => {
-  await using lab = await TestLab.up({ hosts: 1, certified: false }); // not yet tried with certificates
+  await using lab = await TestLab.up({ hosts: 1 });
   const host = lab.host();
   await using daemon = await LabDaemon.start(host);
   const update = async (uuid: string, change: (def: Vmdef) => Vmdef) => {
@@ -114,7 +114,7 @@ Deno.test("an update changes what its user changed, and nothing that others have
 });
 
 Deno.test("a domain that virt-install would make is changed where it is, under its own name", async () => {
-  await using lab = await TestLab.up({ hosts: 1, certified: false }); // not yet tried with certificates
+  await using lab = await TestLab.up({ hosts: 1 });
   const host = lab.host();
   const uuid = crypto.randomUUID();
   await host.exec(["qemu-img", "create", "-q", "-f", "qcow2", "/vms/ds/hers.qcow2", "8M"]);
