@@ -14,7 +14,7 @@ const LATE_MS = 12_000;
 const AGAIN_MS = 120_000;
 
 Deno.test("a change that a broken link has held back is not carried out when the link is whole again", async () => {
-  await using lab = await TestLab.up({ hosts: 2, certified: false }); // not yet tried with certificates
+  await using lab = await TestLab.up({ hosts: 2, certified: false }); // secured hosts report no late arrival
   await using cluster = await LabCluster.start(lab);
   const [asked, target] = [cluster.daemon(1), cluster.daemon(2)];
   const vm = await asked.json<string>("POST", "/vms", {

@@ -31,7 +31,7 @@ async function exists(daemon: LabDaemon, path: string): Promise<boolean> {
 }
 
 Deno.test("guests live and end by REST", async (t) => {
-  await using lab = await TestLab.up({ hosts: 1, certified: false }); // not yet tried with certificates
+  await using lab = await TestLab.up({ hosts: 1 });
   await using daemon = await LabDaemon.start(lab.host(), { args: ["--sample-interval", "1s"] });
   for (const [name, firmware] of [["BIOS", Firmware.bios], ["UEFI", Firmware.uefi]] as const) {
     await t.step(
@@ -81,7 +81,8 @@ async function lives(daemon: LabDaemon, firmware: Firmware): Promise<void> {
   await until("the definition to be on record as libvirt has it", async () => {
     const registered = await host.exec(["cat", `/vms/xml/${host.record.uuid}/${uuid}.xml`]);
     const defined = await host.exec(["virsh", "dumpxml", "--inactive", uuid]);
-    return registered.trim() === defined.trim() || undefined;
+    const [, signed] = /^([^]*)<!-- virtx-signature .* -->\n$/.exec(registered) ?? [];
+    return signed?.trim() === defined.trim() || undefined;
   }, 60_000);
 
   assert.equal((await daemon.api.request("DELETE", `/vms/${uuid}`, { deletestorage: true })).status, 204);
