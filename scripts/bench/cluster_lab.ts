@@ -29,8 +29,8 @@ const PAUSED = 5;
 
 /**
  * Three real hosts: how much later another host shows a change than the host of the VM, compared to the time
- * of a bare user event between the same agents. The two are measured in turns, in an insecure cluster and in a
- * secured one.
+ * of a bare user event between the same agents. The two are measured in turns, in an insecure cluster and in
+ * a secured one.
  */
 const bench: Bench = async ({ skip }) => {
   if (Deno.uid() !== 0 || !await isBuilt()) {

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /**
  * A program for the network of a lab host. It sends a user event for each line of its standard input, and
- * prints the name and the time of each event that it gets from the agent. Its argument is the file with the key of
- * the agent's RPC, which only a secured host has.
+ * prints the name and the time of each event that it gets from the agent. Its argument is the file with the
+ * key of the agent's RPC, which only a secured host has.
  */
 import { inBackground } from "../../../lib/std/background.ts";
 import { silentLogger } from "../../../lib/diagnostics/log.ts";
