@@ -14,7 +14,8 @@ const LATE_MS = 12_000;
 const AGAIN_MS = 120_000;
 
 Deno.test("a change that a broken link has held back is not carried out when the link is whole again", async () => {
-  await using lab = await TestLab.up({ hosts: 2, certified: false }); // secured hosts report no late arrival
+  // Secured hosts open a connection for each change, so a link that is broken already holds nothing back.
+  await using lab = await TestLab.up({ hosts: 2, certified: false });
   await using cluster = await LabCluster.start(lab);
   const [asked, target] = [cluster.daemon(1), cluster.daemon(2)];
   const vm = await asked.json<string>("POST", "/vms", {
