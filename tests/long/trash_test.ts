@@ -9,7 +9,7 @@ import { Victim } from "../lab/support/victim.ts";
 const PATIENCE_MS = 120_000;
 
 Deno.test("a restore or an emptying that kill -9 cuts off is settled when virtxd starts again", async (t) => {
-  await using lab = await TestLab.up({ hosts: 1, certified: false }); // not yet tried with certificates
+  await using lab = await TestLab.up({ hosts: 1 });
   const host = lab.host();
   await using victim = new Victim(host);
   await victim.start();

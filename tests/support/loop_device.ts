@@ -19,6 +19,25 @@ export class LoopDevice implements AsyncDisposable {
     }
   }
 
+  /** Gives it a partition of 1 MiB, which the kernel forgets when the result is disposed. */
+  async partition(): Promise<{ readonly path: string } & AsyncDisposable> {
+    const table = new DataView(new ArrayBuffer(512)); // a master boot record with one entry
+    table.setUint8(450, 0x83); // its type: Linux
+    table.setUint32(454, 2_048, true); // its first sector
+    table.setUint32(458, 2_048, true); // the number of its sectors
+    table.setUint16(510, 0x55aa);
+    {
+      using file = await Deno.open(this.path, { write: true });
+      await file.write(new Uint8Array(table.buffer));
+      await file.sync();
+    }
+    await run("partx", "--add", this.path);
+    return {
+      path: `${this.path}p1`,
+      [Symbol.asyncDispose]: async () => void await run("partx", "--delete", this.path),
+    };
+  }
+
   async [Symbol.asyncDispose](): Promise<void> {
     await run("losetup", "--detach", this.path);
     await this.dir[Symbol.asyncDispose]();

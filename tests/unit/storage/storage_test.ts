@@ -399,12 +399,10 @@ Deno.test("an image and a loop device that leads to it are one", async () => {
   const isSame = async (path: string, other: string) => (await storage.sameFiles([path], [other])).length > 0;
   assert.ok(await isSame(image, device.path));
   assert.ok(await isSame(device.path, image));
-  await run("addpart", device.path, "1", "2048", "2048");
-  try {
-    assert.ok(await isSame(image, `${device.path}p1`));
-    assert.ok(await isSame(`${device.path}p1`, image));
-  } finally {
-    await run("delpart", device.path, "1");
+  {
+    await using partition = await device.partition();
+    assert.ok(await isSame(image, partition.path));
+    assert.ok(await isSame(partition.path, image));
   }
   assert.equal(await storage.commonPath(device.path), undefined);
   const own = shared.at("/vms/ds/own.raw");
@@ -508,16 +506,11 @@ Deno.test("a LUN overlaps its partitions and the devices on them, but two partit
 Deno.test("the kernel tells which partitions a disk has, and of which disk one is", async () => {
   await using shared = await SharedStorage.create();
   await using device = await LoopDevice.create(7);
-  await run("addpart", device.path, "1", "2048", "2048");
-  const partition = `${device.path}p1`;
+  await using partition = await device.partition();
   const overlaps = async (path: string, other: string) =>
     (await shared.storage().sameFiles([path], [other, "/dev/null"])).length === 1;
-  try {
-    assert.ok(await overlaps(device.path, partition));
-    assert.ok(await overlaps(partition, device.path));
-  } finally {
-    await run("delpart", device.path, "1");
-  }
+  assert.ok(await overlaps(device.path, partition.path));
+  assert.ok(await overlaps(partition.path, device.path));
 });
 
 Deno.test("a block device that its host has mounted is not given to a VM", async () => {
