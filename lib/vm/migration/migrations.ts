@@ -228,7 +228,8 @@ export class Migrations implements AsyncDisposable {
       .then((ended) => {
         outcome = ended;
       }, (error) => {
-        run.failure ??= errorMessage(error);
+        // An abort breaks the connection to the target, and libvirt may report that instead.
+        if (!run.cancelled) run.failure ??= errorMessage(error);
         logFailure(log, "warn", "libvirt did not migrate", error, { vm: record.vm });
       });
     let over = false;

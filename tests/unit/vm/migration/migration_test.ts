@@ -356,6 +356,22 @@ Deno.test("where there is no candidate, it is said why: none else, none active, 
   await assert.rejects(anywhere(), failsWith("unimplemented", /there is no other host/));
 });
 
+Deno.test("a migration that is aborted on request is cancelled, also if libvirt ends it with another error", async () => {
+  await using fixture = await Fixture.create();
+  const { host: { vms, host: { hypervisor } }, vm } = fixture;
+  const begun = Promise.withResolvers<void>();
+  hypervisor.migrations.run = (_vm, _options, signal) =>
+    new Promise((_resolve, reject) => {
+      signal?.addEventListener("abort", () => reject(new VirtxError("refused", "load of migration failed")));
+      begun.resolve();
+    });
+  await vms.migrate(vm, LIVE);
+  await begun.promise;
+  await vms.abortMigration(vm);
+  const { state, reason } = await fixture.ended();
+  assert.deepEqual([state, reason], [MigrationState.cancelled, "aborted on request"]);
+});
+
 Deno.test("a live migration needs a guest, a cold one that it is off; there is nothing to abort", async () => {
   await using fixture = await Fixture.create();
   const { host: { vms }, vm } = fixture;
