@@ -116,7 +116,8 @@ Deno.test("the command line shows a cluster to a person", async (t) => {
     await seen(terminal, `wait ${id}`, /\[w\]ait on\?/);
     await terminal.line("c");
     await seen(terminal, `wait ${id}`, /virtx: Cannot migrate VM "web1"[^]*\[1\] \$ /);
-    assert.equal((await desk.must(`virtx operation get ${id} -o 'template={state}'`)).trim(), "cancelled");
+    const state = await desk.must(`virtx operation get ${id} -o 'template={state}'`);
+    assert.equal(state.trim(), "cancelled", await desk.must(`virtx operation get ${id}`));
     assert.match(await desk.must("virtx vm get web1 --state"), /web1 +running +virt1/);
     await guest.send("dirty off");
     await guest.expect(/guest dirty: off/, PATIENCE_MS);
@@ -135,6 +136,11 @@ Deno.test("the command line shows a cluster to a person", async (t) => {
       await using terminal = await openTerminal(desk);
       const line = "virtx vm stop --selector name=idle --parallel 2";
       await enter(terminal, line, /Shutting idle\d down +\d+s\nShutting idle\d down/);
+      // Requests that are not answered yet would be told as operations that continue.
+      await until("both guests to be asked", async () => {
+        const done = await desk.must("virtx operation list --state completed -o 'template={vm}'");
+        return (done.match(/idle/g) ?? []).length >= 2 * names.length + 2 || undefined;
+      }, PATIENCE_MS);
       await terminal.press("C-c");
       await seen(terminal, line, /Stopped: 2 in progress, 2 not begun\. Nothing more is begun\.\n.*all\?/);
       await terminal.line("l");

@@ -15,7 +15,8 @@ export class OutsideTraffic implements AsyncDisposable {
     const tcpdump = await HostProcess.spawn(host, [
       "tcpdump",
       ...options,
-      `ip and not dst net ${at("0/24")}`,
+      // The kernel reports the multicast groups of the bridge by itself.
+      `ip and not igmp and not dst net ${at("0/24")}`,
     ]);
     await until("tcpdump to listen", () => tcpdump.output.includes("listening on") || undefined, 60_000);
     return new OutsideTraffic(tcpdump);
