@@ -63,7 +63,9 @@ const SERVICES: readonly (readonly [...Provocation, undo: string])[] = [
   [
     "systemctl stop virtxd",
     /virtxd does not answer: .* -> systemctl restart virtxd/,
-    "systemctl start virtxd",
+    // Unlike systemd, the lab does not wait for its start, nor repeat one that the next fault breaks off.
+    "systemctl start virtxd && curl --fail --silent --retry 120 --retry-delay 1 --retry-all-errors " +
+    "--unix-socket /run/virtxd/virtxd.sock http://localhost/readyz",
   ],
   ["systemctl stop serf", /Serf does not run, .* -> systemctl start serf/, "systemctl start serf"],
   [
