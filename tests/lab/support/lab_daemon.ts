@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { fileURLToPath } from "node:url";
 import { ApiClient } from "../../../lib/http/client.ts";
+import { errorMessage } from "../../../lib/model/error.ts";
 import { EXECUTABLE } from "../../../scripts/executable.ts";
 import { guestImage } from "../../../scripts/guest/image.ts";
 import type { LabHost } from "../../../scripts/lab/host.ts";
@@ -95,17 +96,26 @@ export class LabDaemon implements AsyncDisposable {
     return await fetch(base + path, { ...options, ...(this.#client && { client: this.#client }) });
   }
 
-  /** Waits until /readyz succeeds. Fails with the daemon's log if the daemon ends. */
+  /**
+   * Waits until /readyz succeeds, or until the daemon halts at the test's fault point: it can reach that
+   * while it finishes the work of its last run. Fails with the daemon's log.
+   */
   async ready(timeoutMs = PATIENCE_MS): Promise<void> {
-    await until("virtxd to be ready", async () => {
-      if (this.process.pid === undefined) throw new Error(`virtxd ended:\n${this.process.output}`);
-      try {
-        await this.api.request("GET", "/readyz");
-        return true;
-      } catch {
-        return undefined;
-      }
-    }, timeoutMs);
+    let said = "";
+    try {
+      await until("virtxd to be ready", async () => {
+        if (this.process.pid === undefined) throw new Error("virtxd ended");
+        try {
+          await this.api.request("GET", "/readyz");
+          return true;
+        } catch (error) {
+          said = `\n/readyz: ${errorMessage(error)}`;
+          return this.process.output.includes("halted at a fault point") || undefined;
+        }
+      }, timeoutMs);
+    } catch (error) {
+      throw new Error(`${errorMessage(error)}:\n${this.process.output}${said}`);
+    }
   }
 
   /** Waits until the daemon has printed a text. */
