@@ -18,7 +18,7 @@ payload_at=@PAYLOAD_AT@      # where it begins in this file, from 1: first the r
 runtime_packed=@RUNTIME_PACKED@
 runtime_bytes=@RUNTIME_BYTES@
 program_files="@PROGRAM_FILES@"
-program_sizes="@PROGRAM_SIZES@" # in the same order
+program_stats="@PROGRAM_STATS@" # a line for each of them: its mode and size
 newline='
 '
 why=
@@ -30,16 +30,11 @@ is_private() {
 }
 
 # Whether the runtime and each file of the program lie in $dir, whole and as they were unpacked: what cleans directories of old
-# files may take some and leave others. One process, as every start needs it.
+# files may take some and leave others. One process and no loop, as every start needs it.
 is_unpacked() {
-  set -- "$base" "$dir/deno"
-  for file in $program_files; do set -- "$@" "$dir/$file"; done
-  expected="${newline}500 $runtime_bytes"
-  for size in $program_sizes; do expected="$expected${newline}400 $size"; done
-  case $(stat -c '%a %s' "$@" 2>/dev/null) in
-    *7[0145][0145]" "*"$expected") ;;
-    *) false ;;
-  esac
+  found=$(cd "$dir" 2>/dev/null && exec stat -c '%a %s' "$base" deno $program_files 2>/dev/null) || return
+  case ${found%%" "*} in *7[0145][0145]) ;; *) return 1 ;; esac
+  [ "${found#*"$newline"}" = "500 $runtime_bytes$newline$program_stats" ]
 }
 
 # Keeps a lock on the runtime, as long as the program runs, from the cleaning in unpack(). Fails if that came first.
@@ -105,7 +100,7 @@ start() {
 
 # Runs the program from below the directory $1, or returns with the reason added to $why.
 run_from() {
-  base=$1
+  case $1 in /*) base=$1 ;; *) base=$PWD/$1 ;; esac
   shift
   dir=$base/$id
   if [ -O "$base" ] && [ ! -L "$base" ] && hold; then start "$@"; fi

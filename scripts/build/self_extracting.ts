@@ -62,7 +62,7 @@ export async function assemble(parts: SelfExtractingParts): Promise<void> {
     RUNTIME_PACKED: String(runtime.length),
     RUNTIME_BYTES: String((await Deno.stat(parts.runtime)).size),
     PROGRAM_FILES: programFiles.map(({ name }) => name).join(" "),
-    PROGRAM_SIZES: programFiles.map(({ size }) => size).join(" "),
+    PROGRAM_STATS: programFiles.map(({ size }) => `400 ${size}`).join("\n"),
     FLAGS: [...ISOLATION_FLAGS, ...parts.flags].join(" "),
   });
 
