@@ -4,16 +4,24 @@ import { VirtxError } from "../model/error.ts";
 const PIECE_BYTES = 256 * 1024;
 const TOO_SLOW = "the client did not take it in time, and others needed the memory";
 
+/** The pieces of bodies that were sent before, such as cached lists. They go when memory is collected. */
+const copies = new WeakMap<Uint8Array, WeakRef<Uint8Array<ArrayBuffer>>[]>();
+
 /** The body of a large answer. It stays in memory until the client has read it. */
 export class LargeBody {
   readonly length: number;
-  /** The part that the client has not read yet. Undefined after {@link giveUp}. */
-  #rest: Uint8Array<ArrayBuffer> | undefined;
+  /** Undefined after {@link giveUp}. */
+  #bytes: Uint8Array<ArrayBuffer> | undefined;
+  /** The pieces that other answers with the same bytes share. Undefined for the first such answer. */
+  readonly #shared: WeakRef<Uint8Array<ArrayBuffer>>[] | undefined;
   #takenMs = performance.now();
 
+  /** @param bytes must never change afterwards */
   constructor(bytes: Uint8Array<ArrayBuffer>) {
     this.length = bytes.length;
-    this.#rest = bytes;
+    this.#bytes = bytes;
+    this.#shared = copies.get(bytes);
+    if (this.#shared === undefined) copies.set(bytes, []);
   }
 
   /** How long ago the client last read a piece. */
@@ -23,7 +31,7 @@ export class LargeBody {
 
   /** Frees the memory. If the client continues to read, the answer ends with an error. */
   giveUp(): void {
-    this.#rest = undefined;
+    this.#bytes = undefined;
   }
 
   /**
@@ -31,15 +39,24 @@ export class LargeBody {
    * much, and would not report when it was sent.
    */
   stream(): ReadableStream<Uint8Array<ArrayBuffer>> {
+    let next = 0;
     return new ReadableStream({
       pull: (controller) => {
         this.#takenMs = performance.now();
         // An error, not just an early end: some clients do not compare the length.
-        if (this.#rest === undefined) return controller.error(new VirtxError("timeout", TOO_SLOW));
-        if (this.#rest.length === 0) return controller.close();
-        controller.enqueue(this.#rest.slice(0, PIECE_BYTES)); // a copy: a view would keep the whole body in memory
-        this.#rest = this.#rest.subarray(PIECE_BYTES);
+        if (this.#bytes === undefined) return controller.error(new VirtxError("timeout", TOO_SLOW));
+        if (next * PIECE_BYTES >= this.length) return controller.close();
+        controller.enqueue(this.#piece(this.#bytes, next++));
       },
     }, { highWaterMark: 0 });
+  }
+
+  /** Returns a copy: a view would keep the whole body in memory for a client that does not read. */
+  #piece(bytes: Uint8Array<ArrayBuffer>, number: number): Uint8Array<ArrayBuffer> {
+    const known = this.#shared?.[number]?.deref();
+    if (known !== undefined) return known;
+    const piece = bytes.slice(number * PIECE_BYTES, (number + 1) * PIECE_BYTES);
+    if (this.#shared !== undefined) this.#shared[number] = new WeakRef(piece);
+    return piece;
   }
 }
