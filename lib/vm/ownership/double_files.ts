@@ -1,13 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { Inventory } from "../../cluster/inventory/inventory.ts";
-import type { Health } from "../../diagnostics/health.ts";
-import type { Logger } from "../../diagnostics/log.ts";
-import type { HostMonitor } from "../../host/monitor.ts";
 import { HostState, Runstate } from "../../model/enums.ts";
-import type { VirtxError } from "../../model/error.ts";
-import type { Registry } from "../../registry/registry.ts";
-import type { Timers } from "../../std/timers.ts";
 import { lookRegularly } from "./regular_look.ts";
+import type { UndefinedVmsOptions } from "./undefined_vms.ts";
 
 const LOOK_MS = 15_000;
 /**
@@ -20,20 +15,8 @@ const GRACE_MS = 60_000;
 const PASSING: readonly Runstate[] = [Runstate.migrating, Runstate.startup];
 
 /** Dependencies of {@link DoubleFiles}. */
-export interface DoubleFilesOptions {
+export interface DoubleFilesOptions extends Omit<UndefinedVmsOptions, "inventory" | "clock"> {
   readonly inventory: Pick<Inventory, "claimsTo" | "host" | "vm">;
-  readonly monitor: Pick<HostMonitor, "uuid" | "domain" | "staleSince">;
-  readonly registry: Registry;
-  /** Whether a change or a migration of a VM is open, which updates its file. */
-  readonly isOpen: (vm: string) => Promise<boolean>;
-  /** Why this host may not know all VMs of the others, or undefined if it does. */
-  readonly unsure: () => string | undefined;
-  /** Why the storage cannot be used, or undefined if it can. */
-  readonly refusal: () => Promise<VirtxError | undefined>;
-  readonly hostName: (uuid: string) => string;
-  readonly health: Health;
-  readonly timers: Pick<Timers, "now">;
-  readonly log: Logger;
 }
 
 /**
