@@ -73,7 +73,8 @@ export async function downloadPackages(
     // One for each attempt: the first may have got some packages in their outdated versions.
     place = await Deno.makeTempDir({ dir: directory });
     const options = { cwd: place, env: APT_ENV, timeoutMs: APT_TIMEOUT_MS };
-    await must(["apt-get", "--quiet", "download", ...await names()], options);
+    const wanted = await names();
+    if (wanted.length > 0) await must(["apt-get", "--quiet", "download", ...wanted], options);
   });
   return (await Array.fromAsync(Deno.readDir(place))).map(({ name }) => `${place}/${name}`);
 }
@@ -88,6 +89,17 @@ export async function packageDependencies(name: string): Promise<string[]> {
   return depends.split(/[,|]/).map((entry) => entry.trim().replace(/[ :].*$/, "")).filter((entry) =>
     entry !== ""
   );
+}
+
+/**
+ * Returns these packages and all that they depend on, without those that are installed.
+ * @throws {CommandError} if one is not in apt's lists
+ */
+export async function packagesToAdd(names: readonly string[]): Promise<string[]> {
+  const plan = await must(["apt-get", "--simulate", "install", "--no-install-recommends", ...names], {
+    env: APT_ENV,
+  });
+  return Array.from(plan.matchAll(/^Inst (\S+) /gm), ([, name = ""]) => name);
 }
 
 /** Returns the packages with their names in this release of Debian. */

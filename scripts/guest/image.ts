@@ -53,10 +53,10 @@ async function unpack(packages: string, work: string): Promise<void> {
  * The packages with the newest kernel's files, found from the one that only depends on them. From Linux 7 on
  * the modules have a package of their own.
  */
-async function kernelPackages(name: string): Promise<string[]> {
+export async function kernelPackages(name: string): Promise<string[]> {
   const names = await packageDependencies(name);
   const parts = names.filter((other) => /^linux-(image|modules|binary|base)-\d/.test(other));
-  return [...name === KERNEL ? [] : [name], ...(await Promise.all(parts.map(kernelPackages))).flat()];
+  return [...parts, ...(await Promise.all(parts.map(kernelPackages))).flat()];
 }
 
 async function build(packages: string, work: string, image: string): Promise<void> {
@@ -72,7 +72,7 @@ async function build(packages: string, work: string, image: string): Promise<voi
 }
 
 /** The only path that find(1) finds: from one release of Debian to the next, files move from / to /usr. */
-async function theOne(directory: string, criteria: readonly string[]): Promise<string> {
+export async function theOne(directory: string, criteria: readonly string[]): Promise<string> {
   const found = (await must(["find", directory, ...criteria, "-print"])).split("\n").filter((path) =>
     path !== ""
   );

@@ -26,6 +26,8 @@ export interface InitramfsParts {
   readonly modules: string;
   /** Our own files: the directory `rootfs`. */
   readonly files: string;
+  /** The modules that the guest loads at its start. Default: those of the lab's guest. */
+  readonly features?: readonly string[];
 }
 
 /**
@@ -69,7 +71,7 @@ async function copyModules(parts: InitramfsParts, target: string): Promise<strin
     for (const needed of await dependencies(copy)) await visit(needed);
     order.push(name);
   };
-  for (const name of FEATURES) await visit(name);
+  for (const name of parts.features ?? FEATURES) await visit(name);
   return order;
 }
 
