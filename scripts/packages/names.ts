@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /**
  * The Debian packages that virtxd's tests and its lab need: libvirt without the package that makes it a
- * service of this machine, QEMU with its firmware, Serf, the tools that create the lab and the guest image,
- * those that show a terminal and a manual page, and systemd to check the unit. Recommended packages are not
- * installed automatically, so the necessary ones are listed here.
+ * service of this machine, QEMU with its firmware, Serf, an iSCSI target, the tools that create the lab and
+ * the guest image, those that show a terminal and a manual page, and systemd to check the unit. Recommended
+ * packages are not installed automatically, so the necessary ones are listed here.
  */
 const LAB_PACKAGES = [
   "bindfs",
@@ -20,6 +20,7 @@ const LAB_PACKAGES = [
   "mtools",
   "ovmf",
   "procps",
+  "qemu-block-extra", // with libiscsi
   "qemu-system-x86",
   "qemu-utils",
   "seabios",
@@ -30,6 +31,7 @@ const LAB_PACKAGES = [
   "systemd",
   "tcc",
   "tcpdump",
+  "tgt",
   "tmux",
 ];
 
