@@ -46,6 +46,10 @@ Deno.test("a LUN is one VM's, on one host, and remains the one that it was", asy
   const end = (n: number, vm: string) =>
     cluster.daemon(n).json("DELETE", `/vms/${vm}/runstate/boot`, { force: 2 });
   const vms = await Promise.all(PATHS.map((path, at) => define(cluster, at + 1, `lun${at + 1}`, path)));
+  // A host calls another host's VM by its name only when it has heard of it.
+  for (const n of cluster.numbers) {
+    for (const vm of vms) await until(`host ${n} to list VM ${vm}`, () => cluster.vm(n, vm), 60_000);
+  }
 
   await t.step("of two hosts that start VMs on it at the same instant, one does", async () => {
     for (let round = 0; round < ROUNDS; round++) {
