@@ -42,7 +42,8 @@ import { PoolDirectories } from "./storage_pool.ts";
 import type { DomainStats } from "./stats.ts";
 import { updateTlsFiles } from "./tls_files.ts";
 import { type Identity, qemuProblem } from "./tls_reach.ts";
-import { pidFile, socketDirectory } from "./uri.ts";
+import { describePhantom } from "./phantom.ts";
+import { pidFile, socketDirectory, statusFile } from "./uri.ts";
 
 /** Options of a {@link Hypervisor}. */
 export interface HypervisorOptions {
@@ -391,6 +392,12 @@ export class Hypervisor implements AsyncDisposable {
     if (graceful || this.driver !== "QEMU") return await destroy();
     if (await this.#ends.run(uuid, pidFile(this.#uri, name), destroy)) return;
     this.events.push({ kind: "ended", uuid, at: this.#clock() });
+  }
+
+  /** What to do if libvirt keeps the domain without a process, see {@link describePhantom}. */
+  async phantom(uuid: string): Promise<string | undefined> {
+    const domain = (await this.domains()).find((known) => known.uuid === uuid);
+    return domain && describePhantom(statusFile(this.#uri, domain.name));
   }
 
   suspend(uuid: string): Promise<void> {

@@ -17,6 +17,11 @@ export function pidFile(uri: string, domain: string): string {
   return `${socketDirectory(uri)}/qemu/${domain}.pid`;
 }
 
+/** The file in which libvirt keeps the state of an active domain. */
+export function statusFile(uri: string, domain: string): string {
+  return `${socketDirectory(uri)}/qemu/${domain}.xml`;
+}
+
 /**
  * With a file (test:///path), the test driver creates a new host for each connection. So there can only be
  * one.

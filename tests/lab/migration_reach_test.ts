@@ -5,6 +5,12 @@ import type { MigrationVerdict } from "../../lib/model/vm.ts";
 import { kill } from "../../scripts/lab/faults/processes.ts";
 import { startLibvirtd } from "../../scripts/lab/services.ts";
 import { MigrationCluster, Traveller } from "./support/migration_cluster.ts";
+import { removePhantom } from "./support/migration_faults.ts";
+
+/** libvirt's state of a running domain, as it is before QEMU has been started. */
+function asBeforeItsStart(state: string): string {
+  return state.replace(/<domstatus [^>]*>/, "<domstatus state='paused' reason='migration' pid='0'>");
+}
 
 Deno.test("a target whose libvirt cannot be reached is refused before the migration begins, with what helps", async (t) => {
   await using up = await MigrationCluster.up(2, { certified: false }); // libvirt is reached without TLS
@@ -54,6 +60,20 @@ Deno.test("a target whose libvirt cannot be reached is refused before the migrat
     assert.ok(verdict?.fits, JSON.stringify(verdict));
     assert.match(await listeners(), /LISTEN/); // it takes one connection, and then listens no more
     await target.exec(["bash", "-c", `kill $(cat ${pidFile})`]);
+  });
+  await t.step("it keeps the VM without a process, as after it has died in a migration", async () => {
+    const status = `/run/libvirt/qemu/${web.vm}.xml`;
+    const state = await cluster.host(1).exec(["cat", status]);
+    await kill(target, "libvirtd");
+    await target.exec(["tee", status], { stdin: asBeforeItsStart(state) });
+    await startLibvirtd(target);
+    await cluster.daemon(2).ready();
+    await assert.rejects(web.begin(2), { message: new RegExp(`without a process; .* remove ${status}`) });
+    await kill(target, "libvirtd");
+    await removePhantom(target, web.vm);
+    await startLibvirtd(target);
+    await cluster.daemon(2).ready();
+    await cluster.settled();
   });
   await t.step("it is as it has to be", async () => {
     await web.begin(2);

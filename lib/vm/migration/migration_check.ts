@@ -16,7 +16,7 @@ import { Obstacles, verdictOf } from "./migration_obstacles.ts";
 
 /** Dependencies of {@link TargetChecker}. */
 export interface TargetCheckerOptions {
-  readonly hypervisor: AskedLibvirt & Pick<Hypervisor, "encryptionProblem">;
+  readonly hypervisor: AskedLibvirt & Pick<Hypervisor, "encryptionProblem" | "phantom">;
   readonly monitor: Pick<HostMonitor, "uuid" | "hasBridge">;
   readonly inventory: Pick<Inventory, "host">;
   readonly storage: Pick<Storage, "id" | "identify" | "refusal">;
@@ -48,6 +48,8 @@ export class TargetChecker {
       this.#bridges(request, obstacles);
       const unencrypted = request.live ? this.#o.hypervisor.encryptionProblem : undefined;
       obstacles.require(unencrypted === undefined, "certificate", `QEMU here ${unencrypted}`);
+      const phantom = await this.#o.hypervisor.phantom(request.vm);
+      obstacles.require(phantom === undefined, "defined", phantom ?? "");
       await Promise.all([
         checkLibvirt(this.#o.hypervisor, request, obstacles),
         this.#storage(request, obstacles),

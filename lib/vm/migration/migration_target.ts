@@ -84,6 +84,8 @@ export class MigrationTarget {
     if (isLeaving(vm) || !DISCARDABLE.includes(presence)) {
       throw new VirtxError("conflict", `Cannot discard VM ${vm}: it is ${presence} here`);
     }
+    const phantom = await hypervisor.phantom(vm);
+    if (phantom !== undefined) throw new VirtxError("conflict", `Cannot discard VM ${vm}: ${phantom}`);
     // An incoming guest also waits in vain if the guest on the source has ended, or was paused all the time.
     const live: readonly DomainStatus["presence"][] = presence === "incoming"
       ? ["running", "paused", "off"]

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { partition } from "../../../scripts/lab/faults/packets.ts";
 import { kill } from "../../../scripts/lab/faults/processes.ts";
+import type { LabHost } from "../../../scripts/lab/host.ts";
 import { until } from "../../../scripts/lab/until.ts";
 import type { LabDaemonOptions } from "./lab_daemon.ts";
 import type { Traveller } from "./migration_cluster.ts";
@@ -46,6 +47,7 @@ export async function strike(victim: Victim, journey: Journey): Promise<AsyncDis
     case "source libvirtd":
     case "target libvirtd":
       await kill(cluster.host(n), "libvirtd");
+      await removePhantom(cluster.host(n), vm);
       return after(() => cluster.lab.lab.boot(cluster.host(n)));
     case "source QEMU":
       await kill(cluster.host(n), { guest: vm });
@@ -64,6 +66,15 @@ export async function strike(victim: Victim, journey: Journey): Promise<AsyncDis
       });
     }
   }
+}
+
+/**
+ * Does what virtxd advises if libvirtd has died just before it started a QEMU (lib/libvirt/phantom.ts).
+ * libvirtd must not run.
+ */
+export async function removePhantom(host: LabHost, vm: string): Promise<void> {
+  const script = `! grep -qs "<domstatus .*pid='0'" "$1" || rm "$1"`;
+  await host.exec(["sh", "-c", script, "sh", `/run/libvirt/qemu/${vm}.xml`]);
 }
 
 function after(mend: () => unknown): AsyncDisposable {

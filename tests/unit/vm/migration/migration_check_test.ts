@@ -45,6 +45,7 @@ function libvirt(but: Partial<Libvirt> = {}): Libvirt {
   return {
     capabilities: () => Promise.resolve(fixture("domain_xml/libvirt-9.0/capabilities.xml")),
     domains: () => Promise.resolve([]),
+    phantom: () => Promise.resolve(undefined),
     hypervisorVersion: () => Promise.resolve(7_002_022),
     domainCapabilities: () => Promise.resolve(fixture("domain_xml/libvirt-9.0/domcapabilities-pc.xml")),
     compareCpu: () => Promise.resolve<CpuComparison>({ verdict: "superset" }),
