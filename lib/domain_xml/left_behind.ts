@@ -2,7 +2,7 @@
 import { isBelow, SHARED_ROOT } from "../model/paths.ts";
 import { attribute, child, children } from "./element.ts";
 import { readXml } from "./read.ts";
-import { variablesFile } from "./variables.ts";
+import { localVariables } from "./variables.ts";
 
 /** The warning for a VM that is defined anew on another host, if {@link hasLocalTpm}. */
 export const TPM_LEFT_BEHIND =
@@ -26,8 +26,8 @@ export function hasLocalTpm(xml: string): boolean {
  */
 export function leftBehind(xml: string): readonly string[] {
   const warnings = hasLocalTpm(xml) ? [TPM_LEFT_BEHIND] : [];
-  const variables = variablesFile(xml);
-  if (variables !== undefined && isLocal(variables)) {
+  const variables = localVariables(xml);
+  if (variables !== undefined) {
     warnings.push(
       `its UEFI variables stay on the host that had it (${variables}): unless they are copied before it ` +
         "starts, the firmware lacks its boot entries and keys",

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { LOCAL_VARIABLES_ROOT } from "../model/paths.ts";
+import { isBelow, LOCAL_VARIABLES_ROOT, SHARED_ROOT } from "../model/paths.ts";
 import { XmlDocument } from "./document.ts";
 import { attribute, child, element, trimmedText, type XmlElement } from "./element.ts";
 import { readXml } from "./read.ts";
@@ -12,6 +12,12 @@ import { readXml } from "./read.ts";
  */
 export function variablesFile(xml: string): string | undefined {
   return variablesFileOf(readXml(xml, "domain", "kept"));
+}
+
+/** Like {@link variablesFile}, but also undefined if the file is on the shared storage. */
+export function localVariables(xml: string): string | undefined {
+  const file = variablesFile(xml);
+  return file === undefined || isBelow(file, SHARED_ROOT) ? undefined : file;
 }
 
 /** Like {@link variablesFile}, for a parsed document. */

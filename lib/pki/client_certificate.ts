@@ -3,11 +3,9 @@ import { X509Certificate } from "node:crypto";
 import { VirtxError } from "../model/error.ts";
 import { isUuid } from "../model/uuid.ts";
 import { clusterOf } from "./host_certificate.ts";
+import { isVersion3 } from "./peer_certificate.ts";
 import { pemBlocks } from "./pem.ts";
 import { TrustedAuthorities } from "./trusted_authorities.ts";
-
-/** The first field of what is signed in a certificate of version 3, in DER (RFC 5280 §4.1). */
-const VERSION_3 = "a003020102";
 
 /** The certificate of a person or a program. */
 export interface ClientCertificate {
@@ -65,15 +63,6 @@ export function readClientAuthorities(text: string, ofHosts: string): TrustedAut
 
 function isOfCluster(pem: string): boolean {
   return isUuid(clusterOf(pem));
-}
-
-function isVersion3({ raw }: X509Certificate): boolean {
-  const inside = (sequence: number) => {
-    const length = raw[sequence + 1] ?? 0;
-    return sequence + 2 + (length > 0x80 ? length - 0x80 : 0); // X.690 §8.1.3
-  };
-  const at = inside(inside(0));
-  return raw.toString("hex", at, at + VERSION_3.length / 2) === VERSION_3;
 }
 
 function parse(pem: string): X509Certificate {

@@ -4,6 +4,8 @@ import { connect, type ConnectionOptions, TLSSocket } from "node:tls";
 
 /** Tags of DER (X.690). */
 const SEQUENCE = 0x30, BIT_STRING = 0x03;
+/** The first field of what is signed in a certificate of version 3, in DER (RFC 5280 §4.1). */
+const VERSION_3 = "a003020102";
 
 /**
  * The certificate of the other end. Undefined if it has sent none, or none that is proper DER. Who has signed
@@ -42,6 +44,13 @@ function hasProperEnvelope(certificate: Buffer): boolean {
   const algorithm = signed && element(signed.rest, SEQUENCE);
   const signature = algorithm && element(algorithm.rest, BIT_STRING);
   return whole?.rest.length === 0 && signature?.rest.length === 0 && signature.content[0] === 0;
+}
+
+/** Whether a certificate is of X.509 version 3. */
+export function isVersion3({ raw }: X509Certificate): boolean {
+  const whole = element(raw, SEQUENCE);
+  const signed = whole && element(whole.content, SEQUENCE);
+  return signed?.content.toString("hex", 0, VERSION_3.length / 2) === VERSION_3;
 }
 
 /** Splits off the first element. Undefined unless it has this tag, and its length in the shortest form. */

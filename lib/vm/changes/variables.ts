@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { variablesFile, withVariablesFile } from "../../domain_xml/variables.ts";
+import { localVariables, withVariablesFile } from "../../domain_xml/variables.ts";
 import type { Hypervisor } from "../../libvirt/hypervisor.ts";
 import { logFailure } from "../../diagnostics/defect.ts";
 import { VirtxError } from "../../model/error.ts";
 import type { Logger } from "../../diagnostics/log.ts";
-import { isBelow, SHARED_ROOT, variablesPath } from "../../model/paths.ts";
+import { variablesPath } from "../../model/paths.ts";
 import type { FirmwareVariables } from "../../storage/firmware_variables.ts";
 
 /** Dependencies of {@link Variables}. */
@@ -59,14 +59,6 @@ export class Variables {
 
 /** Part of the new file name. */
 const MIGRATED = "migrated";
-
-/**
- * The file with the VM's variables on this host, or undefined if it has none or they are on shared storage.
- */
-export function localVariables(xml: string): string | undefined {
-  const file = variablesFile(xml);
-  return file === undefined || isBelow(file, SHARED_ROOT) ? undefined : file;
-}
 
 /** Whether the VM's variables are on this host. False if the definition cannot be parsed. */
 export function hasLocalVariables(xml: string): boolean {

@@ -9,7 +9,7 @@ import { DEVICES_ROOT, IMAGES_ROOT, isBelow, seedPath } from "../../model/paths.
 import { allDisks, vcpus } from "../../model/vm.ts";
 import type { Storage } from "../../storage/storage.ts";
 import { Seed } from "../guest/seed.ts";
-import { localVariables } from "../changes/variables.ts";
+import { localVariables } from "../../domain_xml/variables.ts";
 import type { TargetCheck } from "../../wire/migrations.ts";
 import { diskPlaces } from "./disk_places.ts";
 

@@ -12,7 +12,7 @@ import { TargetChecker, type TargetCheckerOptions } from "./migration_check.ts";
 import type { DomainStatus, TargetCheck } from "../../wire/migrations.ts";
 import type { MigrationPeers } from "../interfaces/migration_peers.ts";
 import { ignoreNotFound } from "../../libvirt/ignore_not_found.ts";
-import { localVariables } from "../changes/variables.ts";
+import { localVariables } from "../../domain_xml/variables.ts";
 import type { LunGuests } from "../ownership/lun_guests.ts";
 
 /** Dependencies of {@link MigrationTarget}. */

@@ -13,7 +13,7 @@ import { Obstacles, verdictOf } from "./migration_obstacles.ts";
 import type { MigrationPeers } from "../interfaces/migration_peers.ts";
 import { DISCARDABLE } from "./migration_target.ts";
 import { ignoreNotFound } from "../../libvirt/ignore_not_found.ts";
-import { localVariables } from "../changes/variables.ts";
+import { localVariables } from "../../domain_xml/variables.ts";
 
 /** Dependencies of {@link MixedPeers}. */
 export interface MixedPeersOptions {
