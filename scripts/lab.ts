@@ -9,7 +9,7 @@
  */
 import { parseArgs } from "node:util";
 import type { LabHost } from "./lab/host.ts";
-import { Lab } from "./lab/lab.ts";
+import { Lab, type LabOptions } from "./lab/lab.ts";
 import { RealHost } from "./lab/real_host.ts";
 import { statusReport } from "./lab/report.ts";
 import { labNames } from "./lab/state.ts";
@@ -19,12 +19,13 @@ import { throughSudo } from "./root.ts";
 
 const USAGE = `deno task lab COMMAND [--name LAB]
 
-  up [--hosts N] [--insecure] [--real]
+  up [--hosts N] [--insecure] [--real] [--sanlock]
                                       starts a lab, adds hosts to it, or repairs it. The hosts are a secure
                                       cluster of the virtxd that deno task build has made; with --insecure
                                       they have only libvirt and Serf, which let everybody in. With --real
                                       they are not namespaces but virtual machines with Debian's own kernel
-                                      and systemd; without KVM they take minutes to boot
+                                      and systemd; without KVM they take minutes to boot. With --sanlock
+                                      they have sanlock, for leases
   down [--all]                        ends a lab, or all of them, and removes their files
   status                              shows what runs
   exec HOST PROGRAM [ARGUMENTS]       runs a program on a host
@@ -34,6 +35,7 @@ const USAGE = `deno task lab COMMAND [--name LAB]
 const LOGS = [
   "/var/log/libvirt/libvirtd.log",
   "/var/log/libvirt/qemu",
+  "/var/log/sanlock.log",
   "/var/log/serf.log",
   "/var/log/virtxd.log",
 ];
@@ -52,10 +54,10 @@ async function inTerminal(argv: readonly string[]): Promise<number> {
   return (await new Deno.Command(program, options).spawn().status).code;
 }
 
-async function up(name: string, hosts: number, secure: boolean, real: boolean): Promise<void> {
+async function up(options: Omit<LabOptions, "progress">): Promise<void> {
   const begin = performance.now();
-  await ensurePackages(printedProgress, real ? FRESH_ROOT_PACKAGES : []);
-  const lab = await Lab.up({ name, hosts, secure, real, progress: printedProgress });
+  await ensurePackages(printedProgress, options.real ? FRESH_ROOT_PACKAGES : []);
+  const lab = await Lab.up({ ...options, progress: printedProgress });
   print(
     `Lab ${lab.name} is up with ${lab.hosts.length} host(s) after ${seconds(performance.now() - begin)}\n`,
   );
@@ -116,16 +118,17 @@ async function main([command = "", ...args]: readonly string[]): Promise<void> {
       hosts: { type: "string", default: "1" },
       insecure: { type: "boolean", default: false },
       real: { type: "boolean", default: false },
+      sanlock: { type: "boolean", default: false },
       all: { type: "boolean", default: false },
       lines: { type: "string", default: "40" },
       follow: { type: "boolean", default: false },
     },
   });
-  const { name = "lab" } = values;
+  const { name = "lab", real, sanlock } = values;
   const host = async () => (await theLab(name)).host(hostName);
   switch (command) {
     case "up":
-      return await up(name, integer(values.hosts), !values.insecure, values.real);
+      return await up({ name, hosts: integer(values.hosts), secure: !values.insecure, real, sanlock });
     case "down":
       return await down(values.all ? await labNames() : [name]);
     case "status":

@@ -3,6 +3,7 @@ import { type CommandOptions, type CommandOutput, must, run } from "../command.t
 import { connectHost } from "./network.ts";
 import { type Namespace, Realm } from "./realm.ts";
 import { buildRoot, enterRoot, HOST_PATH } from "./rootfs.ts";
+import { configureSanlock, startSanlock } from "./sanlock.ts";
 import {
   configureServices,
   daemonStatus,
@@ -71,7 +72,8 @@ export class LabHost implements ServiceHost {
    * @param prepare called in between, unless the host is up
    */
   async up(lan: Realm, prepare?: (host: LabHost) => Promise<void>): Promise<void> {
-    const directories = { host: this.directory, vms: `${labDirectory(this.lab.name)}/vms` };
+    const hasSanlock = this.lab.sanlock ?? false;
+    const directories = { host: this.directory, vms: `${labDirectory(this.lab.name)}/vms`, hasSanlock };
     const found = await this.ready();
     const realm = found ?? await this.restart(["mount", "uts", "ipc", "net"]);
     if (!found) {
@@ -84,6 +86,10 @@ export class LabHost implements ServiceHost {
     await configureServices(this, this.lab);
     await markReady(this.directory, realm);
     if (!this.lab.bare) {
+      if (hasSanlock) {
+        await configureSanlock(this, this.lab);
+        await startSanlock(this, this.lab);
+      }
       await Promise.all([startLibvirtd(this), startSerf(this)]);
       return;
     }

@@ -42,6 +42,10 @@ export interface LabOptions {
   readonly bare?: boolean;
   /** See {@link LabRecord.real}. An existing lab must be of the same kind. */
   readonly real?: boolean;
+  /** See {@link LabRecord.sanlock}. Only for a new lab. Implied by `watchdog`. */
+  readonly sanlock?: boolean;
+  /** See {@link LabRecord.watchdog}. Only for a new lab. */
+  readonly watchdog?: boolean;
   /** See {@link LabRecord.owner}. */
   readonly owner?: LabRecord["owner"];
   /** Called for each new host after its files were made, and before its services start. */
@@ -180,6 +184,11 @@ async function plan(options: LabOptions): Promise<LabRecord> {
       } --real, or end it first`,
     );
   }
+  for (const part of ["sanlock", "watchdog"] as const) {
+    if (old && options[part] && !old[part]) throw new Error(`Lab ${name} has no ${part}: end it first`);
+  }
+  const watchdog = (old ?? options).watchdog ?? false;
+  const sanlock = watchdog || ((old ?? options).sanlock ?? false);
   const subnet = old?.subnet ?? await chooseSubnet(name, others);
   const hosts: HostRecord[] = [...(old?.hosts ?? [])];
   for (let n = hosts.length + 1; n <= options.hosts; n++) {
@@ -201,6 +210,8 @@ async function plan(options: LabOptions): Promise<LabRecord> {
     hosts,
     bare,
     ...(real && { real }),
+    ...(sanlock && { sanlock }),
+    ...(watchdog && { watchdog }),
     ...(owner && { owner }),
   };
   await writeLab(record);

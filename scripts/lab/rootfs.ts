@@ -1,7 +1,12 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { must } from "../command.ts";
 import type { Realm } from "./realm.ts";
-import { compileSharedStorage, SHARED_STORAGE } from "./shared_storage.ts";
+import {
+  compileSanlockStubs,
+  compileSharedStorage,
+  SANLOCK_STUBS,
+  SHARED_STORAGE,
+} from "./shared_storage.ts";
 import type { HostRecord } from "./state.ts";
 
 /**
@@ -31,17 +36,22 @@ const ETC = [
 /** A host's users. QEMU runs as root there, but libvirtd does not start without its usual user and group. */
 const PASSWD = `root:x:0:0:root:/root:/bin/sh
 libvirt-qemu:x:64055:64055::/var/lib/libvirt:/usr/sbin/nologin
+sanlock:x:179:179::/nonexistent:/usr/sbin/nologin
 nobody:x:65534:65534:nobody:/nonexistent:/usr/sbin/nologin
 `;
 const GROUP = `root:x:0:
 tty:x:5:
 kvm:x:104:
 libvirt-qemu:x:64055:
+sanlock:x:179:
 nogroup:x:65534:
 `;
 
 /** Programs that are hidden from hosts, to prove that virtxd does not need them. */
 const HIDDEN = ["deno", "node", "nodejs", "npm", "npx"];
+
+/** Programs that only the hosts of a lab with sanlock have. */
+const SANLOCK_PROGRAMS = ["sanlock", "wdmd"];
 
 /**
  * Caches in /var/cache that all hosts share, by directories below {@link CACHE}: the runtime that virtxd
@@ -92,6 +102,8 @@ export interface RootDirectories {
   readonly host: string;
   /** The lab's shared storage. */
   readonly vms: string;
+  /** Whether the host sees that sanlock is installed. */
+  readonly hasSanlock: boolean;
 }
 
 /** Creates the tree of a host. Existing parts are kept. */
@@ -113,6 +125,7 @@ export async function buildRoot(directories: RootDirectories, host: HostRecord):
   await shareEmulator();
   await Deno.writeTextFile(`${local}/bin/qemu-system-x86_64`, "");
   await compileSharedStorage(`${local}/lib/${SHARED_STORAGE}`);
+  if (directories.hasSanlock) await compileSanlockStubs(`${local}/lib/${SANLOCK_STUBS}`);
   await symlink("../run", `${root}/var/run`);
   await symlink("../run/lock", `${root}/var/lock`);
   for (const path of await existing(SYSTEM)) await mirror(path, root);
@@ -145,13 +158,14 @@ async function mountTable(directories: RootDirectories): Promise<string> {
   const root = `${directories.host}/root`;
   const bind = (from: string, to: string, options = "bind") => `${from} ${root}${to} none ${options} 0 0`;
   const fresh = (type: string, to: string, options: string) => `${type} ${root}${to} ${type} ${options} 0 0`;
+  const hidden = await programPaths(directories.hasSanlock ? HIDDEN : [...HIDDEN, ...SANLOCK_PROGRAMS]);
   return [
     bind(root, ""),
     bind("/usr", "/usr", "rbind,ro"),
     ...(await notMerged()).map((path) => bind(path, path, "rbind,ro")),
     bind(`${directories.host}/local`, "/usr/local"),
     bind(EMULATOR.shared, EMULATOR.path),
-    ...(await hiddenPrograms()).map((path) => bind(`${directories.host}/empty`, path)),
+    ...hidden.map((path) => bind(`${directories.host}/empty`, path)),
     bind("/dev", "/dev", "rbind"),
     fresh("proc", "/proc", "nosuid,nodev,noexec"),
     fresh("sysfs", "/sys", "nosuid,nodev,noexec"),
@@ -199,9 +213,9 @@ async function notMerged(): Promise<string[]> {
   return directories;
 }
 
-/** Returns the paths of the hidden programs on the machine, as far as a host would see them. */
-async function hiddenPrograms(): Promise<string[]> {
-  const named = ["usr/bin", "usr/sbin"].flatMap((directory) => HIDDEN.map((name) => `${directory}/${name}`));
+/** Returns the paths of programs on the machine, as far as a host would see them. */
+async function programPaths(names: readonly string[]): Promise<string[]> {
+  const named = ["usr/bin", "usr/sbin"].flatMap((directory) => names.map((name) => `${directory}/${name}`));
   const real = await Promise.all((await existing(named)).map(realPath));
   return [...new Set(real)].filter((path) => path.startsWith("/usr/") && !path.startsWith("/usr/local/"));
 }

@@ -38,6 +38,10 @@ export interface LabRecord {
   readonly bare?: boolean;
   /** Whether hosts are virtual machines, see real_host.ts. */
   readonly real?: boolean;
+  /** Whether hosts have sanlock and libvirt's plugin for it. On bare hosts it is installed, and no more. */
+  readonly sanlock?: boolean;
+  /** Whether hosts have a watchdog device, see watchdog.ts. */
+  readonly watchdog?: boolean;
   /** For labs of a test run: the process without which the lab has no purpose. */
   readonly owner?: ProcessIdentity;
 }

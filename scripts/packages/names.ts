@@ -23,6 +23,7 @@ const LAB_PACKAGES = [
   "qemu-block-extra", // with libiscsi
   "qemu-system-x86",
   "qemu-utils",
+  "sanlock",
   "seabios",
   "serf",
   "strace",
@@ -41,8 +42,12 @@ const SPLIT_OFF = [
   "libvirt-daemon-driver-nwfilter",
   "libvirt-daemon-driver-secret",
   "libvirt-daemon-driver-storage",
+  "libvirt-daemon-plugin-sanlock",
   "util-linux-extra", // pivot_root
 ];
+
+/** Packages that have another name since Debian 13. */
+const RENAMED = ["libvirt-sanlock"];
 
 /**
  * Returns the packages by their names in a release of Debian.
@@ -50,5 +55,5 @@ const SPLIT_OFF = [
  */
 export function labPackages(release: string): readonly string[] {
   const version = /^VERSION_ID="?(\d+)/m.exec(release)?.[1]; // Debian unstable has none
-  return version !== undefined && Number(version) < 13 ? LAB_PACKAGES : [...LAB_PACKAGES, ...SPLIT_OFF];
+  return [...LAB_PACKAGES, ...(version !== undefined && Number(version) < 13 ? RENAMED : SPLIT_OFF)];
 }

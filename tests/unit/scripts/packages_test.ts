@@ -97,6 +97,7 @@ Deno.test("a release without a number, as Debian unstable is, has the packages o
     "libvirt-daemon-driver-nwfilter",
     "libvirt-daemon-driver-secret",
     "libvirt-daemon-driver-storage",
+    "libvirt-daemon-plugin-sanlock",
     "util-linux-extra",
   ]);
   assert.deepEqual(inRelease("VERSION_CODENAME=forky"), newest);

@@ -1,0 +1,48 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import { type ServiceHost, startDaemon } from "./services.ts";
+import { SANLOCK_STUBS } from "./shared_storage.ts";
+import type { LabRecord } from "./state.ts";
+import { until } from "./until.ts";
+
+/**
+ * sanlock on the hosts of a lab that is not bare, set up as `virtxd init` does it on the others. The lab only
+ * starts the daemons: the lockspace is virtxd's business.
+ */
+
+/** libvirt takes the leases that a domain's XML names, and no others. Domains without any may start. */
+const PLUGIN_CONF = "auto_disk_leases = 0\nrequire_lease_for_disks = 0\n";
+
+/**
+ * Writes the settings of sanlock and of libvirt's plugin. A host that keeps its name gets its place in the
+ * lockspace back at once after a power failure.
+ */
+export async function configureSanlock(host: ServiceHost, lab: LabRecord): Promise<void> {
+  const settings = `our_host_name = ${host.record.uuid}\nuse_watchdog = ${lab.watchdog ? 1 : 0}\n`;
+  await Deno.mkdir(`${host.disk}/etc/sanlock`, { recursive: true });
+  await Deno.writeTextFile(`${host.disk}/etc/sanlock/sanlock.conf`, settings);
+  await Deno.writeTextFile(`${host.disk}/etc/libvirt/qemu-sanlock.conf`, PLUGIN_CONF);
+  await Deno.writeTextFile(`${host.disk}/etc/libvirt/qemu.conf`, 'lock_manager = "sanlock"\n', {
+    append: true,
+  });
+}
+
+/** Starts sanlock unless it runs, and waits until it answers. Its log is /var/log/sanlock.log. */
+export async function startSanlock(host: ServiceHost, lab: LabRecord): Promise<void> {
+  if (lab.watchdog) await start(host, "wdmd", ["-D"], ["test", "-S", "/run/wdmd/wdmd.sock"]);
+  await start(host, "sanlock", ["daemon", "-D"], ["sanlock", "client", "status"]);
+}
+
+async function start(
+  host: ServiceHost,
+  name: string,
+  args: readonly string[],
+  question: readonly string[],
+): Promise<void> {
+  const preload = `LD_PRELOAD=/usr/local/lib/${SANLOCK_STUBS}`;
+  await host.exec(["env", preload, ...startDaemon(name, [`/usr/sbin/${name}`, ...args])]);
+  await until(
+    `${name} on ${host.record.name} to answer`,
+    () => host.exec(question).catch(() => undefined), // not yet
+    120_000,
+  );
+}
