@@ -89,6 +89,11 @@ export class AccessControl implements AsyncDisposable {
     this.#people[Symbol.dispose]();
   }
 
+  /** The list itself, for the parts of it that others look after. */
+  get list(): Pick<SharedList, "current" | "change" | "refresh" | "watch"> {
+    return this.#list;
+  }
+
   /** Returns the user of a token, or undefined if the token is unknown, expired or revoked. */
   userOf(text: string): User | undefined {
     const known = this.#users.get(text) ?? this.#find(text);

@@ -58,6 +58,7 @@ export class SharedList implements AsyncDisposable {
   readonly #directory: AccessDirectory;
   readonly #onChange: (list: AccessList) => void;
   readonly #changes = new Mutex();
+  readonly #watchers = new Set<() => void>();
   #latest: Signed = { list: { number: 0, tokens: [], revoked: [] }, text: undefined };
   #readAt: number;
   #timer: ReturnType<typeof setTimeout> | undefined;
@@ -97,14 +98,23 @@ export class SharedList implements AsyncDisposable {
     return this.#latest.list;
   }
 
+  /** Calls back after each new list, until disposed. */
+  watch(changed: () => void): Disposable {
+    this.#watchers.add(changed);
+    return { [Symbol.dispose]: () => void this.#watchers.delete(changed) };
+  }
+
   /**
    * Changes the list. The change has taken effect on this host when this resolves.
    * @param what could not be done, for messages
    * @param edit is called again if another writer was faster. Its errors say why it cannot be done. It
-   * returns the list itself if there is nothing to change.
+   * returns the list itself if there is nothing to change. It also gets the private key of the authority.
    * @throws VirtxError the errors of `edit` and of the storage; unavailable if this host has not the key
    */
-  async change(what: string, edit: (list: AccessList) => AccessList): Promise<void> {
+  async change(
+    what: string,
+    edit: (list: AccessList, authorityKey: string) => AccessList | Promise<AccessList>,
+  ): Promise<void> {
     const { authority, credentials } = this.#o;
     using _turn = await this.#changes.lock();
     await onStorage(what, async () => {
@@ -116,7 +126,7 @@ export class SharedList implements AsyncDisposable {
         // Its writer may not have published it yet. If it is not valid, only its number is taken.
         const newest = await this.#directory.newest();
         if (newest && newest.number > this.current.number) await this.#acceptIfValid(newest.text);
-        const edited = edit(this.current);
+        const edited = await edit(this.current, signer.key);
         if (edited === this.current && edited.number > 0) return;
         const number = Math.max(newest?.number ?? 0, edited.number) + 1;
         const list = { ...edited, number };
@@ -235,6 +245,7 @@ export class SharedList implements AsyncDisposable {
   #replace(latest: Signed): void {
     this.#latest = latest;
     this.#onChange(latest.list);
+    for (const changed of this.#watchers) changed();
   }
 
   async #recall(): Promise<void> {

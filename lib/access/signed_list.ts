@@ -109,6 +109,8 @@ const List = z.object({
   oidc: Oidc.optional().catch(undefined),
   /** Likewise. */
   devices: z.array(z.string()).optional().catch(undefined),
+  /** Kept as it is, so that a change of tokens loses nothing of a later version. */
+  secrets: z.unknown().optional(),
 });
 
 /** Who has access to the cluster. */
@@ -120,6 +122,8 @@ export interface AccessList {
   readonly oidc?: OidcSettings | undefined;
   /** Patterns of the block devices that VMs may use on every host. */
   readonly devices?: readonly string[] | undefined;
+  /** The encrypted secrets of the cluster, which lib/secrets reads. Undefined if there are none. */
+  readonly secrets?: unknown;
 }
 
 const Signed = z.object({
@@ -166,6 +170,7 @@ export function readSignedList(
     revoked,
     ...(oidc && { oidc }),
     ...(devices && { devices }),
+    ...(list.secrets !== undefined && { secrets: list.secrets }),
   };
 }
 

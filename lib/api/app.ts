@@ -46,6 +46,7 @@ import { RequestPipeline } from "./pipeline/request_pipeline.ts";
 import { Routing } from "./pipeline/routing.ts";
 import { addRecertificationOperations, type RecertificationUseCases } from "./routes/recertifying.ts";
 import { addRunstateOperations } from "./routes/runstates.ts";
+import { addSecretOperations, type SecretUseCases } from "./routes/secrets.ts";
 import { addSecuringOperations, type SecuringUseCases } from "./routes/securing.ts";
 import { addServiceOperations, type ServiceOptions } from "./routes/service.ts";
 import { addStorageOperations } from "./routes/storage.ts";
@@ -87,6 +88,8 @@ export interface ApiOptions extends ServiceOptions {
   readonly securing?: SecuringUseCases | undefined;
   /** Who has access. Undefined if the cluster is not secured: then nobody has to authenticate. */
   readonly access?: AccessUseCases | undefined;
+  /** Undefined if the cluster is not secured. */
+  readonly secrets?: SecretUseCases | undefined;
   /** Without it, nothing is recorded. */
   readonly audit?: { readonly trail: AuditTrail; readonly auditing: Auditing };
   /** The operations of this host. */
@@ -199,6 +202,11 @@ export function createApp(o: ApiOptions): Api {
   if (o.audit) addAuditOperations(endpoints, { trail: o.audit.trail, hostUuid });
   addTokenOperations(endpoints, { access: o.access, signer, clock: o.clock });
   addOidcOperations(endpoints, { access: o.access, signer });
+  addSecretOperations(endpoints, {
+    secrets: o.secrets,
+    signer,
+    catchUp: async () => await o.access?.refresh(),
+  });
   if (cluster) addClusterOperations(endpoints, cluster);
   if (o.admission) addJoinOperations(endpoints, o.admission, o.gossipKeys);
   if (o.recertification) addRecertificationOperations(endpoints, o.recertification, signer);

@@ -1,7 +1,9 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { AccessControl } from "../access/access_control.ts";
 import { AuthorityFile } from "../pki/authority_file.ts";
+import type { OtherHosts } from "./cluster.ts";
 import type { LocalHost } from "./local_host.ts";
+import { openSecrets, type Secrets } from "./secrets.ts";
 import type { SharedStorage } from "./shared_storage.ts";
 import type { StartContext } from "./start_context.ts";
 
@@ -9,16 +11,18 @@ import type { StartContext } from "./start_context.ts";
 export interface Access {
   /** Undefined if this host is not secured. */
   readonly access: AccessControl | undefined;
+  readonly secrets: Secrets;
 }
 
 /** Reads who has access to the cluster, and keeps that up to date. */
 export async function openAccess(
   held: AsyncDisposableStack,
-  { credentials, directories, clock, health, log }: StartContext,
-  { hostUuid, tree, storage }: Pick<LocalHost & SharedStorage, "hostUuid" | "tree" | "storage">,
+  context: StartContext,
+  parts: LocalHost & OtherHosts & SharedStorage,
 ): Promise<Access> {
-  if (credentials === undefined) return { access: undefined };
-  const access = held.use(
+  const { credentials, directories, clock, health, log } = context;
+  const { hostUuid, tree, storage } = parts;
+  const access = credentials && held.use(
     await AccessControl.open({
       tree,
       memory: directories.stateFile(hostUuid, "access.json"),
@@ -30,5 +34,5 @@ export async function openAccess(
       log,
     }),
   );
-  return { access };
+  return { access, secrets: openSecrets(held, context, parts, access) };
 }

@@ -100,7 +100,7 @@ export class Daemon {
     const storage = await openStorage(held, context, { ...host, ...others });
     signal.throwIfAborted();
     // First: after this host was removed and has joined again, it has to sign its definitions anew.
-    const access = await openAccess(held, context, { ...host, ...storage });
+    const access = await openAccess(held, context, { ...host, ...others, ...storage });
     const management = await openVms(held, context, { ...host, ...others, ...storage });
     signal.throwIfAborted();
     addHostMetrics(held, context, { ...host, ...others, ...storage, ...management });

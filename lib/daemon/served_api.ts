@@ -56,6 +56,7 @@ export async function serveApi(
     recertification: parts.certificates,
     securing: config.insecure ? context.securing : undefined,
     access: parts.access,
+    secrets: parts.secrets.service,
     trash: deleted,
     pools: new LocalPools({ watch: parts.poolWatch, monitor, storage: parts.storage }),
     arrivals: vms,

@@ -132,8 +132,10 @@ function parseJson(bytes: Uint8Array): unknown {
   try {
     return JSON.parse(new TextDecoder("utf-8", { fatal: true }).decode(bytes));
   } catch (cause) {
-    const reason = cause instanceof SyntaxError ? cause.message : "it is not UTF-8";
-    throw invalidRequest([{ field: "", message: `is not JSON: ${reason}` }], cause);
+    // Some messages of V8 quote the body, which may have a password. Answers, log and audit trail must not.
+    const told = cause instanceof SyntaxError ? cause.message : "it is not UTF-8";
+    const reason = told.endsWith("is not valid JSON") ? "it has an unexpected character" : told;
+    throw invalidRequest([{ field: "", message: `is not JSON: ${reason}` }]);
   }
 }
 

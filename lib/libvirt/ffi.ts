@@ -119,6 +119,20 @@ const SYMBOLS = {
     result: "pointer",
     nonblocking: true,
   },
+  // virSecretPtr virSecretDefineXML(virConnectPtr conn, const char *xml, unsigned int flags);
+  virSecretDefineXML: { parameters: ["pointer", "buffer", "u32"], result: "pointer", nonblocking: true },
+  // int virSecretSetValue(virSecretPtr secret, const unsigned char *value, size_t size, unsigned int flags);
+  virSecretSetValue: { parameters: ["pointer", "buffer", "usize", "u32"], result: "i32", nonblocking: true },
+  // int virSecretUndefine(virSecretPtr secret);
+  virSecretUndefine: { parameters: ["pointer"], result: "i32", nonblocking: true },
+  // int virConnectListAllSecrets(virConnectPtr conn, virSecretPtr **secrets, unsigned int flags);
+  virConnectListAllSecrets: { parameters: ["pointer", "buffer", "u32"], result: "i32", nonblocking: true },
+  // int virSecretGetUsageType(virSecretPtr secret);
+  virSecretGetUsageType: { parameters: ["pointer"], result: "i32" },
+  // const char *virSecretGetUsageID(virSecretPtr secret);
+  virSecretGetUsageID: { parameters: ["pointer"], result: "pointer" },
+  // int virSecretGetUUID(virSecretPtr secret, unsigned char *buf);
+  virSecretGetUUID: { parameters: ["pointer", "buffer"], result: "i32" },
   // int virSecretFree(virSecretPtr secret);
   virSecretFree: { parameters: ["pointer"], result: "i32" },
   // virNWFilterPtr virNWFilterLookupByName(virConnectPtr conn, const char *name);

@@ -38,6 +38,7 @@ import * as node from "./node.ts";
 import { Remotes } from "./remotes.ts";
 import { Runtime } from "./runtime.ts";
 import { Scheduler } from "./scheduler.ts";
+import { LibvirtSecrets } from "./secrets.ts";
 import { PoolDirectories } from "./storage_pool.ts";
 import type { DomainStats } from "./stats.ts";
 import { updateTlsFiles } from "./tls_files.ts";
@@ -102,6 +103,7 @@ export class Hypervisor implements AsyncDisposable {
   readonly migrations: MigrationJobs;
   /** The libvirts of other hosts. */
   readonly remotes: Remotes;
+  readonly secrets: LibvirtSecrets;
   readonly #uri: string;
   readonly #log: Logger;
   readonly #clock: Clock;
@@ -152,6 +154,7 @@ export class Hypervisor implements AsyncDisposable {
     this.#figures = new Figures({ scheduler, link, calls, ends, patienceMs, log, health });
     this.#consoles = new Consoles({ runtime, open: () => link.open(), timeoutMs: timeoutsMs.change });
     this.#pools = new PoolDirectories(scheduler);
+    this.secrets = new LibvirtSecrets(scheduler);
     const areSecured = () => identity() !== undefined;
     this.migrations = new MigrationJobs({ scheduler, nameOf, areSecured });
     this.remotes = new Remotes({ runtime, link, scheduler, identity });

@@ -28,4 +28,6 @@ export const RECORD_FORMATS = {
   trash: 1,
   /** Tokens and revoked hosts. */
   access: 1,
+  /** The part of that list with the cluster's secrets. */
+  secrets: 1,
 } as const;

@@ -14,6 +14,7 @@ import {
   REVOCATIONS_PATH,
 } from "../wire/joining.ts";
 import { AUTHORITIES_PATH } from "../wire/recertification.ts";
+import { SECRET_KEY_PATH } from "../wire/secrets.ts";
 import type { PeerClient, PeerRequest } from "./peer_client.ts";
 
 /** Longer than the other host may take to make the certificates. */
@@ -62,6 +63,14 @@ export async function requestAdoption(client: PeerClient, peer: Peer, authoritie
     timeoutMs: ADOPTION_MS,
     what: "virtxd does not answer",
   });
+}
+
+/**
+ * Has the cluster's secrets encrypted to this public key of this host.
+ * @throws VirtxError as {@link requestRenewal}
+ */
+export async function sendSecretKey(to: ToSigner, key: string): Promise<void> {
+  await askSigner(to, { method: "PUT", path: SECRET_KEY_PATH, body: JSON.stringify({ key }) });
 }
 
 async function askSigner({ cluster, client }: ToSigner, request: PeerRequest): Promise<unknown> {

@@ -16,6 +16,7 @@ const LAYERS: readonly string[] = [
   "storage",
   "registry",
   "access",
+  "secrets",
   "host",
   "vm",
   "http",

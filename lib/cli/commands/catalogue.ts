@@ -6,6 +6,7 @@ import { CONFIG_COMMANDS, GENERAL_COMMANDS } from "./general.ts";
 import { HOST_COMMANDS } from "./host.ts";
 import { OIDC_COMMANDS } from "./oidc.ts";
 import { OPERATION_COMMANDS } from "./operation.ts";
+import { SECRET_COMMANDS } from "./secret.ts";
 import { STORAGE_COMMANDS } from "./storage.ts";
 import { TOKEN_COMMANDS } from "./token.ts";
 import { TRASH_COMMANDS } from "./trash.ts";
@@ -29,6 +30,7 @@ const NOUNS: readonly Noun[] = [
     summary: "Deleted VMs and disks that can be restored",
     commands: TRASH_COMMANDS,
   },
+  { name: "secret", summary: "Passwords with which iSCSI disks log in (CHAP)", commands: SECRET_COMMANDS },
   { name: "token", summary: "Access to the cluster over the network", commands: TOKEN_COMMANDS },
   { name: "event", summary: "Changes in the cluster, as they happen", commands: EVENT_COMMANDS },
   { name: "cluster", summary: "The cluster as a whole", commands: CLUSTER_COMMANDS },

@@ -111,6 +111,12 @@ Deno.test("a body that is not JSON or not UTF-8 is refused, however deeply it is
   await problemOf(send("[".repeat(400_000) + "]".repeat(400_000)), 400);
 });
 
+Deno.test("the answer to a body that is not JSON does not quote it, since it may have a password", async () => {
+  for (const body of ['{"value": canary}', "canary", `{"value": 'canary', "more": "${"x".repeat(100)}"}`]) {
+    assert.doesNotMatch(JSON.stringify(await problemOf(send(body), 400)), /canary/);
+  }
+});
+
 Deno.test("a flood of unknown keys gets a short answer", async () => {
   const body = JSON.stringify(
     Object.fromEntries(Array.from({ length: 20_000 }, (_, at) => [`k${at}`.repeat(5), 0])),

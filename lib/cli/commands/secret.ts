@@ -1,0 +1,53 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import type { Command } from "../core/command.ts";
+
+export const SECRET_COMMANDS: readonly Command[] = [
+  {
+    path: ["secret", "set"],
+    summary: "Store the CHAP password of an iSCSI portal or target",
+    description:
+      "Asks for the password, or reads it from standard input or a file. Nobody can read it back. All disks " +
+      "at that portal, or at that target of it, log in with it from their next start or migration on. It is " +
+      "sent nowhere else.\n\n" +
+      "A guest that runs keeps the password that it started with. After a new one, migrate or restart it " +
+      "before it has to log in again.",
+    arguments: [{ name: "name", summary: "A new name, or that of the secret to replace", kind: "word" }],
+    flags: [
+      { name: "portal", value: "<host[:port]>", summary: "The portal, as the disks name it (required)" },
+      {
+        name: "target",
+        value: "<iqn>",
+        summary: "Only for this target; otherwise for all, and for discovery",
+      },
+      { name: "user", value: "<name>", summary: "The CHAP name (required)" },
+      { name: "file", value: "<file>", kind: "file", summary: "Read the password from this file" },
+    ],
+    examples: [
+      {
+        command: "virtx secret set san --portal 192.0.2.5 --user virtx",
+        summary: "For all targets of a portal",
+      },
+      {
+        command:
+          "virtx secret set db --portal 192.0.2.5 --target iqn.2001-04.org.example:db --user db --file pw",
+        summary: "For one target, from a file",
+      },
+    ],
+    load: () => import("../run/secret_set.ts"),
+  },
+  {
+    path: ["secret", "list"],
+    summary: "List the secrets, without their values",
+    examples: [{ command: "virtx secret list", summary: "What each is for, and which VMs use it" }],
+    load: () => import("../run/secret_list.ts"),
+  },
+  {
+    path: ["secret", "delete"],
+    summary: "Delete secrets",
+    description: "A secret that VMs use is deleted only with --force. Guests that run keep its value.",
+    arguments: [{ name: "secret", summary: "Names", kind: "word", many: true }],
+    flags: [{ name: "force", summary: "Also if VMs cannot start or migrate without it" }],
+    examples: [{ command: "virtx secret delete san", summary: "The secret with the name san" }],
+    load: () => import("../run/secret_delete.ts"),
+  },
+];

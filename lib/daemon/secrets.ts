@@ -1,0 +1,49 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import { type ChapSecrets, noChapSecrets } from "../model/chap.ts";
+import { sendSecretKey } from "../peers/http_renewal.ts";
+import { AuthorityFile } from "../pki/authority_file.ts";
+import { Registry } from "../registry/registry.ts";
+import { ChapLogins } from "../secrets/chap_logins.ts";
+import { ClusterSecrets } from "../secrets/cluster_secrets.ts";
+import { SecretService } from "../secrets/secret_service.ts";
+import type { AccessControl } from "../access/access_control.ts";
+import { withoutRemoved } from "./admission.ts";
+import type { OtherHosts } from "./cluster.ts";
+import type { LocalHost } from "./local_host.ts";
+import type { SharedStorage } from "./shared_storage.ts";
+import type { StartContext } from "./start_context.ts";
+
+/** The secrets of the cluster. */
+export interface Secrets {
+  /** For disks. */
+  readonly chap: ChapSecrets;
+  /** For the API. Undefined if this host is not secured. */
+  readonly service: SecretService | undefined;
+}
+
+/** Constructs what keeps the cluster's secrets. It does nothing until the cluster has one. */
+export function openSecrets(
+  held: AsyncDisposableStack,
+  { credentials, directories, clock, health, log }: StartContext,
+  { hostUuid, hypervisor, inventory, cluster, peers, tree }: LocalHost & OtherHosts & SharedStorage,
+  access: AccessControl | undefined,
+): Secrets {
+  if (credentials === undefined || access === undefined) return { chap: noChapSecrets, service: undefined };
+  const secrets = held.use(
+    new ClusterSecrets({
+      list: access.list,
+      credentials,
+      authority: new AuthorityFile(directories.pki),
+      keyFile: `${directories.pki}/secrets.key`,
+      sendKey: (key) => sendSecretKey({ cluster: withoutRemoved(cluster, credentials), client: peers }, key),
+      health,
+      log,
+    }),
+  );
+  const registry = new Registry({ tree, hostUuid });
+  const isOut = (host: string) => credentials.isOut(host);
+  return {
+    chap: held.use(new ChapLogins({ secrets, libvirt: hypervisor.secrets, log })),
+    service: new SecretService({ secrets, inventory, registry, isOut, clock, log }),
+  };
+}

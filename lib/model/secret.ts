@@ -1,0 +1,39 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import type { ChapPeer } from "./chap.ts";
+
+/** The port of iSCSI (RFC 7143 §14). */
+const ISCSI_PORT = 3260;
+
+/** Where a CHAP secret may be sent, and as whom. Without a target, it is for all targets of the portal. */
+export interface ChapBinding extends ChapPeer {
+  readonly user: string;
+}
+
+/** What is told of a secret of the cluster. Its value never is. */
+export interface SecretInfo {
+  readonly name: string;
+  /** What it is for. Undefined if a later version has made it for something else. */
+  readonly chap?: ChapBinding | undefined;
+  /** When its value was set, UTC milliseconds, and by whom. */
+  readonly changed: number;
+  readonly by: string;
+}
+
+/** A portal in the form in which portals are compared. Undefined if the text is none. */
+export function canonicalPortal(text: string): string | undefined {
+  if (!/^(\[[0-9a-f:.]+\]|[a-z0-9][a-z0-9._-]{0,252})(:[1-9]\d{0,4})?$/i.test(text)) return undefined;
+  const url = URL.parse(`iscsi://${text.toLowerCase()}`);
+  return url === null ? undefined : `${url.hostname}:${url.port || ISCSI_PORT}`;
+}
+
+/** Portal and target as one text, which is equal for equal ones. Names of iSCSI have no case (RFC 3722). */
+export function peerText({ portal, target }: ChapPeer): string {
+  return (canonicalPortal(portal) ?? portal) + (target === undefined ? "" : `/${target.toLowerCase()}`);
+}
+
+/** The secret for a login: that of the target, or else that of its whole portal. */
+export function secretFor<T extends SecretInfo>(secrets: readonly T[], peer: ChapPeer): T | undefined {
+  if (canonicalPortal(peer.portal) === undefined) return undefined;
+  const boundTo = (to: ChapPeer) => secrets.find(({ chap }) => chap && peerText(chap) === peerText(to));
+  return boundTo(peer) ?? boundTo({ portal: peer.portal });
+}

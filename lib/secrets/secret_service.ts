@@ -1,0 +1,125 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import { ifReadable } from "../domain_xml/if_readable.ts";
+import { iscsiPeersOf } from "../domain_xml/iscsi_peers.ts";
+import type { Inventory } from "../cluster/inventory/inventory.ts";
+import type { Logger } from "../diagnostics/log.ts";
+import { HostState } from "../model/enums.ts";
+import { VirtxError } from "../model/error.ts";
+import { type ChapBinding, secretFor, type SecretInfo } from "../model/secret.ts";
+import type { Registry } from "../registry/registry.ts";
+import type { Clock } from "../std/clock.ts";
+import { delay } from "../std/delay.ts";
+import { listed } from "../std/listed.ts";
+import type { ClusterSecrets } from "./cluster_secrets.ts";
+
+/** How long a new secret waits for active hosts to send their keys. They notice it within 2.5 s. */
+const READERS_MS = 10_000, LOOK_MS = 100;
+
+/** Dependencies of {@link SecretService}. */
+export interface SecretServiceOptions {
+  readonly secrets: ClusterSecrets;
+  readonly inventory: Pick<Inventory, "hosts" | "vm">;
+  readonly registry: Pick<Registry, "ofOthers" | "list" | "skim">;
+  /** Whether a host was removed from the cluster. */
+  readonly isOut: (host: string) => boolean;
+  readonly clock: Clock;
+  readonly log: Logger;
+}
+
+/** All secrets, as administrators see them. */
+export interface SecretList {
+  /** `vms` has the names of the VMs whose disks log in with it. */
+  readonly items: readonly (SecretInfo & { readonly vms: readonly string[] })[];
+  /** The names of the hosts that cannot decrypt them yet. */
+  readonly lacking: readonly string[];
+}
+
+/** What the API does with secrets. Nothing here returns a value. Errors are VirtxErrors. */
+export class SecretService {
+  readonly #o: SecretServiceOptions;
+
+  constructor(options: SecretServiceOptions) {
+    this.#o = options;
+  }
+
+  async list(): Promise<SecretList> {
+    await this.#o.secrets.refresh();
+    const { items } = this.#o.secrets;
+    const users = await this.#users();
+    return {
+      items: items.map(({ name, chap, changed, by }) => ({
+        name,
+        ...(chap && { chap: { portal: chap.portal, target: chap.target, user: chap.user } }),
+        changed,
+        by,
+        vms: users.get(name) ?? [],
+      })).toSorted((a, b) => a.name < b.name ? -1 : 1),
+      lacking: this.#lacking().map(({ def }) => def.name),
+    };
+  }
+
+  /**
+   * Makes or replaces a secret. What it is for can only be changed together with its value, so nobody can
+   * direct a value that they do not know to another portal.
+   * @returns a warning, if there is one
+   */
+  async set(name: string, chap: ChapBinding, value: string, by: string): Promise<string | undefined> {
+    const { secrets, clock, log } = this.#o;
+    const wasThere = secrets.items.some((item) => item.name === name);
+    const users = wasThere ? (await this.#users()).get(name) ?? [] : [];
+    await secrets.writer.set({ name, chap, changed: clock(), by }, value);
+    log.info("secret set", { name, portal: chap.portal, by });
+    const isAwaited = () => this.#lacking().some(({ cstate }) => cstate === HostState.active);
+    for (let waited = 0; waited < READERS_MS && isAwaited(); waited += LOOK_MS) await delay(LOOK_MS);
+    const lacking = this.#lacking().map(({ def }) => def.name);
+    const warnings = [
+      lacking.length > 0 &&
+      `${
+        listed(lacking)
+      } cannot decrypt it yet; a host gets it when it reaches the one with the cluster's authority`,
+      users.length > 0 &&
+      `guests that run keep the earlier value until they migrate or start again: ${listed(users)}`,
+    ].filter(Boolean);
+    return warnings.length === 0 ? undefined : warnings.join("; ");
+  }
+
+  /** @param force whether it is also deleted if VMs need it */
+  async delete(name: string, force: boolean): Promise<void> {
+    const users = force ? [] : (await this.#users()).get(name) ?? [];
+    if (users.length > 0) {
+      const why = `${listed(users)} could not start or migrate without it; force deletes it all the same`;
+      throw new VirtxError("conflict", `Cannot delete secret "${name}": ${why}`);
+    }
+    await this.#o.secrets.writer.delete(name);
+    this.#o.log.info("secret deleted", { name });
+  }
+
+  /** See SecretWriter.addReader. */
+  async addReader(host: string, key: string): Promise<void> {
+    await this.#o.secrets.writer.addReader(host, key);
+  }
+
+  #lacking() {
+    const { secrets, inventory, isOut } = this.#o;
+    if (secrets.items.length === 0) return [];
+    const { readers } = secrets;
+    return [...inventory.hosts()].filter(({ uuid }) => !readers.has(uuid) && !isOut(uuid));
+  }
+
+  /**
+   * The names of the VMs that log in with each secret. The registry also has those of hosts that are away.
+   */
+  async #users(): Promise<ReadonlyMap<string, readonly string[]>> {
+    const { secrets: { items }, registry, inventory } = this.#o;
+    if (items.length === 0) return new Map();
+    const users = new Map(items.map(({ name }) => [name, new Set<string>()]));
+    const add = (vm: string, xml: string) => {
+      for (const peer of ifReadable(() => iscsiPeersOf(xml)) ?? []) {
+        users.get(secretFor(items, peer)?.name ?? "")?.add(inventory.vm(vm)?.name ?? vm);
+      }
+    };
+    for (const vm of await registry.list()) add(vm, await registry.skim(vm) ?? "");
+    for await (const { vm, xml } of registry.ofOthers()) add(vm, xml);
+    return new Map([...users].map(([name, vms]) => [name, [...vms].sort()]));
+  }
+}

@@ -1,0 +1,146 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import type { AccessList } from "../access/signed_list.ts";
+import type { SharedList } from "../access/shared_list.ts";
+import { VirtxError } from "../model/error.ts";
+import { peerText, type SecretInfo } from "../model/secret.ts";
+import { RECORD_FORMATS } from "../model/versions.ts";
+import type { CurrentCredentials } from "../pki/current_credentials.ts";
+import { authorityKeyPair, decrypt, encrypt } from "./encryption.ts";
+import { epochOf, type HostKey } from "./host_key.ts";
+import { readersIn, removalOf, type SecretReader, secretsIn, type StoredSecret } from "./stored_secrets.ts";
+
+/** Every host reads the list all the time, so it is kept small. */
+const SECRETS_MAX = 100;
+
+/** The secrets while they are changed. */
+interface Opened {
+  readonly items: readonly StoredSecret[];
+  readonly readers: readonly SecretReader[];
+  /** By name. Undefined if this host cannot decrypt them. */
+  readonly values: ReadonlyMap<string, string> | undefined;
+}
+
+/** Dependencies of {@link SecretWriter}. */
+export interface SecretWriterOptions {
+  readonly list: Pick<SharedList, "change">;
+  readonly credentials: CurrentCredentials;
+  readonly key: HostKey;
+}
+
+/**
+ * Changes the secrets in the access list, on the host with the cluster's authority. Each change encrypts all
+ * values with a new key, and not to hosts that were removed. All methods throw as SharedList.change.
+ */
+export class SecretWriter {
+  readonly #o: SecretWriterOptions;
+
+  constructor(options: SecretWriterOptions) {
+    this.#o = options;
+  }
+
+  /**
+   * Makes or replaces a secret.
+   * @throws VirtxError conflict: another one is bound there, or there are too many
+   */
+  async set(secret: SecretInfo, value: string): Promise<void> {
+    const { name, chap } = secret;
+    await this.#change(`Cannot set secret "${name}"`, ({ items, readers, values }) => {
+      const others = items.filter((other) => other.name !== name);
+      const rival = chap && others.find((other) => other.chap && peerText(other.chap) === peerText(chap));
+      if (rival) {
+        throw new VirtxError(
+          "conflict",
+          `the secret "${rival.name}" is for ${peerText(chap)} already; set that one`,
+        );
+      }
+      if (others.length >= SECRETS_MAX) {
+        throw new VirtxError("conflict", `there are ${SECRETS_MAX} secrets already`);
+      }
+      const item = { ...secret, chap: chap && { ...chap }, write: crypto.randomUUID() };
+      return { items: [...others, item], readers, values: new Map(readable(values)).set(name, value) };
+    });
+  }
+
+  /** @throws VirtxError not_found */
+  async delete(name: string): Promise<void> {
+    await this.#change(`Cannot delete secret "${name}"`, (opened) => {
+      const items = opened.items.filter((other) => other.name !== name);
+      if (items.length === opened.items.length) throw new VirtxError("not_found", "there is none");
+      return { ...opened, items };
+    });
+  }
+
+  /**
+   * Encrypts the values to the public key of a host as well, in the place of its earlier key.
+   * @throws VirtxError denied: the host was removed; invalid: the key is none
+   */
+  async addReader(host: string, key: string): Promise<void> {
+    await this.#change(`Cannot give the secrets to host ${host}`, (opened, list) => {
+      // It may have been removed while its request waited.
+      if (this.#o.credentials.isOut(host)) throw new VirtxError("denied", "it was removed from the cluster");
+      if (opened.readers.some((other) => other.host === host && other.key === key)) return opened;
+      const others = opened.readers.filter((other) => other.host !== host);
+      const readers = [...others, { host, key, removal: removalOf(list, host) }];
+      return { ...opened, readers, values: readable(opened.values) };
+    });
+  }
+
+  /** Makes this host a reader, and encrypts the values for the present authority if it is a new one. */
+  async renew(): Promise<void> {
+    await this.#change("Cannot encrypt the secrets anew", (opened) => {
+      readable(opened.values);
+      return opened;
+    });
+  }
+
+  /** @param edit returns what it gets if there is nothing to change */
+  async #change(what: string, edit: (opened: Opened, list: AccessList) => Opened): Promise<void> {
+    const { list: shared, credentials, key } = this.#o;
+    await shared.change(what, async (list, authorityKey) => {
+      const authority = authorityKeyPair(authorityKey);
+      const stored = secretsIn(list);
+      const own = await key.read();
+      const values = stored === undefined ? new Map<string, string>() : (
+        await decrypt(stored.encrypted, authority) ?? (own && await decrypt(stored.encrypted, own))
+      );
+      // Whoever had stolen the earlier authority may have added keys. So all hosts send new ones.
+      const readers = stored?.authority === authority.x ? readersIn(list) : [];
+      const opened = { items: stored?.items ?? [], readers, values };
+      const edited = edit(opened, list);
+      const { secrets: _, ...without } = list;
+      if (edited.items.length === 0) return stored === undefined ? list : without;
+      if (edited.values === undefined) return { ...list, secrets: { ...stored, items: edited.items } };
+
+      const { host } = credentials.current;
+      const isReader = edited.readers.some((reader) => reader.host === host && reader.key === own?.x);
+      if (edited === opened && isReader) return list;
+      const removal = removalOf(list, host);
+      // The key that this host has now stays until the values are encrypted to the new authority. If virtxd
+      // ended in between, nothing here could decrypt them.
+      const isNewAuthority = stored !== undefined && stored.authority !== authority.x;
+      const all = isReader || isNewAuthority ? edited.readers : [
+        ...edited.readers.filter((reader) => reader.host !== host),
+        { host, key: await key.publicFor(epochOf(authority.x, removal)), removal },
+      ];
+      const kept = [...edited.values].filter(([name]) => edited.items.some((item) => item.name === name));
+      const secrets = {
+        ...stored,
+        format: RECORD_FORMATS.secrets,
+        items: edited.items,
+        authority: authority.x,
+        readers: all,
+        encrypted: await encrypt(new Map(kept), [authority.x, ...all.map((reader) => reader.key)]),
+      };
+      return { ...list, secrets };
+    });
+  }
+}
+
+/** @throws VirtxError conflict */
+function readable(values: Opened["values"]): ReadonlyMap<string, string> {
+  if (values !== undefined) return values;
+  throw new VirtxError(
+    "conflict",
+    "the host with the cluster's authority has lost the key of the secrets: delete all of them, and set them again",
+  );
+}
