@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { LOG_LEVELS } from "../diagnostics/log.ts";
+import { LEASE_MODES } from "../model/lease.ts";
 import {
   absolutePath,
   choice,
@@ -130,6 +131,20 @@ export const SETTINGS = {
     default: [],
     help:
       "Block devices that VMs may use as disks on this host; * matches any name. For all hosts: virtx storage allow.",
+  }),
+  leases: setting({
+    group: "storage",
+    type: choice(...LEASE_MODES),
+    default: "auto",
+    help:
+      "Run guests under leases of sanlock; auto: once libvirt has sanlock as its lock manager, and from " +
+      "then on; off: a VM loses its leases at its next start here.",
+  }),
+  leaseIoTimeout: setting({
+    group: "storage",
+    type: integer(1, 120),
+    default: 10,
+    help: "sanlock's io_timeout in seconds. The first host that uses leases sets it for the cluster.",
   }),
   provisionConcurrency: setting({
     group: "storage",

@@ -15,6 +15,7 @@ import { Storage } from "../storage/storage.ts";
 import { type RememberedStorage, StorageMemory } from "../storage/storage_memory.ts";
 import { HostIdentity } from "../vm/ownership/host_identity.ts";
 import type { OtherHosts } from "./cluster.ts";
+import { openLeases } from "./leases.ts";
 import type { LocalHost } from "./local_host.ts";
 import { Recovery } from "./recovery.ts";
 import type { StartContext } from "./start_context.ts";
@@ -43,8 +44,9 @@ export interface SharedStorage {
 export async function openStorage(
   held: AsyncDisposableStack,
   context: StartContext,
-  { hostUuid, libc, inventory, cluster }: LocalHost & OtherHosts,
+  host: LocalHost & OtherHosts,
 ): Promise<SharedStorage> {
+  const { hostUuid, libc, inventory, cluster } = host;
   const { config, directories, clock, log, health, fault } = context;
   const root = directories.shared;
   const mounts = () =>
@@ -87,11 +89,14 @@ export async function openStorage(
     }),
   );
   const recovery = held.use(new Recovery(mount, health, log));
+  const leases = held.use(openLeases(context, host, tree, mount));
+  await step(`can root read and write ${directories.state}?`, () => leases.start());
   const storage = new Storage({
     libc,
     tree,
     hostUuid,
     mount: recovery,
+    leases,
     blockDevices: config.blockDevices,
     qemuImg: QEMU_IMG,
     concurrency: config.provisionConcurrency,

@@ -107,6 +107,7 @@ export class HostMonitor implements AsyncDisposable {
   #state: { host: LocalHost; readonly domains: LocalDomains } | undefined;
   #before: HostSample | undefined;
   #staleSince: number | undefined;
+  #lockid = 0;
 
   constructor(options: HostMonitorOptions) {
     this.#o = options;
@@ -216,6 +217,13 @@ export class HostMonitor implements AsyncDisposable {
   /** Shows a domain as migrating, whatever libvirt reports, until this is reset. Then {@link refresh} it. */
   leaving(uuid: string, leaves: boolean): void {
     this.#here.domains.leaving(uuid, leaves, this.#o.clock());
+  }
+
+  /** Shows this host's id in sanlock's lockspace, at once and from now on. */
+  setLockid(lockid: number): void {
+    this.#lockid = lockid;
+    const host = this.#o.inventory.host(this.uuid);
+    if (host !== undefined) this.#o.inventory.putHost({ ...host, lockid });
   }
 
   /**
@@ -440,7 +448,7 @@ export class HostMonitor implements AsyncDisposable {
     const resources = hostResources(capacity, this.#before, sample, domains.demands());
     this.#before = sample;
     const ts = this.#o.clock();
-    this.#o.inventory.putHost({ uuid, def, cstate: HostState.active, lockid: 0, resources, ts });
+    this.#o.inventory.putHost({ uuid, def, cstate: HostState.active, lockid: this.#lockid, resources, ts });
   }
 
   #noteIoError(uuid: string, paused: boolean): void {

@@ -44,6 +44,7 @@ import type { DomainStats } from "./stats.ts";
 import { updateTlsFiles } from "./tls_files.ts";
 import { type Identity, qemuProblem } from "./tls_reach.ts";
 import { describePhantom } from "./phantom.ts";
+import { findQemu } from "./qemu_process.ts";
 import { pidFile, socketDirectory, statusFile } from "./uri.ts";
 
 /** Options of a {@link Hypervisor}. */
@@ -401,6 +402,11 @@ export class Hypervisor implements AsyncDisposable {
   async phantom(uuid: string): Promise<string | undefined> {
     const domain = (await this.domains()).find((known) => known.uuid === uuid);
     return domain && describePhantom(statusFile(this.#uri, domain.name));
+  }
+
+  /** The pid of a domain's QEMU, or undefined if none runs. Only the kernel is asked. */
+  qemuPid(uuid: string, name = uuid): number | undefined {
+    return findQemu(pidFile(this.#uri, name), uuid)?.pid;
   }
 
   suspend(uuid: string): Promise<void> {

@@ -56,3 +56,25 @@ function leasesOf(def: Vmdef): readonly (readonly [key: string, path: string])[]
     return key === undefined ? [] : [[key, path] as const];
   });
 }
+
+/** The key of the lease that gives a VM the right to run. */
+export function vmLeaseKey(uuid: string): string {
+  return uuid;
+}
+
+/**
+ * The key of the lease of a LUN or another block device, by whichever path or initiator it is reached. For a
+ * LUN with an NAA designator it equals {@link leaseKey}, so hosts of the prototype take the same lease. Other
+ * names may be too long for a key, and are hashed.
+ * @param name its world-wide name, see storage/block_devices.ts
+ */
+export function lunLeaseKey(name: string): string {
+  return /^[0-9a-f]{16,32}$/.test(name) ? `3${name}` : deviceKey(name);
+}
+
+/**
+ * Whether a text can be a key: sanlock takes 48 bytes, of which libvirt needs one, and it is a file's name.
+ */
+export function isLeaseKey(text: string): boolean {
+  return /^[A-Za-z0-9][\w.+=@-]{0,46}$/.test(text);
+}

@@ -217,6 +217,8 @@ export interface MigrationVerdict {
   readonly name: string;
   /** Whether there are no obstacles except soft ones. */
   readonly fits: boolean;
+  /** Whether the VM has leases, and the host has checked that it takes them. If not, that is an obstacle. */
+  readonly leases?: true | undefined;
   /** All obstacles. */
   readonly obstacles: readonly MigrationObstacle[];
   /**

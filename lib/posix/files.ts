@@ -75,6 +75,10 @@ export interface Files {
    * the same time, only one content remains.
    */
   writeOnce(path: string, content: Uint8Array<ArrayBuffer>, mode: number): Promise<void>;
+  /** Overwrites bytes of an existing file, on stable storage. */
+  writeAt(path: string, offset: number, content: Uint8Array<ArrayBuffer>): Promise<void>;
+  /** chmod(2), and chown(2) to a group if one is given. */
+  setAccess(path: string, mode: number, group: number | undefined): Promise<void>;
   /** rename(2) */
   rename(path: string, to: string): Promise<void>;
   /** link(2). Unlike rename(2), it never replaces a file. */
@@ -154,6 +158,8 @@ export const CALL_KINDS: Readonly<Record<FileCall, CallKind>> = {
   create: "write",
   write: "write",
   writeOnce: "write",
+  writeAt: "write",
+  setAccess: "write",
   rename: "write",
   link: "write",
   unlink: "write",

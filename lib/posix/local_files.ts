@@ -134,6 +134,18 @@ export class LocalFiles implements Files {
     await this.syncDirectory(directory);
   }
 
+  async writeAt(path: string, offset: number, content: Uint8Array<ArrayBuffer>): Promise<void> {
+    using file = await Deno.open(path, { write: true });
+    await file.seek(offset, Deno.SeekMode.Start);
+    await writeAll(file, content);
+    await file.sync();
+  }
+
+  async setAccess(path: string, mode: number, group: number | undefined): Promise<void> {
+    if (group !== undefined) await Deno.chown(path, null, group);
+    await Deno.chmod(path, mode);
+  }
+
   async rename(path: string, to: string): Promise<void> {
     await Deno.rename(path, to);
   }

@@ -213,6 +213,14 @@ export class RemoteFiles implements Files, Responsive, Disposable {
     return this.#call("writeOnce", path, content, mode);
   }
 
+  writeAt(path: string, offset: number, content: Uint8Array<ArrayBuffer>): Promise<void> {
+    return this.#call("writeAt", path, offset, content);
+  }
+
+  setAccess(path: string, mode: number, group: number | undefined): Promise<void> {
+    return this.#call("setAccess", path, mode, group);
+  }
+
   rename(path: string, to: string): Promise<void> {
     return this.#call("rename", path, to);
   }

@@ -7,6 +7,7 @@ import { forEachConcurrently } from "../std/concurrently.ts";
 import { type FaultHook, noFault } from "../std/fault.ts";
 import type { Health } from "../diagnostics/health.ts";
 import type { Logger } from "../diagnostics/log.ts";
+import { Leases } from "../lease/leases.ts";
 import { DEVICES_ROOT, IMAGES_ROOT, isBelow, SEEDS_ROOT } from "../model/paths.ts";
 import type { Disk } from "../model/vm.ts";
 import type { Files } from "../posix/files.ts";
@@ -36,7 +37,6 @@ import { type DiskLocation, locateDisk, nameBelowRoot, splitName } from "./locat
 import { ALWAYS_MOUNTED, type Mounted } from "./mount.ts";
 import { backingName, hasRawBase, QCOW2_START_BYTES } from "./qcow2.ts";
 import { QemuImg } from "./qemu_img.ts";
-import { Leases } from "./leases.ts";
 import { listLuns, lunAt, type LunView } from "./luns.ts";
 import { PoolRoom } from "./pool_room.ts";
 import { Pools } from "./pools.ts";
@@ -57,6 +57,8 @@ export interface StorageOptions {
   readonly mount?: Mounted | undefined;
   /** The block devices that VMs may use here, beside {@link Storage.allowDevices}: see AllowedDevices. */
   readonly blockDevices: readonly string[];
+  /** By default this host takes no leases, and only respects those of others. */
+  readonly leases?: Leases | undefined;
   /** The qemu-img program. Default: "qemu-img". */
   readonly qemuImg?: string | undefined;
   /** How many disks are created at the same time. Default: 2. */
@@ -117,7 +119,7 @@ export class Storage {
     this.#log = options.log;
     this.#libc = options.libc;
     this.#mount = options.mount ?? ALWAYS_MOUNTED;
-    this.leases = new Leases(tree);
+    this.leases = options.leases ?? new Leases(options);
     this.pools = new Pools(options);
     this.#tree = new Tree(`${tree.root}/ds`, tree.files);
     this.#devices = new BlockDevices(options.libc, options.blockDevices);

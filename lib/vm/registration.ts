@@ -9,7 +9,9 @@ import { ignoreNotFound } from "../libvirt/ignore_not_found.ts";
 import { VirtxError } from "../model/error.ts";
 import type { VmRecords } from "../registry/ownership.ts";
 import type { RecordedDefinition, Registry } from "../registry/registry.ts";
+import type { Storage } from "../storage/storage.ts";
 import type { SharedDefinitions } from "./changes/shared_definitions.ts";
+import { holdForTakeOver } from "./leases/take_over.ts";
 import { type LocalVms, unknownVm } from "./local/local_vms.ts";
 import type { Migrations } from "./migration/migrations.ts";
 import type { VmWork } from "./changes/work.ts";
@@ -24,6 +26,7 @@ import type { VmHolders } from "./ownership/vm_holders.ts";
 export interface RegistrationOptions {
   readonly hypervisor: Hypervisor;
   readonly monitor: HostMonitor;
+  readonly storage: Pick<Storage, "leases">;
   readonly registry: Registry;
   readonly vmRecords: VmRecords;
   readonly vms: LocalVms;
@@ -137,6 +140,7 @@ export class Registration {
     const taking = crypto.randomUUID();
     const disks = disksOf(xml) ?? [];
     try {
+      await using _lease = await holdForTakeOver(this.#o, uuid, xml);
       await this.#requireUnused(uuid, disks); // first: a refusal must leave the VM its own records
       await owners.take(uuid, disks, taking, { keepsOwn: true }); // so that only new records are given back
       await hypervisor.define(xml);

@@ -25,6 +25,7 @@ import { Updates } from "./changes/updates.ts";
 import { Variables } from "./changes/variables.ts";
 import { Guests } from "./guest/guests.ts";
 import { PowerOffs } from "./guest/power_off.ts";
+import { GuestLeases } from "./leases/guest_leases.ts";
 import { LocalVms } from "./local/local_vms.ts";
 import { MigrationUseCases } from "./migration/migration_use_cases.ts";
 import { Migrations } from "./migration/migrations.ts";
@@ -159,6 +160,7 @@ export class VmService implements VmUseCases, MigrationTargetUseCases, AsyncDisp
       holders,
       lunGuests,
       cloneBases,
+      guestLeases: new GuestLeases({ ...options, vms, work }),
       locks,
       locked,
     };

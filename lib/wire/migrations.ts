@@ -52,6 +52,8 @@ const TargetCheckSchema = z.object({
   objects: z.array(z.object({ kind: z.string().max(100), name: z.string().max(4_096) })).max(ITEMS_MAX)
     .optional(),
   nets: z.array(z.object({ name: z.string(), nettype: z.literal(Object.values(NetType)) })).max(ITEMS_MAX),
+  /** Whether it is guarded by leases. Earlier versions do not check it, nor confirm it in their verdict. */
+  leases: z.literal(true).optional(),
   /** The id of the storage with its disks, if there is one and it is known. */
   storage: z.string().refine(isUuid, UUID_RULE).optional(),
 });
@@ -73,6 +75,9 @@ export const MigrationVerdictSchema = z.object({
   })).refine(({ length }) => length <= ITEMS_MAX, "are too many")
     .openapi({ description: "Everything that prevents it. If the VM fits, only what is soft" }),
   load: z.number().openapi({ description: "The load of the host with the VM: 0 to 1, or more" }),
+  leases: z.literal(true).optional().openapi({
+    description: "The VM has leases, and the host has checked for them",
+  }),
 }).openapi("MigrationVerdict") satisfies z.ZodType<MigrationVerdict>;
 
 export const DomainStatusSchema = z.object({

@@ -13,6 +13,7 @@ const LAYERS: readonly string[] = [
   "serf",
   "wire",
   "cluster",
+  "lease",
   "storage",
   "registry",
   "access",

@@ -17,7 +17,7 @@ import type { DiskOwners } from "../ownership/disk_owners.ts";
 import { disksOf } from "../ownership/registered_disks.ts";
 import type { VmHolders } from "../ownership/vm_holders.ts";
 import { type ChangeOutcome, withWarning } from "../interfaces/use_cases.ts";
-import { type ChangePlan, gained, lost, named, unleased } from "./change_plan.ts";
+import { type ChangePlan, gained, lost, named } from "./change_plan.ts";
 import { DiskRemoval } from "./disk_removal.ts";
 import { provisioned } from "./disks.ts";
 import { LibvirtStep, overtaken } from "./libvirt_step.ts";
@@ -274,8 +274,7 @@ export class Changes {
     ]);
     const removed = this.#unlessTaken(change, change.removed, users);
     const discarded = await this.#removal.discard({ ...change, removed });
-    const leased = unleased(change).filter((path) => !running.includes(path));
-    const outcome = withWarning(discarded, await this.#removal.endLeases(change.vm, leased));
+    const outcome = withWarning(discarded, await this.#removal.endLeases(change, running));
     if (change.newXml === undefined && outcome.trash === undefined) {
       await this.#o.trashSecrets.remove(change.id);
     }

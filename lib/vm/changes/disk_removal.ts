@@ -1,15 +1,18 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { logFailure } from "../../diagnostics/defect.ts";
 import type { Logger } from "../../diagnostics/log.ts";
+import { leasesIn } from "../../domain_xml/leases.ts";
 import { errorMessage } from "../../model/error.ts";
+import { vmLeaseKey } from "../../model/lease_key.ts";
 import type { Change } from "../../registry/change.ts";
 import type { Storage } from "../../storage/storage.ts";
 import type { ChangeOutcome } from "../interfaces/use_cases.ts";
-import { nameIn } from "./change_plan.ts";
+import { endDiskLeases, endUnusedLeases } from "../leases/ended_leases.ts";
+import { nameIn, unleased } from "./change_plan.ts";
 
 /** Dependencies of {@link DiskRemoval}. */
 export interface DiskRemovalOptions {
-  readonly storage: Pick<Storage, "discard" | "leases">;
+  readonly storage: Pick<Storage, "discard" | "leases" | "exists">;
   /** This host's UUID. */
   readonly host: string;
   readonly log: Logger;
@@ -62,20 +65,14 @@ export class DiskRemoval {
   }
 
   /**
-   * Ends the leases of disks that the VM no longer has, whether these were deleted or not.
-   * @returns why leases are left, or undefined if none are
+   * Ends the leases that the VM loses by the change.
+   * @param running the disks with which other tools have started it meanwhile
+   * @returns why leases of disks are left, or undefined if none are
    */
-  async endLeases(vm: string, paths: readonly string[]): Promise<string | undefined> {
-    const { storage, log } = this.#o;
-    const failures: string[] = [];
-    for (const path of paths) {
-      try {
-        await storage.leases.end(path, vm);
-      } catch (error) {
-        failures.push(errorMessage(error));
-        logFailure(log, "warn", "cannot end the lease of a disk", error, { vm, path });
-      }
-    }
-    return failures.length === 0 ? undefined : failures.join("; ");
+  async endLeases(change: Change, running: readonly string[]): Promise<string | undefined> {
+    const { vm, oldXml, newXml } = change;
+    const left = await endDiskLeases(this.#o, vm, unleased(change).filter((path) => !running.includes(path)));
+    if (newXml === undefined) await endUnusedLeases(this.#o, vm, [...leasesIn(oldXml).keys, vmLeaseKey(vm)]);
+    return left;
   }
 }

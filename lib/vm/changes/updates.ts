@@ -12,7 +12,6 @@ import type { Hypervisor } from "../../libvirt/hypervisor.ts";
 import { OFF } from "../../model/desired_state.ts";
 import { DiskDevice } from "../../model/enums.ts";
 import { errorMessage, isInvalid, VirtxError } from "../../model/error.ts";
-import { lostLeases } from "../../model/lease_key.ts";
 import { variablesPath } from "../../model/paths.ts";
 import {
   allDisks,
@@ -20,13 +19,13 @@ import {
   type DefinitionVerdict,
   type Disk,
   ownsStorage,
-  type Vmdef,
   type VmDeleteOptions,
   type VmUpdateOptions,
 } from "../../model/vm.ts";
 import type { Clock } from "../../std/clock.ts";
 import type { FileMark } from "../../storage/file_mark.ts";
 import type { Storage } from "../../storage/storage.ts";
+import { holdEndingLeases } from "../leases/ended_leases.ts";
 import type { LocalVms } from "../local/local_vms.ts";
 import type { OperationControl } from "../operations/operation_handle.ts";
 import type { DiskClaims } from "../ownership/claims.ts";
@@ -112,7 +111,8 @@ export class Updates {
       const { plan } = checked;
       if (deletestorage && plan.dropped.length > 0) await holders.requireSole(uuid);
       const { remove, kept: keptDisks } = await this.#deletable(uuid, deletestorage ? plan.dropped : []);
-      await this.#requireLeasesFree(uuid, old, plan.def);
+      const loss = { vm: uuid, old, def: plan.def, removed: [...remove.keys()] };
+      await using _leases = await holdEndingLeases(this.#o.storage, loss);
       const edited = (before: string) => editDomainXml(before, plan.def, monitor.context(plan.def.firmware));
       const outcome = await changes.apply({
         op: "update",
@@ -153,7 +153,8 @@ export class Updates {
       await vms.endCrashed(domain);
       const own = deletestorage ? allDisks(def).filter(ownsStorage) : [];
       const { remove, kept } = await this.#deletable(uuid, own);
-      await this.#requireLeasesFree(uuid, def);
+      const loss = { vm: uuid, old: def, removed: [...remove.keys()] };
+      await using _leases = await holdEndingLeases(this.#o.storage, loss);
       const outcome = await changes.apply({
         op: "delete",
         vm: uuid,
@@ -207,7 +208,6 @@ export class Updates {
   /**
    * Splits the disks into those that can be deleted and those that another VM uses, each of which is
    * described.
-   * @throws VirtxError conflict: another host holds the lease of one
    */
   async #deletable(
     uuid: string,
@@ -226,7 +226,6 @@ export class Updates {
         continue;
       }
       try {
-        await storage.leases.requireFree(path);
         remove.set(path, await storage.mark(path));
       } catch (error) {
         if (!isInvalid(error)) throw error;
@@ -235,14 +234,6 @@ export class Updates {
       }
     }
     return { remove, kept: kept.length === 0 ? undefined : kept.join("; ") };
-  }
-
-  /**
-   * Makes sure that nobody holds the lease of a disk that the VM loses, even if the disk is not deleted.
-   * @throws VirtxError conflict, which names the holder of one
-   */
-  async #requireLeasesFree(uuid: string, old: Vmdef, def?: Vmdef): Promise<void> {
-    for (const path of lostLeases(old, def).values()) await this.#o.storage.leases.requireFree(path, uuid);
   }
 
   /** The file with the VM's UEFI variables, if it is on shared storage and belongs to the VM. */

@@ -1,11 +1,11 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { requireContainedFiles } from "./contained_files.ts";
 import { ImageLocks } from "./image_locks.ts";
-import { explainLease } from "./lease_failure.ts";
 import type { PowerOffs } from "./power_off.ts";
 import { Seed } from "./seed.ts";
 import type { Inventory } from "../../cluster/inventory/inventory.ts";
 import type { Logger } from "../../diagnostics/log.ts";
+import { isGuarded } from "../../domain_xml/leases.ts";
 import { libvirtName } from "../../domain_xml/libvirt_name.ts";
 import { showDomain } from "../../domain_xml/show.ts";
 import type { DefinedDomain } from "../../host/monitor.ts";
@@ -22,6 +22,7 @@ import type { Clock } from "../../std/clock.ts";
 import { delay } from "../../std/delay.ts";
 import type { Storage } from "../../storage/storage.ts";
 import type { Settlement } from "../changes/settlement.ts";
+import type { GuestLeases } from "../leases/guest_leases.ts";
 import { ACTIVE, type LocalVms } from "../local/local_vms.ts";
 import type { OperationControl } from "../operations/operation_handle.ts";
 import type { OperationLog } from "../operations/operation_log.ts";
@@ -46,6 +47,7 @@ export interface GuestsOptions {
   readonly knownDevices: KnownDevices;
   readonly lunGuests: Pick<LunGuests, "expect">;
   readonly cloneBases: Pick<CloneBases, "requireNone">;
+  readonly guestLeases: GuestLeases;
   readonly operationLog: OperationLog;
   readonly registrySync: RegistrySync;
   readonly powerOffs: PowerOffs;
@@ -81,17 +83,14 @@ export class Guests {
       knownDevices.requireSame(domain, "start");
       await owners.requireOwn(domain, "start");
       await knownDevices.take(domain);
-      await this.#seed.around(domain, options, async () => {
-        try {
-          await this.#locks.around(uuid, async () => {
+      const start = () =>
+        this.#seed.around(domain, options, () =>
+          this.#locks.around(uuid, async () => {
             const { reach } = storage;
             await requireContainedFiles({ hypervisor, reach }, domain, `Cannot ${vms.what(uuid, "start")}`);
             await hypervisor.start(uuid);
-          }, control);
-        } catch (error) {
-          throw explainLease(error, domain.xml);
-        }
-      });
+          }, control));
+      await this.#o.guestLeases.start(domain, start, control);
     });
   }
 
@@ -116,10 +115,13 @@ export class Guests {
 
   async resume(uuid: string): Promise<void> {
     const { hypervisor, holders } = this.#o;
-    await this.#operate("VmResume", uuid, "resume", [Runstate.paused], async () => {
+    await this.#operate("VmResume", uuid, "resume", [Runstate.paused], async (domain) => {
       const before = await hypervisor.state(uuid);
-      await holders.requireOwnGuest(uuid, "resume");
-      await hypervisor.resume(uuid);
+      // A paused guest holds no lease, so another host may have taken it over and run it meanwhile.
+      await (isGuarded(domain.xml)
+        ? holders.require(uuid, "resume")
+        : holders.requireOwnGuest(uuid, "resume"));
+      await this.#o.guestLeases.resume(domain, () => hypervisor.resume(uuid));
       if (isPausedByIoError(before.state, before.reason)) await this.#requireStaysResumed(uuid);
     });
   }

@@ -19,7 +19,7 @@ export interface TargetCheckerOptions {
   readonly hypervisor: AskedLibvirt & Pick<Hypervisor, "encryptionProblem" | "phantom">;
   readonly monitor: Pick<HostMonitor, "uuid" | "hasBridge">;
   readonly inventory: Pick<Inventory, "host">;
-  readonly storage: Pick<Storage, "id" | "identify" | "refusal">;
+  readonly storage: Pick<Storage, "id" | "identify" | "refusal" | "leases">;
   /** Knows the disks of this host's VMs only. The source checks those of other hosts. */
   readonly localDisks: Pick<DiskUsers, "users">;
   readonly owners: Pick<DiskOwners, "recorded">;
@@ -53,6 +53,7 @@ export class TargetChecker {
       await Promise.all([
         checkLibvirt(this.#o.hypervisor, request, obstacles),
         this.#storage(request, obstacles),
+        this.#leases(request, obstacles),
         ...request.disks.map((disk) => this.#disk(disk, obstacles)),
         this.#disksFree(request, obstacles),
       ]);
@@ -60,7 +61,13 @@ export class TargetChecker {
       if (!(error instanceof VirtxError)) throw error;
       obstacles.require(false, "away", errorMessage(error));
     }
-    return verdictOf(inventory.host(monitor.uuid), monitor.uuid, request, obstacles);
+    const verdict = verdictOf(inventory.host(monitor.uuid), monitor.uuid, request, obstacles);
+    return request.leases ? { ...verdict, leases: true } : verdict;
+  }
+
+  async #leases(request: TargetCheck, obstacles: Obstacles): Promise<void> {
+    const why = request.leases && await this.#o.storage.leases.objection();
+    obstacles.require(why === undefined, "leases", `the VM has leases, which cannot be used here: ${why}`);
   }
 
   #bridges({ nets }: TargetCheck, obstacles: Obstacles): void {

@@ -38,6 +38,7 @@ export const OBSTACLES = {
   memory: "too little memory",
   hugepages: "too few hugepages",
   storage: "its shared storage is another one, or is not there",
+  leases: "the VM is guarded by leases, and the host cannot take them, or does not say so",
   disk_missing: "a disk is not visible there, or not allowed",
   disk_other: "another file or device has the disk's path there",
   disk_size: "a disk has another size there",

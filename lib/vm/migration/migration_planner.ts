@@ -117,7 +117,12 @@ export class MigrationPlanner {
         peers.check(host, check, AbortSignal.timeout(CHECK_TIMEOUT_MS)),
         this.#way(peers.address(host) ?? "", check.live),
       ]);
-      return adding(verdict, unreached);
+      const ignored =
+        "the VM has leases, and this version would not check that libvirt takes them; upgrade it";
+      return adding(
+        verdict,
+        check.leases && !verdict.leases ? [...unreached, against("leases", ignored)] : unreached,
+      );
     } catch (error) {
       if (isDefect(error)) throw error;
       return refused("unreachable", errorMessage(error));

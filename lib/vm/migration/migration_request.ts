@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import { isGuarded } from "../../domain_xml/leases.ts";
 import { hostCpuOf, parseDomainXml, parsePlatform, type Platform } from "../../domain_xml/mod.ts";
 import type { KeptState } from "../../libvirt/domain.ts";
 import type { Hypervisor } from "../../libvirt/hypervisor.ts";
@@ -74,6 +75,7 @@ export async function describeForTarget(
       devices: platform.devices,
       objects: platform.objects,
       nets: def.nets.filter((net) => !isKeptNet(net)).map(({ name, nettype }) => ({ name, nettype })),
+      ...(isGuarded(xml) && { leases: true }),
       storage: paths.some((path) => isBelow(path, IMAGES_ROOT)) ? storage.id : undefined,
     },
     bound: [

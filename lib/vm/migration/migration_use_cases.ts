@@ -12,6 +12,7 @@ import type { MigrationInfo, MigrationVerdict, VmMigrateOptions } from "../../mo
 import type { Clock } from "../../std/clock.ts";
 import type { Variables } from "../changes/variables.ts";
 import type { PowerOffs } from "../guest/power_off.ts";
+import type { GuestLeases } from "../leases/guest_leases.ts";
 import { ACTIVE, type LocalVms } from "../local/local_vms.ts";
 import { type OperationControl, unlessCancelled } from "../operations/operation_handle.ts";
 import type { DiskOwners } from "../ownership/disk_owners.ts";
@@ -37,6 +38,7 @@ export interface MigrationUseCasesOptions {
   readonly owners: DiskOwners;
   readonly holders: VmHolders;
   readonly knownDevices: Pick<KnownDevices, "requireSame">;
+  readonly guestLeases: Pick<GuestLeases, "requireIdle">;
   readonly powerOffs: PowerOffs;
   readonly clock: Clock;
   readonly log: Logger;
@@ -75,6 +77,7 @@ export class MigrationUseCases {
       this.#o.knownDevices.requireSame(domain, "migrate");
       await owners.requireOwn(domain, "migrate", { running: isLive });
       const verb = `migrate VM "${name}"`;
+      if (!isLive) await this.#o.guestLeases.requireIdle(domain, verb);
       const { target, unlocked, autostart } = await planner.plan(uuid, domain.xml, options, verb);
       unlessCancelled(control, `Cannot ${verb}`);
       // The VM may have changed while other hosts were asked.

@@ -68,7 +68,7 @@ Deno.test("a deleted disk takes its lease along; one that another host holds kee
     vms.delete(uuid, { deletestorage: true }),
     failsWith(
       "conflict",
-      /Cannot delete disk "\/vms\/ds\/web\/os.qcow2": sanlock's host 5 .* holds its lease/,
+      /Cannot delete VM "web.*": sanlock's host 5 holds lease \w{32}; stop what uses it/,
     ),
   );
   assert.deepEqual(await host.state(), before);
@@ -98,7 +98,7 @@ Deno.test("the leases of a VM end with it although its disks stay, and those of 
     await monitor.refresh(uuid);
     for (const path of deletestorage ? [LUN.path] : [OS_DISK.path, LUN.path]) {
       const lease = await writeLease(shared, path, 5, uuid);
-      const held = failsWith("conflict", /end the lease of disk ".*": sanlock's host 5 .* holds its lease/);
+      const held = failsWith("conflict", /Cannot delete VM .*: sanlock's host 5 holds lease/);
       await assert.rejects(vms.delete(uuid, { deletestorage }), held);
       assert.ok(await hypervisor.definition(uuid));
       assert.ok(await Deno.lstat(lease));
@@ -125,7 +125,7 @@ Deno.test("the lease of a managed LUN ends with its VM, or when the VM loses the
     await hypervisor.define(buildDomainXml(uuid, def, monitor.context(def.firmware)));
     await monitor.refresh(uuid);
     const lease = await writeLease(shared, LUN.path, 5, uuid);
-    await assert.rejects(lose(uuid), failsWith("conflict", /host 5 .* holds its lease/));
+    await assert.rejects(lose(uuid), failsWith("conflict", /host 5 holds lease 36001405/));
     await writeLease(shared, LUN.path, undefined, uuid);
     await lose(uuid);
     await assert.rejects(Deno.lstat(lease), Deno.errors.NotFound);

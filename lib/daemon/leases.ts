@@ -1,0 +1,44 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import { isGuarded } from "../domain_xml/leases.ts";
+import { libvirtName } from "../domain_xml/libvirt_name.ts";
+import { HostSetup } from "../lease/host_setup.ts";
+import { Leases } from "../lease/leases.ts";
+import type { Tree } from "../posix/tree.ts";
+import type { Mounted } from "../storage/mount.ts";
+import type { LocalHost } from "./local_host.ts";
+import type { StartContext } from "./start_context.ts";
+
+/** Constructs the leases of this host. Nothing is loaded or joined before their start. */
+export function openLeases(
+  { config, directories, health, log, fault }: StartContext,
+  { hostUuid, hypervisor, inventory, monitor }: Pick<
+    LocalHost,
+    "hostUuid" | "hypervisor" | "inventory" | "monitor"
+  >,
+  tree: Tree,
+  storage: Mounted,
+): Leases {
+  // The lock manager of QEMU's driver means nothing to the driver with which people try virtxd out.
+  const isTrial = hypervisor.driver !== "QEMU" && config.leases === "auto";
+  return new Leases({
+    tree,
+    hostUuid,
+    hostName: (uuid) => inventory.host(uuid)?.def.name ?? uuid,
+    fault,
+    use: {
+      mode: isTrial ? "off" : config.leases,
+      ioTimeoutS: config.leaseIoTimeout,
+      memory: directories.stateFile(hostUuid, "leases"),
+      setup: new HostSetup(),
+      engine: async () => new (await import("../lease/sanlock.ts")).Sanlock(),
+      storage,
+      guests: () =>
+        Array.from(monitor.domains())
+          .filter(({ uuid, xml = "" }) => isGuarded(xml) && hypervisor.qemuPid(uuid, libvirtName(xml)))
+          .map(({ summary }) => summary.name),
+      joined: (id) => monitor.setLockid(id),
+      health,
+      log,
+    },
+  });
+}

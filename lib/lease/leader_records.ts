@@ -1,0 +1,49 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import { VirtxError } from "../model/error.ts";
+import { HOST_ID_MAX } from "../model/lease.ts";
+import type { Files } from "../posix/files.ts";
+import type { EngineHost } from "./engine.ts";
+
+/** sanlock's leader record, at the beginning of a lease file (its src/ondisk.h: little endian). */
+const RECORD = { magicAt: 0, ownerAt: 32, generationAt: 40, timestampAt: 152, bytes: 160 } as const;
+const LEASE_MAGIC = 0x06152010;
+/** The lockspace has such a record for each host: that of host n is in the nth sector. */
+const HOST_MAGIC = 0x12212010, SECTOR_BYTES = 512;
+
+/**
+ * Reads who holds a lease, on a host that is not in the lockspace. Only sanlock could tell whether the holder
+ * is dead. So its state is `unknown` until it has left the lockspace or joined it again. An outdated cache of
+ * the lockspace only shows it as a member for longer.
+ *
+ * @param paths the files of the lease and of the lockspace
+ * @returns undefined if the lease is released
+ * @throws VirtxError storage: the file is no lease
+ */
+export async function recordedHolder(
+  files: Files,
+  paths: { readonly lease: string; readonly lockspace: string },
+): Promise<EngineHost | undefined> {
+  const lease = recordIn(await files.readStart(paths.lease, RECORD.bytes), LEASE_MAGIC);
+  if (lease === undefined) {
+    const why = `lease "${paths.lease}" was not written by sanlock; check what it is, then remove it`;
+    throw new VirtxError("storage", why);
+  }
+  if (lease.isReleased) return undefined;
+  const { id, generation } = lease;
+  const isListed = id >= 1 && id <= HOST_ID_MAX && (await files.lstat(paths.lockspace))?.isFile;
+  const sectors = isListed ? await files.readStart(paths.lockspace, id * SECTOR_BYTES) : undefined;
+  const host = sectors && recordIn(sectors.subarray((id - 1) * SECTOR_BYTES), HOST_MAGIC);
+  const hasLeft = host &&
+    (host.generation > generation || (host.generation === generation && host.isReleased));
+  return { id, generation, state: hasLeft ? "left" : "unknown" };
+}
+
+function recordIn(bytes: Uint8Array, magic: number) {
+  const record = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
+  if (record.byteLength < RECORD.bytes || record.getUint32(RECORD.magicAt, true) !== magic) return undefined;
+  return {
+    id: Number(record.getBigUint64(RECORD.ownerAt, true)),
+    generation: Number(record.getBigUint64(RECORD.generationAt, true)),
+    isReleased: record.getBigUint64(RECORD.timestampAt, true) === 0n,
+  };
+}

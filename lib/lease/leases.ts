@@ -1,0 +1,326 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import { errorMessage, VirtxError } from "../model/error.ts";
+import {
+  deadAfterS,
+  GUEST_LEASES_MAX,
+  type Lease,
+  type LeaseHost,
+  type LeaseMode,
+  leasePath,
+  mayHold,
+} from "../model/lease.ts";
+import type { Tree } from "../posix/tree.ts";
+import { delay } from "../std/delay.ts";
+import { type FaultHook, noFault } from "../std/fault.ts";
+import { settlesWithin } from "../std/timeout.ts";
+import type { EngineHost, LeaseEngine } from "./engine.ts";
+import { HostIds } from "./host_ids.ts";
+import { HostSetup } from "./host_setup.ts";
+import { recordedHolder } from "./leader_records.ts";
+import { LockDirectory } from "./lock_directory.ts";
+import { Lockspace, type LockspaceOptions, type Member } from "./lockspace.ts";
+
+/** sanlock releases the leases of a process a moment after it has ended. So many looks wait for that. */
+const RELEASE_LOOKS = 10, RELEASE_LOOK_MS = 200;
+/** How long a look at sanlock may take before it is taken for a join. */
+const LOOK_MS = 1_000;
+/** How long to wait for a join. After a crash, sanlock first watches the host's old place for minutes. */
+const JOIN_MS = 240_000;
+/** The lease under which other leases are broken, so that two hosts never do that at a time. */
+const BREAK_KEY = "breaking";
+
+/** Dependencies of {@link Leases}. */
+export interface LeasesOptions {
+  /** The shared storage, /vms. */
+  readonly tree: Tree;
+  readonly hostUuid: string;
+  /** The name of a host, for messages. */
+  readonly hostName?: (uuid: string) => string;
+  /** Without it, this host never uses leases, and only respects those of others. */
+  readonly use?: Omit<LockspaceOptions, "hostUuid" | "directory" | "ids" | "setup"> & {
+    readonly setup: HostSetup;
+  };
+  /** Gets the fault points of {@link LockDirectory} and {@link HostIds}. */
+  readonly fault?: FaultHook | undefined;
+}
+
+/**
+ * The leases of VMs and disks (protocol.md §3; model/lease_key.ts has their keys). libvirt takes those of a
+ * guest for its QEMU. virtxd creates and removes them, tells who holds them, and takes them for its own work.
+ * A host that is not in the lockspace takes none, but it does not touch what another host holds.
+ *
+ * The messages of errors only give the reason: callers put what has failed in front of it.
+ */
+export class Leases implements Disposable {
+  readonly #o: LeasesOptions;
+  readonly #directory: LockDirectory;
+  readonly #ids: HostIds;
+  readonly #lockspace: Lockspace | undefined;
+  /** The leases that this process holds for a change of a VM: that VM, by their keys. */
+  readonly #heldFor = new Map<string, string | undefined>();
+
+  constructor(options: LeasesOptions) {
+    const { tree, hostUuid, use, fault = noFault } = options;
+    const setup = use?.setup ?? new HostSetup();
+    this.#o = options;
+    this.#directory = new LockDirectory({ tree, hostUuid, group: () => setup.group(), fault });
+    this.#ids = new HostIds(tree, fault);
+    this.#lockspace = use && new Lockspace({ ...use, hostUuid, directory: this.#directory, ids: this.#ids });
+  }
+
+  get mode(): LeaseMode {
+    return this.#lockspace?.mode ?? "off";
+  }
+
+  /** This host's id and the cluster's timing. Undefined if it was not in the lockspace at the last look. */
+  get member(): Omit<Member, "engine"> | undefined {
+    return this.#lockspace?.member;
+  }
+
+  /** See {@link Lockspace.fault}. */
+  get fault(): string | undefined {
+    return this.#lockspace?.fault;
+  }
+
+  /** See {@link Lockspace.start}. */
+  async start(): Promise<void> {
+    await this.#lockspace?.start();
+  }
+
+  [Symbol.dispose](): void {
+    this.#lockspace?.[Symbol.dispose]();
+  }
+
+  /**
+   * See {@link Lockspace.isUsed}. If this is true, a guest with shared disks starts under leases or not at
+   * all.
+   */
+  async areUsed(): Promise<boolean> {
+    return await this.#lockspace?.isUsed() ?? false;
+  }
+
+  /**
+   * Makes sure that guests can start under leases now.
+   * @param waiting is called each second while this host is joining; it may throw to end the wait
+   * @throws VirtxError leases_unavailable
+   */
+  async requireReady(waiting?: () => void): Promise<void> {
+    await this.#requireMember(waiting);
+    if (this.fault !== undefined) throw this.#unready(this.fault);
+  }
+
+  /** Why guests cannot start under leases now, without waiting for a join. Undefined if they can. */
+  async objection(): Promise<string | undefined> {
+    const lockspace = this.#lockspace;
+    if (lockspace === undefined || !await lockspace.isUsed()) return this.#whyUnused;
+    await settlesWithin(LOOK_MS, lockspace.look());
+    return lockspace.fault ?? (lockspace.member === undefined ? "sanlock does not answer" : undefined);
+  }
+
+  /**
+   * Creates the leases that do not exist yet.
+   * @param vm the VM for which they are, if there is one
+   */
+  async create(keys: readonly string[], vm?: string): Promise<void> {
+    const { engine } = this.#lockspace?.member ?? await this.#requireMember();
+    await Promise.all(keys.map((key) => this.#directory.make(engine, key, vm)));
+  }
+
+  /** The host that has taken a lease and not released it, even if it is dead. Undefined if there is none. */
+  async holder(key: string): Promise<LeaseHost | undefined> {
+    const holder = await this.#holder(key);
+    return holder && { ...holder, uuid: (await this.#ids.hosts()).get(holder.id) };
+  }
+
+  /**
+   * Makes sure that no host may hold one of these leases.
+   * @throws VirtxError lease_held, which names the host; storage
+   */
+  async requireFree(keys: readonly string[]): Promise<void> {
+    for (const key of keys) {
+      for (let looks = this.member ? RELEASE_LOOKS : 0;; looks--) {
+        const holder = await this.#holder(key);
+        if (holder === undefined || !mayHold(holder)) break;
+        if (looks === 0 || holder.state !== "live") throw await this.#held(key, holder);
+        await delay(RELEASE_LOOK_MS);
+      }
+    }
+  }
+
+  /**
+   * Does work while this process holds leases, so that no guest on any host uses what they guard. If the host
+   * loses the storage meanwhile, sanlock ends virtxd. A host that does not use leases only makes sure that
+   * they are free. A paused guest holds no lease, so check the records, too.
+   *
+   * @param keys leases that do not exist are created, and removed afterwards
+   * @throws VirtxError lease_held, which names the holder; leases_unavailable; storage; what `work` throws
+   */
+  async underLease<T>(keys: readonly string[], work: () => Promise<T>): Promise<T> {
+    await using _held = await this.hold(keys);
+    return await work();
+  }
+
+  /**
+   * Does the same as {@link underLease} until the result is disposed.
+   * @param vm the VM whose change may {@link end} these leases meanwhile
+   */
+  async hold(keys: readonly string[], vm?: string): Promise<AsyncDisposable> {
+    await using held = new AsyncDisposableStack();
+    if (!await this.areUsed()) {
+      await this.requireFree(keys);
+      return held.move();
+    }
+    const { engine } = await this.#requireMember();
+    const sorted = [...new Set(keys)].sort();
+    const made: string[] = [];
+    for (const key of sorted) if (!await this.#directory.has(key)) made.push(key);
+    await this.create(made);
+    for (let at = 0; at < sorted.length; at += GUEST_LEASES_MAX) {
+      held.use(await this.#acquire(engine, sorted.slice(at, at + GUEST_LEASES_MAX)));
+    }
+    for (const key of sorted) this.#heldFor.set(key, vm);
+    held.defer(() => sorted.forEach((key) => this.#heldFor.delete(key)));
+    // A lease that stays bars its disk for the prototype. If it cannot be removed, the work is still done.
+    for (const key of made) held.defer(() => this.#removeUnnamed(key).catch(() => {}));
+    return held.move();
+  }
+
+  /**
+   * Removes a lease whose VM or disk is gone. Otherwise hosts of the prototype could never use the disk's
+   * path again. Does nothing if there is none.
+   * @param vm the VM that loses it
+   * @throws VirtxError as {@link underLease}
+   */
+  async end(key: string, vm: string): Promise<void> {
+    if (!await this.#directory.has(key)) return;
+    if (this.#heldFor.get(key) === vm) await this.#directory.remove(key);
+    else await this.underLease([key], () => this.#directory.remove(key));
+  }
+
+  /** Whether a lease exists, and was made for another VM. */
+  async isOfOther(key: string, vm: string): Promise<boolean> {
+    return await this.#directory.has(key) && (await this.#directory.vmOf(key) ?? vm) !== vm;
+  }
+
+  /** How many leases a process holds. Undefined if sanlock does not know it, and would never end it. */
+  async heldBy(pid: number): Promise<number | undefined> {
+    return await (this.#lockspace?.member ?? await this.#requireMember()).engine.heldBy(pid);
+  }
+
+  /** The hosts in the lockspace. None if this host is not in it. */
+  async hosts(): Promise<readonly LeaseHost[]> {
+    const hosts = await this.#lockspace?.member?.engine.hosts() ?? [];
+    const uuids = hosts.length === 0 ? undefined : await this.#ids.hosts();
+    return hosts.map((host) => ({ ...host, uuid: uuids?.get(host.id) }));
+  }
+
+  /** All leases, sorted by key. */
+  async list(): Promise<readonly Lease[]> {
+    const uuids = await this.#ids.hosts();
+    const leases: Lease[] = [];
+    for (const key of await this.#directory.keys()) {
+      try {
+        if (!await this.#directory.has(key)) continue;
+        const holder = await this.#holder(key);
+        const vm = await this.#directory.vmOf(key);
+        leases.push({ key, vm, holder: holder && { ...holder, uuid: uuids.get(holder.id) } });
+      } catch (error) {
+        if (!(error instanceof VirtxError) || error.kind !== "storage") throw error;
+        leases.push({ key, vm: undefined, holder: undefined, flaw: errorMessage(error) });
+      }
+    }
+    return leases;
+  }
+
+  /**
+   * Frees a lease whose holder cannot release it. The lease of a host that renews it is never broken.
+   * @param off the UUID of the holder, or else its id, if an administrator says that it is switched off
+   * @returns the holder, or undefined if the lease was free
+   * @throws VirtxError no_such_lease; lease_held: the holder may live; leases_unavailable
+   */
+  async break(key: string, off?: string): Promise<LeaseHost | undefined> {
+    const { engine } = await this.#requireMember();
+    if (!await this.#directory.has(key)) throw new VirtxError("no_such_lease", "there is no such lease");
+    return await this.underLease([BREAK_KEY], async () => {
+      const vm = await this.#directory.vmOf(key);
+      const holder = await this.holder(key);
+      if (holder === undefined) return undefined;
+      if (!mayHold(holder)) return await this.underLease([key], () => Promise.resolve(holder));
+      const isSaidOff = holder.state !== "live" && off === (holder.uuid ?? String(holder.id));
+      if (!isSaidOff) throw await this.#held(key, holder);
+      await this.#directory.format(engine, this.#directory.fileOf(key), vm);
+      return holder;
+    });
+  }
+
+  async #removeUnnamed(key: string): Promise<void> {
+    const isUnnamed = await this.#directory.has(key) && await this.#directory.vmOf(key) === undefined;
+    if (isUnnamed) await this.#directory.remove(key);
+  }
+
+  async #acquire(engine: LeaseEngine, keys: readonly string[]): Promise<AsyncDisposable> {
+    for (let tries = RELEASE_LOOKS; tries > 0; tries--) {
+      const held = await engine.acquire(keys.map((key) => this.#directory.fileOf(key)));
+      if (held !== undefined) return held;
+      await this.requireFree(keys);
+      await delay(RELEASE_LOOK_MS * Math.random()); // another host may be trying, too
+    }
+    throw new VirtxError(
+      "lease_held",
+      `others take and release ${keys.map(leasePath).join(", ")}; try again`,
+    );
+  }
+
+  async #holder(key: string): Promise<EngineHost | undefined> {
+    if (!await this.#directory.has(key)) return undefined;
+    const file = this.#directory.fileOf(key);
+    const engine = this.#lockspace?.member?.engine;
+    if (engine === undefined) {
+      const paths = { lease: file.path, lockspace: this.#directory.lockspace };
+      return await recordedHolder(this.#o.tree.files, paths);
+    }
+    const owner = await engine.owner(file);
+    if (owner === undefined) return undefined;
+    const { id, generation } = owner;
+    const [host] = await engine.hosts(id);
+    // sanlock reads the other hosts only when it renews, so it may not have seen the holder join.
+    if (host === undefined || host.generation < generation) return { id, generation, state: "unknown" };
+    return { id, generation, state: host.generation > generation ? "left" : host.state };
+  }
+
+  async #held(key: string, { id, state }: EngineHost): Promise<VirtxError> {
+    const uuid = (await this.#ids.hosts()).get(id);
+    const name = uuid === undefined ? String(id) : this.#o.hostName?.(uuid) ?? uuid;
+    const holds = `${uuid === undefined ? "sanlock's host" : "host"} ${name} holds lease ${key}`;
+    const timing = this.member?.timing;
+    const advice = timing === undefined
+      ? `; stop what uses it there, or if nothing does, as after a crash of that host, remove ${
+        leasePath(key)
+      }`
+      : state === "live"
+      ? "; stop what uses it there"
+      : `, and ${state === "failing" ? "has stopped renewing it" : "may be alive"}; it becomes free ${
+        deadAfterS(timing)
+      } s after the last renewal, or if that host is switched off, by virtx lease break ${key} --host-is-off ${name}`;
+    return new VirtxError("lease_held", holds + advice);
+  }
+
+  async #requireMember(waiting?: () => void): Promise<Member> {
+    const lockspace = this.#lockspace;
+    if (lockspace === undefined || !await lockspace.isUsed()) throw this.#unready(this.#whyUnused);
+    const look = lockspace.look();
+    for (let left = JOIN_MS; left > 0 && !await settlesWithin(LOOK_MS, look); left -= LOOK_MS) waiting?.();
+    if (lockspace.member === undefined) throw this.#unready(lockspace.fault ?? "sanlock does not answer");
+    return lockspace.member;
+  }
+
+  get #whyUnused(): string {
+    return this.mode === "off" ? "they are switched off (--leases off)" : "sanlock is not set up";
+  }
+
+  #unready(why: string): VirtxError {
+    const { hostUuid, hostName } = this.#o;
+    const message = `host ${hostName?.(hostUuid) ?? hostUuid} cannot use leases: ${why}`;
+    return new VirtxError("leases_unavailable", message, { retryAfterS: 10 });
+  }
+}

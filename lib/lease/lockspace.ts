@@ -1,0 +1,201 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import { isDefect, logFailure } from "../diagnostics/defect.ts";
+import type { Health } from "../diagnostics/health.ts";
+import type { Logger } from "../diagnostics/log.ts";
+import { errorMessage, VirtxError } from "../model/error.ts";
+import type { LeaseMode, LeaseTiming } from "../model/lease.ts";
+import { readIfAny } from "../posix/read_if_any.ts";
+import { unlessMissing } from "../posix/unless_missing.ts";
+import { inBackground } from "../std/background.ts";
+import { delay } from "../std/delay.ts";
+import { regularly } from "../std/regularly.ts";
+import type { LeaseEngine } from "./engine.ts";
+import type { HostIds } from "./host_ids.ts";
+import { DEFAULT_FIRE_TIMEOUT_S, type HostSetup } from "./host_setup.ts";
+import type { LockDirectory } from "./lock_directory.ts";
+
+/** How often to look whether this host is still in the lockspace, and to try again if it is not. */
+const LOOK_MS = 5_000;
+/** The cause of the fault in {@link Health}. */
+const CAUSE = "leases";
+
+/** Dependencies of {@link Lockspace}. */
+export interface LockspaceOptions {
+  readonly mode: LeaseMode;
+  /** The io_timeout of the cluster, if this host is the first to use leases. */
+  readonly ioTimeoutS: number;
+  readonly hostUuid: string;
+  /** A lasting file of this host. It has the id of the storage on which the host has used leases. */
+  readonly memory: string;
+  readonly setup: Pick<HostSetup, "libvirtUsesSanlock" | "fireTimeoutS">;
+  readonly directory: LockDirectory;
+  readonly ids: HostIds;
+  /** Loads the engine. @throws VirtxError unavailable */
+  readonly engine: () => Promise<LeaseEngine>;
+  /** The shared storage: its id, and why it cannot be written now. */
+  readonly storage: { readonly id: string | undefined; check(): Promise<VirtxError | undefined> };
+  /** The names of the guests that run here and have leases in their definitions. */
+  readonly guests: () => readonly string[];
+  /** Gets this host's id when it has joined. */
+  readonly joined: (id: number) => void;
+  readonly health: Health;
+  readonly log: Logger;
+}
+
+/** This host as a member of the lockspace. */
+export interface Member {
+  readonly engine: LeaseEngine;
+  readonly id: number;
+  readonly timing: LeaseTiming;
+}
+
+/**
+ * Decides whether this host uses leases, and keeps it in the lockspace if it does. It never leaves: guests
+ * keep their leases while virtxd is stopped. A host that does not use leases loads and polls nothing.
+ */
+export class Lockspace implements Disposable {
+  readonly #o: LockspaceOptions;
+  #engine: LeaseEngine | undefined;
+  #member: Member | undefined;
+  #fault: string | undefined;
+  #watch: Disposable | undefined;
+  #looking: Promise<void> | undefined;
+  #isDisposed = false;
+
+  constructor(options: LockspaceOptions) {
+    this.#o = options;
+  }
+
+  get mode(): LeaseMode {
+    return this.#o.mode;
+  }
+
+  /** Undefined if this host was not in the lockspace at the last look. */
+  get member(): Member | undefined {
+    return this.#member;
+  }
+
+  /** Why this host, which uses leases, cannot start guests under them. Undefined if it can. */
+  get fault(): string | undefined {
+    return this.#fault;
+  }
+
+  /** Joins in the background, if this host uses leases. */
+  async start(): Promise<void> {
+    if (this.#o.mode === "off") await unlessMissing(Deno.remove(this.#o.memory));
+    await this.isUsed();
+  }
+
+  [Symbol.dispose](): void {
+    this.#isDisposed = true;
+    this.#watch?.[Symbol.dispose]();
+  }
+
+  /**
+   * Whether this host uses leases, though it may not be able to now. With `auto` it does once libvirt is
+   * configured for them, and from then on whatever becomes of that configuration.
+   */
+  async isUsed(): Promise<boolean> {
+    const { mode, setup, memory } = this.#o;
+    if (this.#watch !== undefined || mode === "off") return mode !== "off";
+    const isUsed = mode === "required" || await setup.libvirtUsesSanlock() ||
+      await readIfAny(memory) !== undefined;
+    if (isUsed && this.#watch === undefined && !this.#isDisposed) {
+      this.#watch = regularly(LOOK_MS, () => inBackground(this.look()));
+      inBackground(this.look());
+    }
+    return isUsed;
+  }
+
+  /** Brings {@link member} and {@link fault} up to date, and joins if need be. That can take minutes. */
+  look(): Promise<void> {
+    return this.#looking ??= this.#look().finally(() => this.#looking = undefined);
+  }
+
+  async #look(): Promise<void> {
+    const { setup, log } = this.#o;
+    try {
+      const engine = this.#engine ??= await this.#o.engine();
+      const place = await engine.place();
+      if (place?.phase !== "joined" || place.id !== this.#member?.id) {
+        this.#member = undefined;
+        this.#member = await this.#join(engine);
+      }
+      const ignores = 'libvirt ignores them; set lock_manager = "sanlock" in /etc/libvirt/qemu.conf and ' +
+        "restart libvirt, or give leases up with --leases off";
+      this.#report(await setup.libvirtUsesSanlock() ? undefined : ignores);
+    } catch (error) {
+      if (isDefect(error) && errorMessage(error) !== this.#fault) {
+        logFailure(log, "warn", "cannot join", error);
+      }
+      this.#member = undefined;
+      this.#report(errorMessage(error));
+    }
+  }
+
+  async #join(engine: LeaseEngine): Promise<Member> {
+    const { directory, ids, hostUuid, storage, memory, log } = this.#o;
+    const refusal = await storage.check();
+    if (refusal !== undefined) throw refusal;
+    const timing = await this.#prepare(engine);
+    let place = await engine.place();
+    if (place === undefined) this.#requireNoGuests();
+    const id = await ids.claim(hostUuid, place?.id);
+    if (place?.phase !== "joined") this.#report("this host is joining sanlock's lockspace", "info");
+    if (place === undefined) await engine.join(directory.lockspace, id, timing.ioTimeoutS);
+    // An earlier virtxd may have begun to join.
+    while ((place = await engine.place())?.phase === "joining" && !this.#isDisposed) await delay(500);
+    if (place?.phase !== "joined") {
+      throw new VirtxError("unavailable", "sanlock has left the lockspace; its log may tell why");
+    }
+    await Deno.writeTextFile(memory, storage.id ?? "", { mode: 0o600 });
+    log.info("in sanlock's lockspace", { id, ...timing });
+    this.#o.joined(id);
+    return { engine, id, timing };
+  }
+
+  /**
+   * Guests have outlived sanlock if it was killed on a host without a watchdog. A join would tell the other
+   * hosts at once that these guests have ended.
+   */
+  #requireNoGuests(): void {
+    const guests = this.#o.guests();
+    if (guests.length === 0) return;
+    const why = `guests run without their leases, which sanlock has lost: ${guests.join(", ")}; stop them`;
+    throw new VirtxError("unavailable", why);
+  }
+
+  /** Creates the lockspace if there has never been one, and makes sure that this host has its timing. */
+  async #prepare(engine: LeaseEngine): Promise<LeaseTiming> {
+    const { directory, setup, storage, memory, ioTimeoutS } = this.#o;
+    const fireTimeoutS = await engine.hasFireTimeout() ? await setup.fireTimeoutS() : DEFAULT_FIRE_TIMEOUT_S;
+    const own = { ioTimeoutS, fireTimeoutS };
+    await directory.sweep();
+    // A new lockspace would show all leases as free, while other hosts may still renew the old one.
+    const wasThere = await readIfAny(memory) === (storage.id ?? "");
+    if (!wasThere && !await directory.hasLockspace()) await directory.makeLockspace(engine, own);
+    if (!await directory.hasLockspace()) {
+      throw new VirtxError(
+        "storage",
+        `the lockspace "${directory.lockspace}" is gone; if no guest has leases any more, remove its ` +
+          `directory, and ${memory} on one host`,
+      );
+    }
+    const timing = await directory.timing(own);
+    if (timing.fireTimeoutS === fireTimeoutS) return timing;
+    throw new VirtxError(
+      "unavailable",
+      `sanlock's watchdog_fire_timeout is ${fireTimeoutS} s here and ${timing.fireTimeoutS} s in the cluster, ` +
+        "so one host could take a lease too early; set it in /etc/sanlock/sanlock.conf (sanlock 3.9 or later)",
+    );
+  }
+
+  #report(fault: string | undefined, level: "info" | "warn" = "warn"): void {
+    const { health, log } = this.#o;
+    const isNew = fault !== this.#fault;
+    this.#fault = fault;
+    if (fault === undefined) return void health.clear(CAUSE);
+    health.report(CAUSE, { reason: `no guest can start under leases: ${fault}`, blocking: false });
+    if (isNew) log[level]("leases cannot be used now", { reason: fault });
+  }
+}

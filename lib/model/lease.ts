@@ -1,0 +1,75 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import { SHARED_ROOT } from "./paths.ts";
+
+/** The name of sanlock's lockspace, which the prototype has chosen (protocol.md §3). */
+export const LOCKSPACE = "__VIRTX__DISKS__";
+/** The directory of the lockspace and of the leases, below the shared storage. */
+export const LOCK_DIRECTORY = "lock";
+/** The highest id of a host in the lockspace. The lowest is 1. */
+export const HOST_ID_MAX = 2000;
+/** How many leases libvirt can give one guest: SANLK_MAX_RESOURCES. */
+export const GUEST_LEASES_MAX = 8;
+
+/** The values of the setting `leases`. */
+export const LEASE_MODES = ["auto", "required", "off"] as const;
+export type LeaseMode = (typeof LEASE_MODES)[number];
+
+/** The file of a lease, below the shared storage. */
+export function leaseName(key: string): string {
+  return `${LOCK_DIRECTORY}/${key}/${key}`;
+}
+
+/** The path of a lease in a definition. */
+export function leasePath(key: string): string {
+  return `${SHARED_ROOT}/${leaseName(key)}`;
+}
+
+/** The times of sanlock, in seconds. All hosts of a cluster have the same. */
+export interface LeaseTiming {
+  /** How long one access to the storage may take: sanlock's io_timeout. */
+  readonly ioTimeoutS: number;
+  /** How long the watchdog takes to reset a host: sanlock's watchdog_fire_timeout. */
+  readonly fireTimeoutS: number;
+}
+
+/**
+ * How many seconds after the last renewal of a host the others can take its leases (sanlock's timeouts.h).
+ */
+export function deadAfterS({ ioTimeoutS, fireTimeoutS }: LeaseTiming): number {
+  return 8 * ioTimeoutS + fireTimeoutS;
+}
+
+/**
+ * The states of a host in the lockspace. `live`: it renews its leases. `failing`: it has stopped, and its
+ * guests may still run. `dead`: it stopped so long ago that sanlock or the watchdog has ended them. `left`:
+ * it has left the lockspace. `unknown`: the host that tells has not watched it for long enough.
+ */
+const LEASE_HOST_STATES = ["live", "failing", "dead", "left", "unknown"] as const;
+export type LeaseHostState = (typeof LEASE_HOST_STATES)[number];
+
+/** A host in the lockspace. */
+export interface LeaseHost {
+  /** 1 to {@link HOST_ID_MAX}. */
+  readonly id: number;
+  /** How often it has joined the lockspace. */
+  readonly generation: number;
+  readonly state: LeaseHostState;
+  /** Undefined if no host has stored the id as its own. */
+  readonly uuid: string | undefined;
+}
+
+/** Whether a host may still use what its leases guard, so that nobody else can take them. */
+export function mayHold({ state }: Pick<LeaseHost, "state">): boolean {
+  return state !== "dead" && state !== "left";
+}
+
+/** A lease on the shared storage. */
+export interface Lease {
+  readonly key: string;
+  /** The VM for which it was made. Undefined if it names none. */
+  readonly vm: string | undefined;
+  /** The host that has taken it and not released it. If that has joined again since, its state is `left`. */
+  readonly holder: LeaseHost | undefined;
+  /** Why it cannot be read. Then nothing else is known of it. */
+  readonly flaw?: string;
+}

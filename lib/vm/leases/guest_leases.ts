@@ -1,0 +1,187 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import { logFailure } from "../../diagnostics/defect.ts";
+import type { Logger } from "../../diagnostics/log.ts";
+import { leasesIn, withLeases } from "../../domain_xml/leases.ts";
+import { libvirtName } from "../../domain_xml/libvirt_name.ts";
+import type { DefinedDomain } from "../../host/monitor.ts";
+import type { Hypervisor } from "../../libvirt/hypervisor.ts";
+import { VirtxError } from "../../model/error.ts";
+import { LOCKSPACE } from "../../model/lease.ts";
+import { vmLeaseKey } from "../../model/lease_key.ts";
+import { onStorage } from "../../posix/storage_error.ts";
+import type { FaultHook } from "../../std/fault.ts";
+import type { Storage } from "../../storage/storage.ts";
+import type { LocalVms } from "../local/local_vms.ts";
+import { type OperationControl, unlessCancelled } from "../operations/operation_handle.ts";
+import { endUnusedLeases } from "./ended_leases.ts";
+import { planLeases } from "./lease_plan.ts";
+
+/** What libvirt says if sanlock refuses a lease, and if the host is not in the lockspace. */
+const REFUSED = /Failed to acquire lock/, OUTSIDE = /no space left on device/i;
+
+/** Dependencies of {@link GuestLeases}. */
+export interface GuestLeasesOptions {
+  readonly hypervisor: Pick<
+    Hypervisor,
+    "definitionWithSecrets" | "replaceDefinition" | "kept" | "qemuPid" | "destroy"
+  >;
+  readonly storage: Pick<Storage, "leases" | "worldWideName" | "isOnSharedMount">;
+  readonly vms: Pick<LocalVms, "what" | "refresh">;
+  /** See VmWork. */
+  readonly work: { requireOpen(what: string): void; requireStorage(what: string): Promise<void> };
+  readonly log: Logger;
+  /** Fault points: `boot.` and `leases_made`, `leases_defined`, `leases_taken`. */
+  readonly fault?: FaultHook | undefined;
+}
+
+/**
+ * Runs guests under their leases. libvirt takes the leases in a definition before the guest executes,
+ * releases them while it is paused, and hands them over in a live migration. So two hosts cannot both
+ * succeed. This class writes the leases into the definition, names a holder, and checks that libvirt has not
+ * ignored them.
+ */
+export class GuestLeases {
+  readonly #o: GuestLeasesOptions;
+
+  constructor(options: GuestLeasesOptions) {
+    this.#o = options;
+  }
+
+  /**
+   * Starts a guest, under leases if this host uses them. Needs the VM's lock.
+   * @throws VirtxError lease_held, which names the holder; leases_unavailable; what `start` throws
+   */
+  async start(domain: DefinedDomain, start: () => Promise<void>, control?: OperationControl): Promise<void> {
+    const what = this.#o.vms.what(domain.uuid, "start");
+    const keys = await onStorage(`Cannot ${what}`, () => this.#prepare(domain, what, control));
+    await this.#explained(start, keys, domain, what);
+    if (keys.length === 0) return;
+    await this.#o.fault?.("boot.leases_taken");
+    if (!await this.#isSurelyIgnored(domain)) return;
+    await this.#o.hypervisor.destroy(domain.uuid, { graceful: false, name: libvirtName(domain.xml) });
+    throw new VirtxError(
+      "leases_unavailable",
+      `Cannot ${what}: libvirt has ignored its leases, so the guest was ended at once; restart libvirt, ` +
+        "so that it reads lock_manager in /etc/libvirt/qemu.conf",
+    );
+  }
+
+  /**
+   * Resumes a paused guest, which takes its leases again. Needs the VM's lock.
+   * @throws VirtxError as {@link start}
+   */
+  async resume(domain: DefinedDomain, resume: () => Promise<void>): Promise<void> {
+    const { storage: { leases }, vms } = this.#o;
+    const { keys, isGuarded } = leasesIn(domain.xml);
+    const what = vms.what(domain.uuid, "resume");
+    const isLeased = isGuarded && await leases.areUsed();
+    if (isLeased) {
+      await onStorage(`Cannot ${what}`, async () => {
+        await leases.requireReady();
+        const held = await this.heldBy(domain);
+        if (held === "unknown") {
+          const why =
+            "sanlock does not know its QEMU, which would run without leases; kill it and start it again";
+          throw new VirtxError("conflict", why);
+        }
+        await leases.create(keys, domain.uuid);
+        if (held === 0) await leases.requireFree(keys);
+      });
+    }
+    await this.#explained(resume, isLeased ? keys : [], domain, what);
+  }
+
+  /**
+   * Makes sure that no host runs a VM that is off here, as far as its lease tells.
+   * @param what the operation and the VM, for the message
+   * @throws VirtxError lease_held, which names the holder
+   */
+  async requireIdle({ uuid, xml }: DefinedDomain, what: string): Promise<void> {
+    if (!leasesIn(xml).isGuarded) return;
+    await onStorage(`Cannot ${what}`, () => this.#o.storage.leases.requireFree([vmLeaseKey(uuid)]));
+  }
+
+  /**
+   * How many leases the QEMU of a VM holds. `unknown`: libvirt has not told sanlock of it, or sanlock has
+   * been restarted since. Undefined if no QEMU runs.
+   */
+  async heldBy({ uuid, xml }: Pick<DefinedDomain, "uuid" | "xml">): Promise<number | "unknown" | undefined> {
+    const find = () => this.#o.hypervisor.qemuPid(uuid, libvirtName(xml));
+    const pid = find();
+    if (pid === undefined) return undefined;
+    return await this.#o.storage.leases.heldBy(pid) ?? (find() === pid ? "unknown" : undefined);
+  }
+
+  /** Returns the keys of the leases that libvirt must take; none if the guest starts without. */
+  async #prepare({ uuid, xml }: DefinedDomain, what: string, control?: OperationControl) {
+    const { hypervisor, storage, work, log, fault } = this.#o;
+    const { leases } = storage;
+    const isUsed = await leases.areUsed();
+    if (!isUsed && !leasesIn(xml).isGuarded) return [];
+    const before = await hypervisor.definitionWithSecrets(uuid);
+    const present = leasesIn(before);
+    const isOff = leases.mode === "off";
+    const plan = isOff ? { keys: [], unleased: [] } : planLeases(uuid, before, storage);
+    // libvirt restores a saved memory with the leases that the guest had then.
+    const isSaved = plan.keys.join() !== present.keys.join() && (await hypervisor.kept(uuid)).managedSave;
+    const keys = isSaved ? present.keys : plan.keys;
+    if (isOff) await leases.requireFree(present.keys);
+    else if (keys.length > 0) {
+      await work.requireStorage("take its leases");
+      await leases.requireReady(() => {
+        control?.follow(() => ({ total: 0, done: 0, rate: 0, timeleft: 0, waitsfor: "sanlock's lockspace" }));
+        work.requireOpen(what);
+        unlessCancelled(control, "waiting for sanlock");
+      });
+      await leases.create(keys, uuid);
+      await fault?.("boot.leases_made");
+      await leases.requireFree(keys);
+    }
+    if (keys.join() !== present.keys.join()) await this.#define(uuid, before, keys);
+    if (plan.unleased.length > 0) {
+      const warning = `libvirt takes at most 8 leases, so only records guard ${plan.unleased.join(", ")}`;
+      control?.warn(warning);
+      log.warn(warning, { vm: uuid });
+    }
+    return isOff ? [] : keys;
+  }
+
+  async #define(uuid: string, before: string, keys: readonly string[]): Promise<void> {
+    const { hypervisor, vms, log, fault } = this.#o;
+    if (await hypervisor.replaceDefinition(uuid, before, withLeases(before, keys)) === undefined) {
+      throw new VirtxError("conflict", "other tools have changed its definition meanwhile; try again");
+    }
+    await fault?.("boot.leases_defined");
+    await vms.refresh(uuid);
+    log.info(keys.length === 0 ? "VM has no leases any more" : "VM has got its leases", { vm: uuid });
+    await endUnusedLeases(this.#o, uuid, leasesIn(before).keys.filter((key) => !keys.includes(key)));
+  }
+
+  /** A guest is not ended only because sanlock is slow to answer. */
+  async #isSurelyIgnored(domain: DefinedDomain): Promise<boolean> {
+    try {
+      return await this.heldBy(domain) === "unknown";
+    } catch (error) {
+      logFailure(this.#o.log, "warn", "cannot check the leases of a guest", error, { vm: domain.uuid });
+      return false;
+    }
+  }
+
+  /** Replaces the numbers by which libvirt reports a refused lease. */
+  async #explained(run: () => Promise<void>, keys: readonly string[], { xml }: DefinedDomain, what: string) {
+    try {
+      await run();
+    } catch (error) {
+      if (!(error instanceof VirtxError)) throw error;
+      if (keys.length > 0 && REFUSED.test(error.message)) {
+        await onStorage(`Cannot ${what}`, () => this.#o.storage.leases.requireFree(keys));
+      }
+      if (keys.length > 0 || leasesIn(xml).keys.length === 0 || !OUTSIDE.test(error.message)) throw error;
+      throw VirtxError.wrap(
+        error,
+        `The VM has a lease in sanlock's lockspace "${LOCKSPACE}", which this host has not joined. Run virtxd ` +
+          "here with --leases auto, or start the VM on a host that has joined. libvirt says",
+      );
+    }
+  }
+}

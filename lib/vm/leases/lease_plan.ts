@@ -1,0 +1,54 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import { leasesIn } from "../../domain_xml/leases.ts";
+import { showDomain } from "../../domain_xml/show.ts";
+import { DiskManagement } from "../../model/enums.ts";
+import { GUEST_LEASES_MAX } from "../../model/lease.ts";
+import { isLeaseKey, leaseKey, lunLeaseKey, vmLeaseKey } from "../../model/lease_key.ts";
+import { IMAGES_ROOT, isBelow } from "../../model/paths.ts";
+import { allDisks } from "../../model/vm.ts";
+import type { Storage } from "../../storage/storage.ts";
+import { disksOf } from "../ownership/registered_disks.ts";
+
+/** The leases with which a guest is to start. */
+export interface LeasePlan {
+  /** The VM's own first, and the others sorted. So of two guests that start together, one gets all. */
+  readonly keys: readonly string[];
+  /** The LUNs for whose leases libvirt has no room. Only the records keep other VMs from them. */
+  readonly unleased: readonly string[];
+}
+
+/**
+ * Chooses the leases of a VM: its own, one for each LUN that only it may write to, and one for each managed
+ * disk. If there are too many, LUNs come before files, which QEMU locks. A VM whose disks no other host
+ * reaches gets none, because sanlock would end it with the shared storage, which it does not need.
+ */
+export function planLeases(
+  uuid: string,
+  xml: string,
+  storage: Pick<Storage, "worldWideName" | "isOnSharedMount">,
+): LeasePlan {
+  const present = leasesIn(xml);
+  const written = disksOf(xml) ?? [];
+  const disks = allDisks(showDomain(uuid, xml).def).filter(({ path }) => path !== "");
+  const luns = new Map(written.flatMap((path) => {
+    const name = storage.worldWideName(path);
+    return name === undefined ? [] : [[lunLeaseKey(name), path] as const];
+  }));
+  // The prototype also leases a managed disk that is only read.
+  const managed = disks.flatMap(({ path, man }) => {
+    const key = (man === DiskManagement.managed && leaseKey(path)) || "";
+    return isLeaseKey(key) && (written.includes(path) || present.keys.includes(key)) ? [key] : [];
+  });
+  const isShared = (path: string) =>
+    !path.startsWith("/") || isBelow(path, IMAGES_ROOT) || storage.isOnSharedMount(path) ||
+    storage.worldWideName(path) !== undefined;
+  const room = GUEST_LEASES_MAX - present.foreign;
+  if (room < 1 || (disks.length > 0 && managed.length === 0 && !disks.some(({ path }) => isShared(path)))) {
+    return { keys: [], unleased: [...luns.values()] };
+  }
+  const taken = [...new Set([...luns.keys(), ...managed])].slice(0, room - 1).sort();
+  return {
+    keys: [vmLeaseKey(uuid), ...taken],
+    unleased: [...luns].flatMap(([key, path]) => taken.includes(key) ? [] : [path]),
+  };
+}

@@ -1,0 +1,32 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import type { Logger } from "../../diagnostics/log.ts";
+import { isGuarded } from "../../domain_xml/leases.ts";
+import { vmLeaseKey } from "../../model/lease_key.ts";
+import { onStorage } from "../../posix/storage_error.ts";
+import type { Storage } from "../../storage/storage.ts";
+
+/**
+ * Holds the lease of a VM while this host takes it over, whatever the administrator believes. A holder that
+ * is dead proves that its guest has ended. A free lease proves nothing: the guest may be paused, or its
+ * libvirt may ignore leases.
+ *
+ * @param xml the definition in the registry. It may lack a lease that the VM has got at its last start
+ * @throws VirtxError lease_held, which names the holder; leases_unavailable; storage
+ */
+export async function holdForTakeOver(
+  { storage: { leases }, log }: { readonly storage: Pick<Storage, "leases">; readonly log: Logger },
+  vm: string,
+  xml: string,
+): Promise<AsyncDisposable> {
+  return await onStorage("it may be running", async () => {
+    const key = vmLeaseKey(vm);
+    const before = await leases.holder(key);
+    if (before === undefined && !isGuarded(xml)) return new AsyncDisposableStack();
+    const held = await leases.hold([key]);
+    if (before?.state === "dead" || before?.state === "left") {
+      const { uuid: host = "", id, generation, state } = before;
+      log.info("the lease proves that the guest has ended", { vm, host, id, generation, state });
+    }
+    return held;
+  });
+}
