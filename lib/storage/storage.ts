@@ -2,6 +2,7 @@
 import { dirname, resolve } from "node:path/posix";
 import { DiskProvisioning, enumName } from "../model/enums.ts";
 import { VirtxError } from "../model/error.ts";
+import { errnoCode } from "../posix/errno.ts";
 import { type Clock, systemClock } from "../std/clock.ts";
 import { forEachConcurrently } from "../std/concurrently.ts";
 import { type FaultHook, noFault } from "../std/fault.ts";
@@ -362,7 +363,10 @@ export class Storage {
     return await onStorage(`Cannot read the header of "${path}"`, async () => {
       const file = await this.#files.realPath(this.#at(path)); // other tools may name a symbolic link
       if (file === undefined || !(await this.#files.lstat(file))?.isFile) return undefined;
-      const start = await this.#files.readStart(file, QCOW2_START_BYTES);
+      const start = await this.#files.readStart(file, QCOW2_START_BYTES).catch((error) => {
+        if (errnoCode(error) !== "ENOENT") throw error; // its VM may just have been deleted
+      });
+      if (start === undefined) return undefined;
       const name = backingName(start);
       return name === undefined
         ? undefined

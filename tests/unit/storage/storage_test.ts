@@ -431,6 +431,18 @@ Deno.test("files are compared whatever names other tools and images have for the
   assert.deepEqual(same.map(({ other }) => other).toSorted(), names.toSorted());
 });
 
+Deno.test("an image that is deleted just before its header is read has no backing file", async () => {
+  await using shared = await SharedStorage.create();
+  await Deno.writeTextFile(shared.at("/vms/ds/a.qcow2"), "content");
+  const { tree } = shared;
+  const { readStart } = tree.files;
+  tree.files.readStart = async (path, bytes) => {
+    await Deno.remove(path);
+    return await readStart.call(tree.files, path, bytes);
+  };
+  assert.equal(await shared.storage({ tree }).backingFile("/vms/ds/a.qcow2"), undefined);
+});
+
 Deno.test("shared file systems that hang delay nothing that is about files on others", async () => {
   await using shared = await SharedStorage.create();
   const hung = shared.at("/vms/ds/hung");
