@@ -358,7 +358,7 @@ export class Cluster implements Disposable {
 
   /**
    * Requests the latest state of a host, so that its last changes are visible here at once. Never fails, and
-   * takes 2 seconds at most. Changes that cannot be requested, such as those of the prototype, arrive by
+   * takes 8 seconds at most. Changes that cannot be requested, such as those of the prototype, arrive by
    * gossip.
    */
   async catchUp(uuid: string): Promise<void> {

@@ -64,7 +64,10 @@ export class Routing {
     const next = answer.headers.get(HEADERS.host) ?? await find();
     if (next === host) return toResponse(answer);
     if (this.#isHere(next)) return await this.#hasCome(host, find) ? await here() : toResponse(answer);
-    return toResponse(await there(next));
+    const second = await there(next);
+    // A client that is told of the move must not find the VM at its old host in this host's lists.
+    if (second.status < 300) await Promise.all([host, next].map((uuid) => this.#forwarder.seeChangeAt(uuid)));
+    return toResponse(second);
   }
 
   /**

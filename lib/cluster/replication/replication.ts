@@ -14,8 +14,11 @@ import { StatePuller } from "./state_puller.ts";
 import type { PeerRequests } from "./peer_requests.ts";
 import { AntiEntropy } from "./anti_entropy.ts";
 
-/** The longest time that {@link Replication.catchUp} takes. */
-const CATCH_UP_MS = 2_000;
+/**
+ * The longest time that {@link Replication.catchUp} takes. It must be enough for a busy host: after it, a
+ * client is told of its change although it may not be able to read it here.
+ */
+const CATCH_UP_MS = 8_000;
 
 /** Dependencies of {@link Replication}. */
 export interface ReplicationOptions {
@@ -98,7 +101,7 @@ export class Replication implements Disposable {
     return this.#source.states(wants);
   }
 
-  /** Requests the latest state of a peer. Resolves when it is there, or after 2 seconds. Never fails. */
+  /** Requests the latest state of a peer. Resolves when it is there, or after 8 seconds. Never fails. */
   async catchUp(peer: Peer): Promise<void> {
     const { promise: late, resolve } = Promise.withResolvers<void>();
     using _timer = this.#o.timers.after(CATCH_UP_MS, resolve);

@@ -35,8 +35,6 @@ export interface MigrationSettlerOptions {
   readonly fault?: FaultHook | undefined;
 }
 
-/** How long to wait until the target shows the VM. */
-const ARRIVAL_TIMEOUT_MS = 2_000;
 /** How long another host may take to answer a question about a VM. */
 const PEER_TIMEOUT_MS = 5_000;
 
@@ -131,7 +129,7 @@ export class MigrationSettler {
   async #seeArrival(vm: string, target: string): Promise<void> {
     const { peers, log } = this.#o;
     try {
-      await peers.seeArrival(target, vm, AbortSignal.timeout(ARRIVAL_TIMEOUT_MS));
+      await peers.seeArrival(target, vm, AbortSignal.timeout(PEER_TIMEOUT_MS));
     } catch (error) {
       logFailure(log, "debug", "the target of a migration does not tell yet", error, { vm });
     }

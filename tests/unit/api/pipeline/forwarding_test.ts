@@ -381,6 +381,17 @@ Deno.test("a VM that has just moved is found where it is: once more, and no furt
   assert.deepEqual([asked(a), asked(b), asked(c)], [1, 1, 1]);
 });
 
+Deno.test("a host that has read a VM at its new host lists it there, although no gossip has arrived", async () => {
+  await using cluster = await ApiCluster.start(3);
+  const [a, b, c] = [cluster.host(0), cluster.host(1), cluster.host(2)];
+  const uuid = await createOn(cluster, c, c);
+  a.inventory.replaceVmsOf(c.uuid, []);
+  a.inventory.putVm(vmInfo({ uuid, host: b.uuid, runstate: Runstate.migrating }));
+  const read = await a.send("GET", `/vms/${uuid}`);
+  assert.equal(read.status, 200, await read.text());
+  assert.deepEqual(Array.from(a.inventory.claimsTo(uuid), ({ host }) => host), [c.uuid]);
+});
+
 Deno.test("a VM that has moved while a request waited for it is asked for where it is, of whichever host", async () => {
   await using cluster = await ApiCluster.start(3);
   const [a, b, c] = [cluster.host(0), cluster.host(1), cluster.host(2)];
