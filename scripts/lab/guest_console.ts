@@ -27,7 +27,13 @@ export class GuestConsole implements AsyncDisposable {
   static async open(host: LabHost, domain: string): Promise<GuestConsole> {
     const device = (await host.exec(["virsh", "ttyconsole", domain])).trim();
     // A process on the host reads it, so that it cannot become the controlling terminal of this process.
-    return new GuestConsole(host, device, await HostProcess.spawn(host, ["cat", device]));
+    await using opening = new AsyncDisposableStack();
+    const script = 'exec <"$0" && echo open && exec cat';
+    const reader = await HostProcess.spawn(host, ["sh", "-c", script, device]);
+    const terminal = opening.use(new GuestConsole(host, device, reader));
+    await terminal.expect(/^open\n/); // else the answer to the first line could be lost
+    opening.move();
+    return terminal;
   }
 
   /** All output so far. */

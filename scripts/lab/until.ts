@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { delay } from "../../lib/std/delay.ts";
+import { settlesWithin } from "../../lib/std/timeout.ts";
 
 /**
  * The shortest and the longest pause between two attempts. In between, a pause is a twentieth of the time
@@ -33,9 +34,23 @@ export async function until<T>(
     if (answer !== undefined) return answer;
     const now = performance.now();
     const passedMs = now - began;
-    if (passedMs > timeoutMs) throw new Error(`Waited ${timeoutMs / 1000} s in vain for ${what}`);
+    if (passedMs > timeoutMs) throw timedOut(what, timeoutMs);
     await delay(intervalMs ?? pauseAfter(passedMs, now - asked));
   }
+}
+
+/**
+ * Waits for a promise with a time limit. It fails like {@link until}, so that the test is run again on an
+ * idle machine, see scripts/test.ts.
+ * @param what is waited for, for the error message
+ */
+export async function within<T>(timeoutMs: number, what: string, work: Promise<T>): Promise<T> {
+  if (!await settlesWithin(timeoutMs, work)) throw timedOut(what, timeoutMs);
+  return await work;
+}
+
+function timedOut(what: string, timeoutMs: number): Error {
+  return new Error(`Waited ${timeoutMs / 1000} s in vain for ${what}`);
 }
 
 function pauseAfter(passedMs: number, tookMs: number): number {

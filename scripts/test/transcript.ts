@@ -69,13 +69,14 @@ function shortened(lines: readonly string[], room: number): readonly string[] {
 /** Why a test or a step failed. */
 const REASON = /^error: (?!Test failed$)(.*)$/gm;
 
-/**
- * Returns whether a run of `deno test` failed only because something took too long: see `until` of the lab.
- */
+/** The errors of `until` and `within` in scripts/lab/until.ts, and of a program that `run` had to end. */
+const TIMED_OUT = /^(?:Error: )?Waited [\d.]+ s in vain for |^CommandError: .*: not done after [\d.]+ s$/;
+
+/** Returns whether a run of `deno test` failed only because something took too long. */
 export function onlyWaited(transcript: string): boolean {
   const reasons = [...stripVTControlCharacters(transcript).matchAll(REASON)];
   return reasons.length > 0 &&
-    reasons.every(([, reason = ""]) => /^(?:Error: )?Waited [\d.]+ s in vain for /.test(reason));
+    reasons.every(([, reason = ""]) => TIMED_OUT.test(reason));
 }
 
 /** Returns a whole stream as text, and also copies it to `to` if that is given. */

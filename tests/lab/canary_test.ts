@@ -5,6 +5,7 @@ import { joinCommand } from "../../scripts/lab/bare_host.ts";
 import type { LabHost } from "../../scripts/lab/host.ts";
 import { HostProcess } from "../../scripts/lab/host_process.ts";
 import { until } from "../../scripts/lab/until.ts";
+import { dependentSteps } from "../support/dependent_steps.ts";
 import type { OpenApiDocument } from "../support/openapi_arbitrary.ts";
 import { Canaries, ProcessWatch } from "./support/canaries.ts";
 import { Eavesdropper } from "./support/eavesdropper.ts";
@@ -83,6 +84,7 @@ async function answersTo(
 }
 
 Deno.test("after typical use, no secret is anywhere but in its place", async (t) => {
+  const step = dependentSteps(t);
   await using lab = await TestLab.up({ hosts: 2, bare: true });
   const [first, second] = [lab.host(1), lab.host(2)];
   const hosts = [first, second];
@@ -95,7 +97,7 @@ Deno.test("after typical use, no secret is anywhere but in its place", async (t)
   const sent = () => outside.flatMap(({ packets }) => packets);
   const processes = await Promise.all(hosts.map(async (host) => watches.use(await ProcessWatch.start(host))));
 
-  await t.step("a cluster is made, and used with all kinds of secrets", async () => {
+  await step("a cluster is made, and used with all kinds of secrets", async () => {
     const invitation = joinCommand(await must(first, ["virtxd", "init", "--force"]));
     canaries.add("a join token", invitation[2] ?? "", /^virt2 command line of .* join /);
     await must(second, [...invitation, "--force"]);
@@ -139,7 +141,7 @@ Deno.test("after typical use, no secret is anywhere but in its place", async (t)
   canaries.add("a password of a screen", screen, /^virt1 (\/etc|\/run)\/libvirt\/qemu\/desk\.xml$/);
   canaries.add("the passphrase of a backup", passphrase);
 
-  await t.step("people log in, and start, change and look at VMs", async () => {
+  await step("people log in, and start, change and look at VMs", async () => {
     const [, fingerprint = ""] = /--fingerprint (\S+)/.exec(hint) ?? [];
     const virtx = ["env", "VIRTX_CONFIG=/home/ada/config.toml", "virtx"];
     await must(second, [...virtx, "login", "virt1", "--fingerprint", fingerprint], admin);
@@ -179,16 +181,16 @@ Deno.test("after typical use, no secret is anywhere but in its place", async (t)
       ...canaries.inText("gossip", gossip.heard),
     ].sort();
   };
-  await t.step("none of them is where it does not belong", async () => {
+  await step("none of them is where it does not belong", async () => {
     assert.match(gossip.heard, /^V[EI] /m, "the changes were heard");
     assert.deepEqual(await search(), []);
   });
-  await t.step("nothing was sent to anybody but the hosts of the cluster", async () => {
+  await step("nothing was sent to anybody but the hosts of the cluster", async () => {
     assert.deepEqual(sent(), []);
     await second.run(["curl", "--silent", "--max-time", "1", "http://192.0.2.1"]);
     await until("a packet to be seen", () => sent().join().includes("192.0.2.1") || undefined, TIMEOUT_MS);
   });
-  await t.step("one that is put into a wrong place is found there", async () => {
+  await step("one that is put into a wrong place is found there", async () => {
     await must(second, ["tee", "/var/log/other.log"], `token=${viewer}`);
     await using _process = await HostProcess.spawn(first, ["sleep", "600"], { env: { PASS: passphrase } });
     const shown = "the passphrase of a backup in virt1 environment of sleep 600";

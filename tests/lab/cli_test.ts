@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { GuestConsole } from "../../scripts/lab/guest_console.ts";
 import { until } from "../../scripts/lab/until.ts";
+import { dependentSteps } from "../support/dependent_steps.ts";
 import { CliHost, DESK } from "./support/cli_host.ts";
 import { LabCluster } from "./support/lab_cluster.ts";
 import { LabTerminal } from "./support/lab_terminal.ts";
@@ -44,16 +45,17 @@ async function enter(terminal: LabTerminal, line: string, pattern: RegExp) {
 }
 
 Deno.test("the command line shows a cluster to a person", async (t) => {
+  const step = dependentSteps(t);
   await using lab = await TestLab.up({ hosts: 2, certified: false }); // --server is used without a token
   await using cluster = await LabCluster.start(lab);
   const desk = await CliHost.set(cluster);
   const web1 = await desk.createGuest("web1");
 
-  await t.step("a newcomer creates, starts, watches, migrates and deletes a VM", async () => {
+  await step("a newcomer creates, starts, watches, migrates and deletes a VM", async () => {
     await using terminal = await openTerminal(desk);
-    const step = (line: string, pattern: RegExp) => enter(terminal, line, pattern);
+    const does = (line: string, pattern: RegExp) => enter(terminal, line, pattern);
     const create = "virtx vm create --name web2 --memory 256MiB --disk size=64MiB --net bridge=br0";
-    const [help] = await step("virtx --help | head -n 24", /FIRST STEPS[^]*\[0\] \$ $/m);
+    const [help] = await does("virtx --help | head -n 24", /FIRST STEPS[^]*\[0\] \$ $/m);
     for (
       const line of [
         create,
@@ -66,9 +68,9 @@ Deno.test("the command line shows a cluster to a person", async (t) => {
       assert.ok(help.includes(line), line);
     }
     // The processor is one that the lab's hosts can emulate.
-    await step(`${create} --cpu-model maximum`, /^web2: created, [0-9a-f-]{36}$/m);
-    await step("virtx vm start web2", /^web2: started$/m);
-    await step("virtx vm watch", /web2 +running +virt1[^]*Ctrl-C stops\./);
+    await does(`${create} --cpu-model maximum`, /^web2: created, [0-9a-f-]{36}$/m);
+    await does("virtx vm start web2", /^web2: started$/m);
+    await does("virtx vm watch", /web2 +running +virt1[^]*Ctrl-C stops\./);
     await desk.must("virtx vm pause web2");
     await seen(terminal, "vm watch", /web2 +paused/);
     await desk.must("virtx vm resume web2");
@@ -76,25 +78,25 @@ Deno.test("the command line shows a cluster to a person", async (t) => {
     assert.equal((await behind(terminal, "vm watch")).match(/^NAME /gm)?.length, 1, "drawn in place");
     await terminal.press("C-c");
     await seen(terminal, "vm watch", /^\[0\] \$ $/m);
-    const [migrated] = await step(
+    const [migrated] = await does(
       "virtx vm migrate web2 --host virt2",
       /^web2: migrated from virt1 to virt2$[^]*\$ $/m,
     );
     assert.ok(!migrated.includes("Migrating"), "what was shown of the way is gone");
-    await step("virtx vm stop web2 --force", /^web2: stopped$/m);
-    await step(
+    await does("virtx vm stop web2 --force", /^web2: stopped$/m);
+    await does(
       "virtx vm delete web2 --storage",
       / \/vms\/ds\/.*\nDelete web2 and its disks, which can be restored for 1d\? \[y\/N\]/m,
     );
     await terminal.line("n");
     await seen(terminal, "--storage", /^\[1\] \$ $/m);
-    await step("virtx vm delete web2 -s", /\[y\/N\]/);
+    await does("virtx vm delete web2 -s", /\[y\/N\]/);
     await terminal.line("y");
     await seen(terminal, "web2 -s", /^web2: deleted; its disks can be restored until \d{4}-/m);
     assert.equal((await desk.sh("virtx vm get web2")).code, 4);
   });
 
-  await t.step("a migration shows how far it is; Ctrl-C asks, and can leave or cancel it", async () => {
+  await step("a migration shows how far it is; Ctrl-C asks, and can leave or cancel it", async () => {
     await desk.boot(web1);
     // A guest that writes faster than its memory is sent does not arrive before its migration is cancelled.
     await using guest = await GuestConsole.open(desk.host, web1);
@@ -123,7 +125,7 @@ Deno.test("the command line shows a cluster to a person", async (t) => {
     await guest.expect(/guest dirty: off/, PATIENCE_MS);
   });
 
-  await t.step(
+  await step(
     "Ctrl-C of a command over several VMs begins with no more of them, and sums up the truth",
     async () => {
       // Guests without a system, which do not listen to the power button.
@@ -160,7 +162,7 @@ Deno.test("the command line shows a cluster to a person", async (t) => {
     },
   );
 
-  await t.step("a narrow terminal gets tables that fit", async () => {
+  await step("a narrow terminal gets tables that fit", async () => {
     const columns = 40;
     await using terminal = await openTerminal(desk, { columns, rows: 24 });
     for (const list of ["vm list", "host list", "operation list", "host top --once"]) {
@@ -169,7 +171,7 @@ Deno.test("the command line shows a cluster to a person", async (t) => {
     }
   });
 
-  await t.step("colours are for terminals alone, and never with NO_COLOR", async () => {
+  await step("colours are for terminals alone, and never with NO_COLOR", async () => {
     // script(1) is a terminal that hands on what is written to it.
     const isPainted = async (line: string) => {
       const { code, stdout } = await desk.sh(`export TERM=screen; ${line}`);
@@ -183,7 +185,7 @@ Deno.test("the command line shows a cluster to a person", async (t) => {
     assert.ok(!await isPainted("virtx vm list"));
   });
 
-  await t.step("a pipe gets lines, and may end early", async () => {
+  await step("a pipe gets lines, and may end early", async () => {
     const { code, stdout, stderr } = await desk.sh(
       "set -o pipefail\nvirtx vm list | cat; virtx vm list | head -n 1 > /dev/null",
     );
@@ -196,7 +198,7 @@ Deno.test("the command line shows a cluster to a person", async (t) => {
     );
   });
 
-  await t.step("names are completed at the Tab key, also while the cluster is away", async () => {
+  await step("names are completed at the Tab key, also while the cluster is away", async () => {
     await using terminal = await openTerminal(desk);
     await terminal.line("bash --norc");
     await terminal.line("PS1='bash$ '; source <(virtx completion bash); clear");
@@ -215,7 +217,7 @@ Deno.test("the command line shows a cluster to a person", async (t) => {
     assert.ok(Number(minutes) * 60 + Number(seconds) < 25, "it does not wait for whom it cannot reach");
   });
 
-  await t.step("guests and those who name VMs cannot write to the terminal", async () => {
+  await step("guests and those who name VMs cannot write to the terminal", async () => {
     // Past the API, which takes no such name: as somebody with access to libvirt could do it.
     const xml = await desk.must(`virsh dumpxml --inactive ${web1}`);
     assert.match(xml, /<title>web1<\/title>/);
@@ -233,7 +235,7 @@ Deno.test("the command line shows a cluster to a person", async (t) => {
     assert.ok(!/[\x80-\x9f\u202e]/.test(json));
   });
 
-  await t.step("when the server dies, the next one is asked, and what is followed goes on", async () => {
+  await step("when the server dies, the next one is asked, and what is followed goes on", async () => {
     await using terminal = await openTerminal(desk);
     await enter(terminal, "virtx --server virt2,virt1 vm watch", /running +virt1[^]*Ctrl-C stops\./);
     await cluster.killDaemon(2);
@@ -248,7 +250,7 @@ Deno.test("the command line shows a cluster to a person", async (t) => {
     );
   });
 
-  await t.step("waiting for an operation continues while the host that carries it out is away", async () => {
+  await step("waiting for an operation continues while the host that carries it out is away", async () => {
     await cluster.startDaemon(2);
     await cluster.complete();
     await desk.must(`virtx vm resume ${web1}`);

@@ -9,6 +9,7 @@ import { powerFailure } from "../../scripts/lab/faults/power.ts";
 import { freeze, kill } from "../../scripts/lab/faults/processes.ts";
 import { aliveMembers } from "../../scripts/lab/services.ts";
 import { until } from "../../scripts/lab/until.ts";
+import { dependentSteps } from "../support/dependent_steps.ts";
 import { disk, SMALL_VMDEF } from "../support/vmdef_examples.ts";
 import { CliHost } from "./support/cli_host.ts";
 import { DEAD_PROXIES } from "./support/dead_proxies.ts";
@@ -91,14 +92,15 @@ async function serfHealed(cluster: LabCluster): Promise<void> {
 }
 
 Deno.test("hosts tell what is: what they have answered, and nothing that they do not know yet", async (t) => {
+  const step = dependentSteps(t);
   await using lab = await TestLab.up({ hosts: 2, certified: false }); // one step asks by plain HTTP
   await using cluster = await LabCluster.start(lab, { env: DEAD_PROXIES });
-  await t.step(
+  await step(
     "a host shows what it has answered, without asking another one",
     (t) => showsWhatItAnswers(t, cluster),
   );
   await cluster.settled();
-  await t.step(
+  await step(
     "a host that has just started does not take a VM for gone that it does not know yet",
     (t) => waitsForOthers(t, cluster),
   );
@@ -106,8 +108,9 @@ Deno.test("hosts tell what is: what they have answered, and nothing that they do
 
 /** What was answered by a host is what that host shows. */
 async function showsWhatItAnswers(t: Deno.TestContext, cluster: LabCluster): Promise<void> {
+  const step = dependentSteps(t);
   const vms: string[] = [];
-  await t.step("created on another", async () => {
+  await step("created on another", async () => {
     for (let round = 0; round < 25; round++) {
       const uuid = await create(cluster, `web${round}`, 1, 2);
       vms.push(uuid);
@@ -116,7 +119,7 @@ async function showsWhatItAnswers(t: Deno.TestContext, cluster: LabCluster): Pro
     }
   });
   const [first = ""] = vms;
-  await t.step("another state", async () => {
+  await step("another state", async () => {
     const steps: [string, string, unknown, Runstate][] = [
       ["POST", "boot", undefined, Runstate.running],
       ["POST", "pause", undefined, Runstate.paused],
@@ -130,7 +133,7 @@ async function showsWhatItAnswers(t: Deno.TestContext, cluster: LabCluster): Pro
     await rename(cluster, first, "web0", "shop", 2);
     assert.equal((await cluster.vm(2, first))?.name, "shop");
   });
-  await t.step("moved to another host", async () => {
+  await step("moved to another host", async () => {
     for (const [from, to] of [[1, 2], [2, 1]] as const) {
       const { headers } = await cluster.daemon(2).api.request("POST", `/vms/${first}/runstate/migrate`, {
         host: cluster.uuid(to),
@@ -144,7 +147,7 @@ async function showsWhatItAnswers(t: Deno.TestContext, cluster: LabCluster): Pro
       assert.equal((await cluster.vm(2, first))?.host, cluster.uuid(to));
     }
   });
-  await t.step("deleted", async () => {
+  await step("deleted", async () => {
     for (const uuid of vms) {
       await remove(cluster, uuid, 2);
       assert.equal(await cluster.vm(2, uuid), undefined);
@@ -154,6 +157,7 @@ async function showsWhatItAnswers(t: Deno.TestContext, cluster: LabCluster): Pro
 
 /** A host that has just started does not take a VM for gone that it does not know yet. */
 async function waitsForOthers(t: Deno.TestContext, cluster: LabCluster): Promise<void> {
+  const step = dependentSteps(t);
   const desk = await CliHost.set(cluster);
   const vm = await create(cluster, "web", 2);
   const url = cluster.daemon(1).url;
@@ -187,7 +191,7 @@ async function waitsForOthers(t: Deno.TestContext, cluster: LabCluster): Promise
     }
   }
 
-  await t.step("all are there", async () => {
+  await step("all are there", async () => {
     for (let round = 0; round < 3; round++) {
       const statuses = await whileStarting();
       assert.deepEqual([...statuses].filter((status) => ![0, 200, 503].includes(status)), []);
@@ -195,7 +199,7 @@ async function waitsForOthers(t: Deno.TestContext, cluster: LabCluster): Promise
     }
     await assert.rejects(cluster.daemon(1).json("GET", `/vms/${cluster.uuid(1)}`), { kind: "not_found" });
   });
-  await t.step("one does not tell", async () => {
+  await step("one does not tell", async () => {
     await cluster.killDaemon(2);
     const statuses = await whileStarting(); // fails if it does not get ready without virt2
     assert.ok(!statuses.has(404));
@@ -209,7 +213,7 @@ async function waitsForOthers(t: Deno.TestContext, cluster: LabCluster): Promise
     assert.match(list.stderr, /VMs may be missing: the VMs of host "virt2" are not known yet/);
     await isNotGone();
   });
-  await t.step("until it does", async () => {
+  await step("until it does", async () => {
     await cluster.startDaemon(2);
     await sees(cluster, 1, vm, { name: "web" });
     // It tells its VMs in parts; that these were all is the last that it tells.
@@ -222,21 +226,23 @@ async function waitsForOthers(t: Deno.TestContext, cluster: LabCluster): Promise
 }
 
 Deno.test("three hosts agree, whatever dies", async (t) => {
+  const step = dependentSteps(t);
   await using lab = await TestLab.up({ hosts: 3, certified: true });
   await using cluster = await LabCluster.start(lab);
-  await t.step("hosts and links die, and the picture stays true", (t) => survivesHostsAndLinks(t, cluster));
-  await t.step("programs die and hang, and the picture stays true", (t) => survivesPrograms(t, cluster));
-  await t.step("any host answers for all", (t) => answersForAll(t, cluster));
+  await step("hosts and links die, and the picture stays true", (t) => survivesHostsAndLinks(t, cluster));
+  await step("programs die and hang, and the picture stays true", (t) => survivesPrograms(t, cluster));
+  await step("any host answers for all", (t) => answersForAll(t, cluster));
 });
 
 /** Hosts and links fail, and the lists stay correct. */
 async function survivesHostsAndLinks(t: Deno.TestContext, cluster: LabCluster): Promise<void> {
+  const step = dependentSteps(t);
   const [one, two, three] = [cluster.host(1), cluster.host(2), cluster.host(3)];
   const kept = await create(cluster, "kept", 3);
   await cluster.daemon(3).json("POST", `/vms/${kept}/runstate/boot`);
   await cluster.settled();
 
-  await t.step("a host without power is failed and its VMs unknown; then it is back", async () => {
+  await step("a host without power is failed and its VMs unknown; then it is back", async () => {
     {
       await using _dark = await powerFailure(cluster.lab.lab, three);
       for (const n of [1, 2]) await becomes(cluster, n, 3, HostState.failed);
@@ -256,7 +262,7 @@ async function survivesHostsAndLinks(t: Deno.TestContext, cluster: LabCluster): 
     assert.equal((await cluster.vm(1, kept))?.runstate, Runstate.poweroff);
   });
 
-  await t.step("a partition of 2 | 1: each side goes on, and both agree when it is over", async () => {
+  await step("a partition of 2 | 1: each side goes on, and both agree when it is over", async () => {
     {
       await using _cut = await partition([one, two], [three]);
       await becomes(cluster, 1, 3, HostState.failed);
@@ -270,7 +276,7 @@ async function survivesHostsAndLinks(t: Deno.TestContext, cluster: LabCluster): 
     assert.equal((await cluster.vm(2, kept))?.name, "renamed");
   });
 
-  await t.step("one way only: news find another way", async () => {
+  await step("one way only: news find another way", async () => {
     await using _cut = await losePackets({ from: [one], to: [three] });
     const onOne = await create(cluster, "on-one", 1);
     const onThree = await create(cluster, "on-three", 3);
@@ -281,12 +287,12 @@ async function survivesHostsAndLinks(t: Deno.TestContext, cluster: LabCluster): 
       return true;
     });
   });
-  await t.step("and when it is over, all is well", async () => {
+  await step("and when it is over, all is well", async () => {
     await serfHealed(cluster);
     await cluster.settled();
   });
 
-  await t.step("30 % loss: changes arrive all the same", async () => {
+  await step("30 % loss: changes arrive all the same", async () => {
     await using _loss = await losePacketsAmong([one, two, three], { probability: 0.3 });
     const vms = await Promise.all([1, 2, 3].map((n) => create(cluster, `lossy${n}`, n)));
     for (const [at, vm] of vms.entries()) {
@@ -296,7 +302,7 @@ async function survivesHostsAndLinks(t: Deno.TestContext, cluster: LabCluster): 
       for (const [at, vm] of vms.entries()) await sees(cluster, n, vm, { name: `c${at}` });
     }
   });
-  await t.step("and when it is over, all is well", async () => {
+  await step("and when it is over, all is well", async () => {
     await serfHealed(cluster);
     await cluster.settled();
   });
@@ -304,11 +310,12 @@ async function survivesHostsAndLinks(t: Deno.TestContext, cluster: LabCluster): 
 
 /** Programs die and hang, and the lists stay correct. */
 async function survivesPrograms(t: Deno.TestContext, cluster: LabCluster): Promise<void> {
+  const step = dependentSteps(t);
   const [, two] = [cluster.host(1), cluster.host(2)];
   const vm = await create(cluster, "db", 2);
   await cluster.settled(); // What dies now has told of it.
 
-  await t.step("Serf killed: the host is failed, reads there go on; then it joins again", async () => {
+  await step("Serf killed: the host is failed, reads there go on; then it joins again", async () => {
     await kill(two, "serf");
     await becomes(cluster, 1, 2, HostState.failed);
     await sees(cluster, 1, vm, { runstate: Runstate.none });
@@ -320,7 +327,7 @@ async function survivesPrograms(t: Deno.TestContext, cluster: LabCluster): Promi
     await cluster.settled();
     await sees(cluster, 1, vm, { name: "without-serf" });
   });
-  await t.step("Serf hangs for a moment", async () => {
+  await step("Serf hangs for a moment", async () => {
     {
       await using _frozen = await freeze(two, "serf");
       await rename(cluster, vm, "db", "during", 2);
@@ -328,7 +335,7 @@ async function survivesPrograms(t: Deno.TestContext, cluster: LabCluster): Promi
     await serfHealed(cluster);
     await cluster.settled();
   });
-  await t.step("libvirtd killed, and what happened meanwhile", async () => {
+  await step("libvirtd killed, and what happened meanwhile", async () => {
     await cluster.daemon(1).json("POST", `/vms/${vm}/runstate/boot`);
     await sees(cluster, 3, vm, { runstate: Runstate.running });
     await kill(two, "libvirtd");
@@ -336,7 +343,7 @@ async function survivesPrograms(t: Deno.TestContext, cluster: LabCluster): Promi
     await cluster.lab.lab.boot(two);
     await cluster.settled();
   });
-  await t.step("virtxd killed while another has news", async () => {
+  await step("virtxd killed while another has news", async () => {
     await cluster.killDaemon(2);
     await two.exec(["virsh", "desc", vm, "--config", "--title", "by-virsh"]);
     await create(cluster, "other", 1);
@@ -344,7 +351,7 @@ async function survivesPrograms(t: Deno.TestContext, cluster: LabCluster): Promi
     await cluster.settled();
     await sees(cluster, 3, vm, { name: "by-virsh" });
   });
-  await t.step("virtxd hangs while others have news", async () => {
+  await step("virtxd hangs while others have news", async () => {
     {
       using _frozen = cluster.freezeDaemon(2);
       await create(cluster, "hung", 1);
@@ -353,7 +360,7 @@ async function survivesPrograms(t: Deno.TestContext, cluster: LabCluster): Promi
     await cluster.settled();
     await sees(cluster, 3, vm, { name: "by-virsh-too" });
   });
-  await t.step("a storm of restarts", async () => {
+  await step("a storm of restarts", async () => {
     for (let round = 0; round < 3; round++) {
       await Promise.all([1, 3].map(async (n) => {
         await cluster.killDaemon(n);
@@ -369,9 +376,10 @@ async function survivesPrograms(t: Deno.TestContext, cluster: LabCluster): Promi
 
 /** Every host answers for the whole cluster. */
 async function answersForAll(t: Deno.TestContext, cluster: LabCluster): Promise<void> {
+  const step = dependentSteps(t);
   let uuid = "";
 
-  await t.step("created on one by another, listed by all, read by way of a third", async () => {
+  await step("created on one by another, listed by all, read by way of a third", async () => {
     uuid = await create(cluster, "web", 1, 2);
     for (const n of cluster.numbers) {
       await sees(cluster, n, uuid, { name: "web", runstate: Runstate.poweroff });
@@ -381,7 +389,7 @@ async function answersForAll(t: Deno.TestContext, cluster: LabCluster): Promise<
     assert.match(await cluster.host(1).exec(["virsh", "list", "--all", "--uuid"]), new RegExp(uuid));
     await cluster.settled();
   });
-  await t.step("changed by any, and seen by all", async () => {
+  await step("changed by any, and seen by all", async () => {
     await rename(cluster, uuid, "web", "shop", 3);
     for (const n of cluster.numbers) await sees(cluster, n, uuid, { name: "shop" });
     await cluster.daemon(2).json("POST", `/vms/${uuid}/runstate/boot`);
@@ -390,16 +398,17 @@ async function answersForAll(t: Deno.TestContext, cluster: LabCluster): Promise<
     for (const n of cluster.numbers) await sees(cluster, n, uuid, { runstate: Runstate.paused });
     await cluster.settled();
   });
-  await t.step("ended and deleted by any", async () => {
+  await step("ended and deleted by any", async () => {
     await cluster.daemon(2).json("DELETE", `/vms/${uuid}/runstate/boot`, { force: 2 });
     for (const n of cluster.numbers) await sees(cluster, n, uuid, { runstate: Runstate.poweroff });
     await remove(cluster, uuid, 3);
     await cluster.settled();
     assert.equal(await cluster.vm(2, uuid), undefined);
   });
-  await t.step("a VM that no host has is not found", async () => {
+  await step("a VM that no host has is not found", async () => {
     await assert.rejects(cluster.daemon(2).json("GET", `/vms/${uuid}`), { kind: "not_found" });
     await create(cluster, "web", 1, 2);
+    await cluster.agreed();
     // The reason is that of the host that refused, whoever was asked.
     await assert.rejects(
       cluster.daemon(2).json("POST", "/vms", {
@@ -410,7 +419,7 @@ async function answersForAll(t: Deno.TestContext, cluster: LabCluster): Promise<
     );
     await cluster.settled();
   });
-  await t.step("fifty changes at once arrive", async () => {
+  await step("fifty changes at once arrive", async () => {
     await Promise.all(Array.from({ length: 25 }, async (_, at) => {
       const vm = await create(cluster, `many${at}`, 1 + at % 3, 1 + (at + 1) % 3);
       await rename(cluster, vm, `many${at}`, `more${at}`, 1 + at % 3);
@@ -418,7 +427,7 @@ async function answersForAll(t: Deno.TestContext, cluster: LabCluster): Promise<
     await cluster.settled();
     assert.equal((await cluster.vms(3)).filter(({ fields }) => fields.name.startsWith("more")).length, 25);
   });
-  await t.step("nothing but log lines has been written", () => {
+  await step("nothing but log lines has been written", () => {
     for (const n of cluster.numbers) {
       // The last one may not be whole yet.
       const lines = cluster.daemon(n).process.output.split("\n").slice(0, -1);
@@ -429,11 +438,13 @@ async function answersForAll(t: Deno.TestContext, cluster: LabCluster): Promise<
 }
 
 Deno.test("clocks and old states do not decide what is true", async (t) => {
+  const step = dependentSteps(t);
   await using lab = await TestLab.up({ hosts: 3, certified: false }); // a certificate would fix the UUID
   await using cluster = await LabCluster.start(lab);
   const vm = await create(cluster, "web", 2);
+  await cluster.agreed();
   for (const hours of [1, -1]) {
-    await t.step(`a clock that is ${hours} h off`, async () => {
+    await step(`a clock that is ${hours} h off`, async () => {
       await cluster.startDaemon(2, { env: skewedClock(hours * 3_600_000) });
       await cluster.complete();
       await rename(cluster, vm, "web", `skewed${hours}`, 1);
@@ -451,7 +462,7 @@ Deno.test("clocks and old states do not decide what is true", async (t) => {
       await cluster.settled();
     });
   }
-  await t.step("a host that is back with an old state, and a clock that is behind", async () => {
+  await step("a host that is back with an old state, and a clock that is behind", async () => {
     await using backup = await HostBackup.take(cluster.host(2));
     await rename(cluster, vm, "web", "forgotten", 2);
     await sees(cluster, 1, vm, { name: "forgotten" });
@@ -463,7 +474,7 @@ Deno.test("clocks and old states do not decide what is true", async (t) => {
     for (const n of cluster.numbers) await sees(cluster, n, vm, { name: "skewed-1" });
     await cluster.settled();
   });
-  await t.step("another host with the same UUID is refused, and changes nothing", async () => {
+  await step("another host with the same UUID is refused, and changes nothing", async () => {
     const [two, three] = [cluster.host(2), cluster.host(3)];
     await cluster.killDaemon(3);
     await kill(three, "libvirtd");

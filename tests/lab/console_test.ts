@@ -2,7 +2,8 @@
 import assert from "node:assert/strict";
 import { CONSOLE_CLOSE } from "../../lib/http/console_protocol.ts";
 import { CATALOGUE } from "../../lib/cli/commands/catalogue.ts";
-import { until } from "../../scripts/lab/until.ts";
+import { until, within } from "../../scripts/lab/until.ts";
+import { dependentSteps } from "../support/dependent_steps.ts";
 import { refusal } from "../support/libvirt_connections.ts";
 import { Scene, User } from "./support/console_scene.ts";
 import { LabTerminal } from "./support/lab_terminal.ts";
@@ -25,21 +26,22 @@ async function free(scene: Scene, by = 1): Promise<void> {
 }
 
 Deno.test("the console of a guest", async (t) => {
+  const step = dependentSteps(t);
   await using scene = await Scene.up();
-  await t.step(
+  await step(
     "is used through any host, whole and in order, by one user at a time",
     (t) => isUsed(t, scene),
   );
-  await t.step("ends with what it stands on, with the reason, and leaves nothing behind", async (t) => {
+  await step("ends with what it stands on, with the reason, and leaves nothing behind", async (t) => {
     await endsWithReason(t, scene);
     await scene.cluster.settled();
   });
-  await t.step(
+  await step(
     "is followed at a terminal through a migration, and leaves that as it was",
     (t) => isFollowed(t, scene),
   );
 
-  await t.step("ends when the guest stops, and there is none of one that is off", async () => {
+  await step("ends when the guest stops, and there is none of one that is off", async () => {
     const off = await refusal(User.at(scene, 1));
     assert.equal(off.kind, "conflict");
     assert.equal(off.message, 'Cannot open the console of VM "web1": it is not running');
@@ -52,14 +54,15 @@ Deno.test("the console of a guest", async (t) => {
 
 /** Through any host it is used, whole and in order, by one user at a time. */
 async function isUsed(t: Deno.TestContext, scene: Scene): Promise<void> {
+  const step = dependentSteps(t);
   let user = await User.at(scene, 2);
 
-  await t.step("input arrives, through another host", async () => {
+  await step("input arrives, through another host", async () => {
     await user.send("say hello");
     await user.expect(/guest says: hello\r\r\n/);
   });
 
-  await t.step("24 KiB of output arrives as it was printed", async () => {
+  await step("24 KiB of output arrives as it was printed", async () => {
     const numbers = Array.from({ length: LINES }, (_, at) => String(at + 1).padStart(4, "0"));
     await user.send(`count ${LINES}`);
     const output = await user.expect(/guest count: done\r\r\n/);
@@ -68,13 +71,13 @@ async function isUsed(t: Deno.TestContext, scene: Scene): Promise<void> {
     assert.ok(output === wanted, "lines are missing, or in another order");
   });
 
-  await t.step("8 KiB of input arrives as it was typed", async () => {
+  await step("8 KiB of input arrives as it was typed", async () => {
     const words = Array.from({ length: 100 }, (_, at) => `w${at}-${"x".repeat(70)}`);
     await Promise.all(words.map((word) => user.send(`say ${word}`)));
     for (const word of words) await user.expect(new RegExp(`guest says: ${word}\\s`));
   });
 
-  await t.step("a second user is told that it is taken, and takes it by force", async () => {
+  await step("a second user is told that it is taken, and takes it by force", async () => {
     const error = await refusal(User.at(scene, 1));
     assert.equal(error.kind, "conflict");
     assert.match(error.message, /VM "web1": another user has it/);
@@ -86,13 +89,13 @@ async function isUsed(t: Deno.TestContext, scene: Scene): Promise<void> {
     await user.expect(/guest says: mine/);
   });
 
-  await t.step("a user who comes after the console was given back gets it without force", async () => {
+  await step("a user who comes after the console was given back gets it without force", async () => {
     user.line.close();
     await user.line.ended;
     user = await opened(scene, 2);
   });
 
-  await t.step("a paused guest's console stays", async () => {
+  await step("a paused guest's console stays", async () => {
     const daemon = scene.cluster.daemon(1);
     await daemon.json("POST", `/vms/${scene.vm}/runstate/pause`);
     await user.send("say later");
@@ -106,29 +109,33 @@ async function isUsed(t: Deno.TestContext, scene: Scene): Promise<void> {
 
 /** Consoles end when a part that they need fails. Each gives its reason, and leaves nothing behind. */
 async function endsWithReason(t: Deno.TestContext, scene: Scene): Promise<void> {
+  const step = dependentSteps(t);
   const { cluster } = scene;
   const host = cluster.host(1);
 
-  await t.step("libvirt dies", async () => {
+  await step("libvirt dies", async () => {
     const user = await opened(scene, 1);
     await host.exec(["kill", "-9", (await host.exec(["cat", "/run/libvirtd.pid"])).trim()]);
     assert.equal((await user.end()).code, CONSOLE_CLOSE.lost);
     await scene.hosts.lab.lab.boot(host);
   });
 
-  await t.step("the VM's host stops virtxd, at once although a console is open", async () => {
+  await step("the VM's host stops virtxd, at once although a console is open", async () => {
     const user = await opened(scene, 2);
     const daemon = cluster.daemon(1);
-    const stopping = performance.now();
     daemon.process.kill("SIGTERM");
-    const { code, reason } = await user.end();
+    // If it waited for the console, that would take 30 s.
+    const [{ code, reason }, status] = await within(
+      25_000,
+      "virtxd to end",
+      Promise.all([user.end(), daemon.process.status]),
+    );
     assert.equal(code, 1001, reason);
-    assert.equal((await daemon.process.status).code, 0, daemon.process.output);
-    assert.ok(performance.now() - stopping < 25_000, "it has waited for what does not end, which takes 30 s");
+    assert.equal(status.code, 0, daemon.process.output);
     await cluster.startDaemon(1);
   });
 
-  await t.step("virtxd is killed on the VM's host, and the console is free again", async () => {
+  await step("virtxd is killed on the VM's host, and the console is free again", async () => {
     const user = await opened(scene, 2);
     await cluster.killDaemon(1);
     assert.equal((await user.end()).code, CONSOLE_CLOSE.lost);
@@ -139,6 +146,7 @@ async function endsWithReason(t: Deno.TestContext, scene: Scene): Promise<void> 
 
 /** At a terminal vm console is followed through a migration, and leaves the terminal as it was. */
 async function isFollowed(t: Deno.TestContext, scene: Scene): Promise<void> {
+  const step = dependentSteps(t);
   await using terminal = await LabTerminal.open(scene.cluster.host(2));
   const isSane = async () => {
     await terminal.command(
@@ -147,7 +155,7 @@ async function isFollowed(t: Deno.TestContext, scene: Scene): Promise<void> {
     await terminal.shows(/^echo icanon isig opost$/m);
   };
 
-  await t.step("it says how to leave; what is typed arrives, Ctrl-C too", async () => {
+  await step("it says how to leave; what is typed arrives, Ctrl-C too", async () => {
     await terminal.line(`${VIRTXD} vm console web`);
     await terminal.shows(/Connected to the console of web1. Press \^\] to leave\./);
     await terminal.line("say from the terminal");
@@ -158,7 +166,7 @@ async function isFollowed(t: Deno.TestContext, scene: Scene): Promise<void> {
     await terminal.shows(/guest says: still there/);
   });
 
-  await t.step("every example of it works", async () => {
+  await step("every example of it works", async () => {
     await terminal.press("C-]");
     await terminal.shows(/Left the console of web1\./);
     await scene.cluster.host(2).exec(["ln", "--symbolic", "--force", VIRTXD, "/usr/local/bin/virtx"]);
@@ -176,7 +184,7 @@ async function isFollowed(t: Deno.TestContext, scene: Scene): Promise<void> {
     await terminal.shows(/Connected to the console of web1\./);
   });
 
-  await t.step("the VM moves: so does the console", async () => {
+  await step("the VM moves: so does the console", async () => {
     await scene.traveller.begin(2);
     await terminal.shows(/VM "web1" has moved to host "virt2". Connecting again …/, 180_000);
     await terminal.shows(/Connected again\./);
@@ -184,7 +192,7 @@ async function isFollowed(t: Deno.TestContext, scene: Scene): Promise<void> {
     await terminal.shows(/guest says: on the other host/);
   });
 
-  await t.step("the escape key leaves, and the shell is as before", async () => {
+  await step("the escape key leaves, and the shell is as before", async () => {
     await terminal.press("C-]");
     await terminal.shows(/Left the console of web1\./);
     await terminal.line("echo code $?");
@@ -192,7 +200,7 @@ async function isFollowed(t: Deno.TestContext, scene: Scene): Promise<void> {
     await isSane();
   });
 
-  await t.step("when the user is told to leave by a signal the terminal is as before, too", async () => {
+  await step("when the user is told to leave by a signal the terminal is as before, too", async () => {
     await terminal.command(`${VIRTXD} vm console web1 --escape ^a; echo ended $?`);
     await terminal.shows(/Press \^a to leave\./);
     const host = scene.cluster.host(2);
@@ -202,7 +210,7 @@ async function isFollowed(t: Deno.TestContext, scene: Scene): Promise<void> {
     await isSane();
   });
 
-  await t.step("a console that is taken says so; --force takes it; who loses it is told", async () => {
+  await step("a console that is taken says so; --force takes it; who loses it is told", async () => {
     const user = await opened(scene, 1);
     await terminal.command(`${VIRTXD} vm console web1; echo ended $?`);
     await terminal.shows(/another user has it/);
@@ -218,7 +226,7 @@ async function isFollowed(t: Deno.TestContext, scene: Scene): Promise<void> {
     await third.line.ended;
   });
 
-  await t.step(
+  await step(
     "without a terminal input goes to the guest, output comes out, until the guest stops",
     async () => {
       const { code, stdout, stderr } = await scene.cluster.host(1).run(

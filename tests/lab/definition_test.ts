@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import type { CommandOutput } from "../../scripts/command.ts";
 import type { LabHost } from "../../scripts/lab/host.ts";
+import { find } from "../../scripts/lab/images.ts";
 import { until } from "../../scripts/lab/until.ts";
 import { LabDaemon } from "./support/lab_daemon.ts";
 import { TestLab } from "./support/test_lab.ts";
@@ -66,8 +67,8 @@ Deno.test("a dry run says what the host, its libvirt and its storage would say, 
   // Whoever looks whether a disk has a record of its owner makes the directory of these.
   // A host looks at the records of hosts now and then, for which it makes a name and removes it.
   const left = ["-path", "/vms/.virtxd/hosts*", "-prune", "-o", "-path", "/vms/.virtxd/disks"];
-  const listing = ["find", "/vms", ...left, "-o", "-print"];
-  const before = await host.exec(listing);
+  const listing = () => find(host, "/vms", ...left, "-o", "-print");
+  const before = await listing();
   const wrong =
     "virtx vm create --name a --cpu-model Westmeer --memory 900GiB --disk /vms/ds/missing.qcow2 " +
     "--disk size=64TiB,prov=thick --net bridge=br77 --net network=nonet";
@@ -87,7 +88,7 @@ Deno.test("a dry run says what the host, its libvirt and its storage would say, 
   const real = await virtx(host, wrong);
   assert.equal(real.code, 64);
   assert.match(real.stderr, /for 3 reasons/);
-  assert.equal(await host.exec(listing), before);
+  assert.equal(await listing(), before);
   const unknown = await virtx(
     host,
     "virtx vm create --name a --memory 64MiB --disk size=8MiB --host virt9 --dry-run",
@@ -103,7 +104,7 @@ Deno.test("a dry run says what the host, its libvirt and its storage would say, 
     [0, true],
     fine.stderr,
   );
-  assert.equal(await host.exec(listing), before);
+  assert.equal(await listing(), before);
   const surprising =
     "virtx vm create --name a --cpu-model maximum --memory 64MiB --disk size=8MiB --net bridge=br77";
   assert.match(

@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import type { Vmdef } from "../../lib/model/vm.ts";
 import { until } from "../../scripts/lab/until.ts";
+import { dependentSteps } from "../support/dependent_steps.ts";
 import { disk, SMALL_VMDEF } from "../support/vmdef_examples.ts";
 import { ageRecords } from "./support/age_records.ts";
 import { LabCluster } from "./support/lab_cluster.ts";
@@ -18,7 +19,7 @@ function vmdef(name: string, but: { man: 1; prov?: 1; size?: number }): Vmdef {
 /**
  * Defines a VM on host 1 as other tools do.
  * @param source the type of its `<disk>` and what follows, up to the source
- * @returns its UUID, once the host lists it and has registered it
+ * @returns its UUID, once the host has registered it and all hosts list it
  */
 async function define(cluster: LabCluster, name: string, source: string): Promise<string> {
   const host = cluster.host(1);
@@ -33,13 +34,15 @@ async function define(cluster: LabCluster, name: string, source: string): Promis
   await until("the registry to have it", async () => {
     return (await host.run(["grep", "-rq", `<name>${name}<`, "/vms/xml"])).code === 0 || undefined;
   }, PATIENCE_MS);
+  await cluster.agreed();
   return uuid;
 }
 
 Deno.test("a disk is in use as long as some VM has it", async (t) => {
+  const step = dependentSteps(t);
   await using lab = await TestLab.up({ hosts: 2, certified: true });
   await using cluster = await LabCluster.start(lab);
-  await t.step("the disk of a VM that runs on another host is neither given away nor deleted", async () => {
+  await step("the disk of a VM that runs on another host is neither given away nor deleted", async () => {
     const [one, two] = [cluster.daemon(1), cluster.daemon(2)];
     const host = cluster.uuid(1);
     const vm = await one.json<string>("POST", "/vms", {
@@ -47,6 +50,7 @@ Deno.test("a disk is in use as long as some VM has it", async (t) => {
       host,
     });
     await one.json("POST", `/vms/${vm}/runstate/boot`, null);
+    await cluster.agreed();
     const thief = { vmdef: vmdef("thief", { man: 1 }), host: cluster.uuid(2) };
     await assert.rejects(one.json("POST", "/vms", thief), {
       kind: "conflict",
@@ -54,7 +58,6 @@ Deno.test("a disk is in use as long as some VM has it", async (t) => {
     });
     await cluster.host(1).exec(["test", "-e", PATH]);
     await one.json("DELETE", `/vms/${vm}/runstate/boot`, { force: 2 });
-    await until("the other host to hear of the VM", () => cluster.vm(2, vm), PATIENCE_MS);
     await two.json("DELETE", `/vms/${vm}`, { deletestorage: true });
     assert.notEqual((await cluster.host(1).run(["test", "-e", PATH])).code, 0);
     const again = await two.json<string>("POST", "/vms", {
@@ -64,7 +67,7 @@ Deno.test("a disk is in use as long as some VM has it", async (t) => {
     await two.json("DELETE", `/vms/${again}`, { deletestorage: true });
   });
   await cluster.settled();
-  await t.step(
+  await step(
     "a disk that a running VM got by virsh alone is in use on other hosts, too, until it is off",
     async () => {
       const [host, one, two] = [cluster.host(1), cluster.daemon(1), cluster.daemon(2)];
@@ -74,6 +77,7 @@ Deno.test("a disk is in use as long as some VM has it", async (t) => {
         host: cluster.uuid(1),
       });
       await one.json("POST", `/vms/${vm}/runstate/boot`, null);
+      await cluster.agreed();
       await host.exec(["qemu-img", "create", "-q", "-f", "qcow2", path, "8M"]);
       const thief = {
         vmdef: { ...SMALL_VMDEF, name: "thief", osdisk: disk(path, { man: 1 }) },
@@ -113,7 +117,7 @@ Deno.test("a disk is in use as long as some VM has it", async (t) => {
     },
   );
   await cluster.settled();
-  await t.step("the image to which virsh copies a disk is in use on other hosts, too", async () => {
+  await step("the image to which virsh copies a disk is in use on other hosts, too", async () => {
     const [host, one] = [cluster.host(1), cluster.daemon(1)];
     const path = "/vms/ds/copy.qcow2";
     const vm = await one.json<string>("POST", "/vms?duplicate_name=allow", {
@@ -121,6 +125,7 @@ Deno.test("a disk is in use as long as some VM has it", async (t) => {
       host: cluster.uuid(1),
     });
     await one.json("POST", `/vms/${vm}/runstate/boot`, null);
+    await cluster.agreed();
     const how = ["--format", "qcow2", "--transient-job", "--wait"];
     await host.exec(["virsh", "-q", "blockcopy", vm, PATH, "--dest", path, ...how]);
     const file = `/vms/xml/${cluster.uuid(1)}/.live/${vm}.xml`;
@@ -140,7 +145,7 @@ Deno.test("a disk is in use as long as some VM has it", async (t) => {
     await host.exec(["rm", path]);
   });
   await cluster.settled();
-  await t.step(
+  await step(
     "a disk that other tools gave to a VM of this host, at once or for its next start, is in use",
     async () => {
       const [host, daemon] = [cluster.host(1), cluster.daemon(1)];
@@ -183,7 +188,7 @@ Deno.test("a disk is in use as long as some VM has it", async (t) => {
     },
   );
   await cluster.settled();
-  await t.step("the disk of another tool's VM is in use by whatever path, or pool, that has it", async () => {
+  await step("the disk of another tool's VM is in use by whatever path, or pool, that has it", async () => {
     const host = cluster.host(1);
     await host.exec(["mkdir", "-p", "/srv/mounted"]);
     await host.exec(["ln", "-s", "/vms/ds", "/srv/images"]);
@@ -216,7 +221,7 @@ Deno.test("a disk is in use as long as some VM has it", async (t) => {
     }
     await host.exec(["umount", "/srv/mounted"]);
   });
-  await t.step(
+  await step(
     "the base of linked clones that are off is given to no other VM, and they share it",
     async () => {
       const [host, one, base] = [cluster.host(1), cluster.daemon(1), "/vms/ds/golden.qcow2"];
@@ -242,7 +247,7 @@ Deno.test("a disk is in use as long as some VM has it", async (t) => {
     },
   );
   await cluster.settled();
-  await t.step("a VM does not start once there are linked clones of it on another host", async () => {
+  await step("a VM does not start once there are linked clones of it on another host", async () => {
     const [host, two, path] = [cluster.host(1), cluster.daemon(2), "/vms/ds/template.qcow2"];
     const template = { ...SMALL_VMDEF, name: "template", osdisk: disk(path, { man: 1, prov: 1, size: 8 }) };
     const vm = await two.json<string>("POST", "/vms", { vmdef: template, host: cluster.uuid(2) });

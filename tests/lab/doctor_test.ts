@@ -5,6 +5,7 @@ import { powerFailure } from "../../scripts/lab/faults/power.ts";
 import { skewedClock } from "../../scripts/lab/faults/clock.ts";
 import type { LabHost } from "../../scripts/lab/host.ts";
 import { until } from "../../scripts/lab/until.ts";
+import { dependentSteps } from "../support/dependent_steps.ts";
 import { TestLab } from "./support/test_lab.ts";
 
 /** A change of a host, and the doctor's report about it. */
@@ -139,17 +140,19 @@ async function healthy(host: LabHost): Promise<void> {
     async () => (found = await problemsOf(host)) === "" || undefined,
     PATIENCE_MS,
     1_000,
-  ).catch(async () => {
-    assert.fail(`${found}\n${await host.exec(["tail", "-n", "20", "/var/log/virtxd.log"])}`);
+  ).catch(async (error) => {
+    const log = await host.exec(["tail", "-n", "20", "/var/log/virtxd.log"]);
+    throw new Error(`${error instanceof Error ? error.message : error}; it finds:\n${found}\n${log}`);
   });
 }
 
 Deno.test("the doctor finds nothing on a healthy host, and names what is done to it", async (t) => {
+  const step = dependentSteps(t);
   await using lab = await TestLab.up({ hosts: 2, secure: true });
   const [first, second] = [lab.host(1), lab.host(2)];
   const sh = async (command: string) => await first.exec(["sh", "-c", command]);
 
-  await t.step("a new cluster is in order", async () => {
+  await step("a new cluster is in order", async () => {
     for (const host of [first, second]) await healthy(host);
     await until("the doctor to say so", async () => {
       const { code, stdout } = await first.run(["virtxd", "doctor"], { timeoutMs: 120_000 });
@@ -157,7 +160,7 @@ Deno.test("the doctor finds nothing on a healthy host, and names what is done to
     }, PATIENCE_MS);
   });
 
-  await t.step("services and storage", async () => {
+  await step("services and storage", async () => {
     for (const [command, said, undo] of SERVICES) {
       await sh(command);
       await tells(first, said, command);
@@ -166,7 +169,7 @@ Deno.test("the doctor finds nothing on a healthy host, and names what is done to
     await healthy(first);
   });
 
-  await t.step("the other host, the way to it, and the clock", async () => {
+  await step("the other host, the way to it, and the clock", async () => {
     {
       await using _cut = await partition([first], [second], { port: 16514 });
       await tells(first, /cannot migrate from here to virt2: .*16514.*firewall/, "port 16514");
@@ -183,13 +186,13 @@ Deno.test("the doctor finds nothing on a healthy host, and names what is done to
     await healthy(first);
   });
 
-  await t.step("files, all at once", async () => {
+  await step("files, all at once", async () => {
     for (const [command] of FILES) await sh(command);
     const found = await problemsOf(first);
     for (const [command, said] of FILES) assert.match(found, said, command);
   });
 
-  await t.step("others than root are told to use sudo", async () => {
+  await step("others than root are told to use sudo", async () => {
     const { code, stderr } = await first.run([
       "setpriv",
       "--reuid=65534",

@@ -4,6 +4,7 @@ import { isDeepStrictEqual } from "node:util";
 import { DiskManagement, DiskProvisioning, Runstate } from "../../lib/model/enums.ts";
 import { VirtxError } from "../../lib/model/error.ts";
 import { until } from "../../scripts/lab/until.ts";
+import { dependentSteps } from "../support/dependent_steps.ts";
 import { disk, SMALL_VMDEF } from "../support/vmdef_examples.ts";
 import { CliHost } from "./support/cli_host.ts";
 import { LabCluster } from "./support/lab_cluster.ts";
@@ -22,6 +23,7 @@ function vmdef(name: string) {
 }
 
 Deno.test("hosts that find a newer format on the storage change nothing, say so, and go on when it is theirs again", async (t) => {
+  const step = dependentSteps(t);
   await using lab = await TestLab.up({ hosts: 2, certified: true });
   await using cluster = await LabCluster.start(lab);
   const host = cluster.host(1);
@@ -65,7 +67,7 @@ Deno.test("hosts that find a newer format on the storage change nothing, say so,
     }
   };
 
-  await t.step("a newer one", async () => {
+  await step("a newer one", async () => {
     await format("2\n");
     await refusesAll(NEWER); // at once, since each change looks first
     await readyz(503, NEWER);
@@ -73,7 +75,7 @@ Deno.test("hosts that find a newer format on the storage change nothing, say so,
     assert.match(stdout.replace(/\s+/g, " "), /Problem .*says format 2/);
     assert.equal(code, 1);
   });
-  await t.step("lists and the power of guests, which need no storage, still work", async () => {
+  await step("lists and the power of guests, which need no storage, still work", async () => {
     await until("host 2 to list both VMs", async () => {
       const listed = (await cluster.vms(2)).map(({ uuid }) => uuid);
       return isDeepStrictEqual(listed.sort(), [off, runs].sort()) || undefined;
@@ -84,7 +86,7 @@ Deno.test("hosts that find a newer format on the storage change nothing, say so,
     await daemon.until(runs, Runstate.poweroff);
     assert.deepEqual(await files(), before);
   });
-  await t.step("so it is of a host that starts then, and until the format is this version's", async () => {
+  await step("so it is of a host that starts then, and until the format is this version's", async () => {
     await cluster.killDaemon(1);
     await using late = await LabDaemon.launch(host);
     daemon = late;

@@ -3,8 +3,10 @@ import assert from "node:assert/strict";
 import { Runstate } from "../../lib/model/enums.ts";
 import type { Vm } from "../../lib/model/vm.ts";
 import { kill } from "../../scripts/lab/faults/processes.ts";
+import { find } from "../../scripts/lab/images.ts";
 import { aliveMembers, startSerf } from "../../scripts/lab/services.ts";
 import { until } from "../../scripts/lab/until.ts";
+import { dependentSteps } from "../support/dependent_steps.ts";
 import { disk, SMALL_VMDEF } from "../support/vmdef_examples.ts";
 import { ageRecords } from "./support/age_records.ts";
 import { CliHost } from "./support/cli_host.ts";
@@ -86,15 +88,16 @@ async function listed(
 }
 
 Deno.test("a host that Serf forgets stays with its VMs until it is removed", async (t) => {
+  const step = dependentSteps(t);
   await using lab = await TestLab.up({ hosts: 3 });
   await forgetSoon(lab);
   await using cluster = await LabCluster.start(lab);
   const [web, db] = [await create(cluster, 3, "web"), await create(cluster, 3, "db")];
   const desk = await CliHost.set(cluster);
   const rest = [1, 2];
-  for (const n of rest) await listed(cluster, n, web, 3, Runstate.poweroff);
+  await cluster.agreed();
 
-  await t.step("it is listed as gone by those who knew it", async () => {
+  await step("it is listed as gone by those who knew it", async () => {
     await cluster.killDaemon(3);
     await cluster.host(3).crash();
     await until("virt3 to fail", async () => await cluster.cstate(1, 3) === FAILED || undefined, PATIENCE_MS);
@@ -105,7 +108,7 @@ Deno.test("a host that Serf forgets stays with its VMs until it is removed", asy
     }
   });
 
-  await t.step("those who start afresh know it, too", async () => {
+  await step("those who start afresh know it, too", async () => {
     for (const n of rest) await cluster.killDaemon(n);
     for (const n of rest) await cluster.startDaemon(n);
     await gone(cluster, rest, 3);
@@ -115,7 +118,7 @@ Deno.test("a host that Serf forgets stays with its VMs until it is removed", asy
     }
   });
 
-  await t.step("it stays gone while Serf runs there without virtxd", async () => {
+  await step("it stays gone while Serf runs there without virtxd", async () => {
     await lab.lab.boot(cluster.host(3));
     await until(
       "Serf to know virt3 again",
@@ -128,7 +131,7 @@ Deno.test("a host that Serf forgets stays with its VMs until it is removed", asy
     for (const n of rest) await listed(cluster, n, web, 3, Runstate.none);
   });
 
-  await t.step("a user sees what is, and what to do", async () => {
+  await step("a user sees what is, and what to do", async () => {
     const { def, runinfo } = await cluster.daemon(2).json<Vm>("GET", `/vms/${web}`);
     assert.equal(def.osdisk.path, "/vms/ds/web.qcow2");
     assert.deepEqual(runinfo, { runstate: Runstate.none, host: cluster.uuid(3), reason: "host_away" });
@@ -150,7 +153,7 @@ Deno.test("a host that Serf forgets stays with its VMs until it is removed", asy
     assert.match((await desk.sh("virtx host remove virt2 --yes")).stderr, /it is active/);
   });
 
-  await t.step("its VM is registered on another host, and runs there", async () => {
+  await step("its VM is registered on another host, and runs there", async () => {
     assert.match(
       (await desk.sh("virtx vm register web --host virt1")).stderr,
       /nobody can tell whether web runs there/,
@@ -158,11 +161,11 @@ Deno.test("a host that Serf forgets stays with its VMs until it is removed", asy
     await desk.must("virtx vm register web --host virt1 --yes");
     await desk.must("virtx vm start web");
     for (const n of rest) await listed(cluster, n, web, 1, Runstate.running);
-    const files = await cluster.host(1).exec(["find", "/vms/xml", "-name", `${web}.xml`]);
+    const files = await find(cluster.host(1), "/vms/xml", "-name", `${web}.xml`);
     assert.equal(files.trim(), `/vms/xml/${cluster.uuid(1)}/${web}.xml`);
   });
 
-  await t.step("it is removed on all hosts, and stays so", async () => {
+  await step("it is removed on all hosts, and stays so", async () => {
     const answers = await Promise.allSettled(
       rest.map((n) => cluster.daemon(n).json("DELETE", `/hosts/${cluster.uuid(3)}?force=true`)),
     );
@@ -181,7 +184,7 @@ Deno.test("a host that Serf forgets stays with its VMs until it is removed", asy
     }, PATIENCE_MS);
   });
 
-  await t.step("it joins again, and does not start what another host has by now", async () => {
+  await step("it joins again, and does not start what another host has by now", async () => {
     await certifyAgain(lab, cluster.host(3));
     await cluster.boot(3);
     await cluster.complete();
@@ -195,13 +198,15 @@ Deno.test("a host that Serf forgets stays with its VMs until it is removed", asy
 });
 
 Deno.test("VMs of hosts that have lost libvirt's definition of them, or Serf", async (t) => {
+  const step = dependentSteps(t);
   await using lab = await TestLab.up({ hosts: 2 });
   await using cluster = await LabCluster.start(lab);
   const desk = await CliHost.set(cluster, 2);
-  await t.step(
+  await step(
     "a VM that its host's libvirt has lost is listed by all and reported, until it is defined again",
     async () => {
       const [web, db] = [await create(cluster, 1, "web"), await create(cluster, 1, "db")];
+      await cluster.agreed();
       await cluster.killDaemon(1);
       for (const vm of [web, db]) await cluster.host(1).exec(["virsh", "undefine", vm]);
       await cluster.startDaemon(1);
@@ -230,7 +235,7 @@ Deno.test("VMs of hosts that have lost libvirt's definition of them, or Serf", a
     },
   );
   await cluster.settled();
-  await t.step(
+  await step(
     "a VM whose host has lost its Serf agent alone is not taken over, since the host tells that it has it",
     async () => {
       const web = await create(cluster, 1, "web");
@@ -247,7 +252,7 @@ Deno.test("VMs of hosts that have lost libvirt's definition of them, or Serf", a
       assert.notEqual(refused.code, 0);
       assert.match(refused.stderr, /host virt1 has it, running/);
       assert.doesNotMatch(await cluster.host(2).exec(["virsh", "list", "--all", "--uuid"]), new RegExp(web));
-      const files = await cluster.host(1).exec(["find", "/vms/xml", "-name", `${web}.xml`]);
+      const files = await find(cluster.host(1), "/vms/xml", "-name", `${web}.xml`);
       assert.equal(files.trim(), `/vms/xml/${cluster.uuid(1)}/${web}.xml`);
 
       // Of one that no list has any more it is asked as well.

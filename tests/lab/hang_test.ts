@@ -6,7 +6,8 @@ import { VirtxError } from "../../lib/model/error.ts";
 import type { Vm } from "../../lib/model/vm.ts";
 import { forEachConcurrently } from "../../lib/std/concurrently.ts";
 import type { LabHost } from "../../scripts/lab/host.ts";
-import { until } from "../../scripts/lab/until.ts";
+import { until, within } from "../../scripts/lab/until.ts";
+import { dependentSteps } from "../support/dependent_steps.ts";
 import { refusal } from "../support/libvirt_connections.ts";
 import { disk, SMALL_VMDEF } from "../support/vmdef_examples.ts";
 import { defineIdleGuest } from "./support/idle_guest.ts";
@@ -29,16 +30,6 @@ const NEW_DISK = { man: DiskManagement.managed, prov: DiskProvisioning.thin, siz
 
 interface Readiness {
   readonly degraded?: readonly string[];
-}
-
-async function within<T>(ms: number, what: string, work: Promise<T>): Promise<T> {
-  const { promise: late, reject } = Promise.withResolvers<never>();
-  const timer = setTimeout(() => reject(new Error(`${what} took more than ${ms / 1000} s`)), ms);
-  try {
-    return await Promise.race([work, late]);
-  } finally {
-    clearTimeout(timer);
-  }
 }
 
 async function qemuOf(host: LabHost, uuid: string): Promise<string> {
@@ -93,6 +84,7 @@ async function powerOff(daemon: LabDaemon, uuid: string, force = 2): Promise<voi
 }
 
 Deno.test("guests that hang cost others nothing, are told at /readyz, and powered off as fast as libvirt can", async (t) => {
+  const step = dependentSteps(t);
   await using lab = await TestLab.up({ hosts: 1, certified: false }); // not yet tried with certificates
   const host = lab.host();
   const [healthy = "", ...others] = await runningGuests(host, 13);
@@ -100,7 +92,7 @@ Deno.test("guests that hang cost others nothing, are told at /readyz, and powere
   const begun: Promise<VirtxError>[] = [];
 
   for (const count of [4, 12]) {
-    await t.step(`with ${count} that hang, all that is done with a healthy VM is done promptly`, async () => {
+    await step(`with ${count} that hang, all that is done with a healthy VM is done promptly`, async () => {
       for (const uuid of others.slice(begun.length, count)) {
         await hang(host, uuid);
         begun.push(begun.length % 2 === 0 ? beginStop(daemon, uuid) : beginPause(daemon, uuid));
@@ -121,7 +113,7 @@ Deno.test("guests that hang cost others nothing, are told at /readyz, and powere
     });
   }
 
-  await t.step(
+  await step(
     "each is told at /readyz, which stays ready; what is known of it is told at once",
     async () => {
       const hung = await until("twelve to be told", async () => {
@@ -134,7 +126,7 @@ Deno.test("guests that hang cost others nothing, are told at /readyz, and powere
     },
   );
 
-  await t.step("calls that would wait behind one that hangs are refused at once", async () => {
+  await step("calls that would wait behind one that hangs are refused at once", async () => {
     const error = await within(PROMPT_MS, "a refusal", beginPause(daemon, others[11] ?? ""));
     assert.equal(error.kind, "unavailable");
     assert.match(
@@ -143,13 +135,13 @@ Deno.test("guests that hang cost others nothing, are told at /readyz, and powere
     );
   });
 
-  await t.step("connections and threads stay few", async () => {
+  await step("connections and threads stay few", async () => {
     const { connections, threads } = await usage(daemon);
     assert.ok(connections <= 24, `${connections} connections`);
     assert.ok(threads <= 48, `${threads} threads`);
   });
 
-  await t.step(
+  await step(
     "a power-off by force takes as long as libvirt's, and fails what is under way, saying so",
     async () => {
       const [first = ""] = others;
@@ -175,7 +167,7 @@ Deno.test("guests that hang cost others nothing, are told at /readyz, and powere
     },
   );
 
-  await t.step("virtxd ends in time although libvirt does not answer, and starts again", async () => {
+  await step("virtxd ends in time although libvirt does not answer, and starts again", async () => {
     const [first = ""] = others;
     await hang(host, first);
     const pause = beginPause(daemon, first);

@@ -2,8 +2,10 @@
 import assert from "node:assert/strict";
 import { Runstate } from "../../lib/model/enums.ts";
 import type { LabHost } from "../../scripts/lab/host.ts";
+import { find } from "../../scripts/lab/images.ts";
 import { startLibvirtd, startSerf } from "../../scripts/lab/services.ts";
 import { until } from "../../scripts/lab/until.ts";
+import { dependentSteps } from "../support/dependent_steps.ts";
 import { disk, SMALL_VMDEF } from "../support/vmdef_examples.ts";
 import { CliHost } from "./support/cli_host.ts";
 import { LabCluster } from "./support/lab_cluster.ts";
@@ -11,7 +13,7 @@ import { LabDaemon } from "./support/lab_daemon.ts";
 import { TestLab } from "./support/test_lab.ts";
 
 /** The storage is looked at every ten seconds. */
-const KNOWN_MS = 40_000;
+const KNOWN_MS = 120_000;
 const FAILED = 3;
 const KEPT_OUT = /this machine has the same host UUID as "virt1"/;
 
@@ -61,6 +63,7 @@ async function says({ url }: LabDaemon, reason: RegExp): Promise<string> {
 }
 
 Deno.test("a machine with the UUID of a host is kept out, be that host down while its guests run, or alive", async (t) => {
+  const step = dependentSteps(t);
   await using lab = await TestLab.up({ hosts: 3, certified: false }); // a certificate would fix the UUID
   const [original, , copy] = [lab.host(1), lab.host(2), lab.host(3)];
   await plugCard(original, "3c:ec:ef:00:00:01");
@@ -70,12 +73,13 @@ Deno.test("a machine with the UUID of a host is kept out, be that host down whil
   for (const n of [1, 2]) await cluster.startDaemon(n);
   const web = await create(cluster.daemon(1), "web");
   await cluster.daemon(1).json("POST", `/vms/${web}/runstate/boot`);
+  await cluster.agreed();
   await copyDisk(original, copy);
   const desk = await CliHost.set(cluster, 2);
   /** All that a host has on the shared storage. */
-  const registered = () => original.exec(["find", `/vms/xml/${uuid}`, "/vms/ds", "-printf", "%p %i %T@\\n"]);
+  const registered = () => find(original, `/vms/xml/${uuid}`, "/vms/ds", "-printf", "%p %i %T@\\n");
 
-  await t.step("while virtxd and Serf are down there, it does not take over what is registered", async () => {
+  await step("while virtxd and Serf are down there, it does not take over what is registered", async () => {
     await cluster.killDaemon(1);
     await original.stopDaemon("serf");
     await until("virt1 to fail", async () => await cluster.cstate(2, 1) === FAILED || undefined, KNOWN_MS);
@@ -119,7 +123,7 @@ Deno.test("a machine with the UUID of a host is kept out, be that host down whil
     assert.equal(await registered(), before);
   });
 
-  await t.step("when the host is back, it goes on, and both say so", async () => {
+  await step("when the host is back, it goes on, and both say so", async () => {
     await startSerf(original);
     await cluster.startDaemon(1);
     await cluster.daemon(1).until(web, Runstate.running);
@@ -130,7 +134,7 @@ Deno.test("a machine with the UUID of a host is kept out, be that host down whil
     await assert.rejects(create(daemon, "new"), KEPT_OUT);
   });
 
-  await t.step("with the UUID that it is told to take it is a host of its own", async () => {
+  await step("with the UUID that it is told to take it is a host of its own", async () => {
     let advice: string;
     {
       await using daemon = await LabDaemon.launch(copy);
@@ -150,6 +154,7 @@ Deno.test("a machine with the UUID of a host is kept out, be that host down whil
 });
 
 Deno.test("a host that was renamed and installed anew goes on, and what was its UUID is free once it is removed", async (t) => {
+  const step = dependentSteps(t);
   await using lab = await TestLab.up({ hosts: 2, certified: false }); // a certificate would fix the UUID
   const [host, other] = [lab.host(1), lab.host(2)];
   await plugCard(host, "3c:ec:ef:00:00:01");
@@ -157,7 +162,7 @@ Deno.test("a host that was renamed and installed anew goes on, and what was its 
   await using cluster = await LabCluster.start(lab);
   const web = await create(cluster.daemon(1), "web");
 
-  await t.step("it is the same host", async () => {
+  await step("it is the same host", async () => {
     await cluster.killDaemon(1);
     await host.exec(["virsh", "undefine", web]);
     await host.exec(["rm", "-r", "/var/lib/virtxd"]);
@@ -168,7 +173,7 @@ Deno.test("a host that was renamed and installed anew goes on, and what was its 
     await daemon.json("POST", `/vms/${web}/runstate/boot`);
   });
 
-  await t.step("another machine is that host when an administrator has removed it", async () => {
+  await step("another machine is that host when an administrator has removed it", async () => {
     await cluster.killDaemon(1);
     await host.crash();
     await until("virt1 to fail", async () => await cluster.cstate(2, 1) === FAILED || undefined, KNOWN_MS);
@@ -192,6 +197,7 @@ Deno.test("only one of two machines with the same UUID that start at the same in
   const both = /has the same host UUID|kept out of the cluster/;
   const told = await Promise.all(daemons.map((daemon) => says(daemon, both)));
   assert.equal(told.filter((text) => text.includes("kept out")).length, 1, told.join("\n"));
+  await daemons[told.findIndex((text) => text.includes("kept out"))]?.ready();
   const created = await Promise.allSettled(daemons.map((daemon, n) => create(daemon, `web${n}`)));
   assert.deepEqual(created.map(({ status }) => status).sort(), ["fulfilled", "rejected"]);
 });

@@ -33,21 +33,17 @@ Deno.test("a guest whose storage is full says so, and that resuming it did not h
   await daemon.until(uuid, Runstate.paused);
 
   const ready = async () => (await daemon.json<{ degraded: string[] }>("GET", "/readyz")).degraded.join();
+  await daemon.says("a guest is paused: a disk cannot be read or written"); // its state is known earlier
   assert.match(await ready(), /VM "full" paused by an I\/O error: see to the storage/);
   assert.match(await desk.must("virtx vm get full"), /State +paused by an I\/O error/);
-  await until("host 2 to know of it", () => cluster.vm(2, uuid), 60_000);
+  await cluster.agreed();
   assert.match(await desk.must("virtx vm get full --server http://virt2:8080"), /paused by an I\/O error/);
-  await daemon.says("a guest is paused: a disk cannot be read or written");
   const why = /no space is left for \/vms\/ds\/small\/full\.raw/;
   for (const server of ["virt1:8080", "virt2:8080"]) {
     assert.match(await desk.must(`virtx vm get full --server ${server}`), why);
-    assert.match(await desk.must(`virtx vm list --server ${server} -o json`), why);
+    await desk.shows(`virtx vm list --server ${server} -o json`, why);
   }
-  await until(
-    "the pool to be shown with it",
-    async () => why.test((await desk.sh("virtx storage get /vms/ds/small")).stdout) || undefined,
-    60_000,
-  );
+  await desk.shows("virtx storage get /vms/ds/small", why);
 
   const resumed = await desk.sh("virtx vm resume full");
   assert.equal(resumed.code, 5, resumed.stderr);

@@ -71,7 +71,10 @@ async function lives(daemon: LabDaemon, firmware: Firmware): Promise<void> {
   await terminal.expect(/guest down: power button/, GUEST_MS);
   await daemon.until(uuid, Runstate.poweroff);
 
-  const { def, stats } = await daemon.json<Vm>("GET", `/vms/${uuid}`);
+  const { def, stats } = await until("the end of the shutdown to be recorded", async () => {
+    const vm = await daemon.json<Vm>("GET", `/vms/${uuid}`);
+    return vm.stats.oplog.items.some(({ status }) => status === "started") ? undefined : vm;
+  }, 60_000);
   assert.deepEqual(def.disks, WEB.disks);
   assert.deepEqual(def.nets, WEB.nets);
   assert.equal(def.firmware, firmware);

@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { setTimeout as delay } from "node:timers/promises";
 import { enumName, Runstate } from "../../lib/model/enums.ts";
+import { dependentSteps } from "../support/dependent_steps.ts";
 import { disk } from "../support/vmdef_examples.ts";
 import { Lun } from "./support/lun.ts";
 import { MigrationCluster, Traveller } from "./support/migration_cluster.ts";
@@ -66,6 +67,7 @@ function* allCases(): Iterable<Case> {
 }
 
 Deno.test("whatever dies while a VM migrates, it is on one host in the end, and all agree", async (t) => {
+  const step = dependentSteps(t);
   await using lun = await Lun.create(8, "naa.600140500000000000000000000000a1");
   await using up = await MigrationCluster.up(3, DAEMON);
   const { cluster } = up;
@@ -125,7 +127,7 @@ Deno.test("whatever dies while a VM migrates, it is on one host in the end, and 
   };
 
   for (const one of LONG ? allCases() : SHORT) {
-    await t.step(`${one.vm} ${momentOf(one)}: ${one.victim}`, () => suffers(one));
+    await step(`${one.vm} ${momentOf(one)}: ${one.victim}`, () => suffers(one));
   }
 });
 

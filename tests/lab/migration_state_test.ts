@@ -4,11 +4,13 @@ import { MigrationState, MigrationType, Runstate } from "../../lib/model/enums.t
 import type { MigrationVerdict } from "../../lib/model/vm.ts";
 import type { LabHost } from "../../scripts/lab/host.ts";
 import { until } from "../../scripts/lab/until.ts";
+import { dependentSteps } from "../support/dependent_steps.ts";
 import { MigrationCluster, Traveller } from "./support/migration_cluster.ts";
 
 const COLD = { migration_type: MigrationType.cold };
 
 Deno.test("a migration takes along what libvirt stores of a VM on its host, or is refused before it begins", async (t) => {
+  const step = dependentSteps(t);
   await using up = await MigrationCluster.up(2);
   const { cluster } = up;
   const web = await Traveller.idle(cluster, "web");
@@ -27,13 +29,13 @@ Deno.test("a migration takes along what libvirt stores of a VM on its host, or i
     assert.equal(await web.whereabouts(), 1);
   };
 
-  await t.step("snapshots", async () => {
+  await step("snapshots", async () => {
     await here.exec(["virsh", "snapshot-create-as", vm, "s1"]);
     await refuses(/it has snapshots \(1\), .*virsh snapshot-delete/, COLD);
     await here.exec(["virsh", "snapshot-delete", vm, "s1"]);
   });
 
-  await t.step("another VM of its name at the target", async () => {
+  await step("another VM of its name at the target", async () => {
     const clash = crypto.randomUUID();
     const stdin = `<domain type="qemu"><name>${vm}</name><uuid>${clash}</uuid><memory>65536</memory>
       <os><type>hvm</type></os></domain>`;
@@ -43,7 +45,7 @@ Deno.test("a migration takes along what libvirt stores of a VM on its host, or i
     await cluster.daemon(2).json("DELETE", `/vms/${clash}`);
   });
 
-  await t.step("saved memory, which would be used again when the VM comes back", async () => {
+  await step("saved memory, which would be used again when the VM comes back", async () => {
     await web.start();
     await here.exec(["virsh", "managedsave", vm]);
     await web.restsOn(1, Runstate.poweroff);
@@ -51,14 +53,14 @@ Deno.test("a migration takes along what libvirt stores of a VM on its host, or i
     await here.exec(["virsh", "managedsave-remove", vm]);
   });
 
-  await t.step("checkpoints of a guest that runs", async () => {
+  await step("checkpoints of a guest that runs", async () => {
     await web.start();
     await here.exec(["virsh", "checkpoint-create-as", vm, "c1"]);
     await refuses(/it has checkpoints \(1\), .*virsh checkpoint-delete/);
     await here.exec(["virsh", "checkpoint-delete", vm, "c1"]);
   });
 
-  await t.step("it is started with its host wherever it is", async () => {
+  await step("it is started with its host wherever it is", async () => {
     // The target sees to it when the VM has arrived.
     const startsWithItsHost = async (host: LabHost) => {
       await until("it to be started with its host", async () => {

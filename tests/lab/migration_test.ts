@@ -38,8 +38,12 @@ Deno.test("a VM migrates, asked of any host, and goes on where it is", async (t)
   await step("live, while it writes memory; the progress is told by any host", async () => {
     await web.dirty(1, [16, 20]);
     const aged = await web.answersOn(1);
-    await web.begin(2, { bandwidth: 48, convergence: ["downtime"] }, 3);
-    const { seen, end } = await web.followed(3);
+    // It is slow until some progress was seen, which a busy machine could miss otherwise.
+    await web.begin(2, { bandwidth: 1, convergence: ["downtime"] }, 3);
+    const first = await web.sent(1, 3);
+    await cluster.host(1).exec(["virsh", "migrate-setspeed", web.vm, "48"]);
+    const { seen: later, end } = await web.followed(3);
+    const seen = [first, ...later];
     makesSense(seen);
     assert.equal(end.state, MigrationState.completed);
     for (const { source, target, ts } of seen) {

@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { Firmware, MigrationState, MigrationType, Runstate } from "../../lib/model/enums.ts";
 import { until } from "../../scripts/lab/until.ts";
 import type { LabHost } from "../../scripts/lab/host.ts";
+import { dependentSteps } from "../support/dependent_steps.ts";
 import { installGuestImage } from "./support/lab_daemon.ts";
 import { MigrationCluster, Traveller } from "./support/migration_cluster.ts";
 import { startPlainGuest } from "./support/plain_guest.ts";
@@ -27,6 +28,7 @@ async function names(host: LabHost, directory: string): Promise<string[]> {
 }
 
 Deno.test("the UEFI variables of a VM are where it is", async (t) => {
+  const step = dependentSteps(t);
   await using up = await MigrationCluster.up(2, { certified: false }); // the test acts as another host would
   const { cluster } = up;
   const [here, there] = [cluster.host(1), cluster.host(2)];
@@ -65,7 +67,7 @@ Deno.test("the UEFI variables of a VM are where it is", async (t) => {
     await cluster.settled();
   };
 
-  await t.step("a new VM has them on shared storage", async () => {
+  await step("a new VM has them on shared storage", async () => {
     const web = await Traveller.create(cluster, "web", { firmware: Firmware.uefi });
     const shared = `/vms/ds/nvram/${web.vm}.fd`;
     await start(web);
@@ -92,7 +94,7 @@ Deno.test("the UEFI variables of a VM are where it is", async (t) => {
     await here.exec(["rm", shared]);
   });
 
-  await t.step("with its storage they are deleted", async () => {
+  await step("with its storage they are deleted", async () => {
     const gone = await Traveller.create(cluster, "gone", { firmware: Firmware.uefi });
     await start(gone);
     await gone.powerOff();
@@ -109,7 +111,7 @@ Deno.test("the UEFI variables of a VM are where it is", async (t) => {
   const local = `/var/lib/libvirt/qemu/nvram/${old.vm}_VARS.fd`;
   await until("it to be known", () => old.whereabouts(2).catch(() => undefined), 60_000);
 
-  await t.step("those of an old VM that runs go along, and what is left behind is put away", async () => {
+  await step("those of an old VM that runs go along, and what is left behind is put away", async () => {
     await old.powerOff();
     await mark(here, local, "live");
     await start(old);
@@ -121,7 +123,7 @@ Deno.test("the UEFI variables of a VM are where it is", async (t) => {
     assert.deepEqual(others, []);
   });
 
-  await t.step("those of an old VM that is off go to shared storage, and stay there", async () => {
+  await step("those of an old VM that is off go to shared storage, and stay there", async () => {
     await old.powerOff();
     await mark(there, local, "cold");
     await arrives(old, 1, COLD);
@@ -139,7 +141,7 @@ Deno.test("the UEFI variables of a VM are where it is", async (t) => {
     await old.powerOff();
   });
 
-  await t.step("a file that has no UEFI variables is not moved, and the dry run says so", async () => {
+  await step("a file that has no UEFI variables is not moved, and the dry run says so", async () => {
     await there.exec([
       "bash",
       "-c",

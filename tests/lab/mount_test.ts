@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { DiskManagement, DiskProvisioning } from "../../lib/model/enums.ts";
 import { VirtxError } from "../../lib/model/error.ts";
 import type { LabHost } from "../../scripts/lab/host.ts";
+import { find } from "../../scripts/lab/images.ts";
 import { until } from "../../scripts/lab/until.ts";
 import { disk, SMALL_VMDEF } from "../support/vmdef_examples.ts";
 import { CliHost } from "./support/cli_host.ts";
@@ -69,7 +70,7 @@ async function unmount(host: LabHost): Promise<void> {
 
 /** All that is below a path of the host, but not what is mounted there. */
 async function below(host: LabHost, path: string): Promise<string> {
-  return await host.exec(["find", path, "-xdev", "-printf", "%P %s %T@\\n"]);
+  return await find(host, path, "-xdev", "-printf", "%P %s %T@\\n");
 }
 
 Deno.test("nothing is written below /vms while the storage is not mounted, and its VMs continue when it is back", async () => {
@@ -152,13 +153,13 @@ Deno.test("an unmount in the middle of changes leaves none of them below, and th
   await host.exec(["umount", "--lazy", "/vms"]);
   await Promise.all(creates);
   // qemu-img opens by path, and makes what is not there: one that was just being started may do so below.
-  const left = (await host.exec(["find", "/vms", "-xdev", "-type", "f"])).split("\n").filter(Boolean);
+  const left = (await find(host, "/vms", "-xdev", "-type", "f")).split("\n").filter(Boolean);
   assert.ok(left.length <= QEMU_IMGS && left.every((path) => path.endsWith(".tmp")), left.join(" "));
   await host.exec(["mount", "--bind", "/srv/one", "/vms"]);
   await daemon.ready(KNOWN_MS);
   await until("all to be settled", async () => {
     const { items } = await daemon.json<{ items: unknown[] }>("GET", "/vms");
-    const images = (await host.exec(["find", "/vms/ds", "-type", "f"])).split("\n").length - 1;
+    const images = (await find(host, "/vms/ds", "-type", "f")).split("\n").length - 1;
     return images === items.length || undefined;
   }, KNOWN_MS);
 });

@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { Runstate } from "../../lib/model/enums.ts";
 import { VirtxError } from "../../lib/model/error.ts";
 import { until } from "../../scripts/lab/until.ts";
+import { dependentSteps } from "../support/dependent_steps.ts";
 import { EventReader } from "../support/event_reader.ts";
 import { disk, SMALL_VMDEF } from "../support/vmdef_examples.ts";
 import type { LabCluster } from "./support/lab_cluster.ts";
@@ -52,6 +53,7 @@ async function hurry(cluster: LabCluster, from: number, vm: string): Promise<voi
 }
 
 Deno.test("operations last as long as what they do, and are cancelled from any host", async (t) => {
+  const step = dependentSteps(t);
   await using up = await MigrationCluster.up(2);
   const { cluster } = up;
   const web = await Traveller.create(cluster, "web");
@@ -65,7 +67,7 @@ Deno.test("operations last as long as what they do, and are cancelled from any h
       return progress && progress.done >= mib ? progress : undefined;
     }, 120_000);
 
-  await t.step("a migration tells its progress, is cancelled, and the VM stays", async () => {
+  await step("a migration tells its progress, is cancelled, and the VM stays", async () => {
     const id = await begin(2);
     const { total, done, rate } = await moved(2, id, 2);
     assert.ok(total >= 128 && done <= total && rate > 0, `${done} of ${total} MiB at ${rate} MiB/s`);
@@ -76,7 +78,7 @@ Deno.test("operations last as long as what they do, and are cancelled from any h
     await web.restsOn(1);
   });
 
-  await t.step("a migration goes on without virtxd, and its operation with the next one", async () => {
+  await step("a migration goes on without virtxd, and its operation with the next one", async () => {
     const id = await begin(1);
     await moved(1, id, 1);
     await cluster.killDaemon(1);
@@ -88,7 +90,7 @@ Deno.test("operations last as long as what they do, and are cancelled from any h
     await web.restsOn(2);
   });
 
-  await t.step("a migration that ends while virtxd is away has ended for the next one", async () => {
+  await step("a migration that ends while virtxd is away has ended for the next one", async () => {
     const followed = await cluster.daemon(1).fetch("/events?types=operation");
     await using events = await new EventReader(followed).opened();
     /** Skips others: there is one resync more if a host was followed late. */
@@ -100,7 +102,7 @@ Deno.test("operations last as long as what they do, and are cancelled from any h
     };
     const id = await begin(1, 1);
     await moved(1, id, 1);
-    assert.equal(JSON.parse((await next("operation")).data).id, id);
+    while (JSON.parse((await next("operation")).data).id !== id); // those of earlier steps may come late
     await cluster.killDaemon(2);
     await hurry(cluster, 2, web.vm);
     await until("the guest to be on host 1 alone", async () => {
@@ -112,7 +114,7 @@ Deno.test("operations last as long as what they do, and are cancelled from any h
     await web.restsOn(1);
   });
 
-  await t.step("a creation is given up while its disk is made, and nothing is left of it", async () => {
+  await step("a creation is given up while its disk is made, and nothing is left of it", async () => {
     const host = cluster.host(1);
     const slow = "/usr/local/bin/slow-qemu-img";
     await host.exec(["sh", "-c", `printf '#!/bin/sh\\nexec sleep 300\\n' > ${slow} && chmod 755 ${slow}`]);

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { Runstate } from "../../lib/model/enums.ts";
 import { VirtxError } from "../../lib/model/error.ts";
 import type { Vmdef } from "../../lib/model/vm.ts";
-import { imagesOf } from "../../scripts/lab/images.ts";
+import { find, imagesOf } from "../../scripts/lab/images.ts";
 import { until } from "../../scripts/lab/until.ts";
 import { disk, SMALL_VMDEF } from "../support/vmdef_examples.ts";
 import { ageRecords } from "./support/age_records.ts";
@@ -26,7 +26,7 @@ async function images(cluster: LabCluster): Promise<Map<string, string>> {
 }
 
 async function journals(cluster: LabCluster): Promise<string> {
-  return (await cluster.host(1).exec(["find", "/vms/xml", "-path", "*/.journal/*.json"])).trim();
+  return (await find(cluster.host(1), "/vms/xml", "-path", "*/.journal/*.json")).trim();
 }
 
 function isConflict(error: unknown): error is VirtxError {
@@ -146,6 +146,7 @@ async function isRegisteredOnce(cluster: LabCluster): Promise<void> {
   assert.deepEqual(await definedOn(cluster, vm), [1]);
 
   for (let round = 0; round < 5; round++) {
+    await cluster.agreed(); // else a host might only hear of the last winner after the next one
     const [last = 0] = await definedOn(cluster, vm);
     await cluster.host(last).exec(["virsh", "undefine", vm]);
     await until("both daemons to know that nobody has the VM", async () => {

@@ -4,6 +4,7 @@ import { freeze, kill } from "../../scripts/lab/faults/processes.ts";
 import { until } from "../../scripts/lab/until.ts";
 import { HostState, Runstate } from "../../lib/model/enums.ts";
 import type { HostCondition } from "../../lib/model/host_condition.ts";
+import { dependentSteps } from "../support/dependent_steps.ts";
 import { EventReader } from "../support/event_reader.ts";
 import { CliHost } from "./support/cli_host.ts";
 import { FuseStorage } from "./support/fuse_storage.ts";
@@ -94,6 +95,7 @@ async function allIsWell(cluster: LabCluster, desks: readonly CliHost[], vm: str
 }
 
 Deno.test("all hosts show everywhere what does not work on a host, and only as long as it lasts", async (t) => {
+  const step = dependentSteps(t);
   await using lab = await TestLab.up({ hosts: 3, certified: true });
   await using storage = await FuseStorage.mount(lab.host(SUBJECT));
   await using cluster = await LabCluster.start(lab);
@@ -114,7 +116,7 @@ Deno.test("all hosts show everywhere what does not work on a host, and only as l
   };
   await allIsWell(cluster, desks, vm);
 
-  await t.step("libvirtd is stopped, and started again", async () => {
+  await step("libvirtd is stopped, and started again", async () => {
     const response = await cluster.daemon(3).fetch("/events?types=host");
     await using events = await new EventReader(response).opened();
     const eventWithout = async (parts: string) => {
@@ -147,7 +149,7 @@ Deno.test("all hosts show everywhere what does not work on a host, and only as l
     await allIsWell(cluster, desks, vm);
   });
 
-  await t.step("libvirtd hangs, and goes on", async () => {
+  await step("libvirtd hangs, and goes on", async () => {
     {
       await using _frozen = await freeze(subject, "libvirtd");
       await seen(cluster, "libvirt", cluster.numbers);
@@ -157,7 +159,7 @@ Deno.test("all hosts show everywhere what does not work on a host, and only as l
     await allIsWell(cluster, desks, vm);
   });
 
-  await t.step("the Serf agent is killed, and started again", async () => {
+  await step("the Serf agent is killed, and started again", async () => {
     await kill(subject, "serf");
     await seen(cluster, "serf");
     await seen(cluster, "serf", [SUBJECT]);
@@ -174,7 +176,7 @@ Deno.test("all hosts show everywhere what does not work on a host, and only as l
     await allIsWell(cluster, desks, vm);
   });
 
-  await t.step("the storage hangs, and answers again", async () => {
+  await step("the storage hangs, and answers again", async () => {
     {
       using _hung = storage.hang();
       await seen(cluster, "storage", cluster.numbers);
@@ -185,7 +187,7 @@ Deno.test("all hosts show everywhere what does not work on a host, and only as l
     await allIsWell(cluster, desks, vm);
   });
 
-  await t.step("virtxd hangs with Serf alive, and goes on", async () => {
+  await step("virtxd hangs with Serf alive, and goes on", async () => {
     {
       using _frozen = cluster.freezeDaemon(SUBJECT);
       await seen(cluster, "virtxd");
@@ -202,7 +204,7 @@ Deno.test("all hosts show everywhere what does not work on a host, and only as l
     await allIsWell(cluster, desks, vm);
   });
 
-  await t.step("virtxd is stopped with Serf alive, and started again", async () => {
+  await step("virtxd is stopped with Serf alive, and started again", async () => {
     cluster.daemon(SUBJECT).process.kill("SIGTERM");
     await cluster.daemon(SUBJECT).process.status;
     await seen(cluster, "virtxd");

@@ -5,6 +5,7 @@ import type { MigrationVerdict } from "../../lib/model/vm.ts";
 import { kill } from "../../scripts/lab/faults/processes.ts";
 import { startLibvirtd } from "../../scripts/lab/services.ts";
 import { until } from "../../scripts/lab/until.ts";
+import { dependentSteps } from "../support/dependent_steps.ts";
 import { disk, SMALL_VMDEF } from "../support/vmdef_examples.ts";
 import { CliHost } from "./support/cli_host.ts";
 import { LabCluster } from "./support/lab_cluster.ts";
@@ -18,6 +19,7 @@ const PROTOTYPE = 3;
 const PATIENCE_MS = 120_000;
 
 Deno.test("VMs migrate to a host of the prototype and back, live and cold", async (t) => {
+  const step = dependentSteps(t);
   await using lab = await TestLab.up({ hosts: 3, certified: false }); // the prototype has no certificates
   await using prototype = await PrototypeHost.start(lab, PROTOTYPE);
   await using cluster = await LabCluster.start(lab, { on: [1, 2] });
@@ -38,7 +40,7 @@ Deno.test("VMs migrate to a host of the prototype and back, live and cold", asyn
     return await cluster.daemon(1).json<MigrationVerdict[]>("POST", path, web.request(to));
   };
 
-  await t.step("the dry run says what its libvirt cannot tell, and others are preferred", async () => {
+  await step("the dry run says what its libvirt cannot tell, and others are preferred", async () => {
     const [verdict] = await dryRun(PROTOTYPE);
     assert.ok(verdict);
     assert.ok(verdict.fits, JSON.stringify(verdict));
@@ -51,7 +53,7 @@ Deno.test("VMs migrate to a host of the prototype and back, live and cold", asyn
       [cluster.uuid(PROTOTYPE), true],
     ]);
   });
-  await t.step("the cluster's status says what the prototype ignores", async () => {
+  await step("the cluster's status says what the prototype ignores", async () => {
     const desk = await CliHost.set(cluster);
     const status = await until("cluster status to find nothing wrong", async () => {
       const { code, stdout } = await desk.sh("virtx cluster status");
@@ -62,19 +64,19 @@ Deno.test("VMs migrate to a host of the prototype and back, live and cold", asyn
       /Not heeded by virt3 \(prototype\): the records of who has a VM or a disk, and the trash/,
     );
   });
-  await t.step("live to it", async () => {
+  await step("live to it", async () => {
     const before = await web.answersOn(1);
     await web.begin(PROTOTYPE);
     await restsOn(PROTOTYPE, Runstate.running);
     assert.ok(await web.answersOn(PROTOTYPE) > before);
     assert.match(prototype.output, new RegExp(`registered ${web.vm}`));
   });
-  await t.step("live back, asked of a host of ours", async () => {
+  await step("live back, asked of a host of ours", async () => {
     await web.begin(1);
     await restsOn(1, Runstate.running);
     await web.answersOn(1);
   });
-  await t.step("cold to it, from where it is off, and back", async () => {
+  await step("cold to it, from where it is off, and back", async () => {
     await web.powerOff();
     await web.begin(PROTOTYPE, { migration_type: MigrationType.cold });
     await restsOn(PROTOTYPE, Runstate.poweroff);
@@ -83,7 +85,7 @@ Deno.test("VMs migrate to a host of the prototype and back, live and cold", asyn
     await web.start(2);
     await restsOn(2, Runstate.running);
   });
-  await t.step("a libvirt that does not listen is refused before anything begins", async () => {
+  await step("a libvirt that does not listen is refused before anything begins", async () => {
     const target = cluster.host(PROTOTYPE);
     await target.exec(["sed", "-i", "s/^listen_tcp = .*/listen_tcp = 0/", "/etc/libvirt/libvirtd.conf"]);
     await kill(target, "libvirtd");

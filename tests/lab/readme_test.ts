@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { joinCommand } from "../../scripts/lab/bare_host.ts";
 import type { LabHost } from "../../scripts/lab/host.ts";
-import { until } from "../../scripts/lab/until.ts";
+import { until, within } from "../../scripts/lab/until.ts";
 import { ROOT } from "../../scripts/paths.ts";
 import { TestLab } from "./support/test_lab.ts";
 
@@ -68,21 +68,22 @@ Deno.test("the README leads from three new hosts to a live migration in a secure
   await using lab = await TestLab.up({ hosts: 3, bare: true });
   const [first, ...others] = [lab.host(1), lab.host(2), lab.host(3)];
   assert.ok(first);
-  const began = performance.now();
-  for (const host of [first, ...others]) {
-    await host.exec(["tee", "/usr/local/bin/apt-get"], { stdin: APT_GET });
-    await host.exec(["chmod", "755", "/usr/local/bin/apt-get"]);
-    await sh(host, install);
-  }
-  // The lab has a configuration file already, for the emulated processor.
-  let invitation = joinCommand(await sh(first, init.replace("virtxd init", "$& --force")));
-  for (const host of others) {
-    await sh(host, `${invitation.join(" ")} --force`);
-    invitation = joinCommand(await first.exec(["virtx", "host", "invite"]));
-  }
-  await isComplete(first);
-  await useCluster(first, anywhere);
-  assert.ok(performance.now() - began < SETUP_MS, `it has taken ${Math.round(performance.now() - began)} ms`);
+  const setUp = async () => {
+    for (const host of [first, ...others]) {
+      await host.exec(["tee", "/usr/local/bin/apt-get"], { stdin: APT_GET });
+      await host.exec(["chmod", "755", "/usr/local/bin/apt-get"]);
+      await sh(host, install);
+    }
+    // The lab has a configuration file already, for the emulated processor.
+    let invitation = joinCommand(await sh(first, init.replace("virtxd init", "$& --force")));
+    for (const host of others) {
+      await sh(host, `${invitation.join(" ")} --force`);
+      invitation = joinCommand(await first.exec(["virtx", "host", "invite"]));
+    }
+    await isComplete(first);
+    await useCluster(first, anywhere);
+  };
+  await within(SETUP_MS, "the first live migration", setUp());
 });
 
 Deno.test("hosts that are to work with the prototype are set up as the page about operating says", async (t) => {

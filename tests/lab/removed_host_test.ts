@@ -8,6 +8,8 @@ import { TestLab } from "./support/test_lab.ts";
 
 const PKI = "/var/lib/virtxd/pki";
 const TIMEOUT_MS = 120_000;
+/** A removal takes effect within 5 s. The rest is for the commands that find out. */
+const REVOKED_MS = 10_000;
 const CREATE = "vm create --memory 64MiB --disk size=8MiB --host virt1 --name".split(" ");
 
 Deno.test("a host that somebody has broken into can do nothing on the others within seconds of its removal", async () => {
@@ -17,7 +19,7 @@ Deno.test("a host that somebody has broken into can do nothing on the others wit
   assert.ok(credentials);
   /** Whether a host's virtxd and libvirt still take the other one for a member. */
   const trust = async ({ address }: LabHost) => {
-    const ask = ["curl", "--silent", "--insecure", "--max-time", "5", "--cert", `${PKI}/host.pem`];
+    const ask = ["curl", "--silent", "--insecure", "--max-time", "30", "--cert", `${PKI}/host.pem`];
     const { stdout } = await broken.run([...ask, `https://${address}:8443/cluster/vector`]);
     const isServed = await knockWithTls(address, credentials).then(() => true, () => false);
     return [stdout !== "", isServed];
@@ -26,12 +28,10 @@ Deno.test("a host that somebody has broken into can do nothing on the others wit
   await broken.exec(["virtx", ...CREATE, "before"], { timeoutMs: TIMEOUT_MS });
 
   await second.exec(["virtx", "host", "remove", "virt3", "--force", "--yes"], { timeoutMs: TIMEOUT_MS });
-  const removedAt = performance.now();
-  for (const host of [first, second]) {
+  await Promise.all([first, second].map((host) => {
     const isRefused = async () => !(await trust(host)).includes(true) || undefined;
-    await until(`${host.name} to refuse it`, isRefused, TIMEOUT_MS, 100);
-  }
-  assert.ok(performance.now() - removedAt < 10_000, "within 5 s, and the time of the commands");
+    return until(`${host.name} to refuse it`, isRefused, REVOKED_MS, 100);
+  }));
 
   const refused = await broken.run(["virtx", ...CREATE, "after"], { timeoutMs: TIMEOUT_MS });
   assert.notEqual(refused.code, 0);

@@ -76,6 +76,7 @@ Deno.test("VMs move within a secure cluster, whose hosts renew their certificate
       async () => await serial().catch(() => before) !== before || undefined,
       TIMEOUT_MS,
     );
+    for (const host of [one, two]) await inOrder(host);
     await virtx(two, "vm", "start", "web1");
     await virtx(two, "vm", "migrate", "web1", "--host", "virt1");
     await isOn(one, true);
@@ -117,14 +118,7 @@ Deno.test("VMs move within a secure cluster, whose hosts renew their certificate
     await isOnAt(one, "running");
     const join = joinCommand(await virtx(one, "host", "invite"));
     await two.exec(join, { timeoutMs: TIMEOUT_MS });
-    await until(
-      "the host to be in order",
-      async () => {
-        return (await one.run(["virtx", "cluster", "status"])).code === 0 || undefined;
-      },
-      TIMEOUT_MS,
-      2_000,
-    );
+    await inOrder(one);
     await virtx(one, "vm", "migrate", "web1", "--host", "virt2");
     await isOn(two, true);
   });
@@ -221,6 +215,12 @@ Deno.test("VMs move within a secure cluster, whose hosts renew their certificate
     assert.equal((await keys(one)).length, 1);
   });
 });
+
+/** Waits until a host finds nothing wrong with the cluster. */
+async function inOrder(host: LabHost): Promise<void> {
+  const isInOrder = async () => (await host.run(["virtx", "cluster", "status"])).code === 0 || undefined;
+  await until(`${host.name} to find the cluster in order`, isInOrder, TIMEOUT_MS, 2_000);
+}
 
 /** The state of the VM in the libvirt of a host. */
 async function isOnAt(host: LabHost, state: string): Promise<void> {

@@ -6,6 +6,7 @@ import { joinCommand } from "../../scripts/lab/bare_host.ts";
 import type { LabHost } from "../../scripts/lab/host.ts";
 import { HostProcess } from "../../scripts/lab/host_process.ts";
 import { until } from "../../scripts/lab/until.ts";
+import { dependentSteps } from "../support/dependent_steps.ts";
 import { UNDER_DEAD_PROXIES } from "./support/dead_proxies.ts";
 import { TestLab } from "./support/test_lab.ts";
 
@@ -14,6 +15,8 @@ const LONG = Deno.env.has("VIRTX_TEST_LONG");
 const TIMEOUT_MS = 240_000;
 /** How often a command asks anew, which takes the machine a quarter of a second. */
 const ASK_MS = 2_000;
+/** A revocation takes effect within 5 s. The rest is for the commands that find out. */
+const REVOKED_MS = 10_000;
 const INVITATIONS = "/var/lib/virtxd/pki/invitations";
 
 /** Runs a command to its end. */
@@ -59,11 +62,12 @@ async function agrees(host: LabHost, hosts: number): Promise<void> {
 }
 
 Deno.test("three new hosts become a cluster by a command each, and nobody gets in uninvited", async (t) => {
+  const step = dependentSteps(t);
   await using lab = await TestLab.up({ hosts: 4, bare: true });
   const [first, second, third, fourth] = [lab.host(1), lab.host(2), lab.host(3), lab.host(4)];
   let invitation: readonly string[] = [];
 
-  await t.step("an administrator's configuration file stays as it is without --force", async () => {
+  await step("an administrator's configuration file stays as it is without --force", async () => {
     const before = await files(first);
     const { code, stderr } = await run(first, "virtxd", "init");
     assert.equal(code, 69, stderr);
@@ -71,7 +75,7 @@ Deno.test("three new hosts become a cluster by a command each, and nobody gets i
     assert.equal(await files(first), before);
   });
 
-  await t.step("a failure of a service returns the host to what it was", async () => {
+  await step("a failure of a service returns the host to what it was", async () => {
     await first.exec(["tee", "/etc/serf/own.json"], { stdin: '{ "nonsense": true }' });
     const before = await files(first);
     const { code, stdout, stderr } = await run(first, "virtxd", "init", "--force");
@@ -85,14 +89,14 @@ Deno.test("three new hosts become a cluster by a command each, and nobody gets i
     await first.exec(["rm", "/etc/serf/own.json"]);
   });
 
-  await t.step("the first host begins the cluster", async () => {
+  await step("the first host begins the cluster", async () => {
     invitation = joinCommand(await must(first, "virtxd", "init", "--force"));
     assert.match(await first.exec(["cat", "/etc/virtxd/virtxd.toml"]), /^domain-type = "qemu"$/m);
     assert.equal(await first.exec(["stat", "-c", "%U:%G", "/run/virtxd/virtxd.sock"]), "root:virtx\n");
     await agrees(first, 1);
   });
 
-  await t.step(
+  await step(
     "another host that begins a cluster on the same storage is told to join, and stays as it is",
     async () => {
       const before = await files(second);
@@ -103,7 +107,7 @@ Deno.test("three new hosts become a cluster by a command each, and nobody gets i
     },
   );
 
-  await t.step("the others join, each by an invitation of its own", async () => {
+  await step("the others join, each by an invitation of its own", async () => {
     await must(second, ...UNDER_DEAD_PROXIES, ...invitation, "--force");
     const [program = "", command = "", token = ""] = joinCommand(
       await must(second, "virtx", "host", "invite"),
@@ -113,7 +117,7 @@ Deno.test("three new hosts become a cluster by a command each, and nobody gets i
     assert.match(await must(second, "virtx", "cluster", "verify"), /^3 hosts agree/); // without a token
   });
 
-  await t.step(
+  await step(
     "from another machine the cluster is used with a token, until any host revokes it",
     async () => {
       const limits = ["--role", "operator", "--vms", "ada*", "--max-disk", "1MiB"];
@@ -139,20 +143,20 @@ Deno.test("three new hosts become a cluster by a command each, and nobody gets i
       const more = await virtx(..."vm create --name ada2 --memory 64MiB --disk size=1MiB".split(" "));
       assert.equal(more.code, 77, more.stderr);
       assert.match(more.stderr, /at most 1 MiB of disks; its other VMs have 1, and this one would have 1/);
-      assert.match(await must(first, "virtx", "operation", "list"), / create +adas .* ada /);
+      await until("virt1 to hear of the VM, and of who made it", async () => {
+        return / create +adas .* ada /.test(await must(first, "virtx", "operation", "list")) || undefined;
+      }, TIMEOUT_MS);
       await must(first, "virtx", "vm", "delete", "adas", "--storage", "--yes");
 
       await must(second, "virtx", "token", "revoke", "ada");
-      const revokedAt = performance.now();
-      for (const { name } of [first, second, third]) {
+      await Promise.all([first, second, third].map(({ name }) => {
         const isRefused = async () => (await virtx("vm", "list", "--server", name)).code === 77 || undefined;
-        await until(`${name} to refuse the token`, isRefused, TIMEOUT_MS);
-      }
-      assert.ok(performance.now() - revokedAt < 10_000, "within 5 s, and the time of the commands");
+        return until(`${name} to refuse the token`, isRefused, REVOKED_MS);
+      }));
     },
   );
 
-  await t.step("used, expired, forged and cut-off tokens are refused, and change nothing", async () => {
+  await step("used, expired, forged and cut-off tokens are refused, and change nothing", async () => {
     const before = await files(fourth);
     const [, , used = "", address = ""] = invitation;
     const [, , expired = ""] = joinCommand(await must(first, "virtx", "host", "invite"));
@@ -175,7 +179,7 @@ Deno.test("three new hosts become a cluster by a command each, and nobody gets i
     }
   });
 
-  await t.step(
+  await step(
     "both commands can be repeated on members, which keep all but an outdated service",
     async () => {
       const before = await files(second);
@@ -188,7 +192,7 @@ Deno.test("three new hosts become a cluster by a command each, and nobody gets i
     },
   );
 
-  await t.step("a host leaves for good, and can join again", async () => {
+  await step("a host leaves for good, and can join again", async () => {
     const { code, stderr } = await run(first, "virtxd", "leave");
     assert.equal(code, 5);
     assert.match(stderr, /has the cluster's authority/);
@@ -213,13 +217,13 @@ Deno.test("three new hosts become a cluster by a command each, and nobody gets i
     for (const host of [first, second, third]) await agrees(host, 3);
   });
 
-  await t.step("a host that was off finds the cluster again, also the first one", async () => {
+  await step("a host that was off finds the cluster again, also the first one", async () => {
     await first.crash();
     await lab.lab.boot(first);
     for (const host of [first, second, third]) await agrees(host, 3);
   });
 
-  await t.step("if the first host is lost, another takes over its part by a backup", async () => {
+  await step("if the first host is lost, another takes over its part by a backup", async () => {
     const passphrase = "correct horse battery\n";
     await until( // it has just been started again
       "the first host to know all others",
@@ -264,7 +268,7 @@ Deno.test("three new hosts become a cluster by a command each, and nobody gets i
     assert.match(await must(fourth, "virtx", "token", "list"), /ada/);
   });
 
-  await t.step("a host hands its part over while it runs, and leaves", async () => {
+  await step("a host hands its part over while it runs, and leaves", async () => {
     const passphrase = "correct horse battery\n";
     const backup = await third.exec(["virtx", "cluster", "backup", "-"], { stdin: passphrase });
     await second.exec(["tee", "/var/tmp/backup"], { stdin: backup });

@@ -4,7 +4,8 @@ import { DiskManagement, DiskProvisioning, Runstate } from "../../lib/model/enum
 import { VirtxError } from "../../lib/model/error.ts";
 import type { Vm } from "../../lib/model/vm.ts";
 import type { LabHost } from "../../scripts/lab/host.ts";
-import { until } from "../../scripts/lab/until.ts";
+import { find } from "../../scripts/lab/images.ts";
+import { until, within } from "../../scripts/lab/until.ts";
 import { disk, SMALL_VMDEF } from "../support/vmdef_examples.ts";
 import { FuseStorage } from "./support/fuse_storage.ts";
 import { defineIdleGuest } from "./support/idle_guest.ts";
@@ -49,11 +50,7 @@ async function readiness(daemon: LabDaemon): Promise<{ status: number; text: str
 }
 
 async function promptly<T>(what: string, task: Promise<T>): Promise<T> {
-  const began = performance.now();
-  const outcome = await task;
-  const ms = performance.now() - began;
-  assert.ok(ms < PROMPT_MS, `${what} took ${Math.round(ms)} ms`);
-  return outcome;
+  return await within(PROMPT_MS, what, task);
 }
 
 /**
@@ -61,17 +58,15 @@ async function promptly<T>(what: string, task: Promise<T>): Promise<T> {
  * a QEMU until the storage answers: then the refusal says so.
  */
 async function kill(daemon: LabDaemon, vm: string): Promise<void> {
-  const began = performance.now();
   try {
-    await daemon.json("DELETE", `/vms/${vm}/runstate/boot`, { force: 2 });
+    const ended = daemon.json("DELETE", `/vms/${vm}/runstate/boot`, { force: 2 });
+    await within(KILL_MS, `the end of VM ${vm}`, ended);
     assert.equal(await daemon.runstate(vm), Runstate.poweroff);
   } catch (error) {
     if (!(error instanceof VirtxError)) throw error;
     assert.equal(error.kind, "unavailable", error.message);
     assert.match(error.message, /was told to end \(SIGKILL\), and ends as soon as its storage answers$/);
   }
-  const ms = performance.now() - began;
-  assert.ok(ms < KILL_MS, `the end of VM ${vm} took ${Math.round(ms)} ms`);
 }
 
 async function refusal(task: Promise<unknown>): Promise<VirtxError> {
@@ -196,7 +191,7 @@ Deno.test("storage that hangs costs only what needs it, is told of, and when it 
   const there = items.map(({ uuid }) => uuid);
   for (const uuid of [idle, stored, off, later, ...created]) assert.ok(there.includes(uuid), uuid);
   assert.equal(new Set(items.map(({ fields }) => fields.name)).size, items.length);
-  const images = (await host.exec(["find", "/vms/ds", "-type", "f"])).trim().split("\n");
+  const images = (await find(host, "/vms/ds", "-type", "f")).trim().split("\n");
   assert.equal(images.length, items.length - 1, images.join(" "));
   const said = (text: string) => daemon.process.output.split(text).length - 1;
   assert.deepEqual([said("storage does not answer"), said("storage answers again")], [1, 1]);
@@ -230,7 +225,7 @@ Deno.test("guests that write to storage that hangs are all ended by force, at th
     await using writers = new AsyncDisposableStack();
     for (const vm of guests) writers.use(keepWriting(host, vm));
     await until("all guests to write", async () => {
-      const usedKiB = (await host.exec(["find", "/vms/ds", "-name", "*.qcow2", "-printf", "%k\\n"])).split(
+      const usedKiB = (await find(host, "/vms/ds", "-name", "*.qcow2", "-printf", "%k\\n")).split(
         "\n",
       );
       return usedKiB.filter((used) => Number(used) >= 8 * 1024).length === GUESTS || undefined;
@@ -288,7 +283,7 @@ Deno.test("on storage that hangs virtxd ends in time, and does not start, but sa
     await until("the create to wait for storage", async () => {
       const { items } = await daemon.json<{ items: Tracked[] }>("GET", "/operations?state=running");
       return items.length > 0 || undefined;
-    }, 10_000);
+    }, PATIENCE_MS);
     daemon.process.kill("SIGTERM");
     await until("virtxd to end", () => daemon.process.pid === undefined || undefined, 60_000);
     await pending;

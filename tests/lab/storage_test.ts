@@ -45,15 +45,12 @@ Deno.test("pools are shown as all hosts see them, and a start waits for the lock
   const own = await pool("/vms", "ok", "ok");
   assert.ok(own.capacity > 0 && own.free > 0 && own.free <= own.capacity);
   assert.deepEqual([own.health, own.vms], ["ok", [web]]);
-  assert.match(
-    await (await CliHost.set(cluster, 2)).must("virtx storage get /vms"),
-    /virt1 +ok[^]*virt2 +ok[^]*web/,
-  );
+  await (await CliHost.set(cluster, 2)).shows("virtx storage get /vms", /virt1 +ok[^]*virt2 +ok[^]*web/);
 
   await one.exec(["mkdir", "-p", FAST]);
   await one.exec(["mount", "-t", "tmpfs", "-o", "size=3m", "tmpfs", FAST]);
   assert.equal((await pool(FAST, "ok", "not_mounted")).capacity, 3);
-  assert.match(await desk.must("virtx storage list"), /\/vms\/ds\/fast +not mounted on virt2/);
+  await desk.shows("virtx storage list", /\/vms\/ds\/fast +not mounted on virt2/);
   await one.exec(["umount", FAST]);
   await pool(FAST, "not_mounted", "not_mounted");
 

@@ -2,7 +2,10 @@
 import assert from "node:assert/strict";
 import { DiskProvisioning } from "../../lib/model/enums.ts";
 import { smallSharedStorage } from "../../scripts/lab/faults/storage.ts";
+import { find } from "../../scripts/lab/images.ts";
 import { until } from "../../scripts/lab/until.ts";
+import { dependentSteps } from "../support/dependent_steps.ts";
+import { ageRecords } from "./support/age_records.ts";
 import { CliHost } from "./support/cli_host.ts";
 import { LabCluster } from "./support/lab_cluster.ts";
 import { LabDaemon } from "./support/lab_daemon.ts";
@@ -15,17 +18,18 @@ const RUNNING = 4;
 const PATIENCE_MS = 120_000;
 
 Deno.test("deleted disks are kept for a while, for their VM alone, and then gone", async (t) => {
+  const step = dependentSteps(t);
   await using lab = await TestLab.up({ hosts: 2, certified: true });
   await using cluster = await LabCluster.start(lab, HALTABLE);
-  await t.step(
+  await step(
     "any host lists a deleted VM, and another one restores it with its data",
     () => isRestored(cluster),
   );
-  await t.step(
+  await step(
     "without a grace disks are gone at once; any host empties what has expired",
     () => isEmptied(cluster),
   );
-  await t.step(
+  await step(
     "a deletion that is finished late takes nothing from the VM that has the path by then",
     (t) => isFinishedLate(t, cluster),
   );
@@ -77,7 +81,7 @@ async function isRestored(cluster: LabCluster): Promise<void> {
 
   assert.match(await desk.must("virtx vm delete data --storage --now --yes"), /^data: deleted$/m);
   assert.equal((await desk.must("virtx trash list -o json")).trim(), "[]");
-  assert.equal((await one.exec(["find", "/vms/ds", "-type", "f"])).trim(), "");
+  assert.equal((await find(one, "/vms/ds", "-type", "f")).trim(), "");
 }
 
 /** Without a grace disks are gone at once, and what has expired is emptied by whatever host is there. */
@@ -88,7 +92,7 @@ async function isEmptied(cluster: LabCluster): Promise<void> {
   await cluster.startDaemon(1, { ...HALTABLE, args: ["--trash-hours", "0"] });
   const at = await create();
   await cluster.daemon(1).json("DELETE", `/vms/${at}`, { deletestorage: true });
-  assert.equal((await one.exec(["find", "/vms/ds", "-type", "f"])).trim(), "");
+  assert.equal((await find(one, "/vms/ds", "-type", "f")).trim(), "");
 
   // Killed when the disk is in the trash, whose time is over by then; the host stays away.
   const again = await create();
@@ -98,12 +102,12 @@ async function isEmptied(cluster: LabCluster): Promise<void> {
   await cluster.killDaemon(1);
   await deletion;
   await haltAt(one, "");
-  assert.notEqual((await two.exec(["find", "/vms/ds", "-type", "f", "-name", "0"])).trim(), "");
+  assert.notEqual((await find(two, "/vms/ds", "-type", "f", "-name", "0")).trim(), "");
   // Ten minutes later, since what is to be gone at once is left to the host that moves it for so long.
   await two.exec(["sh", "-c", `sed -i 's/"until":[0-9]*/"until":1/' /vms/ds/.virtxd/trash/*/info.json`]);
   await cluster.startDaemon(2);
   await until("the trash to be empty", async () => {
-    return (await two.exec(["find", "/vms/ds", "-type", "f"])).trim() === "" || undefined;
+    return (await find(two, "/vms/ds", "-type", "f")).trim() === "" || undefined;
   }, PATIENCE_MS);
   await cluster.startDaemon(1, HALTABLE);
   await cluster.settled();
@@ -111,11 +115,12 @@ async function isEmptied(cluster: LabCluster): Promise<void> {
 
 /** A deletion that is finished late takes nothing from the VM that has the path by then. */
 async function isFinishedLate(t: Deno.TestContext, cluster: LabCluster): Promise<void> {
+  const step = dependentSteps(t);
   const [one, two] = [cluster.host(1), cluster.host(2)];
   for (
     const point of ["delete.committed", "delete.kept", "trash.recorded", "trash.renamed", "delete.deleted"]
   ) {
-    await t.step(point, async () => {
+    await step(point, async () => {
       const old = await cluster.daemon(1).json<string>("POST", "/vms", {
         vmdef: vmdef("old"),
         host: cluster.uuid(1),
@@ -135,19 +140,7 @@ async function isFinishedLate(t: Deno.TestContext, cluster: LabCluster): Promise
       await one.run(["rm", "-f", PATH]);
       await one.run(["rm", "-f", `/vms/xml/${cluster.uuid(1)}/${old}.xml`]);
       // The host has been off for long: the record of its disk is no longer young.
-      await one.exec([
-        "find",
-        "/vms/.virtxd/disks",
-        "-type",
-        "f",
-        "-exec",
-        "touch",
-        "--no-create",
-        "-d",
-        "-1 hour",
-        "{}",
-        "+",
-      ]);
+      await ageRecords(one);
       const fresh = await cluster.daemon(2).json<string>("POST", "/vms", {
         vmdef: vmdef("new"),
         host: cluster.uuid(2),
@@ -161,7 +154,7 @@ async function isFinishedLate(t: Deno.TestContext, cluster: LabCluster): Promise
       assert.equal(await cluster.daemon(2).runstate(fresh), RUNNING);
       await cluster.daemon(2).json("DELETE", `/vms/${fresh}/runstate/boot`, { force: 2 });
       assert.ok(await has(two, "0x22"), "with what it had");
-      const journal = await one.exec(["find", "/vms/xml", "-path", "*/.journal/*"]);
+      const journal = await find(one, "/vms/xml", "-path", "*/.journal/*");
       assert.equal(journal.trim(), "");
       await cluster.daemon(2).json("DELETE", `/vms/${fresh}`, { deletestorage: true });
     });

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import { errorMessage } from "../../../lib/model/error.ts";
 import type { LabDaemonOptions } from "../../lab/support/lab_daemon.ts";
 import { TestLab } from "../../lab/support/test_lab.ts";
 import { seededRandom } from "../../support/virtual_time.ts";
@@ -105,7 +106,8 @@ export class Campaign implements AsyncDisposable {
       await this.#run();
     } catch (error) {
       if (error instanceof Finding) throw error;
-      throw new Error(`With seed ${this.course.seed}: ${error}`, { cause: error });
+      // The seed comes last, because scripts/test.ts knows a time-out by the beginning of its message.
+      throw new Error(`${errorMessage(error)}\nThe seed was ${this.course.seed}`, { cause: error });
     }
   }
 

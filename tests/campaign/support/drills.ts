@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import { Runstate } from "../../../lib/model/enums.ts";
 import { until } from "../../../scripts/lab/until.ts";
 import { defineIdleGuest } from "../../lab/support/idle_guest.ts";
 import { ask } from "./http.ts";
@@ -147,7 +148,8 @@ export async function raceToRegister(campaign: Campaign): Promise<void> {
   await hosts.age();
   await until("all hosts to know that nobody has the VM", async () => {
     const known = await Promise.all(hosts.numbers.map((n) => hosts.cluster.vm(n, vm.uuid ?? "")));
-    return known.every((entry) => entry === undefined) || undefined;
+    // After half a minute it is listed as one that only the registry has.
+    return known.every((entry) => (entry?.runstate ?? Runstate.none) === Runstate.none) || undefined;
   }, HEARD_MS);
   const answers = await Promise.all(desks.map((each) => each.register(vm, each.at)));
   const won = answers.findIndex((answer) => answer === "accepted");

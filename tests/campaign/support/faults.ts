@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { partition } from "../../../scripts/lab/faults/packets.ts";
 import type { LabHost } from "../../../scripts/lab/host.ts";
+import { ageRecords } from "../../lab/support/age_records.ts";
 import { LabCluster } from "../../lab/support/lab_cluster.ts";
 import type { LabDaemonOptions } from "../../lab/support/lab_daemon.ts";
 import type { TestLab } from "../../lab/support/test_lab.ts";
@@ -194,10 +195,7 @@ export class Hosts implements AsyncDisposable {
    * done.
    */
   async age(): Promise<void> {
-    await this.cluster.host(1).exec([
-      ...["find", `${ELSEWHERE}/.virtxd`, "-name", "*.json", "-not", "-name", "storage.json"],
-      ...["-exec", "touch", "-d", "10 minutes ago", "{}", "+"],
-    ]);
+    await ageRecords(this.cluster.host(1), ELSEWHERE);
   }
 
   async [Symbol.asyncDispose](): Promise<void> {

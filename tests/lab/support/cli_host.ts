@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { CommandOutput } from "../../../scripts/command.ts";
 import type { LabHost } from "../../../scripts/lab/host.ts";
+import { until } from "../../../scripts/lab/until.ts";
 import type { LabCluster } from "./lab_cluster.ts";
 import { GuestConsole } from "../../../scripts/lab/guest_console.ts";
 import { installGuestImage } from "./lab_daemon.ts";
@@ -40,6 +41,15 @@ export class CliHost {
     const { code, stdout, stderr } = await this.sh(line);
     if (code !== 0) throw new Error(`${line}: exit code ${code}\n${stderr}${stdout}`);
     return stdout;
+  }
+
+  /**
+   * Repeats a line until its standard output matches. For commands that leave out what another host does not
+   * tell within some seconds.
+   */
+  async shows(line: string, pattern: RegExp): Promise<void> {
+    const isShown = async () => pattern.test((await this.sh(line)).stdout) || undefined;
+    await until(`${line} to show ${pattern}`, isShown, PATIENCE_MS);
   }
 
   /** Creates a VM with the lab's guest or another one on its disk. Returns its UUID. */

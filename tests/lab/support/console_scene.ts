@@ -1,23 +1,12 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { RemoteConsole } from "../../../lib/http/console_stream.ts";
 import { dial } from "../../../lib/client/console.ts";
+import { within } from "../../../scripts/lab/until.ts";
 import type { LabCluster } from "./lab_cluster.ts";
 import { MigrationCluster, Traveller } from "./migration_cluster.ts";
 
 /** An emulated guest may be silent for this long. After that, something is wrong. */
 const PATIENCE_MS = 120_000;
-
-/** Waits with a time limit. */
-async function within<T>(what: string, promise: Promise<T>): Promise<T> {
-  const { promise: late, reject } = Promise.withResolvers<never>();
-  const why = `Waited ${PATIENCE_MS / 1000} s in vain for ${what}`;
-  const timer = setTimeout(() => reject(new Error(why)), PATIENCE_MS);
-  try {
-    return await Promise.race([promise, late]);
-  } finally {
-    clearTimeout(timer);
-  }
-}
 
 /** Two hosts, and a VM that runs on the first. */
 export class Scene implements AsyncDisposable {
@@ -76,6 +65,7 @@ export class User {
         return text;
       }
       const part = await within(
+        PATIENCE_MS,
         `${pattern}, after ${JSON.stringify(this.#text.slice(-200))}`,
         this.line.read(),
       );
@@ -86,7 +76,7 @@ export class User {
 
   /** How it ended. */
   async end(): Promise<{ code: number; reason: string }> {
-    while (await within("the console to end", this.line.read()) !== undefined);
-    return await within("the reason", this.line.ended);
+    while (await within(PATIENCE_MS, "the console to end", this.line.read()) !== undefined);
+    return await within(PATIENCE_MS, "the reason", this.line.ended);
   }
 }

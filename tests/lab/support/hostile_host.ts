@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { type FieldIssue, VirtxError } from "../../../lib/model/error.ts";
 import type { Vm, Vmdef } from "../../../lib/model/vm.ts";
 import type { LabHost } from "../../../scripts/lab/host.ts";
+import { find } from "../../../scripts/lab/images.ts";
 import { tryHostileDefinitions } from "../../support/hostile/hostile_definitions.ts";
 import { FORGERIES } from "../../support/hostile/hostile_images.ts";
 import { HOSTILE_PATHS } from "../../support/hostile/hostile_paths.ts";
@@ -36,7 +37,7 @@ export async function tryHostileHost(t: Deno.TestContext, texts: number): Promis
     throw new Error(`It was accepted: ${JSON.stringify(def)}`);
   };
   const fieldsOf = async (def: Vmdef) => [...new Set((await refuse(def)).map(({ field }) => field))];
-  const files = async () => await host.exec(["find", "/vms/ds", "-not", "-path", "*/.virtxd*"]);
+  const files = async () => await find(host, "/vms/ds", "-not", "-path", "*/.virtxd*");
 
   await t.step(`${texts} texts in definitions`, async () => {
     const { refused, kept } = await tryHostileDefinitions({

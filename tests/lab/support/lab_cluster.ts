@@ -18,12 +18,14 @@ export interface Listed {
     readonly cstate?: number;
     readonly host?: string;
     readonly runstate?: number;
+    readonly conditions?: readonly { readonly part: string }[];
   };
 }
 
 /** A daemon on every host of a lab, which together are a cluster. Hosts are counted from 1. */
 export class LabCluster implements AsyncDisposable {
   readonly #daemons = new Map<number, LabDaemon>();
+  readonly #frozen = new Set<LabDaemon>();
 
   private constructor(readonly lab: TestLab) {}
 
@@ -66,13 +68,17 @@ export class LabCluster implements AsyncDisposable {
     return daemon;
   }
 
-  /** Starts the daemon of a host, unless it runs. Waits until it is ready. */
+  /**
+   * Starts the daemon of a host, instead of one that runs. Waits until it is ready. After a restart it also
+   * waits until the other daemons have noticed that: before, they may refuse to forward requests to it.
+   */
   async startDaemon(n: number, options: LabDaemonOptions = {}): Promise<LabDaemon> {
     const old = this.#daemons.get(n);
     this.#daemons.delete(n);
     await old?.[Symbol.asyncDispose]();
     const daemon = await LabDaemon.start(this.host(n), options);
     this.#daemons.set(n, daemon);
+    if (old && !daemon.process.output.includes("halted at a fault point")) await this.#reliedOn(n, SETTLE_MS);
     return daemon;
   }
 
@@ -85,9 +91,15 @@ export class LabCluster implements AsyncDisposable {
 
   /** Stops the daemon of a host (SIGSTOP) until disposed. */
   freezeDaemon(n: number): Disposable {
-    const { process } = this.daemon(n);
-    process.kill("SIGSTOP");
-    return { [Symbol.dispose]: () => process.kill("SIGCONT") };
+    const daemon = this.daemon(n);
+    daemon.process.kill("SIGSTOP");
+    this.#frozen.add(daemon);
+    return {
+      [Symbol.dispose]: () => {
+        daemon.process.kill("SIGCONT");
+        this.#frozen.delete(daemon);
+      },
+    };
   }
 
   /** Boots a host that is down, or what is missing on it, with its daemon. */
@@ -114,7 +126,10 @@ export class LabCluster implements AsyncDisposable {
     return (await this.hosts(n)).find(({ uuid }) => uuid === this.uuid(other))?.fields.cstate;
   }
 
-  /** Waits until every daemon lists all hosts as active. Returns how long that took, in milliseconds. */
+  /**
+   * Waits until every daemon lists all hosts as active, and knows that the other daemons answer. Returns how
+   * long that took, in milliseconds.
+   */
   async complete(timeoutMs = 60_000): Promise<number> {
     const began = performance.now();
     for (const n of this.served) {
@@ -129,7 +144,23 @@ export class LabCluster implements AsyncDisposable {
         100,
       );
     }
+    for (const n of this.served) await this.#reliedOn(n, timeoutMs);
     return performance.now() - began;
+  }
+
+  /**
+   * Waits until all daemons that run list the same VMs, with the same names, hosts and states. A host shows
+   * at once what it has answered, but the others hear of it later. So a test calls this before it asks
+   * another host about a change, or expects a VM's name in its messages. It costs less than {@link settled}.
+   */
+  async agreed(): Promise<void> {
+    await until("all hosts to list the same VMs", async () => {
+      const lists = await Promise.all(this.served.filter((n) => this.#runs(n)).map((n) => this.vms(n)));
+      const texts = lists.map((vms) =>
+        vms.map(({ uuid, fields }) => [uuid, fields.name, fields.host, fields.runstate].join()).sort().join()
+      );
+      return new Set(texts).size <= 1 || undefined;
+    }, SETTLE_MS);
   }
 
   /** Waits until all invariants hold, see {@link settled}. Returns how long that took, in milliseconds. */
@@ -143,5 +174,26 @@ export class LabCluster implements AsyncDisposable {
 
   async [Symbol.asyncDispose](): Promise<void> {
     await Promise.all([...this.#daemons.values()].map((daemon) => daemon[Symbol.asyncDispose]()));
+  }
+
+  /** Whether the daemon of a host is neither killed nor frozen. */
+  #runs(n: number): boolean {
+    const daemon = this.#daemons.get(n);
+    return daemon?.process.pid !== undefined && !this.#frozen.has(daemon);
+  }
+
+  /** Waits until no other daemon says that the one of host n does not answer, or that its VMs are unknown. */
+  async #reliedOn(n: number, timeoutMs: number): Promise<void> {
+    for (const by of this.served.filter((by) => by !== n)) {
+      await until(`host ${by} to rely on virtxd of host ${n}`, async () => {
+        if (!this.#runs(by) || !this.#runs(n)) return true;
+        const answer = await this.daemon(by).api.request("GET", "/hosts").catch(() => undefined);
+        if (answer === undefined) return undefined; // the test may just be killing it
+        const listed = (answer.body as { items: Listed[] }).items.find(({ uuid }) => uuid === this.uuid(n));
+        const isAway = listed?.fields.conditions?.some(({ part }) => part === "virtxd");
+        const isUntold = answer.headers.get("x-virtx-incomplete")?.includes(`"${this.host(n).name}"`);
+        return (!isAway && !isUntold) || undefined;
+      }, timeoutMs);
+    }
   }
 }

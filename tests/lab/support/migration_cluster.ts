@@ -21,15 +21,14 @@ export class Traveller {
   static async create(cluster: LabCluster, name: string, vmdef: Partial<Vmdef> = {}): Promise<Traveller> {
     const image = `/vms/ds/${name}.qcow2`;
     await installGuestImage(cluster.host(1), image);
-    const nets = [{ name: "br0", nettype: 1, model: 0, mac: "" }, {
+    const nets: Vmdef["nets"] = [{ name: "br0", nettype: 1, model: 0, mac: "" }, {
       name: "default",
       nettype: 0,
       model: 0,
       mac: "",
     }];
     const def = { ...SMALL_VMDEF, name, osdisk: disk(image, { man: 1 }), nets, ...vmdef };
-    const body = { vmdef: def, host: cluster.uuid(1) };
-    return new Traveller(cluster, await cluster.daemon(1).json<string>("POST", "/vms", body));
+    return await Traveller.#define(cluster, def);
   }
 
   /**
@@ -42,8 +41,14 @@ export class Traveller {
       name,
       osdisk: disk(`/vms/ds/${name}.qcow2`, { man: 1, prov: 1, size: 8 }),
     };
-    const body = { vmdef, host: cluster.uuid(1) };
-    return new Traveller(cluster, await cluster.daemon(1).json<string>("POST", "/vms", body));
+    return await Traveller.#define(cluster, vmdef);
+  }
+
+  /** Creates a VM on host 1, and waits until any host can be asked about it. */
+  static async #define(cluster: LabCluster, vmdef: Vmdef): Promise<Traveller> {
+    const vm = await cluster.daemon(1).json<string>("POST", "/vms", { vmdef, host: cluster.uuid(1) });
+    await cluster.agreed();
+    return new Traveller(cluster, vm);
   }
 
   /** Starts it where it is, without waiting for its guest. */

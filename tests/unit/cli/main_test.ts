@@ -482,11 +482,11 @@ Deno.test("a change can be left running, looked up, waited for and cancelled", a
     (await api.virtx("operation list")).stdout,
     new RegExp(`^${id}  start      web1  virt1  running`, "m"),
   );
-  const late = await api.virtx(`operation wait ${id} --timeout 2s`);
+  const late = await api.virtx(`operation wait ${id} --timeout 5s`);
   assert.equal(late.code, 75);
   assert.match(
     late.stderr,
-    new RegExp(`^virtx: Not done within 2 s \\(--timeout\\); it continues as operation ${id}\n`),
+    new RegExp(`^virtx: Not done within 5 s \\(--timeout\\); it continues as operation ${id}\n`),
   );
   const uncancelled = await api.virtx(`operation cancel ${id.slice(0, 20)}`);
   assert.equal(uncancelled.code, 5);

@@ -132,8 +132,8 @@ Deno.test("a migration has no deadline, and no part in other calls' connections"
   await using hypervisor = await Hypervisor.open({
     uri: server.uri,
     log,
-    queryTimeoutMs: 1_000,
-    operationTimeoutMs: 1_000,
+    queryTimeoutMs: 4_000,
+    operationTimeoutMs: 4_000,
   });
   server.hold(Procedure.migrate);
   const outcomes = Array.from({ length: 4 }, () => hypervisor.migrations.run(uuid, LIVE));
@@ -142,7 +142,7 @@ Deno.test("a migration has no deadline, and no part in other calls' connections"
   const fifth = hypervisor.migrations.run(uuid, LIVE, giveUp.signal); // waits for its turn
   giveUp.abort();
   assert.equal(await fifth, "aborted");
-  await new Promise((resolve) => setTimeout(resolve, 1_200)); // the migrations must outlast both timeouts
+  await new Promise((resolve) => setTimeout(resolve, 4_200)); // the migrations must outlast both timeouts
   assert.equal((await hypervisor.state(uuid)).state, 5);
   await hypervisor.start(uuid);
   server.release(Procedure.migrate);

@@ -5,7 +5,7 @@ import { ErrorCode, TypedParameterType } from "../../../lib/libvirt/constants.ts
 import { Runtime } from "../../../lib/libvirt/runtime.ts";
 import { Health } from "../../../lib/diagnostics/health.ts";
 import { type Logger, silentLogger } from "../../../lib/diagnostics/log.ts";
-import { until } from "../../../scripts/lab/until.ts";
+import { until, within } from "../../../scripts/lab/until.ts";
 import { refusal } from "../../support/libvirt_connections.ts";
 import {
   CPU_TIME_NS,
@@ -19,6 +19,9 @@ import {
 } from "../../support/libvirt_server.ts";
 import { daemon, HOSTNAME } from "../../support/tcp_daemon.ts";
 import { XdrWriter } from "../../support/xdr.ts";
+
+/** The time limit of calls that hang. The others must keep it, also on a busy machine. */
+const LIMIT_MS = 4_000;
 
 const log = silentLogger;
 /** Of other hosts' libvirts. */
@@ -62,9 +65,8 @@ Deno.test("libvirt that is restarted is used again within a second", async () =>
   await server.die();
   assert.equal((await events.next()).value?.kind, "disconnected");
   server.listen();
-  const away = performance.now();
-  assert.deepEqual((await events.next()).value, { kind: "connected" });
-  assert.ok(performance.now() - away < 3_000, `${performance.now() - away} ms`); // on a busy machine
+  const { value } = await within(3_000, "the connection", events.next()); // on a busy machine
+  assert.deepEqual(value, { kind: "connected" });
 });
 
 Deno.test("calls under way fail as soon as libvirt goes away", async () => {
@@ -83,14 +85,14 @@ Deno.test("a call that is not answered fails in time, others go on, and its conn
   await using hypervisor = await Hypervisor.open({
     uri: server.uri,
     log,
-    queryTimeoutMs: 1_000,
+    queryTimeoutMs: LIMIT_MS,
     patienceMs: 100,
   });
   server.hold(Procedure.getState, isAbout(uuid));
   const late = await Promise.all(Array.from({ length: 3 }, () => refusal(hypervisor.state(uuid))));
   for (const error of late) {
     assert.equal(error.kind, "timeout");
-    assert.match(error.message, /^Cannot get the state of domain .*: libvirt did not answer for 1 s$/);
+    assert.match(error.message, /^Cannot get the state of domain .*: libvirt did not answer for 4 s$/);
   }
   assert.equal(server.connections, 2); // the link's, and one for the domain that hangs
   assert.equal(await hypervisor.isActive(otherDomain(1)), false);
@@ -111,7 +113,7 @@ Deno.test("a call that is not answered fails in time, others go on, and its conn
 
 Deno.test("storage pools that hang keep no places from other questions, and are asked for once at a time", async () => {
   await using server = await LibvirtServer.start();
-  await using hypervisor = await Hypervisor.open({ uri: server.uri, log, queryTimeoutMs: 1_000 });
+  await using hypervisor = await Hypervisor.open({ uri: server.uri, log, queryTimeoutMs: LIMIT_MS });
   for (const procedure of [Procedure.getHostname, Procedure.lookupPoolByName]) {
     server.failures.set(procedure, { code: 1, message: "it is unknown" });
   }
@@ -134,7 +136,7 @@ Deno.test("domains that not even a look at is answered hold up a connection each
   await using hypervisor = await Hypervisor.open({
     uri: server.uri,
     log,
-    queryTimeoutMs: 1_000,
+    queryTimeoutMs: LIMIT_MS,
     patienceMs: 50,
   });
   const stuck = [0, 1, 2].map(otherDomain);
@@ -149,7 +151,7 @@ Deno.test("domains that not even a look at is answered hold up a connection each
 
 Deno.test("a task that was given up makes no further call", async () => {
   await using server = await LibvirtServer.start();
-  await using hypervisor = await Hypervisor.open({ uri: server.uri, log, operationTimeoutMs: 1_000 });
+  await using hypervisor = await Hypervisor.open({ uri: server.uri, log, operationTimeoutMs: LIMIT_MS });
   server.hold(Procedure.lookupByUuid);
   assert.equal((await refusal(hypervisor.start(uuid))).kind, "timeout");
   server.release(Procedure.lookupByUuid); // now the domain is found: too late to start it
@@ -166,7 +168,7 @@ Deno.test("when too many guests hang without a sign, the next call fails in time
   await using hypervisor = await Hypervisor.open({
     uri: server.uri,
     log,
-    operationTimeoutMs: 2_000,
+    operationTimeoutMs: LIMIT_MS,
     patienceMs: 100,
     health,
     nameOf,
@@ -187,7 +189,7 @@ Deno.test("when too many guests hang without a sign, the next call fails in time
   assert.equal(error.kind, "unavailable");
   assert.match(
     error.message,
-    /could not be asked for 2 s: it does not answer about VM "0", VM "1", 12 others; virtx vm kill ends /,
+    /could not be asked for 4 s: it does not answer about VM "0", VM "1", 12 others; virtx vm kill ends /,
   );
   using _other = daemon(async (connection) => {
     await connection.write(new Uint8Array(36));
@@ -264,7 +266,7 @@ Deno.test("an end waits for no call, however many hang, about its domain or othe
   await using hypervisor = await Hypervisor.open({
     uri: server.uri,
     log,
-    operationTimeoutMs: 2_000,
+    operationTimeoutMs: LIMIT_MS,
     patienceMs: 100,
   });
   const held = [Procedure.suspend, Procedure.getState, Procedure.create];

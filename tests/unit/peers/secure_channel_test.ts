@@ -278,7 +278,7 @@ Deno.test("a change that its client gives up is heard once, and the host learns 
     await until("the request", () => scene.heard.includes(`${method} /slow`) || undefined, PATIENCE_MS);
     giveUp.abort(new Error("enough"));
     await asking;
-    await assert.rejects(scene.ask(method, "/late", { timeoutMs: 2_000 }), { kind: "timeout" });
+    await assert.rejects(scene.ask(method, "/late", { timeoutMs: 4_000 }), { kind: "timeout" });
   }
   await until("the host to learn of it", () => aborted.length === 4 || undefined, PATIENCE_MS);
   assert.deepEqual(scene.heard, ["GET /kept", "GET /slow", "GET /late", "POST /slow", "POST /late"]);

@@ -10,7 +10,7 @@ import { TempDir } from "../../support/temp_dir.ts";
 async function transcriptOf(tests: string): Promise<string> {
   await using dir = await TempDir.create();
   await Deno.writeTextFile(dir.at("some_test.ts"), tests);
-  const argv = [Deno.execPath(), "test", "--no-config", "--no-check", dir.path];
+  const argv = [Deno.execPath(), "test", "--no-config", "--no-check", "--allow-run", dir.path];
   const { stdout, stderr } = await run(argv, { cwd: dir.path });
   return stdout + stderr;
 }
@@ -65,13 +65,18 @@ Deno.test("the summary names each failure with its reason, and is short enough f
 Deno.test("a run that only waited too long is told from one that saw something wrong", async () => {
   const until = `${ROOT}/scripts/lab/until.ts`;
   const waits = `
-    import { until } from "${pathToFileURL(until)}";
+    import { until, within } from "${pathToFileURL(until)}";
+    import { must } from "${pathToFileURL(`${ROOT}/scripts/command.ts`)}";
     Deno.test("slow", async (t) => {
       await t.step("step", async () => void await until("Godot", () => undefined, 10));
     });
+    Deno.test("late", () => within(10, "Godot", new Promise(() => {})));
+    Deno.test("ended", async () => void await must(["sleep", "60"], { timeoutMs: 10 }));
   `;
   assert.equal(onlyWaited(await transcriptOf(waits)), true);
   const wrong = 'Deno.test("wrong", () => { throw new Error("1 is not 2"); });';
   assert.equal(onlyWaited(await transcriptOf(waits + wrong)), false);
+  const failing = 'Deno.test("failing", async () => void await must(["false"]));';
+  assert.equal(onlyWaited(await transcriptOf(waits + failing)), false);
   assert.equal(onlyWaited(await transcriptOf('Deno.test("good", () => {});')), false);
 });

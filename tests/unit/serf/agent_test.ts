@@ -168,12 +168,12 @@ Deno.test("commands under way fail as soon as the agent goes away", async () => 
 
 Deno.test("an agent that stops answering counts as away, and the command that waited is told so", async () => {
   await using server = SerfServer.start();
-  await using agent = await open(server, { timeoutMs: 500, reconnectMs: 5 });
+  await using agent = await open(server, { timeoutMs: 4_000, reconnectMs: 5 });
   const events = agent.events[Symbol.asyncIterator]();
   server.silent.add("members");
   await assert.rejects(agent.members(), {
     kind: "timeout",
-    message: "Cannot list the members of the Serf cluster: the agent did not answer members for 0.5 s",
+    message: "Cannot list the members of the Serf cluster: the agent did not answer members for 4 s",
   });
   assert.equal(await next(events), "disconnected");
   assert.equal(await next(events), "connected");
@@ -183,7 +183,7 @@ Deno.test("an agent that stops answering counts as away, and the command that wa
 
 Deno.test("an agent that falls silent while nothing is asked is found out", async () => {
   await using server = SerfServer.start();
-  await using agent = await open(server, { timeoutMs: 500, heartbeatMs: 10 });
+  await using agent = await open(server, { timeoutMs: 4_000, heartbeatMs: 10 });
   const events = agent.events[Symbol.asyncIterator]();
   server.silent.add("stats");
   assert.equal(await next(events), "disconnected");

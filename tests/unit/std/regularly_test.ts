@@ -2,22 +2,24 @@
 import assert from "node:assert/strict";
 import { regularly } from "../../../lib/std/regularly.ts";
 import { delay } from "../../../lib/std/delay.ts";
+import { until } from "../../../scripts/lab/until.ts";
 
 Deno.test("tasks that are due together run together, whenever they were added, until they are disposed", async () => {
-  const times: Record<string, number[]> = { half: [], whole: [], later: [] };
-  const note = (name: string) => () => void times[name]?.push(performance.now());
+  const runs = { half: [] as number[], whole: [] as number[], later: [] as number[] };
+  // The first task runs at each beat, so it counts them.
+  const note = (name: keyof typeof runs) => () => void runs[name].push(runs.half.length);
   using _half = regularly(500, note("half"));
   const whole = regularly(1_000, note("whole"));
   await delay(270);
+  const earlier = runs.whole.length; // on a busy machine
   using _later = regularly(1_000, note("later"));
-  await delay(2_000);
+  await until("two runs", () => runs.later.length >= 2 || undefined, 60_000);
   whole[Symbol.dispose]();
-  await delay(1_100);
-  const { half = [], whole: before = [], later = [] } = times;
-  assert.ok(half.length >= 5 && before.length >= 1 && later.length > before.length, JSON.stringify(times));
-  for (const [n, time] of before.entries()) {
-    assert.ok(Math.abs(time - (later[n] ?? 0)) < 50, JSON.stringify(times));
-  }
+  const together = [...runs.later];
+  await until("another run", () => runs.later.length > together.length || undefined, 60_000);
+  assert.deepEqual(runs.whole.slice(earlier), together);
+  const [first = 0, second] = together;
+  assert.equal(second, first + 2);
 });
 
 Deno.test("a task that fails keeps no other from running, and is reported", async () => {
@@ -45,10 +47,9 @@ Deno.test("a period that is no multiple of the beat is kept", async () => {
   let count = 0;
   {
     using _often = regularly(20, () => void count++);
-    await delay(300);
+    await until("ten runs", () => count >= 10 || undefined, 4_000); // ten beats would take 5 s
   }
   const before = count;
-  assert.ok(before >= 3, `${before}`);
   await delay(100);
   assert.equal(count, before);
 });

@@ -102,10 +102,9 @@ for (const kind of ["TCP", "a unix socket"] as const) {
   Deno.test(`over ${kind} a connection that is kept and idle is closed, though not at once`, async () => {
     await using scene = await serve(kind, { limits: SHORT });
     using kept = await connect(scene.to);
-    await ask(kept);
-    const closed = untilClosed(kept);
     const startMs = performance.now();
-    await closed;
+    await ask(kept);
+    await untilClosed(kept);
     assert.ok(performance.now() - startMs > 600, `${performance.now() - startMs} ms`);
   });
 

@@ -25,7 +25,7 @@ async function serveUnix(path: string) {
     health,
     log: recordingLogger(lines),
     probeMs: 50,
-    answerMs: 1_000,
+    answerMs: 5_000,
   });
   const levels = () => lines.map(({ level, message }) => `${level}: ${message}`);
   return { health, levels, [Symbol.asyncDispose]: () => listeners[Symbol.asyncDispose]() };

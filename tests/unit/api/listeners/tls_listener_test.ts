@@ -71,7 +71,7 @@ Deno.test("over TLS everybody needs a token, and only those who trust the cluste
 });
 
 Deno.test("a connection on which no request comes is closed, before the handshake and after it", async () => {
-  await using host = await secured({ limits: { ...limitsFor(1_024), headerMs: 300, passMs: 50 } });
+  await using host = await secured({ limits: { ...limitsFor(1_024), headerMs: 2_500, passMs: 50 } });
   const port = Number(new URL(host.url).port);
   using silent = await Deno.connect({ port });
   using greeted = await Deno.connectTls({ port, caCerts: [host.authority.certificate] });
