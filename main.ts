@@ -2,6 +2,7 @@
 import project from "./deno.json" with { type: "json" };
 import { main } from "./lib/main.ts";
 import type { SigningPort } from "./lib/pki/signing_worker.ts";
+import type { DevicePort } from "./lib/posix/device_worker.ts";
 import type { WorkerPort } from "./lib/posix/files_worker.ts";
 
 if ("WorkerGlobalScope" in globalThis) {
@@ -10,6 +11,9 @@ if ("WorkerGlobalScope" in globalThis) {
   if (globalThis.name === "signer") {
     const { serveSigning } = await import("./lib/pki/signing_worker.ts");
     serveSigning(scope as SigningPort);
+  } else if (globalThis.name === "device") {
+    const { serveDevice } = await import("./lib/posix/device_worker.ts");
+    serveDevice(scope as DevicePort);
   } else {
     const { serveFiles } = await import("./lib/posix/files_worker.ts");
     serveFiles(scope as WorkerPort);

@@ -12,6 +12,7 @@ import type { ConsoleUseCases } from "../vm/guest/consoles.ts";
 import type { Operations } from "../vm/operations/operations.ts";
 import type {
   HostUseCases,
+  LunUseCases,
   MigrationTargetUseCases,
   PoolUseCases,
   TrashUseCases,
@@ -39,6 +40,7 @@ import { addOidcOperations } from "./routes/oidc.ts";
 import { addOperationOperations } from "./routes/operations.ts";
 import { OperationRelay } from "./events/operation_relay.ts";
 import { addJoinOperations } from "./routes/joining.ts";
+import { addLunOperations } from "./routes/luns.ts";
 import { addMigrationOperations } from "./routes/migrations.ts";
 import { Forwarder } from "./pipeline/forwarder.ts";
 import type { OtherHosts } from "./pipeline/forward_target.ts";
@@ -74,6 +76,8 @@ export interface ApiOptions extends ServiceOptions {
   readonly hosts?: HostUseCases;
   /** Without it, no pool of files is shown. */
   readonly pools?: PoolUseCases;
+  /** Without it, LUNs are only shown. */
+  readonly luns?: LunUseCases;
   /** For requests of other hosts. Without it, no VM can be migrated to this host. */
   readonly arrivals?: MigrationTargetUseCases;
   /** Without it, VMs have no consoles. */
@@ -194,7 +198,9 @@ export function createApp(o: ApiOptions): Api {
     });
   }
   if (o.pools) {
-    addStorageOperations(endpoints, { pools: o.pools, inventory, hostUuid, forwarder });
+    const lookup = { pools: o.pools, luns: o.luns, inventory, hostUuid, forwarder };
+    addStorageOperations(endpoints, lookup);
+    if (o.luns) addLunOperations(endpoints, { ...lookup, luns: o.luns, tracking });
   }
   addDeviceOperations(endpoints, { access: o.access, signer });
   if (trash) addTrashOperations(endpoints, { trash, storage });

@@ -14,6 +14,7 @@ const MISSING = {
   "operation": "no_such_operation",
   "entry of the trash": "no_such_trash_entry",
   "pool": "no_such_pool",
+  "LUN": "no_such_pool",
 } as const satisfies Readonly<Record<string, ErrorCode>>;
 
 /** The shortest beginning of a UUID that is accepted. Shorter ones are probably typing mistakes. */

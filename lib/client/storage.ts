@@ -35,6 +35,12 @@ export interface PoolItem {
   readonly ts: number;
   /** Seconds until the server frees the locks of a lost host, or undefined if unknown. */
   readonly lease: number | undefined;
+  /** What keeps a LUN from two guests: "lease" or "host". Undefined for pools, or if it is unknown. */
+  readonly guard: string | undefined;
+  /** The UUID of the host that is named for a LUN. */
+  readonly assigned: string | undefined;
+  /** A wipe that has not completed: "running" or "unfinished", and the UUID of its host. */
+  readonly wipe: { readonly state: string; readonly host: string } | undefined;
   readonly hosts: readonly PoolOnHost[];
   /** UUIDs. */
   readonly vms: readonly string[];
@@ -83,6 +89,11 @@ function readPool(pool: Fields): PoolItem {
     latency: pool.number("latency"),
     ts: pool.number("ts"),
     lease: pool.numberOr("lease", undefined),
+    guard: pool.textOr("guard", undefined),
+    assigned: pool.textOr("assigned", undefined),
+    wipe: pool.raw("wipe") === undefined
+      ? undefined
+      : { state: pool.object("wipe").text("state"), host: pool.object("wipe").text("host") },
     hosts: pool.list("hosts").map((look) => ({
       host: look.text("host"),
       health: look.text("health"),

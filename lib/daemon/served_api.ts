@@ -59,6 +59,7 @@ export async function serveApi(
     secrets: parts.secrets.service,
     trash: deleted,
     pools: new LocalPools({ watch: parts.poolWatch, monitor, storage: parts.storage }),
+    luns: vms.luns,
     arrivals: vms,
     consoles: new VmConsoles({ hypervisor, monitor, inventory }),
     inventory,

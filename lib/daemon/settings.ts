@@ -146,6 +146,13 @@ export const SETTINGS = {
     default: 10,
     help: "sanlock's io_timeout in seconds. The first host that uses leases sets it for the cluster.",
   }),
+  wipeLuns: setting({
+    group: "storage",
+    type: switchType,
+    default: false,
+    help:
+      "Wipe a LUN that a VM gets with a provisioning, as the prototype does: thin discards, thick writes zeros.",
+  }),
   provisionConcurrency: setting({
     group: "storage",
     type: integer(1, 64),

@@ -98,6 +98,7 @@ export async function openStorage(
     mount: recovery,
     leases,
     blockDevices: config.blockDevices,
+    deviceWorker: () => new Worker(Deno.mainModule, { type: "module", name: "device" }),
     qemuImg: QEMU_IMG,
     concurrency: config.provisionConcurrency,
     timeoutMs: config.provisionTimeout,

@@ -3,6 +3,7 @@ import { HttpMigrationPeers } from "../peers/http_migrations.ts";
 import { baseRecords } from "../registry/base_record.ts";
 import { hostRecords } from "../registry/host_record.ts";
 import { Journal } from "../registry/journal.ts";
+import { lunRecords } from "../registry/lun_record.ts";
 import { machineRecords } from "../registry/machine_record.ts";
 import { MigrationRecords } from "../registry/migration_record.ts";
 import { type DiskRecords, diskRecords, type VmRecords, vmRecords } from "../registry/ownership.ts";
@@ -73,6 +74,8 @@ export async function openVms(
       vmRecords: holders,
       hostRecords: records,
       baseRecords: bases,
+      lunRecords: lunRecords(tree),
+      wipesLuns: context.config.wipeLuns,
       signs: new SignsOfLife(tree),
       migrations: new MigrationRecords({ tree, hostUuid, log, seal: seals?.journal, health, fault }),
       peers: new MixedPeers({

@@ -24,6 +24,9 @@ export const POOL_HEALTH = [
 ] as const;
 export type PoolHealth = (typeof POOL_HEALTH)[number];
 
+/** The reason of `not_allowed` for a LUN that its host does not use itself. */
+export const NOT_ALLOWED = "no administrator has allowed it to VMs";
+
 /** Why a pool cannot be used as it should. */
 export interface PoolFault {
   readonly health: Exclude<PoolHealth, "ok">;

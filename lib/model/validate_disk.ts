@@ -65,7 +65,7 @@ function validateKind(issues: Issues, at: string, { path, device }: Disk): void 
 
 /**
  * Only files can be created, and ISO images are never managed. If prov is none or size is 0, the image must
- * exist. The prototype wipes a LUN that has a prov; virtxd accepts such a definition, but wipes nothing.
+ * exist. The prototype wipes a LUN that has a prov; virtxd does so only with --wipe-luns.
  */
 function validateProvisioning(issues: Issues, at: string, { path, device, man, prov }: Disk): void {
   if (device === DiskDevice.cdrom) {

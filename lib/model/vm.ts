@@ -13,6 +13,7 @@ import {
 } from "./enums.ts";
 import type { FieldIssue } from "./error.ts";
 import type { Operation } from "./operation.ts";
+import type { WipeMode } from "./wipe.ts";
 
 /**
  * The shapes of a VM, named as in JSON (protocol.md §1). Sizes are in MiB, timestamps in UTC milliseconds. An
@@ -161,6 +162,9 @@ export interface VmDeleteOptions {
   readonly deletestorage: boolean;
   /** Delete the storage at once instead of moving it to the trash. */
   readonly now?: boolean | undefined;
+  /** How its managed block devices are wiped, if at all, and at most how many MiB per second. */
+  readonly wipe?: WipeMode | undefined;
+  readonly wiperate?: number | undefined;
 }
 
 /** The NoCloud documents that a boot request may carry. */

@@ -223,7 +223,12 @@ export class Libc implements Disposable {
    * @throws PosixError like {@link blockDeviceBytes}
    */
   blockDeviceName(path: string): string | undefined {
-    const device = `/sys/dev/block/${this.blockDeviceNumber(path)}`;
+    return this.numberedDeviceName(this.blockDeviceNumber(path));
+  }
+
+  /** The same for the device with a number, "major:minor". */
+  numberedDeviceName(number: string): string | undefined {
+    const device = `/sys/dev/block/${number}`;
     const partition = this.findKernelFile(`${device}/partition`)?.trim();
     const disk = partition === undefined ? device : `${device}/..`;
     const factOf = (file: string) => this.findKernelFile(`${disk}/${file}`)?.trim() || undefined;

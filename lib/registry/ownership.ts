@@ -17,6 +17,8 @@ export interface DiskRecord {
    * The change that assigned the disk to the VM. Undefined if the VM had the disk before there were records.
    */
   readonly change?: string | undefined;
+  /** The id of the LUN's own record, while the disk is wiped. Then `change` is the id of the wipe. */
+  readonly wipe?: string | undefined;
 }
 
 /** The host that may define a VM. */
@@ -44,7 +46,13 @@ export function diskRecords({ tree, fault }: Place): DiskRecords {
   return new Generations<DiskRecord>({
     tree,
     directory: ".virtxd/disks",
-    schema: z.object({ path: z.string(), vm: Uuid, host: Uuid, change: Uuid.optional() }),
+    schema: z.object({
+      path: z.string(),
+      vm: Uuid,
+      host: Uuid,
+      change: Uuid.optional(),
+      wipe: Uuid.optional(),
+    }),
     called: "which VM has a disk",
     fault: fault && ((point) => fault(`disks.${point}`)),
   });

@@ -8,15 +8,19 @@
 export class AllowedDevices {
   readonly #own: readonly RegExp[];
   #common: readonly RegExp[] = [];
+  #commonPatterns: readonly string[] = [];
+  readonly #ownPatterns: readonly string[];
 
   /** @param own the patterns of this host's configuration */
   constructor(own: readonly string[]) {
     this.#own = own.map(toRegExp);
+    this.#ownPatterns = own;
   }
 
   /** Replaces the patterns that come from the cluster's list. */
   follow(common: readonly string[]): void {
     this.#common = common.map(toRegExp);
+    this.#commonPatterns = common;
   }
 
   /** @param name the world-wide name of what is at the path. It is only looked up if needed. */
@@ -24,6 +28,11 @@ export class AllowedDevices {
     if (matches(this.#own, path) || this.isCommon(path)) return true;
     const found = this.#common.length === 0 ? undefined : name();
     return found !== undefined && matches(this.#common, found);
+  }
+
+  /** Whether an administrator has allowed this very device, rather than a pattern that matches it. */
+  names(path: string, name: string | undefined): boolean {
+    return [...this.#ownPatterns, ...this.#commonPatterns].some((each) => each === path || each === name);
   }
 
   /** Whether the cluster's list says that the path leads to the same device on every host. */

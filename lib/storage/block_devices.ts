@@ -2,21 +2,28 @@
 import { DiskProvisioning } from "../model/enums.ts";
 import { VirtxError } from "../model/error.ts";
 import { DEVICES_ROOT, isBelow } from "../model/paths.ts";
+import { NOT_ALLOWED } from "../model/pool.ts";
 import { errnoCode } from "../posix/errno.ts";
 import type { Libc } from "../posix/libc.ts";
 import { MOUNTS_FILE, mountsIn } from "../posix/mounts.ts";
+import { OpenDevice } from "../posix/open_device.ts";
 import { AllowedDevices } from "./allowed_devices.ts";
 import type { DiskIdentity, DiskSource } from "./disk_source.ts";
 import { type DiskFacts, type DiskSizes, toMiB } from "./image.ts";
-import { overlappingDevices } from "./overlapping_devices.ts";
+import { devicesOn, overlappingDevices } from "./overlapping_devices.ts";
 
-/** The block devices that VMs may use. They are only inspected, never created, deleted or written to. */
+/** The block devices that VMs may use. They are never created or deleted, and only written to on request. */
 export class BlockDevices implements DiskSource {
   readonly #libc: Libc;
   readonly #allowed: AllowedDevices;
+  readonly #worker: (() => Worker) | undefined;
 
-  /** @param own the patterns of this host's configuration, see {@link AllowedDevices} */
-  constructor(libc: Libc, own: readonly string[]) {
+  /**
+   * @param own the patterns of this host's configuration, see {@link AllowedDevices}
+   * @param worker starts a Worker for an {@link OpenDevice}. Without it, no device can be opened
+   */
+  constructor(libc: Libc, own: readonly string[], worker?: () => Worker) {
+    this.#worker = worker;
     this.#libc = libc;
     this.#allowed = new AllowedDevices(own);
   }
@@ -123,16 +130,91 @@ export class BlockDevices implements DiskSource {
     throw new VirtxError("conflict", "it, or a part of it, is swap space of this host");
   }
 
+  /**
+   * Makes sure that a device may be given to a VM that does not have it yet. A LUN with partitions may be the
+   * system disk of some other machine, so a pattern does not allow it.
+   * @throws VirtxError conflict: this host has built a device on it, or it has partitions
+   */
+  requireUnused(path: string): void {
+    this.#requireUnheld(path);
+    const name = this.#nameOf(path);
+    if (!this.isPartitioned(path) || this.#allowed.names(path, name)) return;
+    const how = name === undefined ? "" : `virtx storage allow ${name}, or `;
+    throw new VirtxError(
+      "conflict",
+      "it has partitions, so it may be in use elsewhere; if a VM is to have them, allow this very device: " +
+        `${how}--block-devices ${path}`,
+    );
+  }
+
+  /** Whether the kernel knows partitions of a device. */
+  isPartitioned(path: string): boolean {
+    return this.#devicesOn(path).partitions.length > 0;
+  }
+
+  /**
+   * The world-wide name of a device that may be wiped, as far as this host's kernel tells.
+   * @throws VirtxError as {@link inspect}; conflict: it is held, or other hosts cannot identify it
+   */
+  wipeableName(path: string): string {
+    this.#look(path);
+    this.requireFree(path);
+    this.#requireUnheld(path);
+    const name = this.worldWideName(path);
+    if (name !== undefined) return name;
+    throw new VirtxError(
+      "conflict",
+      "it has no world-wide name, so nobody can tell whether other hosts use it",
+    );
+  }
+
+  /**
+   * Opens a device for writing, and makes sure that what was opened has the expected name.
+   * @param name see {@link worldWideName}
+   * @throws VirtxError conflict: it is busy, or the path leads to another device by now; storage
+   */
+  async open(path: string, name: string, options: { readonly exclusive: boolean }): Promise<OpenDevice> {
+    if (this.#worker === undefined) throw new VirtxError("unimplemented", "no device can be opened here");
+    await using opened = new AsyncDisposableStack();
+    try {
+      const device = opened.use(await OpenDevice.open(this.#worker(), path, options));
+      const number = await device.number();
+      const found = number && worldWideName(this.#libc.numberedDeviceName(number) ?? "");
+      // A device without a name is known by its path.
+      if (number === undefined || (found ?? path) !== name) {
+        throw new VirtxError("conflict", `it is ${found ?? "another device"} by now, not ${name}`);
+      }
+      opened.move();
+      return device;
+    } catch (error) {
+      if (errnoCode(error) !== "EBUSY") throw error;
+      const why = "a program or the kernel of this host holds it; fuser and lsblk may tell which";
+      throw new VirtxError("conflict", why, { cause: error });
+    }
+  }
+
   /** Why VMs do not get a device, or undefined if they may. */
   refusal(path: string): string | undefined {
-    if (!this.allows(path)) return "no administrator has allowed it to VMs";
     try {
       this.requireFree(path);
-      return undefined;
+      this.#requireUnheld(path);
+      return this.allows(path) ? undefined : NOT_ALLOWED;
     } catch (error) {
       if (error instanceof VirtxError) return error.message;
       throw error;
     }
+  }
+
+  #requireUnheld(path: string): void {
+    const [holder] = this.#devicesOn(path).holders;
+    if (holder === undefined) return;
+    const what = "as multipath, LVM, RAID or encryption do; use that device, or remove it";
+    throw new VirtxError("conflict", `this host has built /dev/${holder} on it, ${what}`);
+  }
+
+  #devicesOn(path: string): ReturnType<typeof devicesOn> {
+    return ifThere(path, () => devicesOn(this.#libc, this.#libc.blockDeviceNumber(path))) ??
+      { partitions: [], holders: [] };
   }
 
   #nameOf(path: string): string | undefined {

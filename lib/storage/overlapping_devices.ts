@@ -2,6 +2,25 @@
 import type { Libc } from "../posix/libc.ts";
 
 /**
+ * The devices that the kernel has made from this one or from its partitions, by their names: "sda1", "dm-3".
+ * Partitions include those that kpartx(8) has mapped. Holders are all others: multipath, LVM, RAID, LUKS.
+ * @param number of the device, "major:minor"
+ */
+export function devicesOn(
+  libc: Pick<Libc, "findKernelFile" | "kernelNames">,
+  number: string,
+): { readonly partitions: readonly string[]; readonly holders: readonly string[] } {
+  const [, name] = /^DEVNAME=(.+)$/m.exec(libc.findKernelFile(`/sys/dev/block/${number}/uevent`) ?? "") ?? [];
+  if (name === undefined) return { partitions: [], holders: [] };
+  const holdersOf = (device: string) => libc.kernelNames(`/sys/class/block/${device}/holders`);
+  const isMapped = (device: string) =>
+    /^part\d+-/.test(libc.findKernelFile(`/sys/class/block/${device}/dm/uuid`) ?? "");
+  const own = libc.kernelNames(`/sys/class/block/${name}`).filter((entry) => entry.startsWith(name));
+  const partitions = [...own, ...holdersOf(name).filter(isMapped)];
+  return { partitions, holders: [name, ...partitions].flatMap(holdersOf).filter((each) => !isMapped(each)) };
+}
+
+/**
  * The other block devices of this host that have blocks in common with this one: the disk of a partition, the
  * partitions of a disk, and the LVM, multipath and RAID devices above and below them. Two partitions of a
  * disk have none in common. This only reads sysfs, since opening a device can hang.

@@ -60,6 +60,8 @@ export interface StorageOptions {
   readonly blockDevices: readonly string[];
   /** By default this host takes no leases, and only respects those of others. */
   readonly leases?: Leases | undefined;
+  /** Starts a Worker that runs serveDevice. Without it, no LUN can be wiped. */
+  readonly deviceWorker?: (() => Worker) | undefined;
   /** The qemu-img program. Default: "qemu-img". */
   readonly qemuImg?: string | undefined;
   /** How many disks are created at the same time. Default: 2. */
@@ -123,7 +125,7 @@ export class Storage {
     this.leases = options.leases ?? new Leases(options);
     this.pools = new Pools(options);
     this.#tree = new Tree(`${tree.root}/ds`, tree.files);
-    this.#devices = new BlockDevices(options.libc, options.blockDevices);
+    this.#devices = new BlockDevices(options.libc, options.blockDevices, options.deviceWorker);
     this.#images = new ImageFiles(this.#tree);
     this.reach = new ImageReach(this.#tree, (path) => this.allowsDevice(path));
     this.variables = new FirmwareVariables(this.#tree, (point) => fault(`variables.${point}`));
@@ -271,6 +273,19 @@ export class Storage {
    */
   async requireFreeDevice(path: string): Promise<void> {
     await onStorage(`Cannot use disk "${path}"`, () => Promise.resolve(this.#devices.requireFree(path)));
+  }
+
+  /**
+   * Makes sure that a block device may be given to a VM that does not have it yet.
+   * @throws VirtxError conflict, see {@link BlockDevices.requireUnused}
+   */
+  async requireUnusedDevice(path: string): Promise<void> {
+    await onStorage(`Cannot use disk "${path}"`, () => Promise.resolve(this.#devices.requireUnused(path)));
+  }
+
+  /** What is needed to write to a block device. */
+  get devices(): Pick<BlockDevices, "wipeableName" | "isPartitioned" | "open"> {
+    return this.#devices;
   }
 
   /** The LUNs of this host, allowed to VMs or not. */

@@ -13,6 +13,7 @@ import type { Storage } from "../storage/storage.ts";
 import type { SharedDefinitions } from "./changes/shared_definitions.ts";
 import { holdForTakeOver } from "./leases/take_over.ts";
 import { type LocalVms, unknownVm } from "./local/local_vms.ts";
+import type { LunHosts } from "./luns/lun_hosts.ts";
 import type { Migrations } from "./migration/migrations.ts";
 import type { VmWork } from "./changes/work.ts";
 import type { OperationControl } from "./operations/operation_handle.ts";
@@ -36,6 +37,7 @@ export interface RegistrationOptions {
   readonly owners: DiskOwners;
   readonly holders: VmHolders;
   readonly lunGuests: Pick<LunGuests, "requireNone">;
+  readonly lunHosts: Pick<LunHosts, "requireTakeOver">;
   readonly log: Logger;
 }
 
@@ -69,6 +71,11 @@ export class Registration {
       shared.require(chosen.xml, { ...chosen, from: "registry" });
       const hosts = recorded.map(({ host }) => host);
       await this.#requireNoLunGuest(uuid, chosen.xml, hosts);
+      await this.#o.lunHosts.requireTakeOver(
+        { uuid, xml: chosen.xml },
+        chosen.host,
+        vms.what(uuid, "register"),
+      );
       const warnings = chosen.host === monitor.uuid ? [] : [...leftBehind(chosen.xml)];
       await this.#takeOver(uuid, chosen.xml, hosts);
       await vms.refresh(uuid);

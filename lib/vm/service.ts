@@ -6,6 +6,7 @@ import type { Hypervisor } from "../libvirt/hypervisor.ts";
 import type { BaseRecords } from "../registry/base_record.ts";
 import type { HostRecords } from "../registry/host_record.ts";
 import type { Journal } from "../registry/journal.ts";
+import type { LunRecords } from "../registry/lun_record.ts";
 import type { MigrationRecords } from "../registry/migration_record.ts";
 import type { DiskRecords, VmRecords } from "../registry/ownership.ts";
 import type { Registry } from "../registry/registry.ts";
@@ -27,6 +28,9 @@ import { Guests } from "./guest/guests.ts";
 import { PowerOffs } from "./guest/power_off.ts";
 import { GuestLeases } from "./leases/guest_leases.ts";
 import { LocalVms } from "./local/local_vms.ts";
+import { LunHosts } from "./luns/lun_hosts.ts";
+import { LunService } from "./luns/lun_service.ts";
+import { LunWipes } from "./luns/lun_wipes.ts";
 import { MigrationUseCases } from "./migration/migration_use_cases.ts";
 import { Migrations } from "./migration/migrations.ts";
 import type { MigrationPeers } from "./interfaces/migration_peers.ts";
@@ -54,7 +58,7 @@ import { Registration } from "./registration.ts";
 import { RegistrySync } from "./ownership/registry_sync.ts";
 import { VmHolders } from "./ownership/vm_holders.ts";
 import { VmTurns } from "./local/turns.ts";
-import type { MigrationTargetUseCases, VmUseCases } from "./interfaces/use_cases.ts";
+import type { LunUseCases, MigrationTargetUseCases, VmUseCases } from "./interfaces/use_cases.ts";
 import { VmDetails } from "./vm_details.ts";
 import { VmWork } from "./changes/work.ts";
 
@@ -72,6 +76,9 @@ export interface VmServiceOptions {
   readonly vmRecords: VmRecords;
   readonly hostRecords: Pick<HostRecords, "read">;
   readonly baseRecords: BaseRecords;
+  readonly lunRecords: LunRecords;
+  /** Whether the `prov` of a new LUN is honoured. */
+  readonly wipesLuns?: boolean | undefined;
   readonly signs: SignsOfLife;
   readonly migrations: MigrationRecords;
   readonly peers: MigrationPeers;
@@ -89,7 +96,9 @@ const TURN_TIMEOUT_MS = 60_000;
  * waits for nothing.
  */
 export class VmService implements VmUseCases, MigrationTargetUseCases, AsyncDisposable {
+  readonly luns: LunUseCases;
   readonly #o: VmServiceOptions;
+  readonly #wipes: LunWipes;
   readonly #locks = new KeyedMutex();
   readonly #vms: LocalVms;
   readonly #details: VmDetails;
@@ -147,8 +156,20 @@ export class VmService implements VmUseCases, MigrationTargetUseCases, AsyncDisp
     const settlement = new Settlement({ ...options, changes, vms, locks });
     const turns = new VmTurns(locks, TURN_TIMEOUT_MS);
     const work = new VmWork({ ...options, vms, settlement, turns });
+    const ofLuns = { ...options, ...names, host: monitor.uuid };
+    const lunHosts = new LunHosts(ofLuns);
+    const wipes = new LunWipes({ ...ofLuns, owners });
+    this.#wipes = wipes;
+    this.luns = new LunService({
+      ...ofLuns,
+      lunHosts,
+      wipes,
+      awaited: (task) => work.awaited(task),
+    });
     const parts = {
       ...options,
+      lunHosts,
+      wipes,
       knownDevices: new KnownDevices({ ...options, ...names }),
       vms,
       work,
@@ -199,7 +220,7 @@ export class VmService implements VmUseCases, MigrationTargetUseCases, AsyncDisp
     this.#updates = new Updates({ ...parts, checker });
     this.#guests = new Guests({ ...parts, operationLog, registrySync, powerOffs });
     this.#registration = new Registration({ ...parts, migrations });
-    const planner = new MigrationPlanner(options);
+    const planner = new MigrationPlanner(parts);
     this.#migrationUseCases = new MigrationUseCases({ ...parts, planner, migrations, variables, powerOffs });
     this.#target = new MigrationTarget({ ...parts, localDisks, isLeaving: isMigrating });
   }
@@ -218,6 +239,7 @@ export class VmService implements VmUseCases, MigrationTargetUseCases, AsyncDisp
     await journal.sweep();
     await this.#settlement.settleAll();
     await secrets.sweep(new Set(await this.openChanges()));
+    await this.#wipes.recover();
     await this.#migrations.recover();
     await this.#interrupted.close();
     await this.#liveDisks.start();
@@ -247,6 +269,7 @@ export class VmService implements VmUseCases, MigrationTargetUseCases, AsyncDisp
   /** Finds out how an operation ended that a restart of virtxd interrupted. Call it after {@link recover}. */
   async resumeOperation(operation: TrackedOperation, control: OperationControl): Promise<unknown> {
     const { op, vm } = operation;
+    this.#wipes.requireUninterrupted(vm);
     if (op !== "VmMigrate" || !this.#migrations.isUnderWay(vm)) {
       return outcomeAfterRestart(operation, this.#o.monitor.domain(vm));
     }
@@ -257,6 +280,7 @@ export class VmService implements VmUseCases, MigrationTargetUseCases, AsyncDisp
   /** Refuses new operations, and waits for those that are running. */
   async [Symbol.asyncDispose](): Promise<void> {
     const ended = this.#work[Symbol.asyncDispose]();
+    this.#wipes[Symbol.dispose]();
     this.#settlement[Symbol.dispose]();
     this.#interrupted[Symbol.dispose]();
     await ended;

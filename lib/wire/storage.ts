@@ -38,6 +38,16 @@ const PoolSchema = z.object({
   ts: timestamp("When the figures were measured"),
   lease: int32("After how many seconds its NFSv4 server frees the locks of a lost host. Missing if unknown")
     .optional(),
+  guard: z.enum(["lease", "host"]).optional().openapi({
+    description: "What keeps a LUN from two guests. lease: any host may take it, one at a time. host: it " +
+      "belongs to one host. Missing if unknown",
+  }),
+  assigned: Uuid.optional().openapi({
+    description: "The host that an administrator has named for a LUN. Missing: that of its VM",
+  }),
+  wipe: z.object({ state: z.enum(["running", "unfinished"]), host: Uuid }).optional().openapi({
+    description: "A wipe of a LUN that has not completed",
+  }),
   hosts: z.array(PoolOnHostSchema),
   vms: z.array(Uuid).openapi({ description: "The VMs with disks there" }),
 }).openapi("Pool", { description: "A file system with the disks of VMs" });

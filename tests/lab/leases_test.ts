@@ -4,11 +4,13 @@ import { HostState, MigrationState, MigrationType, Runstate } from "../../lib/mo
 import { leaseKey } from "../../lib/model/lease_key.ts";
 import { partition } from "../../scripts/lab/faults/packets.ts";
 import { until } from "../../scripts/lab/until.ts";
+import { disk, SMALL_VMDEF } from "../support/vmdef_examples.ts";
 import { LabCluster } from "./support/lab_cluster.ts";
 import { defineOnLun, heldLeases, untilHeld, untilJoined } from "./support/leased_lab.ts";
 import { Lun } from "./support/lun.ts";
 import { Traveller } from "./support/migration_cluster.ts";
 import { TestLab } from "./support/test_lab.ts";
+import { HALTABLE, haltAt } from "./support/victim.ts";
 
 /** Each host has the LUN by another name. */
 const PATHS = ["/dev/mapper/data", "/dev/mapper/mpatha"] as const;
@@ -21,7 +23,7 @@ Deno.test("guests run under leases of sanlock", async (t) => {
   await using lab = await TestLab.up({ hosts: 2, sanlock: true });
   const [one, two] = [lab.host(1), lab.host(2)];
   for (const [at, path] of PATHS.entries()) await lun.map(lab.host(at + 1), path);
-  await using cluster = await LabCluster.start(lab, { args: ARGS });
+  await using cluster = await LabCluster.start(lab, { ...HALTABLE, args: ARGS });
   const boot = (n: number, vm: string) => cluster.daemon(n).json("POST", `/vms/${vm}/runstate/boot`);
   const end = (n: number, vm: string) =>
     cluster.daemon(n).json("DELETE", `/vms/${vm}/runstate/boot`, { force: 2 });
@@ -85,6 +87,31 @@ Deno.test("guests run under leases of sanlock", async (t) => {
     await cluster.daemon(1).json("DELETE", `/vms/${web.vm}`, { deletestorage: true });
     assert.deepEqual(await leaseFiles(), ["__VIRTX__DISKS__", "timing.json"]);
     await untilHeld(one, []);
+  });
+
+  await t.step("a LUN needs no named host, and is wiped under its lease", async () => {
+    const vmdef = { ...SMALL_VMDEF, name: "wiped", osdisk: disk(PATHS[0], { man: 1 }) };
+    const vm = await cluster.daemon(1).json<string>("POST", "/vms", { vmdef, host: cluster.uuid(1) });
+    await lun.assign(cluster, 2);
+    await boot(1, vm);
+    await until("the list to tell the guard of the LUN", async () => {
+      const { guard } = await cluster.daemon(1).json<{ guard?: string }>("GET", `/storage/${lun.id}`);
+      return guard === "lease" || undefined;
+    }, 60_000);
+    await end(1, vm);
+    await untilHeld(one, []);
+    await lun.fill();
+    await haltAt(one, "wipe.step");
+    const deleted = cluster.daemon(1).json("DELETE", `/vms/${vm}`, { deletestorage: true, wipe: "zero" });
+    deleted.catch(() => {}); // it is awaited below
+    await cluster.daemon(1).says("halted at a fault point");
+    await untilHeld(one, [LUN_KEY]);
+    await haltAt(one, "");
+    cluster.daemon(1).process.kill("SIGCONT");
+    await deleted;
+    assert.equal(await lun.filledMiB(), 0);
+    assert.deepEqual(await leaseFiles(), ["__VIRTX__DISKS__", "timing.json"]);
+    await cluster.daemon(1).json("DELETE", `/storage/${lun.id}/host`);
   });
 
   const first = await defineOnLun(cluster, 1, "lun1", PATHS[0]);

@@ -103,6 +103,11 @@ Deno.test("a LUN is one VM's, on one host, and remains the one that it was", asy
     await other.map(cluster.host(2), path);
     await assert.rejects(traveller.begin(2, cold), { message: /"\/dev\/mapper\/data" is another one here/ });
     await lun.map(cluster.host(2), path);
+    await assert.rejects(traveller.begin(2, cold), {
+      message: new RegExp(`belongs to host virt1 alone; .*: virtx storage assign ${lun.name} virt2$`),
+    });
+    await lun.assign(cluster, 2);
+    await assert.rejects(boot(1, vm), { kind: "conflict", message: /belongs to host virt2 alone/ });
     await traveller.begin(2, cold);
     assert.equal((await traveller.ended()).state, MigrationState.completed);
     await boot(2, vm);
@@ -133,6 +138,8 @@ Deno.test("a LUN is one VM's, on one host, and remains the one that it was", asy
     });
     await two.exec(["virsh", "destroy", vm]);
     await one.exec(["touch", "-d", "1 minute ago", `/vms/.virtxd/alive/${cluster.uuid(2)}`]);
+    await assert.rejects(register(), { kind: "conflict", message: /belongs to host virt2 alone/ });
+    await lun.assign(cluster, 1);
     await register();
     await boot(1, vm);
     await end(1, vm);

@@ -85,6 +85,7 @@ Deno.test("whatever dies while a VM migrates, it is on one host in the end, and 
     const to = 3 - from;
     const journey = { traveller, from, to, daemon: DAEMON };
     const aged = await traveller.answersOn(from);
+    if (vm === "held") await lun.assign(cluster, to);
     const point = typeof when === "string" && when.startsWith("migrate.") ? when : undefined;
     if (point) await haltAt(cluster.host(from), point);
     const asked = traveller.begin(to, when === "begun" || when === "sending" ? { bandwidth: 8 } : {}, 3);
@@ -119,6 +120,7 @@ Deno.test("whatever dies while a VM migrates, it is on one host in the end, and 
     if (victim.endsWith("QEMU") && runstate !== Runstate.running) {
       assert.ok(runstate === Runstate.crashed || runstate === Runstate.poweroff, `${runstate}`);
       assert.deepEqual(await traveller.guests(), []);
+      if (vm === "held") await lun.assign(cluster, at);
       await traveller.start(3); // the next one asks whether it is up
     } else {
       await traveller.restsOn(at);

@@ -55,7 +55,7 @@ const ENDINGS: Readonly<Record<string, string>> = {
 /**
  * Commands that other tests run: at a terminal (console_test.ts), or of a host that is gone
  * (gone_hosts_test.ts), or of a secure cluster (setup_test.ts, unit/cli/login_test.ts,
- * unit/cli/devices_test.ts).
+ * unit/cli/devices_test.ts), or on LUNs (lun_wipe_test.ts).
  */
 const ELSEWHERE: ReadonlySet<string> = new Set([
   "vm console",
@@ -74,6 +74,8 @@ const ELSEWHERE: ReadonlySet<string> = new Set([
   "oidc remove",
   "storage allow",
   "storage forbid",
+  "storage assign",
+  "storage wipe",
 ]);
 
 /**

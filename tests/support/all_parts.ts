@@ -8,6 +8,7 @@ import type { Admission } from "../../lib/cluster/admission.ts";
 import type { ConsoleUseCases } from "../../lib/vm/guest/consoles.ts";
 import type {
   HostUseCases,
+  LunUseCases,
   MigrationTargetUseCases,
   PoolUseCases,
   TrashUseCases,
@@ -17,6 +18,7 @@ import type {
 export const ALL_PARTS = {
   trash: {} as TrashUseCases,
   pools: {} as PoolUseCases,
+  luns: {} as LunUseCases,
   hosts: {} as HostUseCases,
   arrivals: {} as MigrationTargetUseCases,
   consoles: {} as ConsoleUseCases,

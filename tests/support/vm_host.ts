@@ -6,6 +6,7 @@ import { VirtxError } from "../../lib/model/error.ts";
 import { baseRecords } from "../../lib/registry/base_record.ts";
 import { hostRecords } from "../../lib/registry/host_record.ts";
 import { Journal } from "../../lib/registry/journal.ts";
+import { lunRecords } from "../../lib/registry/lun_record.ts";
 import { MigrationRecords } from "../../lib/registry/migration_record.ts";
 import { type DiskRecords, diskRecords, type VmRecords, vmRecords } from "../../lib/registry/ownership.ts";
 import { SecretDefinitions } from "../../lib/registry/secret_definitions.ts";
@@ -87,6 +88,7 @@ export class VmHost implements AsyncDisposable {
         vmRecords: holders,
         hostRecords: hostRecords(shared.tree),
         baseRecords: baseRecords(place),
+        lunRecords: lunRecords(shared.tree),
         signs: new SignsOfLife(shared.tree),
         migrations,
         peers,

@@ -4,7 +4,7 @@ import { VirtxError } from "../../model/error.ts";
 import { lunId, POOL_HEALTH, type PoolHealth, poolId } from "../../model/pool.ts";
 import { maySee } from "../../model/principal.ts";
 import { respondJson } from "../../http/respond.ts";
-import type { PoolUseCases, UsedLun, UsedPool } from "../../vm/interfaces/use_cases.ts";
+import type { LunUseCases, PoolUseCases, UsedLun, UsedPool } from "../../vm/interfaces/use_cases.ts";
 import { Uuid } from "../../wire/fields.ts";
 import {
   PoolAnswerSchema,
@@ -27,6 +27,7 @@ const StorageListQuery = z.strictObject({
 /** Dependencies of the operations below. */
 export interface PoolLookup {
   readonly pools: PoolUseCases;
+  readonly luns?: LunUseCases | undefined;
   readonly inventory: Inventory;
   readonly hostUuid: string;
   readonly forwarder: Forwarder;
@@ -77,10 +78,12 @@ export function addStorageOperations(endpoints: Endpoints, o: PoolLookup): void 
 }
 
 /** The pools, LUNs and paused guests of this host. */
-async function ownList({ pools, hostUuid }: PoolLookup): Promise<PoolListJson> {
+async function ownList({ pools, luns, hostUuid }: PoolLookup): Promise<PoolListJson> {
+  const found = (await pools.luns()).map((lun) => lunJson(lun, hostUuid));
+  const stateOf = found.length === 0 ? undefined : await luns?.states();
   return {
     items: pools.list().map((pool) => toJson(pool, hostUuid)),
-    luns: (await pools.luns()).map((lun) => lunJson(lun, hostUuid)),
+    luns: found.map((lun) => ({ ...lun, ...stateOf?.({ name: lun.source, vms: lun.vms }) })),
     paused: Array.from(pools.paused(), ([vm, { why, since }]) => ({ vm, host: hostUuid, why, since })),
     missing: [],
   };
@@ -125,7 +128,7 @@ function lunJson({ name, path, sizeMiB, refusal, vms }: UsedLun, host: string): 
  * Asks the hosts that the user may see, and merges what they see.
  * @param only one of them alone
  */
-async function collect(
+export async function collect(
   o: PoolLookup,
   { principal, request: { signal } }: Exchange,
   only?: string,
@@ -182,7 +185,7 @@ function mergePools(lists: ReadonlyMap<string, Pick<PoolListJson, "items">>): Po
 function mergeLuns(luns: readonly PoolJson[]): PoolJson[] {
   const found = Map.groupBy(luns, ({ source }) => source);
   return [...found.values()].flatMap((same) => {
-    const [first] = same;
+    const first = same.find(({ guard }) => guard === "host") ?? same.find(({ guard }) => guard) ?? same[0];
     if (first === undefined) return [];
     const hosts = same.flatMap(({ hosts }) => hosts);
     const [health = first.health] = hosts.map(({ health }) => health).sort((a, b) => rank(b) - rank(a));

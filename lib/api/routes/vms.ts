@@ -267,17 +267,24 @@ export function addVmOperations(
       tag: "VMs",
       summary: "Delete a VM",
       description:
-        `${OFF} Without a body its storage is kept. Storage that is deleted waits in the trash (GET /trash) for a while.`,
+        `${OFF} Without a body its storage is kept. Storage that is deleted waits in the trash (GET /trash) for a while. ` +
+        "With wipe, its managed block devices are wiped once it is deleted; that can be cancelled.",
       headers: IF_MATCH,
-      body: { schema: VmDeleteOptionsSchema, optional: true, example: { deletestorage: true } },
+      body: {
+        schema: VmDeleteOptionsSchema,
+        optional: true,
+        rules: checkDelete,
+        example: { deletestorage: true },
+      },
       answers: CHANGED,
       at: "vm",
       tracked: true,
-      failures: ["stale", "conflict", "refused", "unavailable", "timeout"],
+      timeoutClass: "storage",
+      failures: ["stale", "cancelled", "conflict", "refused", "unavailable", "timeout", "storage"],
     },
     (input) =>
       tracking.answer(input, {
-        run: (uuid) => vms.delete(uuid, input.body, readIfMatch(input.request.headers)),
+        run: (uuid, control) => vms.delete(uuid, input.body, readIfMatch(input.request.headers), control),
         needsStorage: true,
         answer: respondChanged,
       }),
@@ -321,6 +328,13 @@ function checkNewVmdef({ vmdef }: { readonly vmdef: Vmdef }): readonly FieldIssu
   const issues = validateVmdef(vmdef).map(({ field, message }) => ({ field: `vmdef.${field}`, message }));
   const message = newNameProblem(vmdef.name);
   return [...issues, ...message === undefined ? [] : [{ field: "vmdef.name", message }]];
+}
+
+function checkDelete(
+  { deletestorage, wipe, wiperate }: z.output<typeof VmDeleteOptionsSchema>,
+): readonly FieldIssue[] {
+  if (wipe !== undefined && !deletestorage) return [{ field: "wipe", message: "needs deletestorage" }];
+  return wiperate !== undefined && wipe === undefined ? [{ field: "wiperate", message: "needs wipe" }] : [];
 }
 
 function checkImport({ vm, xml, newids }: z.output<typeof VmImportOptionsSchema>): readonly FieldIssue[] {

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import { WipeModeSchema, WipeRateSchema } from "../../wire/luns.ts";
 import * as z from "../../wire/zod.ts";
 import {
   DiskBus,
@@ -210,6 +211,8 @@ export const VmUpdateOptionsSchema = z.strictObject({
 export const VmDeleteOptionsSchema = z.strictObject({
   deletestorage: flag("Also delete the storage of managed disks").default(false),
   now: flag("Delete the storage at once instead of moving it to the trash (GET /trash)").default(false),
+  wipe: WipeModeSchema.optional(),
+  wiperate: WipeRateSchema.optional(),
 }).openapi("VmDeleteOptions") satisfies z.ZodType<model.VmDeleteOptions>;
 
 export const VmBootOptionsSchema = z.strictObject({

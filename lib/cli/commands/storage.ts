@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import { WIPE_MODES } from "../../model/wipe.ts";
 import type { Argument, Command } from "../core/command.ts";
-import { YES_FLAG } from "./common.ts";
+import { WAIT_FLAGS, YES_FLAG } from "./common.ts";
 
 const DEVICES: Argument = {
   name: "lun",
@@ -8,6 +9,8 @@ const DEVICES: Argument = {
   kind: "word",
   many: true,
 };
+
+const LUN: Argument = { name: "lun", summary: "Its world-wide name, its path or its UUID", kind: "storage" };
 
 export const STORAGE_COMMANDS: readonly Command[] = [
   {
@@ -62,5 +65,44 @@ export const STORAGE_COMMANDS: readonly Command[] = [
     arguments: [{ ...DEVICES, summary: "As virtx storage allow shows them" }],
     examples: [{ command: "virtx storage forbid '600a0980*'", summary: "No VM gets these any more" }],
     load: () => import("../run/storage_forbid.ts"),
+  },
+  {
+    path: ["storage", "assign"],
+    summary: "Name the one host that may use a LUN, where no lease guards it",
+    description:
+      "Without leases, a LUN or an iSCSI disk belongs to one host: at first the one that has its VM. Name " +
+      "another host before the VM migrates there, or before that host takes it over. A guest that runs " +
+      "continues. With leases any host may take it. GUARD of virtx storage list tells which of the two holds.",
+    arguments: [LUN, { name: "host", summary: "Name or UUID", kind: "host", optional: true }],
+    flags: [{ name: "none", summary: "Name no host: the LUN stays where its VM is" }],
+    examples: [{ command: "virtx storage assign 600a098038303053 virt2", summary: "Its VM may go to virt2" }],
+    load: () => import("../run/storage_assign.ts"),
+  },
+  {
+    path: ["storage", "wipe"],
+    summary: "Destroy all data on a LUN",
+    description:
+      "The LUN must be allowed to VMs, and no VM may have it. No host may have mounted it, or built another " +
+      "device on it. No VM gets it meanwhile. If the wipe is cancelled or interrupted, virtx storage list " +
+      "says so. virtx vm delete --wipe wipes the LUNs of a VM.",
+    arguments: [LUN],
+    flags: [
+      {
+        name: "mode",
+        value: "<mode>",
+        choices: WIPE_MODES,
+        summary: "zero is the default. discard frees the blocks, but the storage system may keep their data",
+      },
+      { name: "rate", value: "<size>", summary: "The most that is wiped in a second: 200MiB" },
+      { name: "partitioned", summary: "Also if it has partitions" },
+      { name: "host", value: "<host>", kind: "host", summary: "The host that wipes it" },
+      YES_FLAG,
+      ...WAIT_FLAGS,
+    ],
+    examples: [{
+      command: "virtx storage wipe 600a098038303053 --rate 200MiB --yes",
+      summary: "Write zeros, and leave time for others",
+    }],
+    load: () => import("../run/storage_wipe.ts"),
   },
 ];

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import { WIPE_MODES } from "../../model/wipe.ts";
 import type { Command, Flag } from "../core/command.ts";
 import { SELECTOR_FLAG, VM, VMS, WAIT_FLAGS, YES_FLAG } from "./common.ts";
 
@@ -246,6 +247,13 @@ export const VM_DEFINITION_COMMANDS: readonly Command[] = [
     flags: [
       DELETE_STORAGE,
       { name: "now", summary: "With --storage: delete the disks for good, without the trash" },
+      {
+        name: "wipe",
+        value: "<mode>",
+        choices: WIPE_MODES,
+        summary: "With --storage: destroy the data on its managed LUNs, as virtx storage wipe does",
+      },
+      { name: "wipe-rate", value: "<size>", summary: "The most that is wiped in a second: 200MiB" },
       SELECTOR_FLAG,
       YES_FLAG,
       { name: "dry-run", summary: "Only show which VMs would be deleted" },

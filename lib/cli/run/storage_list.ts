@@ -14,6 +14,10 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
   const host = wanted === undefined ? undefined : resolve(wanted, hosts, "host").uuid;
   const { items, missing } = await cluster.storage({ host, path: input.string("path") });
   printMissing(context, missing);
-  await context.printer.list(poolListView({ hostName: hostNames(hosts), now: context.now() }), items);
+  const hasLuns = items.some(({ guard }) => guard !== undefined);
+  await context.printer.list(
+    poolListView({ hostName: hostNames(hosts), now: context.now(), hasLuns }),
+    items,
+  );
   return ExitCode.ok;
 }

@@ -3,6 +3,7 @@ import type { Cluster } from "../../client/cluster.ts";
 import type { VmItem } from "../../client/vms.ts";
 import { VirtxError } from "../../model/error.ts";
 import { allDisks, ownsStorage } from "../../model/vm.ts";
+import { isWipedWithVm } from "../../model/wipe.ts";
 import { looseFields } from "../../std/fields.ts";
 import { changeEach } from "../changes/bulk.ts";
 import { warningOf } from "../changes/change.ts";
@@ -13,6 +14,7 @@ import { ExitCode } from "../core/exit_code.ts";
 import type { Input } from "../core/input.ts";
 import { counted, instant, nameList, span } from "../output/human.ts";
 import { sanitize } from "../output/sanitize.ts";
+import { sizeOf } from "../output/units.ts";
 import { vmListView } from "../views/vm_list.ts";
 
 const HOUR_MS = 3_600_000;
@@ -25,6 +27,14 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
   if (input.flag("now") && !deletestorage) {
     throw new VirtxError("invalid", "--now is about disks: use --storage as well");
   }
+  const wipe = input.string("wipe");
+  const wiperate = sizeOf(input.string("wipe-rate"), "--wipe-rate");
+  if (wipe !== undefined && !deletestorage) {
+    throw new VirtxError("invalid", "--wipe is about disks: use --storage as well");
+  }
+  if (wiperate !== undefined && wipe === undefined) {
+    throw new VirtxError("invalid", "--wipe-rate needs --wipe");
+  }
   const { cluster, vms, directory: { hostName } } = await selectVms(context, input);
   if (vms.length === 0) return ExitCode.ok;
   if (input.flag("dry-run")) {
@@ -35,10 +45,10 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
   const yes = input.flag("yes");
   const hosts = deletestorage && (now || !yes) ? [...new Set(vms.map(({ host }) => host))] : [];
   const hours = await hoursOf(cluster, hosts);
-  if (deletestorage && !yes) await showDisks(context, cluster, vms);
+  if (deletestorage && !yes) await showDisks(context, cluster, vms, wipe !== undefined);
   const question = `Delete ${nameList(vms)}${
     deletestorage ? disksOf(vms, now ? 0 : Math.min(...hours.values())) : ""
-  }?`;
+  }${wipe === undefined ? "" : ", and wipe the LUNs for good"}?`;
   if (!await confirm(context, question, yes)) return ExitCode.refused;
   return await changeEach({ context, input, cluster, vms }, (vm) => ({
     vm,
@@ -46,17 +56,23 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
     method: "DELETE",
     path: `/vms/${vm.uuid}`,
     // Earlier versions refuse this field. They have no trash, so the disks are removed at once anyway.
-    body: { deletestorage, ...(now && (hours.get(vm.host) ?? 0) > 0 && { now }) },
+    body: { deletestorage, wipe, wiperate, ...(now && (hours.get(vm.host) ?? 0) > 0 && { now }) },
     done: (result) => `deleted${trashOf(result)}${warningOf(result)}`,
     begun: "deleting",
   }));
 }
 
 /** Lists the disks that will be deleted. */
-async function showDisks({ err }: Context, cluster: Cluster, vms: readonly VmItem[]): Promise<void> {
+async function showDisks(
+  { err }: Context,
+  cluster: Cluster,
+  vms: readonly VmItem[],
+  wipes: boolean,
+): Promise<void> {
   for (const { uuid } of vms.slice(0, SHOWN)) {
     const { def } = await cluster.vm(uuid);
-    for (const { path } of allDisks(def).filter(ownsStorage)) err.line(`  ${sanitize(path)}`);
+    const disks = allDisks(def).filter((disk) => ownsStorage(disk) || (wipes && isWipedWithVm(disk)));
+    for (const { path } of disks) err.line(`  ${sanitize(path)}`);
   }
   if (vms.length > SHOWN) err.line(`  and those of ${counted(vms.length - SHOWN, "other VM")}`);
 }

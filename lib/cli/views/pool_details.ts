@@ -4,7 +4,7 @@ import { type VmItem, vmNames } from "../../client/vms.ts";
 import { type DetailSection, INDENT, renderDetails } from "../output/details.ts";
 import { age } from "../output/human.ts";
 import type { Printer } from "../output/printer.ts";
-import { healthWord, hostsByName, poolStyle, sizeText } from "./pool_list.ts";
+import { guardText, healthWord, hostsByName, poolStyle, sizeText, wipeText } from "./pool_list.ts";
 
 /** The details of a pool of files or a LUN, for people. */
 export async function poolText(
@@ -31,6 +31,8 @@ export async function poolText(
         [isLun ? "World-wide name" : "Source", pool.source],
         ["Capacity", sizeText(pool.capacity)],
         ...isLun ? [] : [["Free", `${sizeText(pool.free)}, measured ${age(pool.ts, now)} ago`] as const],
+        ...pool.guard === undefined ? [] : [["Guard", guardText(pool, hostName)] as const],
+        ...pool.wipe === undefined ? [] : [["Wipe", wipeText(pool.wipe, hostName), "red"] as const],
         ...pool.lease === undefined
           ? []
           : [["Locks", `of a lost host are freed after ${pool.lease} s`] as const],

@@ -23,11 +23,12 @@ export function printMissing({ err }: Context, missing: PoolList["missing"]): vo
 
 /** Pools and LUNs as `storage list` prints them. */
 export function poolListView(
-  o: { readonly hostName: (uuid: string) => string; readonly now: number },
+  o: { readonly hostName: (uuid: string) => string; readonly now: number; readonly hasLuns?: boolean },
 ): View<PoolItem> {
   const { hostName, now } = o;
   const namesOf = (hosts: readonly PoolOnHost[]) => hosts.map(({ host }) => hostName(host)).sort();
-  const healthText = ({ health, hosts }: PoolItem) => {
+  const healthText = ({ health, hosts, wipe }: PoolItem) => {
+    if (health === "ok" && wipe) return wipeText(wipe, hostName);
     if (health === "ok") return hosts.some(({ flaws }) => flaws.length > 0) ? "ok, but badly mounted" : "ok";
     return `${healthWord(health)} on ${namesOf(hosts.filter((each) => each.health === health)).join(", ")}`;
   };
@@ -41,6 +42,7 @@ export function poolListView(
       { heading: "FREE", text: ({ free }) => sizeText(free), right: true },
       { heading: "VMS", text: ({ vms }) => String(vms.length), right: true, spare: 1 },
       { heading: "HOSTS", text: ({ hosts }) => namesOf(hosts.filter(isReached)).join(", ") || "-", spare: 4 },
+      { heading: "GUARD", text: (pool) => guardText(pool, hostName), wide: !o.hasLuns },
       { heading: "SOURCE", text: ({ source }) => source, wide: true },
       { heading: "LATENCY", text: ({ latency }) => `${latency}ms`, right: true, wide: true },
       { heading: "MEASURED", text: ({ ts }) => age(ts, now), right: true, wide: true },
@@ -58,6 +60,9 @@ export function poolListView(
       latency: pool.latency,
       measured: instantOrNull(pool.ts),
       lease: pool.lease ?? null,
+      guard: pool.guard ?? null,
+      assigned: pool.assigned === undefined ? null : hostName(pool.assigned),
+      wipe: pool.wipe?.state ?? null,
       hosts: hostsByName(pool, hostName).map(({ host, ts, ...look }) => ({
         name: hostName(host),
         uuid: host,
@@ -72,6 +77,17 @@ export function poolListView(
 /** What each host sees of a pool, by the hosts' names. */
 export function hostsByName({ hosts }: PoolItem, hostName: (uuid: string) => string): readonly PoolOnHost[] {
   return hosts.toSorted((a, b) => hostName(a.host) < hostName(b.host) ? -1 : 1);
+}
+
+/** What keeps a LUN from two guests: a lease, or that it belongs to one host. */
+export function guardText({ guard, assigned }: PoolItem, hostName: (uuid: string) => string): string {
+  if (guard !== "host") return guard ?? "-";
+  return assigned === undefined ? "only its VM's host" : `only ${hostName(assigned)}`;
+}
+
+/** The state of a wipe that has not completed. */
+export function wipeText(wipe: NonNullable<PoolItem["wipe"]>, hostName: (uuid: string) => string): string {
+  return wipe.state === "running" ? `being wiped by ${hostName(wipe.host)}` : "not wiped completely";
 }
 
 /** "does not answer" for `silent`. */

@@ -23,6 +23,8 @@ import type { Registry } from "../../registry/registry.ts";
 import type { Clock } from "../../std/clock.ts";
 import type { Storage } from "../../storage/storage.ts";
 import type { LocalVms } from "../local/local_vms.ts";
+import type { LunWipes } from "../luns/lun_wipes.ts";
+import { provisioningWipes } from "../luns/vm_wipes.ts";
 import type { OperationControl } from "../operations/operation_handle.ts";
 import type { DiskClaims } from "../ownership/claims.ts";
 import type { DiskOwners } from "../ownership/disk_owners.ts";
@@ -50,6 +52,9 @@ export interface CreationsOptions {
   readonly shared: SharedDefinitions;
   readonly owners: DiskOwners;
   readonly holders: VmHolders;
+  readonly wipes: Pick<LunWipes, "wipe">;
+  /** Whether the `prov` of a new LUN is honoured. */
+  readonly wipesLuns?: boolean | undefined;
   readonly clock: Clock;
   readonly log: Logger;
 }
@@ -76,6 +81,7 @@ export class Creations {
       const checked = await this.#check(uuid, vmdef, claim, duplicateName);
       requireNone(checked.obstacles, verb);
       const { plan } = checked;
+      if (this.#o.wipesLuns) await this.#o.wipes.wipe(provisioningWipes(uuid, vmdef), control);
       if (plan.def.firmware === Firmware.uefi) await storage.variables.prepare();
       await changes.apply({
         op: "create",
@@ -252,6 +258,7 @@ export class Creations {
       taken: claim.issues,
       duplicateName,
       mayBeBases,
+      isRestored: mayBeBases !== undefined,
     });
   }
 

@@ -25,9 +25,11 @@ export interface DefinitionCheckerOptions {
   readonly monitor: Pick<HostMonitor, "uuid" | "context" | "hasBridge">;
   readonly inventory: Pick<Inventory, "host" | "vm" | "vms">;
   readonly registry: Pick<Registry, "ofOthers">;
-  readonly storage: Pick<Storage, "plan" | "inspect" | "requireSoleName" | "room">;
+  readonly storage: Pick<Storage, "plan" | "inspect" | "requireSoleName" | "requireUnusedDevice" | "room">;
   readonly diskUsers: Pick<DiskUsers, "find">;
   readonly owners: Pick<DiskOwners, "recorded">;
+  /** Whether the `prov` of a new LUN is honoured. */
+  readonly wipesLuns?: boolean | undefined;
 }
 
 /** The result of checking a definition. */
@@ -59,7 +61,8 @@ export class DefinitionChecker {
    * @throws VirtxError unavailable, timeout: it could not be checked
    */
   async check(
-    { vm, def, old, tag, taken, duplicateName = false, mayBeBases = [] }: {
+    { vm, def, old, tag, taken, duplicateName = false, mayBeBases = [], isRestored = false }: {
+      readonly isRestored?: boolean | undefined;
       readonly vm: string;
       readonly def: Vmdef;
       readonly old: Vmdef | undefined;
@@ -78,6 +81,7 @@ export class DefinitionChecker {
     const flawed = new Set(obstacles.map(({ field }) => field));
     const aliased = await this.#aliased(
       gainedDisks(def, old, plan).filter(({ field, isMade }) => !isMade && !flawed.has(field)),
+      isRestored,
     );
     const here = new Set(taken.map(({ field }) => field));
     const used = await this.taken(vm, def, old, plan, mayBeBases);
@@ -98,7 +102,7 @@ export class DefinitionChecker {
         ...this.#capacity(def),
         ...networks,
         ...rooms.flatMap(({ warnings }) => warnings),
-        ...unwipedLuns(def, old),
+        ...this.#o.wipesLuns ? [] : unwipedLuns(def, old),
       ],
     };
   }
@@ -189,21 +193,26 @@ export class DefinitionChecker {
       const users = isBelow(path, DEVICES_ROOT) ? found.write : found.own;
       const user = users.get(path) ?? await owners.recorded(path, vm);
       const clone = found.base.get(path);
-      if (user !== undefined) refuse(field, `disk "${path}" belongs to ${user}${sharingHint(path)}`);
+      if (user !== undefined) refuse(field, `disk "${path}" belongs to ${user}${sharingHint(path, user)}`);
       else if (clone !== undefined && !mayBeBases?.includes(path)) refuse(field, baseOfClone(path, clone));
     }
     return obstacles;
   }
 
-  /** Those of the disks that other VMs may have by other paths. */
-  async #aliased(disks: readonly GainedDisk[]): Promise<readonly DefinitionObstacle[]> {
+  /**
+   * Those of the disks that other VMs may have by other paths, and devices that seem to be in use.
+   * @param isRestored whether the VM had the disks before
+   */
+  async #aliased(disks: readonly GainedDisk[], isRestored: boolean): Promise<readonly DefinitionObstacle[]> {
     const obstacles: DefinitionObstacle[] = [];
     for (const { field, path } of disks) {
-      if (!isBelow(path, IMAGES_ROOT)) continue;
       try {
-        await this.#o.storage.requireSoleName(path);
+        if (isBelow(path, IMAGES_ROOT)) await this.#o.storage.requireSoleName(path);
+        else if (!isRestored) await this.#o.storage.requireUnusedDevice(path);
       } catch (error) {
-        if (!(error instanceof VirtxError) || !["invalid", "storage"].includes(error.kind)) throw error;
+        if (!(error instanceof VirtxError) || !["invalid", "storage", "conflict"].includes(error.kind)) {
+          throw error;
+        }
         obstacles.push({ code: error.code, field, message: error.message });
       }
     }

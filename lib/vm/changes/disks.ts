@@ -103,7 +103,9 @@ const TELLING: readonly ErrorKind[] = ["invalid", "denied", "not_found", "confli
 export function unwiped(disks: readonly Disk[]): string | undefined {
   const luns = disks.filter(({ device, man }) => device === DiskDevice.lun && man === DiskManagement.managed);
   if (luns.length === 0) return undefined;
-  return `not wiped, as virtxd never wipes a LUN: ${luns.map(({ path }) => `"${path}"`).join(", ")}`;
+  return `not wiped, as that needs a request of its own (virtx storage wipe): ${
+    luns.map(({ path }) => `"${path}"`).join(", ")
+  }`;
 }
 
 /** How much of the thick disks has been written, or undefined if there are none: other disks take no time. */

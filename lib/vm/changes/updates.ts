@@ -22,11 +22,14 @@ import {
   type VmDeleteOptions,
   type VmUpdateOptions,
 } from "../../model/vm.ts";
+import { isWipedWithVm } from "../../model/wipe.ts";
 import type { Clock } from "../../std/clock.ts";
 import type { FileMark } from "../../storage/file_mark.ts";
 import type { Storage } from "../../storage/storage.ts";
 import { holdEndingLeases } from "../leases/ended_leases.ts";
 import type { LocalVms } from "../local/local_vms.ts";
+import type { LunWipes } from "../luns/lun_wipes.ts";
+import { deletionWipes, provisioningWipes, unmanagedDevices } from "../luns/vm_wipes.ts";
 import type { OperationControl } from "../operations/operation_handle.ts";
 import type { DiskClaims } from "../ownership/claims.ts";
 import type { DiskOwners } from "../ownership/disk_owners.ts";
@@ -34,6 +37,7 @@ import type { VmHolders } from "../ownership/vm_holders.ts";
 import { readable, unreadable } from "../local/readable.ts";
 import { type ChangeOutcome, withWarning } from "../interfaces/use_cases.ts";
 import type { VmWork } from "./work.ts";
+import type { ChangePlan } from "./change_plan.ts";
 import type { Changes } from "./changes.ts";
 import type { DefinitionChecker } from "./definition_check.ts";
 import { type Precondition, requireTag } from "../local/definition_tag.ts";
@@ -53,6 +57,9 @@ export interface UpdatesOptions {
   readonly claims: DiskClaims;
   readonly owners: DiskOwners;
   readonly holders: VmHolders;
+  readonly wipes: Pick<LunWipes, "wipe">;
+  /** Whether the `prov` of a new LUN is honoured. */
+  readonly wipesLuns?: boolean | undefined;
   readonly clock: Clock;
   readonly log: Logger;
 }
@@ -111,6 +118,7 @@ export class Updates {
       const { plan } = checked;
       if (deletestorage && plan.dropped.length > 0) await holders.requireSole(uuid);
       const { remove, kept: keptDisks } = await this.#deletable(uuid, deletestorage ? plan.dropped : []);
+      if (this.#o.wipesLuns) await this.#o.wipes.wipe(provisioningWipes(uuid, vmdef, old), control);
       const loss = { vm: uuid, old, def: plan.def, removed: [...remove.keys()] };
       await using _leases = await holdEndingLeases(this.#o.storage, loss);
       const edited = (before: string) => editDomainXml(before, plan.def, monitor.context(plan.def.firmware));
@@ -135,8 +143,9 @@ export class Updates {
 
   async delete(
     uuid: string,
-    { deletestorage, now }: VmDeleteOptions,
+    { deletestorage, now, wipe, wiperate }: VmDeleteOptions,
     precondition?: Precondition,
+    control?: OperationControl,
   ): Promise<ChangeOutcome> {
     const { vms, work, holders, changes, log, clock } = this.#o;
     return await work.onStorage(uuid, "delete", async () => {
@@ -151,11 +160,12 @@ export class Updates {
       const isAllDeleted = deletestorage && !allDisks(def).some(staysWritten);
       if (!isAllDeleted) await this.#requireNoSavedMemory(uuid, "delete");
       await vms.endCrashed(domain);
-      const own = deletestorage ? allDisks(def).filter(ownsStorage) : [];
+      const own = deletestorage
+        ? allDisks(def).filter((disk) => ownsStorage(disk) && !(wipe && isWipedWithVm(disk)))
+        : [];
       const { remove, kept } = await this.#deletable(uuid, own);
       const loss = { vm: uuid, old: def, removed: [...remove.keys()] };
-      await using _leases = await holdEndingLeases(this.#o.storage, loss);
-      const outcome = await changes.apply({
+      const plan: ChangePlan = {
         op: "delete",
         vm: uuid,
         oldXml: domain.xml,
@@ -164,10 +174,24 @@ export class Updates {
         remove: deletestorage ? new Map([...remove, ...await this.#ownVariables(domain)]) : new Map(),
         removeNow: now === true,
         keepsFirmware: !deletestorage,
-      });
-      await vms.refresh(uuid);
-      log.info("VM deleted", { vm: uuid, name: def.name, storage: deletestorage, ms: clock() - started });
-      return withWarning(withWarning(outcome, kept), deletestorage ? unwiped(allDisks(def)) : undefined);
+      };
+      let outcome: ChangeOutcome | undefined;
+      const deleteIt = async () => {
+        await using _leases = await holdEndingLeases(this.#o.storage, loss);
+        outcome = withWarning(await changes.apply(plan), kept);
+        await vms.refresh(uuid);
+        log.info("VM deleted", { vm: uuid, name: def.name, storage: deletestorage, ms: clock() - started });
+      };
+      try {
+        // The wipe takes the LUNs before the VM loses them, so that no other VM gets them with its data.
+        await (wipe
+          ? this.#o.wipes.wipe(deletionWipes(uuid, def, wipe, wiperate), control, deleteIt)
+          : deleteIt());
+      } catch (error) {
+        throw wipe && outcome ? VirtxError.wrap(error, `VM "${def.name}" is deleted`) : error;
+      }
+      const left = wipe ? unmanagedDevices(def) : deletestorage ? unwiped(allDisks(def)) : undefined;
+      return withWarning(outcome ?? {}, left);
     });
   }
 

@@ -24,6 +24,7 @@ import type { Storage } from "../../storage/storage.ts";
 import type { Settlement } from "../changes/settlement.ts";
 import type { GuestLeases } from "../leases/guest_leases.ts";
 import { ACTIVE, type LocalVms } from "../local/local_vms.ts";
+import type { LunHosts } from "../luns/lun_hosts.ts";
 import type { OperationControl } from "../operations/operation_handle.ts";
 import type { OperationLog } from "../operations/operation_log.ts";
 import type { CloneBases } from "../ownership/clone_bases.ts";
@@ -46,6 +47,7 @@ export interface GuestsOptions {
   readonly holders: VmHolders;
   readonly knownDevices: KnownDevices;
   readonly lunGuests: Pick<LunGuests, "expect">;
+  readonly lunHosts: Pick<LunHosts, "admit">;
   readonly cloneBases: Pick<CloneBases, "requireNone">;
   readonly guestLeases: GuestLeases;
   readonly operationLog: OperationLog;
@@ -82,6 +84,7 @@ export class Guests {
       await cloneBases.requireNone(domain);
       knownDevices.requireSame(domain, "start");
       await owners.requireOwn(domain, "start");
+      await this.#o.lunHosts.admit(domain, vms.what(uuid, "start"));
       await knownDevices.take(domain);
       const start = () =>
         this.#seed.around(domain, options, () =>

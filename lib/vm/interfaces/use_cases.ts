@@ -16,6 +16,7 @@ import type {
 } from "../../model/vm.ts";
 import type { IoPause } from "../../host/io_errors.ts";
 import type { PoolView } from "../../model/pool.ts";
+import type { WipeOptions } from "../../model/wipe.ts";
 import type { LunView } from "../../storage/luns.ts";
 import type { TrashedState } from "../../storage/trash_entries.ts";
 import type { Precondition } from "../local/definition_tag.ts";
@@ -112,8 +113,13 @@ export interface VmUseCases {
     control?: OperationControl,
     precondition?: Precondition,
   ): Promise<ChangeOutcome>;
-  /** Needs the same as {@link update}. */
-  delete(uuid: string, options: VmDeleteOptions, precondition?: Precondition): Promise<ChangeOutcome>;
+  /** Needs the same as {@link update}. If a wipe ends early, it throws although the VM is gone. */
+  delete(
+    uuid: string,
+    options: VmDeleteOptions,
+    precondition?: Precondition,
+    control?: OperationControl,
+  ): Promise<ChangeOutcome>;
   /** If a lost host still has locks on the disks, it waits until the storage frees them. */
   boot(uuid: string, options: VmBootOptions, control?: OperationControl): Promise<void>;
   shutdown(uuid: string, options: VmShutdownOptions): Promise<void>;
@@ -171,6 +177,24 @@ export interface PoolUseCases {
   luns(): Promise<readonly UsedLun[]>;
   /** The guests of this host that an I/O error has paused, by UUID. */
   paused(): ReadonlyMap<string, IoPause>;
+}
+
+/** What the shared storage says of a LUN. Hosts are UUIDs. */
+export interface LunState {
+  /** What keeps it from two guests: a lease, or that it belongs to one host. */
+  readonly guard: "lease" | "host";
+  readonly assigned?: string;
+  readonly wipe?: { readonly state: "running" | "unfinished"; readonly host: string };
+}
+
+/** What administrators do with LUNs, which are named by their ids (lunId). */
+export interface LunUseCases {
+  /** Returns a function that tells the state of a LUN, or undefined if the storage has not answered soon. */
+  states(): Promise<(lun: Pick<UsedLun, "name" | "vms">) => LunState | undefined>;
+  /** Names the one host that may use a LUN without a lease, or none. */
+  assign(id: string, host: string | undefined): Promise<void>;
+  /** @param path leads to the LUN on this host */
+  wipe(id: string, path: string, options: WipeOptions, control?: OperationControl): Promise<void>;
 }
 
 /** The files that one change deleted, as far as they are known. */

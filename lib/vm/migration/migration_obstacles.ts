@@ -19,6 +19,7 @@ export const OBSTACLES = {
   libvirt: "its libvirt cannot be reached by that of the VM's host",
   ports: "the ports for the memory of guests do not answer (soft: qemu.conf may have others)",
   device: "the VM has a device that ties it to its host, or what its host alone keeps of it",
+  disk_host: "no lease guards a LUN, and no administrator has named the host for it",
   disk_unseen:
     "a disk is on the network, in a storage pool or on other shared storage, where virtxd does not look (soft)",
   overloaded: "the host is busy as it is (soft: it is taken if it is named, or if no other can take the VM)",

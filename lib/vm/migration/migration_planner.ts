@@ -12,6 +12,7 @@ import type { Storage } from "../../storage/storage.ts";
 import type { TargetCheck } from "../../wire/migrations.ts";
 import type { ObstacleCode } from "./migration_obstacles.ts";
 import type { MigrationPeers } from "../interfaces/migration_peers.ts";
+import type { LunHosts } from "../luns/lun_hosts.ts";
 import { describeForTarget, type MigrationRequest } from "./migration_request.ts";
 
 /** Dependencies of {@link MigrationPlanner}. */
@@ -21,6 +22,7 @@ export interface MigrationPlannerOptions {
   readonly inventory: Inventory;
   readonly storage: Storage;
   readonly peers: MigrationPeers;
+  readonly lunHosts: Pick<LunHosts, "objections">;
 }
 
 /** The target of a migration, with what was found out about the VM. */
@@ -50,7 +52,7 @@ export class MigrationPlanner {
 
   /** The verdicts on all candidates, or on the host that the client named, the best one first. */
   async verdicts(uuid: string, definition: string, options: VmMigrateOptions): Promise<MigrationVerdict[]> {
-    return await this.#ask(await this.#describe(uuid, definition, options), options);
+    return await this.#ask(await this.#describe(uuid, definition, options), definition, options);
   }
 
   /**
@@ -66,7 +68,7 @@ export class MigrationPlanner {
     verb: string,
   ): Promise<MigrationPlan> {
     const request = await this.#describe(uuid, definition, options);
-    const verdicts = await this.#ask(request, options);
+    const verdicts = await this.#ask(request, definition, options);
     const [best] = verdicts;
     if (best === undefined || !best.fits) throw this.#refusal(verb, verdicts, options);
     return { target: best.host, unlocked: request.unlocked, autostart: request.autostart };
@@ -78,6 +80,7 @@ export class MigrationPlanner {
 
   async #ask(
     { check, bound, unseen }: MigrationRequest,
+    definition: string,
     { host }: VmMigrateOptions,
   ): Promise<MigrationVerdict[]> {
     const { inventory, monitor } = this.#o;
@@ -93,7 +96,17 @@ export class MigrationPlanner {
       ),
       soft: true,
     }));
-    return verdicts.map((verdict) => adding(verdict, [...tied, ...untold, ...overload(verdict)]))
+    const objections = await this.#o.lunHosts.objections({ uuid: check.vm, xml: definition }, {
+      from: monitor.uuid,
+      mayRun: check.live,
+    });
+    const kept = ({ host }: MigrationVerdict) =>
+      inventory.host(host) && host !== monitor.uuid
+        ? objections(host).map((why) => against("disk_host", why))
+        : [];
+    return verdicts.map((verdict) =>
+      adding(verdict, [...tied, ...kept(verdict), ...untold, ...overload(verdict)])
+    )
       .sort(compareVerdicts);
   }
 

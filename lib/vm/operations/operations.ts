@@ -32,9 +32,9 @@ const CANCEL_TIMEOUT_MS = 30_000;
 
 /**
  * The operations that can always be cancelled. Others finish soon or cannot be undone, so they can only be
- * cancelled while they wait for something.
+ * cancelled while they tell their progress: they wait for something, or wipe a LUN.
  */
-const CANCELLABLE: readonly string[] = ["VmCreate", "VmUpdate", "VmMigrate"];
+const CANCELLABLE: readonly string[] = ["VmCreate", "VmUpdate", "VmMigrate", "StorageWipe"];
 
 /** What is known of an operation when it begins. */
 export interface OperationStart {
@@ -169,7 +169,7 @@ export class Operations implements Disposable {
     if (!entry) throw new VirtxError("no_such_operation", `${what}: no host knows it, or it is too long ago`);
     const { operation: { op, state }, running } = entry;
     if (!running) throw new VirtxError("operation_ended", `${what}: it has ended already (${state})`);
-    if (!CANCELLABLE.includes(op) && (await running.course.progress())?.waitsfor === undefined) {
+    if (!CANCELLABLE.includes(op) && await running.course.progress() === undefined) {
       throw new VirtxError("operation_not_cancellable", `${what}: ${op} cannot be cancelled`);
     }
     this.#o.log.info("cancelling an operation", { operation: id, op, vm: entry.operation.vm });

@@ -7,6 +7,7 @@ import { DEVICES_ROOT, isBelow } from "../../model/paths.ts";
 import type { Logger } from "../../diagnostics/log.ts";
 import type { HostRecords } from "../../registry/host_record.ts";
 import type { Journal } from "../../registry/journal.ts";
+import type { LunRecords } from "../../registry/lun_record.ts";
 import type { DiskRecord, DiskRecords } from "../../registry/ownership.ts";
 import type { Registry } from "../../registry/registry.ts";
 import type { Storage } from "../../storage/storage.ts";
@@ -24,6 +25,7 @@ export const YOUNG_MS = 120_000;
 /** Dependencies of {@link DiskOwners}. */
 export interface DiskOwnersOptions {
   readonly records: DiskRecords;
+  readonly lunRecords: Pick<LunRecords, "read">;
   readonly registry: Registry;
   readonly journal: Journal;
   readonly hostRecords: Pick<HostRecords, "read">;
@@ -108,6 +110,24 @@ export class DiskOwners {
    */
   async secure(vm: string, paths: readonly string[]): Promise<ReadonlyMap<string, string>> {
     return new Map([...await this.hold(vm, paths), ...await this.users(paths, vm, "any")]);
+  }
+
+  /**
+   * Records that a LUN is being wiped. No VM gets it until the record is removed, not even the one for which
+   * it is wiped.
+   * @param subject the VM that has the LUN or is to get it, or else the id of the LUN
+   * @returns the record that this VM had
+   * @throws VirtxError disk_in_use
+   */
+  async takeForWipe(
+    subject: string,
+    path: string,
+    { id, lun }: { readonly id: string; readonly lun: string },
+  ): Promise<DiskRecord | undefined> {
+    const before = (await this.#o.records.read(this.#keyOf(path) ?? ""))?.value;
+    const user = await this.#take(subject, path, { change: id, keepsOwn: false, wipe: lun });
+    if (user !== undefined) throw new VirtxError("disk_in_use", `it belongs to ${user}`);
+    return before?.vm === subject && before.wipe === undefined ? before : undefined;
   }
 
   /** The disks that are not recorded as the VM's. Disks that cannot have a record are left out. */
@@ -208,7 +228,8 @@ export class DiskOwners {
   async #take(
     vm: string,
     path: string,
-    { change, keepsOwn, isBack = false }: {
+    { change, keepsOwn, isBack = false, wipe }: {
+      readonly wipe?: string;
       readonly change?: string | undefined;
       readonly keepsOwn: boolean;
       readonly isBack?: boolean;
@@ -224,11 +245,11 @@ export class DiskOwners {
       const record = now?.value;
       const isOfChange = change !== undefined && record?.change === change;
       isNew = false;
-      if (record?.vm === vm && record.path === path && (keepsOwn || isOfChange)) return undefined;
-      const isOthers = record !== undefined && record.vm !== vm;
+      const isOthers = record !== undefined && (record.vm !== vm || record.wipe !== undefined);
+      if (!isOthers && record?.path === path && (keepsOwn || isOfChange)) return undefined;
       user = now && isOthers ? await this.#inForce(record, now.ageMs, { isBack }) : undefined;
       isNew = record?.vm !== vm;
-      return user === undefined ? { value: { path, vm, host: monitor.uuid, change } } : undefined;
+      return user === undefined ? { value: { path, vm, host: monitor.uuid, change, wipe } } : undefined;
     });
     if (user !== undefined || !isNew) return user;
     user = await this.#userOfOverlap(path, key, vm);
@@ -254,7 +275,7 @@ export class DiskOwners {
     if (key === undefined) return;
     await this.#o.records.update(key, (now) => {
       const isOwn = now?.value?.vm === vm && now.value.path === path &&
-        (change === undefined || now.value.change === change);
+        (change === undefined ? now.value.wipe === undefined : now.value.change === change);
       return Promise.resolve(isOwn ? { value: undefined } : undefined);
     });
   }
@@ -278,12 +299,18 @@ export class DiskOwners {
    * @param options isBack: see {@link reclaim}
    */
   async #inForce(
-    { path, vm, host, change }: DiskRecord,
+    { path, vm, host, change, wipe }: DiskRecord,
     ageMs: number,
     { isBack = false } = {},
   ): Promise<string | undefined> {
     const { registry, journal, monitor, vmName, hostName } = this.#o;
     const on = (uuid: string) => `VM "${vmName(vm)}" (${vm}) of host ${hostName(uuid)}`;
+    if (wipe !== undefined) {
+      const state = (await this.#o.lunRecords.read(wipe))?.value?.wipe;
+      const runs = state !== undefined && state.id === change && state.running &&
+        !await this.#isRemoved(host);
+      return runs || ageMs < YOUNG_MS ? `a wipe on host ${hostName(host)}, until that ends` : undefined;
+    }
     if (ageMs < YOUNG_MS) {
       const seconds = Math.ceil((YOUNG_MS - ageMs) / 1_000);
       return `${on(host)}, which has just got it; if that has failed, try again in ${seconds} s`;
@@ -306,7 +333,7 @@ export class DiskOwners {
 }
 
 function inUse(path: string, user: string): VirtxError {
-  return new VirtxError("disk_in_use", `disk "${path}" belongs to ${user}${sharingHint(path)}`);
+  return new VirtxError("disk_in_use", `disk "${path}" belongs to ${user}${sharingHint(path, user)}`);
 }
 
 /** A record that cannot be read counts as valid. */

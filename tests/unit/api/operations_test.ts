@@ -61,7 +61,8 @@ Deno.test("a LUN that the prototype would wipe is taken, and the answer says tha
   const { call } = apiFixture();
   const sample = await Deno.readTextFile(new URL("../../fixtures/vmdef/iscsi.json", import.meta.url));
   const vmdef = JSON.parse(sample);
-  const said = `not wiped, as virtxd never wipes a LUN: \\"${vmdef.osdisk.path}\\"`;
+  const said =
+    `not wiped, as that needs a request of its own (virtx storage wipe): \\"${vmdef.osdisk.path}\\"`;
   for (const attempt of ["the first", "a repetition"]) {
     const response = await call("POST", "/vms", { vmdef, host: "" }, { "idempotency-key": '"once"' });
     assert.equal(response.status, 201, await response.text());

@@ -301,7 +301,7 @@ Deno.test("a VM is made of flags or of a file, changed, printed and deleted", as
   const unwiped = await api.virtx(`vm create --name lun1 --memory 64MiB --disk ${lun}`);
   assert.match(
     unwiped.stdout,
-    /^lun1: created, [0-9a-f-]{36}; not wiped, as virtxd never wipes a LUN: "\/dev\/mapper\/x"\n$/,
+    /^lun1: created, [0-9a-f-]{36}; not wiped, as that needs a request of its own \(virtx storage wipe\): "\/dev\/mapper\/x"\n$/,
   );
   const text = (await api.virtx("vm export web9 --format toml")).stdout;
   const again = await api.virtx("vm create -f - --dry-run -o json", { stdin: text });
@@ -507,7 +507,10 @@ Deno.test("the warnings of an operation are also shown to those who look it up",
   const created = await api.call("POST", "/vms", { vmdef: { ...SMALL_VMDEF, osdisk }, host: "" });
   assert.equal(created.status, 201, await created.text());
   const get = `operation get ${created.headers.get("x-virtx-operation")}`;
-  assert.match((await api.virtx(get)).stdout, /^Warning +not wiped, as virtxd never wipes a LUN/m);
+  assert.match(
+    (await api.virtx(get)).stdout,
+    /^Warning +not wiped, as that needs a request of its own \(virtx storage wipe\)/m,
+  );
   assert.match((await api.virtx(`${get} -o 'template={warning}'`)).stdout, /^not wiped/);
 });
 

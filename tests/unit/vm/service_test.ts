@@ -146,7 +146,9 @@ Deno.test("a managed LUN is never wiped, and who asked for it is told", async ()
     const { warning } = await vms.delete(uuid, { deletestorage });
     assert.equal(
       warning,
-      deletestorage ? `not wiped, as virtxd never wipes a LUN: "${LUN.path}"` : undefined,
+      deletestorage
+        ? `not wiped, as that needs a request of its own (virtx storage wipe): "${LUN.path}"`
+        : undefined,
     );
   }
 });

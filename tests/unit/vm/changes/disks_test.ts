@@ -67,5 +67,8 @@ Deno.test("a disk that stays as it is may be one that no new VM would get", asyn
 Deno.test("only for managed LUNs a warning says that they are not wiped", () => {
   const file = diskAt("/vms/ds/a.raw");
   assert.equal(unwiped([file, { ...LUN, man: DiskManagement.unmanaged }]), undefined);
-  assert.equal(unwiped([file, LUN]), `not wiped, as virtxd never wipes a LUN: "${LUN.path}"`);
+  assert.equal(
+    unwiped([file, LUN]),
+    `not wiped, as that needs a request of its own (virtx storage wipe): "${LUN.path}"`,
+  );
 });

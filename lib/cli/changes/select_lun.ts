@@ -1,0 +1,20 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import type { Cluster } from "../../client/cluster.ts";
+import { resolve } from "../../client/resolve.ts";
+import type { PoolItem } from "../../client/storage.ts";
+import { devicePattern } from "../../model/device_pattern.ts";
+
+/**
+ * Finds a LUN by its world-wide name, its path or its UUID. The beginning of a path or name is not enough: a
+ * mistake may destroy data.
+ * @throws VirtxError no_such_pool; ambiguous_name: the path leads to other LUNs on other hosts
+ */
+export async function selectLun(cluster: Cluster, ref: string): Promise<PoolItem> {
+  const luns = (await cluster.storage()).items.filter(({ kind }) => kind === "lun" || kind === "iscsi");
+  const named = luns.find(({ source }) => source === ref || source === devicePattern(ref));
+  if (named !== undefined) return named;
+  const byPath = luns.map((lun) =>
+    lun.hosts.some(({ source }) => source === ref) ? { ...lun, name: ref } : lun
+  );
+  return resolve(ref, byPath, "LUN", { isUnasked: true, about: ({ source }) => source });
+}

@@ -1,0 +1,55 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import { VirtxError } from "../model/error.ts";
+import type { WipeMode, WipeOptions } from "../model/wipe.ts";
+import { errnoCode } from "../posix/errno.ts";
+import type { OpenDevice } from "../posix/open_device.ts";
+import { delay } from "../std/delay.ts";
+
+/** BLKDISCARD and BLKZEROOUT of <linux/fs.h>; the same on x86_64 and aarch64. */
+const IOCTLS: Readonly<Record<WipeMode, number>> = { discard: 0x1277, zero: 0x127f };
+/** The most MiB in one call. A call cannot be cancelled, and zeros may have to be written one by one. */
+const STEP_MIB: Readonly<Record<WipeMode, number>> = { discard: 256, zero: 64 };
+/** With a limit, this many calls share a second. */
+const STEPS_PER_SECOND = 4;
+const MIB = 2 ** 20;
+
+/** A master boot record ends with this. A disk with a GUID partition table has one as well. */
+const MBR = { signatureAt: 510, signature: 0xaa55, typesAt: [450, 466, 482, 498], bytes: 512 } as const;
+
+/** Whether a device begins with a partition table. The kernel does not know one that a guest has written. */
+export async function hasPartitionTable(device: Pick<OpenDevice, "start">): Promise<boolean> {
+  const sector = await device.start(MBR.bytes);
+  return new DataView(sector.buffer).getUint16(MBR.signatureAt, true) === MBR.signature &&
+    MBR.typesAt.some((at) => sector[at] !== 0);
+}
+
+/**
+ * Wipes a whole device from its beginning, in steps.
+ * @param o.beforeStep is told how many bytes are done. If it throws, the wipe ends
+ * @throws VirtxError storage; the reason of the signal
+ */
+export async function wipeDevice(
+  device: Pick<OpenDevice, "ioctl" | "sync">,
+  { bytes, mode, rate, signal, beforeStep }: Pick<WipeOptions, "mode" | "rate"> & {
+    readonly bytes: number;
+    readonly signal: AbortSignal;
+    readonly beforeStep: (done: number) => Promise<void>;
+  },
+): Promise<void> {
+  const step = MIB * Math.min(STEP_MIB[mode], rate === 0 ? Infinity : Math.ceil(rate / STEPS_PER_SECOND));
+  for (let done = 0; done < bytes; done += step) {
+    await beforeStep(done);
+    signal.throwIfAborted();
+    const length = Math.min(step, bytes - done);
+    // Each step is paced by itself, so that no burst follows a time in which the device was slow.
+    const due = performance.now() + (rate === 0 ? 0 : 1_000 * length / MIB / rate);
+    try {
+      await device.ioctl(IOCTLS[mode], BigUint64Array.of(BigInt(done), BigInt(length)).buffer);
+    } catch (error) {
+      if (mode !== "discard" || errnoCode(error) !== "EOPNOTSUPP") throw error;
+      throw new VirtxError("conflict", "it cannot discard blocks; use the mode zero", { cause: error });
+    }
+    if (done + length < bytes) await delay(Math.max(0, due - performance.now()), signal);
+  }
+  await device.sync();
+}

@@ -1,0 +1,120 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import { leasesIn } from "../../domain_xml/leases.ts";
+import { VirtxError } from "../../model/error.ts";
+import { lunLeaseKey } from "../../model/lease_key.ts";
+import { lunId } from "../../model/pool.ts";
+import { changeLun, type LunRecord, type LunRecords } from "../../registry/lun_record.ts";
+import type { Storage } from "../../storage/storage.ts";
+import { planLeases } from "../leases/lease_plan.ts";
+import { disksOf } from "../ownership/registered_disks.ts";
+
+/** Dependencies of {@link LunHosts}. */
+export interface LunHostsOptions {
+  /** This host's UUID. */
+  readonly host: string;
+  readonly lunRecords: LunRecords;
+  readonly storage: Pick<Storage, "worldWideName" | "isOnSharedMount" | "leases">;
+  readonly hostName: (uuid: string) => string;
+}
+
+/** A VM with its definition. */
+interface Definition {
+  readonly uuid: string;
+  readonly xml: string;
+}
+
+/** A disk of a VM that several hosts may reach, and that QEMU does not lock. */
+interface Lun {
+  readonly path: string;
+  readonly name: string;
+  readonly record: LunRecord;
+}
+
+/**
+ * Keeps each LUN on one host, where no lease guards it. That is the host that an administrator has named.
+ * Until one is named, a LUN stays where its VM is: the VM starts there, and goes nowhere else. LUNs that
+ * guests share on purpose (`<shareable/>`) are left out.
+ */
+export class LunHosts {
+  readonly #o: LunHostsOptions;
+
+  constructor(options: LunHostsOptions) {
+    this.#o = options;
+  }
+
+  /**
+   * Names the host of a LUN. A guest that has it elsewhere keeps running, so that it can migrate there.
+   * @param host undefined takes the name back
+   */
+  async assign(id: string, host: string | undefined): Promise<void> {
+    await changeLun(this.#o.lunRecords, id, () => ({ host }));
+  }
+
+  /**
+   * Prepares the start of a VM that holds the records of its disks. What an unfinished wipe has left on its
+   * LUNs is the VM's from now on.
+   * @throws VirtxError conflict: a LUN belongs to another host
+   */
+  async admit(vm: Definition, what: string): Promise<void> {
+    const { host, lunRecords } = this.#o;
+    const luns = await this.#lunsOf(vm);
+    requireNone(this.#objections(await this.#unleased(vm, luns, false), host, host), what);
+    for (const { name, record } of luns) {
+      if (record.wipe) await changeLun(lunRecords, lunId(name), () => ({ wipe: undefined }));
+    }
+  }
+
+  /**
+   * Makes sure that this host may take a VM over.
+   * @param from the host that has it
+   * @throws VirtxError conflict
+   */
+  async requireTakeOver(vm: Definition, from: string, what: string): Promise<void> {
+    const { host } = this.#o;
+    if (from !== host) requireNone((await this.objections(vm, { from, mayRun: true }))(host), what);
+  }
+
+  /**
+   * Returns a function that tells why the VM may not go to a host, with the commands that allow it.
+   * @param o.from the host that has it
+   * @param o.mayRun whether its guest may be running
+   */
+  async objections(
+    vm: Definition,
+    { from, mayRun }: { readonly from: string; readonly mayRun: boolean },
+  ): Promise<(to: string) => readonly string[]> {
+    const luns = await this.#unleased(vm, await this.#lunsOf(vm), mayRun);
+    return (to) => this.#objections(luns, from, to);
+  }
+
+  #objections(luns: readonly Lun[], from: string, to: string): readonly string[] {
+    const { hostName } = this.#o;
+    return luns.filter(({ record }) => (record.host ?? from) !== to).map(({ path, name, record }) =>
+      `no lease guards disk "${path}", so it belongs to host ${hostName(record.host ?? from)} alone; ` +
+      `an administrator can change that: virtx storage assign ${name} ${hostName(to)}`
+    );
+  }
+
+  /** A guest that runs has the leases of its definition. Others get theirs when they start. */
+  async #unleased({ uuid, xml }: Definition, luns: readonly Lun[], mayRun: boolean): Promise<readonly Lun[]> {
+    const { storage } = this.#o;
+    if (luns.length === 0 || !await storage.leases.areUsed()) return luns;
+    const { keys } = mayRun ? leasesIn(xml) : planLeases(uuid, xml, storage);
+    return luns.filter(({ name }) => !keys.includes(lunLeaseKey(name)));
+  }
+
+  async #lunsOf({ xml }: Definition): Promise<readonly Lun[]> {
+    const { storage, lunRecords } = this.#o;
+    const luns: Lun[] = [];
+    for (const path of disksOf(xml) ?? []) {
+      const name = storage.worldWideName(path);
+      if (name === undefined) continue;
+      luns.push({ path, name, record: (await lunRecords.read(lunId(name)))?.value ?? {} });
+    }
+    return luns;
+  }
+}
+
+function requireNone(objections: readonly string[], what: string): void {
+  if (objections.length > 0) throw new VirtxError("conflict", `Cannot ${what}: ${objections.join("; ")}`);
+}

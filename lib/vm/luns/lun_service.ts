@@ -1,0 +1,108 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import { unlessDefect } from "../../diagnostics/defect.ts";
+import type { Logger } from "../../diagnostics/log.ts";
+import { leasesIn } from "../../domain_xml/leases.ts";
+import type { HostMonitor } from "../../host/monitor.ts";
+import { Runstate } from "../../model/enums.ts";
+import { VirtxError } from "../../model/error.ts";
+import { lunLeaseKey } from "../../model/lease_key.ts";
+import { lunId } from "../../model/pool.ts";
+import type { WipeOptions } from "../../model/wipe.ts";
+import type { LunRecord, LunRecords } from "../../registry/lun_record.ts";
+import { settlesWithin } from "../../std/timeout.ts";
+import type { Storage } from "../../storage/storage.ts";
+import type { LunState, LunUseCases, UsedLun } from "../interfaces/use_cases.ts";
+import type { OperationControl } from "../operations/operation_handle.ts";
+import type { LunHosts } from "./lun_hosts.ts";
+import type { LunWipes } from "./lun_wipes.ts";
+
+/** How long a list waits for the records. */
+const LIST_MS = 1_500;
+
+/** Dependencies of {@link LunService}. */
+export interface LunServiceOptions {
+  /** This host's UUID. */
+  readonly host: string;
+  readonly lunRecords: LunRecords;
+  readonly lunHosts: LunHosts;
+  readonly wipes: LunWipes;
+  readonly storage: Pick<Storage, "refusal" | "leases">;
+  readonly monitor: Pick<HostMonitor, "domain">;
+  /** Makes the end of virtxd wait for work. */
+  readonly awaited: (work: Promise<void>) => Promise<void>;
+  readonly hostName: (uuid: string) => string;
+  readonly log: Logger;
+}
+
+/** What the shared storage says of all LUNs. */
+interface Recorded {
+  readonly records: ReadonlyMap<string, LunRecord>;
+  readonly hasLeases: boolean;
+}
+
+/** What administrators do with LUNs, whichever VM has them. */
+export class LunService implements LunUseCases {
+  readonly #o: LunServiceOptions;
+  /** The reading that is under way. Lists share it, so that none pile up if the storage hangs. */
+  #reading: Promise<Recorded | undefined | void> | undefined;
+
+  constructor(options: LunServiceOptions) {
+    this.#o = options;
+  }
+
+  async states(): Promise<(lun: Pick<UsedLun, "name" | "vms">) => LunState | undefined> {
+    const { monitor, log } = this.#o;
+    const reading = this.#reading ??= this.#readAll()
+      .catch(unlessDefect(log, "cannot read the records of LUNs"))
+      .finally(() => this.#reading = undefined);
+    const recorded = await settlesWithin(LIST_MS, reading) ? await reading : undefined;
+    return ({ name, vms }) => {
+      if (!recorded) return undefined;
+      const { host, wipe } = recorded.records.get(lunId(name)) ?? {};
+      // A guest may have started before the host had leases.
+      const runsWithout = () =>
+        vms.map((vm) => monitor.domain(vm)).some((domain) =>
+          domain && domain.runstate !== Runstate.poweroff &&
+          !leasesIn(domain.xml).keys.includes(lunLeaseKey(name))
+        );
+      return {
+        guard: recorded.hasLeases && !runsWithout() ? "lease" : "host",
+        ...(host !== undefined && { assigned: host }),
+        ...(wipe && { wipe: { state: wipe.running ? "running" : "unfinished", host: wipe.host } }),
+      };
+    };
+  }
+
+  async assign(id: string, host: string | undefined): Promise<void> {
+    await this.#requireStorage("name the host of a LUN");
+    await this.#o.lunHosts.assign(id, host);
+    this.#o.log.info("the host of a LUN was named", { lun: id, host });
+  }
+
+  async wipe(id: string, path: string, options: WipeOptions, control?: OperationControl): Promise<void> {
+    const { lunRecords, wipes, host, storage, awaited, hostName } = this.#o;
+    const what = `wipe LUN "${path}"`;
+    await this.#requireStorage(what);
+    const named = (await lunRecords.read(id))?.value?.host ?? host;
+    if (named !== host && !await storage.leases.areUsed()) {
+      throw new VirtxError(
+        "conflict",
+        `Cannot ${what}: it belongs to host ${hostName(named)}; wipe it there`,
+      );
+    }
+    await awaited(wipes.wipe({ ...options, subject: id, luns: [{ path, mode: options.mode }] }, control));
+  }
+
+  async #readAll(): Promise<Recorded | undefined> {
+    const { lunRecords, storage } = this.#o;
+    if (await storage.refusal() !== undefined) return undefined;
+    const records = new Map<string, LunRecord>();
+    for (const id of await lunRecords.keys()) records.set(id, (await lunRecords.read(id))?.value ?? {});
+    return { records, hasLeases: await storage.leases.areUsed() };
+  }
+
+  async #requireStorage(what: string): Promise<void> {
+    const refusal = await this.#o.storage.refusal();
+    if (refusal !== undefined) throw VirtxError.wrap(refusal, `Cannot ${what}`);
+  }
+}

@@ -1,0 +1,214 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import { logFailure } from "../../diagnostics/defect.ts";
+import type { Logger } from "../../diagnostics/log.ts";
+import { ifReadable } from "../../domain_xml/if_readable.ts";
+import { knownDevicesOf } from "../../domain_xml/parse.ts";
+import { VirtxError } from "../../model/error.ts";
+import { isLeaseKey, leaseKey, lunLeaseKey } from "../../model/lease_key.ts";
+import { lunId } from "../../model/pool.ts";
+import type { WipeMode, WipeOptions } from "../../model/wipe.ts";
+import type { OpenDevice } from "../../posix/open_device.ts";
+import { onStorage } from "../../posix/storage_error.ts";
+import type { RecordedWipe } from "../../registry/lun_record.ts";
+import type { Registry } from "../../registry/registry.ts";
+import type { FaultHook } from "../../std/fault.ts";
+import { worldWideName } from "../../storage/block_devices.ts";
+import type { Storage } from "../../storage/storage.ts";
+import { hasPartitionTable, wipeDevice } from "../../storage/wipe.ts";
+import type { OperationControl } from "../operations/operation_handle.ts";
+import type { DiskOwners } from "../ownership/disk_owners.ts";
+import { mayHold } from "../ownership/registered_disks.ts";
+import { WipeClaim, type WipeRecords } from "./wipe_claim.ts";
+
+const MIB = 2 ** 20;
+
+/** Dependencies of {@link LunWipes}. Fault points: `wipe.taken`, `wipe.begun`, `wipe.step`, `wipe.wiped`. */
+export interface LunWipesOptions extends WipeRecords {
+  /** This host's UUID. */
+  readonly host: string;
+  readonly storage: Pick<Storage, "devices" | "leases">;
+  readonly registry: Pick<Registry, "ofOthers">;
+  readonly owners: Pick<DiskOwners, "takeForWipe" | "users">;
+  readonly hostName: (uuid: string) => string;
+  readonly log: Logger;
+  readonly fault?: FaultHook | undefined;
+}
+
+/** LUNs to be wiped. */
+export interface WipeRequest extends Omit<WipeOptions, "mode"> {
+  /** What the operation is about: the VM that has the LUNs or gets them, or else the id of the LUN. */
+  readonly subject: string;
+  readonly luns: readonly { readonly path: string; readonly mode: WipeMode }[];
+}
+
+/** A LUN that is open, and that no VM can get. */
+interface HeldLun {
+  readonly path: string;
+  readonly mode: WipeMode;
+  readonly device: OpenDevice;
+  readonly bytes: number;
+  readonly claim: WipeClaim;
+  /** Its lease, and that which the prototype would take. */
+  readonly keys: readonly string[];
+  outcome: "untouched" | "unfinished" | "completed";
+}
+
+/** Wipes LUNs, while no VM of any host has them or can get them: under their records, and their leases. */
+export class LunWipes implements Disposable {
+  readonly #o: LunWipesOptions;
+  readonly #stopping = new AbortController();
+  /** The ids of the wipes that this process carries out. */
+  readonly #running = new Set<string>();
+  /** The wipes that the end of an earlier virtxd has interrupted. */
+  readonly #interrupted: RecordedWipe[] = [];
+
+  constructor(options: LunWipesOptions) {
+    this.#o = options;
+  }
+
+  /** Ends all wipes after their present step. */
+  [Symbol.dispose](): void {
+    this.#stopping.abort(new VirtxError("interrupted", "virtxd was stopped"));
+  }
+
+  /**
+   * Takes all LUNs, and then wipes one after the other.
+   * @param first runs when nothing speaks against the wipe any more. If it throws, nothing is wiped
+   * @throws VirtxError why a LUN is refused; or why the wipe has ended early, and how far it has come
+   */
+  async wipe(request: WipeRequest, control?: OperationControl, first?: () => Promise<void>): Promise<void> {
+    await using held = new AsyncDisposableStack();
+    const luns: HeldLun[] = [];
+    for (const { path, mode } of request.luns) {
+      try {
+        luns.push(await this.#hold(held, path, mode, request));
+      } catch (error) {
+        throw VirtxError.wrap(error, `Cannot wipe LUN "${path}"`);
+      }
+    }
+    await first?.();
+    for (const lun of first ? luns : []) lun.outcome = "unfinished";
+    if (luns.length === 0) return;
+    // The leases come last, because the deletion of a VM takes and ends the same ones.
+    const what = `Cannot wipe LUN ${luns.map(({ path }) => `"${path}"`).join(", ")}`;
+    held.use(await onStorage(what, () => this.#o.storage.leases.hold(luns.flatMap(({ keys }) => keys))));
+    for (const lun of luns) lun.outcome = "unfinished";
+    await this.#run(luns, request.rate, control);
+  }
+
+  /** Frees the LUNs of wipes that no longer run on this host. Their records tell that they are unfinished. */
+  async recover(): Promise<void> {
+    const { lunRecords, host, log } = this.#o;
+    for (const key of await lunRecords.keys()) {
+      try {
+        const wipe = (await lunRecords.read(key))?.value?.wipe;
+        if (wipe?.host !== host || !wipe.running || this.#running.has(wipe.id)) continue;
+        await new WipeClaim(this.#o, wipe).end("unfinished");
+        this.#interrupted.push(wipe);
+        log.warn("the wipe of a LUN was interrupted", { lun: wipe.name, hint: again(wipe.name) });
+      } catch (error) {
+        if (!(error instanceof VirtxError) || error.kind !== "conflict") throw error;
+        logFailure(log, "warn", "cannot tell whether a LUN was being wiped", error, { lun: key });
+      }
+    }
+  }
+
+  /**
+   * Makes sure that {@link recover} has found no wipe of an operation.
+   * @throws VirtxError interrupted
+   */
+  requireUninterrupted(subject: string): void {
+    const names = this.#interrupted.filter((wipe) => wipe.subject === subject).map(({ name }) => name);
+    if (names.length === 0) return;
+    const told = names.map((name) => `LUN ${name} was wiped; ${again(name)}`).join("; and before ");
+    throw new VirtxError("interrupted", `virtxd ended before ${told}`);
+  }
+
+  async #hold(
+    held: AsyncDisposableStack,
+    path: string,
+    mode: WipeMode,
+    { subject, partitioned }: WipeRequest,
+  ): Promise<HeldLun> {
+    const { storage: { devices, leases }, owners, host, log, fault } = this.#o;
+    const name = devices.wipeableName(path);
+    const id = crypto.randomUUID();
+    const claim = new WipeClaim(this.#o, { id, name, subject, host, running: true });
+    let lun: HeldLun | undefined = undefined;
+    this.#running.add(id);
+    held.defer(async () => {
+      // If this fails, the LUN stays taken until the next recovery.
+      await claim.end(lun?.outcome ?? "untouched")
+        .catch((error) => logFailure(log, "warn", "cannot free a LUN after its wipe", error, { lun: name }));
+      this.#running.delete(id);
+    });
+    await this.#requireUnused(path, name, subject); // first: a refusal must leave a VM its record
+    claim.replaced(await owners.takeForWipe(subject, path, { id, lun: lunId(name) }));
+    await fault?.("wipe.taken");
+    await this.#requireUnused(path, name, subject);
+    const keys = [lunLeaseKey(name), leaseKey(path) ?? ""].filter(isLeaseKey);
+    await leases.requireFree(keys);
+    const device = held.use(await devices.open(path, name, { exclusive: true }));
+    if (!partitioned && (devices.isPartitioned(path) || await hasPartitionTable(device))) {
+      const how = `virtx storage wipe ${name} --partitioned`;
+      throw new VirtxError("conflict", `it has partitions; if they are to go, say so: ${how}`);
+    }
+    const bytes = await device.bytes();
+    await claim.begin();
+    await fault?.("wipe.begun");
+    return lun = { path, mode, device, bytes, claim, keys, outcome: "untouched" };
+  }
+
+  /** @throws VirtxError disk_in_use: a VM other than `except` has the LUN, or a part of it */
+  async #requireUnused(path: string, name: string, except: string): Promise<void> {
+    const { owners, registry, hostName } = this.#o;
+    const user = (await owners.users([path], except, "any")).get(path);
+    if (user !== undefined) throw new VirtxError("disk_in_use", `it belongs to ${user}`);
+    // A LUN that guests share has no record, and other hosts may have it by other paths.
+    for await (const { host, vm, xml } of registry.ofOthers()) {
+      if (vm === except) continue;
+      for (const known of ifReadable(() => knownDevicesOf(xml)) ?? []) {
+        const other = worldWideName(known.identity) ?? "";
+        const isSame = other === name || other.startsWith(`${name}-part`) || name.startsWith(`${other}-part`);
+        if (!isSame || !mayHold(xml, known.path, "any")) continue;
+        throw new VirtxError("disk_in_use", `VM ${vm} of host ${hostName(host)} has it as "${known.path}"`);
+      }
+    }
+  }
+
+  async #run(luns: readonly HeldLun[], limit: number, control: OperationControl | undefined): Promise<void> {
+    const { log, fault } = this.#o;
+    const signal = AbortSignal.any([this.#stopping.signal, ...control ? [control.signal] : []]);
+    const total = Math.ceil(luns.reduce((sum, { bytes }) => sum + bytes, 0) / MIB);
+    const began = performance.now();
+    let [before, here] = [0, 0];
+    control?.follow(() => {
+      const done = Math.floor((before + here) / MIB);
+      const rate = Math.round(10_000 * done / Math.max(1, performance.now() - began)) / 10;
+      return { total, done, rate, timeleft: rate > 0 ? Math.round(1_000 * (total - done) / rate) : 0 };
+    });
+    for (const [at, lun] of luns.entries()) {
+      const { path, mode, device, bytes } = lun;
+      const beforeStep = async (done: number) => {
+        here = done;
+        await fault?.("wipe.step");
+        for (const { claim } of luns) await claim.renew();
+      };
+      try {
+        await wipeDevice(device, { bytes, mode, rate: limit, signal, beforeStep });
+      } catch (error) {
+        const others = luns.slice(at + 1).map((next) => `, and LUN "${next.path}" is not wiped`).join("");
+        const [done, all] = [here, bytes].map((count) => Math.floor(count / MIB));
+        throw VirtxError.wrap(error, `Only ${done} of ${all} MiB of LUN "${path}" are wiped${others}`);
+      }
+      await fault?.("wipe.wiped");
+      lun.outcome = "completed";
+      [before, here] = [before + bytes, 0];
+      log.info("LUN wiped", { path, mode, mib: Math.ceil(bytes / MIB) });
+    }
+  }
+}
+
+function again(name: string): string {
+  return `a part of its data may be left: virtx storage wipe ${name}`;
+}
