@@ -125,7 +125,7 @@ export class LabDaemon implements AsyncDisposable {
 
   /** Sends a request to the API, and returns the JSON of the answer. */
   async json<T>(method: string, path: string, body?: unknown): Promise<T> {
-    return (await this.api.request(method, path, body, { timeoutMs: 60_000 })).body as T;
+    return (await this.api.request(method, path, body, { timeoutMs: PATIENCE_MS })).body as T;
   }
 
   async runstate(uuid: string): Promise<number> {
