@@ -30,6 +30,9 @@ export interface FileFacts {
  * Paths are absolute and on one file system. Errors carry the name of an errno, see errnoCode. If the storage
  * does not respond, operations are refused with VirtxError `unavailable`.
  *
+ * No answer comes from an outdated cache of NFS: what another host had created, changed or removed before an
+ * operation began, the operation sees.
+ *
  * Each operation is a single request, so that it can be carried out elsewhere: see RemoteFiles.
  */
 export interface Files {
@@ -100,6 +103,12 @@ export interface Files {
   /** fsync(2) of a file that may be large. */
   sync(path: string): Promise<void>;
 
+  /** See Libc. The result is for {@link unlock}, which has to be called exactly once. */
+  lock(path: string): Promise<number | undefined>;
+  unlock(path: string, descriptor: number): Promise<void>;
+  /** See Libc. */
+  isLocked(path: string): Promise<boolean | undefined>;
+
   /**
    * Runs a program on an existing file until it ends. It gets the file that has the name now, even if another
    * one or a symbolic link takes its place.
@@ -169,6 +178,10 @@ export const CALL_KINDS: Readonly<Record<FileCall, CallKind>> = {
   syncDirectoryIfAny: "write",
   sync: "bulk",
   run: "bulk",
+  // Locks wait for the whole grace period of an NFS server that has restarted.
+  lock: "bulk",
+  unlock: "bulk",
+  isLocked: "bulk",
   stop: "read", // it has to get through while programs run
 };
 

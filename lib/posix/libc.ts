@@ -4,8 +4,12 @@ import { errnoCode, errnoName, PosixError } from "./errno.ts";
 import {
   AT_EMPTY_PATH,
   AT_FDCWD,
+  AT_STATX_FORCE_SYNC,
   AT_SYMLINK_NOFOLLOW,
   cString,
+  F_OFD_GETLK,
+  F_OFD_SETLK,
+  F_OK,
   LIBC_SYMBOLS,
   libcPaths,
   MADV_DONTNEED,
@@ -13,6 +17,7 @@ import {
   O_NONBLOCK,
   O_PATH,
   O_RDONLY,
+  O_RDWR,
   openHow,
   RESOLVE_BENEATH,
   RESOLVE_NO_MAGICLINKS,
@@ -22,12 +27,14 @@ import { codeRanges } from "./memory_map.ts";
 import {
   type FileSystemFacts,
   fileSystemFacts,
+  isConflict,
   STATVFS_SIZE,
   Statx,
   STATX_BASIC,
   STATX_BTIME,
   STATX_MOUNT_ID,
   STATX_SIZE,
+  writeLock,
 } from "./structs.ts";
 
 /** Larger than any file of /proc or /sys that is read here. */
@@ -36,6 +43,8 @@ const KERNEL_FILE_LIMIT = 16 << 20;
  * struct dirent { ino_t d_ino; off_t d_off; unsigned short d_reclen; unsigned char d_type; char d_name[]; }
  */
 const DIRENT_NAME_OFFSET = 19;
+/** It exists while the kernel has its NFS client, as a module or built in. */
+const NFS_CLIENT = cString("/sys/module/nfs");
 /** The fields to request. */
 const STATX_TOLD = STATX_BASIC | STATX_BTIME;
 
@@ -273,6 +282,50 @@ export class Libc implements Disposable {
     const buffer = new Uint8Array(STATVFS_SIZE);
     const failed = await this.#library.symbols.statvfsOnPool(cString(path), buffer) !== 0;
     return failed ? undefined : fileSystemFacts(buffer);
+  }
+
+  /** Whether NFS can be mounted on this host at the moment. */
+  hasNfsClient(): boolean {
+    return this.#library.symbols.access(NFS_CLIENT, F_OK) === 0;
+  }
+
+  /**
+   * statx(2) with AT_STATX_FORCE_SYNC: makes a network file system ask its server for the attributes of a
+   * file. If it is a directory that has changed, the kernel drops what it has cached of the names in it.
+   * @returns whether the file was found
+   */
+  async revalidate(path: string): Promise<boolean> {
+    return await this.#statxOnPool(path, STATX_BASIC, AT_STATX_FORCE_SYNC | AT_SYMLINK_NOFOLLOW) !==
+      undefined;
+  }
+
+  /**
+   * Locks a file exclusively, with the kind of lock that QEMU uses (F_OFD_SETLK of fcntl(2)).
+   * @returns the descriptor that holds the lock until {@link close}, or undefined if it was not granted
+   */
+  async lock(path: string): Promise<number | undefined> {
+    const { openOnPool, fcntlOnPool } = this.#library.symbols;
+    const fd = await openOnPool(cString(path), O_RDWR | O_CLOEXEC | O_NONBLOCK);
+    if (fd < 0) return undefined;
+    if (await fcntlOnPool(fd, F_OFD_SETLK, writeLock()) === 0) return fd;
+    await this.close(fd);
+    return undefined;
+  }
+
+  /** Whether anybody has a lock on a file (F_OFD_GETLK). Undefined if the file system does not tell. */
+  async isLocked(path: string): Promise<boolean | undefined> {
+    const { openOnPool, fcntlOnPool } = this.#library.symbols;
+    const fd = await openOnPool(cString(path), O_RDONLY | O_CLOEXEC | O_NONBLOCK);
+    if (fd < 0) return undefined;
+    const lock = writeLock();
+    const isTold = await fcntlOnPool(fd, F_OFD_GETLK, lock) === 0;
+    await this.close(fd);
+    return isTold ? isConflict(lock) : undefined;
+  }
+
+  /** close(2). The descriptor is gone even if that fails. */
+  async close(fd: number): Promise<void> {
+    await this.#library.symbols.closeOnPool(fd);
   }
 
   async #statxOnPool(path: string, mask: number, flags = AT_SYMLINK_NOFOLLOW): Promise<Statx | undefined> {

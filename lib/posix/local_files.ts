@@ -7,7 +7,9 @@ import type { FileSystemFacts } from "./structs.ts";
 import { writeAll } from "../std/bytes.ts";
 
 /** The functions that Deno itself lacks. */
-type Told = Pick<Libc, "identity" | "mountedFile" | "fileSystem">;
+type Told =
+  & Pick<Libc, "identity" | "mountedFile" | "fileSystem">
+  & Partial<Pick<Libc, "hasNfsClient" | "revalidate" | "lock" | "isLocked" | "close">>;
 
 const UNTOLD: Told = {
   identity: () => Promise.resolve(undefined),
@@ -24,12 +26,13 @@ export class LocalFiles implements Files {
   readonly #libc: Told;
   readonly #programs = new FilePrograms();
 
-  /** @param libc without it, files cannot be told apart, and the free space is unknown */
+  /** @param libc without it, files cannot be told apart or locked, the free space is unknown, and NFS caches */
   constructor(libc: Told = UNTOLD) {
     this.#libc = libc;
   }
 
   async lstat(path: string): Promise<FileFacts | undefined> {
+    await this.#revalidate(path);
     const info = await absentAs(undefined, Deno.lstat(path));
     if (info === undefined) return undefined;
     const { isFile, isDirectory, isSymlink, size, blocks, nlink, mtime } = info;
@@ -70,31 +73,37 @@ export class LocalFiles implements Files {
   }
 
   async readStart(path: string, bytes: number): Promise<Uint8Array<ArrayBuffer>> {
+    await this.#revalidate(path);
     using file = await Deno.open(path, { read: true });
     return await readUpTo(file, bytes, bytes);
   }
 
   async names(directory: string): Promise<string[]> {
+    await this.#revalidate(directory);
     const names: string[] = [];
     for await (const { name, isFile } of Deno.readDir(directory)) if (isFile) names.push(name);
     return names;
   }
 
   async directories(directory: string): Promise<string[]> {
+    await this.#revalidate(directory);
     const names: string[] = [];
     for await (const { name, isDirectory } of Deno.readDir(directory)) if (isDirectory) names.push(name);
     return names;
   }
 
   async realPath(path: string): Promise<string | undefined> {
+    await this.#revalidate(path);
     return await absentAs(undefined, Deno.realPath(path));
   }
 
   async identity(path: string, options?: { readonly follow?: boolean }): Promise<FileIdentity | undefined> {
+    await this.#revalidate(path);
     return await this.#libc.identity(path, options);
   }
 
   async mountedFile(path: string): Promise<MountedFile | undefined> {
+    await this.#revalidate(path);
     return await this.#libc.mountedFile(path);
   }
 
@@ -147,14 +156,17 @@ export class LocalFiles implements Files {
   }
 
   async rename(path: string, to: string): Promise<void> {
+    await this.#revalidate(path);
     await Deno.rename(path, to);
   }
 
   async link(path: string, to: string): Promise<void> {
+    await this.#revalidate(path);
     await Deno.link(path, to);
   }
 
   async unlink(path: string): Promise<boolean> {
+    await this.#revalidate(path);
     return await absentAs(false, Deno.remove(path).then(() => true));
   }
 
@@ -188,12 +200,25 @@ export class LocalFiles implements Files {
   }
 
   async syncDirectoryIfAny(path: string): Promise<void> {
+    await this.#revalidate(path);
     await absentAs(undefined, this.syncDirectory(path));
   }
 
   async sync(path: string): Promise<void> {
     using file = await Deno.open(path, { write: true });
     await file.sync();
+  }
+
+  async lock(path: string): Promise<number | undefined> {
+    return await this.#libc.lock?.(path);
+  }
+
+  async unlock(_path: string, descriptor: number): Promise<void> {
+    await this.#libc.close?.(descriptor);
+  }
+
+  async isLocked(path: string): Promise<boolean | undefined> {
+    return await this.#libc.isLocked?.(path);
   }
 
   async run(path: string, id: string, program: FileProgram): Promise<ProgramEnd> {
@@ -208,6 +233,22 @@ export class LocalFiles implements Files {
   /** Whether the storage responds is unknown here. */
   refusal(): undefined {
     return undefined;
+  }
+
+  /**
+   * Brings the kernel's cache of a file up to date, for this process and for QEMU. An NFS client believes for
+   * up to a minute that a name is missing or present, and that size and times are as they were (nfs(5)). It
+   * only doubts a name when it learns that the directory has changed. That directory may be cached as missing,
+   * too. So the nearest one that is found is revalidated first.
+   */
+  async #revalidate(path: string): Promise<void> {
+    if (!this.#libc.hasNfsClient?.()) return;
+    for (let at = path; at !== "/";) {
+      at = parentOf(at);
+      // The "." follows a symbolic link, which the root of the storage may be.
+      if (await this.#libc.revalidate?.(`${at}/.`) || !at.includes("/")) break;
+    }
+    await this.#libc.revalidate?.(path);
   }
 }
 

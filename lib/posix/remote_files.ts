@@ -253,6 +253,18 @@ export class RemoteFiles implements Files, Responsive, Disposable {
     return this.#call("sync", path);
   }
 
+  lock(path: string): Promise<number | undefined> {
+    return this.#call("lock", path);
+  }
+
+  unlock(path: string, descriptor: number): Promise<void> {
+    return this.#call("unlock", path, descriptor);
+  }
+
+  isLocked(path: string): Promise<boolean | undefined> {
+    return this.#call("isLocked", path);
+  }
+
   run(path: string, id: string, program: FileProgram): Promise<ProgramEnd> {
     return this.#call("run", path, id, program);
   }

@@ -104,3 +104,19 @@ export function fileSystemFacts(buffer: Uint8Array<ArrayBuffer>): FileSystemFact
     readOnly: (view.getBigUint64(72, true) & ST_RDONLY) !== 0n,
   };
 }
+
+/** struct flock of fcntl(2) has 32 bytes, and begins with `short l_type`. Zeros mean the whole file. */
+const FLOCK_SIZE = 32;
+const F_WRLCK = 1, F_UNLCK = 2;
+
+/** A struct flock for an exclusive lock on a whole file. */
+export function writeLock(): Int16Array<ArrayBuffer> {
+  const lock = new Int16Array(FLOCK_SIZE / 2);
+  lock[0] = F_WRLCK;
+  return lock;
+}
+
+/** Whether F_OFD_GETLK has found another lock in the way of this one. */
+export function isConflict([type]: Int16Array): boolean {
+  return type !== F_UNLCK;
+}

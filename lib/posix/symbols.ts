@@ -34,6 +34,10 @@ export const LIBC_SYMBOLS = {
   openOnPool: { name: "open", parameters: ["buffer", "i32"], result: "i32", nonblocking: true },
   readOnPool: { name: "read", parameters: ["i32", "buffer", "usize"], result: "isize", nonblocking: true },
   closeOnPool: { name: "close", parameters: ["i32"], result: "i32", nonblocking: true },
+  // int fcntl(int fd, int op, struct flock *lock);
+  fcntlOnPool: { name: "fcntl", parameters: ["i32", "i32", "buffer"], result: "i32", nonblocking: true },
+  // int access(const char *pathname, int mode);
+  access: { parameters: ["buffer", "i32"], result: "i32" },
   // int malloc_trim(size_t pad);
   mallocTrimOnPool: { name: "malloc_trim", parameters: ["usize"], result: "i32", nonblocking: true },
   // mode_t umask(mode_t mask);
@@ -61,12 +65,17 @@ export function libcPaths(arch: string = Deno.build.arch): readonly string[] {
  * O_DIRECTORY differs and is therefore not used.
  */
 export const O_RDONLY = 0;
+export const O_RDWR = 2;
 export const O_NONBLOCK = 0o4000;
 export const O_CLOEXEC = 0o2000000;
 export const O_PATH = 0o10000000;
 export const AT_FDCWD = -100;
 export const AT_SYMLINK_NOFOLLOW = 0x100;
 export const AT_EMPTY_PATH = 0x1000;
+export const AT_STATX_FORCE_SYNC = 0x2000;
+export const F_OK = 0;
+export const F_OFD_GETLK = 36;
+export const F_OFD_SETLK = 37;
 export const MADV_DONTNEED = 4;
 export const SIGKILL = 9;
 export const SIGTERM = 15;

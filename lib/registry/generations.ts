@@ -111,9 +111,7 @@ export class Generations<T> {
     });
   }
 
-  /**
-   * Returns the keys that have or had a value, as far as a cache of the directory shows, like {@link glance}.
-   */
+  /** Returns the keys that have or had a value. It writes nothing, like {@link glance}. */
   async keys(): Promise<string[]> {
     return await onStorage(
       `Cannot list ${this.#o.called}`,
@@ -122,8 +120,8 @@ export class Generations<T> {
   }
 
   /**
-   * Returns the number of the current generation, or 0 if the key never had a value. It may come from a cache
-   * of the directory, which is at most a minute old. So it is cheap enough to be called often.
+   * Returns the number of the current generation, or 0 if the key never had a value. It writes nothing, so it is
+   * cheap enough to be called often. On another file system than NFS it may come from a cache.
    */
   async glance(key: string): Promise<number> {
     return await onStorage(`Cannot read ${this.#o.called}`, async () => {
