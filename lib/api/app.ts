@@ -20,6 +20,7 @@ import type {
 } from "../vm/interfaces/use_cases.ts";
 import type { AuditTrail } from "../access/audit_trail.ts";
 import { addAuditOperations } from "./routes/audit.ts";
+import { addPoolCheckOperations, type PoolChecking } from "./routes/pool_checks.ts";
 import { addClusterOperations } from "./routes/cluster.ts";
 import { Authentication } from "./pipeline/authentication.ts";
 import type { Auditing } from "./pipeline/auditing.ts";
@@ -78,6 +79,8 @@ export interface ApiOptions extends ServiceOptions {
   readonly pools?: PoolUseCases;
   /** Without it, LUNs are only shown. */
   readonly luns?: LunUseCases;
+  /** Without it, no pool can be added or checked. */
+  readonly poolProbe?: PoolChecking["probe"];
   /** For requests of other hosts. Without it, no VM can be migrated to this host. */
   readonly arrivals?: MigrationTargetUseCases;
   /** Without it, VMs have no consoles. */
@@ -201,6 +204,9 @@ export function createApp(o: ApiOptions): Api {
     const lookup = { pools: o.pools, luns: o.luns, inventory, hostUuid, forwarder };
     addStorageOperations(endpoints, lookup);
     if (o.luns) addLunOperations(endpoints, { ...lookup, luns: o.luns, tracking });
+  }
+  if (o.pools && o.poolProbe) {
+    addPoolCheckOperations(endpoints, { pools: o.pools, probe: o.poolProbe, inventory, hostUuid, forwarder });
   }
   addDeviceOperations(endpoints, { access: o.access, signer });
   if (trash) addTrashOperations(endpoints, { trash, storage });

@@ -153,8 +153,8 @@ export class Cluster {
    * The pools of files.
    * @throws VirtxError not_found if the host that answers runs an earlier version
    */
-  async storage(query: Query = {}): Promise<PoolList> {
-    const { body } = await this.server.request("GET", withQuery("/storage", query));
+  async storage(query: Query = {}, options: RequestOptions = {}): Promise<PoolList> {
+    const { body } = await this.server.request("GET", withQuery("/storage", query), undefined, options);
     return readPoolList(fieldsOf(body, "the list of pools"));
   }
 

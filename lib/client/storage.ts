@@ -1,6 +1,13 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { Fields } from "../std/fields.ts";
 
+/** What needs attention in a pool. */
+export interface PoolWarning {
+  /** "full", "slow", "long_lease", "same_client", or a new one of a later version. */
+  readonly code: string;
+  readonly message: string;
+}
+
 /** A pool of files as one host sees it. */
 export interface PoolOnHost {
   /** UUID. */
@@ -11,6 +18,7 @@ export interface PoolOnHost {
   readonly reason: string;
   /** Mount options that harm VMs, with the reason. */
   readonly flaws: readonly string[];
+  readonly warnings: readonly PoolWarning[];
   readonly source: string;
   /** Milliseconds. */
   readonly latency: number;
@@ -99,10 +107,17 @@ function readPool(pool: Fields): PoolItem {
       health: look.text("health"),
       reason: look.text("reason"),
       flaws: look.texts("flaws"),
+      warnings: readWarnings(look),
       source: look.text("source"),
       latency: look.number("latency"),
       ts: look.number("ts"),
     })),
     vms: pool.texts("vms"),
   };
+}
+
+/** Reads the warnings of a host, which earlier versions do not send. */
+export function readWarnings(host: Fields): readonly PoolWarning[] {
+  return (host.raw("warnings") === undefined ? [] : host.list("warnings"))
+    .map((warning) => ({ code: warning.text("code"), message: warning.text("message") }));
 }

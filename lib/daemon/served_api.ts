@@ -4,6 +4,7 @@ import { createApp } from "../api/app.ts";
 import { Listeners } from "../api/listeners/listen.ts";
 import type { SocketAddress } from "../std/address.ts";
 import { Auditing } from "../api/pipeline/auditing.ts";
+import type { PoolProbe } from "../storage/pool_probe.ts";
 import { StorageRoom } from "../storage/room.ts";
 import { VmConsoles } from "../vm/guest/consoles.ts";
 import { LocalPools } from "../vm/local_pools.ts";
@@ -60,6 +61,7 @@ export async function serveApi(
     trash: deleted,
     pools: new LocalPools({ watch: parts.poolWatch, monitor, storage: parts.storage }),
     luns: vms.luns,
+    poolProbe: lazyPoolProbe(held, parts),
     arrivals: vms,
     consoles: new VmConsoles({ hypervisor, monitor, inventory }),
     inventory,
@@ -97,6 +99,19 @@ export async function serveApi(
     `ss -ltnxp shows who listens where, ip address the addresses of this host; a socket has to be below ${directories.run}`,
     () => Listeners.open(api, addresses, { health, log }),
   );
+}
+
+/** Loads the code that checks pools when a check needs it. */
+function lazyPoolProbe(
+  held: AsyncDisposableStack,
+  { tree, poolWatch: watch, storage: { pools } }: SharedStorage,
+): PoolProbe["step"] {
+  let probe: PoolProbe | undefined;
+  held.defer(() => probe?.[Symbol.dispose]());
+  return async (step) => {
+    const { PoolProbe } = await import("../storage/pool_probe.ts");
+    return await (probe ??= new PoolProbe({ tree, watch, pools })).step(step);
+  };
 }
 
 function isOpenToAll({ insecure, listen }: Config): boolean {

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { v5 as namedUuid } from "uuid";
+import { IMAGES_ROOT, isBelow, isOwn } from "./paths.ts";
 
 /**
  * What a pool of files is, by the type of its file system:
@@ -32,6 +33,19 @@ export interface PoolFault {
   readonly health: Exclude<PoolHealth, "ok">;
   /** In words, with the path. */
   readonly reason: string;
+}
+
+/**
+ * What needs attention in a pool that a host can use:
+ * - `full`: next to no space is left.
+ * - `slow`: it takes seconds to answer.
+ * - `long_lease`: its NFS server keeps the locks of a lost host for longer than advised.
+ * - `same_client`: its NFS server may take this host and another one for the same client.
+ */
+export interface PoolWarning {
+  readonly code: "full" | "slow" | "long_lease" | "same_client";
+  /** In words, with the path, and with what to do. */
+  readonly message: string;
 }
 
 /** The figures of a pool from the last time that it answered. */
@@ -67,6 +81,18 @@ export interface PoolView {
    * After how many seconds the server frees the locks of a host that is lost. Undefined if that is not known.
    */
   readonly lease: number | undefined;
+  readonly warnings?: readonly PoolWarning[];
+  /** What tells this host from other clients of an NFSv4 server. Undefined for other pools. */
+  readonly client?: string | undefined;
+}
+
+/** The rule of {@link isPoolPath}, for messages. */
+export const POOL_PATH_RULE = `must be a directory below ${IMAGES_ROOT}, such as ${IMAGES_ROOT}/fast`;
+
+/** Whether a pool beside /vms can be mounted at a path. */
+export function isPoolPath(path: string): boolean {
+  const isPlain = path.split("/").slice(1).every((name) => !/^\.{0,2}$|\p{Cc}/u.test(name));
+  return isBelow(path, IMAGES_ROOT) && isPlain && !isOwn(path) && path.length <= 1_024 && path.isWellFormed();
 }
 
 /** The id of a pool, which follows from its path: a UUID of version 5 for its file URL (RFC 9562 §5.5). */

@@ -26,7 +26,7 @@ export class LocalFiles implements Files {
   readonly #libc: Told;
   readonly #programs = new FilePrograms();
 
-  /** @param libc without it, files cannot be told apart or locked, the free space is unknown, and NFS caches */
+  /** @param libc without it, files cannot be told apart or locked, free space is unknown, and NFS caches */
   constructor(libc: Told = UNTOLD) {
     this.#libc = libc;
   }
@@ -238,8 +238,8 @@ export class LocalFiles implements Files {
   /**
    * Brings the kernel's cache of a file up to date, for this process and for QEMU. An NFS client believes for
    * up to a minute that a name is missing or present, and that size and times are as they were (nfs(5)). It
-   * only doubts a name when it learns that the directory has changed. That directory may be cached as missing,
-   * too. So the nearest one that is found is revalidated first.
+   * only doubts a name when it learns that the directory has changed. That directory may be cached as
+   * missing, too. So the nearest one that is found is revalidated first.
    */
   async #revalidate(path: string): Promise<void> {
     if (!this.#libc.hasNfsClient?.()) return;

@@ -120,8 +120,8 @@ export class Generations<T> {
   }
 
   /**
-   * Returns the number of the current generation, or 0 if the key never had a value. It writes nothing, so it is
-   * cheap enough to be called often. On another file system than NFS it may come from a cache.
+   * Returns the number of the current generation, or 0 if the key never had a value. It writes nothing, so it
+   * is cheap enough to be called often. On another file system than NFS it may come from a cache.
    */
   async glance(key: string): Promise<number> {
     return await onStorage(`Cannot read ${this.#o.called}`, async () => {

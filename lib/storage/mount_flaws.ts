@@ -11,6 +11,7 @@ const HARM: readonly (readonly [option: RegExp, harm: string])[] = [
 const NFS_HARM: typeof HARM = [
   [/^vers=[23]$/, "if a host loses its power, its VMs cannot start on another one until it is back"],
   [/^vers=4(\.0)?$/, "a change may be carried out twice if the server's answer is lost; use 4.1 or later"],
+  [/^nocto$/, "after another host has changed a file, this one may read its old content"],
   [/^noac$/, "each write of a VM waits for the server, and each look at a file asks it"],
 ];
 

@@ -4,7 +4,7 @@ import type { Health } from "../diagnostics/health.ts";
 import type { Logger } from "../diagnostics/log.ts";
 import { errorMessage, isAway } from "../model/error.ts";
 import { IMAGES_ROOT, SHARED_ROOT } from "../model/paths.ts";
-import type { PoolFault, PoolFigures, PoolView } from "../model/pool.ts";
+import type { PoolFault, PoolFigures, PoolView, PoolWarning } from "../model/pool.ts";
 import type { Libc } from "../posix/libc.ts";
 import {
   isForSeveralHosts,
@@ -21,19 +21,25 @@ import { inBackground } from "../std/background.ts";
 import type { Clock } from "../std/clock.ts";
 import { regularly } from "../std/regularly.ts";
 import { mountFlaws } from "./mount_flaws.ts";
+import { leaseWarnings, nfsClientName } from "./nfs_client.ts";
 import type { Pools } from "./pools.ts";
 
 const LOOK_MS = 10_000;
 /** A pool that has not answered for this long counts as silent. */
 const SILENT_MS = 7_000;
+/** A pool counts as slow once each answer has taken this long, for eight times as long. */
+const SLOW_MS = 1_000;
+const SLOW_TIMES = 8;
 const MIB = 1 << 20;
+/** A pool counts as full with less than this share of its capacity, and less than this many MiB. */
+const FULL = { share: 0.02, mib: 1_024 };
 
 /** Dependencies of {@link PoolWatch}. */
 export interface PoolWatchOptions {
   readonly libc: Pick<Libc, "readKernelFile" | "findKernelFile">;
   /** The shared storage, /vms. */
   readonly tree: Tree;
-  readonly pools: Pick<Pools, "mounted" | "intruderAt">;
+  readonly pools: Pick<Pools, "mounted" | "intruderAt" | "recorded">;
   /** Why the storage at /vms itself cannot be used. */
   readonly fault: () => PoolFault | undefined;
   readonly clock: Clock;
@@ -41,17 +47,22 @@ export interface PoolWatchOptions {
   readonly log: Logger;
   /** Replaces {@link SILENT_MS}, for tests. */
   readonly silentMs?: number;
+  /** Replaces {@link SLOW_MS}, for tests. */
+  readonly slowMs?: number;
 }
 
 interface Pool {
-  /** The last known mount. */
-  mount: Mount;
+  /** The last known mount, or undefined if it is only known from its record. */
+  mount: Mount | undefined;
   isMounted: boolean;
   figures: PoolFigures | undefined;
   isReadOnly: boolean;
   /** What the last look has found wrong. */
   fault: PoolFault | undefined;
-  isAsked: boolean;
+  /** The look that is under way. */
+  asking: Promise<void> | undefined;
+  /** When the first of the slow answers in a row was asked for. Undefined if the last one was quick. */
+  slowSince: number | undefined;
   /** When the first look began that was not answered (performance.now). Undefined if all were. */
   askedAt: number | undefined;
 }
@@ -62,10 +73,11 @@ interface Pool {
  */
 export class PoolWatch implements Disposable {
   readonly #o: PoolWatchOptions;
-  /** By path. One that is not mounted any more stays until virtxd ends. */
+  /** By path. One that is not mounted any more stays until it is forgotten, or virtxd ends. */
   readonly #pools = new Map<string, Pool>();
   readonly #flaws = new Set<string>();
   readonly #looking: Disposable;
+  #hasReadRecords = false;
 
   /** Begins at once. */
   constructor(options: PoolWatchOptions) {
@@ -83,24 +95,52 @@ export class PoolWatch implements Disposable {
 
   /** The pools of this host as last seen, by path. Asks no file system. */
   list(): readonly PoolView[] {
+    const mounted = this.#o.pools.mounted();
+    for (const [path, pool] of this.#pools) {
+      if (path !== SHARED_ROOT && pool.mount !== undefined) pool.isMounted = mounted.has(path);
+    }
     const stats = this.#o.libc.findKernelFile(MOUNT_STATS_FILE) ?? "";
     return [...this.#pools].sort().map(([path, pool]) => {
       const { mount, figures } = pool;
+      const lease = mount && nfsLeaseSeconds(mount.path, stats);
+      const fault = this.#faultOf(path, pool);
       return {
         path,
-        kind: isNfs(mount) ? "nfs" : isForSeveralHosts(mount) ? "shared" : "local",
-        type: mount.type,
-        source: mount.source,
+        kind: kindOf(mount),
+        type: mount?.type ?? "",
+        source: mount?.source ?? "",
         figures,
-        fault: this.#faultOf(path, pool),
-        flaws: pool.isMounted ? mountFlaws(mount) : [],
-        lease: nfsLeaseSeconds(mount.path, stats),
+        fault,
+        flaws: mount && pool.isMounted ? mountFlaws(mount) : [],
+        lease,
+        warnings: fault ? [] : [...this.#strainOf(path, pool), ...leaseWarnings(path, lease)],
+        client: pool.isMounted && mount?.type === "nfs4" ? nfsClientName(this.#o.libc) : undefined,
       };
     });
   }
 
   /** Looks at all pools, except for those that have not answered the last look yet. */
   async look(): Promise<void> {
+    this.#learnMounts();
+    const ready = [...this.#pools].filter(([, { asking }]) => asking === undefined);
+    await Promise.all([...ready.map(([path, pool]) => this.#ask(path, pool)), this.#learnRecords()]);
+  }
+
+  /** Looks at one pool now, and waits for no other. Undefined if this host does not know it. */
+  async lookAt(path: string): Promise<PoolView | undefined> {
+    this.#learnMounts();
+    const pool = this.#pools.get(path);
+    if (pool !== undefined) await this.#ask(path, pool);
+    return this.list().find((pool) => pool.path === path);
+  }
+
+  /** Drops a pool from the list, unless it is mounted. */
+  forget(path: string): void {
+    this.#learnMounts();
+    if (!this.#pools.get(path)?.isMounted) this.#pools.delete(path);
+  }
+
+  #learnMounts(): void {
     const { libc, tree, pools } = this.#o;
     const all = mountsIn(libc.readKernelFile(MOUNTS_FILE));
     const mounted = new Map(pools.mounted(all));
@@ -111,18 +151,48 @@ export class PoolWatch implements Disposable {
       if (pool !== undefined) pool.mount = mount;
       else this.#pools.set(path, newPool(mount));
     }
-    for (const [path, pool] of this.#pools) pool.isMounted = mounted.has(path);
+    for (const [path, pool] of this.#pools) {
+      pool.isMounted = mounted.has(path);
+      if (!pool.isMounted) this.#reportStrain(path, pool);
+    }
     this.#reportFlaws([...mounted.values()].flatMap(mountFlaws));
-    await Promise.all([...this.#pools].map(([path, pool]) => this.#measure(path, pool)));
+  }
+
+  /** Without this, a pool that no host could mount after a power cut would be in no list. */
+  async #learnRecords(): Promise<void> {
+    if (this.#hasReadRecords || this.#o.fault() !== undefined) return;
+    try {
+      for (const path of await this.#o.pools.recorded()) {
+        if (!this.#pools.has(path)) this.#pools.set(path, newPool(undefined));
+      }
+      this.#hasReadRecords = true;
+    } catch (error) {
+      if (isDefect(error)) throw error; // the state of /vms tells what is wrong, and the next look tries again
+    }
+  }
+
+  /** Measures a pool, or waits for the look that is under way. */
+  #ask(path: string, pool: Pool): Promise<void> {
+    return pool.asking ??= this.#measureUntilSure(path, pool).finally(() => pool.asking = undefined);
+  }
+
+  /** A single slow answer may be the fault of this host, so the question is repeated at once. */
+  async #measureUntilSure(path: string, pool: Pool): Promise<void> {
+    for (let times = 1; times <= SLOW_TIMES; times++) {
+      await this.#measure(path, pool);
+      if (pool.slowSince === undefined || (times > 1 && this.#isSlow(pool))) break;
+    }
+    this.#reportStrain(path, pool);
   }
 
   async #measure(path: string, pool: Pool): Promise<void> {
-    const { tree, pools, clock } = this.#o;
-    if (!pool.isMounted || pool.isAsked || tree.files.refusal() !== undefined) return;
+    const { tree, pools, clock, slowMs = SLOW_MS } = this.#o;
+    const { mount } = pool;
+    if (!mount || !pool.isMounted || tree.files.refusal() !== undefined) return;
     const began = performance.now();
-    pool.isAsked = true;
     pool.askedAt ??= began;
     let isSilent = false;
+    let isSlow = false;
     try {
       const below = path === SHARED_ROOT ? "ds" : `ds${path.slice(IMAGES_ROOT.length)}`;
       const found = await tree.files.fileSystem(tree.at(below));
@@ -137,7 +207,8 @@ export class PoolWatch implements Disposable {
         latency: Math.round(performance.now() - began),
         ts: clock(),
       };
-      const isCommon = path !== SHARED_ROOT && isForSeveralHosts(pool.mount);
+      isSlow = pool.figures.latency >= slowMs;
+      const isCommon = path !== SHARED_ROOT && isForSeveralHosts(mount);
       const intruder = isCommon ? await pools.intruderAt(path) : undefined;
       pool.fault = intruder === undefined ? undefined : { health: "other_storage", reason: intruder };
     } catch (error) {
@@ -146,14 +217,19 @@ export class PoolWatch implements Disposable {
       isSilent = isAway(error); // it was given up
       if (!isSilent) pool.fault = { health: "unusable", reason: errorMessage(error) };
     } finally {
-      pool.isAsked = false;
+      pool.slowSince = isSlow ? pool.slowSince ?? began : undefined;
       if (!isSilent) pool.askedAt = undefined;
     }
   }
 
   #faultOf(path: string, pool: Pool): PoolFault | undefined {
     const { tree, fault, silentMs = SILENT_MS } = this.#o;
-    if (!pool.isMounted) return { health: "not_mounted", reason: `nothing is mounted at ${path} any more` };
+    if (!pool.isMounted) {
+      return {
+        health: "not_mounted",
+        reason: `nothing is mounted at ${path}${pool.mount ? " any more" : ""}`,
+      };
+    }
     const hang = tree.files.refusal();
     if (hang !== undefined) return { health: "silent", reason: hang.message };
     const silence = pool.askedAt === undefined ? 0 : performance.now() - pool.askedAt;
@@ -165,6 +241,41 @@ export class PoolWatch implements Disposable {
     if (pool.fault !== undefined) return pool.fault;
     if (pool.figures === undefined) return { health: "silent", reason: `${path} has not answered yet` };
     return pool.isReadOnly ? { health: "read_only", reason: `${path} is mounted read-only` } : undefined;
+  }
+
+  #isSlow({ slowSince }: Pool): boolean {
+    return slowSince !== undefined &&
+      performance.now() - slowSince >= SLOW_TIMES * (this.#o.slowMs ?? SLOW_MS);
+  }
+
+  /** Whether a pool that can be used is full or slow. */
+  #strainOf(path: string, pool: Pool): readonly PoolWarning[] {
+    if (pool.figures === undefined) return [];
+    const { free, capacity, latency } = pool.figures;
+    const full = `${path} is full: ${free} MiB are free, and guests that need more are paused; make room, ` +
+      "for example with virtx trash empty --all";
+    const slow = `${path} is slow: it takes ${(latency / 1_000).toFixed(1)} s to answer`;
+    return [
+      ...free < Math.min(FULL.mib, FULL.share * capacity) ? [{ code: "full", message: full } as const] : [],
+      ...this.#isSlow(pool) ? [{ code: "slow", message: slow } as const] : [],
+    ];
+  }
+
+  /** Tells /readyz and the log of a pool that is full, slow or hung. RemoteFiles tells if /vms hangs. */
+  #reportStrain(path: string, pool: Pool): void {
+    const { health, log, tree } = this.#o;
+    const fault = this.#faultOf(path, pool);
+    const hangs = pool.askedAt !== undefined && path !== SHARED_ROOT && tree.files.refusal() === undefined;
+    const reason = fault === undefined
+      ? this.#strainOf(path, pool).map(({ message }) => message).join("; ")
+      : hangs && pool.isMounted
+      ? `${path} does not answer`
+      : "";
+    const cause = `pool ${path}`;
+    if (reason === "") health.clear(cause);
+    else if (health.report(cause, { reason, blocking: false })) {
+      log.warn("a pool needs attention", { reason });
+    }
   }
 
   /** Each flaw is a condition of its own, and logged once. */
@@ -184,14 +295,20 @@ export class PoolWatch implements Disposable {
   }
 }
 
-function newPool(mount: Mount): Pool {
+function kindOf(mount: Mount | undefined): PoolView["kind"] {
+  if (mount === undefined) return "shared";
+  return isNfs(mount) ? "nfs" : isForSeveralHosts(mount) ? "shared" : "local";
+}
+
+function newPool(mount: Mount | undefined): Pool {
   return {
     mount,
-    isMounted: true,
+    isMounted: mount !== undefined,
     figures: undefined,
     isReadOnly: false,
     fault: undefined,
-    isAsked: false,
+    asking: undefined,
+    slowSince: undefined,
     askedAt: undefined,
   };
 }

@@ -3,6 +3,7 @@ import { dirname } from "node:path/posix";
 import { VirtxError } from "../model/error.ts";
 import { imageKey } from "../model/lease_key.ts";
 import { IMAGES_ROOT, isBelow, OWN_DIRECTORY, SHARED_ROOT } from "../model/paths.ts";
+import { isPoolPath } from "../model/pool.ts";
 import { errnoCode } from "../posix/errno.ts";
 import type { Libc } from "../posix/libc.ts";
 import { isForSeveralHosts, type Mount, MOUNTS_FILE, mountsIn } from "../posix/mounts.ts";
@@ -64,6 +65,41 @@ export class Pools {
   async announce(): Promise<void> {
     await this.remember();
     for (const [at, mount] of this.#mounted) if (isForSeveralHosts(mount)) await this.#idAt(at);
+  }
+
+  /**
+   * Gives the file system at a mount point its id, and records both. Several hosts may do that at the same
+   * time.
+   * @throws VirtxError storage if it belongs elsewhere, if another one is recorded, or if it takes no id
+   */
+  async add(path: string): Promise<void> {
+    await this.requireOnePlace(`${path}/.`);
+    await this.#record(path); // it may have been forgotten since this host has recorded it
+    if (await this.#idAt(path) === undefined) {
+      throw new VirtxError("storage", `${path}/${ID_FILE} cannot be written, or is damaged`);
+    }
+    await this.#requireRecorded(path);
+  }
+
+  /** Removes the records of a mount point, which is an ordinary directory from then on. */
+  async forget(path: string): Promise<void> {
+    const { tree } = this.#o;
+    await this.remember();
+    await tree.files.unlink(tree.at(idRecordOf(path)));
+    await tree.files.unlink(tree.at(recordOf(path)));
+    await tree.files.syncDirectoryIfAny(tree.at(RECORDS));
+  }
+
+  /** The mount points that are recorded with an id. Earlier versions did not record the path. */
+  async recorded(): Promise<readonly string[]> {
+    const { tree } = this.#o;
+    if ((await tree.missing(RECORDS)).length > 0) return [];
+    const paths: string[] = [];
+    for (const name of (await tree.files.names(tree.at(RECORDS))).filter((name) => name.endsWith(".json"))) {
+      const { path = "" } = await this.#idIn(`${RECORDS}/${name}`) ?? {};
+      if (isPoolPath(path) && idRecordOf(path) === `${RECORDS}/${name}`) paths.push(path);
+    }
+    return paths;
   }
 
   /**
@@ -141,7 +177,7 @@ export class Pools {
     // A file system that belongs at another mount point is not recorded for this one. But it is still
     // compared with the record.
     const isAtHome = own.path === undefined || own.path === path;
-    const recorded = await this.#idIn(idRecordOf(path), isAtHome ? { id: own.id } : undefined);
+    const recorded = await this.#idIn(idRecordOf(path), isAtHome ? { id: own.id, path } : undefined);
     const intruder = intruderText(path, own, recorded);
     if (intruder !== undefined) throw new VirtxError("storage", intruder);
   }

@@ -7,11 +7,22 @@ import * as z from "./zod.ts";
 
 const health = z.enum(POOL_HEALTH);
 
+/** Something that needs attention. Later versions may add codes. */
+export const PoolWarningSchema = z.object({
+  code: text(
+    "full; slow; long_lease: the NFS server keeps the locks of a lost host for more than 20 s; same_client: it " +
+      "may take two hosts for one. Later versions may have more",
+  ),
+  message: text("What is wrong, and what to do"),
+}).openapi("PoolWarning");
+
 const PoolOnHostSchema = z.object({
   host: Uuid,
   health,
   reason: text("Why it is not ok, or empty"),
   flaws: z.array(z.string()).openapi({ description: "Mount options that harm VMs, with the reason" }),
+  warnings: z.array(PoolWarningSchema).optional().openapi({ description: "Missing if there are none" }),
+  client: text("What tells the host from other clients of an NFSv4 server").optional(),
   source: text("What is mounted there; empty: nothing, or not known"),
   latency: int64("How long the pool took to answer the last look, milliseconds"),
   ts: timestamp("When that was"),

@@ -5,6 +5,7 @@ import { HostProcess } from "../../scripts/lab/host_process.ts";
 import { until } from "../../scripts/lab/until.ts";
 import { disk, SMALL_VMDEF } from "../support/vmdef_examples.ts";
 import { CliHost } from "./support/cli_host.ts";
+import { FuseStorage } from "./support/fuse_storage.ts";
 import { LabCluster } from "./support/lab_cluster.ts";
 import { TestLab } from "./support/test_lab.ts";
 
@@ -42,6 +43,15 @@ Deno.test("pools are shown as all hosts see them, and a start waits for the lock
       });
     }, PATIENCE_MS);
 
+  /** Repeats a command until it says this. On a busy machine a host may not answer in time. */
+  const says = async (command: string, pattern: RegExp) => {
+    let said = "";
+    await until(`${command} to say ${pattern}`, async () => {
+      const { stdout, stderr } = await desk.sh(command);
+      return pattern.test(said = stdout + stderr) || undefined;
+    }, PATIENCE_MS).catch((error) => assert.fail(`${error}; it said: ${said}`));
+  };
+
   const own = await pool("/vms", "ok", "ok");
   assert.ok(own.capacity > 0 && own.free > 0 && own.free <= own.capacity);
   assert.deepEqual([own.health, own.vms], ["ok", [web]]);
@@ -53,6 +63,23 @@ Deno.test("pools are shown as all hosts see them, and a start waits for the lock
   await desk.shows("virtx storage list", /\/vms\/ds\/fast +not mounted on virt2/);
   await one.exec(["umount", FAST]);
   await pool(FAST, "not_mounted", "not_mounted");
+  await says("virtx storage forget fast", /forgotten/);
+
+  // FUSE keeps locks on each host, unless it is told to pass them on. A bind mount has those of the machine.
+  const hosts = [one, cluster.host(2)];
+  await one.exec(["mkdir", "/vms/export"]);
+  {
+    await using fuse = new AsyncDisposableStack();
+    for (const host of hosts) fuse.use(await FuseStorage.mount(host, { from: "/vms/export", at: FAST }));
+    await says("virtx storage add fast", /on virt2: it does not see the locks of virt1/);
+  }
+  for (const host of hosts) await host.exec(["mount", "--bind", "/vms/export", FAST]);
+  await says("virtx storage add fast", /virt1 +ok[^]*virt2 +ok[^]*added/);
+  await desk.must("virtx vm update web --disk size=8MiB,pool=fast");
+  await one.exec(["test", "-f", "/vms/export/web/disk0.qcow2"]);
+  await says("virtx host get virt1", /Pools[^]*\/vms\/ds\/fast /);
+  await says("virtx cluster status", /Pool +\/vms\/ds\/fast: .* free/);
+  await says("virtx storage forget fast", /VMs have disks there: web/);
 
   // As the storage would keep it for a while, a process keeps the lock.
   await using holder = await HostProcess.spawn(
@@ -67,6 +94,7 @@ Deno.test("pools are shown as all hosts see them, and a start waits for the lock
     PATIENCE_MS,
   );
   assert.match((await desk.sh("virtx storage list")).stderr, /What host virt2 sees is missing/);
+  await says("virtx storage check fast", /virt2 +unknown/);
   const starting = desk.must("virtx vm start web");
   const waitsfor = await until("the start to wait", async () => {
     const { items: [running] } = await daemon.json<{ items: { id: string }[] }>(

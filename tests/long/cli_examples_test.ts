@@ -55,7 +55,7 @@ const ENDINGS: Readonly<Record<string, string>> = {
 /**
  * Commands that other tests run: at a terminal (console_test.ts), or of a host that is gone
  * (gone_hosts_test.ts), or of a secure cluster (setup_test.ts, unit/cli/login_test.ts,
- * unit/cli/devices_test.ts), or on LUNs (lun_wipe_test.ts).
+ * unit/cli/devices_test.ts), or on LUNs (lun_wipe_test.ts), or on mounts (storage_test.ts).
  */
 const ELSEWHERE: ReadonlySet<string> = new Set([
   "vm console",
@@ -72,6 +72,8 @@ const ELSEWHERE: ReadonlySet<string> = new Set([
   "oidc set",
   "oidc show",
   "oidc remove",
+  "storage add",
+  "storage forget",
   "storage allow",
   "storage forbid",
   "storage assign",

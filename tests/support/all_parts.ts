@@ -19,6 +19,7 @@ export const ALL_PARTS = {
   trash: {} as TrashUseCases,
   pools: {} as PoolUseCases,
   luns: {} as LunUseCases,
+  poolProbe: () => Promise.reject(new Error("no pool is checked")),
   hosts: {} as HostUseCases,
   arrivals: {} as MigrationTargetUseCases,
   consoles: {} as ConsoleUseCases,

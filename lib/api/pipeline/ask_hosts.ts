@@ -24,6 +24,7 @@ export interface MissingHost {
  * @param o.path what to ask the host with this UUID for
  * @param o.take receives each answer, which is not checked. If it throws a VirtxError, the host counts as
  * missing.
+ * @param o.body JSON to send to each by POST
  * @returns the hosts without a valid answer
  */
 export async function askHosts(
@@ -33,12 +34,15 @@ export async function askHosts(
     readonly path: (host: string) => string;
     readonly take: (answer: unknown, host: string) => void;
     readonly signal: AbortSignal;
+    readonly body?: string;
+    readonly timeoutMs?: number;
+    readonly concurrency?: number;
   },
 ): Promise<MissingHost[]> {
   const missing: MissingHost[] = [];
-  await forEachConcurrently(CONCURRENCY, hosts, async ({ uuid, def: { name } }) => {
+  await forEachConcurrently(o.concurrency ?? CONCURRENCY, hosts, async ({ uuid, def: { name } }) => {
     try {
-      o.take(await o.forwarder.read(uuid, o.path(uuid), ANSWER_MS, o.signal), uuid);
+      o.take(await o.forwarder.read(uuid, o.path(uuid), o.timeoutMs ?? ANSWER_MS, o.signal, o.body), uuid);
     } catch (error) {
       if (isDefect(error)) throw error;
       const isUnknown = error instanceof VirtxError && ["not_found", "unimplemented"].includes(error.kind);

@@ -126,11 +126,25 @@ export class Forwarder {
 
   /**
    * Gets JSON from a path of another host's API. It is not checked.
+   * @param body JSON to send by POST
    * @throws VirtxError as {@link send}, and the errors that the host answers with
    */
-  async read(uuid: string, path: string, timeoutMs: number, signal: AbortSignal): Promise<unknown> {
+  async read(
+    uuid: string,
+    path: string,
+    timeoutMs: number,
+    signal: AbortSignal,
+    body?: string,
+  ): Promise<unknown> {
     const { peer, client } = this.#targets.require(uuid, "ask for what it knows");
-    const request = { path, timeoutMs, signal, what: `Cannot ask ${described(peer)}` };
+    const request = {
+      method: body === undefined ? "GET" : "POST",
+      path,
+      body,
+      timeoutMs,
+      signal,
+      what: `Cannot ask ${described(peer)}`,
+    };
     return await client.exchange(peer, request, async (response) => {
       const { status, bytes } = await readForwardedAnswer(response, peer, this.#budget);
       const text = new TextDecoder().decode(bytes);

@@ -4,6 +4,8 @@ import { VirtxError } from "../../model/error.ts";
 import { lunId, POOL_HEALTH, type PoolHealth, poolId } from "../../model/pool.ts";
 import { maySee } from "../../model/principal.ts";
 import { respondJson } from "../../http/respond.ts";
+import { listed } from "../../std/listed.ts";
+import { sameClientWarnings } from "../../storage/nfs_client.ts";
 import type { LunUseCases, PoolUseCases, UsedLun, UsedPool } from "../../vm/interfaces/use_cases.ts";
 import { Uuid } from "../../wire/fields.ts";
 import {
@@ -90,7 +92,7 @@ async function ownList({ pools, luns, hostUuid }: PoolLookup): Promise<PoolListJ
 }
 
 function toJson(pool: UsedPool, host: string): PoolJson {
-  const { path, kind, type, source, figures, fault, flaws, lease, vms } = pool;
+  const { path, kind, type, source, figures, fault, flaws, lease, vms, warnings = [], client } = pool;
   const health = fault?.health ?? "ok";
   const look = { latency: figures?.latency ?? 0, ts: figures?.ts ?? 0 };
   return {
@@ -103,7 +105,16 @@ function toJson(pool: UsedPool, host: string): PoolJson {
     health,
     ...look,
     ...(lease !== undefined && { lease }),
-    hosts: [{ host, health, reason: fault?.reason ?? "", flaws: [...flaws], source, ...look }],
+    hosts: [{
+      host,
+      health,
+      reason: fault?.reason ?? "",
+      flaws: [...flaws],
+      source,
+      ...look,
+      ...(warnings.length > 0 && { warnings: [...warnings] }),
+      ...(client !== undefined && { client }),
+    }],
     vms: [...vms],
   };
 }
@@ -148,7 +159,7 @@ export async function collect(
     signal,
   });
   return {
-    items: mergePools(lists),
+    items: mergePools(lists).map((pool) => withSameClients(pool, inventory)),
     luns: mergeLuns([...lists.values()].flatMap(({ luns }) => luns))
       .filter(({ hosts, vms }) =>
         only !== undefined || hosts.length > 1 || vms.length > 0 || hosts.some(isAllowed)
@@ -177,6 +188,19 @@ function mergePools(lists: ReadonlyMap<string, Pick<PoolListJson, "items">>): Po
     const vms = [...new Set(seen.flatMap((pool) => pool.vms))].sort();
     return [{ ...best, uuid: poolId(path), health: worst, hosts, vms }];
   });
+}
+
+/** Adds a warning for each host that the pool's NFS server may take for another one. */
+function withSameClients(pool: PoolJson, inventory: Inventory): PoolJson {
+  const clients = Map.groupBy(pool.hosts, ({ client }) => client);
+  const hosts = pool.hosts.map((one) => {
+    if (one.client === undefined) return one;
+    const others = (clients.get(one.client) ?? []).filter((other) => other !== one)
+      .map(({ host }) => inventory.host(host)?.def.name ?? host);
+    const warnings = [...sameClientWarnings(pool.path, one.client, listed(others)), ...one.warnings ?? []];
+    return warnings.length === 0 ? one : { ...one, warnings };
+  });
+  return { ...pool, hosts };
 }
 
 /**

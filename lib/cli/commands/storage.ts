@@ -44,6 +44,39 @@ export const STORAGE_COMMANDS: readonly Command[] = [
     load: () => import("../run/storage_get.ts"),
   },
   {
+    path: ["storage", "add"],
+    summary: "Add a file system as a pool for disks",
+    description:
+      "First mount it on every host at the same directory below /vms/ds. It is checked as by virtx storage " +
+      "check, and only added if no host fails. From then on no host takes the empty mount point, or another " +
+      "file system, for the pool. Hosts that are off or have an earlier version are named, and not checked.",
+    arguments: [{ name: "path", summary: "Its mount point; fast stands for /vms/ds/fast", kind: "word" }],
+    examples: [{ command: "virtx storage add /vms/ds/fast", summary: "Then --disk pool=fast uses it" }],
+    load: () => import("../run/storage_add.ts"),
+  },
+  {
+    path: ["storage", "check"],
+    summary: "Check on every host that the pools of files work, and are shared",
+    description:
+      "Each host writes a small file, reads it back and locks it. Then it has to find the files and the locks " +
+      "of the others. Harmful mount options fail the check, too. WRITE is how long the storage took to store " +
+      "4 KiB. The exit code is 0 only if all hosts say ok.",
+    arguments: [{ name: "pool", summary: "Only this one", kind: "storage", optional: true }],
+    examples: [{ command: "virtx storage check", summary: "All pools" }],
+    load: () => import("../run/storage_check.ts"),
+  },
+  {
+    path: ["storage", "forget"],
+    summary: "Forget a pool of files that is not mounted any more",
+    description:
+      "First move or delete the disks of VMs, and unmount it on every host. Its files are not touched. " +
+      "Afterwards its mount point is an ordinary directory, or another file system can be added there.",
+    arguments: [{ name: "pool", summary: "Its path or UUID", kind: "storage" }],
+    flags: [{ name: "force", summary: "Also if some hosts do not answer" }],
+    examples: [{ command: "virtx storage forget /vms/ds/fast", summary: "After its last umount" }],
+    load: () => import("../run/storage_forget.ts"),
+  },
+  {
     path: ["storage", "allow"],
     summary: "Let VMs use LUNs as disks, on every host; or show which ones they may use",
     description:

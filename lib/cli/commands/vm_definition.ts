@@ -46,7 +46,7 @@ const DEFINITION_FLAGS: readonly Flag[] = [
     value: "<disk>",
     repeat: true,
     summary:
-      "size=20GiB creates a disk, path=/vms/ds/x.qcow2 uses an existing one; also: bus=, device=cdrom, " +
+      "size=20GiB creates a disk, path=/vms/ds/x.qcow2 uses an existing one; also: pool=fast, bus=, device=cdrom, " +
       "prov=thick",
   },
   {

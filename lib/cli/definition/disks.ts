@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { DiskBus, DiskDevice, DiskManagement, DiskProvisioning } from "../../model/enums.ts";
 import { DISK_MAX_MIB } from "../../model/limits.ts";
-import { DEVICES_ROOT, IMAGES_ROOT, isBelow, SEEDS_ROOT } from "../../model/paths.ts";
+import { DEVICES_ROOT, IMAGES_ROOT, isBelow, SEEDS_ROOT, SHARED_ROOT } from "../../model/paths.ts";
 import type { Disk } from "../../model/vm.ts";
 import type { Field } from "./field.ts";
 import type { Naming } from "./names.ts";
@@ -9,6 +9,8 @@ import type { Naming } from "./names.ts";
 /** The properties of a disk that the user has given. */
 export interface DiskDraft {
   readonly given: Partial<Disk>;
+  /** The mount point of the pool that a new disk without a path is created in. */
+  readonly pool?: string | undefined;
   readonly naming: Naming;
   readonly field: Field;
 }
@@ -16,6 +18,7 @@ export interface DiskDraft {
 /** The keys of a disk, with their names in the API. */
 const DISK_KEYS = {
   path: [],
+  pool: [],
   size: [],
   device: [],
   bus: [],
@@ -34,6 +37,7 @@ export function readDisk(field: Field): DiskDraft {
   const man = table?.get("management")?.word(DiskManagement);
   const prov = table?.get("provisioning")?.word(DiskProvisioning);
   return {
+    pool: readPool(table?.get("pool"), path),
     given: {
       ...(path !== undefined && { path }),
       ...(size !== undefined && { size }),
@@ -45,6 +49,18 @@ export function readDisk(field: Field): DiskDraft {
     naming: table?.naming ?? field.naming,
     field,
   };
+}
+
+function readPool(field: Field | undefined, path: string | undefined): string | undefined {
+  const pool = field?.text();
+  if (pool === undefined || (path === undefined && (pool === SHARED_ROOT || isBelow(pool, IMAGES_ROOT)))) {
+    return pool;
+  }
+  field?.refuse(
+    path === undefined
+      ? `must be the path of a pool as virtx storage list shows it, such as ${IMAGES_ROOT}/fast`
+      : "must be left out if the disk has a path",
+  );
 }
 
 /**
@@ -107,8 +123,8 @@ export function completeDisks(
 ): readonly NamedDisk[] {
   const paths = new Set(taken);
   for (const { given } of drafts) if (given.path !== undefined) paths.add(given.path);
-  return drafts.map(({ given, naming, field }) => {
-    const path = given.path ?? (sparse ? undefined : newPath(given, vmName, paths)) ?? "";
+  return drafts.map(({ given, pool, naming, field }) => {
+    const path = given.path ?? (sparse ? undefined : newPath(given, vmName, paths, pool)) ?? "";
     const empty = given.path === "" && given.device === DiskDevice.cdrom;
     if (path === "" && !empty && !field.faulty) {
       field.refuse(`must have a path${sparse ? "" : whyPath(given, vmName)}`);
@@ -130,13 +146,15 @@ function isNew({ size = 0, device = DiskDevice.disk }: Partial<Disk>): boolean {
 /**
  * The path of a new disk: /vms/ds/web1/disk0.qcow2, or the next free number. Returns undefined if it is no
  * new disk, or if no directory can have the VM's name.
+ * @param pool the mount point of its pool
  */
 export function newPath(
   given: Partial<Disk>,
   vmName: string,
   taken: ReadonlySet<string>,
+  pool = SHARED_ROOT,
 ): string | undefined {
-  const directory = `${IMAGES_ROOT}/${vmName}`;
+  const directory = `${pool === SHARED_ROOT ? IMAGES_ROOT : pool}/${vmName}`;
   if (!isNew(given) || directory === SEEDS_ROOT || vmName.includes("/") || ["", ".", ".."].includes(vmName)) {
     return undefined;
   }

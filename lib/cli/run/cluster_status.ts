@@ -1,18 +1,22 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { Cluster } from "../../client/cluster.ts";
 import { differentStorage } from "../../client/comparison.ts";
-import type { HostItem } from "../../client/hosts.ts";
+import { type HostItem, hostNames } from "../../client/hosts.ts";
+import { poolsIfKnown } from "../../client/pools.ts";
 import { recertificationText } from "../../client/recertification.ts";
+import type { PoolItem } from "../../client/storage.ts";
 import type { VmItem } from "../../client/vms.ts";
 import { GONE_WORD, hostStateWord, hostVersionText, isInOrder, runstateWord } from "../../client/words.ts";
 import { HostState, Runstate } from "../../model/enums.ts";
 import { VirtxError } from "../../model/error.ts";
+import { SHARED_ROOT } from "../../model/paths.ts";
 import type { Context } from "../core/command.ts";
 import { ExitCode } from "../core/exit_code.ts";
 import type { Style } from "../output/colours.ts";
 import { type DetailLine, renderDetails } from "../output/details.ts";
 import { amount, counted, nameList } from "../output/human.ts";
 import { sanitize } from "../output/sanitize.ts";
+import { isAlarming, poolLine, poolRecord } from "../views/pool_list.ts";
 import { conditionsText, hostStateStyle, runstateStyle } from "../views/states.ts";
 
 /** The most operations that are counted. */
@@ -24,11 +28,12 @@ const OPEN_TO_ALL =
 /** `cluster status`. */
 export async function run(context: Context): Promise<ExitCode> {
   const cluster = await context.cluster();
-  const [hosts, vms, operations, faults] = await Promise.all([
+  const [hosts, vms, operations, faults, pools] = await Promise.all([
     cluster.hosts(),
     cluster.vms(),
     cluster.operations({ state: "running", limit: OPERATIONS }),
     cluster.faults(),
+    poolsIfKnown(cluster),
   ]);
   const active = hosts.filter(({ cstate }) => cstate === HostState.active);
   const [first] = active;
@@ -58,6 +63,7 @@ export async function run(context: Context): Promise<ExitCode> {
     memoryavailable: sum(active, ({ memoryAvailable }) => memoryAvailable),
     hpavailable: sum(active, ({ hpAvailable }) => hpAvailable),
     storageavailable: storage ?? null,
+    pools: pools.map(poolRecord),
     operations: operations.items.length,
     silent: operations.missing.map(({ name }) => name),
     heedless: Object.fromEntries(legacy.map(({ name, runs }) => [name, runs])),
@@ -87,6 +93,7 @@ export async function run(context: Context): Promise<ExitCode> {
     ["Memory left", `${amount(status.memoryavailable)} on ${counted(active.length, "active host")}`],
     ...status.hpavailable > 0 ? [["Hugepages left", amount(status.hpavailable)] as const] : [],
     ...storage !== undefined ? [["Storage left", amount(storage)] as const] : [],
+    ...pools.map((pool) => poolLine(pool, hostNames(hosts))),
     ...differing.length > 0
       ? [["Not shared", `/vms is not the same on ${storagesOf(differing)}`, "red"] as const]
       : [],
@@ -114,7 +121,16 @@ export async function run(context: Context): Promise<ExitCode> {
     () => renderDetails([{ lines }], context.out.colours),
   );
   const isBad = disordered.length + differing.length + amiss.length + status.silent.length > 0;
-  return isBad ? ExitCode.refused : ExitCode.ok;
+  return isBad || pools.some(isAmiss) ? ExitCode.refused : ExitCode.ok;
+}
+
+/**
+ * Whether a pool needs an administrator. A host tells by itself if it cannot use /vms, and a pool may be
+ * meant for some hosts only.
+ */
+function isAmiss(pool: PoolItem): boolean {
+  const isBroken = pool.hosts.some(({ health }) => ["silent", "unusable", "other_storage"].includes(health));
+  return isAlarming(pool) || (isBroken && pool.name !== SHARED_ROOT);
 }
 
 /** Why a host is not in order. Earlier versions only report its state. */

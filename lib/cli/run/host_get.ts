@@ -1,20 +1,29 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import { poolsIfKnown } from "../../client/pools.ts";
 import { resolve } from "../../client/resolve.ts";
 import type { Context } from "../core/command.ts";
 import { ExitCode } from "../core/exit_code.ts";
 import type { Input } from "../core/input.ts";
 import { hostRecord, hostText } from "../views/host_details.ts";
+import { poolRecord } from "../views/pool_list.ts";
 
 /** `host get`. */
 export async function run(context: Context, input: Input): Promise<ExitCode> {
   const cluster = await context.cluster();
   const { uuid } = resolve(input.required("host"), await cluster.hosts(), "host");
-  const [host, vms] = await Promise.all([cluster.host(uuid), cluster.vms({ host: uuid })]);
+  const [host, vms, pools] = await Promise.all([
+    cluster.host(uuid),
+    cluster.vms({ host: uuid }),
+    poolsIfKnown(cluster, uuid),
+  ]);
   const { printer } = context;
   await printer.one(
-    { name: ({ def }) => def.name, record: (host) => hostRecord(host, vms) },
+    {
+      name: ({ def }) => def.name,
+      record: (host) => ({ ...hostRecord(host, vms), pools: pools.map(poolRecord) }),
+    },
     host,
-    () => hostText(host, vms, { now: context.now(), printer }),
+    () => hostText(host, vms, { now: context.now(), printer, pools }),
   );
   return ExitCode.ok;
 }

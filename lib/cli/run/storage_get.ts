@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { directoryOf } from "../../client/directory.ts";
-import { resolve } from "../../client/resolve.ts";
+import { findPool } from "../../client/pools.ts";
 import type { Context } from "../core/command.ts";
 import { ExitCode } from "../core/exit_code.ts";
 import type { Input } from "../core/input.ts";
@@ -14,7 +14,7 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
     directoryOf(cluster),
     cluster.storage(),
   ]);
-  const pool = resolve(input.required("pool"), items, "pool");
+  const pool = findPool(input.required("pool"), items);
   printMissing(context, missing);
   const { printer } = context;
   const o = { ...directory, now: context.now() };

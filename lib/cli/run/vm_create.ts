@@ -6,6 +6,7 @@ import { newNameProblem } from "../../model/validate.ts";
 import type { VmCreateOptions, Vmdef } from "../../model/vm.ts";
 import { carryOut, type ChangeOptions, isNoWait } from "../changes/change.ts";
 import { definitionFile, definitionFlags, hasAny } from "../changes/definition_input.ts";
+import { withPoolPaths } from "../changes/disk_pools.ts";
 import { type Outcome, OUTCOME_VIEW, outcomeLine, outcomeLineWithOperation } from "../changes/outcome.ts";
 import { starting } from "../changes/power.ts";
 import { Tracker } from "../changes/tracker.ts";
@@ -26,7 +27,7 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
     if (!context.options.quiet) context.err.line(`${name} is made like ${from}, ${what}.`);
   };
   const file = await definitionFile(input, { name, copied });
-  const flags = definitionFlags(input);
+  const flags = await withPoolPaths(definitionFlags(input), () => context.cluster());
   if (file === undefined && !hasAny(flags)) {
     throw new VirtxError("invalid", "Describe the VM by --file, or by at least --name, --memory and --disk");
   }

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { HostDetails } from "../../client/hosts.ts";
+import type { PoolItem } from "../../client/storage.ts";
 import type { VmItem } from "../../client/vms.ts";
 import { hostStateText, hostStateWord, runstateWord } from "../../client/words.ts";
 import type { Hostresource } from "../../model/host.ts";
@@ -7,6 +8,7 @@ import { vcpus } from "../../model/vm.ts";
 import { type DetailSection, INDENT, renderDetails } from "../output/details.ts";
 import { age, amount, frequency, instantOrNull, percent } from "../output/human.ts";
 import type { Printer } from "../output/printer.ts";
+import { poolListView } from "./pool_list.ts";
 import { conditionRecords, hostStateStyle, runstateStyle } from "./states.ts";
 import { cpuText } from "./vm_details.ts";
 
@@ -14,10 +16,10 @@ import { cpuText } from "./vm_details.ts";
 export async function hostText(
   host: HostDetails,
   vms: readonly VmItem[],
-  o: { readonly now: number; readonly printer: Printer },
+  o: { readonly now: number; readonly printer: Printer; readonly pools?: readonly PoolItem[] },
 ): Promise<string> {
   const { def, resources } = host;
-  const { printer, now } = o;
+  const { printer, now, pools = [] } = o;
   const uses: readonly Use[] = [
     { name: "Memory", resource: resources.memory, text: amount },
     { name: "Hugepages", resource: resources.hp, text: amount },
@@ -50,6 +52,12 @@ export async function hostText(
       heading: `Resources, ${age(host.ts, now)} old`,
       table: await printer.table({ columns: USE_COLUMNS }, uses, INDENT),
     });
+  }
+  if (pools.length > 0) {
+    const columns = poolListView({ hostName: () => def.name, now }).columns
+      .filter(({ heading }) => POOL_COLUMNS.includes(heading))
+      .map((column) => column.heading === "LATENCY" ? { ...column, wide: false, spare: 4 } : column);
+    parts.push({ heading: "Pools", table: await printer.table({ columns }, pools, INDENT) });
   }
   if (vms.length > 0) {
     parts.push({
@@ -102,6 +110,8 @@ const USE_COLUMNS = [
   },
   { heading: "LEFT", text: ({ resource, text }: Use) => text(resource.availablevms), right: true },
 ];
+
+const POOL_COLUMNS = ["PATH", "HEALTH", "KIND", "CAPACITY", "FREE", "VMS", "LATENCY"];
 
 const VM_COLUMNS = [
   { heading: "NAME", text: ({ name }: VmItem) => name },

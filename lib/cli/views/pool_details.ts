@@ -1,10 +1,18 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import type { PausedGuest, PoolItem, PoolOnHost } from "../../client/storage.ts";
+import type { PausedGuest, PoolItem, PoolOnHost, PoolWarning } from "../../client/storage.ts";
 import { type VmItem, vmNames } from "../../client/vms.ts";
 import { type DetailSection, INDENT, renderDetails } from "../output/details.ts";
 import { age } from "../output/human.ts";
 import type { Printer } from "../output/printer.ts";
-import { guardText, healthWord, hostsByName, poolStyle, sizeText, wipeText } from "./pool_list.ts";
+import {
+  guardText,
+  healthText,
+  healthWord,
+  hostsByName,
+  poolStyle,
+  sizeText,
+  wipeText,
+} from "./pool_list.ts";
 
 /** The details of a pool of files or a LUN, for people. */
 export async function poolText(
@@ -20,13 +28,20 @@ export async function poolText(
   const { hostName, paused, now, printer } = o;
   const vmName = vmNames(o);
   const flaws = new Set(pool.hosts.flatMap(({ flaws }) => flaws));
+  const advice = new Set(
+    pool.hosts.flatMap(({ warnings }) => warnings).filter(isAdvice).map(({ message }) => message),
+  );
   const isLun = pool.kind === "lun";
   const parts: DetailSection[] = [
     {
       lines: [
         ["Path", pool.name],
         ["UUID", pool.uuid],
-        ["Health", healthWord(pool.health), poolStyle(pool)],
+        [
+          "Health",
+          pool.health === "ok" && !isLun ? healthText(pool, hostName) : healthWord(pool.health),
+          poolStyle(pool),
+        ],
         ["Kind", `${pool.kind} (${pool.type})`],
         [isLun ? "World-wide name" : "Source", pool.source],
         ["Capacity", sizeText(pool.capacity)],
@@ -36,6 +51,7 @@ export async function poolText(
         ...pool.lease === undefined
           ? []
           : [["Locks", `of a lost host are freed after ${pool.lease} s`] as const],
+        ...[...advice].map((text) => ["Advice", text, "yellow"] as const),
         ...[...flaws].map((flaw) => ["Mounted badly", flaw, "red"] as const),
       ],
     },
@@ -55,7 +71,7 @@ export async function poolText(
               },
               { heading: "ANSWERED", text: ({ ts }: PoolOnHost) => age(ts, now), right: true, spare: 2 },
             ],
-            { heading: "WHY", text: ({ reason }: PoolOnHost) => reason || "-", minWidth: 12, wraps: true },
+            { heading: "WHY", text: whyText, minWidth: 12, wraps: true },
           ],
         },
         hostsByName(pool, hostName),
@@ -84,4 +100,14 @@ export async function poolText(
     });
   }
   return renderDetails(parts, printer.terminal.colours);
+}
+
+/** Whether a warning is about the server, and so the same on all hosts. */
+function isAdvice({ code }: PoolWarning): boolean {
+  return code === "long_lease";
+}
+
+function whyText({ reason, warnings }: PoolOnHost): string {
+  return reason ||
+    warnings.filter((warning) => !isAdvice(warning)).map(({ message }) => message).join(". ") || "-";
 }

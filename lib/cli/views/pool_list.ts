@@ -2,6 +2,7 @@
 import type { PoolItem, PoolList, PoolOnHost } from "../../client/storage.ts";
 import type { Context } from "../core/command.ts";
 import type { Style } from "../output/colours.ts";
+import type { DetailLine } from "../output/details.ts";
 import { age, amount, instantOrNull } from "../output/human.ts";
 import type { View } from "../output/printer.ts";
 import { sanitize } from "../output/sanitize.ts";
@@ -12,6 +13,13 @@ const HEALTH_WORDS: ReadonlyMap<string, string> = new Map([
   ["other_storage", "another storage"],
   ["not_mounted", "not mounted"],
   ["silent", "does not answer"],
+]);
+
+/** The warnings that lists show in place of "ok", the worst first. */
+const ALARMS: ReadonlyMap<string, string> = new Map([
+  ["same_client", "same NFS client id"],
+  ["full", "full"],
+  ["slow", "slow"],
 ]);
 
 /** Names the hosts of which it is not known what they see, on standard error. */
@@ -27,16 +35,11 @@ export function poolListView(
 ): View<PoolItem> {
   const { hostName, now } = o;
   const namesOf = (hosts: readonly PoolOnHost[]) => hosts.map(({ host }) => hostName(host)).sort();
-  const healthText = ({ health, hosts, wipe }: PoolItem) => {
-    if (health === "ok" && wipe) return wipeText(wipe, hostName);
-    if (health === "ok") return hosts.some(({ flaws }) => flaws.length > 0) ? "ok, but badly mounted" : "ok";
-    return `${healthWord(health)} on ${namesOf(hosts.filter((each) => each.health === health)).join(", ")}`;
-  };
   return {
     name: ({ name }) => name,
     columns: [
       { heading: "PATH", text: ({ name }) => name, minWidth: 8 },
-      { heading: "HEALTH", text: healthText, style: poolStyle, minWidth: 12 },
+      { heading: "HEALTH", text: (pool) => healthText(pool, hostName), style: poolStyle, minWidth: 12 },
       { heading: "KIND", text: ({ kind }) => kind, spare: 3 },
       { heading: "CAPACITY", text: ({ capacity }) => sizeText(capacity), right: true, spare: 2 },
       { heading: "FREE", text: ({ free }) => sizeText(free), right: true },
@@ -74,6 +77,43 @@ export function poolListView(
   };
 }
 
+/** The state of a pool in a few words, with the hosts that it concerns: "not mounted on virt2". */
+export function healthText({ health, hosts, wipe }: PoolItem, hostName: (uuid: string) => string): string {
+  const on = (some: readonly PoolOnHost[]) =>
+    `on ${some.map(({ host }) => hostName(host)).sort().join(", ")}`;
+  if (health !== "ok") return `${healthWord(health)} ${on(hosts.filter((each) => each.health === health))}`;
+  if (wipe) return wipeText(wipe, hostName);
+  for (const [code, words] of ALARMS) {
+    const warned = hosts.filter(({ warnings }) => warnings.some((warning) => warning.code === code));
+    if (warned.length > 0) return `${words} ${on(warned)}`;
+  }
+  return hosts.some(({ flaws }) => flaws.length > 0) ? "ok, but badly mounted" : "ok";
+}
+
+/** A line of details: "12GiB of 20GiB free, ok". */
+export function poolLine(pool: PoolItem, hostName: (uuid: string) => string): DetailLine {
+  const room = pool.free === undefined ? "" : `${sizeText(pool.free)} of ${sizeText(pool.capacity)} free, `;
+  const style = poolStyle(pool);
+  return [
+    "Pool",
+    `${pool.name}: ${room}${healthText(pool, hostName)}`,
+    style === "green" ? undefined : style,
+  ];
+}
+
+/** The same for programs. */
+export function poolRecord(
+  { name, kind, health, capacity, free, hosts }: PoolItem,
+): Readonly<Record<string, unknown>> {
+  const warnings = [...new Set(hosts.flatMap(({ warnings }) => warnings.map(({ code }) => code)))];
+  return { path: name, kind, health, capacity: capacity ?? null, free: free ?? null, warnings };
+}
+
+/** Whether a host warns of something that harms VMs. */
+export function isAlarming({ hosts }: Pick<PoolItem, "hosts">): boolean {
+  return hosts.some(({ warnings }) => warnings.some(({ code }) => ALARMS.has(code)));
+}
+
 /** What each host sees of a pool, by the hosts' names. */
 export function hostsByName({ hosts }: PoolItem, hostName: (uuid: string) => string): readonly PoolOnHost[] {
   return hosts.toSorted((a, b) => hostName(a.host) < hostName(b.host) ? -1 : 1);
@@ -95,7 +135,10 @@ export function healthWord(health: string): string {
   return HEALTH_WORDS.get(health) ?? health;
 }
 
-export function poolStyle({ health }: { readonly health: string }): Style | undefined {
+export function poolStyle(
+  { health, hosts = [] }: Pick<PoolItem, "health"> & Partial<PoolItem>,
+): Style | undefined {
+  if (isAlarming({ hosts })) return "red";
   if (health === "not_allowed") return undefined;
   return health === "ok" ? "green" : "red";
 }

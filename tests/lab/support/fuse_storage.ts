@@ -11,22 +11,24 @@ const UNCACHED = "attr_timeout=0,entry_timeout=0,negative_timeout=0";
  * server does not answer: then every call waits in the kernel.
  */
 export class FuseStorage implements AsyncDisposable {
-  private constructor(readonly host: LabHost, readonly server: HostProcess) {}
+  private constructor(readonly host: LabHost, readonly server: HostProcess, readonly path: string) {}
 
-  /** Mounts it over what the host has there, with a directory for images. */
-  static async mount(host: LabHost): Promise<FuseStorage> {
+  /**
+   * Mounts it over what the host has there, with a directory for images.
+   * @param place for a pool: which directory is mounted at which
+   */
+  static async mount(host: LabHost, { from = "/vms", at = "/vms" } = {}): Promise<FuseStorage> {
     await host.exec(["mkdir", "-p", "/vms/ds"]);
     const server = await HostProcess.spawn(
       host,
-      ["/usr/bin/bindfs", "-f", "--multithreaded", "-o", UNCACHED, "/vms", "/vms"],
+      ["/usr/bin/bindfs", "-f", "--multithreaded", "-o", UNCACHED, from, at],
       { log: "bindfs" },
     );
-    const storage = new FuseStorage(host, server);
+    const storage = new FuseStorage(host, server, at);
     try {
       await until(
-        "/vms to be mounted",
-        async () =>
-          (await host.exec(["stat", "-f", "-c", "%T", "/vms"])).trim().startsWith("fuse") || undefined,
+        `${at} to be mounted`,
+        async () => (await host.exec(["stat", "-f", "-c", "%T", at])).trim().startsWith("fuse") || undefined,
         60_000,
       );
       return storage;
@@ -61,6 +63,6 @@ export class FuseStorage implements AsyncDisposable {
   /** Ends all waiting calls with an error. */
   async [Symbol.asyncDispose](): Promise<void> {
     await this.server[Symbol.asyncDispose]();
-    await this.host.run(["umount", "--lazy", "/vms"]);
+    await this.host.run(["umount", "--lazy", this.path]);
   }
 }

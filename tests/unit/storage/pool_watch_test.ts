@@ -29,6 +29,8 @@ class Host implements Disposable {
   intruder: string | undefined;
   /** What statvfs(3) says, by path. */
   readonly answers = new Map<string, Promise<FileSystemFacts | undefined>>();
+  /** The same, for each question anew. */
+  slow: (path: string) => Promise<FileSystemFacts> | undefined = () => undefined;
   readonly health = new Health();
   readonly lines: LogLine[] = [];
   readonly watch: PoolWatch;
@@ -40,25 +42,37 @@ class Host implements Disposable {
         if (failure) throw failure;
         return path === MOUNTS_FILE ? this.mounts : assert.fail(path);
       },
-      findKernelFile: () => STATS,
+      findKernelFile: (path: string) => path.endsWith("mountstats") ? STATS : undefined,
     };
     const files = new LocalFiles({
       identity: () => Promise.resolve(undefined),
       mountedFile: () => Promise.resolve(undefined),
       fileSystem: (path) =>
-        this.answers.get(path) ?? Promise.resolve({ capacity: 4 * GIB, available: GIB, readOnly: false }),
+        this.slow(path) ?? this.answers.get(path) ??
+          Promise.resolve({ capacity: 4 * GIB, available: GIB, readOnly: false }),
     });
     const tree = new Tree("/vms", files);
     this.watch = new PoolWatch({
       libc,
       tree,
-      pools: Object.assign(new Pools({ libc, tree }), { intruderAt: () => Promise.resolve(this.intruder) }),
+      pools: Object.assign(new Pools({ libc, tree }), {
+        intruderAt: () => Promise.resolve(this.intruder),
+        recorded: () => Promise.resolve([]),
+      }),
       fault: () => this.fault,
       clock: () => 7,
       health: this.health,
       log: recordingLogger(this.lines),
       silentMs: 20,
+      slowMs: 100,
     });
+  }
+
+  /** A host whose first look is over. */
+  static async start(): Promise<Host> {
+    const host = new Host();
+    await Promise.all(["/vms", "/vms/ds/fast"].map((path) => host.watch.lookAt(path)));
+    return host;
   }
 
   /** The health and the free MiB of each pool. */
@@ -72,8 +86,7 @@ class Host implements Disposable {
 }
 
 Deno.test("the pools of a host are what is mounted at /vms and below /vms/ds", async () => {
-  using host = new Host();
-  await host.watch.look();
+  using host = await Host.start();
   const [own, fast, ...others] = host.watch.list();
   const { latency = -1, ...figures } = own?.figures ?? {};
   assert.ok(latency >= 0);
@@ -87,6 +100,8 @@ Deno.test("the pools of a host are what is mounted at /vms and below /vms/ds", a
     fault: undefined,
     flaws: [],
     lease: 15,
+    warnings: [],
+    client: "host name ",
   });
   assert.deepEqual([fast?.path, fast?.kind, fast?.source, fast?.lease], [
     "/vms/ds/fast",
@@ -98,8 +113,7 @@ Deno.test("the pools of a host are what is mounted at /vms and below /vms/ds", a
 });
 
 Deno.test("a pool that hangs, is unmounted, read-only or broken says so with its last figures, and delays no other", async () => {
-  using host = new Host();
-  await host.watch.look();
+  using host = await Host.start();
   const hang = Promise.withResolvers<FileSystemFacts | undefined>();
   host.answers.set("/vms/ds/fast", hang.promise);
   const look = host.watch.look();
@@ -127,8 +141,7 @@ Deno.test("a pool that hangs, is unmounted, read-only or broken says so with its
 });
 
 Deno.test("a pool that hangs stays silent when the look at it is given up", async () => {
-  using host = new Host();
-  await host.watch.look();
+  using host = await Host.start();
   const refusal = new VirtxError("storage_unavailable", "it has not answered for 7 s");
   host.answers.set("/vms/ds/fast", delay(50).then(() => Promise.reject(refusal)));
   for (let looks = 0; looks < 2; looks++) {
@@ -140,6 +153,32 @@ Deno.test("a pool that hangs stays silent when the look at it is given up", asyn
   assert.deepEqual(host.brief[1], ["/vms/ds/fast", "ok", 1024]);
 });
 
+Deno.test("a pool that is full, slow or hung is told to /readyz until it is over", async () => {
+  using host = await Host.start();
+  const told = async () => {
+    await host.watch.lookAt("/vms/ds/fast");
+    return host.health.conditions.map(({ reason }) => reason).join();
+  };
+  const facts = (available: number) => ({ capacity: 4 * GIB, available, readOnly: false });
+  host.answers.set("/vms/ds/fast", Promise.resolve(facts(GIB / 128)));
+  assert.match(await told(), /^\/vms\/ds\/fast is full: 8 MiB are free/);
+  assert.deepEqual(host.watch.list().map(({ warnings }) => warnings?.map(({ code }) => code)), [[], [
+    "full",
+  ]]);
+  host.answers.clear();
+  assert.equal(await told(), "");
+
+  let slowAnswers = 1;
+  host.slow = () => slowAnswers-- > 0 ? delay(850).then(() => facts(GIB)) : undefined;
+  assert.equal(await told(), "", "one slow answer may be the fault of this host");
+  slowAnswers = Infinity;
+  assert.match(await told(), /^\/vms\/ds\/fast is slow/);
+  host.slow = () => delay(50).then(() => Promise.reject(new VirtxError("storage_unavailable", "given up")));
+  assert.equal(await told(), "/vms/ds/fast does not answer");
+  host.mounts = ROOT + VMS;
+  assert.equal(await told(), "");
+});
+
 Deno.test("a look that fails for want of descriptors is logged, and no uncaught error", async () => {
   using host = new Host(new PosixError("EMFILE", "Too many open files"));
   await delay(0);
@@ -147,7 +186,7 @@ Deno.test("a look that fails for want of descriptors is logged, and no uncaught 
 });
 
 Deno.test("harmful mount options are reported until they are gone, and logged once", async () => {
-  using host = new Host();
+  using host = await Host.start();
   host.mounts = ROOT + VMS.replace("hard", "soft,noac") + FAST;
   for (let times = 0; times < 2; times++) await host.watch.look();
   assert.equal(host.health.conditions.length, 2);

@@ -1,0 +1,186 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import { respondEmpty, respondJson } from "../../http/respond.ts";
+import { VirtxError } from "../../model/error.ts";
+import { SHARED_ROOT } from "../../model/paths.ts";
+import { poolId } from "../../model/pool.ts";
+import { listed } from "../../std/listed.ts";
+import type { CheckedHosts, StepAnswers } from "../../storage/pool_check.ts";
+import {
+  type HostVerdict,
+  POOL_STEP_PATH,
+  PoolAdditionSchema,
+  PoolCheckSchema,
+  type PoolFindings,
+  PoolFindingsSchema,
+  type PoolStep,
+  PoolStepSchema,
+} from "../../wire/pool_checks.ts";
+import * as z from "../../wire/zod.ts";
+import { askHosts } from "../pipeline/ask_hosts.ts";
+import type { Endpoints } from "../pipeline/endpoints.ts";
+import type { Exchange } from "../pipeline/exchange.ts";
+import { collect, type PoolLookup } from "./storage.ts";
+
+/** A host answers after 20 s at the latest, also if the pool hangs. */
+const STEP_MS = 30_000;
+/** More than for lists, because each host may wait for the pool. */
+const CONCURRENCY = 128;
+
+const ForgetQuery = z.strictObject({
+  force: z.enum(["true", "false"]).optional().openapi({
+    description: "Also if it is not known of some hosts whether they use it",
+  }),
+});
+
+/** Dependencies of the operations below. */
+export interface PoolChecking extends PoolLookup {
+  /** Carries out a step on this host. */
+  readonly probe: (step: PoolStep) => Promise<PoolFindings>;
+}
+
+/** Operations that add, check and forget pools of files. */
+export function addPoolCheckOperations(endpoints: Endpoints, o: PoolChecking): void {
+  endpoints.add({
+    id: "StorageAdd",
+    access: "admin",
+    method: "post",
+    path: "/storage",
+    tag: "Storage",
+    summary: "Add a pool of files",
+    description:
+      "Each host must have mounted it at the same path. It is checked as by StorageCheck. Unless that fails " +
+      "on a host, the pool gets its id, and no host uses another file system in its place. The request can be " +
+      "repeated.",
+    body: { schema: PoolAdditionSchema, example: { path: "/vms/ds/fast" } },
+    target: ({ body }) => body.path,
+    answers: { 200: { description: "It is a pool. Some hosts may not be checked", schema: PoolCheckSchema } },
+    failures: ["conflict", "storage"],
+  }, async ({ body: { path } }) => respondJson(200, { uuid: poolId(path), path, hosts: await add(o, path) }));
+
+  endpoints.add({
+    id: "StorageCheck",
+    access: "admin",
+    method: "post",
+    path: "/storage/{uuid}/check",
+    tag: "Storage",
+    summary: "Check a pool of files on every host",
+    description:
+      "Each host writes a small file, reads it back and locks it. Then it has to find the files and the locks " +
+      "of the others. The files are removed afterwards.",
+    answers: { 200: { description: "The verdict of each host, also if it is bad", schema: PoolCheckSchema } },
+    failures: ["not_found"],
+  }, async ({ uuid, exchange }) => {
+    const { pool: { path } } = await find(o, exchange, uuid, "check");
+    return respondJson(200, { uuid, path, hosts: await check(o, path) });
+  });
+
+  endpoints.add({
+    id: "StorageForget",
+    access: "admin",
+    method: "delete",
+    path: "/storage/{uuid}",
+    tag: "Storage",
+    summary: "Forget a pool of files",
+    description:
+      "No VM may have a disk in it, and no host may have it mounted. Its mount point is an ordinary directory " +
+      "from then on. No file of the pool is touched.",
+    query: ForgetQuery,
+    answers: { 204: { description: "It is no pool any more" } },
+    failures: ["not_found", "conflict", "storage"],
+  }, async ({ uuid, query, exchange }) => {
+    await forget(o, exchange, uuid, query.force === "true");
+    return respondEmpty(204);
+  });
+
+  endpoints.add({
+    id: "PoolStep",
+    access: "peer",
+    method: "post",
+    path: POOL_STEP_PATH,
+    tag: "Between hosts",
+    summary: "Carry out a step of the check of a pool",
+    body: { schema: PoolStepSchema },
+    answers: { 200: { description: "What this host has found", schema: PoolFindingsSchema } },
+  }, async ({ body }) => respondJson(200, await o.probe(body)));
+}
+
+async function check(o: PoolChecking, path: string): Promise<HostVerdict[]> {
+  const { checkPool } = await import("../../storage/pool_check.ts");
+  return await checkPool(path, hostsOf(o));
+}
+
+async function add(o: PoolChecking, path: string): Promise<HostVerdict[]> {
+  const verdicts = await check(o, path);
+  const failed = verdicts.filter(({ verdict }) => verdict === "failed");
+  if (failed.length > 0) {
+    const issues = failed.flatMap(({ name, problems }) =>
+      problems.map((problem) => ({ field: "path", message: `on ${name}: ${problem}` }))
+    );
+    const names = listed(failed.map(({ name }) => name));
+    throw new VirtxError("conflict", `Cannot add pool ${path}: its check has failed on ${names}`, { issues });
+  }
+  // The check has shown that all hosts have the same storage, so one can record it for all.
+  const [problem] = (await o.probe({ step: "add", path, check: crypto.randomUUID() })).problems;
+  if (problem !== undefined) throw new VirtxError("storage", `Cannot add pool ${path}: ${problem}`);
+  return verdicts;
+}
+
+async function forget(o: PoolChecking, exchange: Exchange, uuid: string, force: boolean): Promise<void> {
+  const { pool: { path, vms, hosts }, missing } = await find(o, exchange, uuid, "forget");
+  const refuse = (why: string) => new VirtxError("conflict", `Cannot forget pool ${path}: ${why}`);
+  if (path === SHARED_ROOT) throw refuse("the cluster keeps its records there");
+  if (vms.length > 0) {
+    throw refuse(`VMs have disks there: ${listed(vms.map((vm) => o.inventory.vm(vm)?.name ?? vm))}`);
+  }
+  const all = hostsOf(o);
+  const mounted = hosts.filter(({ health }) => health !== "not_mounted");
+  if (mounted.length > 0) {
+    const names = listed(mounted.map(({ host }) => all.names.get(host) ?? host).sort());
+    throw refuse(`it is mounted on ${names}; unmount it there, and remove it from /etc/fstab`);
+  }
+  if (missing.length > 0 && !force) {
+    const names = listed(missing.map(({ name }) => name).sort());
+    throw refuse(`it is not known whether ${names} uses it; try again later, or force it`);
+  }
+  const step = { step: "forget", path, check: crypto.randomUUID() } as const;
+  const [problem] = (await o.probe(step)).problems;
+  if (problem !== undefined) throw new VirtxError("storage", `Cannot forget pool ${path}: ${problem}`);
+  // A host that misses this lists the pool as not mounted, until it is told again or virtxd restarts there.
+  await all.ask([...all.names.keys()].filter((host) => host !== o.hostUuid), step);
+}
+
+/** Finds a pool as the hosts see it at this moment. @throws VirtxError no_such_pool */
+async function find(o: PoolChecking, exchange: Exchange, uuid: string, verb: string) {
+  const { items, missing } = await collect(o, exchange);
+  const pool = items.find((pool) => pool.uuid === uuid);
+  if (pool !== undefined) return { pool, missing };
+  throw new VirtxError("no_such_pool", `Cannot ${verb} pool ${uuid}: no host has such a pool of files`);
+}
+
+function hostsOf({ inventory, hostUuid, forwarder, probe }: PoolChecking): CheckedHosts {
+  const names = new Map([[hostUuid, hostUuid]]);
+  for (const { uuid, def } of inventory.hosts()) names.set(uuid, def.name);
+  const known = [...inventory.hosts()];
+  const ask = async (hosts: readonly string[], step: PoolStep): Promise<StepAnswers> => {
+    const answers = new Map<string, PoolFindings | string>();
+    const wanted = new Set(hosts);
+    const others = askHosts(known.filter(({ uuid }) => uuid !== hostUuid && wanted.has(uuid)), {
+      forwarder,
+      path: () => POOL_STEP_PATH,
+      body: JSON.stringify(step),
+      timeoutMs: STEP_MS,
+      concurrency: CONCURRENCY,
+      take: (answer, host) => {
+        const { success, data } = PoolFindingsSchema.safeParse(answer);
+        if (!success) throw new VirtxError("unreachable", "its answer is not that of a check");
+        answers.set(host, data);
+      },
+      signal: new AbortController().signal, // the hosts have to clean up also if the client goes away
+    });
+    const [missing, own] = await Promise.all([others, wanted.has(hostUuid) ? probe(step) : undefined]);
+    if (own !== undefined) answers.set(hostUuid, own);
+    for (const { host, reason } of missing) answers.set(host, reason);
+    return answers;
+  };
+  return { names, ask };
+}

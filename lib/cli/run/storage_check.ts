@@ -1,0 +1,20 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import { checkPool, findPool, isOfFiles } from "../../client/pools.ts";
+import type { Context } from "../core/command.ts";
+import { ExitCode } from "../core/exit_code.ts";
+import type { Input } from "../core/input.ts";
+import { VERDICT_VIEW } from "../views/pool_check.ts";
+
+/** `storage check`. */
+export async function run(context: Context, input: Input): Promise<ExitCode> {
+  const cluster = await context.cluster();
+  const all = (await cluster.storage()).items.filter(isOfFiles);
+  const wanted = input.argument("pool");
+  // All at a time, so that a pool that hangs delays no other.
+  const checks = (wanted === undefined ? all : [findPool(wanted, all)]).map(async ({ uuid, name: path }) =>
+    (await checkPool(cluster, uuid)).map((verdict) => ({ ...verdict, path }))
+  );
+  const verdicts = (await Promise.all(checks)).flat();
+  await context.printer.list(VERDICT_VIEW, verdicts);
+  return verdicts.every(({ verdict }) => verdict === "ok") ? ExitCode.ok : ExitCode.refused;
+}

@@ -1,0 +1,243 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import assert from "node:assert/strict";
+import { Health } from "../../../lib/diagnostics/health.ts";
+import { silentLogger } from "../../../lib/diagnostics/log.ts";
+import { HostState } from "../../../lib/model/enums.ts";
+import { poolId } from "../../../lib/model/pool.ts";
+import { PosixError } from "../../../lib/posix/errno.ts";
+import { Libc } from "../../../lib/posix/libc.ts";
+import { LocalFiles } from "../../../lib/posix/local_files.ts";
+import { Tree } from "../../../lib/posix/tree.ts";
+import { PoolProbe, type PoolProbeOptions } from "../../../lib/storage/pool_probe.ts";
+import { PoolWatch } from "../../../lib/storage/pool_watch.ts";
+import { Pools } from "../../../lib/storage/pools.ts";
+import type { HostVerdict } from "../../../lib/wire/pool_checks.ts";
+import type { PoolListJson } from "../../../lib/wire/storage.ts";
+import { until } from "../../../scripts/lab/until.ts";
+import { ApiCluster } from "../../support/api_cluster.ts";
+import { TempDir } from "../../support/temp_dir.ts";
+import { numberedUuid } from "../../support/vm_info.ts";
+
+const FAST = "/vms/ds/fast";
+const CHECK = `/storage/${poolId(FAST)}/check`;
+
+/** A host with real files and locks. Only its list of mounts is made up. */
+class Host implements Disposable {
+  /** The options with which it has the pool mounted, or undefined if it has not. */
+  options: string | undefined = "rw,vers=4.2,hard";
+  vms: readonly string[] = [];
+  readonly files: LocalFiles;
+  readonly watch: PoolWatch;
+  readonly probe: PoolProbe;
+
+  constructor(libc: Libc, root: string, public name: string, times: Partial<PoolProbeOptions> = {}) {
+    const kernel = {
+      readKernelFile: () =>
+        `36 21 0:50 / ${root} rw - nfs4 nas:/vms rw,vers=4.2,hard\n` +
+        (this.options === undefined
+          ? ""
+          : `37 36 0:51 / ${root}/ds/fast rw - nfs4 nas:/fast ${this.options}\n`),
+      findKernelFile: (path: string) => path.endsWith("/hostname") ? this.name : undefined,
+    };
+    this.files = new LocalFiles(libc);
+    const tree = new Tree(root, this.files);
+    const pools = new Pools({ libc: kernel, tree });
+    const others = { fault: () => undefined, clock: Date.now, health: new Health(), log: silentLogger };
+    this.watch = new PoolWatch({ libc: kernel, tree, pools, ...others });
+    this.probe = new PoolProbe({ tree, watch: this.watch, pools, ...times });
+  }
+
+  [Symbol.dispose](): void {
+    this.watch[Symbol.dispose]();
+    this.probe[Symbol.dispose]();
+  }
+}
+
+/**
+ * Hosts with an API.
+ * @param storages which storage each has. "old" is a host with an earlier version.
+ */
+async function scene(...storages: readonly string[]) {
+  await using held = new AsyncDisposableStack();
+  const [libc, directory] = [held.use(Libc.open()), held.use(await TempDir.create())];
+  for (const name of storages) await Deno.mkdir(directory.at(`${name}/ds/fast`), { recursive: true });
+  const all = storages.map((name, at) => held.use(new Host(libc, directory.at(name), `virt${at + 1}`)));
+  const host = (at: number) => all[at] ?? assert.fail();
+  held.defer(async () =>
+    void await Promise.all(all.flatMap(({ watch }) => [watch.lookAt("/vms"), watch.lookAt(FAST)]))
+  );
+  const cluster = held.use(
+    await ApiCluster.start(storages.length, (at) => ({
+      pools: {
+        list: () => host(at).watch.list().map((pool) => ({ ...pool, vms: host(at).vms })),
+        luns: () => Promise.resolve([]),
+        paused: () => new Map(),
+      },
+      ...(storages[at] !== "old" && { poolProbe: (step) => host(at).probe.step(step) }),
+    })),
+  );
+  const { call } = cluster.host(0);
+  /** Each verdict as a text. */
+  const verdicts = async (path = CHECK, body?: unknown) => {
+    const answer = await (await call("POST", path, body)).json();
+    const hosts: HostVerdict[] = answer.hosts ?? assert.fail(answer.detail);
+    return hosts.map(({ verdict, problems }) => [verdict, ...problems].join(": "));
+  };
+  const namesIn = (name: string) =>
+    Array.fromAsync(Deno.readDir(directory.at(name)), ({ name }) => name).then(
+      (names) => names.sort(),
+      () => [],
+    );
+  const moved = held.move();
+  return {
+    libc,
+    directory,
+    cluster,
+    host,
+    call,
+    verdicts,
+    namesIn,
+    [Symbol.asyncDispose]: () => moved.disposeAsync(),
+  };
+}
+
+Deno.test("a pool is checked and gets its id; hosts that are off or older are named, and nothing is left", async () => {
+  await using s = await scene("one", "one", "old", "one");
+  s.cluster.turn(3, HostState.failed);
+  for (let times = 0; times < 2; times++) {
+    const [one, two, older = "", off = ""] = await s.verdicts("/storage", { path: FAST });
+    assert.deepEqual([one, two], ["ok", "ok"]);
+    assert.match(older, /^unknown: .*earlier version/);
+    assert.match(off, /^unknown: .*"virt4" is not active/);
+  }
+  assert.equal(
+    JSON.parse(await Deno.readTextFile(s.directory.at("one/ds/fast/.virtxd/storage.json"))).path,
+    FAST,
+  );
+  assert.deepEqual(await s.namesIn("one/ds/fast/.virtxd/checks"), []);
+});
+
+Deno.test("a host with another storage is found without any id, and the pool is not added", async () => {
+  await using s = await scene("one", "copy", "one");
+  const [one, two = "", three] = await s.verdicts();
+  assert.deepEqual([one, three], ["ok", "ok"]);
+  assert.match(two, /^failed: .* is not the same storage as on virt1, virt3/);
+  const refused = await s.call("POST", "/storage", { path: FAST });
+  assert.equal(refused.status, 422);
+  assert.match((await refused.json()).errors[0].message, /^on virt2: .* not the same storage/);
+  assert.deepEqual(await s.namesIn("one/ds/fast/.virtxd"), ["checks"]);
+  assert.deepEqual(await s.namesIn("one/.virtxd/pools"), []);
+});
+
+Deno.test("of two hosts with different storages, neither is taken for the right one", async () => {
+  await using s = await scene("one", "copy");
+  assert.deepEqual((await s.verdicts()).map((text) => /^failed: .* as on (\w+)/.exec(text)?.[1]), [
+    "virt2",
+    "virt1",
+  ]);
+});
+
+Deno.test("each fault is told for the host that has it", async () => {
+  await using s = await scene("one", "one", "one");
+  const only = async (pattern: RegExp) => {
+    const [one, two = "", three] = await s.verdicts();
+    assert.deepEqual([one, three], ["ok", "ok"]);
+    assert.match(two, pattern);
+  };
+  const odd = s.host(1);
+  odd.files.lock = () => Promise.resolve(-1); // its locks stay on its own machine
+  odd.files.isLocked = () => Promise.resolve(false);
+  await only(/^failed: it does not see the locks of virt1, virt3/);
+  odd.files.write = () => Promise.reject(new PosixError("EACCES", "Permission denied"));
+  await only(/^failed: .* Permission denied; NFS has to be exported with no_root_squash$/);
+  odd.options = undefined;
+  await only(/^failed: no file system is mounted at \/vms\/ds\/fast$/);
+});
+
+Deno.test("hosts that an NFS server takes for one client fail the check, and the list warns of them", async () => {
+  await using s = await scene("one", "one", "one");
+  s.host(2).name = "virt1";
+  const [one = "", two, three = ""] = await s.verdicts();
+  assert.match(one, /^failed: .* for virt3, which has the same host name virt1/);
+  assert.equal(two, "ok");
+  assert.match(three, /^failed: .* for virt1, /);
+  const { items }: PoolListJson = await (await s.call("GET", "/storage")).json();
+  const warned = items[0]?.hosts.filter(({ warnings }) =>
+    warnings?.some(({ code }) => code === "same_client")
+  );
+  assert.deepEqual(warned?.map(({ host }) => host).sort(), [0, 2].map((at) => s.cluster.host(at).uuid));
+});
+
+Deno.test("checks at the same time do not disturb each other, and remove what a killed host has left", async () => {
+  await using s = await scene("one", "one");
+  await s.verdicts();
+  const [old, young] = [1, 2].map((n) => `${numberedUuid(n)}.${numberedUuid(n)}`);
+  const at = (name = "") => s.directory.at(`one/ds/fast/.virtxd/checks/${name}`);
+  for (const name of [old, young]) await Deno.writeTextFile(at(name), "");
+  await Deno.utime(at(old), 0, 0);
+  assert.deepEqual((await Promise.all([1, 2, 3].map(() => s.verdicts()))).flat(), Array(6).fill("ok"));
+  assert.deepEqual(await s.namesIn("one/ds/fast/.virtxd/checks"), [young]);
+});
+
+Deno.test("a host answers while its write hangs, and cleans up by itself if nobody ends the check", async () => {
+  await using s = await scene("one");
+  using host = new Host(s.libc, s.directory.at("one"), "virt2", { stepMs: 50, holdMs: 50 });
+  const [hang, written] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
+  const write = host.files.write.bind(host.files);
+  host.files.write = (...args) => hang.promise.then(() => write(...args)).finally(written.resolve);
+  const { problems } = await host.probe.step({ step: "write", path: FAST, check: numberedUuid(1) });
+  assert.match(problems.join(), /has not answered within/);
+  hang.resolve();
+  await written.promise;
+  const isClean = async () => (await s.namesIn("one/ds/fast/.virtxd/checks")).length === 0 || undefined;
+  await until("the file to be removed", isClean, 60_000);
+});
+
+Deno.test("a pool is forgotten only if nobody uses it; until then it is listed, also after a restart", async () => {
+  await using s = await scene("one", "one", "one");
+  await s.verdicts("/storage", { path: FAST });
+  const forget = async (query = "", path = FAST) => {
+    const answer = await s.call("DELETE", `/storage/${poolId(path)}${query}`);
+    return answer.status === 204 ? "done" : (await answer.json()).detail;
+  };
+  assert.match(await forget("", "/vms"), /keeps its records there/);
+  s.host(0).options = s.host(2).options = undefined;
+  s.host(1).vms = [numberedUuid(1)];
+  assert.match(await forget("?force=true"), /VMs have disks there/);
+  s.host(1).vms = [];
+  assert.match(await forget("?force=true"), /it is mounted on virt2;/);
+  s.host(1).options = undefined;
+
+  const others = { fault: () => undefined, clock: Date.now, health: new Health(), log: silentLogger };
+  const libc = { readKernelFile: () => "", findKernelFile: () => undefined };
+  const tree = new Tree(s.directory.at("one"), new LocalFiles());
+  using restarted = new PoolWatch({ libc, tree, pools: new Pools({ libc, tree }), ...others });
+  await restarted.look();
+  assert.deepEqual(restarted.list().map(({ path, fault }) => [path, fault?.health]), [[FAST, "not_mounted"]]);
+
+  s.cluster.turn(2, HostState.failed);
+  assert.match(await forget(), /not known whether virt3 uses it/);
+  assert.equal(await forget("?force=true"), "done");
+  assert.deepEqual(await s.namesIn("one/.virtxd/pools"), []);
+  assert.deepEqual(await s.namesIn("one/ds/fast/.virtxd"), ["checks", "storage.json"]);
+  assert.match(await forget(), /no host has such a pool/);
+});
+
+Deno.test("only plain directories below /vms/ds can be added", async () => {
+  await using s = await scene("one");
+  for (
+    const path of [
+      "/vms",
+      "/vms/ds",
+      "/etc",
+      "/vms/ds/../xml",
+      "/vms/ds/a//b",
+      "/vms/ds/.virtxd",
+      "/vms/ds/a\n",
+    ]
+  ) {
+    assert.equal((await s.call("POST", "/storage", { path })).status, 400, path);
+  }
+  assert.equal((await s.call("POST", "/storage", { path: "/vms/ds/plain" })).status, 422);
+  assert.deepEqual(await s.namesIn("one/ds"), ["fast"]);
+});
