@@ -70,10 +70,13 @@ unpack() {
   done
 }
 
-# Parses the program once, so that the daemon need not: it would keep the 25 MB that this takes. Under unpack()'s lock.
+# Parses the program once, so that the daemon need not: it would keep the 25 MB that this takes. Then compacts the caches
+# that this has filled. If that fails, they are only slower. Under unpack()'s lock.
 warm_up() {
   runtime_environment
-  "$dir/deno" run @FLAGS@ "$dir/warm.js" 8>&- 9>&- </dev/null && : >"$dir/warm"
+  "$dir/deno" run @FLAGS@ "$dir/warm.js" 8>&- 9>&- </dev/null || return
+  "$dir/deno" run @COMPACT_FLAGS@ "$dir/compact.js" 8>&- 9>&- </dev/null >/dev/null 2>&1
+  : >"$dir/warm"
 }
 
 # Does so now where unpack() was ended before it came to it, unless another start is about to.
@@ -88,7 +91,7 @@ runtime_environment() {
     DENO_TLS_CA_STORE DENO_TRACE_PERMISSIONS DENO_UNSTABLE_CONTROL_SOCK DENO_USE DENO_V8_FLAGS \
     NODE_EXTRA_CA_CERTS NODE_OPTIONS NODE_TLS_REJECT_UNAUTHORIZED NODE_V8_COVERAGE OTEL_DENO RUST_BACKTRACE RUST_LOG
   ulimit -S -s 8192 2>/dev/null || ulimit -s 8192 2>/dev/null || true
-  export VIRTX_HOME="${HOME-}" HOME="$dir" DENO_DIR="$dir/cache" DENO_NO_UPDATE_CHECK=1 MALLOC_ARENA_MAX=2
+  export VIRTX_HOME="${HOME-}" HOME="$dir" DENO_DIR="$dir/cache" DENO_NO_UPDATE_CHECK=1 MALLOC_ARENA_MAX=1
 }
 
 start() {

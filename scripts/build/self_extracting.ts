@@ -8,8 +8,21 @@ import { writeAll } from "../../lib/std/bytes.ts";
 /** The flags that prevent `deno run` from reading, downloading or writing anything but the program. */
 const ISOLATION_FLAGS = ["--quiet", "--no-config", "--no-lock", "--no-remote", "--no-npm"];
 
-/** A script that runs once on the host, after unpacking. */
-const WARM_UP = "warm.js";
+/** Scripts that run once on the host, after unpacking. */
+const WARM_UP = "warm.js", COMPACT = "compact.js";
+
+/**
+ * The runtime keeps its caches in SQLite, and ends without closing them. So their write-ahead logs stay, and
+ * each start would read up to 8 MB of them. This script moves the logs into the databases.
+ */
+const COMPACT_SCRIPT = `import { DatabaseSync } from "node:sqlite";
+const directory = Deno.env.get("DENO_DIR");
+for (const { name } of Deno.readDirSync(directory)) {
+  if (!name.endsWith("-wal")) continue;
+  const database = new DatabaseSync(directory + "/" + name.slice(0, -"-wal".length));
+  database.exec("PRAGMA wal_checkpoint(TRUNCATE)");
+}
+`;
 
 export interface SelfExtractingParts {
   /** The Deno executable, which runs as `deno run <flags> main.js <arguments>`. */
@@ -41,17 +54,19 @@ export async function assemble(parts: SelfExtractingParts): Promise<void> {
   ];
   const files = (await Array.fromAsync(Deno.readDir(parts.program))).map(({ name }) => name).sort();
   await Deno.writeTextFile(`${scratch.path}/${WARM_UP}`, warmUp(files));
+  await Deno.writeTextFile(`${scratch.path}/${COMPACT}`, COMPACT_SCRIPT);
   await must([
     "tar",
     ...reproducible,
     ...["--use-compress-program=gzip -n", `--file=${packedProgram}`, "--create"],
     ...[`--directory=${parts.program}`, ...files],
-    ...[`--directory=${scratch.path}`, WARM_UP],
+    ...[`--directory=${scratch.path}`, WARM_UP, COMPACT],
   ]);
 
   const programFiles = [
     ...await Promise.all(files.map((name) => nameAndSize(parts.program, name))),
     await nameAndSize(scratch.path, WARM_UP),
+    await nameAndSize(scratch.path, COMPACT),
   ];
   const runtime = await Deno.readFile(parts.packedRuntime);
   const program = await Deno.readFile(packedProgram);
@@ -63,6 +78,7 @@ export async function assemble(parts: SelfExtractingParts): Promise<void> {
     RUNTIME_BYTES: String((await Deno.stat(parts.runtime)).size),
     PROGRAM_FILES: programFiles.map(({ name }) => name).join(" "),
     PROGRAM_STATS: programFiles.map(({ size }) => `400 ${size}`).join("\n"),
+    COMPACT_FLAGS: [...ISOLATION_FLAGS, "--allow-env", "--allow-read", "--allow-write"].join(" "),
     FLAGS: [...ISOLATION_FLAGS, ...parts.flags].join(" "),
   });
 

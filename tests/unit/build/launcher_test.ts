@@ -8,7 +8,7 @@ const NOBODY = 65534;
 
 /** Stands for the Deno runtime: says how it is called, and what it is given. */
 const RUNTIME = `#!/bin/sh
-case $* in *warm.js) echo warm >>"$DENO_DIR.log"; exit 0 ;; esac
+case $* in *warm.js) echo warm >>"$DENO_DIR.log"; exit 0 ;; *compact.js) exit 1 ;; esac
 echo "runtime $0"
 for argument in "$@"; do echo "argument $argument"; done
 env | grep -E '^(HOME|PATH|VIRTX_|DENO_|OWN)' | sort
