@@ -280,6 +280,8 @@ export class LocalDomains {
     const measured = sameFigures(figures, domain.stats)
       ? domain
       : Object.freeze({ ...domain, stats: Object.freeze(figures) });
+    // Otherwise each sample would leave an old entry of each VM behind, which V8 collects only rarely.
+    if (!active && measured === domain && before === undefined && entry.disks === undefined) return;
     this.#entries.set(stats.uuid, {
       ...entry,
       domain: measured,

@@ -14,6 +14,7 @@ const LOOKS: ReadonlySet<FileCall> = new Set([
   "read",
   "names",
   "directories",
+  "realPath",
   "identity",
   "mountedFile",
   "fileSystem",
@@ -25,8 +26,8 @@ const LOOKS: ReadonlySet<FileCall> = new Set([
 const PLACES = 2;
 /** If a look takes longer, the storage may hang. Then the others are left to the Worker. */
 const SLOW_MS = 500;
-/** A Worker ends when nobody has needed it for this long. */
-const IDLE_MS = 60_000;
+/** A Worker ends when nobody has needed it for this long. Starting one takes a tenth of a second. */
+const IDLE_MS = 20_000;
 
 /** The Worker of one file system. */
 interface Helper {
