@@ -32,17 +32,27 @@ export function hostWish(description: string) {
     .openapi({ pattern: `^$|${UUID_ANY_CASE}`, description });
 }
 
+/** By their limits. Each takes several kilobytes, and most fields have the same limits. */
+const INTEGERS = new Map<string, z.ZodInt>();
+
+function integers(minimum: number, maximum?: number): z.ZodInt {
+  return INTEGERS.getOrInsertComputed(`${minimum} ${maximum}`, () => {
+    const from = z.int().min(minimum);
+    return maximum === undefined ? from : from.max(maximum);
+  });
+}
+
 export function int16(description: string, maximum: number = INT16_MAX, minimum = 0) {
-  return z.int().min(minimum).max(maximum).openapi({ format: "int16", description });
+  return integers(minimum, maximum).openapi({ format: "int16", description });
 }
 
 export function int32(description: string, maximum: number = INT32_MAX, minimum = 0) {
-  return z.int().min(minimum).max(maximum).openapi({ format: "int32", description });
+  return integers(minimum, maximum).openapi({ format: "int32", description });
 }
 
 /** int64 of protocol.md §1. JavaScript is exact up to 2^53. */
 export function int64(description: string) {
-  return z.int().min(0).openapi({ format: "int64", description });
+  return integers(0).openapi({ format: "int64", description });
 }
 
 export function timestamp(description: string) {
