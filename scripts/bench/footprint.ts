@@ -2,7 +2,7 @@
 import { ApiClient } from "../../lib/http/client.ts";
 import { delay } from "../../lib/std/delay.ts";
 import { TestLab } from "../../tests/lab/support/test_lab.ts";
-import { residentMiB } from "../../tests/support/resident_memory.ts";
+import { type MemoryKind, residentMiB } from "../../tests/support/resident_memory.ts";
 import { installVirtxd } from "../lab/bare_host.ts";
 import type { LabHost } from "../lab/host.ts";
 import { HostProcess } from "../lab/host_process.ts";
@@ -18,7 +18,8 @@ const SOCKET = "/run/virtxd/virtxd.sock";
 const FEW = 10;
 const MANY = 1_000;
 const MINUTE_MS = 60_000;
-/** The daemon returns the memory of its start within a minute. */
+const SAMPLE_MS = 2_000;
+/** The daemon has done most of the work of its start by then. */
 const AT_REST_MS = MINUTE_MS + 5_000;
 /** The unit of CPU times in proc_pid_stat(5). */
 const TICKS_PER_SECOND = 100;
@@ -43,11 +44,15 @@ const bench: Bench = async ({ skip }) => {
   {
     await define(host, FEW);
     await using daemon = await startAndRest(host, FEW);
-    rows.push(await memory(daemon, floor, "10 domains", 50), await idleCpu(daemon, floor, "10 domains"));
+    const [memoryRows, cpuRow] = await Promise.all([
+      memory(daemon, floor, "10 domains", 50),
+      idleCpu(daemon, floor, "10 domains"),
+    ]);
+    rows.push(...memoryRows, cpuRow);
   }
   await define(host, MANY - FEW);
   await using daemon = await startAndRest(host, MANY);
-  return [...rows, await memory(daemon, floor, "1,000 domains", 65), await lists(host, "1,000 domains")];
+  return [...rows, ...await memory(daemon, floor, "1,000 domains", 65), await lists(host, "1,000 domains")];
 };
 export default bench;
 
@@ -76,19 +81,35 @@ async function startAndRest(host: LabHost, domains: number): Promise<HostProcess
   return daemon;
 }
 
+/**
+ * The median memory of the next minute: all that is resident, and the part of it that the kernel cannot drop
+ * and read again from a file. A single moment would depend on when the daemon last returned memory.
+ */
 async function memory(
   daemon: HostProcess,
   floor: HostProcess,
   what: string,
   most: number,
-): Promise<BenchRow> {
-  const [value, comparedValue] = [await residentMiB(daemon.pid), await residentMiB(floor.pid)];
-  return {
-    ...atMost(`resident memory at rest, unix socket only, ${what}`, value, "MiB", most),
-    comparedTo: "the bare runtime",
-    comparedValue,
-    ratio: value / comparedValue,
+): Promise<BenchRow[]> {
+  const both = async (kind: MemoryKind) => {
+    const [value, comparedValue] = await Promise.all([medianMiB(daemon, kind), medianMiB(floor, kind)]);
+    return { value, comparedTo: "the bare runtime", comparedValue, ratio: value / comparedValue };
   };
+  const [resident, anonymous] = await Promise.all([both("VmRSS"), both("RssAnon")]);
+  const name = `resident memory at rest, unix socket only, ${what}`;
+  return [
+    { ...atMost(name, resident.value, "MiB", most), ...resident },
+    { name: `anonymous part of it, ${what}`, unit: "MiB", ...anonymous },
+  ];
+}
+
+async function medianMiB({ pid }: HostProcess, kind: MemoryKind): Promise<number> {
+  const samples: number[] = [];
+  for (let waited = 0; waited < MINUTE_MS; waited += SAMPLE_MS) {
+    samples.push(await residentMiB(pid, kind));
+    await delay(SAMPLE_MS);
+  }
+  return percentile(samples, 0.5);
 }
 
 async function idleCpu(daemon: HostProcess, floor: HostProcess, what: string): Promise<BenchRow> {
