@@ -105,11 +105,19 @@ interface Distribution {
   sum: number;
 }
 
+/** The distributions whose first labels are the same, by their next label. */
+interface Branch {
+  readonly next: Map<string, Branch>;
+  distribution: Distribution | undefined;
+}
+
 /** Counts values by size, separately for each combination of labels. */
 export class Histogram {
   readonly #names: readonly string[];
   readonly #bounds: readonly number[];
-  readonly #series = new Map<string, Distribution>();
+  readonly #series: Distribution[] = [];
+  /** Finds a distribution label by label. A key of all labels would have to be built and hashed each time. */
+  readonly #root: Branch = { next: new Map(), distribution: undefined };
 
   constructor(labels: readonly string[], bounds: readonly number[]) {
     this.#names = labels;
@@ -118,9 +126,13 @@ export class Histogram {
 
   /** Counts a value. It is called for each request, so it must be fast. @param labels in their order */
   observe(value: number, labels: readonly string[]): void {
-    let key = "";
-    for (const label of labels) key += `${label}\n`;
-    const series = this.#series.get(key) ?? this.#begin(key, labels);
+    let branch = this.#root;
+    for (const label of labels) {
+      let next = branch.next.get(label);
+      if (next === undefined) branch.next.set(label, next = { next: new Map(), distribution: undefined });
+      branch = next;
+    }
+    const series = branch.distribution ??= this.#begin(labels);
     let bucket = 0;
     while (value > (this.#bounds[bucket] ?? Infinity)) bucket++;
     series.counts[bucket] = (series.counts[bucket] ?? 0) + 1;
@@ -129,7 +141,7 @@ export class Histogram {
 
   /** A bucket includes the smaller ones. */
   *samples(): Generator<Sample> {
-    for (const { labels, counts, sum } of this.#series.values()) {
+    for (const { labels, counts, sum } of this.#series) {
       let count = 0;
       for (const [at, bound] of this.#bounds.entries()) {
         count += counts[at] ?? 0;
@@ -140,10 +152,10 @@ export class Histogram {
     }
   }
 
-  #begin(key: string, values: readonly string[]): Distribution {
+  #begin(values: readonly string[]): Distribution {
     const labels = Object.fromEntries(this.#names.map((name, at) => [name, values[at] ?? ""]));
     const series = { labels, counts: this.#bounds.map(() => 0), sum: 0 };
-    this.#series.set(key, series);
+    this.#series.push(series);
     return series;
   }
 }

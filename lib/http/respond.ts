@@ -57,15 +57,13 @@ export function respondEmpty(status: number): Response {
   return guarded(new Response(null, { status }));
 }
 
-const JSON_ONLY: ResponseInit = { headers: { "content-type": JSON_TYPE } };
-
 /**
  * A JSON answer for very frequent requests. Deno.serve has a faster path for answers whose only header is the
  * type, which saves a quarter of the request. The body must not contain text of users, which a browser might
  * take for HTML.
  */
 export function respondBriefly(value: unknown): Response {
-  return new Response(JSON.stringify(value), JSON_ONLY);
+  return Response.json(value);
 }
 
 /** Converts text for a header: ASCII, and not too long. */

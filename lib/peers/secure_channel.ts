@@ -1,8 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { X509Certificate } from "node:crypto";
 import type { ClientRequest } from "node:http";
-import { Agent, request as prepareRequest } from "node:https";
-import type { Duplex } from "node:stream";
+import type { Agent } from "node:https";
 import type { TLSSocket } from "node:tls";
 import type { Peer } from "../cluster/members/ports.ts";
 import { sendRequest } from "../http/node_messages.ts";
@@ -12,6 +11,7 @@ import type { CurrentCredentials } from "../pki/current_credentials.ts";
 import { type HostCertificate, readHostCertificate } from "../pki/host_certificate.ts";
 import { connectTls, peerCertificate } from "../pki/peer_certificate.ts";
 import { tlsOptions } from "../pki/tls_options.ts";
+import { nodeHttps } from "../std/node_network.ts";
 
 /** How many idle connections to each host are kept, and for how long. */
 const IDLE_CONNECTIONS = 8;
@@ -86,9 +86,9 @@ export class SecureChannel implements Disposable {
   async #send(peer: SecuredPeer, outgoing: Outgoing, signal: AbortSignal): Promise<Response> {
     if (outgoing.method !== "GET") return await this.#sendAlone(peer, outgoing, signal);
     const pool = this.#poolFor(peer);
-    const request = prepareRequest(outgoing.url, {
+    const request = nodeHttps().request(outgoing.url, {
       headers: Object.fromEntries(outgoing.headers),
-      agent: pool,
+      agent: pool.agent,
     });
     try {
       return await sendRequest(request, outgoing.body, signal);
@@ -103,7 +103,7 @@ export class SecureChannel implements Disposable {
     { method, url, headers, body }: Outgoing,
     signal: AbortSignal,
   ): Promise<Response> {
-    const request = prepareRequest(url, {
+    const request = nodeHttps().request(url, {
       method,
       headers: Object.fromEntries(headers),
       createConnection: () => this.open(peer),
@@ -151,14 +151,22 @@ export class SecureChannel implements Disposable {
   }
 }
 
-/** Connections to one host that are used again. */
-class ReadPool extends Agent {
-  readonly #open: () => TLSSocket;
+/** Connections to one host that are used again. It is no subclass of Agent, which is loaded on demand. */
+class ReadPool {
+  readonly agent: Agent;
   readonly #reused = new WeakSet<ClientRequest>();
 
   constructor(open: () => TLSSocket) {
-    super({ keepAlive: true, maxFreeSockets: IDLE_CONNECTIONS, timeout: IDLE_MS });
-    this.#open = open;
+    const { Agent } = nodeHttps();
+    this.agent = new Agent({ keepAlive: true, maxFreeSockets: IDLE_CONNECTIONS, timeout: IDLE_MS });
+    this.agent.createConnection = open;
+    this.agent.reuseSocket = (socket, request) => {
+      Agent.prototype.reuseSocket.call(this.agent, socket, request);
+      // The runtime repeats requests with this mark on a new connection if theirs breaks, also those that the
+      // caller has given up (denoland/deno#36786).
+      request.reusedSocket = false;
+      this.#reused.add(request);
+    };
   }
 
   /** Whether the request was sent on a connection that had served another. */
@@ -168,21 +176,14 @@ class ReadPool extends Agent {
 
   /** Closes idle connections now, and the others after their requests. */
   retire(): void {
-    this.maxFreeSockets = 0;
-    for (const idle of Object.values(this.freeSockets)) for (const socket of idle ?? []) socket.destroy();
+    this.agent.maxFreeSockets = 0;
+    for (const idle of Object.values(this.agent.freeSockets)) {
+      for (const socket of idle ?? []) socket.destroy();
+    }
   }
 
-  override createConnection(): TLSSocket {
-    return this.#open();
-  }
-
-  /**
-   * The runtime repeats requests with this mark on a new connection if theirs breaks, also those that the
-   * caller has given up (denoland/deno#36786).
-   */
-  override reuseSocket(socket: Duplex, request: ClientRequest): void {
-    super.reuseSocket(socket, request);
-    request.reusedSocket = false;
-    this.#reused.add(request);
+  /** Closes all connections now. */
+  destroy(): void {
+    this.agent.destroy();
   }
 }

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { X509Certificate } from "node:crypto";
-import { connect, type ConnectionOptions, TLSSocket } from "node:tls";
+import type { ConnectionOptions, TLSSocket } from "node:tls";
+import { nodeTls } from "../std/node_network.ts";
 
 /** Tags of DER (X.690). */
 const SEQUENCE = 0x30, BIT_STRING = 0x03;
@@ -16,7 +17,7 @@ const VERSION_3 = "a003020102";
  */
 export function peerCertificate(socket: TLSSocket): X509Certificate | undefined {
   try {
-    const { raw } = TLSSocket.prototype.getPeerCertificate.call(socket, false);
+    const { raw } = nodeTls().TLSSocket.prototype.getPeerCertificate.call(socket, false);
     return hasProperEnvelope(raw) ? new X509Certificate(raw) : undefined;
   } catch {
     return undefined;
@@ -29,7 +30,7 @@ export function peerCertificate(socket: TLSSocket): X509Certificate | undefined 
  * and passes on what the server sends.
  */
 export function connectTls(options: ConnectionOptions): TLSSocket {
-  const socket = connect(options);
+  const socket = nodeTls().connect(options);
   return Object.assign(socket, { getPeerCertificate: () => peerCertificate(socket)?.toLegacyObject() ?? {} });
 }
 

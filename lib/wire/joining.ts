@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { isIP } from "node:net";
 import { parseAddress, unbracketed } from "../std/address.ts";
 import { text, timestamp, Uuid } from "./fields.ts";
 import * as z from "./zod.ts";
+import { isIP } from "../std/node_network.ts";
 
 /** What a new host and the host with the cluster's authority send each other. */
 

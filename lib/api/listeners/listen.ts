@@ -19,8 +19,7 @@ import type { Connection, RequestsOfConnection } from "../pipeline/exchange.ts";
 import { HEADERS } from "../../http/headers.ts";
 import { problemResponse } from "../../http/problem.ts";
 import { isStreamed, largeBodyOf } from "../../http/respond.ts";
-import { type HostAddress, type HostRequest, HostServer } from "./host_server.ts";
-import { openStrictServer } from "./strict_server.ts";
+import type { HostAddress, HostRequest } from "./host_server.ts";
 import {
   type ListenerPlan,
   type OpenListener,
@@ -28,6 +27,7 @@ import {
   SupervisedListener,
 } from "./supervised_listener.ts";
 import { bindingPath, openUnixListener, type UnixAddress } from "./unix_listener.ts";
+import { UrlCheck } from "./url_check.ts";
 
 /** An address to listen at without encryption. */
 export type PlainAddress = SocketAddress | UnixAddress;
@@ -67,6 +67,7 @@ export class Listeners implements AsyncDisposable {
   readonly #answers: AnswerBudget;
   readonly #o: ListenOptions;
   readonly #held = new DisposableStack();
+  readonly #urls = new UrlCheck();
 
   private constructor(api: Api, options: ListenOptions) {
     this.#api = api;
@@ -213,11 +214,13 @@ export class Listeners implements AsyncDisposable {
   #hostPlan(address: HostAddress): ListenerPlan {
     return this.#nodePlan(
       address,
-      (port, asked) =>
-        HostServer.open(
+      async (port, asked) => {
+        const { HostServer } = await import("./host_server.ts");
+        return await HostServer.open(
           { ...address, port },
           (request, info) => this.#serve(request, new HostConnection(info, asked(info.from)), info),
-        ),
+        );
+      },
     );
   }
 
@@ -226,8 +229,9 @@ export class Listeners implements AsyncDisposable {
     const loopback = LOOPBACK.test(hostname);
     return this.#nodePlan(
       { hostname, port: wanted },
-      (port, asked) =>
-        openStrictServer({ hostname, port }, tls, clientAuthorities, (request, info) => {
+      async (port, asked) => {
+        const { openStrictServer } = await import("./strict_server.ts");
+        return await openStrictServer({ hostname, port }, tls, clientAuthorities, (request, info) => {
           const { from, accept, client: { certificate } } = info;
           const connection = new TcpConnection(
             loopback,
@@ -238,12 +242,14 @@ export class Listeners implements AsyncDisposable {
             certificate,
           );
           return this.#serve(request, connection, info);
-        }),
+        });
+      },
     );
   }
 
   /**
-   * Plans a listener of node:https, which gets new certificates while it is open.
+   * Plans a listener of node:https, which gets new certificates while it is open. Its code is loaded only
+   * then.
    * @param open opens the server at a port. For each request, it tells from where that came
    */
   #nodePlan(
@@ -303,7 +309,8 @@ export class Listeners implements AsyncDisposable {
     connection: Connection & { readonly held: RequestsOfConnection },
     info: { readonly completed: Promise<void> }, // made on demand
   ): Response | Promise<Response> {
-    if (!URL.canParse(request.url)) return refuseHost(); // RFC 9112 §3.2; all else relies on a valid URL
+    // RFC 9112 §3.2. All else relies on a valid URL.
+    if (!this.#urls.isValid(request.url)) return refuseHost();
     const response = this.#api.fetch(request, connection);
     if (response instanceof Promise) {
       connection.held.busyUntil(info.completed);

@@ -13,6 +13,7 @@ const UNFORGEABLE = /^(localhost|[\w-]+\.localhost|[0-9.]+|\[[0-9a-f:.]+\])(:\d+
  * WebSocket.
  */
 export function isSafe({ method, headers }: Request): boolean {
+  // Unlike get, has copies all headers from Deno.serve. Only then can they still be read after an upgrade.
   return method === "HEAD" || method === "OPTIONS" || (method === "GET" && !headers.has("upgrade"));
 }
 

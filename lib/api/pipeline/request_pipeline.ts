@@ -20,6 +20,9 @@ const SANE_ID = /^[A-Za-z0-9._-]{1,64}$/;
 /** The buckets of response times, in seconds: from an answer out of memory to a long change. */
 const DURATIONS_S = [0.005, 0.025, 0.1, 0.5, 2.5, 10, 60];
 
+/** The label of each class of status, by its first digit. */
+const STATUS_CLASSES = ["0xx", "1xx", "2xx", "3xx", "4xx", "5xx"];
+
 /** For requests that come from no listener, as in tests. */
 const UNKNOWN_CONNECTION: Connection = { loopback: false, principal: LOCAL_USER, client: () => undefined };
 
@@ -137,7 +140,7 @@ export class RequestPipeline {
     const { log, level, clock } = this.#o;
     const { readsOnly, startedMs, principal, forwardedTo } = exchange;
     const isOwnData = readsOnly && forwardedTo === undefined;
-    if (isOwnData && principal !== undefined) setStaleness(response.headers, this.#o, clock, principal);
+    if (isOwnData && principal !== undefined) setStaleness(response, this.#o, clock, principal);
     if (hostHeader(exchange, HEADERS.arriveBy) !== null) {
       response.headers.set(HEADERS.moment, moment());
       response.headers.set(HEADERS.time, String(clock()));
@@ -151,7 +154,7 @@ export class RequestPipeline {
     if (isLogged || exchange.isOwnId) response.headers.set(HEADERS.requestId, exchange.id);
     const ms = Math.max(0, clock() - startedMs); // the clock may have been set back
     if (isLogged) logRequest(log, exchange, response.status, ms);
-    const statusClass = `${Math.trunc(response.status / 100)}xx`;
+    const statusClass = STATUS_CLASSES[Math.trunc(response.status / 100)] ?? "";
     this.#durations.observe(ms / 1000, [exchange.operation ?? "none", statusClass]);
     this.#o.auditing?.end(exchange, response.status);
     return response;

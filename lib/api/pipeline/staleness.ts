@@ -17,20 +17,21 @@ export interface Staleness {
 
 /**
  * Says in the headers of an answer how old it is and what it may lack. An answer that is current gets none.
+ * Its headers are not even touched then, since the runtime makes them on demand.
  * @param principal who gets the answer
  */
 export function setStaleness(
-  headers: Headers,
+  response: Response,
   { stale, clusterStale, unsure }: Staleness,
   clock: Clock,
   principal: Principal,
 ): void {
   const since = stale();
-  if (since !== undefined) headers.set(HEADERS.stale, seconds(since, clock()));
+  if (since !== undefined) response.headers.set(HEADERS.stale, seconds(since, clock()));
   const clusterSince = clusterStale();
-  if (clusterSince !== undefined) headers.set(HEADERS.clusterStale, seconds(clusterSince, clock()));
+  if (clusterSince !== undefined) response.headers.set(HEADERS.clusterStale, seconds(clusterSince, clock()));
   const reason = unsure(principal);
-  if (reason !== undefined) headers.set(HEADERS.incomplete, headerText(reason));
+  if (reason !== undefined) response.headers.set(HEADERS.incomplete, headerText(reason));
 }
 
 function seconds(since: number, now: number): string {
