@@ -65,6 +65,8 @@ export interface VmDetails {
   /** For `io_error`: which disk has failed, or empty, and since when, UTC milliseconds, or 0. */
   readonly why: string;
   readonly since: number;
+  /** For `io_error`: what its host does when the storage is in order again, or empty if it does not tell. */
+  readonly next: string;
   /** UUID of its host. */
   readonly host: string;
   readonly stats: Vmstats;
@@ -88,6 +90,7 @@ export function readVm(body: unknown): Omit<VmDetails, "tag"> {
     reason: runinfo.textOr("reason", ""),
     why: runinfo.textOr("why", ""),
     since: runinfo.numberOr("since", 0),
+    next: runinfo.textOr("next", ""),
     host: runinfo.text("host"),
     stats: readStats(vm.object("stats")),
     ts: vm.number("ts"),

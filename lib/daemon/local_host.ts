@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { Inventory } from "../cluster/inventory/inventory.ts";
 import { HostMonitor } from "../host/monitor.ts";
+import { PauseTimes } from "../host/pause_times.ts";
 import { Hypervisor } from "../libvirt/hypervisor.ts";
 import { Libc } from "../posix/libc.ts";
 import { InstanceLock } from "./instance_lock.ts";
@@ -67,5 +68,6 @@ export async function openHost(held: AsyncDisposableStack, context: StartContext
       () => InstanceLock.take(directories.run, hostUuid),
     ),
   );
+  await monitor.rememberIoPauses(new PauseTimes(`${directories.run}/${hostUuid}.pauses`, log));
   return { hostUuid, libc, hypervisor, inventory, monitor };
 }

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { IdleDisks } from "../host/idle_disks.ts";
 import { systemTimers } from "../std/timers.ts";
+import { IoRecovery } from "../vm/guest/io_recovery.ts";
 import { DoubleDefinitions } from "../vm/ownership/double_definitions.ts";
 import { DoubleFiles } from "../vm/ownership/double_files.ts";
 import { SIGN_MS } from "../vm/ownership/lun_guests.ts";
@@ -35,6 +36,9 @@ export function startWatchers(
   held.use(keepMemoryLow(libc));
   held.use(new DoubleDefinitions({ inventory, monitor, health, hostName, timers, log }));
   held.use(new IdleDisks({ monitor, storage, log }));
+  held.use(
+    new IoRecovery({ monitor, storage, pools: parts.poolWatch, recover: vms.recoverGuest, timers, log }),
+  );
   held.use(new MissingDisks({ monitor, storage, health, hostName, log }));
   held.use(
     lookRegularly(() => vms.tellBases(), {

@@ -8,6 +8,7 @@ import { cpuElement, effectiveCpuModel } from "./build_cpu.ts";
 import { layOutDisks } from "./build_disks.ts";
 import type { DomainContext } from "./context.ts";
 import { element, printXml, type XmlElement } from "./element.ts";
+import { policyElement } from "./error_policy.ts";
 import { type Asked, metadataElement } from "./metadata.ts";
 
 /** The machine type that a firmware implies (protocol.md §1). aarch64 has only one. */
@@ -40,7 +41,7 @@ export function buildDomainXml(
     genidElement(def, context),
     element("title", {}, def.name),
     element("description", {}, def.name),
-    metadataElement(def.custom, askedOf(def, context), operations),
+    metadataElement(def.custom, askedOf(def, context), operations, policyElement(def.on_io_error)),
     element("memory", { unit: "MiB" }, def.memory.total),
     element("currentMemory", { unit: "MiB" }, def.memory.total),
     def.memory.hp ? memoryBackingElement(def) : undefined,

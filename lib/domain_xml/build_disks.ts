@@ -1,9 +1,11 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { DiskBus, DiskDevice } from "../model/enums.ts";
+import type { IoErrorPolicy } from "../model/io_error_policy.ts";
 import { DEVICES_ROOT, isBelow } from "../model/paths.ts";
 import { allDisks, type Disk, type Vmdef } from "../model/vm.ts";
 import { CONTROLLERS, diskAlias } from "./alias.ts";
 import { element, type XmlElement } from "./element.ts";
+import { errorAttributes } from "./error_policy.ts";
 
 /** The disks of a domain with the controllers and I/O threads that they need. */
 export interface DiskLayout {
@@ -50,7 +52,8 @@ export function layOutDisks(def: Vmdef, iothreadsSupported: boolean): DiskLayout
       controllers.push(scsiController(index, CONTROLLERS[disk.bus].model, onController));
       address = driveAddress(index, 0);
     }
-    disks.push(diskElement(disk, { position, boot, iothread, alias: diskAlias(disk, index), address }));
+    const place = { position, boot, iothread, alias: diskAlias(disk, index), address };
+    disks.push(diskElement(disk, place, def.on_io_error));
   }
   return { disks, controllers, iothreads };
 }
@@ -64,7 +67,7 @@ export interface DiskPlace {
   readonly address: XmlElement | undefined;
 }
 
-export function diskElement(disk: Disk, place: DiskPlace): XmlElement {
+export function diskElement(disk: Disk, place: DiskPlace, policy?: IoErrorPolicy): XmlElement {
   const block = isBelow(disk.path, DEVICES_ROOT);
   const lun = disk.device === DiskDevice.lun;
   const { type: bus } = CONTROLLERS[disk.bus];
@@ -75,6 +78,7 @@ export function diskElement(disk: Disk, place: DiskPlace): XmlElement {
       name: "qemu",
       type: disk.path.endsWith(".qcow2") && !block ? "qcow2" : "raw",
       cache: lun ? "directsync" : "none",
+      ...errorAttributes(DEVICE_NAMES[disk.device], policy),
       iothread: place.iothread,
     }),
     disk.path === "" ? undefined : sourceElement(disk),

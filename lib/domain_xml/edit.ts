@@ -10,6 +10,7 @@ import { editDisks, isNoDisk, keepDiskOrder } from "./edit_disks.ts";
 import { editNets } from "./edit_nets.ts";
 import { type Edit, refusal } from "./editing.ts";
 import { child, element, namespaceOf } from "./element.ts";
+import { editErrorPolicy } from "./error_policy.ts";
 import { ASKED_NAMESPACE, metadataElement, VM_NAMESPACE } from "./metadata.ts";
 import { parseDomainXml } from "./parse.ts";
 
@@ -36,6 +37,7 @@ export function editDomainXml(xml: string, to: Vmdef, context: DomainContext): s
   editCells(edit);
   editPlacement(edit);
   editDisks(edit);
+  editErrorPolicy(edit);
   editNets(edit);
   editMetadata(edit);
   keepDiskOrder(edit, parseDomainXml(document.print()).def);

@@ -174,14 +174,15 @@ class Places {
 
   #element(disk: Disk, boot: number | undefined, position: number): XmlElement {
     const place = { position, boot, alias: this.alias(disk) };
+    const policy = this.#edit.to.on_io_error ?? this.#edit.from.on_io_error;
     if (disk.bus === DiskBus.virtioBlk) {
-      return diskElement(disk, { ...place, iothread: this.#iothread(), address: undefined });
+      return diskElement(disk, { ...place, iothread: this.#iothread(), address: undefined }, policy);
     }
     if (disk.bus === DiskBus.sata) {
-      return diskElement(disk, { ...place, iothread: undefined, address: this.#sataAddress() });
+      return diskElement(disk, { ...place, iothread: undefined, address: this.#sataAddress() }, policy);
     }
     const index = this.#addScsiController(disk);
-    return diskElement(disk, { ...place, iothread: undefined, address: driveAddress(index, 0) });
+    return diskElement(disk, { ...place, iothread: undefined, address: driveAddress(index, 0) }, policy);
   }
 
   /**

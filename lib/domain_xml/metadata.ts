@@ -43,12 +43,14 @@ export function metadataElement(
   custom: readonly CustomField[],
   asked: Asked,
   operations: readonly Operation[],
+  policy?: XmlElement,
 ): XmlElement {
   return element(
     "metadata",
     {},
     customElement(custom),
     askedElement(asked),
+    policy,
     operations.map((op) => operationElement(op, { xmlns: namespaceOfOperation(op) })),
   );
 }

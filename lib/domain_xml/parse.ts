@@ -5,6 +5,7 @@ import type { Operation } from "../model/operation.ts";
 import { type Cpudef, vcpus, type Vmdef } from "../model/vm.ts";
 import { CPU_MODES, FALLBACK_CPU_MODE } from "./build_cpu.ts";
 import { attribute, child, children, descend, integer, trimmedText, type XmlElement } from "./element.ts";
+import { readPolicy } from "./error_policy.ts";
 import { DEVICES_NAMESPACE, type KnownDevice, readMetadata } from "./metadata.ts";
 import { parseDisks, parseInterface } from "./parse_devices.ts";
 import { readXml } from "./read.ts";
@@ -32,6 +33,7 @@ export function parseDomainXml(xml: string): ParsedDomain {
   const devices = child(domain, "devices");
   const metadata = readMetadata(domain);
   const [osdisk, ...disks] = parseDisks(devices);
+  const policy = readPolicy(domain);
   const { uuid, name, vlanid, custom, vcpus } = summarise(domain, metadata);
   return {
     uuid,
@@ -49,6 +51,7 @@ export function parseDomainXml(xml: string): ParsedDomain {
       vlanid,
       firmware: parseFirmware(child(domain, "os")),
       genid: parseGenid(child(domain, "genid")) ?? attribute(metadata.asked, "genid") ?? "",
+      ...(policy && { on_io_error: policy }),
       custom,
     },
     operations: metadata.operations,

@@ -6,12 +6,16 @@ import type { DiskError } from "../libvirt/domain.ts";
 import { inBackground } from "../std/background.ts";
 import type { Clock } from "../std/clock.ts";
 import { listed } from "../std/listed.ts";
+import type { PauseTimes } from "./pause_times.ts";
 
 /** The condition's name in {@link Health}. */
 const CAUSE = "io errors";
 
 /** The reason that is shown until libvirt has reported which disk has failed. */
 const UNTOLD = "a disk is full, or cannot be read or written";
+
+/** A guest that is paused again within this time has not got over its error, so `since` stays. */
+const RELAPSE_MS = 30_000;
 
 /** A guest that QEMU has paused because of an I/O error. */
 export interface IoPause {
@@ -20,6 +24,8 @@ export interface IoPause {
   readonly why: string;
   /** When virtxd learned of it, UTC milliseconds. */
   readonly since: number;
+  /** The disks that have failed, by path. Undefined until libvirt has told them. */
+  readonly disks?: readonly DiskError[];
 }
 
 /** Dependencies of {@link IoErrors}. */
@@ -35,8 +41,13 @@ export interface IoErrorsOptions {
 export class IoErrors {
   readonly #o: IoErrorsOptions;
   readonly #paused = new Map<string, IoPause>();
+  /** The pauses that have just ended, with the time of that (performance.now). */
+  readonly #ended = new Map<string, { readonly since: number; readonly atMs: number }>();
+  readonly #watchers = new Set<(uuid: string) => void>();
+  #times: Pick<PauseTimes, "write"> | undefined;
   /** Resolves when all earlier changes are logged. This keeps the lines in order. */
   #logged: Promise<void> = Promise.resolve();
+  #stored: Promise<void> = Promise.resolve();
 
   constructor(options: IoErrorsOptions) {
     this.#o = options;
@@ -47,11 +58,30 @@ export class IoErrors {
     return this.#paused;
   }
 
+  /** Calls back when a guest is paused, until disposed. */
+  watch(paused: (uuid: string) => void): Disposable {
+    this.#watchers.add(paused);
+    return { [Symbol.dispose]: () => void this.#watchers.delete(paused) };
+  }
+
+  /** Learns from an earlier process since when the guests are paused, and tells the next one. */
+  async remember(times: Pick<PauseTimes, "read" | "write">): Promise<void> {
+    const earlier = await times.read();
+    for (const [uuid, pause] of this.#paused) {
+      this.#paused.set(uuid, { ...pause, since: earlier.get(uuid) ?? pause.since });
+    }
+    this.#times = times;
+    if (earlier.size + this.#paused.size > 0) this.#store();
+  }
+
   /** Updates the report with the state of a VM. */
   note(uuid: string, name: string, paused: boolean): void {
-    if (paused === this.#paused.has(uuid)) return;
-    if (paused) {
-      const pause = { name, why: UNTOLD, since: this.#o.clock() };
+    const known = this.#paused.get(uuid);
+    if (paused === (known !== undefined)) return;
+    const atMs = performance.now();
+    for (const [other, ended] of this.#ended) if (atMs - ended.atMs > RELAPSE_MS) this.#ended.delete(other);
+    if (known === undefined) {
+      const pause = { name, why: UNTOLD, since: this.#ended.get(uuid)?.since ?? this.#o.clock() };
       this.#paused.set(uuid, pause);
       const explained = this.#explain(uuid, pause);
       this.#log(async () => {
@@ -59,16 +89,25 @@ export class IoErrors {
         const message = "a guest is paused: a disk cannot be read or written, or is full";
         this.#o.log.error(message, { vm: uuid, name, why });
       });
+      for (const watcher of this.#watchers) watcher(uuid);
     } else {
       this.#paused.delete(uuid);
-      this.#log(() => {
-        this.#o.log.info("a guest that was paused by an I/O error runs again, or is gone", {
-          vm: uuid,
-          name,
-        });
-      });
+      this.#ended.set(uuid, { since: known.since, atMs });
+      this.#log(() => this.#o.log.info("a guest is no longer paused by an I/O error", { vm: uuid, name }));
     }
     this.#report();
+    this.#store();
+  }
+
+  /** To be called when a guest starts. A pause of this run is a new one. */
+  forget(uuid: string): void {
+    this.#ended.delete(uuid);
+  }
+
+  #store(): void {
+    const times = () => new Map(Array.from(this.#paused, ([uuid, { since }]) => [uuid, since]));
+    this.#stored = this.#stored.then(() => this.#times?.write(times()));
+    inBackground(this.#stored);
   }
 
   #log(write: () => void | Promise<void>): void {
@@ -85,7 +124,8 @@ export class IoErrors {
       const why = errors.map(({ disk, isFull }) =>
         isFull ? `no space is left for ${disk}` : `${disk} cannot be read or written`
       ).join("; ");
-      if (this.#paused.get(uuid) === pause) this.#paused.set(uuid, { ...pause, why });
+      const now = this.#paused.get(uuid);
+      if (now !== undefined) this.#paused.set(uuid, { ...now, why, disks: errors });
       return why;
     } catch (error) {
       logFailure(log, "debug", "cannot learn which disk has failed", error, { vm: uuid });
@@ -98,7 +138,7 @@ export class IoErrors {
     const all = Array.from(this.#paused.values(), ({ name }) => `"${name}"`);
     if (all.length === 0) return void health.clear(CAUSE);
     const which = `${all.length === 1 ? "VM" : "VMs"} ${listed(all)}`;
-    const reason = `${which} paused by an I/O error: see to the storage, then resume`;
+    const reason = `${which} paused by an I/O error: see to the storage`;
     health.report(CAUSE, { reason, blocking: false });
   }
 }

@@ -28,6 +28,7 @@ import { type LocalDomain, LocalDomains, type Moment } from "./local_domains.ts"
 import { type DomainTypeSetting, learnLocalHost, type LocalHost } from "./local_host.ts";
 import { IoErrors, type IoPause } from "./io_errors.ts";
 import { parseCpuTimes, parseMeminfo } from "./proc.ts";
+import type { PauseTimes } from "./pause_times.ts";
 import { isPausedByIoError, runstateAfter, runstateOf, tellsIoError } from "./runstate.ts";
 import type { DiskSizes } from "./vm_figures.ts";
 
@@ -174,6 +175,16 @@ export class HostMonitor implements AsyncDisposable {
   /** The guests that QEMU has paused because of an I/O error, by UUID. Does not ask libvirt. */
   get ioPauses(): ReadonlyMap<string, IoPause> {
     return this.#ioErrors.pauses;
+  }
+
+  /** See {@link IoErrors.watch}. */
+  onIoPause(paused: (uuid: string) => void): Disposable {
+    return this.#ioErrors.watch(paused);
+  }
+
+  /** See {@link IoErrors.remember}. Call it once this has started. */
+  async rememberIoPauses(times: PauseTimes): Promise<void> {
+    await this.#ioErrors.remember(times);
   }
 
   /** See {@link LocalDomains.guestDisks}. */
@@ -338,6 +349,7 @@ export class HostMonitor implements AsyncDisposable {
       this.#readSoon(event.uuid);
     }
     if (event.kind !== "lifecycle") return;
+    if (event.event === LifecycleEvent.started) this.#ioErrors.forget(event.uuid);
     const runstate = runstateAfter(event.event, event.detail);
     if (runstate !== undefined) {
       this.#noteIoError(event.uuid, tellsIoError(event.event, event.detail));

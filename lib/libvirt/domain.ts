@@ -20,7 +20,7 @@ import type { Libvirt } from "./ffi.ts";
 import { domainInfo } from "./info.ts";
 import { type DomainJob, readJob } from "./job.ts";
 import { borrowString, cString, optionalCString, OutPointer, readPointers, takeString } from "./memory.ts";
-import { TypedParameters } from "./typed_params.ts";
+import { PARAMETER_SIZE, TypedParameters } from "./typed_params.ts";
 import { encodeTypedParameters, type TypedParameter } from "./typed_params_encode.ts";
 
 const UUID_BYTES = 16;
@@ -45,6 +45,9 @@ export interface StateReason {
   readonly state: number;
   readonly reason: number;
 }
+
+/** The most figures of a disk that libvirt's remote protocol carries. */
+const BLOCK_STATS_MAX = 16;
 
 /** A disk that QEMU could not read or write. */
 export interface DiskError {
@@ -195,6 +198,16 @@ export class Domain implements Disposable {
         isFull: Number(code) === NO_SPACE,
       };
     });
+  }
+
+  /** virDomainBlockStatsFlags: how many reads, writes and flushes of a disk ("vda") have succeeded. */
+  async completedRequests(disk: string): Promise<number> {
+    const name = cString(disk);
+    const params = new Uint8Array(BLOCK_STATS_MAX * PARAMETER_SIZE), count = Int32Array.of(BLOCK_STATS_MAX);
+    await this.#int((domain) => this.#libvirt.virDomainBlockStatsFlags(domain, name, params, count, 0));
+    const stats = new TypedParameters();
+    stats.load(Deno.UnsafePointer.of(params), count[0] ?? 0);
+    return ["rd", "wr", "flush"].reduce((sum, kind) => sum + (stats.number(`${kind}_operations`) ?? 0), 0);
   }
 
   /** virDomainIsActive: whether there is a running, paused or crashed guest, not only a definition. */

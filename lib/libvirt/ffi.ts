@@ -262,6 +262,13 @@ const SYMBOLS = {
     result: "i32",
     nonblocking: true,
   },
+  // int virDomainBlockStatsFlags(virDomainPtr dom, const char *disk, virTypedParameterPtr params,
+  //     int *nparams, unsigned int flags);
+  virDomainBlockStatsFlags: {
+    parameters: ["pointer", "buffer", "buffer", "buffer", "u32"],
+    result: "i32",
+    nonblocking: true,
+  },
   // void virTypedParamsFree(virTypedParameterPtr params, int nparams);
   virTypedParamsFree: { parameters: ["pointer", "i32"], result: "void" },
 

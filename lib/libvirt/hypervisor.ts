@@ -297,6 +297,15 @@ export class Hypervisor implements AsyncDisposable {
     return this.#scheduler.change("ask for the I/O errors of", uuid, (domain) => domain.diskErrors());
   }
 
+  /** See {@link Domain.completedRequests}. */
+  completedRequests(uuid: string, disk: string): Promise<number> {
+    return this.#scheduler.change(
+      "count the disk requests of",
+      uuid,
+      (domain) => domain.completedRequests(disk),
+    );
+  }
+
   /** Sets whether the domain starts with its host. */
   setAutostart(uuid: string, on: boolean): Promise<void> {
     return this.#scheduler.change("set the autostart of", uuid, (domain) => domain.setAutostart(on));

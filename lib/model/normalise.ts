@@ -33,6 +33,7 @@ export function normaliseVmdef(loose: Loose<Vmdef>): Vmdef {
     vlanid: loose?.vlanid ?? 0,
     firmware: loose?.firmware ?? 0,
     genid: (loose?.genid ?? "").toLowerCase(),
+    ...(loose?.on_io_error && { on_io_error: loose.on_io_error }),
     custom: loose?.custom?.map(normaliseField) ?? [],
   };
 }

@@ -12,6 +12,7 @@ import {
   type Runstate,
 } from "./enums.ts";
 import type { FieldIssue } from "./error.ts";
+import type { IoErrorPolicy } from "./io_error_policy.ts";
 import type { Operation } from "./operation.ts";
 import type { WipeMode } from "./wipe.ts";
 
@@ -73,6 +74,11 @@ export interface Vmdef {
   readonly firmware: Firmware;
   /** Empty for none, "auto" if libvirt generates it, otherwise a UUID. */
   readonly genid: string;
+  /**
+   * Missing unless somebody has chosen one, because earlier versions refuse a request that has it. An update
+   * without it keeps the one that the VM has, because earlier clients leave it out.
+   */
+  readonly on_io_error?: IoErrorPolicy | undefined;
   readonly custom: readonly CustomField[];
 }
 
@@ -86,6 +92,8 @@ export interface Vmruninfo {
   /** For `io_error`: what has failed, in words, and when virtxd learned of it, UTC milliseconds. */
   readonly why?: string | undefined;
   readonly since?: number | undefined;
+  /** For `io_error`: what virtxd does when the storage is in order again. */
+  readonly next?: "resume" | "leave" | "kill" | undefined;
 }
 
 /**

@@ -10,7 +10,7 @@ import { Mutex } from "../std/mutex.ts";
 import type { ClusterSecrets } from "./cluster_secrets.ts";
 
 /** Begins the usage of each secret that virtxd gives to libvirt. Others are left alone. */
-const USAGE_PREFIX = "virtx-chap-";
+const USAGE_PREFIX = "virtxd-chap-";
 
 /** The usage of libvirt's secret for a portal and a target. It is the same on all hosts. */
 export function chapUsage(peer: ChapPeer): string {

@@ -342,6 +342,9 @@ export class VmService implements VmUseCases, MigrationTargetUseCases, AsyncDisp
     await this.#work.exclusively(uuid, verb, () => this.#settlement.settle(uuid, verb));
   }
 
+  /** See {@link Guests.recover}. */
+  readonly recoverGuest: Guests["recover"] = (...args) => this.#guests.recover(...args);
+
   /** See {@link Creations.redefine}. */
   readonly redefine: Creations["redefine"] = (...args) => this.#creations.redefine(...args);
 

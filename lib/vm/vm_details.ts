@@ -10,6 +10,7 @@ import { VirtxError } from "../model/error.ts";
 import { allDisks, type Disk, type Vm, type Vmdef } from "../model/vm.ts";
 import { settlesWithin } from "../std/timeout.ts";
 import type { Storage } from "../storage/storage.ts";
+import { ruleFor } from "./guest/io_pause_rule.ts";
 import type { LocalVms } from "./local/local_vms.ts";
 import type { RegisteredVms } from "./ownership/registered_vms.ts";
 
@@ -39,7 +40,8 @@ export class VmDetails {
     const { monitor, vms, registeredVms } = this.#o;
     if (vms.isOnlyRegistered(uuid)) return await registeredVms.get(monitor.uuid, uuid, "not_defined");
     const domain = vms.find(uuid, "get");
-    const { def, operations } = shown(domain);
+    const parsed = shown(domain);
+    const { def, operations } = parsed;
     const flaw = domain.xml === undefined ? this.#whyUntold(uuid) : domain.flaw;
     const name = domain.xml === undefined ? undefined : libvirtName(domain.xml);
     const pause = monitor.ioPauses.get(uuid);
@@ -51,7 +53,8 @@ export class VmDetails {
       runinfo: {
         runstate: domain.runstate,
         host: monitor.uuid,
-        ...(pause && { reason: "io_error", why: pause.why, since: pause.since }),
+        ...(pause &&
+          { reason: "io_error", why: pause.why, since: pause.since, next: ruleFor(parsed, pause) }),
       },
       stats: { ...domain.stats, oplog: { items: operations } },
       ts: domain.ts,

@@ -25,6 +25,7 @@ import {
   VCPUS_MAX,
   VLAN_MAX,
 } from "../../model/limits.ts";
+import { IO_ERROR_POLICIES } from "../../model/io_error_policy.ts";
 import { normaliseVmdef } from "../../model/normalise.ts";
 import { RECORDED_OPERATIONS } from "../../model/operation.ts";
 import * as model from "../../model/vm.ts";
@@ -110,6 +111,12 @@ export const VmdefSchema = z.strictObject({
   vlanid: int16("VLAN id; 0: none", VLAN_MAX).optional(),
   firmware: enumeration("Firmware", "bios is machine type pc, uefi is q35", Firmware).optional(),
   genid: text('Generation id; empty: none; "auto": generated; else a UUID').toLowerCase().optional(),
+  on_io_error: z.enum(IO_ERROR_POLICIES).optional().openapi({
+    description:
+      "If a disk is full or fails, the guest is paused. When its storage is in order again: resume " +
+      "(the default), leave it paused, or kill it. With report, it gets the error instead. An update without " +
+      "this field keeps it",
+  }),
   custom: list(CustomField, CUSTOM_FIELDS_MAX, "Custom fields"),
 }).transform(normaliseVmdef).openapi("Vmdef", { description: "The definition of a VM" }) satisfies z.ZodType<
   model.Vmdef
@@ -126,6 +133,9 @@ export const VmruninfoSchema = z.object({
   }),
   why: text("Only with io_error: which disk is full, or cannot be read or written").optional(),
   since: timestamp("Only with io_error: when virtxd learned of it").optional(),
+  next: z.enum(["resume", "leave", "kill"]).optional().openapi({
+    description: "Only with io_error: what virtxd does when the storage is in order again",
+  }),
 }).openapi("Vmruninfo") satisfies z.ZodType<model.Vmruninfo>;
 
 /** Fields that tell how reliable the others are. The prototype does not have them. */

@@ -22,6 +22,7 @@ export function definitionFlags(input: Input): DefinitionFlags {
     net: input.strings("net"),
     vlan: input.string("vlan"),
     genid: input.string("genid"),
+    onIoError: input.string("on-io-error"),
     custom: input.strings("custom"),
     removeDisk: input.strings("remove-disk"),
     removeNet: input.strings("remove-net"),

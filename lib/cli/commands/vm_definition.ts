@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { WIPE_MODES } from "../../model/wipe.ts";
+import { IO_ERROR_POLICIES } from "../../model/io_error_policy.ts";
 import type { Command, Flag } from "../core/command.ts";
 import { SELECTOR_FLAG, VM, VMS, WAIT_FLAGS, YES_FLAG } from "./common.ts";
 
@@ -57,6 +58,12 @@ const DEFINITION_FLAGS: readonly Flag[] = [
   },
   { name: "vlan", value: "<id>", summary: "VLAN id, or none" },
   { name: "genid", value: "<id>", summary: "Generation id: auto, none, or a UUID" },
+  {
+    name: "on-io-error",
+    value: "<rule>",
+    choices: IO_ERROR_POLICIES,
+    summary: "Pause, and when the storage is back: resume (the default), leave, kill; or report to the guest",
+  },
   { name: "custom", value: "<name=value>", repeat: true, summary: "A custom field" },
 ];
 

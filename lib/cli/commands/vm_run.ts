@@ -99,6 +99,7 @@ export const VM_RUN_COMMANDS: readonly Command[] = [
   {
     path: ["vm", "pause"],
     summary: "Pause VMs; their memory is kept",
+    description: "A guest that an I/O error has paused is not resumed by itself after this.",
     arguments: [VMS],
     flags: BULK,
     examples: [{ command: "virtx vm pause web1", summary: "Pause web1" }],

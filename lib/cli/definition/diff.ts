@@ -24,10 +24,21 @@ export interface Difference {
 export function diffDefinitions(before: Vmdef, after: Vmdef): readonly Difference[] {
   return [
     ...changed("", overall(before), overall(after)),
+    ...diffPolicy(before, after),
     ...diffLists("disk", allDisks(before), allDisks(after), DISKS),
     ...diffLists("interface", before.nets, after.nets, NETS),
     ...diffLists("custom", before.custom, after.custom, CUSTOM),
   ];
+}
+
+/** An update that names no policy keeps it. */
+function diffPolicy(
+  { on_io_error: before }: Vmdef,
+  { on_io_error: after = before }: Vmdef,
+): readonly Difference[] {
+  return before === after
+    ? []
+    : [{ field: "on I/O error", before: before ?? "not chosen", after: after ?? "" }];
 }
 
 /** Properties and their values as texts, none of them empty. */

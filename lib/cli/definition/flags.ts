@@ -16,6 +16,7 @@ import {
 } from "./disks.ts";
 import { Field } from "./field.ts";
 import { diskPairs, numeric, pairs } from "./flag_values.ts";
+import { readIoErrorPolicy } from "./io_error_policy.ts";
 import { Names } from "./names.ts";
 import { readNet } from "./nets.ts";
 import { namedIssues } from "./read.ts";
@@ -38,6 +39,7 @@ export interface DefinitionFlags {
   readonly vlan?: string | undefined;
   /** `auto`, `none` or a UUID. */
   readonly genid?: string | undefined;
+  readonly onIoError?: string | undefined;
   /** `owner=web team`. */
   readonly custom?: readonly string[] | undefined;
   /** Paths of disks to remove. */
@@ -95,6 +97,7 @@ class FlagReader {
 
   read(): Vmdef {
     const { name = this.#base?.name ?? this.#missing("--name") ?? "" } = this.#flags;
+    const policy = this.#flags.onIoError ?? this.#base?.on_io_error;
     return {
       name,
       cpudef: this.#cpus(),
@@ -105,6 +108,7 @@ class FlagReader {
       vlanid: this.#vlan(),
       firmware: this.#firmware(),
       genid: this.#genid(),
+      ...readIoErrorPolicy(policy === undefined ? undefined : this.#field("--on-io-error", policy)),
       custom: this.#custom(),
     };
   }

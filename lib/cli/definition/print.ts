@@ -54,6 +54,7 @@ export function definitionTree(def: Vmdef): Record<string, unknown> {
     ...(vlanid !== 0 && { vlan: vlanid }),
     ...(numa.placement && { numa: { placement: true } }),
     ...(genid !== "" && { genid }),
+    ...(def.on_io_error && { on_io_error: def.on_io_error }),
     ...(custom.length > 0 && { custom: customTree(custom) }),
   };
 }

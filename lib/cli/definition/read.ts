@@ -10,6 +10,7 @@ import { DEFAULT_CPUS, readCpus } from "./cpus.ts";
 import { readCustom } from "./custom.ts";
 import { completeDisk, completeDisks, osDiskFirst, readDisk } from "./disks.ts";
 import { Field, type Table } from "./field.ts";
+import { readIoErrorPolicy } from "./io_error_policy.ts";
 import { Names } from "./names.ts";
 import { readNet } from "./nets.ts";
 
@@ -25,6 +26,7 @@ const KEYS = {
   vlan: ["vlanid"],
   numa: [],
   genid: [],
+  on_io_error: [],
   custom: [],
 } as const;
 type Key = keyof typeof KEYS;
@@ -126,6 +128,7 @@ class Reader {
       vlanid: table.get("vlan")?.count() ?? 0,
       firmware: table.get("firmware")?.word(Firmware) ?? Firmware.bios,
       genid: table.get("genid")?.text()?.toLowerCase() ?? "",
+      ...readIoErrorPolicy(table.get("on_io_error")),
       custom: this.#custom(),
     };
   }

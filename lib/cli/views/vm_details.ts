@@ -13,6 +13,7 @@ import {
 } from "../../model/enums.ts";
 import { isKeptDisk, isKeptNet, kindOfNet } from "../../model/kept.ts";
 import type { Operation } from "../../model/operation.ts";
+import { IO_ERROR_POLICY_TEXTS } from "../../model/io_error_policy.ts";
 import { allDisks, type Cpudef, type Disk, type Net, vcpus } from "../../model/vm.ts";
 import { hyphenated } from "../../model/words.ts";
 import { definitionTree } from "../definition/print.ts";
@@ -30,6 +31,13 @@ const REASON_WORDS: ReadonlyMap<string, string> = new Map([
     ": libvirt on its host does not have it; virtx vm register defines it again from what is registered, below",
   ],
   ["host_away", ": its host is away; below is what it has registered"],
+]);
+
+/** What becomes of a guest that an I/O error has paused, by its rule. */
+const NEXT_WORDS: ReadonlyMap<string, string> = new Map([
+  ["resume", "it is resumed when its storage is in order; virtx vm pause prevents that"],
+  ["kill", "it is powered off when its storage is in order; virtx vm pause prevents that"],
+  ["leave", "it stays paused until virtx vm resume"],
 ]);
 
 /** The details of a VM, for people. */
@@ -51,6 +59,7 @@ export async function vmText(
           vm.reason !== "" ? "red" : runstateStyle(vm.runstate),
         ],
         ...vm.why === "" ? [] : [["Why", `${vm.why}, for ${age(vm.since, now)}`, "red"] as const],
+        ...vm.next === "" ? [] : [["Next", NEXT_WORDS.get(vm.next) ?? vm.next] as const],
         ...vm.flaw === "" ? [] : [["Definition", `only a part of it: ${vm.flaw}`, "red"] as const],
         ["Host", o.hostName(vm.host)],
         ["CPUs", cpuText(def.cpudef)],
@@ -58,6 +67,7 @@ export async function vmText(
         ["Firmware", enumName(Firmware, def.firmware)],
         ...def.vlanid === 0 ? [] : [["VLAN", String(def.vlanid)] as const],
         ...def.genid === "" ? [] : [["Generation id", def.genid] as const],
+        ...def.on_io_error ? [["On I/O error", IO_ERROR_POLICY_TEXTS[def.on_io_error]] as const] : [],
         ...def.numa.placement ? [["NUMA", "placed by numad"] as const] : [],
         ...def.custom.map(({ name, value }) => [name, value] as const),
       ],
@@ -105,6 +115,7 @@ export function vmRecord(
     reason: vm.reason || null,
     why: vm.why || null,
     since: instantOrNull(vm.since),
+    next: vm.next || null,
     host: hostName(vm.host),
     hostuuid: vm.host,
     def: definitionTree(vm.def),

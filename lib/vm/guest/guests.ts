@@ -2,13 +2,15 @@
 import { requireContainedFiles } from "./contained_files.ts";
 import { ImageLocks } from "./image_locks.ts";
 import type { PowerOffs } from "./power_off.ts";
+import { type PauseRule, ruleFor } from "./io_pause_rule.ts";
+import { resumeAfterIoError } from "./resumption.ts";
 import { Seed } from "./seed.ts";
 import type { Inventory } from "../../cluster/inventory/inventory.ts";
 import type { Logger } from "../../diagnostics/log.ts";
 import { isGuarded } from "../../domain_xml/leases.ts";
 import { libvirtName } from "../../domain_xml/libvirt_name.ts";
 import { showDomain } from "../../domain_xml/show.ts";
-import type { DefinedDomain } from "../../host/monitor.ts";
+import type { DefinedDomain, HostMonitor } from "../../host/monitor.ts";
 import { isPausedByIoError } from "../../host/runstate.ts";
 import type { Hypervisor } from "../../libvirt/hypervisor.ts";
 import { OFF } from "../../model/desired_state.ts";
@@ -18,8 +20,8 @@ import type { RecordedOperation } from "../../model/operation.ts";
 import { IMAGES_ROOT, isBelow, variablesPath } from "../../model/paths.ts";
 import { allDisks, type VmBootOptions, type VmShutdownOptions } from "../../model/vm.ts";
 import { onStorage } from "../../posix/storage_error.ts";
+import type { VmRecords } from "../../registry/ownership.ts";
 import type { Clock } from "../../std/clock.ts";
-import { delay } from "../../std/delay.ts";
 import type { Storage } from "../../storage/storage.ts";
 import type { Settlement } from "../changes/settlement.ts";
 import type { GuestLeases } from "../leases/guest_leases.ts";
@@ -39,12 +41,14 @@ import type { VmWork } from "../changes/work.ts";
 /** Dependencies of {@link Guests}. */
 export interface GuestsOptions {
   readonly hypervisor: Hypervisor;
+  readonly monitor: Pick<HostMonitor, "ioPauses">;
   readonly storage: Storage;
   readonly vms: LocalVms;
   readonly work: VmWork;
   readonly settlement: Settlement;
   readonly owners: DiskOwners;
   readonly holders: VmHolders;
+  readonly vmRecords: Pick<VmRecords, "read">;
   readonly knownDevices: KnownDevices;
   readonly lunGuests: Pick<LunGuests, "expect">;
   readonly lunHosts: Pick<LunHosts, "admit">;
@@ -57,9 +61,6 @@ export interface GuestsOptions {
   readonly clock: Clock;
   readonly log: Logger;
 }
-
-/** How often, and at which interval, to check that a guest stays resumed after an I/O error. */
-const RESUMED_LOOKS = 5, RESUMED_LOOK_MS = 200;
 
 /** Starts, stops, pauses and resumes the guests of this host. */
 export class Guests {
@@ -113,31 +114,56 @@ export class Guests {
   }
 
   async pause(uuid: string): Promise<void> {
-    await this.#operate("VmPause", uuid, "pause", [Runstate.running], () => this.#o.hypervisor.suspend(uuid));
+    const { hypervisor, monitor } = this.#o;
+    // A guest that an I/O error has paused can be paused as well. The record of that keeps it so.
+    const allowed = monitor.ioPauses.has(uuid) ? [Runstate.running, Runstate.paused] : [Runstate.running];
+    await this.#operate("VmPause", uuid, "pause", allowed, () => hypervisor.suspend(uuid));
   }
 
   async resume(uuid: string): Promise<void> {
-    const { hypervisor, holders } = this.#o;
+    await this.#operate("VmResume", uuid, "resume", [Runstate.paused], (domain) => this.#resume(domain));
+  }
+
+  /**
+   * Ends a pause that an I/O error has caused, by the VM's rule. Nobody has asked for that, so everything is
+   * checked again right before.
+   * @throws VirtxError conflict: the rule does not apply any more; see {@link resume} and {@link shutdown}
+   */
+  async recover(uuid: string, rule: Exclude<PauseRule, "leave">): Promise<void> {
+    const { hypervisor, monitor, vms, holders } = this.#o;
+    const refusal = (why: string) => new VirtxError("conflict", `Cannot ${vms.what(uuid, rule)}: ${why}`);
+    const check = async (domain: DefinedDomain) => {
+      // Its record is free if that host has deleted it since.
+      const record = await this.#o.vmRecords.read(uuid);
+      const isTaken = record !== undefined && record.value === undefined ||
+        await holders.elsewhere(uuid) !== undefined;
+      if (isTaken) throw refusal("another host has taken it over");
+      const { state, reason } = await hypervisor.state(uuid);
+      const pause = isPausedByIoError(state, reason) ? monitor.ioPauses.get(uuid) : undefined;
+      if (pause && ruleFor(showDomain(uuid, domain.xml), pause) === rule) return;
+      throw refusal("somebody has resumed or paused it meanwhile");
+    };
+    if (rule === "kill") {
+      await check(await vms.require(uuid, "kill", [Runstate.paused]));
+      return await this.#powerOff(uuid, false);
+    }
     await this.#operate("VmResume", uuid, "resume", [Runstate.paused], async (domain) => {
-      const before = await hypervisor.state(uuid);
-      // A paused guest holds no lease, so another host may have taken it over and run it meanwhile.
-      await (isGuarded(domain.xml)
-        ? holders.require(uuid, "resume")
-        : holders.requireOwnGuest(uuid, "resume"));
-      await this.#o.guestLeases.resume(domain, () => hypervisor.resume(uuid));
-      if (isPausedByIoError(before.state, before.reason)) await this.#requireStaysResumed(uuid);
+      await check(domain);
+      await this.#resume(domain);
     });
   }
 
-  /** If the disk is still full or broken, the guest's next write pauses it again. */
-  async #requireStaysResumed(uuid: string): Promise<void> {
-    for (let looks = RESUMED_LOOKS; looks > 0; looks--) {
-      await delay(RESUMED_LOOK_MS);
-      const { state, reason } = await this.#o.hypervisor.state(uuid);
-      if (!isPausedByIoError(state, reason)) continue;
-      const why = "it was paused again by an I/O error: is its storage full, or away?";
-      throw new VirtxError("conflict", `Cannot resume VM "${this.#o.vms.nameOf(uuid)}": ${why}`);
-    }
+  async #resume(domain: DefinedDomain): Promise<void> {
+    const { uuid, xml } = domain;
+    const { hypervisor, holders, vms } = this.#o;
+    const before = await hypervisor.state(uuid);
+    const resume = async () => {
+      // A paused guest holds no lease, so another host may have taken it over and run it meanwhile.
+      await (isGuarded(xml) ? holders.require(uuid, "resume") : holders.requireOwnGuest(uuid, "resume"));
+      await this.#o.guestLeases.resume(domain, () => hypervisor.resume(uuid));
+    };
+    if (!isPausedByIoError(before.state, before.reason)) return await resume();
+    await resumeAfterIoError(hypervisor, uuid, { resume, what: vms.what(uuid, "resume") });
   }
 
   /**

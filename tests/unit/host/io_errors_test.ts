@@ -18,7 +18,7 @@ function fixture(failed: (uuid: string) => Promise<readonly DiskError[]>) {
 Deno.test("guests that were paused by an I/O error are told of until they go on", async () => {
   const { errors, lines, reasons } = fixture(() => Promise.resolve([]));
   for (let times = 0; times < 2; times++) errors.note("1", "web", true);
-  assert.deepEqual(reasons(), ['VM "web" paused by an I/O error: see to the storage, then resume']);
+  assert.deepEqual(reasons(), ['VM "web" paused by an I/O error: see to the storage']);
   assert.deepEqual([...errors.pauses.keys()], ["1"]);
   for (let vm = 2; vm <= 7; vm++) errors.note(String(vm), `vm${vm}`, true);
   assert.match(reasons().join(), /^VMs "web", "vm2", "vm3", "vm4", "vm5" and 2 more paused by/);
@@ -60,6 +60,34 @@ Deno.test("what libvirt tells after a guest goes on is not shown of it", async (
   told.resolve([{ disk: "vda", isFull: true }]);
   await settled();
   assert.equal(errors.pauses.size, 0);
+});
+
+Deno.test("a pause keeps its beginning over a resume that does not help, and over a restart of virtxd", async () => {
+  let now = 1, stored: ReadonlyMap<string, number> = new Map([["gone", 0]]);
+  const times = {
+    read: () => Promise.resolve(stored),
+    write: (all: typeof stored) => Promise.resolve(void (stored = all)),
+  };
+  const open = () =>
+    new IoErrors({
+      health: new Health(),
+      failed: () => Promise.resolve([]),
+      clock: () => now++,
+      log: recordingLogger([]),
+    });
+  const first = open();
+  await first.remember(times);
+  for (const paused of [true, false, true]) first.note("1", "web", paused);
+  await settled();
+  assert.deepEqual([...stored], [["1", 1]]);
+  const second = open();
+  second.note("1", "web", true);
+  await second.remember(times);
+  assert.equal(second.pauses.get("1")?.since, 1);
+  second.note("1", "web", false);
+  second.forget("1");
+  second.note("1", "web", true);
+  assert.equal(second.pauses.get("1")?.since, now - 1);
 });
 
 /** Lets all promises settle that wait for nothing else. */

@@ -1,0 +1,50 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import { isPausedByIoError } from "../../host/runstate.ts";
+import type { Hypervisor } from "../../libvirt/hypervisor.ts";
+import { VirtxError } from "../../model/error.ts";
+import { delay } from "../../std/delay.ts";
+import { listed } from "../../std/listed.ts";
+
+const LOOK_MS = 200;
+/** How many looks a guest has to stay running, and how many its disks have to answer. */
+const STAYS_LOOKS = 5, ANSWER_LOOKS = 100;
+
+/**
+ * Resumes a guest that an I/O error has paused, and finds out whether that has helped. libvirt reports
+ * success as soon as QEMU has begun to repeat the requests that failed. On slow storage they can fail much
+ * later, and on one that hangs they never end. So each disk that failed has to complete a request.
+ *
+ * @param resume asks libvirt
+ * @param what for messages: `resume VM "web1"`
+ * @throws VirtxError conflict: it is paused again; timeout: a disk does not answer; the errors of `resume`
+ */
+export async function resumeAfterIoError(
+  hypervisor: Pick<Hypervisor, "state" | "diskErrors" | "completedRequests">,
+  uuid: string,
+  { resume, what, lookMs = LOOK_MS }: {
+    readonly resume: () => Promise<void>;
+    readonly what: string;
+    readonly lookMs?: number;
+  },
+): Promise<void> {
+  const silent = new Map<string, number>();
+  for (const { disk } of await hypervisor.diskErrors(uuid)) {
+    silent.set(disk, await hypervisor.completedRequests(uuid, disk));
+  }
+  await resume();
+  for (let looks = 1; looks <= ANSWER_LOOKS; looks++) {
+    await delay(lookMs);
+    for (const [disk, before] of silent) {
+      if (await hypervisor.completedRequests(uuid, disk) > before) silent.delete(disk);
+    }
+    const { state, reason } = await hypervisor.state(uuid);
+    if (isPausedByIoError(state, reason)) {
+      const why = "it was paused again by an I/O error: is its storage full, or away?";
+      throw new VirtxError("conflict", `Cannot ${what}: ${why}`);
+    }
+    if (silent.size === 0 && looks >= STAYS_LOOKS) return;
+  }
+  const why = `it is not paused any more, but its disk ${listed([...silent.keys()])} has not answered for ` +
+    `${ANSWER_LOOKS * lookMs / 1_000} s; it goes on when its storage does`;
+  throw new VirtxError("timeout", `Cannot ${what}: ${why}`);
+}
