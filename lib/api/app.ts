@@ -57,6 +57,7 @@ import { type AccessUseCases, addTokenOperations } from "./routes/tokens.ts";
 import { TokenLimits } from "./pipeline/token_limits.ts";
 import { Tracking } from "./pipeline/tracking.ts";
 import { discreet } from "./pipeline/unsure.ts";
+import { addLeaseOperations, type LeaseUseCases } from "./routes/leases.ts";
 import { addTrashOperations } from "./routes/trash.ts";
 import { VmHosts } from "./pipeline/vm_hosts.ts";
 import { addVmOperations } from "./routes/vms.ts";
@@ -71,6 +72,8 @@ const PROVISION_MS = 3_600_000;
 /** Dependencies of the API. */
 export interface ApiOptions extends ServiceOptions {
   readonly vms: VmUseCases;
+  /** Without it, no lease is shown or broken. */
+  readonly leases?: LeaseUseCases;
   /** Without it, deleted VMs cannot be restored. */
   readonly trash?: TrashUseCases;
   /** Without it, no VM of an inactive host can be shown, and no host be removed. */
@@ -209,6 +212,7 @@ export function createApp(o: ApiOptions): Api {
     addPoolCheckOperations(endpoints, { pools: o.pools, probe: o.poolProbe, inventory, hostUuid, forwarder });
   }
   addDeviceOperations(endpoints, { access: o.access, signer });
+  if (o.leases) addLeaseOperations(endpoints, { leases: o.leases, storage });
   if (trash) addTrashOperations(endpoints, { trash, storage });
   addServiceOperations(endpoints, { ...o, metrics });
   if (o.audit) addAuditOperations(endpoints, { trail: o.audit.trail, hostUuid });

@@ -57,6 +57,8 @@ export interface VmDetails {
   readonly def: Vmdef;
   /** Its name in libvirt if that differs, otherwise empty. */
   readonly libvirtName: string;
+  /** What keeps it from running twice: lease, records or lost. Empty if it is not known. */
+  readonly guard: string;
   /** Why `def` is only a part of the definition, or empty if it is complete. */
   readonly flaw: string;
   readonly runstate: Runstate;
@@ -85,6 +87,7 @@ export function readVm(body: unknown): Omit<VmDetails, "tag"> {
     // Not checked in detail: a server with definitions of another shape would refuse ours as well.
     def: normaliseVmdef(vm.raw("def") as Vmdef),
     libvirtName: vm.textOr("libvirtname", ""),
+    guard: vm.textOr("guard", ""),
     flaw: vm.textOr("flaw", ""),
     runstate: oneOf(Runstate, runinfo.number("runstate")),
     reason: runinfo.textOr("reason", ""),

@@ -59,6 +59,7 @@ export async function serveApi(
     access: parts.access,
     secrets: parts.secrets.service,
     trash: deleted,
+    leases: storage.leases,
     pools: new LocalPools({ watch: parts.poolWatch, monitor, storage: parts.storage }),
     luns: vms.luns,
     poolProbe: lazyPoolProbe(held, parts),

@@ -9,6 +9,7 @@ import {
   leasePath,
   mayHold,
 } from "../model/lease.ts";
+import { isUuid } from "../model/uuid.ts";
 import type { Tree } from "../posix/tree.ts";
 import { delay } from "../std/delay.ts";
 import { type FaultHook, noFault } from "../std/fault.ts";
@@ -80,6 +81,11 @@ export class Leases implements Disposable {
   /** See {@link Lockspace.fault}. */
   get fault(): string | undefined {
     return this.#lockspace?.fault;
+  }
+
+  /** See {@link Lockspace.isOutside}. */
+  get areLost(): boolean {
+    return this.#lockspace?.isOutside ?? false;
   }
 
   /** See {@link Lockspace.start}. */
@@ -214,6 +220,11 @@ export class Leases implements Disposable {
     return hosts.map((host) => ({ ...host, uuid: uuids?.get(host.id) }));
   }
 
+  /** The keys of all leases, sorted. Far cheaper than {@link list}. */
+  async keys(): Promise<readonly string[]> {
+    return await this.#directory.keys();
+  }
+
   /** All leases, sorted by key. */
   async list(): Promise<readonly Lease[]> {
     const uuids = await this.#ids.hosts();
@@ -222,7 +233,7 @@ export class Leases implements Disposable {
       try {
         if (!await this.#directory.has(key)) continue;
         const holder = await this.#holder(key);
-        const vm = await this.#directory.vmOf(key);
+        const vm = isUuid(key) ? key : await this.#directory.vmOf(key);
         leases.push({ key, vm, holder: holder && { ...holder, uuid: uuids.get(holder.id) } });
       } catch (error) {
         if (!(error instanceof VirtxError) || error.kind !== "storage") throw error;
@@ -315,7 +326,7 @@ export class Leases implements Disposable {
   }
 
   get #whyUnused(): string {
-    return this.mode === "off" ? "they are switched off (--leases off)" : "sanlock is not set up";
+    return this.mode === "off" ? "they are switched off (--leases off)" : "sanlock is not set up there (virtxd init --leases)";
   }
 
   #unready(why: string): VirtxError {

@@ -60,6 +60,7 @@ export class Lockspace implements Disposable {
   #fault: string | undefined;
   #watch: Disposable | undefined;
   #looking: Promise<void> | undefined;
+  #isOutside = false;
   #isDisposed = false;
 
   constructor(options: LockspaceOptions) {
@@ -78,6 +79,11 @@ export class Lockspace implements Disposable {
   /** Why this host, which uses leases, cannot start guests under them. Undefined if it can. */
   get fault(): string | undefined {
     return this.#fault;
+  }
+
+  /** Whether sanlock has said that this host is not in the lockspace, so that no guest here holds leases. */
+  get isOutside(): boolean {
+    return this.#isOutside;
   }
 
   /** Joins in the background, if this host uses leases. */
@@ -117,9 +123,11 @@ export class Lockspace implements Disposable {
     try {
       const engine = this.#engine ??= await this.#o.engine();
       const place = await engine.place();
+      this.#isOutside = place === undefined;
       if (place?.phase !== "joined" || place.id !== this.#member?.id) {
         this.#member = undefined;
         this.#member = await this.#join(engine);
+        this.#isOutside = false;
       }
       const ignores = 'libvirt ignores them; set lock_manager = "sanlock" in /etc/libvirt/qemu.conf and ' +
         "restart libvirt, or give leases up with --leases off";

@@ -14,6 +14,13 @@ export const GUEST_LEASES_MAX = 8;
 export const LEASE_MODES = ["auto", "required", "off"] as const;
 export type LeaseMode = (typeof LEASE_MODES)[number];
 
+/**
+ * What keeps a VM from running twice. `lease`: sanlock does. `records`: only the records on the shared storage
+ * and QEMU's locks on files do. `lost`: the same, although it has leases, because its guest runs without them.
+ */
+export const GUARDS = ["lease", "records", "lost"] as const;
+export type Guard = (typeof GUARDS)[number];
+
 /** The file of a lease, below the shared storage. */
 export function leaseName(key: string): string {
   return `${LOCK_DIRECTORY}/${key}/${key}`;
@@ -44,7 +51,7 @@ export function deadAfterS({ ioTimeoutS, fireTimeoutS }: LeaseTiming): number {
  * guests may still run. `dead`: it stopped so long ago that sanlock or the watchdog has ended them. `left`:
  * it has left the lockspace. `unknown`: the host that tells has not watched it for long enough.
  */
-const LEASE_HOST_STATES = ["live", "failing", "dead", "left", "unknown"] as const;
+export const LEASE_HOST_STATES = ["live", "failing", "dead", "left", "unknown"] as const;
 export type LeaseHostState = (typeof LEASE_HOST_STATES)[number];
 
 /** A host in the lockspace. */

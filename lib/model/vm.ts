@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import type { Guard } from "./lease.ts";
 import {
   type DiskBus,
   DiskDevice,
@@ -128,6 +129,8 @@ export interface Vm {
   readonly libvirtname?: string | undefined;
   /** Why the definition cannot be read. If set, `def` only contains what is known nevertheless. */
   readonly flaw?: string | undefined;
+  /** Undefined if it is not known. */
+  readonly guard?: Guard | undefined;
   readonly runinfo: Vmruninfo;
   readonly stats: Vmstats;
   readonly ts: number;

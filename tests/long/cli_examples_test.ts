@@ -59,6 +59,7 @@ const ENDINGS: Readonly<Record<string, string>> = {
  */
 const ELSEWHERE: ReadonlySet<string> = new Set([
   "vm console",
+  "lease break", // leases_test.ts
   "host remove",
   "host invite",
   "cluster rekey",

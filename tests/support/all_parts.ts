@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { AuditTrail } from "../../lib/access/audit_trail.ts";
 import type { ApiOptions } from "../../lib/api/app.ts";
+import type { LeaseUseCases } from "../../lib/api/routes/leases.ts";
 import type { RecertificationUseCases } from "../../lib/api/routes/recertifying.ts";
 import type { SecuringUseCases } from "../../lib/api/routes/securing.ts";
 import type { Auditing } from "../../lib/api/pipeline/auditing.ts";
@@ -16,6 +17,7 @@ import type {
 
 /** The parts that add operations to the API, for tests of its surface. No operation is carried out. */
 export const ALL_PARTS = {
+  leases: {} as LeaseUseCases,
   trash: {} as TrashUseCases,
   pools: {} as PoolUseCases,
   luns: {} as LunUseCases,

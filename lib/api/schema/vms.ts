@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { WipeModeSchema, WipeRateSchema } from "../../wire/luns.ts";
+import { GUARDS } from "../../model/lease.ts";
 import * as z from "../../wire/zod.ts";
 import {
   DiskBus,
@@ -178,6 +179,10 @@ export const VmSchema = z.object({
   ).optional(),
   flaw: text("Why the definition is incomplete: it cannot be read, or is not available now")
     .optional(),
+  guard: z.enum(GUARDS).optional().openapi({
+    description: "What keeps it from running twice. lease: sanlock; records: only the records on the shared " +
+      "storage, and QEMU's locks on files; lost: the same, because its guest runs without its leases. Missing if unknown",
+  }),
   runinfo: VmruninfoSchema,
   stats: Vmstats,
   ts: timestamp("When this was measured"),

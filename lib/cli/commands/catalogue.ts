@@ -4,6 +4,7 @@ import { CLUSTER_COMMANDS, EVENT_COMMANDS } from "./cluster.ts";
 import { COMMON_FLAGS } from "./common.ts";
 import { CONFIG_COMMANDS, GENERAL_COMMANDS } from "./general.ts";
 import { HOST_COMMANDS } from "./host.ts";
+import { LEASE_COMMANDS } from "./lease.ts";
 import { OIDC_COMMANDS } from "./oidc.ts";
 import { OPERATION_COMMANDS } from "./operation.ts";
 import { SECRET_COMMANDS } from "./secret.ts";
@@ -25,6 +26,7 @@ const NOUNS: readonly Noun[] = [
     summary: "Where the disks of VMs are: capacity, health, hosts and VMs",
     commands: STORAGE_COMMANDS,
   },
+  { name: "lease", summary: "Which host may run a VM or write to a disk", commands: LEASE_COMMANDS },
   {
     name: "trash",
     summary: "Deleted VMs and disks that can be restored",

@@ -65,6 +65,7 @@ const LISTING: Readonly<Partial<Record<ErrorCode, string>>> = {
   no_such_vm: "vm list",
   no_such_host: "host list",
   no_such_operation: "operation list",
+  no_such_lease: "lease list",
   no_such_trash_entry: "trash list",
   no_such_token: "token list",
 };

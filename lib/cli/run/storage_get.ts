@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { directoryOf } from "../../client/directory.ts";
 import { findPool } from "../../client/pools.ts";
+import { leaseKeys } from "../../client/leases.ts";
 import type { Context } from "../core/command.ts";
 import { ExitCode } from "../core/exit_code.ts";
 import type { Input } from "../core/input.ts";
@@ -18,6 +19,6 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
   printMissing(context, missing);
   const { printer } = context;
   const o = { ...directory, now: context.now() };
-  await printer.one(poolListView(o), pool, () => poolText(pool, { ...o, paused, printer }));
+  await printer.one(poolListView(o), pool, async () => poolText(pool, { ...o, leases: await leaseKeys(cluster), paused, printer }));
   return ExitCode.ok;
 }

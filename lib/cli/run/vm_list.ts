@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { hostNames } from "../../client/hosts.ts";
+import { leaseKeys } from "../../client/leases.ts";
 import { resolve } from "../../client/resolve.ts";
 import { pauseReasons } from "../../client/pause_reasons.ts";
 import type { Context } from "../core/command.ts";
@@ -30,7 +31,8 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
     context.err.line("No VMs.");
   } else {
     const why = await pauseReasons(cluster, items);
-    await context.printer.list(vmListView({ hostName: names, now: context.now(), why }), items);
+    const leases = format.kind === "wide" ? await leaseKeys(cluster) : undefined;
+    await context.printer.list(vmListView({ hostName: names, now: context.now(), why, leases }), items);
   }
   return ExitCode.ok;
 }

@@ -13,6 +13,7 @@ import {
   sizeText,
   wipeText,
 } from "./pool_list.ts";
+import { guardWord } from "./lease_list.ts";
 
 /** The details of a pool of files or a LUN, for people. */
 export async function poolText(
@@ -21,6 +22,8 @@ export async function poolText(
     readonly vms: readonly VmItem[];
     readonly hostName: (uuid: string) => string;
     readonly paused: readonly PausedGuest[];
+    /** The keys of all leases, if they are known. */
+    readonly leases: ReadonlySet<string> | undefined;
     readonly now: number;
     readonly printer: Printer;
   },
@@ -91,6 +94,7 @@ export async function poolText(
         {
           columns: [
             { heading: "NAME", text: vmName },
+            { heading: "GUARD", text: (vm: string) => guardWord(vm, o.leases) },
             { heading: "PAUSED BY", text: pausedText, minWidth: 12, wraps: true },
           ],
         },

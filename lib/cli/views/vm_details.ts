@@ -40,6 +40,12 @@ const NEXT_WORDS: ReadonlyMap<string, string> = new Map([
   ["leave", "it stays paused until virtx vm resume"],
 ]);
 
+const GUARD_WORDS: ReadonlyMap<string, string> = new Map([
+  ["lease", "a lease"],
+  ["records", "records only, no lease"],
+  ["lost", "records only: it runs without its leases; stop it and start it again"],
+]);
+
 /** The details of a VM, for people. */
 export async function vmText(
   vm: VmDetails,
@@ -62,6 +68,9 @@ export async function vmText(
         ...vm.next === "" ? [] : [["Next", NEXT_WORDS.get(vm.next) ?? vm.next] as const],
         ...vm.flaw === "" ? [] : [["Definition", `only a part of it: ${vm.flaw}`, "red"] as const],
         ["Host", o.hostName(vm.host)],
+        ...vm.guard === ""
+          ? []
+          : [["Guarded by", GUARD_WORDS.get(vm.guard) ?? vm.guard, vm.guard === "lost" ? "red" : undefined] as const],
         ["CPUs", cpuText(def.cpudef)],
         ["Memory", `${formatSize(def.memory.total)}${def.memory.hp ? " of hugepages" : ""}`],
         ["Firmware", enumName(Firmware, def.firmware)],
@@ -118,6 +127,7 @@ export function vmRecord(
     next: vm.next || null,
     host: hostName(vm.host),
     hostuuid: vm.host,
+    guard: vm.guard || null,
     def: definitionTree(vm.def),
     stats,
     operations: oplog.items.map(({ op, ts, te, status, msg }) => ({

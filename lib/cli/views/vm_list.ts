@@ -4,6 +4,7 @@ import { hostStateWord, runstateWord } from "../../client/words.ts";
 import { HostState, Runstate } from "../../model/enums.ts";
 import { age, instantOrNull } from "../output/human.ts";
 import type { View } from "../output/printer.ts";
+import { guardWord } from "./lease_list.ts";
 import { runstateStyle } from "./states.ts";
 
 /**
@@ -15,6 +16,8 @@ export function vmListView(
   o: {
     readonly hostName: (uuid: string) => string;
     readonly now: number;
+    /** The keys of all leases, if they are known. */
+    readonly leases?: ReadonlySet<string> | undefined;
     readonly why?: ReadonlyMap<string, string>;
   },
 ): View<VmItem> {
@@ -33,6 +36,7 @@ export function vmListView(
       { heading: "VLAN", text: ({ vlanid }) => vlanid === 0 ? "-" : String(vlanid), right: true, spare: 2 },
       { heading: "UPDATED", text: ({ ts }) => age(ts, now), right: true, spare: 1 },
       { heading: "SEEN", text: ({ seen }) => age(seen, now), right: true, wide: true },
+      { heading: "GUARD", text: ({ uuid }) => guardWord(uuid, o.leases), wide: true },
       { heading: "CUSTOM", text: customText, wide: true },
       { heading: "UUID", text: ({ uuid }) => uuid, wide: true },
       ...why !== undefined && why.size > 0

@@ -1,15 +1,16 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { logFailure } from "../../diagnostics/defect.ts";
+import { logFailure, unlessDefect } from "../../diagnostics/defect.ts";
 import type { Logger } from "../../diagnostics/log.ts";
 import { leasesIn, withLeases } from "../../domain_xml/leases.ts";
 import { libvirtName } from "../../domain_xml/libvirt_name.ts";
-import type { DefinedDomain } from "../../host/monitor.ts";
+import type { DefinedDomain, LocalDomain } from "../../host/monitor.ts";
 import type { Hypervisor } from "../../libvirt/hypervisor.ts";
 import { VirtxError } from "../../model/error.ts";
-import { LOCKSPACE } from "../../model/lease.ts";
+import { type Guard, LOCKSPACE } from "../../model/lease.ts";
 import { vmLeaseKey } from "../../model/lease_key.ts";
 import { onStorage } from "../../posix/storage_error.ts";
 import type { FaultHook } from "../../std/fault.ts";
+import { settlesWithin } from "../../std/timeout.ts";
 import type { Storage } from "../../storage/storage.ts";
 import type { LocalVms } from "../local/local_vms.ts";
 import { type OperationControl, unlessCancelled } from "../operations/operation_handle.ts";
@@ -18,6 +19,9 @@ import { planLeases } from "./lease_plan.ts";
 
 /** What libvirt says if sanlock refuses a lease, and if the host is not in the lockspace. */
 const REFUSED = /Failed to acquire lock/, OUTSIDE = /no space left on device/i;
+
+/** How long the description of a VM waits for sanlock. */
+const GUARD_MS = 1_000;
 
 /** Dependencies of {@link GuestLeases}. */
 export interface GuestLeasesOptions {
@@ -78,7 +82,7 @@ export class GuestLeases {
     if (isLeased) {
       await onStorage(`Cannot ${what}`, async () => {
         await leases.requireReady();
-        const held = await this.heldBy(domain);
+        const held = await this.#heldBy(domain);
         if (held === "unknown") {
           const why =
             "sanlock does not know its QEMU, which would run without leases; kill it and start it again";
@@ -101,11 +105,23 @@ export class GuestLeases {
     await onStorage(`Cannot ${what}`, () => this.#o.storage.leases.requireFree([vmLeaseKey(uuid)]));
   }
 
+  /** What guards a VM. For a guest, sanlock is asked. Undefined if that cannot be told now. */
+  async guardOf({ uuid, xml }: LocalDomain): Promise<Guard | undefined> {
+    const { hypervisor, storage: { leases }, log } = this.#o;
+    if (xml === undefined) return undefined;
+    if (!leasesIn(xml).isGuarded) return "records";
+    if (hypervisor.qemuPid(uuid, libvirtName(xml)) === undefined) return "lease";
+    if (leases.member === undefined) return leases.areLost ? "lost" : undefined;
+    const held = this.#heldBy({ uuid, xml }).catch(unlessDefect(log, "cannot ask sanlock", { vm: uuid }));
+    const count = await settlesWithin(GUARD_MS, held) ? await held : undefined;
+    return count === undefined ? undefined : count === "unknown" ? "lost" : "lease";
+  }
+
   /**
    * How many leases the QEMU of a VM holds. `unknown`: libvirt has not told sanlock of it, or sanlock has
    * been restarted since. Undefined if no QEMU runs.
    */
-  async heldBy({ uuid, xml }: Pick<DefinedDomain, "uuid" | "xml">): Promise<number | "unknown" | undefined> {
+  async #heldBy({ uuid, xml }: Pick<DefinedDomain, "uuid" | "xml">): Promise<number | "unknown" | undefined> {
     const find = () => this.#o.hypervisor.qemuPid(uuid, libvirtName(xml));
     const pid = find();
     if (pid === undefined) return undefined;
@@ -116,8 +132,10 @@ export class GuestLeases {
   async #prepare({ uuid, xml }: DefinedDomain, what: string, control?: OperationControl) {
     const { hypervisor, storage, work, log, fault } = this.#o;
     const { leases } = storage;
-    const isUsed = await leases.areUsed();
-    if (!isUsed && !leasesIn(xml).isGuarded) return [];
+    if (!await leases.areUsed() && !leasesIn(xml).isGuarded) {
+      await leases.requireFree(planLeases(uuid, xml, storage).keys); // other hosts may use leases
+      return [];
+    }
     const before = await hypervisor.definitionWithSecrets(uuid);
     const present = leasesIn(before);
     const isOff = leases.mode === "off";
@@ -160,7 +178,7 @@ export class GuestLeases {
   /** A guest is not ended only because sanlock is slow to answer. */
   async #isSurelyIgnored(domain: DefinedDomain): Promise<boolean> {
     try {
-      return await this.heldBy(domain) === "unknown";
+      return await this.#heldBy(domain) === "unknown";
     } catch (error) {
       logFailure(this.#o.log, "warn", "cannot check the leases of a guest", error, { vm: domain.uuid });
       return false;
