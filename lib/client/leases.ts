@@ -28,7 +28,10 @@ export interface LeaseItem {
 export async function listLeases(
   { server }: Cluster,
 ): Promise<{ readonly objection: string; readonly items: readonly LeaseItem[] }> {
-  const list = fieldsOf((await server.request("GET", "/leases", undefined, { timeoutMs: 120_000 })).body, "leases");
+  const list = fieldsOf(
+    (await server.request("GET", "/leases", undefined, { timeoutMs: 120_000 })).body,
+    "leases",
+  );
   const items = list.list("items").map((item) => ({
     key: item.text("key"),
     vm: item.textOr("vm", ""),

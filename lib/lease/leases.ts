@@ -198,7 +198,7 @@ export class Leases implements Disposable {
    * @throws VirtxError as {@link underLease}
    */
   async end(key: string, vm: string): Promise<void> {
-    if (!await this.#directory.has(key)) return;
+    if (!await this.#directory.has(key)) return await this.#directory.removeIfEmpty(key);
     if (this.#heldFor.get(key) === vm) await this.#directory.remove(key);
     else await this.underLease([key], () => this.#directory.remove(key));
   }
@@ -326,7 +326,9 @@ export class Leases implements Disposable {
   }
 
   get #whyUnused(): string {
-    return this.mode === "off" ? "they are switched off (--leases off)" : "sanlock is not set up there (virtxd init --leases)";
+    return this.mode === "off"
+      ? "they are switched off (--leases off)"
+      : "sanlock is not set up there (virtxd init --leases)";
   }
 
   #unready(why: string): VirtxError {

@@ -119,11 +119,16 @@ export class LockDirectory {
 
   /** Removes a lease with its directory. */
   async remove(key: string): Promise<void> {
-    const { files } = this.#o.tree;
-    const { path } = this.fileOf(key);
-    await files.unlink(path);
+    await this.#o.tree.files.unlink(this.fileOf(key).path);
     await this.#o.fault("lease.unlinked");
-    await files.rmdirIfEmpty(parentOf(path));
+    await this.removeIfEmpty(key);
+  }
+
+  /** Removes the directory that an interrupted removal of a lease has left. */
+  async removeIfEmpty(key: string): Promise<void> {
+    const { files } = this.#o.tree;
+    const directory = parentOf(this.fileOf(key).path);
+    if (await files.lstat(directory)) await files.rmdirIfEmpty(directory);
   }
 
   /** Removes what an earlier process of this host left when it was killed. Nothing may be made meanwhile. */

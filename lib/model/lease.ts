@@ -15,8 +15,9 @@ export const LEASE_MODES = ["auto", "required", "off"] as const;
 export type LeaseMode = (typeof LEASE_MODES)[number];
 
 /**
- * What keeps a VM from running twice. `lease`: sanlock does. `records`: only the records on the shared storage
- * and QEMU's locks on files do. `lost`: the same, although it has leases, because its guest runs without them.
+ * What keeps a VM from running twice. `lease`: sanlock does. `records`: only the records on the shared
+ * storage and QEMU's locks on files do. `lost`: the same, although it has leases, because its guest runs
+ * without them.
  */
 export const GUARDS = ["lease", "records", "lost"] as const;
 export type Guard = (typeof GUARDS)[number];

@@ -1,10 +1,15 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
-import { HostState, MigrationState, MigrationType, Runstate } from "../../lib/model/enums.ts";
+import { withLeases } from "../../lib/domain_xml/leases.ts";
+import { remoteUri } from "../../lib/libvirt/uri.ts";
+import { HostState, MigrationState, MigrationType } from "../../lib/model/enums.ts";
 import { leaseKey } from "../../lib/model/lease_key.ts";
 import { partition } from "../../scripts/lab/faults/packets.ts";
+import { startLibvirtd } from "../../scripts/lab/services.ts";
 import { until } from "../../scripts/lab/until.ts";
+import { dependentSteps } from "../support/dependent_steps.ts";
 import { disk, SMALL_VMDEF } from "../support/vmdef_examples.ts";
+import { CliHost } from "./support/cli_host.ts";
 import { LabCluster } from "./support/lab_cluster.ts";
 import { defineOnLun, heldLeases, untilHeld, untilJoined } from "./support/leased_lab.ts";
 import { Lun } from "./support/lun.ts";
@@ -29,36 +34,47 @@ Deno.test("guests run under leases of sanlock", async (t) => {
     cluster.daemon(n).json("DELETE", `/vms/${vm}/runstate/boot`, { force: 2 });
   const leaseFiles = async () => (await one.exec(["ls", "/vms/lock"])).trim().split("\n").sort();
   const web = await Traveller.idle(cluster, "web");
+  const step = dependentSteps(t);
   const keys = [web.vm, leaseKey("/vms/ds/web.qcow2") ?? ""];
 
-  await t.step("two hosts that begin together make one lockspace, and get different ids", async () => {
+  await step("two hosts that begin together make one lockspace, and get different ids", async () => {
     await web.start(); // it waits until its host has joined
     assert.deepEqual((await untilJoined(cluster)).toSorted(), [1, 2]);
     assert.deepEqual(await leaseFiles(), [...keys, "__VIRTX__DISKS__", "timing.json"].sort());
   });
 
-  await t.step("a guest holds its own lease and that of its managed disk, which names the VM", async () => {
+  await step("a guest holds its own lease and that of its managed disk, which names the VM", async () => {
     await untilHeld(one, keys);
     const file = `/vms/lock/${keys[1]}/${keys[1]}`;
     const value = await one.exec(["dd", `if=${file}`, "bs=512", "skip=2002", "count=1", "status=none"]);
     assert.equal(value.replaceAll("\0", "").trim(), web.vm);
   });
 
-  await t.step("a paused guest holds none, and takes them again", async () => {
+  await step("lists say what guards a VM, and who holds its leases", async () => {
+    const cli = await CliHost.set(cluster, 1);
+    assert.match(await cli.must("virtx vm get web"), /^Guarded by:? +a lease$/m);
+    assert.match(await cli.must("virtx vm list -o wide"), /^web .* lease /m);
+    assert.match(await cli.must("virtx lease list"), /^web +vm +held +virt1 .*\nweb +disk +held +virt1 /m);
+    const { stderr } = await cli.sh("virtx lease break web --host-is-off virt1");
+    assert.match(stderr, /host virt1 holds lease/);
+    await untilHeld(one, keys);
+  });
+
+  await step("a paused guest holds none, and takes them again", async () => {
     await cluster.daemon(1).json("POST", `/vms/${web.vm}/runstate/pause`);
     await untilHeld(one, []);
     await cluster.daemon(1).json("DELETE", `/vms/${web.vm}/runstate/pause`);
     await untilHeld(one, keys);
   });
 
-  await t.step("a live migration hands them over", async () => {
+  await step("a live migration hands them over", async () => {
     await web.begin(2);
     assert.equal((await web.ended()).state, MigrationState.completed);
     await untilHeld(two, keys);
     await untilHeld(one, []);
   });
 
-  await t.step("if only the network fails, the lease refuses a take-over, and names the host", async () => {
+  await step("if only the network fails, the lease refuses a take-over, and names the host", async () => {
     {
       await using _cut = await partition([one], [two]);
       const isLost = async () => await cluster.cstate(1, 2) === HostState.failed || undefined;
@@ -75,12 +91,9 @@ Deno.test("guests run under leases of sanlock", async (t) => {
     await untilHeld(two, keys);
   });
 
-  await t.step("a cold migration keeps them in the definition, and a deletion removes them", async () => {
+  await step("a cold migration keeps them in the definition, and a deletion removes them", async () => {
     await end(2, web.vm);
-    await until("virt1 to see the VM on virt2", async () => {
-      const { host, runstate } = await cluster.vm(1, web.vm) ?? {};
-      return (host === cluster.uuid(2) && runstate === Runstate.poweroff) || undefined;
-    }, 60_000);
+    await cluster.agreed();
     await web.begin(1, { migration_type: MigrationType.cold });
     assert.equal((await web.ended()).state, MigrationState.completed);
     assert.equal((await one.exec(["virsh", "dumpxml", web.vm])).match(/<lease>/g)?.length, 2);
@@ -89,7 +102,7 @@ Deno.test("guests run under leases of sanlock", async (t) => {
     await untilHeld(one, []);
   });
 
-  await t.step("a LUN needs no named host, and is wiped under its lease", async () => {
+  await step("a LUN needs no named host, and is wiped under its lease", async () => {
     const vmdef = { ...SMALL_VMDEF, name: "wiped", osdisk: disk(PATHS[0], { man: 1 }) };
     const vm = await cluster.daemon(1).json<string>("POST", "/vms", { vmdef, host: cluster.uuid(1) });
     await lun.assign(cluster, 2);
@@ -116,7 +129,7 @@ Deno.test("guests run under leases of sanlock", async (t) => {
 
   const first = await defineOnLun(cluster, 1, "lun1", PATHS[0]);
 
-  await t.step("a LUN has one lease by whatever path, which also stops virsh", async () => {
+  await step("a LUN has one lease by whatever path, which also stops virsh", async () => {
     await boot(1, first);
     await untilHeld(one, [first, LUN_KEY]);
     const xml = (await one.exec(["virsh", "dumpxml", "--inactive", first])).replaceAll(PATHS[0], PATHS[1]);
@@ -125,24 +138,29 @@ Deno.test("guests run under leases of sanlock", async (t) => {
     await end(1, first);
   });
 
-  await t.step("a start is refused by name if a process that no record knows holds the LUN", async () => {
-    await untilHeld(one, []);
-    const lease = `__VIRTX__DISKS__:${LUN_KEY}:/vms/lock/${LUN_KEY}/${LUN_KEY}:0`;
-    await two.startDaemon("holder", ["sanlock", "client", "command", "-r", lease, "-c", "/bin/sleep", "600"]);
-    await untilHeld(two, [LUN_KEY]);
-    await assert.rejects(boot(1, first), {
-      code: "lease_held",
-      message: new RegExp(`^Cannot start VM "lun1": host virt2 holds lease ${LUN_KEY}`),
-    });
-    await two.stopDaemon("holder");
-    await untilHeld(two, []);
-  });
+  await step(
+    "a start is refused by name if a guest that no record tells of holds the LUN's lease",
+    async () => {
+      await untilHeld(one, []);
+      const xml =
+        "<domain type='qemu'><name>holder</name><memory>65536</memory><os><type>hvm</type></os></domain>";
+      await two.exec(["tee", "/tmp/holder.xml"], { stdin: withLeases(xml, [LUN_KEY]) });
+      await two.exec(["virsh", "create", "/tmp/holder.xml"]);
+      await untilHeld(two, [LUN_KEY]);
+      await assert.rejects(boot(1, first), {
+        code: "lease_held",
+        message: new RegExp(`^Cannot start VM "lun1": host virt2 holds lease ${LUN_KEY}`),
+      });
+      await two.exec(["virsh", "destroy", "holder"]);
+      await untilHeld(two, []);
+    },
+  );
 
-  await t.step("a libvirt that ignores leases never counts as a guard", async () => {
+  await step("a libvirt that ignores leases never counts as a guard", async () => {
     const conf = "/etc/libvirt/qemu.conf";
     await one.exec(["sed", "-i", "s/^lock_manager/#lock_manager/", conf]);
     await one.stopDaemon("libvirtd");
-    await lab.lab.boot(one);
+    await startLibvirtd(one);
     await cluster.startDaemon(1, { args: ARGS }); // `auto` remembers
     const refusal = { code: "leases_unavailable", message: /libvirt ignores them; set lock_manager/ };
     await assert.rejects(boot(1, first), refusal);
@@ -151,11 +169,26 @@ Deno.test("guests run under leases of sanlock", async (t) => {
     assert.equal((await one.status()).guests, 0);
   });
 
-  await t.step("with leases off, a VM loses them at its next start", async () => {
+  await step("with leases off, a VM loses them at its next start", async () => {
     await cluster.startDaemon(1, { args: [...ARGS, "--leases", "off"] });
     await boot(1, first);
     assert.doesNotMatch(await one.exec(["virsh", "dumpxml", first]), /<lease>/);
     assert.deepEqual(await heldLeases(one), []);
     assert.deepEqual(await leaseFiles(), ["__VIRTX__DISKS__", "timing.json"]);
+  });
+
+  await step("a VM with leases does not migrate to a host without", async () => {
+    const osdisk = disk("/vms/ds/db.qcow2", { man: 1, prov: 1, size: 8 });
+    const body = { vmdef: { ...SMALL_VMDEF, name: "db", osdisk }, host: cluster.uuid(2) };
+    const vm = await cluster.daemon(2).json<string>("POST", "/vms", body);
+    await boot(2, vm);
+    await cluster.agreed();
+    const options = { host: cluster.uuid(1), migration_type: MigrationType.live };
+    await assert.rejects(cluster.daemon(2).json("POST", `/vms/${vm}/runstate/migrate`, options), {
+      message: /virt1: the VM has leases, which cannot be used here: they are switched off/,
+    });
+    // Migrations to the prototype rely on libvirt's own refusal.
+    const migrate = ["virsh", "migrate", "--live", "--p2p", "--unsafe", vm, remoteUri(one.address, true)];
+    await assert.rejects(two.exec(migrate), /lock driver sanlock different from destination/);
   });
 });

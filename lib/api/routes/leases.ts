@@ -17,7 +17,10 @@ import {
 } from "../schema/leases.ts";
 
 /** What the operations below need of the leases. */
-export type LeaseUseCases = Pick<Leases, "mode" | "member" | "objection" | "hosts" | "keys" | "list" | "break">;
+export type LeaseUseCases = Pick<
+  Leases,
+  "mode" | "member" | "objection" | "hosts" | "keys" | "list" | "break"
+>;
 
 /** Operations on the leases of VMs and disks. */
 export function addLeaseOperations(
@@ -59,7 +62,8 @@ export function addLeaseOperations(
     path: "/leases/keys",
     tag: "Storage",
     summary: "List the keys of the leases",
-    description: "This reads no lease, so it is cheap. A VM whose UUID is among the keys is guarded by a lease.",
+    description:
+      "This reads no lease, so it is cheap. A VM whose UUID is among the keys is guarded by a lease.",
     answers: { 200: { description: "The keys", schema: LeaseKeysSchema } },
     failures,
   }, async () => respondJson(200, { items: await answering("list the leases", () => leases.keys()) }));
@@ -71,7 +75,8 @@ export function addLeaseOperations(
     path: "/leases/{name}/break",
     tag: "Storage",
     summary: "Break a lease that its holder cannot release",
-    description: "The name is the key. The holder must be dead, or you must say that it is switched off. The " +
+    description:
+      "The name is the key. The holder must be dead, or you must say that it is switched off. The " +
       "lease of a host that still renews it is never broken.",
     body: { schema: LeaseBreakOptionsSchema, optional: true, example: {} },
     target: ({ name, body: { hostisoff } }) =>

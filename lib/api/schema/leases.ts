@@ -19,7 +19,9 @@ const LeaseSchema = z.object({
   vm: Uuid.optional().openapi({ description: "The VM for which it was made" }),
   holder: LeaseHostSchema.optional(),
   flaw: text("Why it cannot be read").optional(),
-}).openapi("Lease", { description: "The right to run a VM or to write to a disk. It is free without a holder" });
+}).openapi("Lease", {
+  description: "The right to run a VM or to write to a disk. It is free without a holder",
+});
 
 export const LeaseListQuery = z.strictObject({
   host: Uuid.optional().openapi({ description: "The host that is to answer" }),
@@ -43,7 +45,8 @@ export const LeaseKeysSchema = z.object({
 
 export const LeaseBreakOptionsSchema = z.strictObject({
   hostisoff: z.string().max(36).optional().openapi({
-    description: "Your word that the holder is switched off: its UUID, or its id if it has none. If that is " +
+    description:
+      "Your word that the holder is switched off: its UUID, or its id if it has none. If that is " +
       "not true, two guests may destroy the disk",
   }),
 }).openapi("LeaseBreakOptions");

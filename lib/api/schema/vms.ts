@@ -180,7 +180,8 @@ export const VmSchema = z.object({
   flaw: text("Why the definition is incomplete: it cannot be read, or is not available now")
     .optional(),
   guard: z.enum(GUARDS).optional().openapi({
-    description: "What keeps it from running twice. lease: sanlock; records: only the records on the shared " +
+    description:
+      "What keeps it from running twice. lease: sanlock; records: only the records on the shared " +
       "storage, and QEMU's locks on files; lost: the same, because its guest runs without its leases. Missing if unknown",
   }),
   runinfo: VmruninfoSchema,

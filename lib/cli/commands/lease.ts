@@ -14,10 +14,16 @@ export const LEASE_COMMANDS: readonly Command[] = [
   {
     path: ["lease", "break"],
     summary: "Free leases that their holder cannot release",
-    description: "An expired lease needs no breaking. Use this if you have switched a host off, and cannot wait " +
+    description:
+      "An expired lease needs no breaking. Use this if you have switched a host off, and cannot wait " +
       "until its leases expire. If its guest runs after all, two guests destroy the disk. The lease of a host " +
       "that renews it is never broken. The audit trail records your word.",
-    arguments: [{ name: "lease", summary: "Keys, or names of VMs for all their leases", kind: "vm", many: true }],
+    arguments: [{
+      name: "lease",
+      summary: "Keys, or names of VMs for all their leases",
+      kind: "vm",
+      many: true,
+    }],
     flags: [{
       name: "host-is-off",
       value: "<host>",
@@ -25,7 +31,10 @@ export const LEASE_COMMANDS: readonly Command[] = [
       summary: "Your word that this host, which holds them, is switched off",
     }],
     examples: [
-      { command: "virtx lease break web1 --host-is-off virt2", summary: "After you have cut the power of virt2" },
+      {
+        command: "virtx lease break web1 --host-is-off virt2",
+        summary: "After you have cut the power of virt2",
+      },
     ],
     load: () => import("../run/lease_break.ts"),
   },

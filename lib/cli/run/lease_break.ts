@@ -27,7 +27,9 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
   }
   for (const key of new Set(keys)) {
     const holder = await breakLease(cluster, key, off);
-    const outcome = holder === undefined ? "it was free" : `taken from ${holderName(holder, directory.hostName)}`;
+    const outcome = holder === undefined
+      ? "it was free"
+      : `taken from ${holderName(holder, directory.hostName)}`;
     if (!context.options.quiet) context.out.line(sanitize(`${key}: ${outcome}`));
   }
   return ExitCode.ok;

@@ -19,6 +19,10 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
   printMissing(context, missing);
   const { printer } = context;
   const o = { ...directory, now: context.now() };
-  await printer.one(poolListView(o), pool, async () => poolText(pool, { ...o, leases: await leaseKeys(cluster), paused, printer }));
+  await printer.one(
+    poolListView(o),
+    pool,
+    async () => poolText(pool, { ...o, leases: await leaseKeys(cluster), paused, printer }),
+  );
   return ExitCode.ok;
 }

@@ -4,7 +4,10 @@ import { type VmItem, vmNames } from "../../client/vms.ts";
 import type { View } from "../output/printer.ts";
 
 /** The states of leases, by those of their holders. */
-const STATES: ReadonlyMap<string, string> = new Map([["live", "held"], ["dead", "expired"], ["left", "expired"]]);
+const STATES: ReadonlyMap<string, string> = new Map([["live", "held"], ["dead", "expired"], [
+  "left",
+  "expired",
+]]);
 
 /** Leases as `lease list` prints them. */
 export function leaseListView(
@@ -27,7 +30,12 @@ export function leaseListView(
       { heading: "HOLDER", text: (lease) => holderOf(lease) ?? "-", minWidth: 6 },
       { heading: "KEY", text: ({ key }) => key },
       { heading: "HOST ID", text: ({ holder }) => String(holder?.id ?? "-"), right: true, wide: true },
-      { heading: "GENERATION", text: ({ holder }) => String(holder?.generation ?? "-"), right: true, wide: true },
+      {
+        heading: "GENERATION",
+        text: ({ holder }) => String(holder?.generation ?? "-"),
+        right: true,
+        wide: true,
+      },
     ],
     record: (lease) => ({
       key: lease.key,

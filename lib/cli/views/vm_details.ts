@@ -68,9 +68,13 @@ export async function vmText(
         ...vm.next === "" ? [] : [["Next", NEXT_WORDS.get(vm.next) ?? vm.next] as const],
         ...vm.flaw === "" ? [] : [["Definition", `only a part of it: ${vm.flaw}`, "red"] as const],
         ["Host", o.hostName(vm.host)],
-        ...vm.guard === ""
-          ? []
-          : [["Guarded by", GUARD_WORDS.get(vm.guard) ?? vm.guard, vm.guard === "lost" ? "red" : undefined] as const],
+        ...vm.guard === "" ? [] : [
+          [
+            "Guarded by",
+            GUARD_WORDS.get(vm.guard) ?? vm.guard,
+            vm.guard === "lost" ? "red" : undefined,
+          ] as const,
+        ],
         ["CPUs", cpuText(def.cpudef)],
         ["Memory", `${formatSize(def.memory.total)}${def.memory.hp ? " of hugepages" : ""}`],
         ["Firmware", enumName(Firmware, def.firmware)],

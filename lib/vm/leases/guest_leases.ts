@@ -5,6 +5,7 @@ import { leasesIn, withLeases } from "../../domain_xml/leases.ts";
 import { libvirtName } from "../../domain_xml/libvirt_name.ts";
 import type { DefinedDomain, LocalDomain } from "../../host/monitor.ts";
 import type { Hypervisor } from "../../libvirt/hypervisor.ts";
+import { Runstate } from "../../model/enums.ts";
 import { VirtxError } from "../../model/error.ts";
 import { type Guard, LOCKSPACE } from "../../model/lease.ts";
 import { vmLeaseKey } from "../../model/lease_key.ts";
@@ -106,7 +107,7 @@ export class GuestLeases {
   }
 
   /** What guards a VM. For a guest, sanlock is asked. Undefined if that cannot be told now. */
-  async guardOf({ uuid, xml }: LocalDomain): Promise<Guard | undefined> {
+  async guardOf({ uuid, xml, runstate }: LocalDomain): Promise<Guard | undefined> {
     const { hypervisor, storage: { leases }, log } = this.#o;
     if (xml === undefined) return undefined;
     if (!leasesIn(xml).isGuarded) return "records";
@@ -114,7 +115,8 @@ export class GuestLeases {
     if (leases.member === undefined) return leases.areLost ? "lost" : undefined;
     const held = this.#heldBy({ uuid, xml }).catch(unlessDefect(log, "cannot ask sanlock", { vm: uuid }));
     const count = await settlesWithin(GUARD_MS, held) ? await held : undefined;
-    return count === undefined ? undefined : count === "unknown" ? "lost" : "lease";
+    if (count === undefined) return undefined;
+    return count === "unknown" || (count === 0 && runstate === Runstate.running) ? "lost" : "lease";
   }
 
   /**

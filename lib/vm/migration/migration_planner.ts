@@ -130,16 +130,24 @@ export class MigrationPlanner {
         peers.check(host, check, AbortSignal.timeout(CHECK_TIMEOUT_MS)),
         this.#way(peers.address(host) ?? "", check.live),
       ]);
-      const ignored =
-        "the VM has leases, and this version would not check that libvirt takes them; upgrade it";
-      return adding(
-        verdict,
-        check.leases && !verdict.leases ? [...unreached, against("leases", ignored)] : unreached,
-      );
+      return adding(verdict, [...unreached, ...this.#unconfirmedLeases(check, verdict)]);
     } catch (error) {
       if (isDefect(error)) throw error;
       return refused("unreachable", errorMessage(error));
     }
+  }
+
+  /**
+   * A VM with leases only goes to a host that says that it takes them. The prototype cannot say so, but it is
+   * always in the lockspace, and in a live migration libvirt refuses a target with another lock manager.
+   */
+  #unconfirmedLeases({ leases, live }: TargetCheck, verdict: MigrationVerdict): MigrationObstacle[] {
+    const isPrototype = this.#o.peers.isPrototype(verdict.host);
+    if (!leases || verdict.leases || (isPrototype && live)) return [];
+    const remedy = isPrototype ? "migrate it live" : "upgrade virtxd there";
+    return [
+      against("leases", `the VM has leases, and nothing would check that libvirt takes them; ${remedy}`),
+    ];
   }
 
   /** Checks the connection from this host's libvirt and QEMU to those of another host. */

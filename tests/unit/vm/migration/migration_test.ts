@@ -7,6 +7,7 @@ import { type Logger, silentLogger } from "../../../../lib/diagnostics/log.ts";
 import type { Operation } from "../../../../lib/model/operation.ts";
 import type { MigrationInfo, Vmdef, VmMigrateOptions } from "../../../../lib/model/vm.ts";
 import { type MigrationRecord, MigrationRecords } from "../../../../lib/registry/migration_record.ts";
+import { withLeases } from "../../../../lib/domain_xml/leases.ts";
 import { operationMetadata } from "../../../../lib/domain_xml/metadata.ts";
 import { Registry } from "../../../../lib/registry/registry.ts";
 import { lastMigration } from "../../../../lib/vm/migration/migration_progress.ts";
@@ -252,6 +253,25 @@ Deno.test("a host of the prototype is chosen when no other can take the VM, howe
   peers.verdicts.set(THIRD, { obstacles: [{ code: "memory", message: "too little" }], load: 0.1 });
   await vms.migrate(vm, any);
   assert.equal((await vms.migration(vm)).target, OTHER);
+});
+
+Deno.test("a VM with leases only migrates to a host that has checked for them", async () => {
+  await using fixture = await Fixture.create({ off: true });
+  const { host: { vms, host: { hypervisor, monitor } }, peers, vm } = fixture;
+  await hypervisor.define(withLeases(await hypervisor.definition(vm), [vm]));
+  await monitor.refresh(vm);
+  const codes = async (options: VmMigrateOptions) =>
+    (await vms.migrationTargets(vm, options)).flatMap(({ obstacles }) => obstacles.map(({ code }) => code));
+  peers.verdicts.set(OTHER, { obstacles: [], load: 0.1, leases: true });
+  assert.deepEqual(await codes(COLD), []);
+  peers.verdicts.set(OTHER, { obstacles: [], load: 0.1 }); // an earlier version
+  assert.deepEqual(await codes(COLD), ["leases"]);
+  peers.prototypes.add(OTHER);
+  assert.deepEqual(await codes(COLD), ["leases"]);
+  await hypervisor.start(vm);
+  assert.deepEqual(await codes(LIVE), []);
+  peers.prototypes.delete(OTHER);
+  assert.deepEqual(await codes(LIVE), ["leases"]);
 });
 
 Deno.test("a disk that cannot be identified is the answer to a dry run, and nothing escapes", async (t) => {
