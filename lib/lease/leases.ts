@@ -91,6 +91,7 @@ export class Leases implements Disposable {
   /** See {@link Lockspace.start}. */
   async start(): Promise<void> {
     await this.#lockspace?.start();
+    if (await this.areUsed()) await this.#o.use?.setup.libvirtHasRead(); // before somebody edits the file
   }
 
   [Symbol.dispose](): void {
@@ -115,12 +116,15 @@ export class Leases implements Disposable {
     if (this.fault !== undefined) throw this.#unready(this.fault);
   }
 
-  /** Why guests cannot start under leases now, without waiting for a join. Undefined if they can. */
+  /** Why a guest that arrives now might run without its leases. Undefined if it would get them. */
   async objection(): Promise<string | undefined> {
     const lockspace = this.#lockspace;
     if (lockspace === undefined || !await lockspace.isUsed()) return this.#whyUnused;
     await settlesWithin(LOOK_MS, lockspace.look());
-    return lockspace.fault ?? (lockspace.member === undefined ? "sanlock does not answer" : undefined);
+    if (lockspace.fault !== undefined) return lockspace.fault;
+    if (lockspace.member === undefined) return "sanlock does not answer";
+    if (await this.#o.use?.setup.libvirtHasRead()) return undefined;
+    return "libvirt may ignore them, because its qemu.conf has changed since libvirt started; restart libvirt";
   }
 
   /**
@@ -286,16 +290,16 @@ export class Leases implements Disposable {
     if (!await this.#directory.has(key)) return undefined;
     const file = this.#directory.fileOf(key);
     const engine = this.#lockspace?.member?.engine;
-    if (engine === undefined) {
-      const paths = { lease: file.path, lockspace: this.#directory.lockspace };
-      return await recordedHolder(this.#o.tree.files, paths);
-    }
+    const recorded = () =>
+      recordedHolder(this.#o.tree.files, { lease: file.path, lockspace: this.#directory.lockspace });
+    if (engine === undefined) return await recorded();
     const owner = await engine.owner(file);
     if (owner === undefined) return undefined;
     const { id, generation } = owner;
     const [host] = await engine.hosts(id);
-    // sanlock reads the other hosts only when it renews, so it may not have seen the holder join.
-    if (host === undefined || host.generation < generation) return { id, generation, state: "unknown" };
+    // sanlock reads the hosts only when it renews. So it knows none right after a join, as after a reboot.
+    if (host === undefined) return { id, generation, state: (await recorded())?.state ?? "unknown" };
+    if (host.generation < generation) return { id, generation, state: "unknown" };
     return { id, generation, state: host.generation > generation ? "left" : host.state };
   }
 
@@ -319,7 +323,8 @@ export class Leases implements Disposable {
   async #requireMember(waiting?: () => void): Promise<Member> {
     const lockspace = this.#lockspace;
     if (lockspace === undefined || !await lockspace.isUsed()) throw this.#unready(this.#whyUnused);
-    const look = lockspace.look();
+    // A look that is under way may have begun before a fault was mended.
+    const look = lockspace.look().then(() => lockspace.fault === undefined ? undefined : lockspace.look());
     for (let left = JOIN_MS; left > 0 && !await settlesWithin(LOOK_MS, look); left -= LOOK_MS) waiting?.();
     if (lockspace.member === undefined) throw this.#unready(lockspace.fault ?? "sanlock does not answer");
     return lockspace.member;

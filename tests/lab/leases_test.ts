@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
 import { withLeases } from "../../lib/domain_xml/leases.ts";
-import { remoteUri } from "../../lib/libvirt/uri.ts";
 import { HostState, MigrationState, MigrationType } from "../../lib/model/enums.ts";
 import { leaseKey } from "../../lib/model/lease_key.ts";
 import { partition } from "../../scripts/lab/faults/packets.ts";
@@ -167,6 +166,9 @@ Deno.test("guests run under leases of sanlock", async (t) => {
     await one.exec(["sed", "-i", "s/^#lock_manager/lock_manager/", conf]); // libvirt does not read it again
     await assert.rejects(boot(1, first), { code: "leases_unavailable", message: /has ignored its leases/ });
     assert.equal((await one.status()).guests, 0);
+    // A migration to this host would get the same objection.
+    const { objection } = await cluster.daemon(1).json<{ objection: string }>("GET", "/leases");
+    assert.match(objection, /qemu.conf has changed since libvirt started/);
   });
 
   await step("with leases off, a VM loses them at its next start", async () => {
@@ -187,8 +189,5 @@ Deno.test("guests run under leases of sanlock", async (t) => {
     await assert.rejects(cluster.daemon(2).json("POST", `/vms/${vm}/runstate/migrate`, options), {
       message: /virt1: the VM has leases, which cannot be used here: they are switched off/,
     });
-    // Migrations to the prototype rely on libvirt's own refusal.
-    const migrate = ["virsh", "migrate", "--live", "--p2p", "--unsafe", vm, remoteUri(one.address, true)];
-    await assert.rejects(two.exec(migrate), /lock driver sanlock different from destination/);
   });
 });

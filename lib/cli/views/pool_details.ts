@@ -94,7 +94,7 @@ export async function poolText(
         {
           columns: [
             { heading: "NAME", text: vmName },
-            { heading: "GUARD", text: (vm: string) => guardWord(vm, o.leases) },
+            ...o.leases ? [{ heading: "GUARD", text: (vm: string) => guardWord(vm, o.leases) }] : [],
             { heading: "PAUSED BY", text: pausedText, minWidth: 12, wraps: true },
           ],
         },

@@ -143,8 +143,8 @@ export class GuestLeases {
     const isOff = leases.mode === "off";
     const plan = isOff ? { keys: [], unleased: [] } : planLeases(uuid, before, storage);
     // libvirt restores a saved memory with the leases that the guest had then.
-    const isSaved = plan.keys.join() !== present.keys.join() && (await hypervisor.kept(uuid)).managedSave;
-    const keys = isSaved ? present.keys : plan.keys;
+    const kept = plan.keys.join() === present.keys.join() ? undefined : await hypervisor.kept(uuid);
+    const keys = kept?.managedSave ? present.keys : plan.keys;
     if (isOff) await leases.requireFree(present.keys);
     else if (keys.length > 0) {
       await work.requireStorage("take its leases");
@@ -158,8 +158,13 @@ export class GuestLeases {
       await leases.requireFree(keys);
     }
     if (keys.join() !== present.keys.join()) await this.#define(uuid, before, keys);
-    if (plan.unleased.length > 0) {
-      const warning = `libvirt takes at most 8 leases, so only records guard ${plan.unleased.join(", ")}`;
+    const warning = [
+      plan.unleased.length > 0 &&
+      `libvirt takes at most 8 leases, so only records guard ${plan.unleased.join(", ")}`,
+      kept?.autostart && keys.length > 0 &&
+      "it has leases now, which libvirt's autostart cannot take at a boot",
+    ].filter(Boolean).join("; ");
+    if (warning !== "") {
       control?.warn(warning);
       log.warn(warning, { vm: uuid });
     }

@@ -79,10 +79,11 @@ export class MigrationPlanner {
   }
 
   async #ask(
-    { check, bound, unseen }: MigrationRequest,
+    request: MigrationRequest,
     definition: string,
     { host }: VmMigrateOptions,
   ): Promise<MigrationVerdict[]> {
+    const { check, bound, unseen } = request;
     const { inventory, monitor } = this.#o;
     const hosts = host === ""
       ? candidates(inventory.hosts(), monitor.uuid, check.arch, check).map(({ uuid }) => uuid)
@@ -105,7 +106,13 @@ export class MigrationPlanner {
         ? objections(host).map((why) => against("disk_host", why))
         : [];
     return verdicts.map((verdict) =>
-      adding(verdict, [...tied, ...kept(verdict), ...untold, ...overload(verdict)])
+      adding(verdict, [
+        ...tied,
+        ...kept(verdict),
+        ...untold,
+        ...this.#unconfirmedLeases(request, verdict),
+        ...overload(verdict),
+      ])
     )
       .sort(compareVerdicts);
   }
@@ -130,7 +137,7 @@ export class MigrationPlanner {
         peers.check(host, check, AbortSignal.timeout(CHECK_TIMEOUT_MS)),
         this.#way(peers.address(host) ?? "", check.live),
       ]);
-      return adding(verdict, [...unreached, ...this.#unconfirmedLeases(check, verdict)]);
+      return adding(verdict, unreached);
     } catch (error) {
       if (isDefect(error)) throw error;
       return refused("unreachable", errorMessage(error));
@@ -138,16 +145,17 @@ export class MigrationPlanner {
   }
 
   /**
-   * A VM with leases only goes to a host that says that it takes them. The prototype cannot say so, but it is
-   * always in the lockspace, and in a live migration libvirt refuses a target with another lock manager.
+   * A VM with leases only goes to a host that says that it takes them: libvirt migrates it to one that
+   * ignores them without a word. The prototype cannot say so. It gets VMs whose disks QEMU's locks guard as
+   * well.
    */
-  #unconfirmedLeases({ leases, live }: TargetCheck, verdict: MigrationVerdict): MigrationObstacle[] {
-    const isPrototype = this.#o.peers.isPrototype(verdict.host);
-    if (!leases || verdict.leases || (isPrototype && live)) return [];
-    const remedy = isPrototype ? "migrate it live" : "upgrade virtxd there";
-    return [
-      against("leases", `the VM has leases, and nothing would check that libvirt takes them; ${remedy}`),
-    ];
+  #unconfirmedLeases({ check, unlocked }: MigrationRequest, verdict: MigrationVerdict): MigrationObstacle[] {
+    if (!check.leases || verdict.leases || !verdict.fits) return [];
+    const obstacle = against(
+      "leases",
+      "the VM has leases, and this host does not tell whether it takes them",
+    );
+    return [this.#o.peers.isPrototype(verdict.host) && !unlocked ? { ...obstacle, soft: true } : obstacle];
   }
 
   /** Checks the connection from this host's libvirt and QEMU to those of another host. */

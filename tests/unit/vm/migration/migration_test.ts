@@ -260,18 +260,13 @@ Deno.test("a VM with leases only migrates to a host that has checked for them", 
   const { host: { vms, host: { hypervisor, monitor } }, peers, vm } = fixture;
   await hypervisor.define(withLeases(await hypervisor.definition(vm), [vm]));
   await monitor.refresh(vm);
-  const codes = async (options: VmMigrateOptions) =>
-    (await vms.migrationTargets(vm, options)).flatMap(({ obstacles }) => obstacles.map(({ code }) => code));
+  const fits = async () => (await vms.migrationTargets(vm, COLD)).map(({ fits }) => fits);
   peers.verdicts.set(OTHER, { obstacles: [], load: 0.1, leases: true });
-  assert.deepEqual(await codes(COLD), []);
+  assert.deepEqual(await fits(), [true]);
   peers.verdicts.set(OTHER, { obstacles: [], load: 0.1 }); // an earlier version
-  assert.deepEqual(await codes(COLD), ["leases"]);
-  peers.prototypes.add(OTHER);
-  assert.deepEqual(await codes(COLD), ["leases"]);
-  await hypervisor.start(vm);
-  assert.deepEqual(await codes(LIVE), []);
-  peers.prototypes.delete(OTHER);
-  assert.deepEqual(await codes(LIVE), ["leases"]);
+  assert.deepEqual(await fits(), [false]);
+  peers.prototypes.add(OTHER); // QEMU locks the VM's only disk
+  assert.deepEqual(await fits(), [true]);
 });
 
 Deno.test("a disk that cannot be identified is the answer to a dry run, and nothing escapes", async (t) => {
