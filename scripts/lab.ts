@@ -19,13 +19,13 @@ import { throughSudo } from "./root.ts";
 
 const USAGE = `deno task lab COMMAND [--name LAB]
 
-  up [--hosts N] [--insecure] [--real] [--sanlock]
+  up [--hosts N] [--insecure] [--real] [--sanlock] [--watchdog]
                                       starts a lab, adds hosts to it, or repairs it. The hosts are a secure
                                       cluster of the virtxd that deno task build has made; with --insecure
                                       they have only libvirt and Serf, which let everybody in. With --real
                                       they are not namespaces but virtual machines with Debian's own kernel
                                       and systemd; without KVM they take minutes to boot. With --sanlock
-                                      they have sanlock, for leases
+                                      they have sanlock, for leases; --watchdog adds an emulated watchdog
   down [--all]                        ends a lab, or all of them, and removes their files
   status                              shows what runs
   exec HOST PROGRAM [ARGUMENTS]       runs a program on a host
@@ -119,16 +119,24 @@ async function main([command = "", ...args]: readonly string[]): Promise<void> {
       insecure: { type: "boolean", default: false },
       real: { type: "boolean", default: false },
       sanlock: { type: "boolean", default: false },
+      watchdog: { type: "boolean", default: false },
       all: { type: "boolean", default: false },
       lines: { type: "string", default: "40" },
       follow: { type: "boolean", default: false },
     },
   });
-  const { name = "lab", real, sanlock } = values;
+  const { name = "lab", real, sanlock, watchdog } = values;
   const host = async () => (await theLab(name)).host(hostName);
   switch (command) {
     case "up":
-      return await up({ name, hosts: integer(values.hosts), secure: !values.insecure, real, sanlock });
+      return await up({
+        name,
+        hosts: integer(values.hosts),
+        secure: !values.insecure,
+        real,
+        sanlock,
+        watchdog,
+      });
     case "down":
       return await down(values.all ? await labNames() : [name]);
     case "status":

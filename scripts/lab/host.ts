@@ -16,6 +16,7 @@ import {
 } from "./services.ts";
 import { installBare, SYSTEMCTL } from "./bare_host.ts";
 import { type HostRecord, labDirectory, type LabRecord } from "./state.ts";
+import { plugInWatchdog } from "./watchdog.ts";
 
 /** The environment of all programs on a host. */
 const ENVIRONMENT = { PATH: HOST_PATH, HOME: "/root", LANG: "C.UTF-8", TERM: "dumb" };
@@ -79,6 +80,7 @@ export class LabHost implements ServiceHost {
     if (!found) {
       await buildRoot(directories, this.record);
       await enterRoot(directories, realm, this.record);
+      if (this.lab.watchdog) await plugInWatchdog(this, realm);
       await prepare?.(this);
     }
     await connectHost(this.record, realm, lan);

@@ -94,6 +94,11 @@ export class Realm {
     ];
   }
 
+  /** Returns the command that runs argv outside the realm, until {@link end}. */
+  beside(argv: readonly string[]): string[] {
+    return ["env", `${KEY}=${this.key}`, ...argv];
+  }
+
   /** Runs ip-batch(8) commands in the realm's network namespace. With `force` it continues after errors. */
   async ip(commands: readonly string[], options: { force?: boolean } = {}): Promise<void> {
     const argv = ["ip", ...(options.force ? ["-force"] : []), "-batch", "-"];

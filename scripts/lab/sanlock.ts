@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import { readIfAny } from "../../lib/posix/read_if_any.ts";
 import { type ServiceHost, startDaemon } from "./services.ts";
 import { SANLOCK_STUBS } from "./shared_storage.ts";
 import type { LabRecord } from "./state.ts";
@@ -18,8 +19,10 @@ const PLUGIN_CONF = "auto_disk_leases = 0\nrequire_lease_for_disks = 0\n";
  */
 export async function configureSanlock(host: ServiceHost, lab: LabRecord): Promise<void> {
   const settings = `our_host_name = ${host.record.uuid}\nuse_watchdog = ${lab.watchdog ? 1 : 0}\n`;
+  const path = `${host.disk}/etc/sanlock/sanlock.conf`;
+  const present = await readIfAny(path) ?? ""; // a test may have added settings
   await Deno.mkdir(`${host.disk}/etc/sanlock`, { recursive: true });
-  await Deno.writeTextFile(`${host.disk}/etc/sanlock/sanlock.conf`, settings);
+  if (!present.includes(settings)) await Deno.writeTextFile(path, present + settings);
   await Deno.writeTextFile(`${host.disk}/etc/libvirt/qemu-sanlock.conf`, PLUGIN_CONF);
   await Deno.writeTextFile(`${host.disk}/etc/libvirt/qemu.conf`, 'lock_manager = "sanlock"\n', {
     append: true,
@@ -39,7 +42,14 @@ async function start(
   question: readonly string[],
 ): Promise<void> {
   const preload = `LD_PRELOAD=/usr/local/lib/${SANLOCK_STUBS}`;
-  await host.exec(["env", preload, ...startDaemon(name, [`/usr/sbin/${name}`, ...args])]);
+  // A busy machine must not make them miss their times. Where that is not allowed, nice(1) goes on.
+  await host.exec([
+    "nice",
+    "--adjustment=-15",
+    "env",
+    preload,
+    ...startDaemon(name, [`/usr/sbin/${name}`, ...args]),
+  ]);
   await until(
     `${name} on ${host.record.name} to answer`,
     () => host.exec(question).catch(() => undefined), // not yet

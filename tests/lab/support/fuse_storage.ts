@@ -63,6 +63,6 @@ export class FuseStorage implements AsyncDisposable {
   /** Ends all waiting calls with an error. */
   async [Symbol.asyncDispose](): Promise<void> {
     await this.server[Symbol.asyncDispose]();
-    await this.host.run(["umount", "--lazy", this.path]);
+    if (await this.host.isUp()) await this.host.run(["umount", "--lazy", this.path]);
   }
 }

@@ -25,16 +25,20 @@ export class TestLab implements AsyncDisposable {
    */
   static async up(
     { certified, ...options }:
-      & Pick<LabOptions, "hosts" | "bare" | "secure" | "real" | "sanlock" | "watchdog">
+      & Pick<LabOptions, "hosts" | "bare" | "secure" | "real" | "sanlock" | "watchdog" | "prepare">
       & { readonly certified?: boolean },
   ): Promise<TestLab> {
     await Lab.downOrphans();
     const isCertified = certified ?? !(options.bare || options.secure);
-    const prepare = isCertified ? { prepare: await certifier() } : {};
+    const certify = isCertified ? await certifier() : undefined;
+    const prepare = async (host: LabHost) => {
+      await certify?.(host);
+      await options.prepare?.(host);
+    };
     const name = `test-${crypto.randomUUID().slice(0, 8)}`;
     const owner = await thisProcess();
     try {
-      return new TestLab(await Lab.up({ ...options, ...prepare, name, progress: silentProgress, owner }));
+      return new TestLab(await Lab.up({ ...options, prepare, name, progress: silentProgress, owner }));
     } catch (error) {
       await Lab.down(name);
       throw error;

@@ -1,0 +1,20 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import { must } from "../command.ts";
+import type { Bench } from "./row.ts";
+import { measureSanlock } from "./support/sanlock_times.ts";
+
+/**
+ * The times of this machine's sanlock with short and with its default timeouts, for the table in
+ * lib/storage.md. It takes three minutes, nearly all of them waiting.
+ */
+const bench: Bench = async ({ skip }) => {
+  if (Deno.uid() !== 0) {
+    skip("sanlock", "a lab needs root");
+    return [];
+  }
+  // Before 3.9 the watchdog always takes 60 s.
+  const isOld = /^(sanlock )?3\.[0-8]\./m.test(await must(["/usr/sbin/sanlock", "version"]));
+  const profiles = [{ ioTimeoutS: 2, fireTimeoutS: isOld ? 60 : 10 }, { ioTimeoutS: 10, fireTimeoutS: 60 }];
+  return (await Promise.all(profiles.map((profile) => measureSanlock(profile)))).flat();
+};
+export default bench;
