@@ -17,6 +17,7 @@ import { bridgeProblems } from "./bridge_problems.ts";
 import { clusterProblems } from "./cluster_problems.ts";
 import { credentialProblems, NEW_CERTIFICATE } from "./credential_problems.ts";
 import { hypervisorProblems } from "./hypervisor_problems.ts";
+import { leaseProblems } from "./lease_problems.ts";
 import { neighbourProblems } from "./neighbour_problems.ts";
 import { permissionProblems } from "./permission_problems.ts";
 import { serviceProblems } from "./service_problems.ts";
@@ -59,6 +60,7 @@ export async function diagnose(version: string): Promise<Diagnosis> {
   problems.add(
     ...await withinLimit("the services", isMember && systemd ? serviceProblems(systemd) : []),
     ...await withinLimit("the shared storage", storageProblems(libc, others.length > 0)),
+    ...await withinLimit("the leases", leaseProblems(systemd, isMember)),
     ...(plan ? await passingHostUuid(systemd, plan.uuid) : []),
     ...await withinLimit("libvirt", config ? hypervisorProblems(libc, config, others.length > 0) : []),
     ...await withinLimit("the VMs' images", config ? startProblems(libc, config, allowedDevices) : []),

@@ -10,11 +10,13 @@ import { readIfAny } from "../posix/read_if_any.ts";
 import { reasonOf } from "../posix/reason.ts";
 import { isRoot, ownAddresses } from "../posix/this_machine.ts";
 import { unbracketed } from "../std/address.ts";
+import { awaitedLater } from "../std/background.ts";
 import { looseFields } from "../std/fields.ts";
 import { parseIfJson } from "../std/json.ts";
 import { settlesWithin } from "../std/timeout.ts";
 import { isCertifiable } from "../wire/joining.ts";
 import { planSettings } from "./daemon_settings.ts";
+import { leaseObstacles, type LeasePlan, planLeases } from "./lease_plan.ts";
 import { openDoors, otherHostUuid } from "./libvirt_setup.ts";
 import { isListening, SERF_RPC } from "./listening.ts";
 import { chooseAddress } from "./own_address.ts";
@@ -63,6 +65,8 @@ export interface HostPlan {
   readonly program: string;
   /** Whether to close libvirt's port without passwords. */
   readonly replaceInsecure: boolean;
+  /** Undefined if sanlock is left as it is. */
+  readonly leases?: LeasePlan | undefined;
 }
 
 /** What libvirt knows of this host. */
@@ -79,9 +83,20 @@ export async function examineHost(options: SetupOptions): Promise<HostPlan> {
   requireRoot();
   const problems = new Problems();
   const plan = await planHost(options, problems);
+  const examining = awaitedLater(examineLeases(options, problems));
+  // If the storage hangs, that is among the problems already.
+  const leases = problems.found.length === 0 || await settlesWithin(STORAGE_MS, examining)
+    ? await examining
+    : undefined;
   problems.throwIfAny();
   if (plan === undefined) throw new TypeError("A problem was not reported");
-  return plan;
+  return { ...plan, leases };
+}
+
+async function examineLeases(options: SetupOptions, problems: Problems): Promise<LeasePlan | undefined> {
+  const leases = await planLeases(options.leases);
+  if (leases !== undefined) problems.add(...await leaseObstacles(leases.fireTimeoutS));
+  return leases;
 }
 
 /** @throws VirtxError denied */

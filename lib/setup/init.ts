@@ -29,6 +29,7 @@ import {
   writeMembership,
 } from "./membership.ts";
 import { wasUndone } from "./joint_change.ts";
+import { setUpLeases } from "./lease_setup.ts";
 import { awaitCluster } from "./readiness.ts";
 import type { Report } from "./report.ts";
 import { restoredAuthority } from "./restored_authority.ts";
@@ -70,6 +71,7 @@ export async function beginCluster(
     const serfKeys = await readKeyring(SERF_FILES.keyring) ?? backup?.serfKeys ?? [newSerfKey()];
     const members = (backup?.members ?? []).filter((address) => address !== plan.address);
     await writeMembership(tools, plan, { credentials, serfKeys, members });
+    if (plan.leases) await setUpLeases(tools, plan.uuid, plan.leases);
     const isStarted = await startServices(tools, plan);
     await finish?.(credentials.cluster);
     return isStarted;

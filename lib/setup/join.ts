@@ -16,6 +16,7 @@ import { MARK_PATH, readMark } from "./cluster_mark.ts";
 import { CLOCK_TOLERANCE_MS, examineHost, type HostPlan } from "./examination.ts";
 import { JointChange, wasUndone } from "./joint_change.ts";
 import { findAuthority, joinAddress, requestAdmission } from "./join_client.ts";
+import { setUpLeases } from "./lease_setup.ts";
 import {
   type Membership,
   PKI_DIRECTORY,
@@ -57,6 +58,7 @@ export async function join(
       await removeForeignAuthority(tools, authority);
       await writeMembership(tools, plan, membership);
     }
+    if (plan.leases) await setUpLeases(tools, plan.uuid, plan.leases);
     const isStarted = await startServices(tools, plan);
     if (isStarted && wanted !== undefined) {
       await new JointChange({ cluster: clusterOf(authority), report }).follow(plan.uuid, wanted);

@@ -13,6 +13,7 @@ import { readIfAny } from "../posix/read_if_any.ts";
 import { PRIVATE, READABLE } from "./changed_files.ts";
 import { withoutOurLines } from "./daemon_settings.ts";
 import { requireRoot } from "./examination.ts";
+import { removeLeases } from "./lease_setup.ts";
 import { servingDaemon } from "./libvirt_setup.ts";
 import { GROUP_FILE, LEAVING, PKI_DIRECTORY, readCredentials } from "./membership.ts";
 import { wasUndone } from "./joint_change.ts";
@@ -51,6 +52,7 @@ export async function leave(report: Report): Promise<void> {
     }
     await tools.fault(LEAVING);
     await stopServices(tools);
+    await removeLeases(tools);
     await removeFiles(tools);
     return tools.systemd !== undefined;
   });

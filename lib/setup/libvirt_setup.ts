@@ -19,7 +19,7 @@ export async function servingDaemon(systemd: Systemd | undefined): Promise<"libv
 }
 
 /** The daemon of libvirt that runs VMs. */
-async function vmDaemon(systemd: Systemd | undefined): Promise<VmDaemon> {
+export async function vmDaemon(systemd: Systemd | undefined): Promise<VmDaemon> {
   return await servingDaemon(systemd) === "virtproxyd" ? "virtqemud" : "libvirtd";
 }
 

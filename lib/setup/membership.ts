@@ -131,7 +131,7 @@ async function isUnfinished(): Promise<boolean> {
  */
 export async function startServices(
   tools: SetupTools,
-  { replaceInsecure }: Pick<HostPlan, "replaceInsecure">,
+  { replaceInsecure, leases }: Pick<HostPlan, "replaceInsecure" | "leases">,
 ): Promise<boolean> {
   const { systemd, report, fault } = tools;
   if (systemd === undefined) return false;
@@ -143,6 +143,7 @@ export async function startServices(
   const isOpen = unwanted !== undefined && await systemd.isOpen(unwanted);
   if (haveChanged || isOpen || !await systemd.isActive(socket)) {
     await systemd.startWithSocket(libvirt, socket, unwanted);
+    if (leases && libvirt === "virtproxyd") await systemd.restartIfActive("virtqemud"); // it reads qemu.conf
     report.step("started", libvirt);
     await fault(libvirt);
   } else report.step("kept", libvirt, "the service runs");

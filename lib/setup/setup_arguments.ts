@@ -13,6 +13,8 @@ export interface SetupOptions {
   readonly force: boolean;
   /** Whether to undo what let everybody in: --insecure, and libvirt's port without passwords. */
   readonly replaceInsecure: boolean;
+  /** Whether sanlock was asked for, and whether with a watchdog. Otherwise the host does as its cluster does. */
+  readonly leases?: "watchdog" | "no-watchdog";
 }
 
 /** What the command line asks for. */
@@ -38,7 +40,15 @@ export interface JoinOptions extends SetupOptions {
   readonly hosts: number | undefined;
 }
 
-const FLAGS = ["--address", "--force", "--replace-insecure", "--restore", "--help"];
+const FLAGS = [
+  "--address",
+  "--force",
+  "--leases",
+  "--no-watchdog",
+  "--replace-insecure",
+  "--restore",
+  "--help",
+];
 
 /** Reads the arguments behind one of the commands. */
 export function parseSetupArguments(command: SetupCommand, args: readonly string[]): SetupRequest {
@@ -51,12 +61,15 @@ export function parseSetupArguments(command: SetupCommand, args: readonly string
   let address: string | undefined;
   let force = false;
   let replaceInsecure = false;
+  let leases: SetupOptions["leases"];
   let hosts: number | undefined;
   let restore: string | undefined;
   const rest = [...args];
   for (let arg = rest.shift(); arg !== undefined; arg = rest.shift()) {
     if (arg === "--help" || arg === "-h") return { kind: "help" };
     else if (arg === "--force") force = true;
+    else if (arg === "--leases") leases ??= "watchdog";
+    else if (arg === "--no-watchdog") leases = "no-watchdog";
     else if (arg === "--replace-insecure") replaceInsecure = true;
     else if (arg === "--address" || arg.startsWith("--address=")) {
       address = arg === "--address" ? rest.shift() ?? "" : arg.slice("--address=".length);
@@ -72,9 +85,10 @@ export function parseSetupArguments(command: SetupCommand, args: readonly string
     } else words.push(arg);
   }
   const [token, at, ...more] = words;
+  const options = { address, force, replaceInsecure, ...(leases && { leases }) };
   if (command === "init") {
     return token === undefined
-      ? { kind: "init", address, force, replaceInsecure, restore }
+      ? { kind: "init", ...options, restore }
       : mistake(`init takes no argument ${token}`);
   }
   if (token === undefined || at === undefined || more.length > 0) {
@@ -82,5 +96,5 @@ export function parseSetupArguments(command: SetupCommand, args: readonly string
       "join needs a token and the address of a host of the cluster; there, virtx host invite prints both",
     );
   }
-  return { kind: "join", token, at, address, force, replaceInsecure, hosts };
+  return { kind: "join", token, at, ...options, hosts };
 }

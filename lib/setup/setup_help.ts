@@ -29,6 +29,12 @@ const SETUP_OPTIONS: readonly (readonly [string, string])[] = [
   ],
   ["--force", "Add what is missing to an existing /etc/virtxd/virtxd.toml."],
   [
+    "--leases",
+    "Set up sanlock with a watchdog, so that no VM can run twice. A host that cannot end its VMs in time is reset. " +
+    "A host that joins a cluster with leases does this by itself.",
+  ],
+  ["--no-watchdog", "Like --leases, without a watchdog. Then a VM can run twice after sanlock was killed."],
+  [
     "--replace-insecure",
     "Remove --insecure from the settings and the unit of virtxd, and close libvirt's port without passwords. " +
     "virtx cluster secure does that for all hosts.",

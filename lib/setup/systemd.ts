@@ -60,6 +60,21 @@ export class Systemd {
     throw cannotStart(service);
   }
 
+  /** Has a service start at each boot, and leaves it alone now. @throws VirtxError unavailable */
+  async enable(service: string): Promise<void> {
+    await systemctl("daemon-reload");
+    if (await this.isEnabled(service)) return;
+    this.#undo.push(async () => void await systemctl("disable", "--quiet", service));
+    if (!await systemctl("enable", "--quiet", service)) throw cannotStart(service);
+  }
+
+  /** Has a service that runs read its configuration again. @throws VirtxError unavailable */
+  async restartIfActive(service: string): Promise<void> {
+    if (!await this.isActive(service)) return;
+    this.#undo.unshift(async () => void await systemctl("restart", service));
+    if (!await systemctl("restart", service)) throw cannotStart(service);
+  }
+
   /**
    * Starts a service with one more of its sockets. systemd only starts a socket while its service does not
    * run, and a request at another socket would start that again.

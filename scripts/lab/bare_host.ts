@@ -30,21 +30,26 @@ export async function installVirtxd(host: LabHost): Promise<boolean> {
 /**
  * Makes hosts a secure cluster, as an administrator would, and waits until all know each other. Members stay
  * as they are.
+ * @param flags more flags for `virtxd init` and `virtxd join`
  */
 export async function secureCluster(
   [first, ...others]: readonly LabHost[],
   progress: Progress,
+  flags: readonly string[] = [],
 ): Promise<void> {
   if (first === undefined) return;
   if (!await isMember(first)) {
-    await progress.step(`Host ${first.name}: virtxd init`, () => setUp(first, ["virtxd", "init", "--force"]));
+    await progress.step(
+      `Host ${first.name}: virtxd init`,
+      () => setUp(first, ["virtxd", "init", "--force", ...flags]),
+    );
   }
   for (const host of others) {
     if (await isMember(host)) continue;
     const invitation = joinCommand(await first.exec(["virtx", "host", "invite"]));
     await progress.step(
       `Host ${host.name}: virtxd join vxj_… ${invitation.at(-1)}`,
-      () => setUp(host, [...invitation, "--force"]),
+      () => setUp(host, [...invitation, "--force", ...flags]),
     );
   }
   const count = 1 + others.length;

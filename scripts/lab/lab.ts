@@ -86,7 +86,8 @@ export class Lab {
         )
       ),
     );
-    if (options.secure) await secureCluster(lab.hosts, progress);
+    const leases = lab.record.sanlock ? [lab.record.watchdog ? "--leases" : "--no-watchdog"] : [];
+    if (options.secure) await secureCluster(lab.hosts, progress, leases);
     if (lab.hosts.length > 1 && !lab.record.bare && !lab.record.real) {
       await progress.step(`Serf: ${lab.hosts.length} members know each other`, () => lab.#joined());
     }

@@ -24,6 +24,8 @@ export const HOST_PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbi
 /** The files of the machine's /etc that are copied to a host. */
 const ETC = [
   "alternatives",
+  "default/sanlock",
+  "default/wdmd",
   "ld.so.cache",
   "ld.so.conf",
   "ld.so.conf.d",

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import { exists } from "../files.ts";
 import { SHARED_STORAGE } from "./shared_storage.ts";
 import type { HostRecord, LabRecord } from "./state.ts";
 import { until } from "./until.ts";
@@ -77,7 +78,9 @@ export async function configureServices(host: ServiceHost, lab: LabRecord): Prom
   const certificate = await Deno.lstat(`${host.disk}/etc/pki/libvirt/servercert.pem`).catch(() => undefined);
   const libvirtd = LIBVIRTD_CONF(host.record, certificate !== undefined).trimStart();
   await Deno.writeTextFile(`${host.disk}/etc/libvirt/libvirtd.conf`, libvirtd);
-  await Deno.writeTextFile(`${host.disk}/etc/libvirt/qemu.conf`, QEMU_CONF.trimStart());
+  const qemu = `${host.disk}/etc/libvirt/qemu.conf`;
+  // What virtxd's setup has added there lasts, as on a real host.
+  if (!(lab.bare && await exists(qemu))) await Deno.writeTextFile(qemu, QEMU_CONF.trimStart());
   await Deno.writeTextFile(`${networks}/default.xml`, DEFAULT_NETWORK.trimStart());
   await Deno.remove(`${networks}/autostart/default.xml`).catch(() => {}); // it does not exist the first time
   await Deno.symlink("/etc/libvirt/qemu/networks/default.xml", `${networks}/autostart/default.xml`);

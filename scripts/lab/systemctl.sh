@@ -54,8 +54,20 @@ start_libvirt() {
     --startas /usr/sbin/libvirtd -- --daemon "--pid-file=/run/$unit.pid" "--config=/run/$unit.conf" "$@"
 }
 
+# sanlock and wdmd are started by the last command line of their unit and its drop-in, but stay in the foreground.
+start_sanlock() {
+  find_unit
+  . "/etc/default/$unit"
+  eval "set -- $(cat "$file" "/etc/systemd/system/$unit.service.d/"*.conf 2>/dev/null | sed -n 's/^ExecStart=//p' | tail -n 1)"
+  program=$1
+  shift
+  LD_PRELOAD=/usr/local/lib/sanlock_stubs.so nice --adjustment=-15 start-stop-daemon --start --quiet --oknodo --background \
+    --make-pidfile --pidfile "/run/$unit.pid" --output "/var/log/$unit.log" --startas "$program" -- "$@" -D
+}
+
 start() {
   case $unit in
+    sanlock | wdmd) start_sanlock && return ;;
     *.socket) touch "/run/$unit" && return ;;
     libvirtd | virtproxyd) start_libvirt && return ;;
   esac
