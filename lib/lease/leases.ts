@@ -14,6 +14,7 @@ import type { Tree } from "../posix/tree.ts";
 import { delay } from "../std/delay.ts";
 import { type FaultHook, noFault } from "../std/fault.ts";
 import { settlesWithin } from "../std/timeout.ts";
+import { isReleasedInBallot } from "./ballots.ts";
 import type { EngineHost, LeaseEngine } from "./engine.ts";
 import { HostIds } from "./host_ids.ts";
 import { HostSetup } from "./host_setup.ts";
@@ -288,6 +289,7 @@ export class Leases implements Disposable {
 
   async #holder(key: string): Promise<EngineHost | undefined> {
     if (!await this.#directory.has(key)) return undefined;
+    if (await isReleasedInBallot(this.#o.tree.files, this.#directory.fileOf(key).path)) return undefined;
     const file = this.#directory.fileOf(key);
     const engine = this.#lockspace?.member?.engine;
     const recorded = () =>
