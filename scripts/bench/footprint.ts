@@ -21,6 +21,7 @@ const MINUTE_MS = 60_000;
 const SAMPLE_MS = 2_000;
 /** The daemon has done most of the work of its start by then. */
 const AT_REST_MS = MINUTE_MS + 5_000;
+const QUIET_MS = 15_000, QUIET_SHARE = 0.06;
 /** The unit of CPU times in proc_pid_stat(5). */
 const TICKS_PER_SECOND = 100;
 const ROUNDS = 5;
@@ -77,6 +78,8 @@ async function startAndRest(host: LabHost, domains: number): Promise<HostProcess
     500,
   );
   await delay(AT_REST_MS);
+  // A first start records all VMs on the storage. On a busy machine, that takes minutes.
+  await until("virtxd to come to rest", async () => await isQuiet(daemon) || undefined, 10 * MINUTE_MS);
   starting.move();
   return daemon;
 }
@@ -119,6 +122,13 @@ async function idleCpu(daemon: HostProcess, floor: HostProcess, what: string): P
     comparedTo: "the bare runtime",
     comparedValue,
   };
+}
+
+/** Whether a process uses at most {@link QUIET_SHARE} of a CPU in the next {@link QUIET_MS}. */
+async function isQuiet(process: HostProcess): Promise<boolean> {
+  const before = await cpuTicks(process);
+  await delay(QUIET_MS);
+  return (await cpuTicks(process) - before) / TICKS_PER_SECOND <= QUIET_SHARE * QUIET_MS / 1_000;
 }
 
 /** The CPU seconds that a process uses in the next minute. */
