@@ -12,6 +12,7 @@ import type { ConsoleUseCases } from "../vm/guest/consoles.ts";
 import type { Operations } from "../vm/operations/operations.ts";
 import type {
   HostUseCases,
+  IscsiSessionUseCases,
   LunUseCases,
   MigrationTargetUseCases,
   PoolUseCases,
@@ -40,6 +41,7 @@ import { addDeviceOperations } from "./routes/devices.ts";
 import { addOidcOperations } from "./routes/oidc.ts";
 import { addOperationOperations } from "./routes/operations.ts";
 import { OperationRelay } from "./events/operation_relay.ts";
+import { addIscsiSessionOperations } from "./routes/iscsi_sessions.ts";
 import { addJoinOperations } from "./routes/joining.ts";
 import { addLunOperations } from "./routes/luns.ts";
 import { addMigrationOperations } from "./routes/migrations.ts";
@@ -84,6 +86,8 @@ export interface ApiOptions extends ServiceOptions {
   readonly luns?: LunUseCases;
   /** Without it, no pool can be added or checked. */
   readonly poolProbe?: PoolChecking["probe"];
+  /** Without it, the kernel's iSCSI initiator is left alone. */
+  readonly iscsiSessions?: IscsiSessionUseCases;
   /** For requests of other hosts. Without it, no VM can be migrated to this host. */
   readonly arrivals?: MigrationTargetUseCases;
   /** Without it, VMs have no consoles. */
@@ -211,6 +215,7 @@ export function createApp(o: ApiOptions): Api {
   if (o.pools && o.poolProbe) {
     addPoolCheckOperations(endpoints, { pools: o.pools, probe: o.poolProbe, inventory, hostUuid, forwarder });
   }
+  if (o.iscsiSessions) addIscsiSessionOperations(endpoints, o.iscsiSessions);
   addDeviceOperations(endpoints, { access: o.access, signer });
   if (o.leases) addLeaseOperations(endpoints, { leases: o.leases, storage });
   if (trash) addTrashOperations(endpoints, { trash, storage });

@@ -45,6 +45,8 @@ export interface PoolItem {
   readonly lease: number | undefined;
   /** What keeps a LUN from two guests: "lease" or "host". Undefined for pools, or if it is unknown. */
   readonly guard: string | undefined;
+  /** Whether persistent reservations fence it as well. */
+  readonly fence: boolean;
   /** The UUID of the host that is named for a LUN. */
   readonly assigned: string | undefined;
   /** A wipe that has not completed: "running" or "unfinished", and the UUID of its host. */
@@ -98,6 +100,7 @@ function readPool(pool: Fields): PoolItem {
     ts: pool.number("ts"),
     lease: pool.numberOr("lease", undefined),
     guard: pool.textOr("guard", undefined),
+    fence: pool.raw("fence") === true,
     assigned: pool.textOr("assigned", undefined),
     wipe: pool.raw("wipe") === undefined
       ? undefined

@@ -5,9 +5,11 @@ import { Listeners } from "../api/listeners/listen.ts";
 import type { SocketAddress } from "../std/address.ts";
 import { Auditing } from "../api/pipeline/auditing.ts";
 import type { PoolProbe } from "../storage/pool_probe.ts";
+import { OpenIscsi } from "../storage/open_iscsi.ts";
 import { StorageRoom } from "../storage/room.ts";
 import { VmConsoles } from "../vm/guest/consoles.ts";
 import { LocalPools } from "../vm/local_pools.ts";
+import { IscsiSessions } from "../vm/luns/iscsi_sessions.ts";
 import type { Admission } from "../cluster/admission.ts";
 import type { GossipKeys } from "../cluster/gossip_keys.ts";
 import type { Access } from "./access.ts";
@@ -63,6 +65,12 @@ export async function serveApi(
     pools: new LocalPools({ watch: parts.poolWatch, monitor, storage: parts.storage }),
     luns: vms.luns,
     poolProbe: lazyPoolProbe(held, parts),
+    iscsiSessions: new IscsiSessions({
+      initiator: new OpenIscsi(parts.libc),
+      chap: parts.secrets.chap,
+      storage,
+      users: (paths) => vms.deviceUsers(paths),
+    }),
     arrivals: vms,
     consoles: new VmConsoles({ hypervisor, monitor, inventory }),
     inventory,

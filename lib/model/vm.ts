@@ -241,6 +241,8 @@ export interface MigrationVerdict {
    * can be more.
    */
   readonly load: number;
+  /** Set if the host has registered with the fenced LUNs of the VM, so that the guest can write there. */
+  readonly registered?: true | undefined;
 }
 
 /** A host's judgement of the definition of a VM. */

@@ -26,6 +26,8 @@ const LunSchema = z.looseObject({
   /** The host that an administrator has named for it. */
   host: Uuid.optional(),
   wipe: WipeSchema.optional(),
+  /** Whether hosts fence it by persistent reservations. */
+  fence: z.boolean().optional(),
 });
 
 /** What is recorded of a LUN or an iSCSI disk, whichever VM has it. */

@@ -28,6 +28,7 @@ import { Guests } from "./guest/guests.ts";
 import { PowerOffs } from "./guest/power_off.ts";
 import { GuestLeases } from "./leases/guest_leases.ts";
 import { LocalVms } from "./local/local_vms.ts";
+import { LunFences } from "./luns/lun_fences.ts";
 import { LunHosts } from "./luns/lun_hosts.ts";
 import { LunService } from "./luns/lun_service.ts";
 import { LunWipes } from "./luns/lun_wipes.ts";
@@ -99,6 +100,7 @@ export class VmService implements VmUseCases, MigrationTargetUseCases, AsyncDisp
   readonly luns: LunUseCases;
   readonly #o: VmServiceOptions;
   readonly #wipes: LunWipes;
+  readonly #localDisks: DiskUsers;
   readonly #locks = new KeyedMutex();
   readonly #vms: LocalVms;
   readonly #details: VmDetails;
@@ -158,10 +160,13 @@ export class VmService implements VmUseCases, MigrationTargetUseCases, AsyncDisp
     const work = new VmWork({ ...options, vms, settlement, turns });
     const ofLuns = { ...options, ...names, host: monitor.uuid };
     const lunHosts = new LunHosts(ofLuns);
-    const wipes = new LunWipes({ ...ofLuns, owners });
+    const fences = new LunFences({ ...ofLuns, leases: options.storage.leases });
+    const wipes = new LunWipes({ ...ofLuns, owners, fences });
+    this.#localDisks = localDisks;
     this.#wipes = wipes;
     this.luns = new LunService({
       ...ofLuns,
+      fences,
       lunHosts,
       wipes,
       awaited: (task) => work.awaited(task),
@@ -169,6 +174,7 @@ export class VmService implements VmUseCases, MigrationTargetUseCases, AsyncDisp
     const parts = {
       ...options,
       lunHosts,
+      fences,
       wipes,
       knownDevices: new KnownDevices({ ...options, ...names }),
       vms,
@@ -295,6 +301,13 @@ export class VmService implements VmUseCases, MigrationTargetUseCases, AsyncDisp
    */
   async diskUsers(paths: readonly string[], except = ""): Promise<ReadonlyMap<string, string>> {
     return await this.#owners.users(paths, except, "any");
+  }
+
+  /** Which of these devices a VM of this host has, or this host wipes: a description of that, by path. */
+  async deviceUsers(paths: readonly string[]): Promise<ReadonlyMap<string, string>> {
+    const wiped = await this.#o.storage.sameFiles(paths, this.#wipes.paths);
+    const users = await this.#localDisks.users(paths, "", "any");
+    return new Map([...wiped.map(({ path }) => [path, "a wipe"] as const), ...users]);
   }
 
   /** Records which VM a disk belongs to. */

@@ -78,6 +78,9 @@ export const MigrationVerdictSchema = z.object({
   leases: z.literal(true).optional().openapi({
     description: "The VM has leases, and the host has checked for them",
   }),
+  registered: z.literal(true).optional().openapi({
+    description: "The host can write to the fenced LUNs of the VM",
+  }),
 }).openapi("MigrationVerdict") satisfies z.ZodType<MigrationVerdict>;
 
 export const DomainStatusSchema = z.object({

@@ -53,6 +53,7 @@ const PoolSchema = z.object({
     description: "What keeps a LUN from two guests. lease: any host may take it, one at a time. host: it " +
       "belongs to one host. Missing if unknown",
   }),
+  fence: z.literal(true).optional().openapi({ description: "Persistent reservations fence the LUN as well" }),
   assigned: Uuid.optional().openapi({
     description: "The host that an administrator has named for a LUN. Missing: that of its VM",
   }),

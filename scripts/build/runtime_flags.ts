@@ -10,10 +10,12 @@ export const RUNTIME_FLAGS: readonly string[] = [
   "--allow-ffi",
   "--allow-net", // listens where the configuration says
   "--allow-read", // disks by path, the configuration wherever it is; /proc, /sys and /dev stay closed
-  // nvram: UEFI variables that move to /vms; the sockets: libvirt is told to read its certificates again
+  // nvram: UEFI variables that move to /vms; the sockets: libvirt is told to read its certificates again;
+  // nodes: CHAP secrets for open-iscsi
   "--allow-write=/vms,/run/virtxd,/var/lib/virtxd,/var/lib/libvirt/qemu/nvram," +
+  "/etc/iscsi/nodes,/var/lib/iscsi/nodes," +
   "/run/libvirt/libvirt-admin-sock,/run/libvirt/virtproxyd-admin-sock",
-  "--allow-run=/usr/bin/qemu-img",
+  "--allow-run=/usr/bin/qemu-img,/usr/sbin/iscsiadm",
   // A request's signal aborts when its client disconnects, not at the end of each answer. This cancels
   // requests that were forwarded to another host. Without the flag, Deno prints a warning into the log at the
   // first of them.

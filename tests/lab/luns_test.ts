@@ -123,6 +123,23 @@ Deno.test("a LUN is one VM's, on one host, and remains the one that it was", asy
     );
   });
 
+  await t.step("it neither starts nor arrives where its LUN is to be fenced and cannot be", async () => {
+    const vm = vms[0] ?? "";
+    const reason = { message: /has no persistent reservations|allows no reservations/ };
+    await assert.rejects(cluster.daemon(2).json("PUT", `/storage/${lun.id}/fence`, { fence: true }), reason);
+    // A loop device has no reservations, so the record is changed by hand. kernel_luns_test.ts has real ones.
+    const edit = (script: string) =>
+      cluster.host(1).exec(["sh", "-c", `sed -i '${script}' /vms/.virtxd/luns/${lun.id}/*.json`]);
+    await lun.assign(cluster, 1);
+    await edit('s/"host"/"fence":true,&/');
+    await assert.rejects(new Traveller(cluster, vm).begin(1, {}, 2), reason);
+    await lun.assign(cluster, 2);
+    await end(2, vm);
+    await assert.rejects(boot(2, vm), reason);
+    await edit('s/"fence":true,//; s/,"fence":true//');
+    await boot(2, vm);
+  });
+
   await t.step("if only the network fails, no other host takes its VM over", async () => {
     const [one, two, vm = ""] = [cluster.host(1), cluster.host(2), vms[0]];
     const register = () => cluster.daemon(1).json("PUT", `/vms/${vm}/register`, { host: cluster.uuid(1) });

@@ -79,6 +79,10 @@ const ELSEWHERE: ReadonlySet<string> = new Set([
   "storage forbid",
   "storage assign",
   "storage wipe",
+  "storage fence",
+  "storage iscsi login",
+  "storage iscsi rescan",
+  "storage iscsi logout",
 ]);
 
 /**

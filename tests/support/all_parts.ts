@@ -9,6 +9,7 @@ import type { Admission } from "../../lib/cluster/admission.ts";
 import type { ConsoleUseCases } from "../../lib/vm/guest/consoles.ts";
 import type {
   HostUseCases,
+  IscsiSessionUseCases,
   LunUseCases,
   MigrationTargetUseCases,
   PoolUseCases,
@@ -20,6 +21,7 @@ export const ALL_PARTS = {
   leases: {} as LeaseUseCases,
   trash: {} as TrashUseCases,
   pools: {} as PoolUseCases,
+  iscsiSessions: {} as IscsiSessionUseCases,
   luns: {} as LunUseCases,
   poolProbe: () => Promise.reject(new Error("no pool is checked")),
   hosts: {} as HostUseCases,

@@ -3,7 +3,7 @@ import { respondEmpty } from "../../http/respond.ts";
 import { VirtxError } from "../../model/error.ts";
 import { NOT_ALLOWED } from "../../model/pool.ts";
 import type { LunUseCases } from "../../vm/interfaces/use_cases.ts";
-import { Uuid } from "../../wire/fields.ts";
+import { flag, hostWish, Uuid } from "../../wire/fields.ts";
 import { WipeOptionsSchema } from "../../wire/luns.ts";
 import type { PoolJson } from "../../wire/storage.ts";
 import * as z from "../../wire/zod.ts";
@@ -14,6 +14,11 @@ import { collect, type PoolLookup } from "./storage.ts";
 
 const AssignmentSchema = z.strictObject({ host: Uuid.openapi({ description: "The host that may use it" }) })
   .openapi("StorageAssignment");
+
+const FenceSchema = z.strictObject({
+  fence: flag("Whether persistent reservations fence it"),
+  host: hostWish("A host that reaches it. Empty: the one that is asked"),
+}).openapi("StorageFenceOptions");
 
 /** Operations that change a LUN, whichever VM has it. */
 export function addLunOperations(
@@ -61,6 +66,26 @@ export function addLunOperations(
   });
 
   endpoints.add({
+    id: "StorageFence",
+    access: "admin",
+    method: "put",
+    path: "/storage/{uuid}/fence",
+    tag: "Storage",
+    summary: "Switch the fence of a LUN on or off",
+    description:
+      "From the next start of its VM on, the storage system takes writes only from the host of the " +
+      "guest and from targets of its migrations. Switching it off removes the reservation at once.",
+    body: { schema: FenceSchema, example: { fence: true } },
+    answers: { 204: { description: "It is switched" } },
+    at: ({ body }) => body.host,
+    failures,
+  }, async ({ uuid, body: { fence }, exchange }) => {
+    const lun = await find(o, exchange, uuid, "fence");
+    await luns.fence(pathHere(o, lun, "fence"), fence, lun.vms);
+    return respondEmpty(204);
+  });
+
+  endpoints.add({
     id: "StorageWipe",
     access: "admin",
     method: "post",
@@ -78,7 +103,7 @@ export function addLunOperations(
     timeoutClass: "storage",
     failures: [...failures, "cancelled", "timeout"],
   }, async (input) => {
-    const lun = await find(o, input.exchange, input.uuid);
+    const lun = await find(o, input.exchange, input.uuid, "wipe");
     return await tracking.answer(input, {
       run: (id, control) => luns.wipe(id, pathToWipe(o, lun), input.body, control),
       needsStorage: true,
@@ -88,18 +113,20 @@ export function addLunOperations(
 }
 
 /** A LUN as all hosts see it. @throws VirtxError no_such_pool */
-async function find(o: PoolLookup, exchange: Exchange, id: string): Promise<PoolJson> {
+async function find(o: PoolLookup, exchange: Exchange, id: string, verb: string): Promise<PoolJson> {
   const lun = (await collect(o, exchange)).luns.find(({ uuid }) => uuid === id);
   if (lun !== undefined) return lun;
   const why = "no host that answers has it; virtx storage list shows the LUNs";
-  throw new VirtxError("no_such_pool", `Cannot wipe LUN ${id}: ${why}`);
+  throw new VirtxError("no_such_pool", `Cannot ${verb} LUN ${id}: ${why}`);
 }
 
 /**
- * The path of a LUN on this host.
+ * The path on this host of a LUN that is to be wiped.
  * @throws VirtxError conflict: this host lacks it, or some host says that it is in use
  */
-function pathToWipe({ inventory, hostUuid }: PoolLookup, { source, hosts, vms: [vm] }: PoolJson): string {
+function pathToWipe(o: PoolLookup, lun: PoolJson): string {
+  const { inventory } = o;
+  const { source, hosts, vms: [vm] } = lun;
   const what = `Cannot wipe LUN ${source}`;
   const nameOf = (host: string) => inventory.host(host)?.def.name ?? host;
   if (vm !== undefined) {
@@ -110,6 +137,13 @@ function pathToWipe({ inventory, hostUuid }: PoolLookup, { source, hosts, vms: [
   }
   const user = hosts.find(({ reason }) => reason !== "" && reason !== NOT_ALLOWED);
   if (user) throw new VirtxError("conflict", `${what}: host ${nameOf(user.host)} says: ${user.reason}`);
+  return pathHere(o, lun, "wipe");
+}
+
+/** The path of a LUN on this host. @throws VirtxError conflict: this host lacks it */
+function pathHere({ inventory, hostUuid }: PoolLookup, { source, hosts }: PoolJson, verb: string): string {
+  const what = `Cannot ${verb} LUN ${source}`;
+  const nameOf = (host: string) => inventory.host(host)?.def.name ?? host;
   const here = hosts.find(({ host }) => host === hostUuid);
   if (here !== undefined) return here.source;
   const others = hosts.map(({ host }) => nameOf(host)).join(", ");

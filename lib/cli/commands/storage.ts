@@ -2,6 +2,7 @@
 import { WIPE_MODES } from "../../model/wipe.ts";
 import type { Argument, Command } from "../core/command.ts";
 import { WAIT_FLAGS, YES_FLAG } from "./common.ts";
+import { ISCSI_SESSION_COMMANDS } from "./iscsi_sessions.ts";
 
 const DEVICES: Argument = {
   name: "lun",
@@ -112,6 +113,16 @@ export const STORAGE_COMMANDS: readonly Command[] = [
     load: () => import("../run/storage_assign.ts"),
   },
   {
+    path: ["storage", "fence"],
+    summary: "Have the storage system refuse writes to a LUN from all hosts but that of its guest",
+    description:
+      "This uses persistent reservations, and works from the next start of the VM on. It stops a host that " +
+      "was frozen while another one took its VM over. It is not for LUNs that guests share or reserve themselves.",
+    arguments: [LUN, { name: "state", summary: "on or off", kind: "word", choices: ["on", "off"] }],
+    examples: [{ command: "virtx storage fence 600a098038303053 on", summary: "Beside the lease" }],
+    load: () => import("../run/storage_fence.ts"),
+  },
+  {
     path: ["storage", "wipe"],
     summary: "Destroy all data on a LUN",
     description:
@@ -138,4 +149,5 @@ export const STORAGE_COMMANDS: readonly Command[] = [
     }],
     load: () => import("../run/storage_wipe.ts"),
   },
+  ...ISCSI_SESSION_COMMANDS,
 ];

@@ -65,6 +65,7 @@ export function poolListView(
       lease: pool.lease ?? null,
       guard: pool.guard ?? null,
       assigned: pool.assigned === undefined ? null : hostName(pool.assigned),
+      fence: pool.fence,
       wipe: pool.wipe?.state ?? null,
       hosts: hostsByName(pool, hostName).map(({ host, ts, ...look }) => ({
         name: hostName(host),
@@ -120,9 +121,9 @@ export function hostsByName({ hosts }: PoolItem, hostName: (uuid: string) => str
 }
 
 /** What keeps a LUN from two guests: a lease, or that it belongs to one host. */
-export function guardText({ guard, assigned }: PoolItem, hostName: (uuid: string) => string): string {
-  if (guard !== "host") return guard ?? "-";
-  return assigned === undefined ? "only its VM's host" : `only ${hostName(assigned)}`;
+export function guardText({ guard, assigned, fence }: PoolItem, hostName: (uuid: string) => string): string {
+  const host = assigned === undefined ? "its VM's host" : hostName(assigned);
+  return (guard === "host" ? `only ${host}` : guard ?? "-") + (fence ? ", fenced" : "");
 }
 
 /** The state of a wipe that has not completed. */

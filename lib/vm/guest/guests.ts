@@ -26,6 +26,7 @@ import type { Storage } from "../../storage/storage.ts";
 import type { Settlement } from "../changes/settlement.ts";
 import type { GuestLeases } from "../leases/guest_leases.ts";
 import { ACTIVE, type LocalVms } from "../local/local_vms.ts";
+import type { LunFences } from "../luns/lun_fences.ts";
 import type { LunHosts } from "../luns/lun_hosts.ts";
 import type { OperationControl } from "../operations/operation_handle.ts";
 import type { OperationLog } from "../operations/operation_log.ts";
@@ -52,6 +53,7 @@ export interface GuestsOptions {
   readonly knownDevices: KnownDevices;
   readonly lunGuests: Pick<LunGuests, "expect">;
   readonly lunHosts: Pick<LunHosts, "admit">;
+  readonly fences: Pick<LunFences, "seize">;
   readonly cloneBases: Pick<CloneBases, "requireNone">;
   readonly guestLeases: GuestLeases;
   readonly operationLog: OperationLog;
@@ -92,6 +94,7 @@ export class Guests {
           this.#locks.around(uuid, async () => {
             const { reach } = storage;
             await requireContainedFiles({ hypervisor, reach }, domain, `Cannot ${vms.what(uuid, "start")}`);
+            await this.#o.fences.seize(domain.xml, vms.what(uuid, "start"));
             await hypervisor.start(uuid);
           }, control));
       await this.#o.guestLeases.start(domain, start, control);

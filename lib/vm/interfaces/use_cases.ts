@@ -18,6 +18,7 @@ import type { IoPause } from "../../host/io_errors.ts";
 import type { PoolView } from "../../model/pool.ts";
 import type { WipeOptions } from "../../model/wipe.ts";
 import type { LunView } from "../../storage/luns.ts";
+import type { IscsiNode } from "../../storage/open_iscsi.ts";
 import type { TrashedState } from "../../storage/trash_entries.ts";
 import type { Precondition } from "../local/definition_tag.ts";
 import type { DomainStatus, TargetCheck } from "../../wire/migrations.ts";
@@ -184,6 +185,8 @@ export interface LunState {
   /** What keeps it from two guests: a lease, or that it belongs to one host. */
   readonly guard: "lease" | "host";
   readonly assigned?: string;
+  /** Set if hosts fence it by persistent reservations. */
+  readonly fence?: true;
   readonly wipe?: { readonly state: "running" | "unfinished"; readonly host: string };
 }
 
@@ -193,8 +196,22 @@ export interface LunUseCases {
   states(): Promise<(lun: Pick<UsedLun, "name" | "vms">) => LunState | undefined>;
   /** Names the one host that may use a LUN without a lease, or none. */
   assign(id: string, host: string | undefined): Promise<void>;
+  /**
+   * Switches its fence on or off.
+   * @param path leads to the LUN on this host
+   * @param vms those that have it, on any host
+   */
+  fence(path: string, isOn: boolean, vms: readonly string[]): Promise<void>;
   /** @param path leads to the LUN on this host */
   wipe(id: string, path: string, options: WipeOptions, control?: OperationControl): Promise<void>;
+}
+
+/** The sessions of this host's kernel with iSCSI targets. Each method may be repeated. */
+export interface IscsiSessionUseCases {
+  login(node: IscsiNode): Promise<void>;
+  rescan(): Promise<void>;
+  /** @throws VirtxError conflict: this host or one of its VMs has a LUN of the target */
+  logout(node: IscsiNode): Promise<void>;
 }
 
 /** The files that one change deleted, as far as they are known. */

@@ -9,10 +9,12 @@ import { lunLeaseKey } from "../../model/lease_key.ts";
 import { lunId } from "../../model/pool.ts";
 import type { WipeOptions } from "../../model/wipe.ts";
 import type { LunRecord, LunRecords } from "../../registry/lun_record.ts";
+import type { Registry } from "../../registry/registry.ts";
 import { settlesWithin } from "../../std/timeout.ts";
 import type { Storage } from "../../storage/storage.ts";
 import type { LunState, LunUseCases, UsedLun } from "../interfaces/use_cases.ts";
 import type { OperationControl } from "../operations/operation_handle.ts";
+import type { LunFences } from "./lun_fences.ts";
 import type { LunHosts } from "./lun_hosts.ts";
 import type { LunWipes } from "./lun_wipes.ts";
 
@@ -24,8 +26,10 @@ export interface LunServiceOptions {
   /** This host's UUID. */
   readonly host: string;
   readonly lunRecords: LunRecords;
+  readonly registry: Pick<Registry, "everywhere">;
   readonly lunHosts: LunHosts;
   readonly wipes: LunWipes;
+  readonly fences: Pick<LunFences, "set">;
   readonly storage: Pick<Storage, "refusal" | "leases">;
   readonly monitor: Pick<HostMonitor, "domain">;
   /** Makes the end of virtxd wait for work. */
@@ -58,7 +62,7 @@ export class LunService implements LunUseCases {
     const recorded = await settlesWithin(LIST_MS, reading) ? await reading : undefined;
     return ({ name, vms }) => {
       if (!recorded) return undefined;
-      const { host, wipe } = recorded.records.get(lunId(name)) ?? {};
+      const { host, wipe, fence } = recorded.records.get(lunId(name)) ?? {};
       // A guest may have started before the host had leases.
       const runsWithout = () =>
         vms.map((vm) => monitor.domain(vm)).some((domain) =>
@@ -68,6 +72,7 @@ export class LunService implements LunUseCases {
       return {
         guard: recorded.hasLeases && !runsWithout() ? "lease" : "host",
         ...(host !== undefined && { assigned: host }),
+        ...(fence && { fence }),
         ...(wipe && { wipe: { state: wipe.running ? "running" : "unfinished", host: wipe.host } }),
       };
     };
@@ -77,6 +82,12 @@ export class LunService implements LunUseCases {
     await this.#requireStorage("name the host of a LUN");
     await this.#o.lunHosts.assign(id, host);
     this.#o.log.info("the host of a LUN was named", { lun: id, host });
+  }
+
+  async fence(path: string, isOn: boolean, vms: readonly string[]): Promise<void> {
+    await this.#requireStorage(`change the fence of LUN "${path}"`);
+    const recorded = await Promise.all(vms.map((vm) => this.#o.registry.everywhere(vm)));
+    await this.#o.fences.set(path, isOn, recorded.flat().map(({ xml }) => xml));
   }
 
   async wipe(id: string, path: string, options: WipeOptions, control?: OperationControl): Promise<void> {

@@ -18,6 +18,7 @@ import { hasPartitionTable, wipeDevice } from "../../storage/wipe.ts";
 import type { OperationControl } from "../operations/operation_handle.ts";
 import type { DiskOwners } from "../ownership/disk_owners.ts";
 import { mayHold } from "../ownership/registered_disks.ts";
+import type { LunFences } from "./lun_fences.ts";
 import { WipeClaim, type WipeRecords } from "./wipe_claim.ts";
 
 const MIB = 2 ** 20;
@@ -29,6 +30,7 @@ export interface LunWipesOptions extends WipeRecords {
   readonly storage: Pick<Storage, "devices" | "leases">;
   readonly registry: Pick<Registry, "ofOthers">;
   readonly owners: Pick<DiskOwners, "takeForWipe" | "users">;
+  readonly fences: Pick<LunFences, "join">;
   readonly hostName: (uuid: string) => string;
   readonly log: Logger;
   readonly fault?: FaultHook | undefined;
@@ -57,13 +59,18 @@ interface HeldLun {
 export class LunWipes implements Disposable {
   readonly #o: LunWipesOptions;
   readonly #stopping = new AbortController();
-  /** The ids of the wipes that this process carries out. */
-  readonly #running = new Set<string>();
+  /** The wipes that this process carries out: the path of each, by its id. */
+  readonly #running = new Map<string, string>();
   /** The wipes that the end of an earlier virtxd has interrupted. */
   readonly #interrupted: RecordedWipe[] = [];
 
   constructor(options: LunWipesOptions) {
     this.#o = options;
+  }
+
+  /** The paths of the LUNs that are being wiped. */
+  get paths(): readonly string[] {
+    return [...this.#running.values()];
   }
 
   /** Ends all wipes after their present step. */
@@ -135,7 +142,7 @@ export class LunWipes implements Disposable {
     const id = crypto.randomUUID();
     const claim = new WipeClaim(this.#o, { id, name, subject, host, running: true });
     let lun: HeldLun | undefined = undefined;
-    this.#running.add(id);
+    this.#running.set(id, path);
     held.defer(async () => {
       // If this fails, the LUN stays taken until the next recovery.
       await claim.end(lun?.outcome ?? "untouched")
@@ -148,6 +155,7 @@ export class LunWipes implements Disposable {
     await this.#requireUnused(path, name, subject);
     const keys = [lunLeaseKey(name), leaseKey(path) ?? ""].filter(isLeaseKey);
     await leases.requireFree(keys);
+    await this.#o.fences.join([path]);
     const device = held.use(await devices.open(path, name, { exclusive: true }));
     if (!partitioned && (devices.isPartitioned(path) || await hasPartitionTable(device))) {
       const how = `virtx storage wipe ${name} --partitioned`;

@@ -43,6 +43,7 @@ export const OBSTACLES = {
   disk_missing: "a disk is not visible there, or not allowed",
   disk_other: "another file or device has the disk's path there",
   disk_size: "a disk has another size there",
+  disk_fence: "the host cannot register with a LUN that is fenced",
   disk_taken: "another VM has the disk",
   network: "a libvirt network is missing or inactive",
   bridge: "a bridge is missing",

@@ -12,6 +12,7 @@ import type { Storage } from "../../storage/storage.ts";
 import type { TargetCheck } from "../../wire/migrations.ts";
 import type { ObstacleCode } from "./migration_obstacles.ts";
 import type { MigrationPeers } from "../interfaces/migration_peers.ts";
+import type { LunFences } from "../luns/lun_fences.ts";
 import type { LunHosts } from "../luns/lun_hosts.ts";
 import { describeForTarget, type MigrationRequest } from "./migration_request.ts";
 
@@ -22,6 +23,7 @@ export interface MigrationPlannerOptions {
   readonly inventory: Inventory;
   readonly storage: Storage;
   readonly peers: MigrationPeers;
+  readonly fences: Pick<LunFences, "fenced">;
   readonly lunHosts: Pick<LunHosts, "objections">;
 }
 
@@ -137,7 +139,7 @@ export class MigrationPlanner {
         peers.check(host, check, AbortSignal.timeout(CHECK_TIMEOUT_MS)),
         this.#way(peers.address(host) ?? "", check.live),
       ]);
-      return adding(verdict, unreached);
+      return adding(verdict, [...unreached, ...await this.#unregistered(verdict, check)]);
     } catch (error) {
       if (isDefect(error)) throw error;
       return refused("unreachable", errorMessage(error));
@@ -156,6 +158,20 @@ export class MigrationPlanner {
       "the VM has leases, and this host does not tell whether it takes them",
     );
     return [this.#o.peers.isPrototype(verdict.host) && !unlocked ? { ...obstacle, soft: true } : obstacle];
+  }
+
+  /** A host that knows nothing of fences would take a guest that cannot write there. */
+  async #unregistered(
+    { fits, registered }: MigrationVerdict,
+    { live, disks }: TargetCheck,
+  ): Promise<MigrationObstacle[]> {
+    if (!live || !fits || registered) return [];
+    return (await this.#o.fences.fenced(disks.map(({ path }) => path))).map(({ path }) =>
+      against(
+        "disk_fence",
+        `LUN "${path}" is fenced, and the virtxd there cannot register with it; update it`,
+      )
+    );
   }
 
   /** Checks the connection from this host's libvirt and QEMU to those of another host. */

@@ -8,11 +8,13 @@ import type { MigrationVerdict } from "../../model/vm.ts";
 import type { MigrationRecord, MigrationRecords } from "../../registry/migration_record.ts";
 import type { Registry } from "../../registry/registry.ts";
 import { domainStatus } from "./domain_status.ts";
+import { orRefusal } from "./libvirt_check.ts";
 import { TargetChecker, type TargetCheckerOptions } from "./migration_check.ts";
 import type { DomainStatus, TargetCheck } from "../../wire/migrations.ts";
 import type { MigrationPeers } from "../interfaces/migration_peers.ts";
 import { ignoreNotFound } from "../../libvirt/ignore_not_found.ts";
 import { localVariables } from "../../domain_xml/variables.ts";
+import type { LunFences } from "../luns/lun_fences.ts";
 import type { LunGuests } from "../ownership/lun_guests.ts";
 
 /** Dependencies of {@link MigrationTarget}. */
@@ -21,6 +23,7 @@ export interface MigrationTargetOptions extends TargetCheckerOptions {
   readonly monitor: Pick<HostMonitor, "uuid" | "hasBridge" | "refresh">;
   readonly registry: Registry;
   readonly lunGuests: Pick<LunGuests, "expect">;
+  readonly fences: Pick<LunFences, "join">;
   readonly migrations: Pick<MigrationRecords, "leadingTo">;
   readonly peers: Pick<MigrationPeers, "look">;
   /** Whether the VM is migrating away from here. */
@@ -51,7 +54,13 @@ export class MigrationTarget {
   /** Whether this host can take a VM. The source asks that before each migration, so the guest may follow. */
   async check(request: TargetCheck): Promise<MigrationVerdict> {
     if (request.live) await this.#o.lunGuests.expect(request.disks.map(({ path }) => path));
-    return await this.#checker.check(request);
+    const verdict = await this.#checker.check(request);
+    // A host that was fenced off and still has the VM does not fit, so it stays fenced off.
+    if (!request.live || !verdict.fits) return verdict;
+    const joined = await orRefusal(this.#o.fences.join(request.disks.map(({ path }) => path)));
+    if (!(joined instanceof VirtxError)) return joined ? { ...verdict, registered: true } : verdict;
+    const obstacles = [...verdict.obstacles, { code: "disk_fence", message: joined.message }];
+    return { ...verdict, fits: false, obstacles };
   }
 
   /** The status of a VM in this host's libvirt, which the inventory then shows as well. */

@@ -1,0 +1,18 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import { selectLun } from "../changes/select_lun.ts";
+import type { Context } from "../core/command.ts";
+import { ExitCode } from "../core/exit_code.ts";
+import type { Input } from "../core/input.ts";
+import { sanitize } from "../output/sanitize.ts";
+
+/** `storage fence`. */
+export async function run(context: Context, input: Input): Promise<ExitCode> {
+  const fence = input.required("state") === "on";
+  const cluster = await context.cluster();
+  const lun = await selectLun(cluster, input.required("lun"));
+  const host = lun.hosts.find(({ health }) => health === "ok")?.host ?? "";
+  await cluster.server.request("PUT", `/storage/${lun.uuid}/fence`, { fence, host });
+  const said = fence ? "fenced from the next start of its VM" : "every host can write to it";
+  if (!context.options.quiet) context.out.line(sanitize(`${lun.source}: ${said}`));
+  return ExitCode.ok;
+}
