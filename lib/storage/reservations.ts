@@ -39,9 +39,12 @@ export async function seize(device: Device, key: bigint): Promise<void> {
   await register(device, key);
   await call(device, IOC_PR.reserve, key, TYPE);
   // With this type, the key 0 stands for all other registrations. PREEMPT AND ABORT would also end commands
-  // that the device has accepted already, but Linux's own target hangs on it.
+  // that the device has accepted already, but the target of Linux 6.1 hung on it in tests.
   await call(device, IOC_PR.preempt, key, 0n, TYPE);
-  await register(device, key); // the other paths of this host have lost theirs, too
+  // The other paths of this host have lost their registrations, too. If one of them reports that by failing,
+  // multipath unregisters all paths, which ends the reservation. So both are made again.
+  await register(device, key);
+  await call(device, IOC_PR.reserve, key, TYPE);
 }
 
 /** Removes the reservation of a LUN and all registrations, so that every host can write to it. */

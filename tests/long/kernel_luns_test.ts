@@ -4,7 +4,11 @@ import { KernelGuest } from "../../scripts/kernel_guest/guest.ts";
 import { ROOT } from "../../scripts/paths.ts";
 
 Deno.test("with Debian's kernel, LUNs are fenced, wiped, and reached by open-iscsi", async () => {
-  await using guest = await KernelGuest.boot({ name: "luns", packages: ["open-iscsi"], memoryMiB: 1_200 });
+  await using guest = await KernelGuest.boot({
+    name: "luns",
+    packages: ["open-iscsi", "lvm2"],
+    memoryMiB: 1_200,
+  });
   const { stdout: info } = await new Deno.Command(Deno.execPath(), { args: ["info", "--json"] }).output();
   const { denoDir } = JSON.parse(new TextDecoder().decode(info));
   const { code, stdout, stderr } = await guest.run(

@@ -60,8 +60,8 @@ export class LunFences {
         `Cannot fence LUN "${path}": a guest shares it or may reserve it itself`,
       );
     }
-    // Without a fence, a reservation is not virtxd's: guests may have made it.
-    if (!isOn && (await this.fenced([path])).length === 0) return;
+    // Without a fence, a reservation is not virtxd's. With one, a guest may depend on the registration.
+    if (isOn === (await this.fenced([path])).length > 0) return;
     await this.#on({ path, name }, isOn ? register : clear);
     await changeLun(lunRecords, lunId(name), () => ({ fence: isOn || undefined }));
   }

@@ -38,6 +38,22 @@ for n in 1 2 3; do
   ln -s $store $port/lun/lun_0/lun
 done`;
 
+/** sda and sdb become two paths of one host. $0 is the name of the LUN. */
+const MULTIPATH = `
+modprobe -a dm_multipath dm_round_robin
+dmsetup create both --noudevsync --uuid "mpath-3$0" \\
+  --table "0 32768 multipath 0 0 1 1 round-robin 0 2 1 /dev/sda 1 /dev/sdb 1"
+dmsetup mknodes`;
+
+const VOLUME = `
+export DM_DISABLE_UDEV=1
+wipefs --all --quiet /dev/sdc
+vgcreate --devices /dev/sdc pool /dev/sdc
+lvcreate --devices /dev/sdc --name one --size 4m pool
+dd if=/dev/urandom of=/dev/mapper/pool-one bs=1M count=4 oflag=direct`;
+
+const STEPS = { rate: 0, signal: new AbortController().signal, beforeStep: () => Promise.resolve() };
+
 const CHAP_TARGET = `
 modprobe -a iscsi_tcp sd_mod crc32c_generic
 echo InitiatorName=iqn.2026-01.test.lab:host > /etc/iscsi/initiatorname.iscsi
@@ -67,10 +83,10 @@ async function writable(paths: readonly string[]): Promise<readonly string[]> {
   return found.filter((path) => path !== "");
 }
 
-Deno.test("only the host that has started a VM, and the targets of its migrations, write to a fenced LUN", async () => {
+Deno.test("only the host that has started a VM, and the targets of its migrations, write to a fenced LUN", async (t) => {
   await run("sh", "-ec", THREE_INITIATORS);
   using libc = Libc.open();
-  const devices = new BlockDevices(libc, ["/dev/*"], deviceWorker);
+  const devices = new BlockDevices(libc, ["/dev/*", "/dev/mapper/*"], deviceWorker);
   const storage = { devices, worldWideName: (path: string) => devices.worldWideName(path) };
   const records = lunRecords(localTree(await Deno.makeTempDir(), libc));
   const paths = ["/dev/sda", "/dev/sdb", "/dev/sdc"] as const;
@@ -107,13 +123,40 @@ Deno.test("only the host that has started a VM, and the targets of its migration
   await one.set(a, false);
   assert.deepEqual(await writable(paths), paths, "without the fence");
 
+  await t.step("with multipath, all paths of a host keep the right to write", async () => {
+    await run("sh", "-ec", MULTIPATH, storage.worldWideName(a) ?? "");
+    const both = "/dev/mapper/both";
+    assert.match(devices.refusal(a) ?? "", /has built \/dev\/dm-\d on it/);
+    await one.set(both, true);
+    await three.seize(definition(c), "start");
+    await one.seize(definition(both), "start");
+    assert.deepEqual(await writable([both, ...paths]), [both, a, b]);
+    await three.seize(definition(c), "start");
+    assert.deepEqual(await writable(paths), [c]);
+    await three.set(c, false);
+    await run("dmsetup", "remove", "--noudevsync", "both");
+  });
+
+  await t.step("a volume of LVM has a name and can be wiped, but not its LUN", async () => {
+    await run("sh", "-ec", VOLUME);
+    const volume = "/dev/mapper/pool-one";
+    assert.throws(() => devices.wipeableName("/dev/sdc"), { message: /has built/ });
+    const name = devices.wipeableName(volume);
+    assert.match(name, /^LVM-/);
+    {
+      await using device = await devices.open(volume, name, { exclusive: true });
+      await wipeDevice(device, { ...STEPS, bytes: await device.bytes(), mode: "zero" });
+    }
+    await run("cmp", "--bytes=4194304", volume, "/dev/zero");
+    await run("dmsetup", "remove", "--noudevsync", "pool-one");
+  });
+
   await using device = await devices.open(a, devices.wipeableName(a), { exclusive: true });
-  const how = { bytes: await device.bytes(), rate: 0, signal: new AbortController().signal };
-  const beforeStep = () => Promise.resolve();
-  await assert.rejects(wipeDevice(device, { ...how, beforeStep, mode: "discard" }), {
+  const how = { ...STEPS, bytes: await device.bytes() };
+  await assert.rejects(wipeDevice(device, { ...how, mode: "discard" }), {
     message: /cannot discard/,
   });
-  await wipeDevice(device, { ...how, beforeStep, mode: "zero" });
+  await wipeDevice(device, { ...how, mode: "zero" });
   await run("cmp", "--bytes=16777216", "/tmp/lun", "/dev/zero");
 });
 
