@@ -236,7 +236,8 @@ export class LocalDomains {
     if (!entry) return false;
     if (arrived <= entry.asked) return true;
     const isNews = entry.domain.runstate !== this.#shown(uuid, told);
-    if (isNews && arrived - entry.asked < LATE_MS) return false;
+    // A late event that only confirms the last answer must not outdate a newer one that is under way.
+    if (arrived - entry.asked < LATE_MS) return !isNews;
     this.#show(entry, told, ts, arrived);
     return true;
   }

@@ -40,6 +40,15 @@ Deno.test("an answer that an event overtook brings its definition, but not its r
   assert.equal(inventory.vm(VM)?.runstate, poweroff);
 });
 
+Deno.test("a late event that only confirms an answer does not outdate the next answer", () => {
+  const { inventory, domains } = setUp();
+  const first = domains.moment;
+  domains.learn(reading(paused), first, 1);
+  assert.ok(domains.hear(VM, paused, 2, first + 20)); // of the pause, while the guest is resumed and read again
+  domains.learn(reading(running), first + 10, 3);
+  assert.equal(inventory.vm(VM)?.runstate, running);
+});
+
 Deno.test("an event that tells what is known already still outdates answers under way", () => {
   const { inventory, domains } = setUp();
   domains.learn(reading(running), domains.moment, 1);
