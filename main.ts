@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import project from "./deno.json" with { type: "json" };
+import { PROBE_ARGUMENT } from "./lib/iscsi/probe_command.ts";
 import { main } from "./lib/main.ts";
 import type { SigningPort } from "./lib/pki/signing_worker.ts";
 import type { DevicePort } from "./lib/posix/device_worker.ts";
@@ -18,6 +19,9 @@ if ("WorkerGlobalScope" in globalThis) {
     const { serveFiles } = await import("./lib/posix/files_worker.ts");
     serveFiles(scope as WorkerPort);
   }
+} else if (Deno.args[0] === PROBE_ARGUMENT) {
+  const { serveProbe } = await import("./lib/iscsi/probe.ts");
+  await serveProbe();
 } else {
   // Everything is done by now. Without this, a forgotten timer or connection would keep the process alive.
   Deno.exit(await main(Deno.args, project.version));

@@ -2,6 +2,7 @@
 /**
  * The demonstration: builds virtxd, makes three hosts of a lab a secure cluster, and shows what it does: a VM
  * is created on one host and seen from another, moves while it runs, is lost with its host, and comes back.
+ * A second VM moves with an iSCSI disk, on which a copy of it does not start.
  *
  *     deno task demo           ends by itself and leaves nothing running
  *     deno task demo --keep    leaves the lab with the running VM

@@ -38,6 +38,7 @@ import type { Api } from "./listeners/api.ts";
 import type { MemberOf } from "./lists/list_items.ts";
 import { addInventoryOperations } from "./routes/inventory.ts";
 import { addDeviceOperations } from "./routes/devices.ts";
+import { addIscsiOperations } from "./routes/iscsi.ts";
 import { addOidcOperations } from "./routes/oidc.ts";
 import { addOperationOperations } from "./routes/operations.ts";
 import { OperationRelay } from "./events/operation_relay.ts";
@@ -211,6 +212,7 @@ export function createApp(o: ApiOptions): Api {
     const lookup = { pools: o.pools, luns: o.luns, inventory, hostUuid, forwarder };
     addStorageOperations(endpoints, lookup);
     if (o.luns) addLunOperations(endpoints, { ...lookup, luns: o.luns, tracking });
+    addIscsiOperations(endpoints, lookup);
   }
   if (o.pools && o.poolProbe) {
     addPoolCheckOperations(endpoints, { pools: o.pools, probe: o.poolProbe, inventory, hostUuid, forwarder });

@@ -34,5 +34,7 @@ export async function openAccess(
       log,
     }),
   );
-  return { access, secrets: openSecrets(held, context, parts, access) };
+  const secrets = openSecrets(held, context, parts, access);
+  storage.iscsi.useSecrets(secrets.chap);
+  return { access, secrets };
 }

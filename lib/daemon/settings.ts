@@ -126,11 +126,15 @@ export const SETTINGS = {
   blockDevices: setting({
     group: "storage",
     type: list(
-      text("/dev/path", "a path below /dev", /^\/dev(\/(?!\.{1,2}(\/|$))[^\0,/]+)+$/),
+      text(
+        "/dev/path",
+        "a path below /dev, or iscsi://portal/target/lun",
+        /^\/dev(\/(?!\.{1,2}(\/|$))[^\0,/]+)+$|^iscsi:\/\/[\w.:[\]-]+\/[\w.:*-]+\/[\d*]+$/,
+      ),
     ),
     default: [],
     help:
-      "Block devices that VMs may use as disks on this host; * matches any name. For all hosts: virtx storage allow.",
+      "Block devices and iSCSI LUNs that VMs may use as disks on this host; * matches any name. For all hosts: virtx storage allow.",
   }),
   leases: setting({
     group: "storage",

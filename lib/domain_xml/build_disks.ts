@@ -1,11 +1,13 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { DiskBus, DiskDevice } from "../model/enums.ts";
 import type { IoErrorPolicy } from "../model/io_error_policy.ts";
+import { isIscsi, parseIscsi } from "../model/iscsi.ts";
 import { DEVICES_ROOT, isBelow } from "../model/paths.ts";
 import { allDisks, type Disk, type Vmdef } from "../model/vm.ts";
 import { CONTROLLERS, diskAlias } from "./alias.ts";
 import { element, type XmlElement } from "./element.ts";
 import { errorAttributes } from "./error_policy.ts";
+import { iscsiSource } from "./iscsi.ts";
 
 /** The disks of a domain with the controllers and I/O threads that they need. */
 export interface DiskLayout {
@@ -73,7 +75,7 @@ export function diskElement(disk: Disk, place: DiskPlace, policy?: IoErrorPolicy
   const { type: bus } = CONTROLLERS[disk.bus];
   return element(
     "disk",
-    { type: block ? "block" : "file", device: DEVICE_NAMES[disk.device] },
+    { type: isIscsi(disk.path) ? "network" : block ? "block" : "file", device: DEVICE_NAMES[disk.device] },
     element("driver", {
       name: "qemu",
       type: disk.path.endsWith(".qcow2") && !block ? "qcow2" : "raw",
@@ -92,6 +94,8 @@ export function diskElement(disk: Disk, place: DiskPlace, policy?: IoErrorPolicy
 
 /** The `<source>` of a disk. */
 export function sourceElement({ path, device }: Disk): XmlElement {
+  const address = parseIscsi(path);
+  if (address !== undefined) return iscsiSource(address);
   const block = isBelow(path, DEVICES_ROOT);
   const reservations = device === DiskDevice.lun ? element("reservations", { managed: "yes" }) : undefined;
   return element("source", block ? { dev: path } : { file: path }, reservations);

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { attribute, type XmlElement } from "./element.ts";
+import { isOwnSecret } from "./iscsi.ts";
 
 /**
  * Something that libvirt keeps on each host by itself, and that a domain refers to. Secrets have a UUID, or
@@ -26,7 +27,8 @@ function* references(of: XmlElement): Generator<HostObject> {
     if (inner.name === "source") yield* named("storage pool", "pool");
     if (inner.name === "filterref") yield* named("network filter", "filter");
     if (inner.name === "encryption") yield* named("secret", "secret"); // of a TPM
-    if (inner.name === "secret") {
+    // A host gives its libvirt the secrets of the cluster when they are needed.
+    if (inner.name === "secret" && !isOwnSecret(inner)) {
       const type = attribute(inner, "type") ?? "";
       yield* named("secret", "uuid");
       yield* named(`${type === "passphrase" ? "volume" : type} secret`, "usage");

@@ -3,6 +3,7 @@ import { DiskBus, DiskDevice, DiskManagement, DiskProvisioning, NetModel, NetTyp
 import type { Disk, Net } from "../model/vm.ts";
 import { CONTROLLERS, parseDiskAlias } from "./alias.ts";
 import { attribute, child, children, integer, type XmlElement } from "./element.ts";
+import { iscsiPathOf, isOwnIscsiDisk } from "./iscsi.ts";
 import { isSeed } from "./seed.ts";
 
 /** The OS disk of a domain that has none. A definition must have one. */
@@ -73,12 +74,13 @@ function parseDisk(disk: XmlElement, scsiModels: ReadonlyMap<string, string>): D
 }
 
 /**
- * The file or device. For other kinds of sources, a text that describes it best; no rule for paths accepts
- * that text.
+ * The file, the device or the iSCSI LUN. For other kinds of sources, a text that describes it best; no rule
+ * for paths accepts that text.
  */
 export function sourcePath(disk: XmlElement): string {
   const source = child(disk, "source");
-  const path = attribute(source, "file") ?? attribute(source, "dev") ?? attribute(source, "dir");
+  const path = attribute(source, "file") ?? attribute(source, "dev") ?? attribute(source, "dir") ??
+    (isOwnIscsiDisk(disk) ? iscsiPathOf(source) : undefined);
   if (path !== undefined) return path;
   const type = attribute(disk, "type") ?? "file";
   const kind = attribute(source, "protocol") ?? attribute(source, "pool") ??

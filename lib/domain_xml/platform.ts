@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { attribute, child, children, descend, trimmedText, type XmlElement } from "./element.ts";
 import { type HostObject, hostObjects } from "./host_objects.ts";
+import { isOwnIscsiDisk } from "./iscsi.ts";
 import { sourcePath } from "./parse_devices.ts";
 import { readXml } from "./read.ts";
 import type { PoolVolume } from "./writable_disks.ts";
@@ -28,7 +29,7 @@ export interface Platform {
   readonly devices: readonly { readonly kind: string; readonly type: string }[];
   /** What libvirt must have on each host that runs it: secrets, network filters and storage pools. */
   readonly objects: readonly HostObject[];
-  /** Its disks on the network (RBD, iSCSI, NBD, …), by their paths in the model: "rbd:pool/image". */
+  /** Network disks of other tools (RBD, iSCSI, NBD, …), by their paths in the model: "rbd:pool/image". */
   readonly networkDisks: readonly string[];
   /** Its disks that are volumes of libvirt's storage pools, by their paths in the model: "pool:volume". */
   readonly volumes: ReadonlyMap<string, PoolVolume>;
@@ -58,7 +59,7 @@ export function parsePlatform(xml: string): Platform {
     devices: specialDevices(child(domain, "devices")),
     objects: hostObjects(child(domain, "devices")),
     networkDisks: children(child(domain, "devices"), "disk")
-      .filter((disk) => attribute(disk, "type") === "network").map(sourcePath),
+      .filter((disk) => attribute(disk, "type") === "network" && !isOwnIscsiDisk(disk)).map(sourcePath),
     volumes: poolVolumes(child(domain, "devices")),
     bound: boundParts(domain),
     unmovable: unmovableDevices(child(domain, "devices")),

@@ -1,16 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { normalize } from "node:path/posix";
 import { XmlDocument } from "./document.ts";
-import {
-  attribute,
-  child,
-  children,
-  descend,
-  element,
-  escapeXml,
-  trimmedText,
-  type XmlElement,
-} from "./element.ts";
+import { attribute, child, children, descend, element, trimmedText, type XmlElement } from "./element.ts";
+import { iscsiPathOf, textOfDisk } from "./iscsi.ts";
 import { type Parts, readParts } from "./read_parts.ts";
 import { isSeed } from "./seed.ts";
 import { shownName } from "./summary.ts";
@@ -62,11 +54,11 @@ const UNPLAIN_PATH = /=['"]\/[^'"]*\/\.{0,2}\//;
  * parsing.
  */
 export function mayName(xml: string, path: string): boolean {
-  return xml.includes(escapeXml(path)) || UNPLAIN_PATH.test(xml);
+  return xml.includes(textOfDisk(path)) || UNPLAIN_PATH.test(xml);
 }
 
 /**
- * The normalised paths of the disks to which only this VM may write: files and block devices that are neither
+ * The normalised paths of the disks to which only this VM may write: files and LUNs that are neither
  * `<shareable/>` nor `<readonly/>`. CD-ROMs and floppies do not count. LUNs do: persistent reservations only
  * protect them from guests that use reservations. So does the target of a copy in progress, which live XML
  * shows, because the guest may go on with it.
@@ -79,8 +71,11 @@ export function writableDisks(xml: string): readonly string[] {
     child(disk, "source"),
     child(child(disk, "mirror"), "source"),
   ]);
-  const paths = sources.flatMap((source) => attribute(source, "file") ?? attribute(source, "dev") ?? []);
-  return [...new Set(paths.map(normalize))];
+  const paths = sources.flatMap((source) => {
+    const path = attribute(source, "file") ?? attribute(source, "dev");
+    return path === undefined ? iscsiPathOf(source) ?? [] : normalize(path);
+  });
+  return [...new Set(paths)];
 }
 
 /**
@@ -201,5 +196,5 @@ function sourceOf(element: XmlElement | undefined): string | PoolVolume | undefi
   const path = attribute(element, "file") ?? attribute(element, "dev") ?? attribute(element, "dir");
   if (path !== undefined) return normalize(path);
   const [pool, volume] = [attribute(element, "pool"), attribute(element, "volume")];
-  return pool === undefined || volume === undefined ? undefined : { pool, volume };
+  return pool === undefined || volume === undefined ? iscsiPathOf(element) : { pool, volume };
 }

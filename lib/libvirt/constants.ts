@@ -84,8 +84,11 @@ export const MetadataType = { description: 0, title: 1, element: 2 } as const;
 /** virDomainModificationImpact */
 export const Affect = { live: 1 << 0, config: 1 << 1 } as const;
 
+/** VIR_DOMAIN_BLOCK_RESIZE_BYTES */
+export const RESIZE_IN_BYTES = 1 << 0;
+
 /** virDomainXMLFlags */
-export const XmlFlag = { secure: 1 << 0, inactive: 1 << 1 } as const;
+export const XmlFlag = { secure: 1 << 0, inactive: 1 << 1, migratable: 1 << 3 } as const;
 
 /** virDomainDefineFlags */
 export const DefineFlag = { validate: 1 << 0 } as const;

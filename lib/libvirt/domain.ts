@@ -13,6 +13,7 @@ import {
   JobType,
   ListFlag,
   MetadataType,
+  RESIZE_IN_BYTES,
   UndefineFlag,
   XmlFlag,
 } from "./constants.ts";
@@ -141,6 +142,11 @@ export class Domain implements Disposable {
     return await this.definition();
   }
 
+  /** virDomainGetXMLDesc: the running domain or the definition, with passwords, as a migration sends it. */
+  migratableXml({ live }: { readonly live: boolean }): Promise<string> {
+    return this.#xml(XmlFlag.migratable | XmlFlag.secure | (live ? 0 : XmlFlag.inactive));
+  }
+
   /** virDomainGetXMLDesc: the running domain, or the definition if it does not run. */
   liveXml(): Promise<string> {
     return this.#xml(0);
@@ -261,6 +267,22 @@ export class Domain implements Disposable {
   destroy(graceful: boolean): Promise<void> {
     const flags = graceful ? DestroyFlag.graceful : 0;
     return this.#do((domain) => this.#libvirt.virDomainDestroyFlags(domain, flags));
+  }
+
+  /** virDomainGetBlockInfo: the size in bytes that the guest sees of a disk, such as "vda". */
+  async diskCapacity(disk: string): Promise<number> {
+    const name = cString(disk);
+    const info = new BigUint64Array(new ArrayBuffer(24)); // capacity, allocation, physical
+    await this.#do((domain) => this.#libvirt.virDomainGetBlockInfo(domain, name, info, 0));
+    return Number(info[0]);
+  }
+
+  /** virDomainBlockResize, in bytes. QEMU accepts at most the size that a LUN has. */
+  resizeDisk(disk: string, bytes: number): Promise<void> {
+    const name = cString(disk);
+    return this.#do((domain) =>
+      this.#libvirt.virDomainBlockResize(domain, name, BigInt(bytes), RESIZE_IN_BYTES)
+    );
   }
 
   /** virDomainSuspend */

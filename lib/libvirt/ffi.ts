@@ -201,6 +201,16 @@ const SYMBOLS = {
   virDomainShutdownFlags: { parameters: ["pointer", "u32"], result: "i32", nonblocking: true },
   // int virDomainDestroyFlags(virDomainPtr domain, unsigned int flags);
   virDomainDestroyFlags: { parameters: ["pointer", "u32"], result: "i32", nonblocking: true },
+  // int virDomainGetBlockInfo(virDomainPtr dom, const char *disk, virDomainBlockInfoPtr info,
+  //     unsigned int flags);
+  virDomainGetBlockInfo: {
+    parameters: ["pointer", "buffer", "buffer", "u32"],
+    result: "i32",
+    nonblocking: true,
+  },
+  // int virDomainBlockResize(virDomainPtr dom, const char *disk, unsigned long long size,
+  //     unsigned int flags);
+  virDomainBlockResize: { parameters: ["pointer", "buffer", "u64", "u32"], result: "i32", nonblocking: true },
   // int virDomainSuspend(virDomainPtr domain);
   virDomainSuspend: { parameters: ["pointer"], result: "i32", nonblocking: true },
   // int virDomainResume(virDomainPtr domain);

@@ -418,6 +418,16 @@ export class Hypervisor implements AsyncDisposable {
     return findQemu(pidFile(this.#uri, name), uuid)?.pid;
   }
 
+  /** The size in bytes that a guest sees of a disk, such as "vda". */
+  diskCapacity(uuid: string, disk: string): Promise<number> {
+    return this.#scheduler.change("measure a disk of", uuid, (domain) => domain.diskCapacity(disk));
+  }
+
+  /** Shows a guest another size of a disk. */
+  resizeDisk(uuid: string, disk: string, bytes: number): Promise<void> {
+    return this.#scheduler.change("resize a disk of", uuid, (domain) => domain.resizeDisk(disk, bytes));
+  }
+
   suspend(uuid: string): Promise<void> {
     return this.#scheduler.change("suspend", uuid, (domain) => domain.suspend());
   }

@@ -17,6 +17,8 @@ export interface MigrationOptions {
   readonly live?: LiveMigrationOptions;
   /** The definition for the target, if it differs from this host's (`persistent_xml`). */
   readonly persistentXml?: string;
+  /** Changes the definition and the running domain for the target. The guest must not see a difference. */
+  readonly rewrite?: ((xml: string) => string) | undefined;
 }
 
 /** How to migrate a running guest. Omitted fields have the defaults of libvirt or QEMU. */
@@ -83,7 +85,7 @@ export async function migrate(
   if (control.signal?.aborted) return "aborted";
   const moving = domain.migrate(
     remoteUri(options.address, control.secured),
-    migrationParameters(options),
+    [...migrationParameters(options), ...await rewritten(domain, options)],
     migrationFlags(options, control.secured),
   );
   const abort = () => inBackground(abortUntilSettled(moving, control.abort));
@@ -132,6 +134,18 @@ export function migrationParameters({ address, live, persistentXml }: MigrationO
     ...number("auto_converge.initial", int, live?.autoConverge?.initialPercent),
     ...number("auto_converge.increment", int, live?.autoConverge?.incrementPercent),
     ...number("bandwidth", ullong, live?.bandwidthMiBps),
+  ];
+}
+
+/** The documents for the target. They have passwords, and are read last so that they have all metadata. */
+async function rewritten(domain: Domain, { live, rewrite }: MigrationOptions): Promise<TypedParameter[]> {
+  if (rewrite === undefined) return [];
+  const definition = rewrite(await domain.migratableXml({ live: false }));
+  // Without a guest, libvirt skips the phase that carries persistent_xml.
+  if (live === undefined) return text("destination_xml", definition);
+  return [
+    ...text("destination_xml", rewrite(await domain.migratableXml({ live: true }))),
+    ...text("persistent_xml", definition),
   ];
 }
 

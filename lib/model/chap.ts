@@ -1,5 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 
+/** Begins the usage of each secret that virtxd gives to libvirt. Others are left alone. */
+export const USAGE_PREFIX = "virtxd-chap-";
+
 /** Where an initiator logs in. */
 export interface ChapPeer {
   /** Name or address in lower case, and always the port: "10.0.0.5:3260", "[fd00::5]:3260". */

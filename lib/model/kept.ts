@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { DiskDevice, NetType } from "./enums.ts";
-import { DEVICES_ROOT, IMAGES_ROOT, isBelow } from "./paths.ts";
+import { isLunPath } from "./iscsi.ts";
+import { IMAGES_ROOT, isBelow } from "./paths.ts";
 import type { Disk, Net } from "./vm.ts";
 
 /**
@@ -15,7 +16,7 @@ import type { Disk, Net } from "./vm.ts";
  */
 export function isKeptDisk({ path, device }: Disk): boolean {
   if (path === "") return device !== DiskDevice.cdrom;
-  return !isBelow(path, IMAGES_ROOT) && !isBelow(path, DEVICES_ROOT);
+  return !isBelow(path, IMAGES_ROOT) && !isLunPath(path);
 }
 
 /** Whether an interface can only be kept: it is neither on a libvirt network nor on a bridge. */

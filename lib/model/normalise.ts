@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import { normaliseIscsi } from "./iscsi.ts";
 import type { CustomField, Disk, Net, Vmdef } from "./vm.ts";
 
 /**
@@ -40,7 +41,7 @@ export function normaliseVmdef(loose: Loose<Vmdef>): Vmdef {
 
 function normaliseDisk(loose: Loose<Disk>): Disk {
   return {
-    path: loose?.path ?? "",
+    path: normaliseIscsi(loose?.path ?? ""),
     device: loose?.device ?? 0,
     bus: loose?.bus ?? 0,
     man: loose?.man ?? 0,

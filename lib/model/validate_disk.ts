@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { DiskBus, DiskDevice, DiskManagement, DiskProvisioning } from "./enums.ts";
+import { iscsiProblem, isIscsi } from "./iscsi.ts";
 import { DISK_MAX_MIB } from "./limits.ts";
 import { DEVICES_ROOT, IMAGES_ROOT, isBelow, isOwn, OWN_DIRECTORY, SEEDS_ROOT } from "./paths.ts";
 import { type Issues, pathProblem } from "./rules.ts";
@@ -11,11 +12,21 @@ export function validateDisk(issues: Issues, at: string, disk: Disk): void {
   validateDevice(issues, at, disk);
   // without a medium
   if (disk.path === "" && disk.device === DiskDevice.cdrom) return validateProvisioning(issues, at, disk);
+  if (isIscsi(disk.path)) return validateIscsi(issues, at, disk);
   const sound = issues.report(`${at}.path`, pathProblem(disk.path));
   if (sound && validatePlace(issues, `${at}.path`, disk.path)) {
     validateKind(issues, at, disk);
     validateProvisioning(issues, at, disk);
   }
+}
+
+/** An iSCSI disk exists already, and virtxd never writes to it. */
+function validateIscsi(issues: Issues, at: string, { path, device, man, prov }: Disk): void {
+  issues.report(`${at}.path`, iscsiProblem(path));
+  issues.check(device !== DiskDevice.cdrom, `${at}.path`, "must be a .iso file for a CD-ROM");
+  const why = "for an iSCSI disk: only its target creates and deletes it";
+  issues.check(man === DiskManagement.unmanaged, `${at}.man`, `must be unmanaged (0) ${why}`);
+  issues.check(prov === DiskProvisioning.none, `${at}.prov`, `must be none (0) ${why}`);
 }
 
 /** Checks that the bus supports the device. */
@@ -39,7 +50,7 @@ function validatePlace(issues: Issues, field: string, path: string): boolean {
   return issues.check(
     isBelow(path, IMAGES_ROOT) && /[^/]\.(qcow2|raw|iso)$/.test(path),
     field,
-    `must be a .qcow2, .raw or .iso file below ${IMAGES_ROOT}, or a block device below ${DEVICES_ROOT}`,
+    `must be a .qcow2, .raw or .iso file below ${IMAGES_ROOT}, a block device below ${DEVICES_ROOT}, or iscsi://portal/target/lun`,
   ) && issues.check(
     path !== SEEDS_ROOT && !isBelow(path, SEEDS_ROOT),
     field,

@@ -34,7 +34,7 @@ export interface Cpudef {
 }
 
 export interface Disk {
-  /** Below /vms/ds, where the extension decides the format, or a block device below /dev. */
+  /** Below /vms/ds, where the extension decides the format, a block device below /dev, or `iscsi://…`. */
   readonly path: string;
   readonly device: DiskDevice;
   readonly bus: DiskBus;
@@ -243,6 +243,8 @@ export interface MigrationVerdict {
   readonly load: number;
   /** Set if the host has registered with the fenced LUNs of the VM, so that the guest can write there. */
   readonly registered?: true | undefined;
+  /** The name with which the host logs in to iSCSI targets. Only if the VM has iSCSI disks. */
+  readonly initiator?: string | undefined;
 }
 
 /** A host's judgement of the definition of a VM. */

@@ -47,7 +47,7 @@ export interface ForegroundOptions {
 /**
  * Runs a program in the foreground of the terminal, such as an editor, until it ends. Returns its exit code,
  * or 128 plus the signal's number if a signal ended it. It uses posix_spawnp(3), because the executable has
- * no permission to run anything but qemu-img.
+ * no permission to run anything but qemu-img and itself.
  *
  * @throws VirtxError `unavailable` if the program cannot be run
  */

@@ -4,13 +4,11 @@ import { logFailure } from "../diagnostics/defect.ts";
 import type { Logger } from "../diagnostics/log.ts";
 import type { LibvirtSecrets } from "../libvirt/secrets.ts";
 import type { ChapLogin, ChapPeer, ChapSecrets } from "../model/chap.ts";
+import { USAGE_PREFIX } from "../model/chap.ts";
 import { peerText, secretFor, type SecretInfo } from "../model/secret.ts";
 import { inBackground } from "../std/background.ts";
 import { Mutex } from "../std/mutex.ts";
 import type { ClusterSecrets } from "./cluster_secrets.ts";
-
-/** Begins the usage of each secret that virtxd gives to libvirt. Others are left alone. */
-const USAGE_PREFIX = "virtxd-chap-";
 
 /** The usage of libvirt's secret for a portal and a target. It is the same on all hosts. */
 export function chapUsage(peer: ChapPeer): string {

@@ -1,4 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import { devicePattern, portalOfPattern } from "../model/device_pattern.ts";
+import { isIscsi } from "../model/iscsi.ts";
 
 /**
  * The block devices that VMs may use, as patterns in which `*` stands for anything but a slash. This host's
@@ -13,7 +15,9 @@ export class AllowedDevices {
 
   /** @param own the patterns of this host's configuration */
   constructor(own: readonly string[]) {
-    this.#own = own.map(toRegExp);
+    this.#own = own.map((pattern) =>
+      toRegExp(isIscsi(pattern) ? devicePattern(pattern) ?? pattern : pattern)
+    );
     this.#ownPatterns = own;
   }
 
@@ -21,6 +25,12 @@ export class AllowedDevices {
   follow(common: readonly string[]): void {
     this.#common = common.map(toRegExp);
     this.#commonPatterns = common;
+  }
+
+  /** The iSCSI portals that patterns name. Hosts may connect to these. */
+  get portals(): readonly string[] {
+    const patterns = [...this.#ownPatterns, ...this.#commonPatterns];
+    return [...new Set(patterns.flatMap((pattern) => portalOfPattern(pattern) ?? []))];
   }
 
   /** @param name the world-wide name of what is at the path. It is only looked up if needed. */

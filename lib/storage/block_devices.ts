@@ -33,6 +33,11 @@ export class BlockDevices implements DiskSource {
     this.#allowed.follow(common);
   }
 
+  /** The patterns of this host and of the cluster. They are also for iSCSI disks. */
+  get allowed(): AllowedDevices {
+    return this.#allowed;
+  }
+
   /** Whether VMs may use what is at this path. */
   allows(path: string): boolean {
     return this.#allowed.has(path, () => this.#nameOf(path));
@@ -49,7 +54,8 @@ export class BlockDevices implements DiskSource {
 
   measure(path: string): Promise<DiskSizes> {
     return Promise.try(() => {
-      const bytes = this.#look(path).sizeMiB * (1 << 20);
+      this.#look(path);
+      const bytes = this.#bytes(path);
       return { capacity: bytes, allocation: bytes, physical: bytes };
     });
   }

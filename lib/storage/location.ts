@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { VirtxError } from "../model/error.ts";
+import { isIscsi } from "../model/iscsi.ts";
 import { isOwn, OWN_DIRECTORY } from "../model/paths.ts";
 
 /** The format in which QEMU reads an image. The extension decides, never the content (protocol.md §3). */
@@ -26,13 +27,14 @@ export interface ImageLocation {
 }
 
 /** The location of a disk, on one of the kinds of storage. */
-export type DiskLocation = ImageLocation | { readonly kind: "device" };
+export type DiskLocation = ImageLocation | { readonly kind: "device" | "iscsi" };
 
 /**
  * Parses a disk's path in a definition.
  * @throws VirtxError invalid, with the reason
  */
 export function locateDisk(path: string): DiskLocation {
+  if (isIscsi(path)) return { kind: "iscsi" };
   if (!isNormalised(path)) throw refusal("the path is not absolute and normalised");
   if (path.startsWith(DEVICES)) return { kind: "device" };
   if (!path.startsWith(FILES)) throw refusal(`it is neither below ${FILES} nor below ${DEVICES}`);

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import type { PoolFault } from "../model/pool.ts";
 import type { Libc } from "../posix/libc.ts";
 import { delay } from "../std/delay.ts";
 import { type BlockDevices, isLun } from "./block_devices.ts";
@@ -16,6 +17,8 @@ export interface LunView {
   readonly sizeMiB: number;
   /** Why VMs do not get it here, or undefined if they may. */
   readonly refusal: string | undefined;
+  /** Only of an iSCSI disk: why this host cannot use it now. The rest is then the last that is known. */
+  readonly fault?: PoolFault | undefined;
 }
 
 /**

@@ -2,6 +2,7 @@
 import { dirname, resolve } from "node:path/posix";
 import { DiskProvisioning, enumName } from "../model/enums.ts";
 import { VirtxError } from "../model/error.ts";
+import { isIscsi } from "../model/iscsi.ts";
 import { errnoCode } from "../posix/errno.ts";
 import { type Clock, systemClock } from "../std/clock.ts";
 import { forEachConcurrently } from "../std/concurrently.ts";
@@ -34,6 +35,7 @@ import { ImageCreator } from "./image_creator.ts";
 import { ImageDisks } from "./image_disks.ts";
 import { imageAt, ImageFiles } from "./image_files.ts";
 import { ImageReach } from "./image_reach.ts";
+import { IscsiDisks, type IscsiDisksOptions } from "./iscsi_disks.ts";
 import { type DiskLocation, locateDisk, nameBelowRoot, splitName } from "./location.ts";
 import { ALWAYS_MOUNTED, type Mounted } from "./mount.ts";
 import { backingName, hasRawBase, QCOW2_START_BYTES } from "./qcow2.ts";
@@ -64,6 +66,8 @@ export interface StorageOptions {
   readonly deviceWorker?: (() => Worker) | undefined;
   /** The qemu-img program. Default: "qemu-img". */
   readonly qemuImg?: string | undefined;
+  /** Asks iSCSI targets. See {@link IscsiDisksOptions}. */
+  readonly initiator?: IscsiDisksOptions["initiator"];
   /** How many disks are created at the same time. Default: 2. */
   readonly concurrency?: number | undefined;
   /** How long the creation of one disk may take, including the wait for others. Default: half an hour. */
@@ -106,6 +110,8 @@ export class Storage {
   readonly reach: ImageReach;
   /** The free space of the pools. */
   readonly room: PoolRoom;
+  /** The LUNs that QEMU reaches by its own initiator. */
+  readonly iscsi: IscsiDisks;
   readonly #libc: Libc;
   readonly #tree: Tree;
   readonly #mount: Mounted;
@@ -126,6 +132,7 @@ export class Storage {
     this.pools = new Pools(options);
     this.#tree = new Tree(`${tree.root}/ds`, tree.files);
     this.#devices = new BlockDevices(options.libc, options.blockDevices, options.deviceWorker);
+    this.iscsi = new IscsiDisks({ ...options, allowed: this.#devices.allowed });
     this.#images = new ImageFiles(this.#tree);
     this.reach = new ImageReach(this.#tree, (path) => this.allowsDevice(path));
     this.variables = new FirmwareVariables(this.#tree, (point) => fault(`variables.${point}`));
@@ -156,6 +163,7 @@ export class Storage {
     this.#sources = {
       file: new ImageDisks({ tree: this.#tree, creator, log: options.log }),
       device: this.#devices,
+      iscsi: this.iscsi,
     };
     this.#seeds = new Seeds(this.#tree, (point) => fault(`seed.${point}`));
   }
@@ -256,15 +264,15 @@ export class Storage {
 
   /**
    * The name of a block device that all hosts know it by, whatever its path is there. Undefined if the path
-   * leads to none, or if it has no such name.
+   * leads to none, or if it has no such name. For an iSCSI disk, see {@link IscsiDisks.lastSeen}.
    */
   worldWideName(path: string): string | undefined {
-    return this.#devices.worldWideName(path);
+    return this.iscsi.lastSeen(path)?.name ?? this.#devices.worldWideName(path);
   }
 
   /** Identifies any block device, whether VMs may use it or not. Undefined if there is none at the path. */
   identifyDevice(path: string): DiskIdentity | undefined {
-    return this.#devices.find(path);
+    return this.iscsi.lastSeen(path) ?? this.#devices.find(path);
   }
 
   /**
@@ -272,7 +280,9 @@ export class Storage {
    * @throws VirtxError conflict, which names the device and says for what
    */
   async requireFreeDevice(path: string): Promise<void> {
-    await onStorage(`Cannot use disk "${path}"`, () => Promise.resolve(this.#devices.requireFree(path)));
+    const device = await this.#deviceAt(path);
+    if (device === undefined) return;
+    await onStorage(`Cannot use disk "${path}"`, () => Promise.resolve(this.#devices.requireFree(device)));
   }
 
   /**
@@ -280,7 +290,9 @@ export class Storage {
    * @throws VirtxError conflict, see {@link BlockDevices.requireUnused}
    */
   async requireUnusedDevice(path: string): Promise<void> {
-    await onStorage(`Cannot use disk "${path}"`, () => Promise.resolve(this.#devices.requireUnused(path)));
+    const device = await this.#deviceAt(path);
+    if (device === undefined) return;
+    await onStorage(`Cannot use disk "${path}"`, () => Promise.resolve(this.#devices.requireUnused(device)));
   }
 
   /** What is needed to write to a block device. */
@@ -493,6 +505,13 @@ export class Storage {
     await onStorage(`Cannot delete the cloud-init seed of VM ${uuid}`, () => this.#seeds.delete(uuid));
   }
 
+  /** The path of a block device. An iSCSI disk has one if the kernel of this host is logged in to it, too. */
+  async #deviceAt(path: string): Promise<string | undefined> {
+    if (!isIscsi(path)) return path;
+    const name = this.worldWideName(path);
+    return (await this.luns()).find((lun) => lun.name === name)?.path;
+  }
+
   /** The path of a disk, and that of the file behind it if it is a loop device. */
   #waysOf(path: string): readonly string[] {
     const file = this.#devices.backingFile(path);
@@ -536,6 +555,7 @@ export class Storage {
   /** What identifies on this host the file or LUN to which a path leads, or undefined if it leads nowhere. */
   async #fileAt(path: string): Promise<string | undefined> {
     if (path.includes("\0")) return undefined;
+    if (isIscsi(path)) return this.worldWideName(path);
     const found = this.#devices.identity(path) ??
       await this.#files.identity(this.#at(path), { follow: true });
     return typeof found === "object" ? `${found.device} ${found.inode}` : found;

@@ -7,18 +7,20 @@ import type { HostMonitor, LocalDomain } from "../host/monitor.ts";
 import { DEVICES_ROOT, isBelow } from "../model/paths.ts";
 import type { PoolView } from "../model/pool.ts";
 import type { Storage } from "../storage/storage.ts";
-import type { PoolUseCases, UsedLun, UsedPool } from "./interfaces/use_cases.ts";
+import type { IscsiDiscovery, PoolUseCases, UsedLun, UsedPool } from "./interfaces/use_cases.ts";
+import { IscsiLuns } from "./iscsi_luns.ts";
 
 /** Dependencies of {@link LocalPools}. */
 export interface LocalPoolsOptions {
   readonly watch: { list(): readonly PoolView[] };
   readonly monitor: Pick<HostMonitor, "domains" | "guestDisks" | "ioPauses">;
-  readonly storage: Pick<Storage, "luns" | "lunAt">;
+  readonly storage: Pick<Storage, "luns" | "lunAt" | "iscsi">;
 }
 
 /** The pools of files and LUNs of this host, and which of its VMs use them. */
 export class LocalPools implements PoolUseCases {
   readonly #o: LocalPoolsOptions;
+  readonly #iscsi: IscsiLuns;
   /**
    * The disks in each definition. The key is its summary, which stays the same object until the definition
    * changes.
@@ -27,6 +29,7 @@ export class LocalPools implements PoolUseCases {
 
   constructor(options: LocalPoolsOptions) {
     this.#o = options;
+    this.#iscsi = new IscsiLuns(options.monitor, options.storage.iscsi);
   }
 
   list(): readonly UsedPool[] {
@@ -54,7 +57,12 @@ export class LocalPools implements PoolUseCases {
         luns.set(lun.name, known);
       }
     }
-    return Array.from(luns.values(), ({ lun, vms }) => ({ ...lun, vms: [...vms].sort() }));
+    const devices = Array.from(luns.values(), ({ lun, vms }) => ({ ...lun, vms: [...vms].sort() }));
+    return [...devices, ...await this.#iscsi.list()];
+  }
+
+  discover(portal: string): Promise<IscsiDiscovery> {
+    return this.#iscsi.discover(portal);
   }
 
   paused(): ReadonlyMap<string, IoPause> {

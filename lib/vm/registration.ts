@@ -11,6 +11,7 @@ import type { VmRecords } from "../registry/ownership.ts";
 import type { RecordedDefinition, Registry } from "../registry/registry.ts";
 import type { Storage } from "../storage/storage.ts";
 import type { SharedDefinitions } from "./changes/shared_definitions.ts";
+import type { IscsiLogins } from "./guest/iscsi_logins.ts";
 import { holdForTakeOver } from "./leases/take_over.ts";
 import { type LocalVms, unknownVm } from "./local/local_vms.ts";
 import type { LunHosts } from "./luns/lun_hosts.ts";
@@ -18,6 +19,7 @@ import type { Migrations } from "./migration/migrations.ts";
 import type { VmWork } from "./changes/work.ts";
 import type { OperationControl } from "./operations/operation_handle.ts";
 import type { DiskOwners } from "./ownership/disk_owners.ts";
+import type { KnownDevices } from "./ownership/known_devices.ts";
 import type { LunGuests } from "./ownership/lun_guests.ts";
 import { baseOfClone } from "./ownership/linked_clones.ts";
 import { disksOf } from "./ownership/registered_disks.ts";
@@ -36,6 +38,8 @@ export interface RegistrationOptions {
   readonly shared: SharedDefinitions;
   readonly owners: DiskOwners;
   readonly holders: VmHolders;
+  readonly iscsiLogins: Pick<IscsiLogins, "preflight" | "forThisHost">;
+  readonly knownDevices: Pick<KnownDevices, "requireSame">;
   readonly lunGuests: Pick<LunGuests, "requireNone">;
   readonly lunHosts: Pick<LunHosts, "requireTakeOver">;
   readonly log: Logger;
@@ -71,6 +75,8 @@ export class Registration {
       shared.require(chosen.xml, { ...chosen, from: "registry" });
       const hosts = recorded.map(({ host }) => host);
       await this.#requireNoLunGuest(uuid, chosen.xml, hosts);
+      await this.#o.iscsiLogins.preflight({ uuid, xml: chosen.xml }, "register");
+      this.#o.knownDevices.requireSame({ uuid, xml: chosen.xml }, "register");
       await this.#o.lunHosts.requireTakeOver(
         { uuid, xml: chosen.xml },
         chosen.host,
@@ -150,7 +156,7 @@ export class Registration {
       await using _lease = await holdForTakeOver(this.#o, uuid, xml);
       await this.#requireUnused(uuid, disks); // first: a refusal must leave the VM its own records
       await owners.take(uuid, disks, taking, { keepsOwn: true }); // so that only new records are given back
-      await hypervisor.define(xml);
+      await hypervisor.define(await this.#o.iscsiLogins.forThisHost(xml));
       if (await holders.holds(uuid)) return;
       // It took so long that another host may have taken the VM in the meantime.
       await hypervisor.undefine(uuid, { keepVariables: true, keepTpm: true });

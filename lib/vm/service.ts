@@ -25,7 +25,9 @@ import { SharedDefinitions } from "./changes/shared_definitions.ts";
 import { Updates } from "./changes/updates.ts";
 import { Variables } from "./changes/variables.ts";
 import { Guests } from "./guest/guests.ts";
+import { IscsiLogins } from "./guest/iscsi_logins.ts";
 import { PowerOffs } from "./guest/power_off.ts";
+import { Rescans } from "./guest/rescans.ts";
 import { GuestLeases } from "./leases/guest_leases.ts";
 import { LocalVms } from "./local/local_vms.ts";
 import { LunFences } from "./luns/lun_fences.ts";
@@ -116,6 +118,7 @@ export class VmService implements VmUseCases, MigrationTargetUseCases, AsyncDisp
   readonly #creations: Creations;
   readonly #updates: Updates;
   readonly #guests: Guests;
+  readonly #rescans: Rescans;
   readonly #registration: Registration;
   readonly #migrations: Migrations;
   readonly #migrationUseCases: MigrationUseCases;
@@ -176,6 +179,7 @@ export class VmService implements VmUseCases, MigrationTargetUseCases, AsyncDisp
       lunHosts,
       fences,
       wipes,
+      iscsiLogins: new IscsiLogins({ ...options, ...names }),
       knownDevices: new KnownDevices({ ...options, ...names }),
       vms,
       work,
@@ -225,6 +229,7 @@ export class VmService implements VmUseCases, MigrationTargetUseCases, AsyncDisp
     this.#creations = new Creations({ ...parts, checker, imports });
     this.#updates = new Updates({ ...parts, checker });
     this.#guests = new Guests({ ...parts, operationLog, registrySync, powerOffs });
+    this.#rescans = new Rescans({ ...parts, registrySync });
     this.#registration = new Registration({ ...parts, migrations });
     const planner = new MigrationPlanner(parts);
     this.#migrationUseCases = new MigrationUseCases({ ...parts, planner, migrations, variables, powerOffs });
@@ -380,6 +385,7 @@ export class VmService implements VmUseCases, MigrationTargetUseCases, AsyncDisp
   readonly shutdown: VmUseCases["shutdown"] = (...args) => this.#guests.shutdown(...args);
   readonly pause: VmUseCases["pause"] = (...args) => this.#guests.pause(...args);
   readonly resume: VmUseCases["resume"] = (...args) => this.#guests.resume(...args);
+  readonly rescan: VmUseCases["rescan"] = (...args) => this.#rescans.rescan(...args);
 
   readonly migrate: VmUseCases["migrate"] = (...args) => this.#migrationUseCases.migrate(...args);
   readonly migrationTargets: VmUseCases["migrationTargets"] = (...args) =>

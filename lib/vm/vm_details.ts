@@ -81,6 +81,8 @@ export class VmDetails {
   async #sized(def: Vmdef): Promise<Vmdef> {
     const { storage, log } = this.#o;
     const sized = async (disk: Disk): Promise<Disk> => {
+      const seen = storage.iscsi.lastSeen(disk.path); // a login for each request would flood the target
+      if (seen !== undefined) return { ...disk, size: seen.sizeMiB };
       let { size } = disk;
       const looked = storage.inspect(disk).then(({ sizeMiB }) => {
         size = sizeMiB;

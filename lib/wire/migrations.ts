@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { NetType } from "../model/enums.ts";
+import { isIscsiName } from "../model/iscsi.ts";
 import { isUuid } from "../model/uuid.ts";
 import type { MigrationVerdict } from "../model/vm.ts";
 import { parse } from "./check.ts";
@@ -80,6 +81,9 @@ export const MigrationVerdictSchema = z.object({
   }),
   registered: z.literal(true).optional().openapi({
     description: "The host can write to the fenced LUNs of the VM",
+  }),
+  initiator: z.string().refine(isIscsiName, "must be an iSCSI name").optional().openapi({
+    description: "The name with which the host logs in to the iSCSI disks of the VM, if it has any",
   }),
 }).openapi("MigrationVerdict") satisfies z.ZodType<MigrationVerdict>;
 

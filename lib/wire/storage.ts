@@ -36,7 +36,7 @@ const PoolSchema = z.object({
     description: "nfs; shared: another file system for several hosts; local: one for a single host, or a " +
       "directory of which that cannot be told; lun: a block device that VMs can have as a disk",
   }),
-  type: text("Type of the file system").openapi({ example: "nfs4" }),
+  type: text("Type of the file system; of a LUN, block or iscsi").openapi({ example: "nfs4" }),
   source: text("What is mounted; of a LUN, its world-wide name").openapi({ example: "filer:/vms" }),
   capacity: int64("MiB. Missing if unknown").optional(),
   free: int64("MiB that are free. Missing if unknown").optional(),

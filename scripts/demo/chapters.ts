@@ -158,7 +158,7 @@ export async function shutDownAndDelete({ two, three }: Cast, uuid: string): Pro
 }
 
 /** Waits until a host knows of a VM. */
-async function listed({ host, rest }: DemoHost, uuid: string): Promise<void> {
+export async function listed({ host, rest }: DemoHost, uuid: string): Promise<void> {
   await until(`${host.name} to know of the VM`, async () => {
     const { items } = await rest.get("/vms") as { items: { uuid: string }[] };
     return items.some((item) => item.uuid === uuid) || undefined;
@@ -174,11 +174,12 @@ async function state({ host, rest }: DemoHost, uuid: string, wanted: number): Pr
 }
 
 /** Runs a command on a host, and shows both it and its output. */
-async function showCommand({ host }: DemoHost, command: string): Promise<void> {
+export async function showCommand({ host }: DemoHost, command: string): Promise<void> {
   const output = await host.exec(command.split(" "));
   print(`\n  ${host.name}# ${command}\n${output.replace(/^(?=.)/gm, "  ")}`);
 }
 
-function quote([text]: RegExpExecArray): void {
+/** Shows what a guest has said. */
+export function quote([text]: RegExpExecArray): void {
   print(`  > ${text.trim()}\n`);
 }

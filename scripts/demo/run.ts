@@ -8,6 +8,7 @@ import { inBackground } from "../../lib/std/background.ts";
 import { Lab } from "../lab/lab.ts";
 import { fallSilent, print, seconds } from "../progress.ts";
 import { beginCluster, heading, LAB, lockDemo, prepare, waitForAll } from "./demo_lab.ts";
+import { iscsiDisk } from "./iscsi.ts";
 
 function keepNotes({ three: { rest } }: Cast, uuid: string): void {
   const shutdown = rest.curl({ method: "DELETE", path: `/vms/${uuid}/runstate/boot`, body: '{"force":0}' });
@@ -35,6 +36,7 @@ async function demonstrate(keep: boolean): Promise<void> {
     const uuid = await createAndBoot(cast);
     await lookAround(cast, uuid);
     await migrate(cast, uuid);
+    await iscsiDisk(cast);
     await killAndHeal(cast, uuid);
     if (keep) return keepNotes(cast, uuid);
     await shutDownAndDelete(cast, uuid);

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import { must } from "../command.ts";
 import type { LabHost } from "./host.ts";
 import { until } from "./until.ts";
 
@@ -7,7 +8,7 @@ export interface TargetLun {
   /** From 1: LUN 0 is tgtd's controller. */
   readonly number: number;
   readonly mib: number;
-  /** A file of the machine with which the LUN begins, such as the image of a guest. Default: zeros. */
+  /** An image on the machine with which the LUN begins, raw or qcow2. Default: zeros. */
   readonly image?: string;
   /** What makes its world-wide name, as hex digits. Default: {@link TargetLun.number}. */
   readonly serial?: string;
@@ -128,7 +129,8 @@ export class IscsiTarget {
 
   async #create(lun: TargetLun): Promise<void> {
     const file = this.file(lun.number);
-    await (lun.image === undefined ? Deno.writeFile(file, new Uint8Array()) : Deno.copyFile(lun.image, file));
+    if (lun.image === undefined) await Deno.writeFile(file, new Uint8Array());
+    else await must(["qemu-img", "convert", "-O", "raw", lun.image, file]);
     await Deno.truncate(file, lun.mib * 2 ** 20);
     this.#luns.set(lun.number, lun);
   }

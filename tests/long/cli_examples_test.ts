@@ -55,7 +55,7 @@ const ENDINGS: Readonly<Record<string, string>> = {
 /**
  * Commands that other tests run: at a terminal (console_test.ts), or of a host that is gone
  * (gone_hosts_test.ts), or of a secure cluster (setup_test.ts, unit/cli/login_test.ts,
- * unit/cli/devices_test.ts), or on LUNs (lun_wipe_test.ts), or on mounts (storage_test.ts).
+ * unit/cli/devices_test.ts), or on LUNs (lun_wipe_test.ts, iscsi_test.ts), or on mounts (storage_test.ts).
  */
 const ELSEWHERE: ReadonlySet<string> = new Set([
   "vm console",
@@ -73,6 +73,8 @@ const ELSEWHERE: ReadonlySet<string> = new Set([
   "oidc set",
   "oidc show",
   "oidc remove",
+  "vm rescan",
+  "storage iscsi discover",
   "storage add",
   "storage forget",
   "storage allow",

@@ -168,6 +168,10 @@ export class MemoryVms implements VmUseCases {
     await this.#change(uuid, Runstate.running, Runstate.paused);
   }
 
+  rescan(): Promise<never[]> {
+    return Promise.resolve([]);
+  }
+
   async resume(uuid: string): Promise<void> {
     await this.#change(uuid, Runstate.paused, Runstate.running);
   }

@@ -10,6 +10,7 @@ const LAYERS: readonly string[] = [
   "pki",
   "domain_xml",
   "libvirt",
+  "iscsi",
   "serf",
   "wire",
   "cluster",

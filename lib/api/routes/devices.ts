@@ -40,7 +40,7 @@ export function addDeviceOperations(
     summary: "Let VMs use block devices on every host",
     description:
       "The name is the world-wide name of a LUN, or a path that leads to the same device on every host; * stands for " +
-      "anything. All hosts know it within 5 s. What a host itself has mounted, VMs still do not get.",
+      "anything. iscsi://portal lets hosts connect to a portal, and iscsi://portal/target/lun also allows LUNs there. All hosts know it within 5 s. What a host itself has mounted, VMs still do not get.",
     answers: { 204: { description: "VMs may use them" } },
     at: o.signer,
     catchUp,

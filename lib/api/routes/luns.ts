@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { respondEmpty } from "../../http/respond.ts";
 import { VirtxError } from "../../model/error.ts";
+import { isIscsi } from "../../model/iscsi.ts";
 import { NOT_ALLOWED } from "../../model/pool.ts";
 import type { LunUseCases } from "../../vm/interfaces/use_cases.ts";
 import { flag, hostWish, Uuid } from "../../wire/fields.ts";
@@ -145,6 +146,9 @@ function pathHere({ inventory, hostUuid }: PoolLookup, { source, hosts }: PoolJs
   const what = `Cannot ${verb} LUN ${source}`;
   const nameOf = (host: string) => inventory.host(host)?.def.name ?? host;
   const here = hosts.find(({ host }) => host === hostUuid);
+  if (here !== undefined && isIscsi(here.source)) {
+    throw new VirtxError("conflict", `${what}: only QEMU's initiator reaches it here; wipe it on its target`);
+  }
   if (here !== undefined) return here.source;
   const others = hosts.map(({ host }) => nameOf(host)).join(", ");
   throw new VirtxError(

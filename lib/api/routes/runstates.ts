@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import { int64, text } from "../../wire/fields.ts";
 import * as z from "../../wire/zod.ts";
 import { validateMigrateOptions } from "../../model/validate_migrate.ts";
 import type { VmUseCases } from "../../vm/interfaces/use_cases.ts";
@@ -17,6 +18,14 @@ import type { ErrorKind } from "../../model/error.ts";
 
 /** Possible failures of run state changes. */
 const FAILURES: readonly ErrorKind[] = ["conflict", "refused", "unavailable", "timeout"];
+
+const RescanSchema = z.object({
+  items: z.array(z.object({
+    path: text("The path of the disk"),
+    before: int64("MiB that the guest saw"),
+    size: int64("MiB that it sees now"),
+  })),
+}).openapi("Rescan");
 
 /** Operations on running VMs (protocol.md §1): boot, shutdown, pause, resume, migration. */
 export function addRunstateOperations(
@@ -97,6 +106,20 @@ export function addRunstateOperations(
     tracked: true,
     failures: FAILURES,
   }, (input) => tracking.answer(input, { run: (uuid) => vms.resume(uuid), answer: respondDone }));
+
+  endpoints.add({
+    id: "VmRescan",
+    access: "operator",
+    method: "post",
+    path: "/vms/{uuid}/runstate/rescan",
+    tag: "VMs",
+    summary: "Rescan the LUNs of a VM",
+    description:
+      "The running guest sees that they have grown. A LUN that has shrunk, or is another one, is refused.",
+    answers: { 200: { description: "The guest sees the present sizes", schema: RescanSchema } },
+    at: "vm",
+    failures: FAILURES,
+  }, async ({ uuid }) => respondJson(200, { items: await vms.rescan(uuid) }));
 
   endpoints.add({
     id: "VmMigrate",

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { Inventory } from "../../cluster/inventory/inventory.ts";
 import { VirtxError } from "../../model/error.ts";
+import { isIscsi } from "../../model/iscsi.ts";
 import { lunId, POOL_HEALTH, type PoolHealth, poolId } from "../../model/pool.ts";
 import { maySee } from "../../model/principal.ts";
 import { respondJson } from "../../http/respond.ts";
@@ -119,18 +120,18 @@ function toJson(pool: UsedPool, host: string): PoolJson {
   };
 }
 
-function lunJson({ name, path, sizeMiB, refusal, vms }: UsedLun, host: string): PoolJson {
-  const health = refusal === undefined ? "ok" : "not_allowed";
+function lunJson({ name, path, sizeMiB, refusal, fault, vms }: UsedLun, host: string): PoolJson {
+  const health = fault?.health ?? (refusal === undefined ? "ok" : "not_allowed");
   const look = { health, latency: 0, ts: 0 } as const;
   return {
     uuid: lunId(name),
     path,
     kind: "lun",
-    type: "block",
+    type: isIscsi(path) ? "iscsi" : "block", // earlier versions refuse a list with another kind
     source: name,
     capacity: sizeMiB,
     ...look,
-    hosts: [{ host, reason: refusal ?? "", flaws: [], source: path, ...look }],
+    hosts: [{ host, reason: fault?.reason ?? refusal ?? "", flaws: [], source: path, ...look }],
     vms: [...vms],
   };
 }

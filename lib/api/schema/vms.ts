@@ -69,8 +69,10 @@ export const XML_MAX = 500_000;
 export const UUID_OR_NOTHING = /^$|^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$/;
 
 const Disk = z.strictObject({
-  path: text("Absolute: an image below /vms/ds (.qcow2, .raw, .iso) or a block device below /dev")
-    .openapi({ pattern: "^/(vms/ds|dev)/", example: "/vms/ds/web1/root.qcow2" }),
+  path: text(
+    "An image below /vms/ds (.qcow2, .raw, .iso), a block device below /dev, or iscsi://portal[:port]/target/lun",
+  )
+    .openapi({ pattern: "^(/vms/ds/|/dev/|iscsi://)", example: "/vms/ds/web1/root.qcow2" }),
   device: enumeration("DiskDevice", "What the guest sees", DiskDevice).optional(),
   bus: enumeration("DiskBus", "What a disk is attached to", DiskBus).optional(),
   man: enumeration("DiskManagement", "Whether virtxd creates and deletes the storage", DiskManagement)

@@ -78,16 +78,31 @@ export const STORAGE_COMMANDS: readonly Command[] = [
     load: () => import("../run/storage_forget.ts"),
   },
   {
+    path: ["storage", "iscsi", "discover"],
+    summary: "List the LUNs of an iSCSI portal, and the VMs that have them",
+    description:
+      "A host logs in to the portal and to each of its targets, and changes nothing there. PATH is what " +
+      "--disk of a VM takes, once virtx storage allow has allowed it. Each host has its own name as an " +
+      "initiator, which is shown as well: targets that let only some initiators in need those of all hosts.",
+    arguments: [{ name: "portal", summary: "Its name or address, perhaps with a port", kind: "word" }],
+    flags: [{ name: "host", value: "<host>", kind: "host", summary: "The host that logs in" }],
+    examples: [{ command: "virtx storage iscsi discover 10.0.0.5", summary: "The LUNs of a storage system" }],
+    load: () => import("../run/storage_iscsi_discover.ts"),
+  },
+  {
     path: ["storage", "allow"],
     summary: "Let VMs use LUNs as disks, on every host; or show which ones they may use",
     description:
       "A LUN is known by its world-wide name, whatever its path is on each host. Use a path only for devices " +
       "that have no such name and are the same everywhere, as those of DRBD. --block-devices of virtxd allows " +
-      "more on its host alone. What a host has mounted, its VMs never get.",
+      "more on its host alone. What a host has mounted, its VMs never get.\n\n" +
+      "Hosts connect only to iSCSI portals that are allowed: iscsi://PORTAL. The LUNs there need their world-wide " +
+      "names as well, unless the pattern names them: iscsi://PORTAL/TARGET/LUN.",
     arguments: [{ ...DEVICES, optional: true }],
     flags: [YES_FLAG],
     examples: [
       { command: "virtx storage allow '600a0980*'", summary: "All LUNs of a storage system" },
+      { command: "virtx storage allow 'iscsi://10.0.0.5/*/*'", summary: "An iSCSI portal with all its LUNs" },
       { command: "virtx storage allow", summary: "What is allowed" },
     ],
     load: () => import("../run/storage_allow.ts"),

@@ -114,6 +114,16 @@ export const VM_RUN_COMMANDS: readonly Command[] = [
     load: () => import("../run/vm_resume.ts"),
   },
   {
+    path: ["vm", "rescan"],
+    summary: "Show a running VM that its LUNs have grown",
+    description:
+      "First enlarge the LUN on its storage system. This works for iSCSI disks, and for block devices " +
+      "whose new size the host's kernel knows. The guest then has to enlarge its partitions and file systems.",
+    arguments: [VM],
+    examples: [{ command: "virtx vm rescan db1", summary: "db1 sees the present size of its LUNs" }],
+    load: () => import("../run/vm_rescan.ts"),
+  },
+  {
     path: ["vm", "migrate"],
     summary: "Move VMs to another host",
     description:

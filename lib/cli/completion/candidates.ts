@@ -48,7 +48,8 @@ export function complete(words: readonly string[], catalogue: Catalogue): Comple
       ...general.map(({ path, summary }) => ({ word: path[0] ?? "", about: summary })),
     ]
     : nouns.find(({ name }) => name === noun)?.commands
-      .map(({ path, summary }) => ({ word: path[1] ?? "", about: summary })) ?? [];
+      .filter((each) => path.length === 1 || path.every((word, i) => word === each.path[i]))
+      .map((each) => ({ word: each.path[path.length] ?? "", about: each.summary })) ?? [];
   return { candidates, before: "", beginning };
 }
 

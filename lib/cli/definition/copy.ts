@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { DiskManagement, DiskProvisioning } from "../../model/enums.ts";
 import { VirtxError } from "../../model/error.ts";
-import { DEVICES_ROOT, IMAGES_ROOT, isBelow } from "../../model/paths.ts";
+import { isLunPath } from "../../model/iscsi.ts";
+import { IMAGES_ROOT, isBelow } from "../../model/paths.ts";
 import { allDisks, type Disk, type Vmdef } from "../../model/vm.ts";
 import { newPath } from "./disks.ts";
 
@@ -18,7 +19,7 @@ export function copyDefinition(def: Vmdef, name: string): Vmdef {
   const impossible: string[] = [];
   const [osdisk = def.osdisk, ...disks] = allDisks(def).map((disk): Disk => {
     if (disk.man !== DiskManagement.managed) return disk;
-    const path = isBelow(disk.path, DEVICES_ROOT) ? undefined : copiedPath(disk, def.name, name, taken);
+    const path = isLunPath(disk.path) ? undefined : copiedPath(disk, def.name, name, taken);
     if (path === undefined || disk.size === 0) {
       impossible.push(disk.path);
       return disk;

@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { DiskBus, DiskDevice, DiskManagement, DiskProvisioning } from "../../model/enums.ts";
+import { isLunPath, normaliseIscsi } from "../../model/iscsi.ts";
 import { DISK_MAX_MIB } from "../../model/limits.ts";
-import { DEVICES_ROOT, IMAGES_ROOT, isBelow, SEEDS_ROOT, SHARED_ROOT } from "../../model/paths.ts";
+import { IMAGES_ROOT, isBelow, SEEDS_ROOT, SHARED_ROOT } from "../../model/paths.ts";
 import type { Disk } from "../../model/vm.ts";
 import type { Field } from "./field.ts";
 import type { Naming } from "./names.ts";
@@ -28,7 +29,9 @@ const DISK_KEYS = {
 
 /** Reads a disk: its path, or a table. */
 export function readDisk(field: Field): DiskDraft {
-  if (typeof field.value === "string") return { given: { path: field.value }, naming: field.naming, field };
+  if (typeof field.value === "string") {
+    return { given: { path: normaliseIscsi(field.value) }, naming: field.naming, field };
+  }
   const table = field.table(DISK_KEYS, "a path or a table such as {size: 20GiB}");
   const path = table?.get("path")?.text();
   const size = table?.get("size")?.size(0, DISK_MAX_MIB);
@@ -39,7 +42,7 @@ export function readDisk(field: Field): DiskDraft {
   return {
     pool: readPool(table?.get("pool"), path),
     given: {
-      ...(path !== undefined && { path }),
+      ...(path !== undefined && { path: normaliseIscsi(path) }),
       ...(size !== undefined && { size }),
       ...(device !== undefined && { device }),
       ...(bus !== undefined && { bus }),
@@ -78,7 +81,7 @@ const BUS_FOR: Readonly<Record<DiskDevice, DiskBus>> = {
  */
 export function completeDisk(given: Partial<Disk> & { readonly path: string }): Disk {
   const { path, size = 0, man } = given;
-  const file = !isBelow(path, DEVICES_ROOT);
+  const file = !isLunPath(path);
   const device = given.device ?? (file && path.endsWith(".iso") ? DiskDevice.cdrom : DiskDevice.disk);
   const made = size > 0 && file && device === DiskDevice.disk && man !== DiskManagement.unmanaged;
   const prov = given.prov ?? (made ? DiskProvisioning.thin : DiskProvisioning.none);

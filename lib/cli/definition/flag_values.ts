@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import { isIscsi } from "../../model/iscsi.ts";
 import type { Issues } from "../../model/rules.ts";
 
 /**
@@ -22,7 +23,7 @@ export function pairs(issues: Issues, flag: string, text: string): Readonly<Reco
  * The same for a disk. Its path or size can come first without a key: `20GiB`, `/vms/ds/x.qcow2,bus=sata`.
  */
 export function diskPairs(issues: Issues, flag: string, text: string): Readonly<Record<string, string>> {
-  if (text.startsWith("/")) return pairs(issues, flag, `path=${text}`);
+  if (text.startsWith("/") || isIscsi(text)) return pairs(issues, flag, `path=${text}`);
   return pairs(issues, flag, /^\d/.test(text) ? `size=${text}` : text);
 }
 

@@ -17,7 +17,7 @@ export function parse(args: readonly string[], catalogue: Catalogue): Request {
   return new Parser(catalogue).parse(args);
 }
 
-/** The most words that name a command: two here, three in the prototype's client. */
+/** The most words that name a command: mostly two here, three in the prototype's client. */
 const WORDS_MAX = 3;
 
 /** The prototype's flags for the server. They can stand before the command, too. */
@@ -49,6 +49,14 @@ class Parser {
     const command = noun.commands.find(({ path }) => path.every((word, i) => word === words[i]));
     if (command !== undefined) return read(command);
     if (second === undefined) return { kind: "help", about: noun };
+    const group = noun.commands.filter(({ path }) => path[1] === second).map(({ path }) => path.join(" "));
+    if (group.length > 0) {
+      return {
+        kind: "mistake",
+        messages: [`"${first} ${second}" is only the beginning of: ${group.join(", ")}`],
+        about: [first],
+      };
+    }
     const verbs = noun.commands.map(({ path }) => path[1] ?? "");
     return unknown(second, verbs, [noun.name], `${noun.name} command`);
   }

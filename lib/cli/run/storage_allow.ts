@@ -31,7 +31,9 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
   }
   for (const pattern of patterns) {
     await cluster.allowDevices(pattern);
-    if (!context.options.quiet) context.out.line(`${sanitize(pattern)}: VMs may use it`);
+    const isPortal = /^iscsi:\/\/[^/]+\/?$/.test(pattern);
+    const effect = isPortal ? "VMs may use those of its LUNs that are allowed, too" : "VMs may use it";
+    if (!context.options.quiet) context.out.line(`${sanitize(pattern)}: ${effect}`);
   }
   return ExitCode.ok;
 }

@@ -40,7 +40,7 @@ export function poolListView(
     columns: [
       { heading: "PATH", text: ({ name }) => name, minWidth: 8 },
       { heading: "HEALTH", text: (pool) => healthText(pool, hostName), style: poolStyle, minWidth: 12 },
-      { heading: "KIND", text: ({ kind }) => kind, spare: 3 },
+      { heading: "KIND", text: ({ kind, type }) => type === "iscsi" ? type : kind, spare: 3 },
       { heading: "CAPACITY", text: ({ capacity }) => sizeText(capacity), right: true, spare: 2 },
       { heading: "FREE", text: ({ free }) => sizeText(free), right: true },
       { heading: "VMS", text: ({ vms }) => String(vms.length), right: true, spare: 1 },

@@ -5,8 +5,9 @@ import type { HostMonitor } from "../../host/monitor.ts";
 import type { Hypervisor } from "../../libvirt/hypervisor.ts";
 import { DiskProvisioning, Firmware, NetType } from "../../model/enums.ts";
 import { type FieldIssue, VirtxError } from "../../model/error.ts";
+import { isLunPath } from "../../model/iscsi.ts";
 import { isKeptNet } from "../../model/kept.ts";
-import { DEVICES_ROOT, IMAGES_ROOT, isBelow } from "../../model/paths.ts";
+import { IMAGES_ROOT, isBelow } from "../../model/paths.ts";
 import { didYouMean } from "../../model/suggest.ts";
 import { allDisks, type DefinitionVerdict, namedDisks, vcpus, type Vmdef } from "../../model/vm.ts";
 import type { Registry } from "../../registry/registry.ts";
@@ -190,7 +191,7 @@ export class DefinitionChecker {
     for (const { field, path } of gained) {
       // A request cannot declare a device as shared. So no other VM may write to it, even if that one shares
       // it.
-      const users = isBelow(path, DEVICES_ROOT) ? found.write : found.own;
+      const users = isLunPath(path) ? found.write : found.own;
       const user = users.get(path) ?? await owners.recorded(path, vm);
       const clone = found.base.get(path);
       if (user !== undefined) refuse(field, `disk "${path}" belongs to ${user}${sharingHint(path, user)}`);

@@ -2,6 +2,7 @@
 import { isDeepStrictEqual } from "node:util";
 import { DiskDevice, DiskManagement, DiskProvisioning } from "../../model/enums.ts";
 import { type ErrorKind, VirtxError } from "../../model/error.ts";
+import { isIscsi } from "../../model/iscsi.ts";
 import { allDisks, type Disk, namedDisks, ownsStorage, type Vmdef } from "../../model/vm.ts";
 import type { CreatedDisk } from "../../storage/created_disk.ts";
 import type { Storage } from "../../storage/storage.ts";
@@ -72,9 +73,13 @@ export async function planDisks(
       }
       disks.push({ ...disk, prov, size: facts.sizeMiB });
     } catch (error) {
-      if (!(error instanceof VirtxError) || !TELLING.includes(error.kind)) throw error;
+      // A target that is away concerns only its own disks.
+      if (!(error instanceof VirtxError) || !(TELLING.includes(error.kind) || isIscsi(disk.path))) {
+        throw error;
+      }
       disks.push(disk);
-      if (kept !== undefined && staysAsItIs(disk, kept)) continue;
+      // Clients send back the last size that is known of an iSCSI disk, which nothing here can change.
+      if (kept !== undefined && staysAsItIs(isIscsi(disk.path) ? { ...disk, size: 0 } : disk, kept)) continue;
       obstacles.push({ code: error.code, field: `${field}.path`, message: error.message });
     }
   }

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { requireContainedFiles } from "./contained_files.ts";
 import { ImageLocks } from "./image_locks.ts";
+import type { IscsiLogins } from "./iscsi_logins.ts";
 import type { PowerOffs } from "./power_off.ts";
 import { type PauseRule, ruleFor } from "./io_pause_rule.ts";
 import { resumeAfterIoError } from "./resumption.ts";
@@ -51,6 +52,7 @@ export interface GuestsOptions {
   readonly holders: VmHolders;
   readonly vmRecords: Pick<VmRecords, "read">;
   readonly knownDevices: KnownDevices;
+  readonly iscsiLogins: IscsiLogins;
   readonly lunGuests: Pick<LunGuests, "expect">;
   readonly lunHosts: Pick<LunHosts, "admit">;
   readonly fences: Pick<LunFences, "seize">;
@@ -82,6 +84,7 @@ export class Guests {
     await this.#operate("VmBoot", uuid, "start", OFF, async (domain) => {
       await vms.endCrashed(domain);
       if (domain.xml.includes(variablesPath(uuid))) await storage.variables.prepare();
+      await this.#o.iscsiLogins.preflight(domain, "start");
       await lunGuests.expect(writtenDevices(domain.xml));
       await holders.requireIdle(uuid, "start");
       await cloneBases.requireNone(domain);
@@ -89,6 +92,7 @@ export class Guests {
       await owners.requireOwn(domain, "start");
       await this.#o.lunHosts.admit(domain, vms.what(uuid, "start"));
       await knownDevices.take(domain);
+      await this.#o.iscsiLogins.adopt(domain);
       const start = () =>
         this.#seed.around(domain, options, () =>
           this.#locks.around(uuid, async () => {

@@ -126,6 +126,8 @@ export interface VmUseCases {
   shutdown(uuid: string, options: VmShutdownOptions): Promise<void>;
   pause(uuid: string): Promise<void>;
   resume(uuid: string): Promise<void>;
+  /** Shows a running guest the present sizes of its LUNs, if they have grown. */
+  rescan(uuid: string): Promise<readonly RescannedDisk[]>;
   /**
    * Refreshes the registry from libvirt, or defines a VM in libvirt that only the registry has. "locked"
    * means that it was defined without the passwords of its screens, which the registry does not hold: nobody
@@ -166,6 +168,22 @@ export interface UsedPool extends PoolView {
   readonly vms: readonly string[];
 }
 
+/** A LUN of a guest, with the sizes in MiB that the guest saw before a rescan and sees now. */
+export interface RescannedDisk {
+  readonly path: string;
+  readonly before: number;
+  readonly size: number;
+}
+
+/** What an iSCSI portal shows to this host. */
+export interface IscsiDiscovery {
+  /** The name with which this host has logged in. */
+  readonly initiator: string;
+  readonly luns: readonly LunView[];
+  /** The targets that do not tell their LUNs, each with the reason. */
+  readonly closed: ReadonlyMap<string, string>;
+}
+
 /** A LUN, with the VMs of this host that have it. */
 export interface UsedLun extends LunView {
   /** UUIDs. */
@@ -175,7 +193,14 @@ export interface UsedLun extends LunView {
 /** The pools of files and LUNs as this host sees them. Nothing here asks a file system, a disk or libvirt. */
 export interface PoolUseCases {
   list(): readonly UsedPool[];
+  /** It waits up to 2 s for iSCSI portals. */
   luns(): Promise<readonly UsedLun[]>;
+  /**
+   * Asks a portal for its LUNs, whether it is allowed or not.
+   * @param portal with its port
+   * @throws VirtxError storage_unavailable, conflict: it does not answer, or refuses this host
+   */
+  discover(portal: string): Promise<IscsiDiscovery>;
   /** The guests of this host that an I/O error has paused, by UUID. */
   paused(): ReadonlyMap<string, IoPause>;
 }

@@ -4,10 +4,12 @@ import type { Hypervisor } from "../../libvirt/hypervisor.ts";
 import type { HostMonitor } from "../../host/monitor.ts";
 import { NetType } from "../../model/enums.ts";
 import { errorMessage, VirtxError } from "../../model/error.ts";
+import { isIscsi, isLunPath } from "../../model/iscsi.ts";
 import { DEVICES_ROOT, IMAGES_ROOT, isBelow } from "../../model/paths.ts";
 import type { MigrationVerdict } from "../../model/vm.ts";
 import { isSameDevice, worldWideName } from "../../storage/block_devices.ts";
 import type { Storage } from "../../storage/storage.ts";
+import type { IscsiLogins } from "../guest/iscsi_logins.ts";
 import type { DiskOwners } from "../ownership/disk_owners.ts";
 import type { DiskUsers } from "../ownership/disk_users.ts";
 import { type AskedLibvirt, checkLibvirt, orRefusal } from "./libvirt_check.ts";
@@ -19,7 +21,8 @@ export interface TargetCheckerOptions {
   readonly hypervisor: AskedLibvirt & Pick<Hypervisor, "encryptionProblem" | "phantom">;
   readonly monitor: Pick<HostMonitor, "uuid" | "hasBridge">;
   readonly inventory: Pick<Inventory, "host">;
-  readonly storage: Pick<Storage, "id" | "identify" | "refusal" | "leases">;
+  readonly storage: Pick<Storage, "id" | "identify" | "iscsi" | "refusal" | "leases">;
+  readonly iscsiLogins: Pick<IscsiLogins, "provide">;
   /** Knows the disks of this host's VMs only. The source checks those of other hosts. */
   readonly localDisks: Pick<DiskUsers, "users">;
   readonly owners: Pick<DiskOwners, "recorded">;
@@ -54,20 +57,32 @@ export class TargetChecker {
         checkLibvirt(this.#o.hypervisor, request, obstacles),
         this.#storage(request, obstacles),
         this.#leases(request, obstacles),
-        ...request.disks.map((disk) => this.#disk(disk, obstacles)),
-        this.#disksFree(request, obstacles),
+        this.#disks(request, obstacles),
       ]);
     } catch (error) {
       if (!(error instanceof VirtxError)) throw error;
       obstacles.require(false, "away", errorMessage(error));
     }
     const verdict = verdictOf(inventory.host(monitor.uuid), monitor.uuid, request, obstacles);
-    return request.leases ? { ...verdict, leases: true } : verdict;
+    const hasIscsi = request.disks.some(({ path }) => isIscsi(path));
+    return {
+      ...verdict,
+      ...request.leases && { leases: true },
+      ...hasIscsi && { initiator: await this.#o.storage.iscsi.initiatorName() },
+    };
   }
 
   async #leases(request: TargetCheck, obstacles: Obstacles): Promise<void> {
     const why = request.leases && await this.#o.storage.leases.objection();
     obstacles.require(why === undefined, "leases", `the VM has leases, which cannot be used here: ${why}`);
+  }
+
+  /** The owner of an iSCSI disk is found by its identity, so that comes first. */
+  async #disks(request: TargetCheck, obstacles: Obstacles): Promise<void> {
+    await Promise.all(request.disks.map((disk) => this.#disk(disk, obstacles)));
+    await this.#disksFree(request, obstacles);
+    if (!request.live || obstacles.found.some(({ soft }) => !soft)) return;
+    await this.#o.iscsiLogins.provide(request.disks.map(({ path }) => path).filter(isIscsi));
   }
 
   #bridges({ nets }: TargetCheck, obstacles: Obstacles): void {
@@ -135,7 +150,7 @@ export class TargetChecker {
    */
   async #disksFree({ vm, disks, live }: TargetCheck, obstacles: Obstacles): Promise<void> {
     const { localDisks, owners } = this.#o;
-    const paths = disks.map(({ path }) => path).filter((path) => !live || !isBelow(path, DEVICES_ROOT));
+    const paths = disks.map(({ path }) => path).filter((path) => !live || !isLunPath(path));
     const users = await localDisks.users(paths, vm);
     for (const path of paths) {
       const user = users.get(path) ?? await owners.recorded(path, vm);

@@ -34,6 +34,8 @@ export interface MigrationPlan {
   readonly unlocked: boolean;
   /** Whether libvirt starts the VM with its host. The target has to be told. */
   readonly autostart: boolean;
+  /** The name with which the target logs in to the VM's iSCSI disks, if it has any. */
+  readonly initiator: string | undefined;
 }
 
 /** How long a host may take to check a VM: it looks at every disk. */
@@ -73,7 +75,8 @@ export class MigrationPlanner {
     const verdicts = await this.#ask(request, definition, options);
     const [best] = verdicts;
     if (best === undefined || !best.fits) throw this.#refusal(verb, verdicts, options);
-    return { target: best.host, unlocked: request.unlocked, autostart: request.autostart };
+    const { unlocked, autostart } = request;
+    return { target: best.host, unlocked, autostart, initiator: best.initiator };
   }
 
   #describe(uuid: string, definition: string, { migration_type }: VmMigrateOptions) {

@@ -11,6 +11,7 @@ import { VirtxError } from "../../model/error.ts";
 import type { MigrationInfo, MigrationVerdict, VmMigrateOptions } from "../../model/vm.ts";
 import type { Clock } from "../../std/clock.ts";
 import type { Variables } from "../changes/variables.ts";
+import type { IscsiLogins } from "../guest/iscsi_logins.ts";
 import type { PowerOffs } from "../guest/power_off.ts";
 import type { GuestLeases } from "../leases/guest_leases.ts";
 import { ACTIVE, type LocalVms } from "../local/local_vms.ts";
@@ -37,6 +38,7 @@ export interface MigrationUseCasesOptions {
   readonly variables: Variables;
   readonly owners: DiskOwners;
   readonly holders: VmHolders;
+  readonly iscsiLogins: Pick<IscsiLogins, "preflight" | "forHost">;
   readonly knownDevices: Pick<KnownDevices, "requireSame">;
   readonly guestLeases: Pick<GuestLeases, "requireIdle">;
   readonly powerOffs: PowerOffs;
@@ -74,11 +76,12 @@ export class MigrationUseCases {
       const { def: { name } } = readable(domain, "migrate");
       const isLive = options.migration_type === MigrationType.live;
       await (isLive ? holders.require(uuid, "migrate") : holders.requireIdle(uuid, "migrate"));
+      await this.#o.iscsiLogins.preflight(domain, "migrate");
       this.#o.knownDevices.requireSame(domain, "migrate");
       await owners.requireOwn(domain, "migrate", { running: isLive });
       const verb = `migrate VM "${name}"`;
       if (!isLive) await this.#o.guestLeases.requireIdle(domain, verb);
-      const { target, unlocked, autostart } = await planner.plan(uuid, domain.xml, options, verb);
+      const { target, unlocked, autostart, initiator } = await planner.plan(uuid, domain.xml, options, verb);
       unlessCancelled(control, `Cannot ${verb}`);
       // The VM may have changed while other hosts were asked.
       const now = await vms.require(uuid, "migrate", migratable(options));
@@ -97,7 +100,10 @@ export class MigrationUseCases {
           held: unlocked,
           startedAt: clock(),
           options: { ...options, host: target },
-        }, { autostart });
+        }, {
+          autostart,
+          rewrite: initiator === undefined ? undefined : this.#o.iscsiLogins.forHost(initiator),
+        });
       } finally {
         this.#beginning.delete(uuid);
       }

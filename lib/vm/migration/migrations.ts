@@ -2,7 +2,7 @@
 import type { Inventory } from "../../cluster/inventory/inventory.ts";
 import { isDefect, logFailure, unlessDefect } from "../../diagnostics/defect.ts";
 import { operationsOf } from "../../domain_xml/parse.ts";
-import type { MigrationOutcome } from "../../libvirt/migration.ts";
+import type { MigrationOptions, MigrationOutcome } from "../../libvirt/migration.ts";
 import { MigrationState } from "../../model/enums.ts";
 import { errorMessage, VirtxError } from "../../model/error.ts";
 import type { Operation } from "../../model/operation.ts";
@@ -126,9 +126,13 @@ export class Migrations implements AsyncDisposable {
   /**
    * Starts a migration that has passed all checks. Needs the VM's lock. Returns once the migration is
    * recorded.
+   * @param o rewrite: see {@link MigrationOptions}
    * @throws VirtxError if it cannot be recorded; then nothing has begun
    */
-  async begin(record: MigrationRecord, o: { readonly autostart: boolean }): Promise<void> {
+  async begin(
+    record: MigrationRecord,
+    o: { readonly autostart: boolean } & Pick<MigrationOptions, "rewrite">,
+  ): Promise<void> {
     const { records, operationLog, monitor, inventory, vms, peers, log } = this.#o;
     const { vm, target } = record;
     const address = peers.address(target);
@@ -147,7 +151,7 @@ export class Migrations implements AsyncDisposable {
     await monitor.refresh(vm).catch(unlessDefect(log, "cannot refresh VM", { vm }));
     await this.#faultPoint("begun");
     run.info = { ...run.info, ts };
-    this.#background(this.#migrate(run, address));
+    this.#background(this.#migrate(run, { ...migrationOf(record, address), rewrite: o.rewrite }));
   }
 
   /**
@@ -220,11 +224,11 @@ export class Migrations implements AsyncDisposable {
   }
 
   /** Starts the migration in libvirt, follows it, and settles it. */
-  async #migrate(run: MigrationRun, address: string): Promise<void> {
+  async #migrate(run: MigrationRun, options: MigrationOptions): Promise<void> {
     const { hypervisor, log } = this.#o;
     const { record } = run;
     let outcome: MigrationOutcome | undefined;
-    const moving = hypervisor.migrations.run(record.vm, migrationOf(record, address), run.abort.signal)
+    const moving = hypervisor.migrations.run(record.vm, options, run.abort.signal)
       .then((ended) => {
         outcome = ended;
       }, (error) => {

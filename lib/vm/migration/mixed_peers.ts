@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { Inventory } from "../../cluster/inventory/inventory.ts";
+import { isIscsi } from "../../model/iscsi.ts";
 import type { VmEvent } from "../../wire/records.ts";
 import { parseCapabilities } from "../../domain_xml/mod.ts";
 import type { RemoteLibvirt } from "../../libvirt/remote.ts";
@@ -67,6 +68,8 @@ export class MixedPeers implements MigrationPeers {
         await checkLibvirt(libvirt, request, obstacles);
       }
     });
+    const hasIscsi = request.disks.some(({ path }) => isIscsi(path));
+    obstacles.require(!hasIscsi, "disk_missing", "it runs the prototype, which has no iSCSI disks");
     obstacles.warn("prototype", `it runs the prototype, ${untold(request)}`);
     return verdictOf(inventory.host(host), host, request, obstacles);
   }

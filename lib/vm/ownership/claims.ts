@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { ifReadable } from "../../domain_xml/if_readable.ts";
+import { textOfDisk } from "../../domain_xml/iscsi.ts";
 import { parseDomainXml } from "../../domain_xml/parse.ts";
-import { escapeXml } from "../../domain_xml/element.ts";
 import type { HostMonitor } from "../../host/monitor.ts";
 import type { FieldIssue } from "../../model/error.ts";
-import { DEVICES_ROOT, isBelow } from "../../model/paths.ts";
+import { isLunPath } from "../../model/iscsi.ts";
 import { allDisks, namedDisks, type Vmdef } from "../../model/vm.ts";
 import type { Registry } from "../../registry/registry.ts";
 import { sharingHint } from "./disk_users.ts";
@@ -67,7 +67,7 @@ export class DiskClaims {
   #user(wanted: Pick<Exclusive, "what" | "value">, except: string): string | undefined {
     // Most definitions do not contain the text at all, and that is much quicker to find out than parsing
     // them.
-    const text = escapeXml(wanted.value);
+    const text = textOfDisk(wanted.value);
     for (const { uuid, xml } of this.#monitor.domains()) {
       if (uuid === except || !xml?.includes(text)) continue;
       if (has(xml, wanted)) return uuid;
@@ -134,7 +134,7 @@ function exclusives(def: Vmdef, old?: Vmdef): readonly Exclusive[] {
   // VMs that already share a LUN can still be changed.
   const devices = old === undefined
     ? []
-    : allDisks(old).map(({ path }) => path).filter((path) => isBelow(path, DEVICES_ROOT));
+    : allDisks(old).map(({ path }) => path).filter((path) => isLunPath(path));
   const disks = namedDisks(def).filter(([, disk]) => isExclusive(disk) && !devices.includes(disk.path)).map((
     [field, { path }],
   ): Exclusive => ({

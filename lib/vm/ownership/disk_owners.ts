@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { DiskUse } from "../../domain_xml/writable_disks.ts";
 import type { DefinedDomain, HostMonitor } from "../../host/monitor.ts";
+import { isLunPath } from "../../model/iscsi.ts";
 import { deviceKey, imageKey } from "../../model/lease_key.ts";
 import { VirtxError } from "../../model/error.ts";
-import { DEVICES_ROOT, isBelow } from "../../model/paths.ts";
 import type { Logger } from "../../diagnostics/log.ts";
 import type { HostRecords } from "../../registry/host_record.ts";
 import type { Journal } from "../../registry/journal.ts";
@@ -32,7 +32,7 @@ export interface DiskOwnersOptions {
   readonly monitor: HostMonitor;
   readonly claims: DiskClaims;
   readonly diskUsers: Pick<DiskUsers, "find">;
-  readonly storage: Pick<Storage, "worldWideName" | "overlappingDevices">;
+  readonly storage: Pick<Storage, "worldWideName" | "overlappingDevices" | "iscsi">;
   /** The names of a VM and of a host, for messages. */
   readonly vmName: (uuid: string) => string;
   readonly hostName: (uuid: string) => string;
@@ -93,7 +93,7 @@ export class DiskOwners {
   async requireOwn({ uuid, xml }: DefinedDomain, verb: string, { running = false } = {}): Promise<void> {
     const own = disksOf(xml) ?? [];
     try {
-      await this.take(uuid, running ? own.filter((path) => !isBelow(path, DEVICES_ROOT)) : own);
+      await this.take(uuid, running ? own.filter((path) => !isLunPath(path)) : own);
       for (const path of running ? [] : sharedDevices(xml)) {
         const user = await this.recorded(path, uuid);
         if (user !== undefined) throw inUse(path, user);
@@ -271,6 +271,7 @@ export class DiskOwners {
   }
 
   async #release(vm: string, path: string, change: string | undefined): Promise<void> {
+    await this.#o.storage.iscsi.recall(path);
     const key = this.#keyOf(path);
     if (key === undefined) return;
     await this.#o.records.update(key, (now) => {
@@ -312,6 +313,10 @@ export class DiskOwners {
       return runs || ageMs < YOUNG_MS ? `a wipe on host ${hostName(host)}, until that ends` : undefined;
     }
     if (ageMs < YOUNG_MS) {
+      // A LUN is recorded at its VM's start, and the VM may have migrated since.
+      const places = isLunPath(path) ? await registry.everywhere(vm) : [];
+      const moved = places.find((place) => place.host !== host && mayHold(place.xml, path));
+      if (moved !== undefined) return `${on(moved.host)}, by ${moved.file}`;
       const seconds = Math.ceil((YOUNG_MS - ageMs) / 1_000);
       return `${on(host)}, which has just got it; if that has failed, try again in ${seconds} s`;
     }

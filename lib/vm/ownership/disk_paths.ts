@@ -3,6 +3,7 @@ import { basename, join } from "node:path/posix";
 import type { UsedDisk } from "../../domain_xml/writable_disks.ts";
 import type { Hypervisor } from "../../libvirt/hypervisor.ts";
 import { VirtxError } from "../../model/error.ts";
+import { isIscsi } from "../../model/iscsi.ts";
 
 /**
  * Finds the paths of disks in definitions. Tools such as Terraform do not write a path, but a volume of a
@@ -51,7 +52,9 @@ export class DiskPaths {
     wanted: readonly string[],
   ): Promise<{ readonly paths: readonly string[]; readonly isKnown: boolean }> {
     const path = await this.of(source).catch(unlessItHangs);
-    if (path !== undefined) return { paths: path.startsWith("/") ? [path] : [], isKnown: true };
+    if (path !== undefined) {
+      return { paths: path.startsWith("/") || isIscsi(path) ? [path] : [], isKnown: true };
+    }
     const name = basename(typeof source === "string" ? source : source.volume);
     return { paths: wanted.filter((path) => basename(path) === name), isKnown: false };
   }

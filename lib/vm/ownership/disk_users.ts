@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { escapeXml } from "../../domain_xml/element.ts";
 import { ifReadable } from "../../domain_xml/if_readable.ts";
+import { textOfDisk } from "../../domain_xml/iscsi.ts";
 import { COUNTS_AS, type DiskUse, type UsedDisk, usedDisks } from "../../domain_xml/writable_disks.ts";
-import { DEVICES_ROOT, isBelow } from "../../model/paths.ts";
+import { isLunPath } from "../../model/iscsi.ts";
 import type { Storage } from "../../storage/storage.ts";
 import type { LinkedClones } from "./linked_clones.ts";
 
@@ -116,7 +116,7 @@ export function disksIn(
   xml: string,
   wanted: readonly string[],
 ): { readonly name?: string; readonly disks: readonly UsedDisk[] } {
-  const named = () => wanted.filter((path) => xml.includes(escapeXml(path)));
+  const named = () => wanted.filter((path) => xml.includes(textOfDisk(path)));
   return ifReadable(() => usedDisks(xml)) ?? { disks: named().map((source) => ({ source, use: "own" })) };
 }
 
@@ -126,7 +126,7 @@ export function disksIn(
  * @param user describes who has it. A wipe shares nothing
  */
 export function sharingHint(path: string, user = "VM"): string {
-  return isBelow(path, DEVICES_ROOT) && user.startsWith("VM")
+  return isLunPath(path) && user.startsWith("VM")
     ? "; VMs can only share it if each of them declares it <shareable/> in libvirt's definition (virsh edit)"
     : "";
 }

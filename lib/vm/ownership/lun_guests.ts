@@ -1,8 +1,9 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import { mayHaveIscsi } from "../../domain_xml/iscsi.ts";
 import type { HostMonitor } from "../../host/monitor.ts";
 import { Runstate } from "../../model/enums.ts";
 import { VirtxError } from "../../model/error.ts";
-import { DEVICES_ROOT, isBelow } from "../../model/paths.ts";
+import { isLunPath } from "../../model/iscsi.ts";
 import type { SignsOfLife } from "../../registry/signs_of_life.ts";
 import type { Storage } from "../../storage/storage.ts";
 import type { MigrationPeers } from "../interfaces/migration_peers.ts";
@@ -37,10 +38,10 @@ export class LunGuests {
     this.#o = options;
   }
 
-  /** Shows that this host is alive, if a guest here has a block device. */
+  /** Shows that this host is alive, if a guest here has a block device or an iSCSI disk. */
   async tell(): Promise<void> {
-    const hasGuest = [...this.#o.monitor.domains()].some(({ runstate, xml }) =>
-      runstate !== Runstate.poweroff && xml?.includes("dev='/dev/")
+    const hasGuest = [...this.#o.monitor.domains()].some(({ runstate, xml = "" }) =>
+      runstate !== Runstate.poweroff && (xml.includes("dev='/dev/") || mayHaveIscsi(xml))
     );
     if (hasGuest) await this.#giveSign();
   }
@@ -52,7 +53,7 @@ export class LunGuests {
    * @throws VirtxError of the storage
    */
   async expect(disks: readonly string[]): Promise<void> {
-    if (disks.some((path) => isBelow(path, DEVICES_ROOT))) await this.#giveSign();
+    if (disks.some((path) => isLunPath(path))) await this.#giveSign();
   }
 
   async #giveSign(): Promise<void> {

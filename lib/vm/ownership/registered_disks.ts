@@ -1,8 +1,9 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { escapeXml } from "../../domain_xml/element.ts";
 import { ifReadable } from "../../domain_xml/if_readable.ts";
+import { textOfDisk } from "../../domain_xml/iscsi.ts";
 import { type DiskUse, heldDisks, mayName, writableDisks } from "../../domain_xml/writable_disks.ts";
 import { DiskDevice } from "../../model/enums.ts";
+import { isIscsi, isLunPath } from "../../model/iscsi.ts";
 import { DEVICES_ROOT, IMAGES_ROOT, isBelow } from "../../model/paths.ts";
 import type { Hypervisor } from "../../libvirt/hypervisor.ts";
 import type { Disk } from "../../model/vm.ts";
@@ -60,7 +61,7 @@ export class RegisteredDisks implements DiskHolders {
 
 /** Whether a path leads to the same disk on all hosts. */
 export function isCommon(path: string): boolean {
-  return isBelow(path, IMAGES_ROOT) || isBelow(path, `${DEVICES_ROOT}/disk/by-id`);
+  return isBelow(path, IMAGES_ROOT) || isBelow(path, `${DEVICES_ROOT}/disk/by-id`) || isIscsi(path);
 }
 
 /**
@@ -68,7 +69,7 @@ export function isCommon(path: string): boolean {
  * is not on our storage.
  */
 export function isExclusive(disk: Disk): boolean {
-  return disk.device !== DiskDevice.cdrom && disk.path.startsWith("/");
+  return disk.device !== DiskDevice.cdrom && (disk.path.startsWith("/") || isIscsi(disk.path));
 }
 
 /**
@@ -77,7 +78,7 @@ export function isExclusive(disk: Disk): boolean {
  */
 export function mayHold(xml: string, path: string, use: DiskUse = "own"): boolean {
   if (!mayName(xml, path)) return false;
-  return ifReadable(() => heldDisks(xml, use))?.includes(path) ?? xml.includes(escapeXml(path));
+  return ifReadable(() => heldDisks(xml, use))?.includes(path) ?? xml.includes(textOfDisk(path));
 }
 
 /** The files that the VM of a definition writes to, or undefined if the definition cannot be parsed. */
@@ -85,9 +86,9 @@ export function disksOf(xml: string): readonly string[] | undefined {
   return ifReadable(() => writableDisks(xml));
 }
 
-/** The block devices to which the VM of a definition writes, alone or with others. */
+/** The block devices and iSCSI disks to which the VM of a definition writes, alone or with others. */
 export function writtenDevices(xml: string): readonly string[] {
-  return (ifReadable(() => heldDisks(xml, "write")) ?? []).filter((path) => isBelow(path, DEVICES_ROOT));
+  return (ifReadable(() => heldDisks(xml, "write")) ?? []).filter(isLunPath);
 }
 
 /** Those that it shares with others that declare the same. */

@@ -71,6 +71,7 @@ async function scene(...storages: readonly string[]) {
       pools: {
         list: () => host(at).watch.list().map((pool) => ({ ...pool, vms: host(at).vms })),
         luns: () => Promise.resolve([]),
+        discover: () => assert.fail("no portal is asked"),
         paused: () => new Map(),
       },
       ...(storages[at] !== "old" && { poolProbe: (step) => host(at).probe.step(step) }),

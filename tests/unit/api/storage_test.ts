@@ -32,7 +32,12 @@ function poolsOf(
   paused: ReadonlyMap<string, IoPause> = new Map(),
   luns: readonly UsedLun[] = [],
 ): PoolUseCases {
-  return { list: () => list, luns: () => Promise.resolve(luns), paused: () => paused };
+  return {
+    list: () => list,
+    luns: () => Promise.resolve(luns),
+    discover: () => assert.fail("no portal is asked"),
+    paused: () => paused,
+  };
 }
 
 function lun(name: string, more: Partial<UsedLun> = {}): UsedLun {

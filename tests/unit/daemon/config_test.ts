@@ -83,7 +83,7 @@ Deno.test("unknown keys and wrong types are refused at their line and column, al
     [
       'virtxd.toml:1:1: there is no setting "log-levle" (did you mean "log-level"?)',
       'virtxd.toml:2:1: listen must be a list, each entry an IP address and port such as 127.0.0.1:8080 or [::1]:8080; or "none"',
-      'virtxd.toml:3:3: block-devices must be a list, each entry a path below /dev; or "none"',
+      'virtxd.toml:3:3: block-devices must be a list, each entry a path below /dev, or iscsi://portal/target/lun; or "none"',
       "virtxd.toml:5:1: insecure must be true or false",
       'virtxd.toml:6:2: there is no setting "libvirt.uri" (did you mean "libvirt-uri"?)',
       'virtxd.toml:8:2: there is no setting "empty.table"',

@@ -88,6 +88,7 @@ class Target implements AsyncDisposable {
       monitor: { uuid: HERE, hasBridge: (name) => name === "br0" },
       inventory: { host: () => host },
       storage: this.shared.storage({ mount: MOUNT, blockDevices }),
+      iscsiLogins: { provide: () => Promise.resolve() },
       localDisks: {
         users: (paths) =>
           Promise.resolve(new Map(user === undefined ? [] : paths.map((path) => [path, user]))),

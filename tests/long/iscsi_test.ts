@@ -1,0 +1,133 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import assert from "node:assert/strict";
+import { Runstate } from "../../lib/model/enums.ts";
+import { delay } from "../../lib/std/delay.ts";
+import { IscsiTarget } from "../../scripts/lab/iscsi_target.ts";
+import { until } from "../../scripts/lab/until.ts";
+import { CliHost } from "../lab/support/cli_host.ts";
+import { LabCluster } from "../lab/support/lab_cluster.ts";
+import { Traveller } from "../lab/support/migration_cluster.ts";
+import { TestLab } from "../lab/support/test_lab.ts";
+import { HALTABLE, haltAt } from "../lab/support/victim.ts";
+import { WriterDisk } from "../lab/support/writer_guest.ts";
+import { dependentSteps } from "../support/dependent_steps.ts";
+import { disk, SMALL_VMDEF } from "../support/vmdef_examples.ts";
+
+const PATIENCE_MS = 180_000;
+const CHAP = { user: "vms", password: "correct-horse-12" };
+
+/** Two hosts, and a target whose LUN has a guest that writes all the time. */
+async function scene(held: AsyncDisposableStack) {
+  const lab = held.use(await TestLab.up({ hosts: 2 }));
+  const target = await IscsiTarget.start(lab.host(1), { luns: [{ number: 1, mib: 8 }], chap: CHAP });
+  const written = await WriterDisk.install(target.file(1));
+  const cluster = held.use(await LabCluster.start(lab, HALTABLE));
+  const cli = await CliHost.set(cluster);
+  await cli.must(`virtx storage allow 'iscsi://${target.portal}/*/*'`);
+  await cli.must(`printf %s ${CHAP.password} | virtx secret set san --portal ${target.portal} --user vms`);
+  const body = { vmdef: { ...SMALL_VMDEF, name: "db", osdisk: disk(target.url(1)) }, host: cluster.uuid(1) };
+  const create = () => cluster.daemon(1).json<string>("POST", "/vms", body);
+  /** Waits until the guest that started first writes again, and makes sure that no other one has written. */
+  const goesOn = async () => {
+    const { sequence } = await written.marker();
+    await until(
+      "the guest to write",
+      async () => (await written.marker()).sequence > sequence + 3 || undefined,
+      PATIENCE_MS,
+    );
+    assert.deepEqual([(await written.marker()).starts, await written.secondWriter()], [1, undefined]);
+  };
+  return { target, cluster, cli, create, goesOn };
+}
+
+Deno.test("a guest waits for a target that is away, and then goes on", async (t) => {
+  await using held = new AsyncDisposableStack();
+  const { target, cluster, cli, create, goesOn } = await scene(held);
+  const traveller = new Traveller(cluster, await create());
+  await traveller.start();
+  await goesOn();
+  // The firmware polls for the end of its request, and would take a whole processor.
+  await cluster.host(1).exec(["sh", "-c", "renice 19 $(ls /proc/$(pgrep qemu-system)/task)"]);
+  const other = await Traveller.idle(cluster, "other");
+  const step = dependentSteps(t);
+
+  await step("it is restarted three times", async () => {
+    for (let round = 0; round < 3; round++) {
+      await target.restart();
+      await goesOn();
+    }
+  });
+
+  await step("it is gone for 10 s", async () => {
+    await target.kill();
+    await delay(10_000);
+    await target.restart();
+    await goesOn();
+  });
+
+  await step("it drops all packets for 5 minutes, and other VMs are served meanwhile", async () => {
+    {
+      await using _hole = await target.blackhole();
+      const away = delay(300_000);
+      await delay(30_000);
+      await other.start();
+      await other.powerOff();
+      assert.match(await cli.must("virtx storage list"), /:disks\/1 +does not answer/);
+      await away;
+    }
+    await goesOn();
+    await cluster.daemon(1).until(traveller.vm, Runstate.running);
+  });
+
+  await step("a guest that waits can be killed", async () => {
+    await using _hole = await target.blackhole();
+    await delay(10_000);
+    await traveller.powerOff();
+    assert.deepEqual(await traveller.guests(), []);
+  });
+});
+
+Deno.test("a VM with an iSCSI disk survives kill -9 of virtxd at each step", async (t) => {
+  await using held = new AsyncDisposableStack();
+  const { target, cluster, cli, create, goesOn } = await scene(held);
+  const step = dependentSteps(t);
+  const killAt = async (n: number, point: string, act: () => Promise<unknown>) => {
+    await haltAt(cluster.host(n), point);
+    const asked = act().catch(() => {}); // its host is killed
+    await cluster.daemon(n).says("halted at a fault point");
+    await cluster.killDaemon(n);
+    await asked;
+    await haltAt(cluster.host(n), "");
+    await cluster.startDaemon(n, HALTABLE);
+    await cluster.settled();
+  };
+
+  for (const point of ["prepared", "taken", "defined", "registered"]) {
+    await step(`a creation is undone after "${point}"`, async () => {
+      await killAt(1, `create.${point}`, create);
+      assert.deepEqual(await cluster.vms(1), []);
+    });
+  }
+
+  let traveller = new Traveller(cluster, "");
+  await step("the LUN is free for the next VM", async () => {
+    traveller = new Traveller(cluster, await create());
+    await traveller.start();
+    await goesOn();
+  });
+
+  for (const point of ["recorded", "begun", "ended", "resumed", "handed", "settled"]) {
+    await step(`after "${point}" of a migration one guest writes, under the name of its host`, async () => {
+      const from = await traveller.whereabouts();
+      await cli.must(`virtx storage assign ${target.worldWideName(1)} virt${3 - from}`);
+      await until("the target to accept the VM", async () => {
+        return (await cli.sh(`virtx vm migrate db --host virt${3 - from} --dry-run`)).code === 0 || undefined;
+      }, PATIENCE_MS);
+      await killAt(from, `migrate.${point}`, () => traveller.begin(3 - from, {}, from));
+      const at = await traveller.whereabouts();
+      await traveller.restsOn(at);
+      await goesOn();
+      assert.deepEqual(await target.initiators(), [`iqn.2008-11.org.linux-kvm:host-${cluster.uuid(at)}`]);
+    });
+  }
+});
