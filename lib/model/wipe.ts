@@ -14,7 +14,7 @@ export interface WipeOptions {
   readonly mode: WipeMode;
   /** The most MiB per second, or 0 for no limit. */
   readonly rate: number;
-  /** Whether a LUN with a partition table may be wiped. */
+  /** Whether a LUN with a partition table or a label of LVM may be wiped. */
   readonly partitioned: boolean;
 }
 

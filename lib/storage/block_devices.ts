@@ -290,6 +290,11 @@ export function isLun(name: string): boolean {
   return /^(?:[0-9a-f]{16,32}|uuid\..+|rbd-.+)$/.test(name) && !/-part\d+$/.test(name);
 }
 
+/** Whether two world-wide names are equal, or those of a device and of one of its partitions. */
+export function namesOverlap(one: string, other: string): boolean {
+  return one === other || one.startsWith(`${other}-part`) || other.startsWith(`${one}-part`);
+}
+
 /** Whether two identifiers are those of one device: a LUN has another one on a host that uses multipath. */
 export function isSameDevice(one: string, other: string): boolean {
   return one === other || (worldWideName(one) !== undefined && worldWideName(one) === worldWideName(other));

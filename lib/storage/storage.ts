@@ -296,7 +296,7 @@ export class Storage {
   }
 
   /** What is needed to write to a block device. */
-  get devices(): Pick<BlockDevices, "wipeableName" | "isPartitioned" | "open"> {
+  get devices(): Pick<BlockDevices, "wipeableName" | "isPartitioned" | "open" | "find"> {
     return this.#devices;
   }
 

@@ -14,13 +14,22 @@ const STEPS_PER_SECOND = 4;
 const MIB = 2 ** 20;
 
 /** A master boot record ends with this. A disk with a GUID partition table has one as well. */
-const MBR = { signatureAt: 510, signature: 0xaa55, typesAt: [450, 466, 482, 498], bytes: 512 } as const;
+const MBR = { signatureAt: 510, signature: 0xaa55, typesAt: [450, 466, 482, 498] } as const;
+/** A physical volume of LVM has this at the beginning of one of its first four sectors. */
+const LVM = { label: "LABELONE", at: [0, 512, 1_024, 1_536] } as const;
+const START_BYTES = 2_048;
 
-/** Whether a device begins with a partition table. The kernel does not know one that a guest has written. */
-export async function hasPartitionTable(device: Pick<OpenDevice, "start">): Promise<boolean> {
-  const sector = await device.start(MBR.bytes);
-  return new DataView(sector.buffer).getUint16(MBR.signatureAt, true) === MBR.signature &&
-    MBR.typesAt.some((at) => sector[at] !== 0);
+/**
+ * Whether a device begins with a partition table or a label of LVM. The kernel does not know those that a
+ * guest or another host has written.
+ */
+export async function isDivided(device: Pick<OpenDevice, "start">): Promise<boolean> {
+  const start = await device.start(START_BYTES);
+  const hasLabel = (at: number) =>
+    String.fromCharCode(...start.subarray(at, at + LVM.label.length)) === LVM.label;
+  const hasTable = new DataView(start.buffer).getUint16(MBR.signatureAt, true) === MBR.signature &&
+    MBR.typesAt.some((at) => start[at] !== 0);
+  return hasTable || LVM.at.some(hasLabel);
 }
 
 /**

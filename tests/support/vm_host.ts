@@ -13,6 +13,7 @@ import { SecretDefinitions } from "../../lib/registry/secret_definitions.ts";
 import type { RecordSeal } from "../../lib/registry/record_seal.ts";
 import { Registry } from "../../lib/registry/registry.ts";
 import { SignsOfLife } from "../../lib/registry/signs_of_life.ts";
+import type { StorageOptions } from "../../lib/storage/storage.ts";
 import type { MigrationPeers } from "../../lib/vm/interfaces/migration_peers.ts";
 import { VmService } from "../../lib/vm/service.ts";
 import { MonitoredHost } from "./monitored_host.ts";
@@ -59,6 +60,7 @@ export class VmHost implements AsyncDisposable {
     peers: MigrationPeers = NO_PEERS,
     log: Logger = silentLogger,
     seal?: RecordSeal,
+    more: { readonly storage?: Partial<StorageOptions>; readonly wipesLuns?: boolean } = {},
   ): Promise<VmHost> {
     await using resources = new AsyncDisposableStack();
     const libvirt = resources.use(await TestDriverHost.create([]));
@@ -73,7 +75,7 @@ export class VmHost implements AsyncDisposable {
     const records = diskRecords(place);
     const holders = vmRecords(place);
     const migrations = new MigrationRecords(place);
-    const storage = shared.storage();
+    const storage = shared.storage(more.storage);
     const startVms = () =>
       new VmService({
         hypervisor,
@@ -92,6 +94,7 @@ export class VmHost implements AsyncDisposable {
         signs: new SignsOfLife(shared.tree),
         migrations,
         peers,
+        wipesLuns: more.wipesLuns,
         clock: systemClock,
         log,
         fault,

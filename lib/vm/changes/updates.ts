@@ -29,7 +29,7 @@ import type { Storage } from "../../storage/storage.ts";
 import { holdEndingLeases } from "../leases/ended_leases.ts";
 import type { LocalVms } from "../local/local_vms.ts";
 import type { LunWipes } from "../luns/lun_wipes.ts";
-import { deletionWipes, provisioningWipes, unmanagedDevices } from "../luns/vm_wipes.ts";
+import { deletionWipes, unmanagedDevices, updateWipes } from "../luns/vm_wipes.ts";
 import type { OperationControl } from "../operations/operation_handle.ts";
 import type { DiskClaims } from "../ownership/claims.ts";
 import type { DiskOwners } from "../ownership/disk_owners.ts";
@@ -118,7 +118,9 @@ export class Updates {
       const { plan } = checked;
       if (deletestorage && plan.dropped.length > 0) await holders.requireSole(uuid);
       const { remove, kept: keptDisks } = await this.#deletable(uuid, deletestorage ? plan.dropped : []);
-      if (this.#o.wipesLuns) await this.#o.wipes.wipe(provisioningWipes(uuid, vmdef, old), control);
+      if (this.#o.wipesLuns) {
+        await this.#o.wipes.wipe(updateWipes(uuid, vmdef, { def: old, xml }, this.#o.storage), control);
+      }
       const loss = { vm: uuid, old, def: plan.def, removed: [...remove.keys()] };
       await using _leases = await holdEndingLeases(this.#o.storage, loss);
       const edited = (before: string) => editDomainXml(before, plan.def, monitor.context(plan.def.firmware));
@@ -185,7 +187,11 @@ export class Updates {
       try {
         // The wipe takes the LUNs before the VM loses them, so that no other VM gets them with its data.
         await (wipe
-          ? this.#o.wipes.wipe(deletionWipes(uuid, def, wipe, wiperate), control, deleteIt)
+          ? this.#o.wipes.wipe(
+            deletionWipes(uuid, { def, xml: domain.xml }, wipe, wiperate),
+            control,
+            deleteIt,
+          )
           : deleteIt());
       } catch (error) {
         throw wipe && outcome ? VirtxError.wrap(error, `VM "${def.name}" is deleted`) : error;

@@ -23,8 +23,6 @@ const LIST_MS = 1_500;
 
 /** Dependencies of {@link LunService}. */
 export interface LunServiceOptions {
-  /** This host's UUID. */
-  readonly host: string;
   readonly lunRecords: LunRecords;
   readonly registry: Pick<Registry, "everywhere">;
   readonly lunHosts: LunHosts;
@@ -34,7 +32,6 @@ export interface LunServiceOptions {
   readonly monitor: Pick<HostMonitor, "domain">;
   /** Makes the end of virtxd wait for work. */
   readonly awaited: (work: Promise<void>) => Promise<void>;
-  readonly hostName: (uuid: string) => string;
   readonly log: Logger;
 }
 
@@ -91,16 +88,8 @@ export class LunService implements LunUseCases {
   }
 
   async wipe(id: string, path: string, options: WipeOptions, control?: OperationControl): Promise<void> {
-    const { lunRecords, wipes, host, storage, awaited, hostName } = this.#o;
-    const what = `wipe LUN "${path}"`;
-    await this.#requireStorage(what);
-    const named = (await lunRecords.read(id))?.value?.host ?? host;
-    if (named !== host && !await storage.leases.areUsed()) {
-      throw new VirtxError(
-        "conflict",
-        `Cannot ${what}: it belongs to host ${hostName(named)}; wipe it there`,
-      );
-    }
+    const { wipes, awaited } = this.#o;
+    await this.#requireStorage(`wipe LUN "${path}"`);
     await awaited(wipes.wipe({ ...options, subject: id, luns: [{ path, mode: options.mode }] }, control));
   }
 

@@ -12,9 +12,9 @@ import { onStorage } from "../../posix/storage_error.ts";
 import type { RecordedWipe } from "../../registry/lun_record.ts";
 import type { Registry } from "../../registry/registry.ts";
 import type { FaultHook } from "../../std/fault.ts";
-import { worldWideName } from "../../storage/block_devices.ts";
+import { isSameDevice, namesOverlap, worldWideName } from "../../storage/block_devices.ts";
 import type { Storage } from "../../storage/storage.ts";
-import { hasPartitionTable, wipeDevice } from "../../storage/wipe.ts";
+import { isDivided, wipeDevice } from "../../storage/wipe.ts";
 import type { OperationControl } from "../operations/operation_handle.ts";
 import type { DiskOwners } from "../ownership/disk_owners.ts";
 import { mayHold } from "../ownership/registered_disks.ts";
@@ -40,7 +40,17 @@ export interface LunWipesOptions extends WipeRecords {
 export interface WipeRequest extends Omit<WipeOptions, "mode"> {
   /** What the operation is about: the VM that has the LUNs or gets them, or else the id of the LUN. */
   readonly subject: string;
-  readonly luns: readonly { readonly path: string; readonly mode: WipeMode }[];
+  readonly luns: readonly LunToWipe[];
+}
+
+interface LunToWipe {
+  readonly path: string;
+  readonly mode: WipeMode;
+  /**
+   * The identity of the device that was at the path when its VM last started. No other device is wiped, and
+   * the partitions of this one are those of the guest.
+   */
+  readonly was?: string | undefined;
 }
 
 /** A LUN that is open, and that no VM can get. */
@@ -86,11 +96,11 @@ export class LunWipes implements Disposable {
   async wipe(request: WipeRequest, control?: OperationControl, first?: () => Promise<void>): Promise<void> {
     await using held = new AsyncDisposableStack();
     const luns: HeldLun[] = [];
-    for (const { path, mode } of request.luns) {
+    for (const lun of request.luns) {
       try {
-        luns.push(await this.#hold(held, path, mode, request));
+        luns.push(await this.#hold(held, lun, request));
       } catch (error) {
-        throw VirtxError.wrap(error, `Cannot wipe LUN "${path}"`);
+        throw VirtxError.wrap(error, `Cannot wipe LUN "${lun.path}"`);
       }
     }
     await first?.();
@@ -133,12 +143,16 @@ export class LunWipes implements Disposable {
 
   async #hold(
     held: AsyncDisposableStack,
-    path: string,
-    mode: WipeMode,
+    { path, mode, was }: LunToWipe,
     { subject, partitioned }: WipeRequest,
   ): Promise<HeldLun> {
     const { storage: { devices, leases }, owners, host, log, fault } = this.#o;
     const name = devices.wipeableName(path);
+    if (was !== undefined && !isSameDevice(was, devices.find(path)?.identity ?? "")) {
+      const before = worldWideName(was) ?? "another device";
+      throw new VirtxError("conflict", `it is ${name} here, and was ${before} when the VM last started`);
+    }
+    await this.#requireHere(name);
     const id = crypto.randomUUID();
     const claim = new WipeClaim(this.#o, { id, name, subject, host, running: true });
     let lun: HeldLun | undefined = undefined;
@@ -157,14 +171,22 @@ export class LunWipes implements Disposable {
     await leases.requireFree(keys);
     await this.#o.fences.join([path]);
     const device = held.use(await devices.open(path, name, { exclusive: true }));
-    if (!partitioned && (devices.isPartitioned(path) || await hasPartitionTable(device))) {
+    if (!partitioned && was === undefined && (devices.isPartitioned(path) || await isDivided(device))) {
       const how = `virtx storage wipe ${name} --partitioned`;
-      throw new VirtxError("conflict", `it has partitions; if they are to go, say so: ${how}`);
+      throw new VirtxError("conflict", `it has partitions or LVM volumes; if they are to go, say so: ${how}`);
     }
     const bytes = await device.bytes();
     await claim.begin();
     await fault?.("wipe.begun");
     return lun = { path, mode, device, bytes, claim, keys, outcome: "untouched" };
+  }
+
+  /** @throws VirtxError conflict: no lease guards the LUN, and another host is named for it */
+  async #requireHere(name: string): Promise<void> {
+    const { lunRecords, storage, host, hostName } = this.#o;
+    const named = (await lunRecords.read(lunId(name)))?.value?.host ?? host;
+    if (named === host || await storage.leases.areUsed()) return;
+    throw new VirtxError("conflict", `it belongs to host ${hostName(named)}; wipe it there`);
   }
 
   /** @throws VirtxError disk_in_use: a VM other than `except` has the LUN, or a part of it */
@@ -176,8 +198,7 @@ export class LunWipes implements Disposable {
     for await (const { host, vm, xml } of registry.ofOthers()) {
       if (vm === except) continue;
       for (const known of ifReadable(() => knownDevicesOf(xml)) ?? []) {
-        const other = worldWideName(known.identity) ?? "";
-        const isSame = other === name || other.startsWith(`${name}-part`) || name.startsWith(`${other}-part`);
+        const isSame = namesOverlap(name, worldWideName(known.identity) ?? "");
         if (!isSame || !mayHold(xml, known.path, "any")) continue;
         throw new VirtxError("disk_in_use", `VM ${vm} of host ${hostName(host)} has it as "${known.path}"`);
       }

@@ -1,28 +1,70 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import { knownDevicesOf } from "../../domain_xml/parse.ts";
 import { DiskDevice, DiskProvisioning } from "../../model/enums.ts";
+import { VirtxError } from "../../model/error.ts";
 import { DEVICES_ROOT, isBelow } from "../../model/paths.ts";
 import { allDisks, type Vmdef } from "../../model/vm.ts";
 import { isWipedWithVm, type WipeMode } from "../../model/wipe.ts";
+import { namesOverlap, worldWideName } from "../../storage/block_devices.ts";
+import type { Storage } from "../../storage/storage.ts";
 import type { WipeRequest } from "./lun_wipes.ts";
 
+/** A VM as it is before a change. */
+interface Defined {
+  readonly def: Vmdef;
+  readonly xml: string;
+}
+
 /**
- * The wipes that a definition asks for in the way of the prototype: a LUN that is new to the VM has a `prov`.
- * Thin discards it, and thick writes zeros.
- * @param old undefined for a new VM
+ * The wipes that a new VM asks for in the way of the prototype: a LUN has a `prov`. Thin discards it, and
+ * thick writes zeros.
  */
-export function provisioningWipes(vm: string, def: Vmdef, old?: Vmdef): WipeRequest {
-  const before = new Set(old === undefined ? [] : allDisks(old).map(({ path }) => path));
+export function provisioningWipes(vm: string, def: Vmdef): WipeRequest {
   const luns = allDisks(def)
     .filter((disk) => disk.device === DiskDevice.lun && disk.prov !== DiskProvisioning.none)
-    .filter(({ path }) => !before.has(path))
     .map(({ path, prov }) => ({ path, mode: prov === DiskProvisioning.thin ? "discard" : "zero" } as const));
   return { subject: vm, luns, rate: 0, partitioned: false };
 }
 
-/** The wipes of a VM that is deleted: its managed block devices. Their partitions are those of its guest. */
-export function deletionWipes(vm: string, def: Vmdef, mode: WipeMode, rate = 0): WipeRequest {
-  const luns = allDisks(def).filter(isWipedWithVm).map(({ path }) => ({ path, mode }));
-  return { subject: vm, luns, rate, partitioned: true };
+/**
+ * The same for the LUNs that an update adds. A definition keeps its `prov`, so whoever only changes the path
+ * of a LUN sends it again. That LUN is not new, and has the guest's data.
+ * @throws VirtxError conflict: it cannot be told whether a LUN is new
+ */
+export function updateWipes(
+  vm: string,
+  def: Vmdef,
+  old: Defined,
+  storage: Pick<Storage, "worldWideName" | "identifyDevice">,
+): WipeRequest {
+  const paths = allDisks(old.def).map(({ path }) => path);
+  const known = knownDevicesOf(old.xml).filter(({ path }) => paths.includes(path));
+  const had = [
+    ...paths.flatMap((path) => storage.worldWideName(path) ?? []),
+    ...known.flatMap(({ identity }) => worldWideName(identity) ?? []),
+  ];
+  const request = provisioningWipes(vm, def);
+  const luns = request.luns.filter(({ path }) =>
+    !paths.includes(path) && !had.some((name) => namesOverlap(name, storage.worldWideName(path) ?? ""))
+  );
+  const lost = paths.find((path) =>
+    isBelow(path, DEVICES_ROOT) && !storage.identifyDevice(path) && known.every((one) => one.path !== path)
+  );
+  if (luns[0] === undefined || lost === undefined) return { ...request, luns };
+  throw new VirtxError(
+    "conflict",
+    `Cannot wipe LUN "${
+      luns[0].path
+    }": it may be the VM's own disk "${lost}", which this host does not find; ` +
+      "set its prov to none, or remove that disk first",
+  );
+}
+
+/** The wipes of a VM that is deleted: its managed block devices. */
+export function deletionWipes(vm: string, { def, xml }: Defined, mode: WipeMode, rate = 0): WipeRequest {
+  const known = new Map(knownDevicesOf(xml).map(({ path, identity }) => [path, identity]));
+  const luns = allDisks(def).filter(isWipedWithVm).map(({ path }) => ({ path, mode, was: known.get(path) }));
+  return { subject: vm, luns, rate, partitioned: false };
 }
 
 /** A warning about the block devices that {@link deletionWipes} leaves out, or undefined. */
