@@ -63,6 +63,9 @@ function* reachesOf(of: XmlElement, ancestors: readonly XmlElement[], reach: Rea
   const { name } = of;
   const type = attribute(of, "type");
   if (name.includes(":") || of.attributes.has("xmlns")) return yield `<${name}> is not an element of libvirt`;
+  // libvirt ignores the prefix of an attribute, so it would read one that the rules below miss.
+  const prefixed = [...of.attributes.keys()].find((key) => key.includes(":") && !key.startsWith("xmlns:"));
+  if (prefixed !== undefined) return yield `<${name} ${prefixed}> is not an attribute of libvirt`;
   if (HOST_ELEMENTS.includes(name)) return yield `<${name}> belongs to the host`;
   const harmless = HARMLESS_TYPES[name];
   if (harmless && type !== undefined && !harmless.includes(type)) {

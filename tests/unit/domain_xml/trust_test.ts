@@ -49,6 +49,8 @@ Deno.test("a definition may use what guests are allowed to use", () => {
 const REFUSED: readonly (readonly [what: RegExp, top: string, devices: string])[] = [
   [/^<qemu:commandline>/, "<qemu:commandline><qemu:arg value='-S'/></qemu:commandline>", ""],
   [/^<commandline>/, "<commandline xmlns='http://libvirt.org/schemas/domain/qemu/1.0'/>", ""],
+  [/^<source a:file>/, "", "<disk type='file'><source xmlns:a='urn:a' a:file='etc/shadow'/></disk>"],
+  [/^<interface a:type>/, "", "<interface xmlns:a='urn:a' a:type='ethernet' type='user'/>"],
   [/^<emulator> "\/tmp\/evil"/, "", "<emulator>/tmp/evil</emulator>"],
   [/^<emulator> "vms\/ds\/evil"/, "", "<emulator>vms/ds/evil</emulator>"],
   [/^<redirdev type="tcp">/, "", "<redirdev bus='usb' type='tcp'/>"],
