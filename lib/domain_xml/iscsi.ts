@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { type ChapLogin, USAGE_PREFIX } from "../model/chap.ts";
+import { chapUsage } from "../model/chap_usage.ts";
 import { type IscsiAddress, iscsiPath, parseIscsi } from "../model/iscsi.ts";
 import { bracketed, parseAddress } from "../std/address.ts";
 import { isOwnAlias } from "./alias.ts";
@@ -67,6 +68,21 @@ export function isOwnIscsiDisk(disk: XmlElement): boolean {
 /** Whether a `<secret>` refers to a secret of the cluster. */
 export function isOwnSecret(secret: XmlElement | undefined): boolean {
   return attribute(secret, "type") === "iscsi" && (attribute(secret, "usage") ?? "").startsWith(USAGE_PREFIX);
+}
+
+/**
+ * Whether a `<secret>` would have a secret of the cluster sent anywhere but to its own portal and target.
+ * Its type does not count: libvirt also hands an iSCSI secret to a web server, in the clear.
+ * @param ancestors the elements around it, the outermost one first
+ */
+export function isMisplacedSecret(secret: XmlElement, ancestors: readonly XmlElement[]): boolean {
+  const usage = attribute(secret, "usage") ?? "";
+  if (!usage.startsWith(USAGE_PREFIX)) return false;
+  const [disk, source, auth] = ancestors.slice(-3);
+  const isLogin = disk?.name === "disk" && isOwnIscsiDisk(disk) && source === child(disk, "source") &&
+    auth?.name === "auth";
+  const address = parseIscsi(iscsiPathOf(source) ?? "");
+  return !isLogin || address === undefined || usage !== chapUsage(address);
 }
 
 /**

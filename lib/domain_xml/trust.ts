@@ -2,7 +2,7 @@
 import { IMAGES_ROOT, isBelow, LOCAL_VARIABLES_ROOT, SHARED_ROOT, VARIABLES_ROOT } from "../model/paths.ts";
 import { pathProblem } from "../model/rules.ts";
 import { attribute, trimmedText, type XmlElement } from "./element.ts";
-import { isOwnSecret } from "./iscsi.ts";
+import { isMisplacedSecret } from "./iscsi.ts";
 import { readXml } from "./read.ts";
 
 /** What a definition may use on this host. */
@@ -72,7 +72,9 @@ function* reachesOf(of: XmlElement, ancestors: readonly XmlElement[], reach: Rea
     yield `<${name} type="${type}"> belongs to the host`;
   }
   if (name === "backend" && type === "passthrough") yield `<backend type="passthrough"> belongs to the host`;
-  if (name === "secret" && isOwnSecret(of)) yield "<secret> of the cluster can only be set by the host";
+  if (name === "secret" && isMisplacedSecret(of, ancestors)) {
+    yield "<secret> of the cluster is for another disk";
+  }
   if (name === "smartcard" && attribute(of, "mode") !== "passthrough") {
     yield `<smartcard> belongs to the host`;
   }

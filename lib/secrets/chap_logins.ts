@@ -1,19 +1,14 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { createHash } from "node:crypto";
 import { logFailure } from "../diagnostics/defect.ts";
 import type { Logger } from "../diagnostics/log.ts";
 import type { LibvirtSecrets } from "../libvirt/secrets.ts";
 import type { ChapLogin, ChapPeer, ChapSecrets } from "../model/chap.ts";
 import { USAGE_PREFIX } from "../model/chap.ts";
+import { chapUsage } from "../model/chap_usage.ts";
 import { peerText, secretFor, type SecretInfo } from "../model/secret.ts";
 import { inBackground } from "../std/background.ts";
 import { Mutex } from "../std/mutex.ts";
 import type { ClusterSecrets } from "./cluster_secrets.ts";
-
-/** The usage of libvirt's secret for a portal and a target. It is the same on all hosts. */
-export function chapUsage(peer: ChapPeer): string {
-  return USAGE_PREFIX + createHash("sha256").update(peerText(peer)).digest("hex").slice(0, 32);
-}
 
 /** Dependencies of {@link ChapLogins}. */
 export interface ChapLoginsOptions {

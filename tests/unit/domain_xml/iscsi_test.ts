@@ -4,6 +4,7 @@ import { iscsiDisks, withLogins } from "../../../lib/domain_xml/iscsi.ts";
 import { buildDomainXml, parseDomainXml } from "../../../lib/domain_xml/mod.ts";
 import { reachesOut } from "../../../lib/domain_xml/trust.ts";
 import { mayName, writableDisks } from "../../../lib/domain_xml/writable_disks.ts";
+import { chapUsage } from "../../../lib/model/chap_usage.ts";
 import { validateVmdef } from "../../../lib/model/validate.ts";
 import { disk, SMALL_VMDEF } from "../../support/vmdef_examples.ts";
 
@@ -36,6 +37,23 @@ Deno.test("a disk gets the login of its host, and loses a secret that is not for
   const onTwo = withLogins(onOne, { initiator: "iqn.2026-01.test:two", chap: () => undefined });
   assert.deepEqual(iscsiDisks(onTwo), [{ path: PATH, isOwn: true, initiator: "iqn.2026-01.test:two" }]);
   assert.doesNotMatch(onTwo, /<auth/);
+});
+
+Deno.test("a definition from outside may only name a secret of the cluster for the disk that it is for", () => {
+  const usage = chapUsage({ portal: "[fd00::5]:3261", target: "iqn.2026-01.test:disks" });
+  const found = (xml: string) => reachesOut(xml, { emulators: [], allowsDevice: () => true }).join();
+  const started = withLogins(XML, { ...ONE, chap: () => ({ ...CHAP, usage }) });
+  assert.equal(found(started), ""); // as the trash has it
+  // libvirt gives the secret to QEMU whatever its type is, and QEMU sends it in the clear.
+  const web = `<backingStore type="network"><source protocol="http" name="/x"><host name="thief"/>
+    <auth username="u"><secret type="ceph" usage="${usage}"/></auth></source></backingStore></disk>`;
+  const thefts = [
+    XML.replace("</disk>", web),
+    started.replace("fd00::5", "fd00::6"),
+    started.replace("</source>", '<host name="thief"/></source>'),
+    started.replace('protocol="iscsi"', 'protocol="http"'),
+  ];
+  for (const xml of thefts) assert.match(found(xml), /<secret> of the cluster/, xml);
 });
 
 Deno.test("the iSCSI disks of other tools keep their login, and are the VM's all the same", () => {
