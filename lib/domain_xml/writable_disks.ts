@@ -1,8 +1,9 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { normalize } from "node:path/posix";
+import { isIscsi } from "../model/iscsi.ts";
 import { XmlDocument } from "./document.ts";
 import { attribute, child, children, descend, element, trimmedText, type XmlElement } from "./element.ts";
-import { iscsiPathOf, textOfDisk } from "./iscsi.ts";
+import { iscsiPathOf, isOwnIscsiDisk, textOfDisk } from "./iscsi.ts";
 import { type Parts, readParts } from "./read_parts.ts";
 import { isSeed } from "./seed.ts";
 import { shownName } from "./summary.ts";
@@ -37,6 +38,8 @@ export interface DiskUsage {
 /** A disk in a definition, or an image that belongs to one: its backing file, or the target of a copy. */
 export interface UsedDisk extends DiskUsage {
   readonly source: string | PoolVolume;
+  /** Whether it is an iSCSI disk of another tool. virtxd may never have asked which LUN that is. */
+  readonly isForeign?: true;
 }
 
 /** The uses that each use includes: a VM that needs a disk for itself also writes to it, and so on. */
@@ -100,10 +103,17 @@ export function usedDisks(xml: string): { readonly name: string; readonly disks:
   const domain = readParts(xml, "domain", PARTS);
   const disks = disksIn(domain).flatMap((disk) => {
     const isRaw = attribute(child(disk, "driver"), "type") === "raw";
+    const isForeign = (source: string | PoolVolume) =>
+      isPath(source) && isIscsi(source) && !isOwnIscsiDisk(disk);
     // only the first one is the disk itself
     return Array.from(
       sourcesWithin(disk),
-      (source, at): UsedDisk => ({ source, use: useOf(disk), isRaw: isRaw && at === 0 }),
+      (source, at): UsedDisk => ({
+        source,
+        use: useOf(disk),
+        isRaw: isRaw && at === 0,
+        ...isForeign(source) && { isForeign: true },
+      }),
     );
   });
   return { name: shownName(domain), disks };

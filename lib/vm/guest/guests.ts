@@ -170,6 +170,9 @@ export class Guests {
       await this.#o.guestLeases.resume(domain, () => hypervisor.resume(uuid));
     };
     if (!isPausedByIoError(before.state, before.reason)) return await resume();
+    // A LUN that was taken away causes such a pause, and another one may be in its place by now.
+    await this.#o.iscsiLogins.preflight(domain, "resume");
+    this.#o.knownDevices.requireSame(domain, "resume");
     await resumeAfterIoError(hypervisor, uuid, { resume, what: vms.what(uuid, "resume") });
   }
 

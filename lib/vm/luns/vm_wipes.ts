@@ -2,6 +2,7 @@
 import { knownDevicesOf } from "../../domain_xml/parse.ts";
 import { DiskDevice, DiskProvisioning } from "../../model/enums.ts";
 import { VirtxError } from "../../model/error.ts";
+import { isLunPath } from "../../model/iscsi.ts";
 import { DEVICES_ROOT, isBelow } from "../../model/paths.ts";
 import { allDisks, type Vmdef } from "../../model/vm.ts";
 import { isWipedWithVm, type WipeMode } from "../../model/wipe.ts";
@@ -48,14 +49,14 @@ export function updateWipes(
     !paths.includes(path) && !had.some((name) => namesOverlap(name, storage.worldWideName(path) ?? ""))
   );
   const lost = paths.find((path) =>
-    isBelow(path, DEVICES_ROOT) && !storage.identifyDevice(path) && known.every((one) => one.path !== path)
+    isLunPath(path) && !storage.identifyDevice(path) && known.every((one) => one.path !== path)
   );
   if (luns[0] === undefined || lost === undefined) return { ...request, luns };
   throw new VirtxError(
     "conflict",
     `Cannot wipe LUN "${
       luns[0].path
-    }": it may be the VM's own disk "${lost}", which this host does not find; ` +
+    }": it may be the VM's own disk "${lost}", which this host cannot identify; ` +
       "set its prov to none, or remove that disk first",
   );
 }

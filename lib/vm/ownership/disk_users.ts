@@ -16,6 +16,8 @@ export interface HeldDisk {
   readonly use: DiskUse | "base" | "perhaps";
   /** See {@link UsedDisk}. */
   readonly isRaw?: boolean | undefined;
+  /** See {@link UsedDisk}. */
+  readonly isForeign?: boolean | undefined;
   /** Describes the VM. */
   readonly user: string;
 }
@@ -37,7 +39,7 @@ export type FoundUsers = Readonly<Record<HeldDisk["use"], ReadonlyMap<string, st
 export interface DiskUsersOptions {
   /** If several sources know the VM of a disk, the first one describes it. */
   readonly sources: readonly DiskHolders[];
-  readonly storage: Pick<Storage, "sameFiles">;
+  readonly storage: Pick<Storage, "sameFiles"> & { readonly iscsi: Pick<Storage["iscsi"], "recall"> };
   /** Finds backing files. Undefined if they do not matter. */
   readonly clones?: Pick<LinkedClones, "bases"> | undefined;
 }
@@ -92,6 +94,13 @@ export class DiskUsers {
         held.push(...paths.map((path): HeldDisk => ({ path, use: "perhaps", user })));
       }
     }
+    // No record has the identity of these, so only their targets can tell whether they are a wanted LUN.
+    const unrecorded = paths.some(isLunPath)
+      ? held.filter(({ use, isForeign }) => isForeign || use !== "own")
+      : [];
+    await Promise.all(
+      Array.from(new Set(unrecorded.map(({ path }) => path)), (path) => storage.iscsi.recall(path)),
+    );
     const others = new Set(held.map(({ path }) => path));
     const same = Map.groupBy(await storage.sameFiles(paths, others), ({ other }) => other);
     const note = (path: string, use: HeldDisk["use"], user: string) => {

@@ -29,6 +29,7 @@ function xml(...paths: readonly string[]): string {
 }
 
 const STORAGE = {
+  iscsi: { recall: () => Promise.resolve() },
   sameFiles: (paths: readonly string[], others: Iterable<string>) =>
     Promise.resolve(
       [...others].flatMap((other) =>
