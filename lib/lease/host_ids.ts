@@ -64,6 +64,7 @@ export class HostIds {
   /** Claims an id, and returns whether it is that of the host now. */
   async #take(id: number, host: string): Promise<boolean> {
     const name = `${LOCK_DIRECTORY}/.ids/${id}`;
+    await this.#tree.make(`${LOCK_DIRECTORY}/.ids`, 0o750); // which refuses a link
     if (await this.#text(name) === undefined) {
       await this.#tree.files.writeOnce(this.#tree.at(name), new TextEncoder().encode(`${host}\n`), 0o644);
     }

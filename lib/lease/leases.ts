@@ -208,6 +208,10 @@ export class Leases implements Disposable {
     else await this.underLease([key], () => this.#directory.remove(key));
   }
 
+  async exists(key: string): Promise<boolean> {
+    return await this.#directory.has(key);
+  }
+
   /** Whether a lease exists, and was made for another VM. */
   async isOfOther(key: string, vm: string): Promise<boolean> {
     return await this.#directory.has(key) && (await this.#directory.vmOf(key) ?? vm) !== vm;
@@ -262,7 +266,8 @@ export class Leases implements Disposable {
       const holder = await this.holder(key);
       if (holder === undefined) return undefined;
       if (!mayHold(holder)) return await this.underLease([key], () => Promise.resolve(holder));
-      const isSaidOff = holder.state !== "live" && off === (holder.uuid ?? String(holder.id));
+      // A holder that is `unknown` may be renewing: sanlock has not watched it for long enough.
+      const isSaidOff = holder.state === "failing" && off === (holder.uuid ?? String(holder.id));
       if (!isSaidOff) throw await this.#held(key, holder);
       await this.#directory.format(engine, this.#directory.fileOf(key), vm);
       return holder;

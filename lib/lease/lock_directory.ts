@@ -183,7 +183,10 @@ export class LockDirectory {
 
   async #discard(directory: string): Promise<void> {
     const { files } = this.#o.tree;
-    if (!(await files.lstat(directory))?.isDirectory) return;
+    const facts = await files.lstat(directory);
+    if (facts === undefined) return;
+    // A link in its place would have root give a file of this host to sanlock's group.
+    if (!facts.isDirectory) return void await files.unlink(directory);
     for (const name of await files.names(directory)) await files.unlink(`${directory}/${name}`);
     await files.rmdirIfEmpty(directory);
   }

@@ -34,7 +34,7 @@ export interface LockspaceOptions {
   readonly engine: () => Promise<LeaseEngine>;
   /** The shared storage: its id, and why it cannot be written now. */
   readonly storage: { readonly id: string | undefined; check(): Promise<VirtxError | undefined> };
-  /** The names of the guests that run here and have leases in their definitions. */
+  /** The names of the guests that execute here and have leases in their definitions. */
   readonly guests: () => readonly string[];
   /** Gets this host's id when it has joined. */
   readonly joined: (id: number) => void;
@@ -175,18 +175,18 @@ export class Lockspace implements Disposable {
 
   /** Creates the lockspace if there has never been one, and makes sure that this host has its timing. */
   async #prepare(engine: LeaseEngine): Promise<LeaseTiming> {
-    const { directory, setup, storage, memory, ioTimeoutS } = this.#o;
+    const { directory, ids, setup, storage, memory, ioTimeoutS } = this.#o;
     const fireTimeoutS = await engine.hasFireTimeout() ? await setup.fireTimeoutS() : DEFAULT_FIRE_TIMEOUT_S;
     const own = { ioTimeoutS, fireTimeoutS };
     await directory.sweep();
     // A new lockspace would show all leases as free, while other hosts may still renew the old one.
-    const wasThere = await readIfAny(memory) === (storage.id ?? "");
+    const wasThere = await readIfAny(memory) === (storage.id ?? "") || (await ids.hosts()).size > 0;
     if (!wasThere && !await directory.hasLockspace()) await directory.makeLockspace(engine, own);
     if (!await directory.hasLockspace()) {
       throw new VirtxError(
         "storage",
         `the lockspace "${directory.lockspace}" is gone; if no guest has leases any more, remove its ` +
-          `directory, and ${memory} on one host`,
+          `directory, the files /vms/xml/*/lockid, and ${memory} on one host`,
       );
     }
     const timing = await directory.timing(own);
