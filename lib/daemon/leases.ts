@@ -3,6 +3,7 @@ import { isGuarded } from "../domain_xml/leases.ts";
 import { libvirtName } from "../domain_xml/libvirt_name.ts";
 import { HostSetup } from "../lease/host_setup.ts";
 import { Leases } from "../lease/leases.ts";
+import { Runstate } from "../model/enums.ts";
 import type { Tree } from "../posix/tree.ts";
 import type { Mounted } from "../storage/mount.ts";
 import type { LocalHost } from "./local_host.ts";
@@ -34,6 +35,8 @@ export function openLeases(
       storage,
       guests: () =>
         Array.from(monitor.domains())
+          // A paused guest holds no lease, so sanlock spares it when the storage is lost. Resuming takes them.
+          .filter(({ runstate }) => runstate !== Runstate.paused)
           .filter(({ uuid, xml = "" }) => isGuarded(xml) && hypervisor.qemuPid(uuid, libvirtName(xml)))
           .map(({ summary }) => summary.name),
       joined: (id) => monitor.setLockid(id),

@@ -165,8 +165,8 @@ export class Guests {
     const { hypervisor, holders, vms } = this.#o;
     const before = await hypervisor.state(uuid);
     const resume = async () => {
-      // A paused guest holds no lease, so another host may have taken it over and run it meanwhile.
-      await (isGuarded(xml) ? holders.require(uuid, "resume") : holders.requireOwnGuest(uuid, "resume"));
+      if (isGuarded(xml)) await holders.requireLeasedGuest(uuid, "resume");
+      else await holders.requireOwnGuest(uuid, "resume");
       await this.#o.guestLeases.resume(domain, () => hypervisor.resume(uuid));
     };
     if (!isPausedByIoError(before.state, before.reason)) return await resume();

@@ -111,9 +111,13 @@ export class GuestLeases {
     const { hypervisor, storage: { leases }, log } = this.#o;
     if (xml === undefined) return undefined;
     if (!leasesIn(xml).isGuarded) return "records";
-    if (hypervisor.qemuPid(uuid, libvirtName(xml)) === undefined) return "lease";
+    const isOff = hypervisor.qemuPid(uuid, libvirtName(xml)) === undefined;
+    if (isOff) return leases.mode === "off" ? "records" : "lease";
     if (leases.member === undefined) return leases.areLost ? "lost" : undefined;
-    const held = this.#heldBy({ uuid, xml }).catch(unlessDefect(log, "cannot ask sanlock", { vm: uuid }));
+    // sanlock goes on holding a file that was removed, while other hosts would make a new one.
+    const held = leases.exists(vmLeaseKey(uuid))
+      .then((exists) => exists ? this.#heldBy({ uuid, xml }) : "unknown" as const)
+      .catch(unlessDefect(log, "cannot ask sanlock", { vm: uuid }));
     const count = await settlesWithin(GUARD_MS, held) ? await held : undefined;
     if (count === undefined) return undefined;
     return count === "unknown" || (count === 0 && runstate === Runstate.running) ? "lost" : "lease";
@@ -141,12 +145,13 @@ export class GuestLeases {
     const before = await hypervisor.definitionWithSecrets(uuid);
     const present = leasesIn(before);
     const isOff = leases.mode === "off";
-    const plan = isOff ? { keys: [], unleased: [] } : planLeases(uuid, before, storage);
+    const wanted = planLeases(uuid, before, storage);
+    const plan = isOff ? { keys: [], unleased: [] } : wanted;
     // libvirt restores a saved memory with the leases that the guest had then.
     const kept = plan.keys.join() === present.keys.join() ? undefined : await hypervisor.kept(uuid);
     const keys = kept?.managedSave ? present.keys : plan.keys;
-    if (isOff) await leases.requireFree(present.keys);
-    else if (keys.length > 0) {
+    if (isOff || keys.length === 0) await leases.requireFree(wanted.keys);
+    else {
       await work.requireStorage("take its leases");
       await leases.requireReady(() => {
         control?.follow(() => ({ total: 0, done: 0, rate: 0, timeleft: 0, waitsfor: "sanlock's lockspace" }));

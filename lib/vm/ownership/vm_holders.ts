@@ -157,6 +157,24 @@ export class VmHolders {
     if (this.#mayHave(vm, []).size > 0) await this.require(vm, verb);
   }
 
+  /**
+   * Does the same for a guest with leases, whatever other hosts tell. It holds none while it is paused, so
+   * another host may have taken the VM over, run it, and even deleted it.
+   * @throws VirtxError as {@link require}
+   */
+  async requireLeasedGuest(vm: string, verb: string): Promise<void> {
+    const what = `${verb} VM "${this.#o.vmName(vm)}"`;
+    await this.#become(vm, async (now) => {
+      if (now === undefined) return;
+      if (now.value !== undefined) return await this.#requireOutOfDate(vm, now.value.host, what);
+      throw new VirtxError(
+        "conflict",
+        `Cannot ${what}: another host has deleted it, so its disks may have changed or belong to another VM; ` +
+          `kill it, or if it is sure that they have not, virsh resume ${vm}`,
+      );
+    });
+  }
+
   /** Whether this host still holds the VM. */
   async holds(vm: string): Promise<boolean> {
     return (await this.#o.records.read(vm))?.value?.host === this.#o.monitor.uuid;
