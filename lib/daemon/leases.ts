@@ -35,7 +35,7 @@ export function openLeases(
       storage,
       guests: () =>
         Array.from(monitor.domains())
-          // A paused guest holds no lease, so sanlock spares it when the storage is lost. Resuming takes them.
+          // A paused guest holds no lease, so sanlock spares it when the storage is lost.
           .filter(({ runstate }) => runstate !== Runstate.paused)
           .filter(({ uuid, xml = "" }) => isGuarded(xml) && hypervisor.qemuPid(uuid, libvirtName(xml)))
           .map(({ summary }) => summary.name),

@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { LOCKSPACE } from "../../lib/model/lease.ts";
 import type { Vm } from "../../lib/model/vm.ts";
+import { kill } from "../../scripts/lab/faults/processes.ts";
 import { LabCluster } from "../lab/support/lab_cluster.ts";
 import { untilHeld, untilJoined } from "../lab/support/leased_lab.ts";
 import { Lun } from "../lab/support/lun.ts";
@@ -72,6 +73,14 @@ Deno.test("the leases of guests that are paused or off", async (t) => {
     await host.exec(["sanlock", "client", "rem_lockspace", "-s", `${LOCKSPACE}:1:/vms/lock/${LOCKSPACE}:0`]);
     await resume(vm);
     assert.equal(await guard(vm), "lease");
+  });
+
+  await withGuest("a paused guest that has outlived sanlock is not resumed", onFile("orphan"), async (vm) => {
+    await pause(vm);
+    await kill(host, "sanlock");
+    await lab.lab.boot(host);
+    await assert.rejects(resume(vm), { message: /sanlock does not know its QEMU/ });
+    assert.equal(await guard(vm), "lost");
   });
 
   await withGuest(
