@@ -75,6 +75,13 @@ function* reachesOf(of: XmlElement, ancestors: readonly XmlElement[], reach: Rea
   if (name === "secret" && isMisplacedSecret(of, ancestors)) {
     yield "<secret> of the cluster is for another disk";
   }
+  // virtxd would check the path, and QEMU would open a LUN that nobody has allowed.
+  if (
+    name === "source" && of.attributes.has("protocol") &&
+    ["file", "dev", "dir"].some((key) => of.attributes.has(key))
+  ) {
+    yield "<source> has a path and a protocol";
+  }
   if (name === "smartcard" && attribute(of, "mode") !== "passthrough") {
     yield `<smartcard> belongs to the host`;
   }

@@ -51,6 +51,11 @@ const REFUSED: readonly (readonly [what: RegExp, top: string, devices: string])[
   [/^<commandline>/, "<commandline xmlns='http://libvirt.org/schemas/domain/qemu/1.0'/>", ""],
   [/^<source a:file>/, "", "<disk type='file'><source xmlns:a='urn:a' a:file='etc/shadow'/></disk>"],
   [/^<interface a:type>/, "", "<interface xmlns:a='urn:a' a:type='ethernet' type='user'/>"],
+  [
+    /^<source> has a path and a protocol/,
+    "",
+    "<disk type='network'><source file='/vms/ds/a.raw' protocol='iscsi' name='iqn.x/1'/></disk>",
+  ],
   [/^<emulator> "\/tmp\/evil"/, "", "<emulator>/tmp/evil</emulator>"],
   [/^<emulator> "vms\/ds\/evil"/, "", "<emulator>vms/ds/evil</emulator>"],
   [/^<redirdev type="tcp">/, "", "<redirdev bus='usb' type='tcp'/>"],
