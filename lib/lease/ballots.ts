@@ -10,9 +10,9 @@ const BALLOT = { versionAt: 40, flagsAt: 52, released: 1 } as const;
 
 /**
  * Whether a lease is free although its leader record still names an owner. If two hosts ask at the same
- * instant, the loser may write that record for the winner. The winner then leaves it as it is when it releases
- * the lease, and only marks its own ballot. sanlock looks there when it acquires, but not when it is asked for
- * the owner.
+ * instant, the loser may write that record for the winner. The winner then leaves it as it is when it
+ * releases the lease, and only marks its own ballot. sanlock looks there when it acquires, but not when it is
+ * asked for the owner.
  */
 export async function isReleasedInBallot(files: Files, lease: string): Promise<boolean> {
   const leader = await sector(files, lease, 0);

@@ -18,9 +18,9 @@ export function sanlockOptions(hostUuid: string, hasWatchdog: boolean): string {
 
 /**
  * The options come last, since Debian 12 turns the watchdog off in /etc/default/sanlock. sanlock ignores
- * SIGTERM while it is in a lockspace, and the watchdog would end a shutdown by a reset. So it is made to leave,
- * after the guests have ended. That kills the remaining holders of leases, so it is only done at a shutdown,
- * and not when the package is upgraded.
+ * SIGTERM while it is in a lockspace, and the watchdog would end a shutdown by a reset. So it is made to
+ * leave, after the guests have ended. That kills the remaining holders of leases, so it is only done at a
+ * shutdown, and not when the package is upgraded.
  */
 export function sanlockDropIn(options: string): string {
   // The SIGTERM that follows would take the force out of a shutdown that sanlock has not carried out yet.

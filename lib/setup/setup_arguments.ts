@@ -13,7 +13,9 @@ export interface SetupOptions {
   readonly force: boolean;
   /** Whether to undo what let everybody in: --insecure, and libvirt's port without passwords. */
   readonly replaceInsecure: boolean;
-  /** Whether sanlock was asked for, and whether with a watchdog. Otherwise the host does as its cluster does. */
+  /**
+   * Whether sanlock was asked for, and whether with a watchdog. Otherwise the host does as its cluster does.
+   */
   readonly leases?: "watchdog" | "no-watchdog";
 }
 

@@ -39,7 +39,7 @@ export interface RegistrationOptions {
   readonly owners: DiskOwners;
   readonly holders: VmHolders;
   readonly iscsiLogins: Pick<IscsiLogins, "preflight" | "forThisHost">;
-  readonly knownDevices: Pick<KnownDevices, "requireSame">;
+  readonly knownDevices: Pick<KnownDevices, "differences">;
   readonly lunGuests: Pick<LunGuests, "requireNone">;
   readonly lunHosts: Pick<LunHosts, "requireTakeOver">;
   readonly log: Logger;
@@ -76,10 +76,9 @@ export class Registration {
       const hosts = recorded.map(({ host }) => host);
       await this.#requireNoLunGuest(uuid, chosen.xml, hosts);
       await this.#o.iscsiLogins.preflight({ uuid, xml: chosen.xml }, "register");
-      this.#o.knownDevices.requireSame({ uuid, xml: chosen.xml }, "register");
       await this.#o.lunHosts.requireTakeOver(
         { uuid, xml: chosen.xml },
-        chosen.host,
+        { from: chosen.host, differences: this.#o.knownDevices.differences(chosen.xml) },
         vms.what(uuid, "register"),
       );
       const warnings = chosen.host === monitor.uuid ? [] : [...leftBehind(chosen.xml)];

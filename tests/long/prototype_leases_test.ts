@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /**
- * The first host has no virtxd. It does by sanlock's own client what the prototype does (protocol.md §3), since
- * the prototype's daemon needs a sanlock that Debian does not have yet.
+ * The first host has no virtxd. It does by sanlock's own client what the prototype does (protocol.md §3),
+ * since the prototype's daemon needs a sanlock that Debian does not have yet.
  */
 import assert from "node:assert/strict";
 import { createHash } from "node:crypto";

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /**
- * Two hosts start VMs on one disk at nearly the same instant, by virtxd or by virsh. VIRTX_TEST_ROUNDS changes
- * the number of rounds for each kind of disk, and VIRTX_TEST_SEED their course.
+ * Two hosts start VMs on one disk at nearly the same instant, by virtxd or by virsh. VIRTX_TEST_ROUNDS
+ * changes the number of rounds for each kind of disk, and VIRTX_TEST_SEED their course.
  */
 import assert from "node:assert/strict";
 import { DiskManagement } from "../../lib/model/enums.ts";
@@ -85,8 +85,8 @@ class Rivals {
 }
 
 /**
- * In each round both hosts start their VM. In some the last winner is only ended during the round, so that the
- * other host may take the lease at the instant at which it becomes free.
+ * In each round both hosts start their VM. In some the last winner is only ended during the round, so that
+ * the other host may take the lease at the instant at which it becomes free.
  */
 async function race(rivals: Rivals, kind: string): Promise<void> {
   const random = seededRandom(SEED);

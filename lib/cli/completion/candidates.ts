@@ -50,7 +50,9 @@ export function complete(words: readonly string[], catalogue: Catalogue): Comple
     : nouns.find(({ name }) => name === noun)?.commands
       .filter((each) => path.length === 1 || path.every((word, i) => word === each.path[i]))
       .map((each) => ({ word: each.path[path.length] ?? "", about: each.summary })) ?? [];
-  return { candidates, before: "", beginning };
+  // Several commands may go on with the same word, such as those of "storage iscsi".
+  const unique = candidates.filter(({ word }, at) => candidates.findIndex((c) => c.word === word) === at);
+  return { candidates: unique, before: "", beginning };
 }
 
 /** Separates the words that name a command from the other arguments. */

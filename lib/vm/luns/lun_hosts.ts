@@ -65,12 +65,26 @@ export class LunHosts {
   }
 
   /**
-   * Makes sure that this host may take a VM over.
-   * @param from the host that has it
+   * Makes sure that this host may take a VM over. If a path leads to another LUN than before, an
+   * administrator has to name this host for that LUN: after a disaster, the copies of LUNs have other names.
+   * @param o.from the host that has it
+   * @param o.differences see KnownDevices.differences
    * @throws VirtxError conflict
    */
-  async requireTakeOver(vm: Definition, from: string, what: string): Promise<void> {
-    const { host } = this.#o;
+  async requireTakeOver(
+    vm: Definition,
+    { from, differences }: { readonly from: string; readonly differences: ReadonlyMap<string, string> },
+    what: string,
+  ): Promise<void> {
+    const { host, hostName } = this.#o;
+    const others = (await this.#lunsOf(vm))
+      .filter(({ path, record }) => differences.has(path) && record.host !== host)
+      .map(({ path, name }) =>
+        `${differences.get(path)}; if it is to have the present one, virtx storage assign ${name} ${
+          hostName(host)
+        }`
+      );
+    requireNone(others, what);
     if (from !== host) requireNone((await this.objections(vm, { from, mayRun: true }))(host), what);
   }
 

@@ -34,19 +34,27 @@ export class KnownDevices {
    * @throws VirtxError conflict, with both identities
    */
   requireSame({ uuid, xml }: Pick<DefinedDomain, "uuid" | "xml">, verb: string): void {
+    const [difference] = this.differences(xml).values();
+    if (difference === undefined) return;
+    throw new VirtxError(
+      "conflict",
+      `Cannot ${verb} VM "${this.#o.vmName(uuid)}": ${difference}; ` +
+        `if it is to have the present one, virsh metadata ${uuid} virtxd-devices --remove --config`,
+    );
+  }
+
+  /** The paths of a definition that lead to another device here, or to a smaller one: path → in words. */
+  differences(xml: string): ReadonlyMap<string, string> {
     const used = writtenDevices(xml);
-    for (const before of ifReadable(() => knownDevicesOf(xml)) ?? []) {
-      const now = used.includes(before.path) ? this.#o.storage.identifyDevice(before.path) : undefined;
+    const found = new Map<string, string>();
+    for (const { path, ...before } of ifReadable(() => knownDevicesOf(xml)) ?? []) {
+      const now = used.includes(path) ? this.#o.storage.identifyDevice(path) : undefined;
       if (now === undefined) continue; // libvirt tells if it is missing
       if (isSameDevice(now.identity, before.identity) && now.sizeMiB >= before.sizeMiB) continue;
-      throw new VirtxError(
-        "conflict",
-        `Cannot ${verb} VM "${this.#o.vmName(uuid)}": disk "${before.path}" is ${
-          described(now)
-        } here, and was ${described(before)} when the VM last ` +
-          `started; if it is to have the present one, virsh metadata ${uuid} virtxd-devices --remove --config`,
-      );
+      const was = `was ${described(before)} when the VM last started`;
+      found.set(path, `disk "${path}" is ${described(now)} here, and ${was}`);
     }
+    return found;
   }
 
   /**

@@ -14,8 +14,8 @@ sanlock client init -s bench:0:/vms/space:0 -o "$1"
 for name in virt1 virt2 virt3; do sanlock client init -r bench:$name:/vms/$name:0; done`;
 
 /**
- * Measures sanlock, wdmd and libvirt's plugin without virtxd. At one instant the storage of one host hangs, the
- * second loses its power, and the third its sanlock. The fourth tries to take their leases.
+ * Measures sanlock, wdmd and libvirt's plugin without virtxd. At one instant the storage of one host hangs,
+ * the second loses its power, and the third its sanlock. The fourth tries to take their leases.
  * @param prepare may give the hosts another sanlock than the machine's
  */
 export async function measureSanlock(

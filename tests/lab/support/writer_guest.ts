@@ -2,8 +2,8 @@
 import { until } from "../../../scripts/lab/until.ts";
 
 /**
- * A guest that notices a second writer on its disk. It takes a random id, and up to 18 times a second writes a
- * marker to sector 1: its id, the next number of a sequence, and how many guests have started. Before each
+ * A guest that notices a second writer on its disk. It takes a random id, and up to 18 times a second writes
+ * a marker to sector 1: its id, the next number of a sequence, and how many guests have started. Before each
  * write it reads the marker back. If the id is not its own any more, it copies that marker to sector 2, which
  * nothing clears. So a guest that follows another one leaves no trace there, and two at once do.
  */

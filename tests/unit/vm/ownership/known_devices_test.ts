@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { buildDomainXml } from "../../../../lib/domain_xml/mod.ts";
 import { DiskProvisioning } from "../../../../lib/model/enums.ts";
+import { lunId } from "../../../../lib/model/pool.ts";
 import { PosixError } from "../../../../lib/posix/errno.ts";
 import { Registry } from "../../../../lib/registry/registry.ts";
 import { diskAt } from "../../../support/shared_storage.ts";
@@ -115,7 +116,10 @@ Deno.test("a VM that was taken over does not start on another LUN, until an admi
   await host.vmRecords.update(VM, () => Promise.resolve({ value: undefined }));
   await new Registry({ tree: host.shared.tree, hostUuid: OTHER_HOST }).write(VM, xml);
   device.name = "mpath-3600140500000000000000000000000b2";
-  await host.vms.register(VM); // after a disaster, the copies of the LUNs have other names
+  await assert.rejects(host.vms.register(VM), /b2 \(8 MiB\) here, and was 6\w+a1 .* storage assign 6\w+b2 /);
+  // After a disaster, the copies of the LUNs have other names.
+  await host.vms.luns.assign(lunId("600140500000000000000000000000b2"), monitor.uuid);
+  await host.vms.register(VM);
   await assert.rejects(host.vms.boot(VM, BOOT), /b2 \(8 MiB\) here, and was 6\w+a1 \(8 MiB\)/);
   await confirmDevices(host);
   await runOnce(host);

@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { buildDomainXml } from "../../../../lib/domain_xml/mod.ts";
 import { DiskProvisioning } from "../../../../lib/model/enums.ts";
+import { lunId } from "../../../../lib/model/pool.ts";
 import { PosixError } from "../../../../lib/posix/errno.ts";
 import { Registry } from "../../../../lib/registry/registry.ts";
 import { SignsOfLife } from "../../../../lib/registry/signs_of_life.ts";
@@ -43,6 +44,7 @@ Deno.test("no host takes over a VM with a LUN from one that nobody reaches, but 
   await using _host = host;
   const theirs = new Registry({ tree: host.shared.tree, hostUuid: OTHER_HOST });
   const [withLun, withFile, early] = [numberedUuid(5), numberedUuid(6), numberedUuid(7)];
+  await host.vms.luns.assign(lunId("600140500000000000000000000000a1"), host.host.monitor.uuid);
   await theirs.write(early, definition(host, early, LUN));
   await host.vms.register(early); // a host that never gave a sign has an earlier version
   await host.vms.delete(early, { deletestorage: false });
