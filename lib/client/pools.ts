@@ -30,11 +30,12 @@ export function poolPath(name: string): string {
 }
 
 /**
- * Finds a pool by its {@link poolPath}, or as {@link resolve} does.
+ * Finds a pool by its {@link poolPath}, a LUN by its world-wide name, or either as {@link resolve} does.
  * @throws VirtxError not_found, conflict
  */
 export function findPool(ref: string, pools: readonly PoolItem[]): PoolItem {
-  return pools.find(({ name }) => name === poolPath(ref)) ?? resolve(ref, pools, "pool");
+  return pools.find(({ name }) => name === poolPath(ref)) ??
+    pools.find((pool) => !isOfFiles(pool) && pool.source === ref) ?? resolve(ref, pools, "pool");
 }
 
 /** Whether it is a pool of files, and not a LUN. */

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
 import { HostState } from "../../lib/model/enums.ts";
+import { errorMessage } from "../../lib/model/error.ts";
 import { IscsiTarget } from "../../scripts/lab/iscsi_target.ts";
 import { until } from "../../scripts/lab/until.ts";
 import { dependentSteps } from "../support/dependent_steps.ts";
@@ -42,7 +43,7 @@ Deno.test("an iSCSI disk is one VM's, and each host logs in under its own name",
       const { code, stdout, stderr } = await cli.sh(line);
       last = stdout + stderr;
       return code === 0 && output.test(stdout) || undefined;
-    }, PATIENCE_MS).catch((error) => assert.fail(`${error}\n${last}`));
+    }, PATIENCE_MS).catch((error) => Promise.reject(new Error(`${errorMessage(error)}\n${last}`)));
   };
   const setSecret = (password: string) =>
     cli.must(`printf %s ${password} | virtx secret set san --portal ${target.portal} --user ${CHAP.user}`);
@@ -83,6 +84,7 @@ Deno.test("an iSCSI disk is one VM's, and each host logs in under its own name",
       new RegExp(`/1 +8 ?MiB +${wwn} +yes +db\\n.*/2 +16 ?MiB +${target.worldWideName(2)} +no +-\\n`),
     );
     await eventually("virtx storage list", /:disks\/1 +ok +iscsi +8 ?MiB +- +1 +virt1, virt2 /);
+    await eventually(`virtx storage get ${wwn}`, /:disks\/1/);
   });
 
   await step("another VM does not get it by another name of the portal", async () => {

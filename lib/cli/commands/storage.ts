@@ -78,18 +78,6 @@ export const STORAGE_COMMANDS: readonly Command[] = [
     load: () => import("../run/storage_forget.ts"),
   },
   {
-    path: ["storage", "iscsi", "discover"],
-    summary: "List the LUNs of an iSCSI portal, and the VMs that have them",
-    description:
-      "A host logs in to the portal and to each of its targets, and changes nothing there. PATH is what " +
-      "--disk of a VM takes, once virtx storage allow has allowed it. Each host has its own name as an " +
-      "initiator, which is shown as well: targets that let only some initiators in need those of all hosts.",
-    arguments: [{ name: "portal", summary: "Its name or address, perhaps with a port", kind: "word" }],
-    flags: [{ name: "host", value: "<host>", kind: "host", summary: "The host that logs in" }],
-    examples: [{ command: "virtx storage iscsi discover 10.0.0.5", summary: "The LUNs of a storage system" }],
-    load: () => import("../run/storage_iscsi_discover.ts"),
-  },
-  {
     path: ["storage", "allow"],
     summary: "Let VMs use LUNs as disks, on every host; or show which ones they may use",
     description:
@@ -163,6 +151,18 @@ export const STORAGE_COMMANDS: readonly Command[] = [
       summary: "Write zeros, and leave time for others",
     }],
     load: () => import("../run/storage_wipe.ts"),
+  },
+  {
+    path: ["storage", "iscsi", "discover"],
+    summary: "List the LUNs of an iSCSI portal, and the VMs that have them",
+    description:
+      "A host logs in to the portal and to each of its targets, and changes nothing there. PATH is what " +
+      "--disk of a VM takes, once virtx storage allow has allowed it. Each host has its own name as an " +
+      "initiator, which is shown as well: targets that let only some initiators in need those of all hosts.",
+    arguments: [{ name: "portal", summary: "Its name or address, perhaps with a port", kind: "word" }],
+    flags: [{ name: "host", value: "<host>", kind: "host", summary: "The host that logs in" }],
+    examples: [{ command: "virtx storage iscsi discover 10.0.0.5", summary: "The LUNs of a storage system" }],
+    load: () => import("../run/storage_iscsi_discover.ts"),
   },
   ...ISCSI_SESSION_COMMANDS,
 ];
