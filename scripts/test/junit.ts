@@ -6,17 +6,15 @@ export interface TestCounts {
 }
 
 /** A test case with its outcome: a nested element, or none if it passed. */
-const TEST_CASE = /<testcase name="([^"]*)" classname="([^"]*)"[^>]*>\s*(?:<(failure|error|skipped)\b)?/g;
+const TEST_CASE = /<testcase name="([^"]*)"[^>]*>\s*(?:<(failure|error|skipped)\b)?/g;
 
 /** Counts the tests in a report of `deno test --junit-path`. A test with steps counts as one. */
 export function readCounts(junit: string): TestCounts {
   if (!junit.includes("</testsuites>")) throw new Error("This is no JUnit report");
-  const cases = Array.from(
-    junit.matchAll(TEST_CASE),
-    ([, name = "", file = "", outcome]) => ({ name, file, outcome }),
-  );
-  const names = new Set(cases.map(({ file, name }) => `${file} ${name}`));
-  const tests = cases.filter(({ file, name }) => !isStep(name, (other) => names.has(`${file} ${other}`)));
+  const cases = Array.from(junit.matchAll(TEST_CASE), ([, name = "", outcome]) => ({ name, outcome }));
+  // Files are not compared: a step is reported in the file that calls t.step, which may be a helper.
+  const names = new Set(cases.map(({ name }) => name));
+  const tests = cases.filter(({ name }) => !isStep(name, (other) => names.has(other)));
   const skipped = tests.filter(({ outcome }) => outcome === "skipped").length;
   const failed = tests.filter(({ outcome }) => outcome !== undefined).length - skipped;
   return { passed: tests.length - failed - skipped, failed };

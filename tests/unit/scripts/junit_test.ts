@@ -25,6 +25,14 @@ Deno.test("passed and failed tests are counted, those that are left out are not"
   assert.deepEqual(counts, { passed: 4, failed: 1 });
 });
 
+Deno.test("steps that a helper runs are not counted", async () => {
+  const counts = await countsOf(`
+    import { dependentSteps } from "${import.meta.resolve("../../support/dependent_steps.ts")}";
+    Deno.test("with steps", (t) => dependentSteps(t)("one", () => {}));
+  `);
+  assert.deepEqual(counts, { passed: 1, failed: 0 });
+});
+
 Deno.test("a file that is not a report is an error", () => {
   assert.throws(() => readCounts(""), /no JUnit report/);
 });
