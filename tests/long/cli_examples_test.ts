@@ -73,6 +73,9 @@ const ELSEWHERE: ReadonlySet<string> = new Set([
   "oidc set",
   "oidc show",
   "oidc remove",
+  "secret set", // secrets_test.ts
+  "secret list",
+  "secret delete",
   "vm rescan",
   "storage iscsi discover",
   "storage add",
