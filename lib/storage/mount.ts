@@ -181,6 +181,11 @@ export class StorageMount implements Mounted, Disposable {
   }
 
   async check(): Promise<VirtxError | undefined> {
+    if (this.#looking !== undefined) {
+      // That look may have begun before a mount or an unmount. It only counts if the storage hangs.
+      const error = await this.#looking;
+      if (error !== undefined && error !== this.#refusal) return error;
+    }
     this.#looking ??= this.#look().finally(() => this.#looking = undefined);
     return await this.#looking;
   }

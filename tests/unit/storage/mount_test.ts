@@ -29,10 +29,16 @@ class Kernel {
   readOnly = false;
   /** The error of every access to the storage. */
   dead: string | undefined;
+  /** Is called right after a look has learnt whether the storage is read-only. */
+  afterLook: (() => void) | undefined;
 
   readonly libc: Pick<Libc, "identity" | "mountedFile" | "fileSystem"> = {
     identity: () => Promise.resolve(undefined),
-    fileSystem: () => Promise.resolve({ capacity: 2, available: 1, readOnly: this.readOnly }),
+    fileSystem: () => {
+      const system = { capacity: 2, available: 1, readOnly: this.readOnly };
+      this.afterLook?.();
+      return Promise.resolve(system);
+    },
     mountedFile: async (path): Promise<MountedFile | undefined> => {
       const info = await Deno.stat(path).catch(() => undefined);
       if (!info) return undefined;
@@ -230,6 +236,21 @@ Deno.test("storage that is dead or read-only is told with the reason", async () 
   await host.refused(/read-only/);
   host.kernel.readOnly = false;
   await host.good();
+});
+
+Deno.test("a check is not answered by a look that began before it", async () => {
+  await using host = await Host.create();
+  await host.show("one");
+  await host.good();
+  for (const readOnly of [true, false]) {
+    const later = Promise.withResolvers<VirtxError | undefined>();
+    host.kernel.afterLook = () => {
+      Object.assign(host.kernel, { readOnly, afterLook: undefined });
+      later.resolve(host.mount.check());
+    };
+    await host.mount.check();
+    assert.equal(await later.promise !== undefined, readOnly);
+  }
 });
 
 Deno.test("storage that a later version keeps, or nobody knows which, is not changed until that is over", async () => {
