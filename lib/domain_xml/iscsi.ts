@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { type ChapLogin, USAGE_PREFIX } from "../model/chap.ts";
 import { chapUsage } from "../model/chap_usage.ts";
-import { type IscsiAddress, iscsiPath, parseIscsi } from "../model/iscsi.ts";
+import { ISCSI_PORT, type IscsiAddress, iscsiPath, parseIscsi } from "../model/iscsi.ts";
 import { bracketed, parseAddress } from "../std/address.ts";
 import { isOwnAlias } from "./alias.ts";
 import { XmlDocument } from "./document.ts";
@@ -47,7 +47,7 @@ export function iscsiSource({ portal, target, lun }: IscsiAddress): XmlElement {
 export function iscsiPathOf(source: XmlElement | undefined): string | undefined {
   if (attribute(source, "protocol") !== "iscsi") return undefined;
   const host = child(source, "host");
-  const portal = `${bracketed(attribute(host, "name") ?? "")}:${attribute(host, "port") ?? 3260}`;
+  const portal = `${bracketed(attribute(host, "name") ?? "")}:${attribute(host, "port") ?? ISCSI_PORT}`;
   const name = attribute(source, "name") ?? "";
   const address = parseIscsi(`iscsi://${portal}/${name.includes("/") ? name : `${name}/0`}`);
   return address && iscsiPath(address);

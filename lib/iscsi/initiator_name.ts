@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { isIscsiName } from "../model/iscsi.ts";
+import { readIfAny } from "../posix/read_if_any.ts";
 
 /** Where open-iscsi keeps the name of a host. */
 const NAME_FILE = "/etc/iscsi/initiatorname.iscsi";
@@ -12,10 +13,7 @@ export const QEMU_PREFIX = "iqn.2008-11.org.linux-kvm:";
  * list of initiators serves both. A host without one has a name with its UUID.
  */
 export async function initiatorName(hostUuid: string, file = NAME_FILE): Promise<string> {
-  const text = await Deno.readTextFile(file).catch((error: unknown) => {
-    if (error instanceof Deno.errors.NotFound) return "";
-    throw error;
-  });
+  const text = await readIfAny(file) ?? "";
   const name = /^\s*InitiatorName\s*=\s*(\S+)/m.exec(text)?.[1] ?? "";
   return isIscsiName(name) ? name : `${QEMU_PREFIX}host-${hostUuid}`;
 }

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import { cString } from "../posix/symbols.ts";
 import type { ScsiCommand } from "./scsi.ts";
 
 /** Debian 12 and 13 have the first. Other distributions count the same interface higher. */
@@ -129,10 +130,6 @@ function openLibrary(): Deno.DynamicLibrary<typeof SYMBOLS> {
     }
   }
   throw new Deno.errors.NotFound("libiscsi");
-}
-
-function cString(text: string): Uint8Array<ArrayBuffer> {
-  return new TextEncoder().encode(`${text}\0`);
 }
 
 /** Reads a C string of libiscsi, which may come from the target, as printable ASCII. */

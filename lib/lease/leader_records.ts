@@ -5,7 +5,18 @@ import type { Files } from "../posix/files.ts";
 import type { EngineHost } from "./engine.ts";
 
 /** sanlock's leader record, at the beginning of a lease file (its src/ondisk.h: little endian). */
-const RECORD = { magicAt: 0, ownerAt: 32, generationAt: 40, timestampAt: 152, bytes: 160 } as const;
+const RECORD = {
+  magicAt: 0,
+  ownerAt: 32,
+  generationAt: 40,
+  versionAt: 48,
+  timestampAt: 152,
+  bytes: 160,
+  /** Behind the part that every record has. */
+  writerAt: 176,
+} as const;
+/** The ballot of host n is in sector n + 1 of a lease (struct paxos_dblock). */
+const BALLOT = { versionAt: 40, flagsAt: 52, released: 1 } as const;
 const LEASE_MAGIC = 0x06152010;
 /** The lockspace has such a record for each host: that of host n is in the nth sector. */
 const HOST_MAGIC = 0x12212010, SECTOR_BYTES = 512;
@@ -46,4 +57,26 @@ function recordIn(bytes: Uint8Array, magic: number) {
     generation: Number(record.getBigUint64(RECORD.generationAt, true)),
     isReleased: record.getBigUint64(RECORD.timestampAt, true) === 0n,
   };
+}
+
+/**
+ * Whether a lease is free although its leader record still names an owner. If two hosts ask at the same
+ * instant, the loser may write that record for the winner. The winner then leaves it as it is when it
+ * releases the lease, and only marks its own ballot. sanlock looks there when it acquires, but not when it is
+ * asked for the owner.
+ */
+export async function isReleasedInBallot(files: Files, lease: string): Promise<boolean> {
+  const leader = await sector(files, lease, 0);
+  if (leader === undefined || leader.getBigUint64(RECORD.timestampAt, true) === 0n) return false;
+  const owner = leader.getBigUint64(RECORD.ownerAt, true);
+  if (owner < 1 || owner > HOST_ID_MAX || owner === leader.getBigUint64(RECORD.writerAt, true)) return false;
+  const ballot = await sector(files, lease, Number(owner) + 1);
+  return ballot !== undefined && (ballot.getUint32(BALLOT.flagsAt, true) & BALLOT.released) !== 0 &&
+    ballot.getBigUint64(BALLOT.versionAt, true) === leader.getBigUint64(RECORD.versionAt, true);
+}
+
+/** Undefined if the file is too short. */
+async function sector(files: Files, path: string, number: number): Promise<DataView | undefined> {
+  const bytes = (await files.readStart(path, (number + 1) * SECTOR_BYTES)).subarray(number * SECTOR_BYTES);
+  return bytes.length < SECTOR_BYTES ? undefined : new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
 }

@@ -14,11 +14,10 @@ import type { Tree } from "../posix/tree.ts";
 import { delay } from "../std/delay.ts";
 import { type FaultHook, noFault } from "../std/fault.ts";
 import { settlesWithin } from "../std/timeout.ts";
-import { isReleasedInBallot } from "./ballots.ts";
 import type { EngineHost, LeaseEngine } from "./engine.ts";
 import { HostIds } from "./host_ids.ts";
 import { HostSetup } from "./host_setup.ts";
-import { recordedHolder } from "./leader_records.ts";
+import { isReleasedInBallot, recordedHolder } from "./leader_records.ts";
 import { LockDirectory } from "./lock_directory.ts";
 import { Lockspace, type LockspaceOptions, type Member } from "./lockspace.ts";
 
@@ -294,8 +293,8 @@ export class Leases implements Disposable {
 
   async #holder(key: string): Promise<EngineHost | undefined> {
     if (!await this.#directory.has(key)) return undefined;
-    if (await isReleasedInBallot(this.#o.tree.files, this.#directory.fileOf(key).path)) return undefined;
     const file = this.#directory.fileOf(key);
+    if (await isReleasedInBallot(this.#o.tree.files, file.path)) return undefined;
     const engine = this.#lockspace?.member?.engine;
     const recorded = () =>
       recordedHolder(this.#o.tree.files, { lease: file.path, lockspace: this.#directory.lockspace });

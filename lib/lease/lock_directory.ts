@@ -1,6 +1,14 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { VirtxError } from "../model/error.ts";
-import { HOST_ID_MAX, leaseName, type LeaseTiming, LOCK_DIRECTORY, LOCKSPACE } from "../model/lease.ts";
+import {
+  HOST_ID_MAX,
+  leaseName,
+  type LeaseTiming,
+  LOCK_DIRECTORY,
+  LOCKSPACE,
+  timeIn,
+  TIMING_FILE,
+} from "../model/lease.ts";
 import { isLeaseKey } from "../model/lease_key.ts";
 import { isUuid } from "../model/uuid.ts";
 import { errnoCode } from "../posix/errno.ts";
@@ -12,7 +20,6 @@ import type { LeaseEngine, LeaseFile } from "./engine.ts";
 
 /** Where the UUID of a lease's VM is: sanlock's lock value block, behind the sectors of all hosts. */
 const VALUE = { at: (2 + HOST_ID_MAX) * 512, bytes: 36 } as const;
-const TIMING = "timing.json";
 /** sanlock and the prototype do not run as root, and write through their group. */
 const FILE_MODE = 0o660, DIRECTORY_MODE = 0o771, SET_GROUP_ID = 0o2000;
 
@@ -58,7 +65,7 @@ export class LockDirectory {
     const { tree, hostUuid } = this.#o;
     await this.#publish("lockspace", tree.at(`.lock.${hostUuid}`), this.lockspace, async (path) => {
       await engine.formatLockspace(path, timing.ioTimeoutS);
-      await tree.files.write(`${parentOf(path)}/${TIMING}`, encoded(timing), 0o644);
+      await tree.files.write(`${parentOf(path)}/${TIMING_FILE}`, encoded(timing), 0o644);
     });
   }
 
@@ -69,12 +76,10 @@ export class LockDirectory {
    */
   async timing(first: LeaseTiming): Promise<LeaseTiming> {
     const { files } = this.#o.tree;
-    const path = this.#o.tree.at(`${LOCK_DIRECTORY}/${TIMING}`);
+    const path = this.#o.tree.at(`${LOCK_DIRECTORY}/${TIMING_FILE}`);
     if (!await files.lstat(path)) await files.writeOnce(path, encoded(first), 0o644);
     const text = new TextDecoder().decode(await files.read(path, 4_096));
-    const [ioTimeoutS, fireTimeoutS] = ["ioTimeoutS", "fireTimeoutS"].map((name) =>
-      Number(new RegExp(`"${name}"\\s*:\\s*([1-9]\\d{0,2})\\s*[,}]`).exec(text)?.[1])
-    );
+    const [ioTimeoutS, fireTimeoutS] = [timeIn(text, "ioTimeoutS"), timeIn(text, "fireTimeoutS")];
     if (ioTimeoutS && fireTimeoutS) return { ioTimeoutS, fireTimeoutS };
     throw new VirtxError("storage", `"${path}" must have ioTimeoutS and fireTimeoutS, each from 1 to 999`);
   }
@@ -84,7 +89,7 @@ export class LockDirectory {
     return (await this.#o.tree.directories(LOCK_DIRECTORY)).filter(isLeaseKey).sort();
   }
 
-  /** Whether a lease exists. An NFS client may not show one that another host has just made. */
+  /** Whether a lease exists. */
   async has(key: string): Promise<boolean> {
     return await this.#isFile(`${LOCK_DIRECTORY}/${key}`, this.fileOf(key).path);
   }

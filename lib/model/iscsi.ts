@@ -4,7 +4,8 @@ import { DEVICES_ROOT, isBelow } from "./paths.ts";
 /** The paths of disks that QEMU reaches by its own initiator: `iscsi://portal[:port]/target/lun`. */
 
 const ISCSI_SCHEME = "iscsi://";
-const STANDARD_PORT = 3260;
+/** The port of a portal that names none (RFC 7143 §14). */
+export const ISCSI_PORT = 3260;
 /** libiscsi sends the number as the first two bytes of a SCSI LUN. */
 const LUN_MAX = 0xffff;
 
@@ -41,7 +42,7 @@ export function isIscsiName(text: string): boolean {
  */
 export function parsePortal(text: string): string | undefined {
   const [, host, digits] = PORTAL.exec(text.toLowerCase()) ?? [];
-  const port = Number(digits ?? STANDARD_PORT);
+  const port = Number(digits ?? ISCSI_PORT);
   return host === undefined || port < 1 || port > 65_535 ? undefined : `${host}:${port}`;
 }
 
@@ -55,7 +56,7 @@ export function parseIscsi(path: string): IscsiAddress | undefined {
 
 /** How all paths of a portal begin. The standard port is left out. */
 export function portalUrl(portal: string): string {
-  return ISCSI_SCHEME + portal.replace(new RegExp(`:${STANDARD_PORT}$`), "");
+  return ISCSI_SCHEME + portal.replace(new RegExp(`:${ISCSI_PORT}$`), "");
 }
 
 /** The one way in which virtxd writes the path of a LUN. */

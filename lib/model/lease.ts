@@ -40,6 +40,15 @@ export interface LeaseTiming {
   readonly fireTimeoutS: number;
 }
 
+/** The file with the cluster's {@link LeaseTiming} as JSON, in {@link LOCK_DIRECTORY}. */
+export const TIMING_FILE = "timing.json";
+
+/** One of the times in the text of {@link TIMING_FILE}. Undefined unless it is from 1 to 999. */
+export function timeIn(text: string, name: keyof LeaseTiming): number | undefined {
+  const digits = new RegExp(`"${name}"\\s*:\\s*([1-9]\\d{0,2})\\s*[,}]`).exec(text)?.[1];
+  return digits === undefined ? undefined : Number(digits);
+}
+
 /**
  * How many seconds after the last renewal of a host the others can take its leases (sanlock's timeouts.h).
  */

@@ -1,8 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { ChapPeer } from "./chap.ts";
-
-/** The port of iSCSI (RFC 7143 §14). */
-const ISCSI_PORT = 3260;
+import { ISCSI_PORT } from "./iscsi.ts";
 
 /** Where a CHAP secret may be sent, and as whom. Without a target, it is for all targets of the portal. */
 export interface ChapBinding extends ChapPeer {

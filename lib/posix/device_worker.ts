@@ -2,7 +2,7 @@
 import { errnoName } from "./errno.ts";
 import { openLibc } from "./open_libc.ts";
 import { STATX_BASIC, STATX_SIZE } from "./structs.ts";
-import { AT_EMPTY_PATH, cString, O_CLOEXEC } from "./symbols.ts";
+import { AT_EMPTY_PATH, cString, O_CLOEXEC, O_RDWR } from "./symbols.ts";
 
 const SYMBOLS = {
   // int *__errno_location(void);
@@ -24,7 +24,7 @@ const SYMBOLS = {
 } as const satisfies Deno.ForeignLibraryInterface;
 
 /** From <fcntl.h>; the same on x86_64 and aarch64. */
-const O_RDWR = 2, O_EXCL = 0o200;
+const O_EXCL = 0o200;
 
 /** A system call on the one device of a Worker. */
 export type DeviceCall =

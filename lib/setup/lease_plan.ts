@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { DEFAULT_CONFIG_PATH } from "../daemon/settings.ts";
 import { DEFAULT_FIRE_TIMEOUT_S, HostSetup } from "../lease/host_setup.ts";
-import { LOCK_DIRECTORY } from "../model/lease.ts";
+import { LOCK_DIRECTORY, timeIn, TIMING_FILE } from "../model/lease.ts";
 import { IMAGES_ROOT, SHARED_ROOT } from "../model/paths.ts";
 import { readIfAny } from "../posix/read_if_any.ts";
 import { unlessMissing } from "../posix/unless_missing.ts";
@@ -55,9 +55,8 @@ export async function leaseMode(): Promise<string> {
 
 /** The time of the cluster's watchdogs in seconds. Undefined if no virtxd has used leases on this storage. */
 export async function clusterFireTimeoutS(): Promise<number | undefined> {
-  const timing = await readIfAny(`${SHARED_ROOT}/${LOCK_DIRECTORY}/timing.json`);
-  const seconds = /"fireTimeoutS"\s*:\s*([1-9]\d{0,2})\s*[,}]/.exec(timing ?? "")?.[1];
-  return seconds === undefined ? undefined : Number(seconds);
+  const timing = await readIfAny(`${SHARED_ROOT}/${LOCK_DIRECTORY}/${TIMING_FILE}`);
+  return timeIn(timing ?? "", "fireTimeoutS");
 }
 
 /** What an administrator has to change before this host can use leases. Needs a storage that answers. */

@@ -167,13 +167,7 @@ export class VmService implements VmUseCases, MigrationTargetUseCases, AsyncDisp
     const wipes = new LunWipes({ ...ofLuns, owners, fences });
     this.#localDisks = localDisks;
     this.#wipes = wipes;
-    this.luns = new LunService({
-      ...ofLuns,
-      fences,
-      lunHosts,
-      wipes,
-      awaited: (task) => work.awaited(task),
-    });
+    this.luns = new LunService({ ...ofLuns, fences, lunHosts, wipes, work });
     const parts = {
       ...options,
       lunHosts,

@@ -10,7 +10,7 @@ import { devicePattern } from "../../model/device_pattern.ts";
  * @throws VirtxError no_such_pool; ambiguous_name: the path leads to other LUNs on other hosts
  */
 export async function selectLun(cluster: Cluster, ref: string): Promise<PoolItem> {
-  const luns = (await cluster.storage()).items.filter(({ kind }) => kind === "lun" || kind === "iscsi");
+  const luns = (await cluster.storage()).items.filter(({ kind }) => kind === "lun");
   const named = luns.find(({ source }) => source === ref || source === devicePattern(ref));
   if (named !== undefined) return named;
   const byPath = luns.map((lun) =>

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { Logger } from "../../diagnostics/log.ts";
 import { isGuarded } from "../../domain_xml/leases.ts";
+import { mayHold } from "../../model/lease.ts";
 import { vmLeaseKey } from "../../model/lease_key.ts";
 import { onStorage } from "../../posix/storage_error.ts";
 import type { Storage } from "../../storage/storage.ts";
@@ -23,7 +24,7 @@ export async function holdForTakeOver(
     const before = await leases.holder(key);
     if (before === undefined && !isGuarded(xml)) return new AsyncDisposableStack();
     const held = await leases.hold([key]);
-    if (before?.state === "dead" || before?.state === "left") {
+    if (before !== undefined && !mayHold(before)) {
       const { uuid: host = "", id, generation, state } = before;
       log.info("the lease proves that the guest has ended", { vm, host, id, generation, state });
     }

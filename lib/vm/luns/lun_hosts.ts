@@ -77,15 +77,15 @@ export class LunHosts {
     what: string,
   ): Promise<void> {
     const { host, hostName } = this.#o;
-    const others = (await this.#lunsOf(vm))
-      .filter(({ path, record }) => differences.has(path) && record.host !== host)
+    const luns = await this.#lunsOf(vm);
+    const others = luns.filter(({ path, record }) => differences.has(path) && record.host !== host)
       .map(({ path, name }) =>
         `${differences.get(path)}; if it is to have the present one, virtx storage assign ${name} ${
           hostName(host)
         }`
       );
     requireNone(others, what);
-    if (from !== host) requireNone((await this.objections(vm, { from, mayRun: true }))(host), what);
+    if (from !== host) requireNone(this.#objections(await this.#unleased(vm, luns, true), from, host), what);
   }
 
   /**

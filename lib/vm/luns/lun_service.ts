@@ -4,7 +4,6 @@ import type { Logger } from "../../diagnostics/log.ts";
 import { leasesIn } from "../../domain_xml/leases.ts";
 import type { HostMonitor } from "../../host/monitor.ts";
 import { Runstate } from "../../model/enums.ts";
-import { VirtxError } from "../../model/error.ts";
 import { lunLeaseKey } from "../../model/lease_key.ts";
 import { lunId } from "../../model/pool.ts";
 import type { WipeOptions } from "../../model/wipe.ts";
@@ -30,8 +29,8 @@ export interface LunServiceOptions {
   readonly fences: Pick<LunFences, "set">;
   readonly storage: Pick<Storage, "refusal" | "leases">;
   readonly monitor: Pick<HostMonitor, "domain">;
-  /** Makes the end of virtxd wait for work. */
-  readonly awaited: (work: Promise<void>) => Promise<void>;
+  /** See VmWork. */
+  readonly work: { awaited(work: Promise<void>): Promise<void>; requireStorage(what: string): Promise<void> };
   readonly log: Logger;
 }
 
@@ -76,21 +75,22 @@ export class LunService implements LunUseCases {
   }
 
   async assign(id: string, host: string | undefined): Promise<void> {
-    await this.#requireStorage("name the host of a LUN");
+    await this.#o.work.requireStorage("name the host of a LUN");
     await this.#o.lunHosts.assign(id, host);
     this.#o.log.info("the host of a LUN was named", { lun: id, host });
   }
 
   async fence(path: string, isOn: boolean, vms: readonly string[]): Promise<void> {
-    await this.#requireStorage(`change the fence of LUN "${path}"`);
+    await this.#o.work.requireStorage(`change the fence of LUN "${path}"`);
     const recorded = await Promise.all(vms.map((vm) => this.#o.registry.everywhere(vm)));
     await this.#o.fences.set(path, isOn, recorded.flat().map(({ xml }) => xml));
   }
 
   async wipe(id: string, path: string, options: WipeOptions, control?: OperationControl): Promise<void> {
-    const { wipes, awaited } = this.#o;
-    await this.#requireStorage(`wipe LUN "${path}"`);
-    await awaited(wipes.wipe({ ...options, subject: id, luns: [{ path, mode: options.mode }] }, control));
+    const { wipes, work } = this.#o;
+    await work.requireStorage(`wipe LUN "${path}"`);
+    const request = { ...options, subject: id, luns: [{ path, mode: options.mode }] };
+    await work.awaited(wipes.wipe(request, control));
   }
 
   async #readAll(): Promise<Recorded | undefined> {
@@ -99,10 +99,5 @@ export class LunService implements LunUseCases {
     const records = new Map<string, LunRecord>();
     for (const id of await lunRecords.keys()) records.set(id, (await lunRecords.read(id))?.value ?? {});
     return { records, hasLeases: await storage.leases.areUsed() };
-  }
-
-  async #requireStorage(what: string): Promise<void> {
-    const refusal = await this.#o.storage.refusal();
-    if (refusal !== undefined) throw VirtxError.wrap(refusal, `Cannot ${what}`);
   }
 }
