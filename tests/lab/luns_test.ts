@@ -8,6 +8,7 @@ import { until } from "../../scripts/lab/until.ts";
 import { disk, SMALL_VMDEF } from "../support/vmdef_examples.ts";
 import { ageRecords } from "./support/age_records.ts";
 import { LabCluster } from "./support/lab_cluster.ts";
+import { defineOnLun } from "./support/leased_lab.ts";
 import { Lun } from "./support/lun.ts";
 import { Traveller } from "./support/migration_cluster.ts";
 import { TestLab } from "./support/test_lab.ts";
@@ -15,20 +16,6 @@ import { TestLab } from "./support/test_lab.ts";
 /** Each host has the LUN by another name. */
 const PATHS = ["/dev/mapper/data", "/dev/mapper/mpatha"] as const;
 const ROUNDS = 5;
-
-/** Defines a VM on a host as other tools do, which do not ask whose a disk is. */
-async function define(cluster: LabCluster, n: number, name: string, path: string): Promise<string> {
-  const host = cluster.host(n);
-  const uuid = crypto.randomUUID();
-  const xml = `<domain type='qemu'><name>${name}</name><uuid>${uuid}</uuid><memory unit='MiB'>64</memory>
-  <os><type arch='x86_64' machine='pc'>hvm</type></os><cpu mode='maximum'/><devices>
-  <disk type='block' device='disk'><driver name='qemu' type='raw' cache='none'/><source dev='${path}'/>
-  <target dev='vda' bus='virtio'/></disk></devices></domain>`;
-  await host.exec(["tee", `/tmp/${name}.xml`], { stdin: xml });
-  await host.exec(["virsh", "define", `/tmp/${name}.xml`]);
-  await cluster.daemon(n).json("PUT", `/vms/${uuid}/register`, { host: cluster.uuid(n) });
-  return uuid;
-}
 
 /** How many guests run on all hosts. */
 async function running(cluster: LabCluster): Promise<number> {
@@ -45,11 +32,8 @@ Deno.test("a LUN is one VM's, on one host, and remains the one that it was", asy
   const boot = (n: number, vm: string) => cluster.daemon(n).json("POST", `/vms/${vm}/runstate/boot`);
   const end = (n: number, vm: string) =>
     cluster.daemon(n).json("DELETE", `/vms/${vm}/runstate/boot`, { force: 2 });
-  const vms = await Promise.all(PATHS.map((path, at) => define(cluster, at + 1, `lun${at + 1}`, path)));
-  // A host calls another host's VM by its name only when it has heard of it.
-  for (const n of cluster.numbers) {
-    for (const vm of vms) await until(`host ${n} to list VM ${vm}`, () => cluster.vm(n, vm), 60_000);
-  }
+  const vms = await Promise.all(PATHS.map((path, at) => defineOnLun(cluster, at + 1, `lun${at + 1}`, path)));
+  await cluster.agreed(); // a host calls the VM of another by its name only when it has heard of it
 
   await t.step("of two hosts that start VMs on it at the same instant, one does", async () => {
     for (let round = 0; round < ROUNDS; round++) {
