@@ -1,9 +1,10 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { operationMetadata } from "../../domain_xml/metadata.ts";
+import { ErrorCode } from "../../libvirt/constants.ts";
 import type { Hypervisor } from "../../libvirt/hypervisor.ts";
 import type { Clock } from "../../std/clock.ts";
 import { logFailure } from "../../diagnostics/defect.ts";
-import { errorMessage, isAway } from "../../model/error.ts";
+import { errorMessage, isAway, VirtxError } from "../../model/error.ts";
 import type { Logger } from "../../diagnostics/log.ts";
 import type { Operation, RecordedOperation } from "../../model/operation.ts";
 
@@ -84,9 +85,14 @@ export class OperationLog {
   /** Returns why it could not be recorded, or undefined if it was. */
   async #record(vm: string, operation: Operation): Promise<unknown> {
     try {
-      await this.#hypervisor.setMetadata(vm, {
-        ...operationMetadata(operation),
-        live: await this.#hypervisor.isActive(vm),
+      const write = (live: boolean) =>
+        this.#hypervisor.setMetadata(vm, { ...operationMetadata(operation), live });
+      await write(await this.#hypervisor.isActive(vm)).catch((error) => {
+        // The guest may have ended in between, as it does soon after a shutdown.
+        if (error instanceof VirtxError && error.libvirt?.code === ErrorCode.operationInvalid) {
+          return write(false);
+        }
+        throw error;
       });
     } catch (error) {
       logFailure(this.#log, "warn", "cannot record operation", error, { op: operation.op, vm });
