@@ -21,6 +21,7 @@ const LAYERS: readonly string[] = [
   "secrets",
   "host",
   "vm",
+  "ha",
   "http",
   "client",
   "peers",
