@@ -241,6 +241,8 @@ export interface MigrationVerdict {
    * can be more.
    */
   readonly load: number;
+  /** How much the VM's soft rules speak against the host: about the number of VMs that they concern. */
+  readonly penalty?: number | undefined;
   /** Set if the host has registered with the fenced LUNs of the VM, so that the guest can write there. */
   readonly registered?: true | undefined;
   /** The name with which the host logs in to iSCSI targets. Only if the VM has iSCSI disks. */

@@ -76,6 +76,9 @@ export const MigrationVerdictSchema = z.object({
   })).refine(({ length }) => length <= ITEMS_MAX, "are too many")
     .openapi({ description: "Everything that prevents it. If the VM fits, only what is soft" }),
   load: z.number().openapi({ description: "The load of the host with the VM: 0 to 1, or more" }),
+  penalty: Count.optional().openapi({
+    description: "How much the soft placement rules of the VM speak against the host. Missing for 0",
+  }),
   leases: z.literal(true).optional().openapi({
     description: "The VM has leases, and the host has checked for them",
   }),

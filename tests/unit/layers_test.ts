@@ -5,6 +5,7 @@ import assert from "node:assert/strict";
 const LAYERS: readonly string[] = [
   "std",
   "model",
+  "placement",
   "diagnostics",
   "posix",
   "pki",

@@ -1,0 +1,23 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+
+/** That a host takes no VMs, until `virtx host resume`. */
+export interface Maintenance {
+  /** What it is for, in the administrator's words, such as "upgrade". May be empty. */
+  readonly purpose: string;
+  /** Who has begun it. */
+  readonly by: string;
+  /** UTC milliseconds. */
+  readonly since: number;
+}
+
+/** What administrators have set for a host. */
+export interface HostSettings {
+  readonly tags?: readonly string[] | undefined;
+  readonly failureDomain?: string | undefined;
+  readonly maintenance?: Maintenance | undefined;
+}
+
+/** Why a host in maintenance takes no VM, as the end of a sentence about the host. */
+export function maintenanceReason({ purpose }: Maintenance): string {
+  return `it is in maintenance${purpose && ` (${purpose})`} until virtx host resume`;
+}

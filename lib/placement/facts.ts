@@ -1,0 +1,58 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import type { Hostresources } from "../model/host.ts";
+import type { PlacementRules } from "../model/placement_rules.ts";
+import type { MigrationObstacle } from "../model/vm.ts";
+
+/** The resources that a VM needs on a host. */
+export interface Demand {
+  readonly memoryMiB: number;
+  readonly hugepages: boolean;
+  readonly vcpus: number;
+  /** How much processor time it is expected to use. By default none. */
+  readonly mhz?: number | undefined;
+}
+
+/** What the placement knows of a host. What is undefined is not known, and is not checked. */
+export interface PlacementHost {
+  readonly uuid: string;
+  readonly name: string;
+  readonly arch: string;
+  /** Logical CPUs. */
+  readonly cpus: number;
+  /** As the host reports them: all VMs that are defined there are included, also those that are off. */
+  readonly resources: Hostresources;
+  /** Why it takes no VM at all, as when it is dead or in maintenance. Its VMs then bind no other VM. */
+  readonly closed?: MigrationObstacle | undefined;
+  /** The prototype cannot be checked as well as virtxd, so it comes last. */
+  readonly isPrototype?: boolean | undefined;
+  readonly tags?: readonly string[] | undefined;
+  /** Hosts that may fail together, such as those of a rack. A host without one is a domain by itself. */
+  readonly failureDomain?: string | undefined;
+  /** The names of its networks and bridges. */
+  readonly networks?: readonly string[] | undefined;
+  /** The pools and LUNs that it is known not to reach, by the names that VMs have in `storage`. */
+  readonly lacksStorage?: readonly string[] | undefined;
+}
+
+/** A VM as a member of groups. The inventory knows this much of every VM. */
+export interface Resident {
+  readonly uuid: string;
+  readonly name: string;
+  /** The UUID of the host whose resources include it. Empty for a VM that is not defined yet. */
+  readonly host: string;
+  readonly rules: PlacementRules;
+  /** If it is known, room is kept for the VM when a partner of its affinity group moves. */
+  readonly memoryMiB?: number | undefined;
+}
+
+/** A VM for which a host is sought. What is undefined is not checked. */
+export interface PlacementVm extends Resident, Demand {
+  readonly memoryMiB: number;
+  readonly arch?: string | undefined;
+  readonly networks?: readonly string[] | undefined;
+  readonly storage?: readonly string[] | undefined;
+  /** Hosts that cannot take it for a reason that only the caller knows, by UUID. */
+  readonly refused?: ReadonlyMap<string, MigrationObstacle> | undefined;
+  /** Why it cannot leave its host at all. */
+  readonly bound?: string | undefined;
+}

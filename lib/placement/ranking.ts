@@ -1,0 +1,76 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import type { Hostresources } from "../model/host.ts";
+import type { MigrationObstacle, MigrationVerdict } from "../model/vm.ts";
+import type { Demand } from "./facts.ts";
+
+/** A host with more load than this, of memory or CPU, is chosen only if there is no other. */
+const OVERLOADED = 0.95;
+
+/** What is taken of each resource of a host, and how much there is: MiB, and MHz for the CPU. */
+export interface Usage {
+  memory: number;
+  hugepages: number;
+  cpu: number;
+  readonly memoryTotal: number;
+  readonly hugepagesTotal: number;
+  readonly cpuTotal: number;
+}
+
+/** Memory counts when it is reserved or used by the host itself, and CPU when it is used (protocol.md §5). */
+export function usageOf({ memory, hp, cpu }: Hostresources): Usage {
+  return {
+    memory: memory.total - memory.availablevms,
+    hugepages: hp.total - hp.availablevms,
+    cpu: cpu.usedos + cpu.usedvms,
+    memoryTotal: memory.total,
+    hugepagesTotal: hp.total,
+    cpuTotal: cpu.total,
+  };
+}
+
+/**
+ * The load of a host with one more VM: the greater of its shares of memory and of CPU, to three decimals.
+ * Unknown figures do not count.
+ */
+export function loadWith(usage: Usage, { memoryMiB, hugepages, mhz = 0 }: Demand): number {
+  const load = Math.max(
+    share(usage.memory + (hugepages ? 0 : memoryMiB), usage.memoryTotal),
+    hugepages ? share(usage.hugepages + memoryMiB, usage.hugepagesTotal) : 0,
+    share(usage.cpu + mhz, usage.cpuTotal),
+  );
+  return Math.round(load * 1_000) / 1_000;
+}
+
+/** The soft obstacle of a host with this load, if another host should be preferred. */
+export function overload(load: number): MigrationObstacle[] {
+  if (load <= OVERLOADED) return [];
+  const message = `its load would be ${Math.round(100 * load)} %; a host with more room is preferred`;
+  return [{ code: "overloaded", message, soft: true }];
+}
+
+/**
+ * The rank of a host that can take a VM; lower is better. virtxd comes before the prototype, then hosts that
+ * are not overloaded, then those that break the fewest soft rules, then the least loaded.
+ */
+export function score(isPrototype: boolean, penalty: number, load: number): number {
+  return (isPrototype ? 2e12 : 0) + (load > OVERLOADED ? 1e12 : 0) + 1e6 * Math.min(penalty, 999_999) +
+    Math.min(Math.round(1_000 * load), 999_999);
+}
+
+/** Sorts hosts by preference: those that fit, then by {@link score}, then by UUID. */
+export function compareVerdicts(a: MigrationVerdict, b: MigrationVerdict): number {
+  return Number(b.fits) - Number(a.fits) || scoreOf(a) - scoreOf(b) || compareIds(a.host, b.host);
+}
+
+/** An order of texts that is the same in every locale. */
+export function compareIds(a: string, b: string): number {
+  return a < b ? -1 : a > b ? 1 : 0;
+}
+
+function scoreOf({ obstacles, penalty = 0, load }: MigrationVerdict): number {
+  return score(obstacles.some(({ code }) => code === "prototype"), penalty, load);
+}
+
+function share(taken: number, total: number): number {
+  return total > 0 ? taken / total : 0;
+}
