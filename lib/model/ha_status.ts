@@ -8,9 +8,8 @@
  * - `rejoined`: the host has joined the lockspace again.
  * - `fence`: a fence device says that the host is off.
  * - `administrator`: an administrator says so.
- * - `report`: the host itself says that it has lost the lockspace, and that no guest with leases executes.
  */
-export type Proof = "lease" | "rejoined" | "fence" | "administrator" | "report";
+export type Proof = "lease" | "rejoined" | "fence" | "administrator";
 
 /**
  * - `active`: it answers, and nothing is known against its lease.

@@ -32,8 +32,8 @@ export const DEFAULT_HA_SETTINGS: HaSettings = {
 
 /** A proof that does not come from sanlock. It covers the host's generations up to `hostGeneration`. */
 export interface Testimony {
-  readonly proof: Extract<Proof, "fence" | "administrator" | "report">;
-  /** The generation of the host's lease that was known before the device, person or host was asked. */
+  readonly proof: Extract<Proof, "fence" | "administrator">;
+  /** The generation of the host's lease that was known before the device or the person was asked. */
   readonly hostGeneration: number;
 }
 
@@ -48,7 +48,6 @@ export interface HostView {
   /** Why it restarts no VMs: its virtxd or libvirt does not answer, its version is too old. Else undefined. */
   readonly unable?: string | undefined;
   readonly isInMaintenance: boolean;
-  readonly hasFenceDevice: boolean;
   readonly testimony?: Testimony | undefined;
 }
 
@@ -149,13 +148,11 @@ export type Action =
   }
   /**
    * Replace the record. If that succeeds, take the VM over if it is not defined here, and start it under its
-   * leases. Before that, break those of its leases that `breaks` still holds.
+   * leases.
    */
-  | OfVm & { readonly kind: "start"; readonly record: HaRecord; readonly breaks?: Incarnation }
+  | OfVm & { readonly kind: "start"; readonly record: HaRecord }
   /** Destroy the guest here, unless it holds its lease by now. */
-  | OfVm & { readonly kind: "stop" }
-  /** Ask the host's fence device whether it is off, or switch it off. "Off" becomes a {@link Testimony}. */
-  | Incarnation & { readonly kind: "fence"; readonly mode: "ask" | "off"; readonly why: string };
+  | OfVm & { readonly kind: "stop" };
 
 /** What the core remembers between steps. Losing it only makes waits begin again. */
 export interface State {
