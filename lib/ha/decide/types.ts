@@ -70,7 +70,7 @@ export interface VmView {
   /** The generation of the record on the storage. */
   readonly generation: number;
   readonly guest: Guest;
-  /** Whether an action or another operation is under way for it on this host. */
+  /** Whether an action or another operation is under way for it on this host, or a migration by virsh. */
   readonly isBusy: boolean;
   /**
    * Who holds its lease, unless sanlock knows that holder to be dead or gone. It need not be read while the
@@ -161,8 +161,8 @@ export interface State {
   readonly vms: ReadonlyMap<string, HaVmStatus>;
   /** Since when each condition that is timed has held, by a key of the core's own. */
   readonly timers: ReadonlyMap<string, number>;
-  /** The time of the last step. */
-  readonly at: number | undefined;
+  /** Until this time, a step with the same observation decides the same. */
+  readonly wakeAt: number;
 }
 
-export const INITIAL_STATE: State = { hosts: new Map(), vms: new Map(), timers: new Map(), at: undefined };
+export const INITIAL_STATE: State = { hosts: new Map(), vms: new Map(), timers: new Map(), wakeAt: 0 };
