@@ -19,7 +19,8 @@ Deno.test("an issuer cannot send a host to other servers, nor keep it waiting or
   const url = `http://127.0.0.1:${server.addr.port}`;
   assert.equal((await askIssuer(`${url}/elsewhere`)).status, 302);
   await assert.rejects(askIssuer(`${url}/endless`), /its answer is too long/);
+  // Compared here, because on a busy machine the next request is given up before it arrives.
+  assert.deepEqual(asked, ["/elsewhere", "/endless"]);
   await assert.rejects(askIssuer(`${url}/late`, { timeoutMs: 50 }), { kind: "timeout" });
   late.resolve(new Response());
-  assert.deepEqual(asked, ["/elsewhere", "/endless", "/late"]);
 });
