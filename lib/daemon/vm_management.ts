@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { HttpMigrationPeers } from "../peers/http_migrations.ts";
+import { unlessMissing } from "../posix/unless_missing.ts";
 import { baseRecords } from "../registry/base_record.ts";
 import { hostRecords } from "../registry/host_record.ts";
 import { Journal } from "../registry/journal.ts";
@@ -12,6 +13,7 @@ import { SecretDefinitions } from "../registry/secret_definitions.ts";
 import { SignsOfLife } from "../registry/signs_of_life.ts";
 import { systemTimers } from "../std/timers.ts";
 import { DeletedVms } from "../vm/changes/deleted_vms.ts";
+import { Autostart } from "../vm/guest/autostart.ts";
 import { MixedPeers } from "../vm/migration/mixed_peers.ts";
 import { Operations } from "../vm/operations/operations.ts";
 import { KnownHosts } from "../vm/ownership/known_hosts.ts";
@@ -29,6 +31,7 @@ export interface VmManagement {
   readonly operations: Operations;
   readonly hosts: KnownHosts;
   readonly deleted: DeletedVms;
+  readonly autostart: Autostart;
   readonly registry: Registry;
   /** Records that have to be removed when nobody needs them. */
   readonly ownership: readonly (DiskRecords | VmRecords)[];
@@ -47,11 +50,14 @@ export async function openVms(
   const { directories, clock, log, health, fault } = context;
   const { hostUuid, hypervisor, monitor, inventory, cluster, peers } = parts;
   const { files, tree, mount, identity, recovery, storage } = parts;
+  const due = `${directories.run}/${hostUuid}.autostart`;
   const operations = held.use(
-    await step(
-      `can ${directories.run} be written?`,
-      () => Operations.open({ host: hostUuid, clock, log }, `${directories.run}/${hostUuid}.operations`),
-    ),
+    await step(`can ${directories.run} be written?`, async () => {
+      const path = `${directories.run}/${hostUuid}.operations`;
+      // Every version makes that file, so without it this is the first virtxd since the host has booted.
+      if (await unlessMissing(Deno.stat(path)) === undefined) await Deno.writeTextFile(due, "");
+      return await Operations.open({ host: hostUuid, clock, log }, path);
+    }),
   );
   const seals = await openRecordSeals(held, context, parts);
   const registry = new Registry({ tree, hostUuid, seal: seals?.definitions, fault });
@@ -127,5 +133,17 @@ export async function openVms(
     openChanges: () => vms.openChanges(),
     log,
   });
-  return { vms, operations, hosts, deleted, registry, ownership: [disks, holders] };
+  const autostart = held.use(
+    new Autostart({
+      due,
+      monitor,
+      hypervisor,
+      storage,
+      vmRecords: holders,
+      boot: (vm) => vms.boot(vm, { cloud_init: [] }),
+      timers: systemTimers,
+      log,
+    }),
+  );
+  return { vms, operations, hosts, deleted, autostart, registry, ownership: [disks, holders] };
 }

@@ -34,6 +34,7 @@ export function startWatchers(
   held.use(followFaults(footingsOf(parts), (faults) => cluster.tellFaults(faults)));
   held.use(keepStorageTidy({ storage, deleted, records: ownership, log }));
   held.use(keepMemoryLow(libc));
+  parts.autostart.start();
   held.use(new DoubleDefinitions({ inventory, monitor, health, hostName, timers, log }));
   held.use(new IdleDisks({ monitor, storage, log }));
   held.use(

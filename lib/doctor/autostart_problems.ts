@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { ifReadable } from "../domain_xml/if_readable.ts";
+import { isGuarded } from "../domain_xml/leases.ts";
 import { parseDomainXml } from "../domain_xml/parse.ts";
 import type { Hypervisor } from "../libvirt/hypervisor.ts";
 import type { Problem } from "../setup/problems.ts";
@@ -7,7 +8,7 @@ import { writtenDevices } from "../vm/ownership/registered_disks.ts";
 
 /**
  * VMs with a LUN that libvirt starts with this host. Another host may have taken one over while this one was
- * off, and no lock keeps the two guests apart.
+ * off, and no lock keeps the two guests apart. libvirt cannot start a VM with leases then: virtxd does.
  */
 export async function autostartProblems(
   hypervisor: Pick<Hypervisor, "domains" | "definitions" | "kept">,
@@ -16,7 +17,9 @@ export async function autostartProblems(
   const { found } = await hypervisor.definitions(
     uuids,
     (xml) =>
-      writtenDevices(xml).length === 0 ? undefined : ifReadable(() => parseDomainXml(xml).def.name) ?? "",
+      writtenDevices(xml).length === 0 || isGuarded(xml)
+        ? undefined
+        : ifReadable(() => parseDomainXml(xml).def.name) ?? "",
   );
   const problems: Problem[] = [];
   for (const [uuid, name] of found) {

@@ -163,13 +163,8 @@ export class GuestLeases {
       await leases.requireFree(keys);
     }
     if (keys.join() !== present.keys.join()) await this.#define(uuid, before, keys);
-    const warning = [
-      plan.unleased.length > 0 &&
-      `libvirt takes at most 8 leases, so only records guard ${plan.unleased.join(", ")}`,
-      kept?.autostart && keys.length > 0 &&
-      "it has leases now, which libvirt's autostart cannot take at a boot",
-    ].filter(Boolean).join("; ");
-    if (warning !== "") {
+    if (plan.unleased.length > 0) {
+      const warning = `libvirt takes at most 8 leases, so only records guard ${plan.unleased.join(", ")}`;
       control?.warn(warning);
       log.warn(warning, { vm: uuid });
     }

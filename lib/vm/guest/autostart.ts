@@ -1,0 +1,135 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import { logFailure } from "../../diagnostics/defect.ts";
+import type { Logger } from "../../diagnostics/log.ts";
+import { ifReadable } from "../../domain_xml/if_readable.ts";
+import { iscsiDisks } from "../../domain_xml/iscsi.ts";
+import { isGuarded } from "../../domain_xml/leases.ts";
+import type { HostMonitor } from "../../host/monitor.ts";
+import type { Leases } from "../../lease/leases.ts";
+import { DomainState, ShutoffReason } from "../../libvirt/constants.ts";
+import type { Hypervisor } from "../../libvirt/hypervisor.ts";
+import { Runstate } from "../../model/enums.ts";
+import { VirtxError } from "../../model/error.ts";
+import type { ErrorCode } from "../../model/error_codes.ts";
+import { unlessMissing } from "../../posix/unless_missing.ts";
+import type { VmRecords } from "../../registry/ownership.ts";
+import { inBackground } from "../../std/background.ts";
+import type { Timers } from "../../std/timers.ts";
+import type { Storage } from "../../storage/storage.ts";
+
+/** How often to look whether the host is ready. It is also the first pause after a failed start. */
+const LOOK_MS = 2_000;
+const RETRY_MAX_MS = 300_000;
+/** After a power cut, pools and targets may come up later than hosts. So many attempts take about an hour. */
+const ATTEMPTS = 18;
+/** The VM or its disks are somebody else's now. It must not start when they are done with it. */
+const FINAL: readonly ErrorCode[] = [
+  "vm_on_other_host",
+  "lease_held",
+  "disk_in_use",
+  "no_such_vm",
+  "not_found",
+];
+
+/** Dependencies of {@link Autostart}. */
+export interface AutostartOptions {
+  /** A local file that exists from the first start of virtxd after a boot until the VMs are started. */
+  readonly due: string;
+  readonly monitor: Pick<HostMonitor, "uuid" | "domains">;
+  readonly hypervisor: Pick<Hypervisor, "state" | "kept">;
+  readonly storage: Pick<Storage, "refusal"> & { readonly leases: Pick<Leases, "areUsed" | "member"> };
+  readonly vmRecords: Pick<VmRecords, "read">;
+  /** Whether high availability decides where and when a VM runs. */
+  readonly isProtected?: (vm: string) => Promise<boolean>;
+  /** Starts a VM as a request would. */
+  readonly boot: (vm: string) => Promise<void>;
+  readonly timers: Timers;
+  readonly log: Logger;
+}
+
+/**
+ * Starts the VMs that libvirt cannot start when the host boots, once per boot. libvirt's autostart and
+ * libvirt-guests run before virtxd has joined the lockspace, and before it has given libvirt the secrets of
+ * iSCSI disks. Nothing runs any more when each of these VMs is dealt with.
+ */
+export class Autostart implements Disposable {
+  readonly #o: AutostartOptions;
+  /** The VMs that are not dealt with yet: how often a start has failed, and the time of the next one. */
+  readonly #waiting = new Map<string, { attempts: number; notBefore: number }>();
+  #timer: Disposable | undefined;
+  #isDisposed = false;
+
+  constructor(options: AutostartOptions) {
+    this.#o = options;
+  }
+
+  /** Begins in the background, unless an earlier virtxd has done it since the boot. */
+  start(): void {
+    inBackground(
+      this.#begin().catch((error) =>
+        logFailure(this.#o.log, "warn", "cannot start VMs with the host", error)
+      ),
+    );
+  }
+
+  [Symbol.dispose](): void {
+    this.#isDisposed = true;
+    this.#timer?.[Symbol.dispose]();
+  }
+
+  async #begin(): Promise<void> {
+    const { due, monitor, timers } = this.#o;
+    if (await unlessMissing(Deno.stat(due)) === undefined) return;
+    for (const { uuid, xml = "", runstate } of monitor.domains()) {
+      if (runstate !== Runstate.poweroff) continue;
+      const needsVirtxd = isGuarded(xml) || ifReadable(() => iscsiDisks(xml))?.some(({ isOwn }) => isOwn);
+      if (needsVirtxd) this.#waiting.set(uuid, { attempts: 0, notBefore: 0 });
+    }
+    while (this.#waiting.size > 0) {
+      if (this.#isDisposed) return;
+      await new Promise<void>((resolve) => this.#timer = timers.after(LOOK_MS, resolve));
+      if (await this.#isReady()) await this.#startWaiting();
+    }
+    await unlessMissing(Deno.remove(due));
+  }
+
+  /** A start would wait for the lockspace, too, but would keep others from the VM meanwhile. */
+  async #isReady(): Promise<boolean> {
+    const { storage } = this.#o;
+    if (await storage.leases.areUsed() && storage.leases.member === undefined) return false;
+    return await storage.refusal() === undefined;
+  }
+
+  async #startWaiting(): Promise<void> {
+    const { timers, log } = this.#o;
+    for (const [vm, turn] of this.#waiting) {
+      if (this.#isDisposed || timers.now() < turn.notBefore) continue;
+      try {
+        await this.#startIfWanted(vm);
+      } catch (error) {
+        const isFinal = error instanceof VirtxError && FINAL.includes(error.code);
+        const isRetried = !isFinal && ++turn.attempts < ATTEMPTS;
+        logFailure(log, "warn", `cannot start a VM with its host${isRetried ? " yet" : ""}`, error, { vm });
+        turn.notBefore = timers.now() + Math.min(LOOK_MS * 2 ** turn.attempts, RETRY_MAX_MS);
+        if (isRetried) continue;
+      }
+      this.#waiting.delete(vm);
+    }
+  }
+
+  async #startIfWanted(vm: string): Promise<void> {
+    const { monitor, hypervisor, vmRecords, isProtected, boot, log } = this.#o;
+    const { state, reason } = await hypervisor.state(vm);
+    if (state !== DomainState.shutoff) return;
+    // Any other reason means that the VM has run since the boot, and that somebody has stopped it.
+    const isWanted = reason === ShutoffReason.failed ||
+      (reason === ShutoffReason.unknown && (await hypervisor.kept(vm)).autostart);
+    if (!isWanted || await isProtected?.(vm)) return;
+    // A request may take back a VM that another host has had or deleted. Nobody has asked for that here.
+    if ((await vmRecords.read(vm))?.value?.host !== monitor.uuid) {
+      throw new VirtxError("vm_on_other_host", "the shared storage does not name this host for it any more");
+    }
+    await boot(vm);
+    log.info("VM started with its host", { vm });
+  }
+}
