@@ -1,16 +1,14 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { ConfigError, loadConfig } from "../daemon/config.ts";
 import type { Config } from "../daemon/settings.ts";
-import { SHARED_ROOT } from "../model/paths.ts";
 import type { Credentials } from "../pki/credentials.ts";
 import { CredentialStore } from "../pki/credentials.ts";
 import { Libc } from "../posix/libc.ts";
-import { LocalFiles } from "../posix/local_files.ts";
-import { Tree } from "../posix/tree.ts";
 import { type HostPlan, planHost, requireRoot } from "../setup/examination.ts";
 import { passingHostUuid } from "../setup/libvirt_setup.ts";
 import { PKI_DIRECTORY } from "../setup/membership.ts";
 import { type Problem, Problems } from "../setup/problems.ts";
+import { onSharedStorage } from "../setup/shared_files.ts";
 import { Systemd } from "../setup/systemd.ts";
 import { settlesWithin } from "../std/timeout.ts";
 import { bridgeProblems } from "./bridge_problems.ts";
@@ -22,7 +20,7 @@ import { neighbourProblems } from "./neighbour_problems.ts";
 import { permissionProblems } from "./permission_problems.ts";
 import { serviceProblems } from "./service_problems.ts";
 import { startProblems } from "./start_problems.ts";
-import { storageProblems } from "./storage_problems.ts";
+import { sameClientProblems, storageAdvice, storageProblems } from "./storage_problems.ts";
 import { askVirtxd } from "./told.ts";
 
 /** How long each group of checks may take. */
@@ -34,6 +32,8 @@ export interface Diagnosis {
   /** The UUID of its secure cluster, or null if it is in none. */
   readonly cluster: string | null;
   readonly problems: readonly Problem[];
+  /** What could be better, although the host works as it is. */
+  readonly advice: readonly Problem[];
 }
 
 /**
@@ -60,6 +60,7 @@ export async function diagnose(version: string): Promise<Diagnosis> {
   problems.add(
     ...await withinLimit("the services", isMember && systemd ? serviceProblems(systemd) : []),
     ...await withinLimit("the shared storage", storageProblems(libc, others.length > 0)),
+    ...("away" in told ? [] : sameClientProblems(told.pools, plan?.uuid)),
     ...await withinLimit("the leases", leaseProblems(systemd, isMember)),
     ...(plan ? await passingHostUuid(systemd, plan.uuid) : []),
     ...await withinLimit("libvirt", config ? hypervisorProblems(libc, config, others.length > 0) : []),
@@ -75,6 +76,7 @@ export async function diagnose(version: string): Promise<Diagnosis> {
     host: plan?.name ?? libc.readKernelFile("/proc/sys/kernel/hostname").trim(),
     cluster: credentials?.cluster ?? null,
     problems: problems.found,
+    advice: storageAdvice(libc),
   };
 }
 
@@ -83,8 +85,8 @@ async function certificateProblems(
   credentials: Credentials | undefined,
   plan: HostPlan | undefined,
 ): Promise<readonly Problem[]> {
-  const storage = new Tree(SHARED_ROOT, new LocalFiles());
-  return credentials && plan ? await credentialProblems(credentials, plan, storage, Date.now()) : [];
+  if (!credentials || !plan) return [];
+  return await onSharedStorage((storage) => credentialProblems(credentials, plan, storage, Date.now()));
 }
 
 /** Undefined if the configuration file has mistakes. */

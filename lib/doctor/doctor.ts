@@ -6,7 +6,7 @@ import { counted } from "../cli/output/human.ts";
 import { sanitize } from "../cli/output/sanitize.ts";
 import { type Terminal, terminalOf } from "../cli/output/terminal.ts";
 import { didYouMean } from "../model/suggest.ts";
-import { problemText } from "../setup/problems.ts";
+import { type Problem, problemText } from "../setup/problems.ts";
 import { diagnose, type Diagnosis } from "./diagnosis.ts";
 
 const PROGRAM = "virtxd doctor";
@@ -63,18 +63,20 @@ export function parseDoctorArguments(args: readonly string[]): DoctorRequest {
   return { kind: "mistake", message };
 }
 
-function explain({ host, cluster, problems }: Diagnosis, out: Terminal): void {
+function explain({ host, cluster, problems, advice }: Diagnosis, out: Terminal): void {
   const name = sanitize(host);
+  const print = (problem: Problem) =>
+    out.line(problemText(problem).split("\n").map((line) => sanitize(line)).join("\n"));
   if (problems.length > 0) {
     out.line(`${name}: ${counted(problems.length, "problem")}`);
-    for (const problem of problems) {
-      out.line(problemText(problem).split("\n").map((line) => sanitize(line)).join("\n"));
-    }
+    problems.forEach(print);
   } else if (cluster === null) {
     out.line(
       `${name} is ready for a cluster: virtxd init begins one, and virtxd join adds this host to one.`,
     );
   } else out.line(`${name} and its cluster are in order.`);
+  if (advice.length > 0) out.line("\nAdvice:");
+  advice.forEach(print);
 }
 
 function doctorHelp(): string {

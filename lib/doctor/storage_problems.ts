@@ -1,9 +1,20 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import type { PoolItem } from "../client/storage.ts";
 import { IMAGES_ROOT, isBelow, SHARED_ROOT } from "../model/paths.ts";
 import type { Libc } from "../posix/libc.ts";
-import { isForSeveralHosts, isNfs, type Mount, mountOf, MOUNTS_FILE, mountsIn } from "../posix/mounts.ts";
+import {
+  isForSeveralHosts,
+  isNfs,
+  type Mount,
+  MOUNT_STATS_FILE,
+  mountOf,
+  MOUNTS_FILE,
+  mountsIn,
+  nfsLeaseSeconds,
+} from "../posix/mounts.ts";
 import type { Problem } from "../setup/problems.ts";
 import { mountFlaws } from "../storage/mount_flaws.ts";
+import { leaseWarnings } from "../storage/nfs_client.ts";
 import { STATE_DIRECTORY } from "../daemon/start_context.ts";
 
 const MIB = 1 << 20;
@@ -32,9 +43,8 @@ export async function storageProblems(
  * @param mounts the text of {@link MOUNTS_FILE}
  */
 export function mountProblems(mounts: string, isShared: boolean): readonly Problem[] {
-  const own = mountOf(`${SHARED_ROOT}/ds`, mounts);
+  const [own, ...pools] = poolMounts(mounts);
   if (own === undefined) return [];
-  const pools = mountsIn(mounts).filter(({ path }) => isBelow(path, IMAGES_ROOT));
   const problems: Problem[] = [own, ...pools].flatMap((mount) =>
     mountFlaws(mount).map((what) => ({ what, todo: mountAgain(mount) }))
   );
@@ -46,6 +56,37 @@ export function mountProblems(mounts: string, isShared: boolean): readonly Probl
     });
   }
   return problems;
+}
+
+/**
+ * NFS servers with a long lease time. That is only advice: most have one, and not every filer can change it.
+ */
+export function storageAdvice(libc: Pick<Libc, "readKernelFile" | "findKernelFile">): readonly Problem[] {
+  const stats = libc.findKernelFile(MOUNT_STATS_FILE) ?? "";
+  return [...new Set(poolMounts(libc.readKernelFile(MOUNTS_FILE)).map(({ path }) => path))]
+    .flatMap((path) => leaseWarnings(path, nfsLeaseSeconds(path, stats)))
+    .map(toProblem);
+}
+
+/** The NFS servers that may take this host for another one. @param host its UUID */
+export function sameClientProblems(
+  pools: readonly Pick<PoolItem, "hosts">[],
+  host: string | undefined,
+): readonly Problem[] {
+  return pools.flatMap(({ hosts }) => hosts.find((one) => one.host === host)?.warnings ?? [])
+    .filter(({ code }) => code === "same_client").map(toProblem);
+}
+
+/** The message of a warning has what to do after its first semicolon. */
+function toProblem({ message }: { readonly message: string }): Problem {
+  const [, what = message, todo] = /^(.*?); (.*)$/.exec(message) ?? [];
+  return { what: what.replace(/^the/, "The"), ...(todo !== undefined && { todo }) };
+}
+
+/** The mount of the shared storage, and then those below /vms/ds. None if the first one is not known. */
+function poolMounts(mounts: string): readonly Mount[] {
+  const own = mountOf(`${SHARED_ROOT}/ds`, mounts);
+  return own === undefined ? [] : [own, ...mountsIn(mounts).filter(({ path }) => isBelow(path, IMAGES_ROOT))];
 }
 
 /** What to type against a harmful option. */

@@ -3,8 +3,10 @@ import { Cluster, type Fault } from "../client/cluster.ts";
 import { DEFAULT_ENDPOINTS } from "../client/endpoint.ts";
 import { fieldsOf } from "../client/fields.ts";
 import type { HostItem } from "../client/hosts.ts";
+import { poolsIfKnown } from "../client/pools.ts";
 import type { Recertification } from "../client/recertification.ts";
 import { Server } from "../client/server.ts";
+import type { PoolItem } from "../client/storage.ts";
 import { errorMessage, isNotFound, VirtxError } from "../model/error.ts";
 
 const TIMEOUT_MS = 20_000;
@@ -16,6 +18,8 @@ export interface Told {
   readonly faults: readonly Fault[];
   /** Patterns of the block devices that VMs may use on every host. */
   readonly allowedDevices: readonly string[];
+  /** The pools of files. */
+  readonly pools: readonly PoolItem[];
   /** Where the audit trail was changed afterwards, or empty. */
   readonly auditFlaw: string;
   /** The progress of replacing the cluster's authority. Undefined if that is not under way. */
@@ -32,15 +36,16 @@ export async function askVirtxd(): Promise<Told | { readonly away: string }> {
   const cluster = new Cluster(server);
   try {
     const { body } = await server.request("GET", "/healthz");
-    const [hosts, faults, allowedDevices, audit, recertification] = await Promise.all([
+    const [hosts, faults, allowedDevices, pools, audit, recertification] = await Promise.all([
       cluster.hosts(),
       cluster.faults(),
       cluster.allowedDevices().catch(noneIfUnknown),
+      poolsIfKnown(cluster),
       cluster.audit({ check: "true", limit: "1" }),
       cluster.recertification(),
     ]);
     const version = fieldsOf(body, "health").text("version");
-    return { version, hosts, faults, allowedDevices, auditFlaw: audit.flaw, recertification };
+    return { version, hosts, faults, allowedDevices, pools, auditFlaw: audit.flaw, recertification };
   } catch (error) {
     if (error instanceof VirtxError && !error.isDefect) return { away: errorMessage(error) };
     throw error;

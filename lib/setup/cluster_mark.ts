@@ -2,7 +2,7 @@
 import * as z from "zod";
 import { isUuid } from "../model/uuid.ts";
 import { VirtxError } from "../model/error.ts";
-import { LocalFiles } from "../posix/local_files.ts";
+import { onSharedStorage, readShared } from "./shared_files.ts";
 
 const FORMAT = 1;
 
@@ -25,9 +25,9 @@ export const MARK_PATH = "/vms/.virtxd/cluster.json";
 /** Returns undefined if there is none. @throws VirtxError storage if it cannot be understood */
 export async function readMark(path: string = MARK_PATH): Promise<ClusterMark | undefined> {
   try {
-    return Stored.parse(JSON.parse(await Deno.readTextFile(path)));
+    const text = await readShared(path);
+    return text === undefined ? undefined : Stored.parse(JSON.parse(text));
   } catch (cause) {
-    if (cause instanceof Deno.errors.NotFound) return undefined;
     throw new VirtxError("storage", `Cannot read ${path}: remove it if no cluster uses this storage`, {
       cause,
     });
@@ -46,7 +46,7 @@ export async function releaseStorage(cluster: string): Promise<void> {
  */
 export async function claimStorage(mark: ClusterMark, path: string = MARK_PATH): Promise<ClusterMark> {
   const text = JSON.stringify({ format: FORMAT, ...mark }) + "\n";
-  await new LocalFiles().writeOnce(path, new TextEncoder().encode(text), 0o644);
+  await onSharedStorage(({ files }) => files.writeOnce(path, new TextEncoder().encode(text), 0o644));
   const found = await readMark(path);
   if (found !== undefined) return found;
   throw new VirtxError("storage", `${path} was removed at the same time: try again`);

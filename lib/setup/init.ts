@@ -2,7 +2,6 @@
 import { AccessDirectory } from "../access/access_directory.ts";
 import { STATE_DIRECTORY } from "../daemon/start_context.ts";
 import { VirtxError } from "../model/error.ts";
-import { SHARED_ROOT } from "../model/paths.ts";
 import type { Authority } from "../pki/authority.ts";
 import type { Backup } from "../pki/backup.ts";
 import { AuthorityFile } from "../pki/authority_file.ts";
@@ -12,10 +11,8 @@ import { Invitations } from "../pki/invitations.ts";
 import { IssuedCertificates } from "../pki/issued_certificates.ts";
 import { fingerprintOf, formatJoinToken } from "../pki/join_token.ts";
 import { requestCertificates } from "../pki/proven_request.ts";
-import { LocalFiles } from "../posix/local_files.ts";
 import { replacePrivateFile } from "../posix/private_file.ts";
 import { readIfAny } from "../posix/read_if_any.ts";
-import { Tree } from "../posix/tree.ts";
 import { newSerfKey, readKeyring } from "../serf/keyring.ts";
 import { bracketed } from "../std/address.ts";
 import { systemClock } from "../std/clock.ts";
@@ -36,6 +33,7 @@ import { restoredAuthority } from "./restored_authority.ts";
 import { SERF_FILES } from "./serf_settings.ts";
 import type { SetupOptions } from "./setup_arguments.ts";
 import { allOrNothing, type SetupTools } from "./setup_tools.ts";
+import { onSharedStorage } from "./shared_files.ts";
 
 /**
  * `virtxd init`: begins a secure cluster with this host. Can be repeated: what is there stays.
@@ -80,7 +78,7 @@ export async function beginCluster(
 
 /** A backup with the authority that signs now. @throws VirtxError conflict if it lacks that; storage */
 async function updated(backup: Backup): Promise<Backup> {
-  const list = await new AccessDirectory(new Tree(SHARED_ROOT, new LocalFiles())).latest();
+  const list = await onSharedStorage((tree) => new AccessDirectory(tree).latest());
   return { ...backup, authority: restoredAuthority(backup, list ?? "") };
 }
 

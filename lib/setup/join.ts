@@ -2,15 +2,12 @@
 import { wasRemoved } from "../access/removal.ts";
 import { trustOnlyGivenAuthorities } from "../cli/config/servers.ts";
 import { VirtxError } from "../model/error.ts";
-import { SHARED_ROOT } from "../model/paths.ts";
 import { AuthorityFile } from "../pki/authority_file.ts";
 import { keysOf, newTlsKey, toCredentials } from "../pki/credentials.ts";
 import { clusterOf } from "../pki/host_certificate.ts";
 import { type JoinToken, parseJoinToken } from "../pki/join_token.ts";
 import { PendingKeys } from "../pki/pending_keys.ts";
 import { requestCertificates } from "../pki/proven_request.ts";
-import { LocalFiles } from "../posix/local_files.ts";
-import { Tree } from "../posix/tree.ts";
 import { formatAddress, type SocketAddress } from "../std/address.ts";
 import { MARK_PATH, readMark } from "./cluster_mark.ts";
 import { CLOCK_TOLERANCE_MS, examineHost, type HostPlan } from "./examination.ts";
@@ -29,6 +26,7 @@ import { awaitCluster } from "./readiness.ts";
 import type { Report } from "./report.ts";
 import type { JoinOptions } from "./setup_arguments.ts";
 import { allOrNothing, type SetupTools } from "./setup_tools.ts";
+import { onSharedStorage } from "./shared_files.ts";
 
 /**
  * `virtxd join`: makes this host a member of a secure cluster. Can be repeated with the same token.
@@ -136,7 +134,7 @@ async function belongsTo(authority: string, { uuid }: HostPlan): Promise<boolean
   }
   const { host, validFrom, validUntil } = credentials;
   return host === uuid && validFrom <= Date.now() && Date.now() < validUntil &&
-    !await wasRemoved(new Tree(SHARED_ROOT, new LocalFiles()), credentials);
+    !await onSharedStorage((tree) => wasRemoved(tree, credentials));
 }
 
 /** @throws VirtxError unavailable */

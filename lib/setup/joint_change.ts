@@ -3,11 +3,12 @@ import { errorMessage, VirtxError } from "../model/error.ts";
 import { isUuid } from "../model/uuid.ts";
 import { errnoCode, systemReason } from "../posix/errno.ts";
 import { LocalFiles } from "../posix/local_files.ts";
-import { readIfAny } from "../posix/read_if_any.ts";
+import { unlessMissing } from "../posix/unless_missing.ts";
 import { delay } from "../std/delay.ts";
 import { readMark, releaseStorage } from "./cluster_mark.ts";
 import { awaitCluster } from "./readiness.ts";
 import type { Report } from "./report.ts";
+import { onSharedStorage, readShared } from "./shared_files.ts";
 
 /** How a change of all hosts has ended. */
 type Outcome = "done" | "undone";
@@ -130,23 +131,14 @@ export class JointChange {
     await this.#files.writeOnce(`${this.#directory}/${name}`, new TextEncoder().encode(text), 0o644);
   }
 
-  /** NFS clients remember for a while that a file did not exist, but not after a change of the directory. */
-  async #refresh(): Promise<void> {
-    const probe = `.${crypto.randomUUID()}.tmp`;
-    await this.#write(probe, "");
-    await Deno.remove(`${this.#directory}/${probe}`);
-  }
-
   async #read(): Promise<Outcome | undefined> {
-    await this.#refresh();
-    const text = await readIfAny(`${this.#directory}/outcome`);
+    const text = await readShared(`${this.#directory}/outcome`);
     return text === undefined || text === "done" ? text : "undone";
   }
 
   async #countChanged(): Promise<number> {
-    await this.#refresh();
-    const names = await Array.fromAsync(Deno.readDir(this.#directory), ({ name }) => name);
-    return names.filter(isUuid).length;
+    const names = await onSharedStorage(({ files }) => unlessMissing(files.names(this.#directory)));
+    return (names ?? []).filter(isUuid).length;
   }
 }
 
@@ -155,7 +147,7 @@ export class JointChange {
  * meanwhile still has the credentials of that cluster.
  */
 export async function wasUndone(cluster: string): Promise<boolean> {
-  if (await readIfAny(`${DIRECTORY}/${cluster}/outcome`) !== "undone") return false;
+  if (await readShared(`${DIRECTORY}/${cluster}/outcome`) !== "undone") return false;
   return (await readMark())?.cluster !== cluster;
 }
 

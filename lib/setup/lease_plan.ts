@@ -10,6 +10,7 @@ import type { Problem } from "./problems.ts";
 import { hasFixedFireTimeout, SANLOCK } from "./sanlock_daemon.ts";
 import { SANLOCK_DROP_IN } from "./sanlock_units.ts";
 import type { SetupOptions } from "./setup_arguments.ts";
+import { readShared } from "./shared_files.ts";
 
 export const SANLOCK_SETTINGS = "/etc/sanlock/sanlock.conf";
 
@@ -55,7 +56,7 @@ export async function leaseMode(): Promise<string> {
 
 /** The time of the cluster's watchdogs in seconds. Undefined if no virtxd has used leases on this storage. */
 export async function clusterFireTimeoutS(): Promise<number | undefined> {
-  const timing = await readIfAny(`${SHARED_ROOT}/${LOCK_DIRECTORY}/${TIMING_FILE}`);
+  const timing = await readShared(`${SHARED_ROOT}/${LOCK_DIRECTORY}/${TIMING_FILE}`);
   return timeIn(timing ?? "", "fireTimeoutS");
 }
 

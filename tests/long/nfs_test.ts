@@ -81,6 +81,13 @@ Deno.test("virtxd's modules on real NFSv4: Debian's kernel as two clients of nfs
     assert.equal(await b.call("registered", "current", host, vm), "<domain/>");
   });
 
+  await t.step("a host that joins finds the cluster that another has just begun", async () => {
+    assert.equal(await b.call("founder"), null);
+    await a.call("claim", numberedUuid(9), "a");
+    assert.equal(await b.call("size", "cached", ".virtxd/cluster.json"), null);
+    assert.equal(await b.call("founder"), "a");
+  });
+
   await t.step("of two hosts that want the same records at the same time, one gets each", async () => {
     const keys = Array.from({ length: 20 }, (_, number) => numberedUuid(number));
     const taken = await Promise.all([a, b].map((one) => one.call("take", keys, one.name)));

@@ -16,6 +16,7 @@ import { LookingFiles, ThriftyWorker } from "../../../lib/posix/thrifty_worker.t
 import { Tree } from "../../../lib/posix/tree.ts";
 import { Generations } from "../../../lib/registry/generations.ts";
 import { Registry } from "../../../lib/registry/registry.ts";
+import { claimStorage, readMark } from "../../../lib/setup/cluster_mark.ts";
 import { PoolProbe } from "../../../lib/storage/pool_probe.ts";
 import { PoolWatch } from "../../../lib/storage/pool_watch.ts";
 import { Pools } from "../../../lib/storage/pools.ts";
@@ -65,6 +66,9 @@ function agent() {
     async registered(view: keyof typeof trees, host: string, vm: string) {
       return await new Registry({ tree: trees[view], hostUuid: host }).read(vm) ?? null;
     },
+    /** The host that has begun the cluster of this storage, as `virtxd join` finds it. */
+    founder: async () => (await readMark())?.host ?? null,
+    claim: (cluster: string, host: string) => claimStorage({ cluster, host, address: "" }),
     requireMounted: (path: string) => pools.requireMounted(path),
     pool: (path: string) => watch.lookAt(path),
     step: (step: PoolStep) => probe.step(step),

@@ -5,7 +5,13 @@ import { clusterProblems } from "../../../lib/doctor/cluster_problems.ts";
 import { credentialProblems } from "../../../lib/doctor/credential_problems.ts";
 import { parseDoctorArguments } from "../../../lib/doctor/doctor.ts";
 import { capabilityProblems } from "../../../lib/doctor/hypervisor_problems.ts";
-import { mountProblems, storageProblems } from "../../../lib/doctor/storage_problems.ts";
+import { sameClientWarnings } from "../../../lib/storage/nfs_client.ts";
+import {
+  mountProblems,
+  sameClientProblems,
+  storageAdvice,
+  storageProblems,
+} from "../../../lib/doctor/storage_problems.ts";
 import type { HostItem } from "../../../lib/client/hosts.ts";
 import { HostState } from "../../../lib/model/enums.ts";
 import { Libc } from "../../../lib/posix/libc.ts";
@@ -65,6 +71,26 @@ Deno.test("ways of mounting the shared storage that lose data are found", () => 
   );
   assert.equal(text(mountProblems(mounted("nfs", "soft", { path: "/vms2" }), true)), "");
   assert.equal(text(mountProblems("", true)), "");
+});
+
+Deno.test("a long lease time of an NFS server is advised against, and a twin among its clients is a problem", () => {
+  const advice = (seconds: number) =>
+    text(storageAdvice({
+      readKernelFile: () => "36 21 0:50 / /vms rw - nfs4 nas:/vms rw,vers=4.2\n",
+      findKernelFile: () =>
+        `device nas:/vms mounted on /vms with fstype nfs4\n\tnfsv4:\tsessions,lease_time=${seconds},lease_expired=0\n`,
+    }));
+  assert.match(advice(90), /^The NFS server of \/vms keeps .* for 90 s, .* -> set its lease time to 20 s/);
+  assert.equal(advice(20), "");
+
+  const look = { health: "ok", reason: "", flaws: [], source: "", latency: 0, ts: 0 };
+  const warnings = [...sameClientWarnings("/vms", "nfs4_unique_id x", "b"), { code: "full", message: "" }];
+  const pools = [{ hosts: [{ ...look, host: "a", warnings }, { ...look, host: "c", warnings: [] }] }];
+  assert.match(
+    text(sameClientProblems(pools, "a")),
+    /^The NFS .* this host for b, .* -> give each host [^\n]*$/,
+  );
+  assert.equal(text(sameClientProblems(pools, "c")), "");
 });
 
 Deno.test("a bridge whose hardware address depends on its guests is found", () => {
