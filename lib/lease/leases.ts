@@ -2,6 +2,7 @@
 import { errorMessage, VirtxError } from "../model/error.ts";
 import {
   deadAfterS,
+  failingAfterS,
   GUEST_LEASES_MAX,
   type Lease,
   type LeaseHost,
@@ -320,9 +321,11 @@ export class Leases implements Disposable {
       }`
       : state === "live"
       ? "; stop what uses it there"
-      : `, and ${state === "failing" ? "has stopped renewing it" : "may be alive"}; it becomes free ${
-        deadAfterS(timing)
-      } s after the last renewal, or if that host is switched off, by virtx lease break ${key} --host-is-off ${name}`;
+      : state === "failing"
+      ? `, and has stopped renewing it; it becomes free ${deadAfterS(timing)} s after the last renewal, or ` +
+        `if that host is switched off, by virtx lease break ${key} --host-is-off ${name}`
+      : ", and may be alive; stop what uses it there, or if that host is switched off, try again: sanlock " +
+        `needs up to ${failingAfterS(timing)} s to notice that`;
     return new VirtxError("lease_held", holds + advice);
   }
 

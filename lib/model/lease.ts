@@ -49,11 +49,14 @@ export function timeIn(text: string, name: keyof LeaseTiming): number | undefine
   return digits === undefined ? undefined : Number(digits);
 }
 
-/**
- * How many seconds after the last renewal of a host the others can take its leases (sanlock's timeouts.h).
- */
-export function deadAfterS({ ioTimeoutS, fireTimeoutS }: LeaseTiming): number {
-  return 8 * ioTimeoutS + fireTimeoutS;
+/** How many seconds after its last renewal a host counts as failing (sanlock's timeouts.h). */
+export function failingAfterS({ ioTimeoutS }: LeaseTiming): number {
+  return 8 * ioTimeoutS;
+}
+
+/** How many seconds after the last renewal of a host the others can take its leases. */
+export function deadAfterS(timing: LeaseTiming): number {
+  return failingAfterS(timing) + timing.fireTimeoutS;
 }
 
 /**

@@ -161,8 +161,11 @@ Deno.test("the word that a host is off breaks its lease only after it has missed
   for (holder.state of ["live", "unknown"] as const) {
     await assert.rejects(leases.break(key, "7"), { code: "lease_held" }, holder.state);
   }
+  const patience = /may be alive; .* try again: sanlock needs up to 8 s to notice that$/;
+  await assert.rejects(leases.requireFree([key]), { message: patience });
   assert.ok(!formatted.includes(key));
   holder.state = "failing";
+  await assert.rejects(leases.requireFree([key]), { message: /by virtx lease break \w+ --host-is-off 7$/ });
   await leases.break(key, "7");
   assert.ok(formatted.includes(key));
 });
