@@ -19,12 +19,14 @@ export const ASKED_NAMESPACE = "virtxd-asked";
 /** Namespace of `data-devices`, which only virtxd uses. */
 export const DEVICES_NAMESPACE = "virtxd-devices";
 
-/** A block device to which a path in the definition led when the VM last started. */
+/** A block device to which a path in the definition led when the VM last started, or when it got it. */
 export interface KnownDevice {
   readonly path: string;
   /** Its identifier in the kernel. Empty if it has none. */
   readonly identity: string;
   readonly sizeMiB: number;
+  /** The VM has not started with it yet, so what is on it is not the guest's. */
+  readonly isNew?: true;
 }
 
 /**
@@ -79,11 +81,18 @@ export function operationMetadata(op: Operation): { uri: string; key: string; xm
 
 /** The same for the block devices of a VM. */
 export function devicesMetadata(devices: readonly KnownDevice[]): { uri: string; key: string; xml: string } {
-  const entries = devices.map(({ path, identity, sizeMiB }) =>
-    element("device", { path, identity, size: sizeMiB })
+  return { uri: DEVICES_NAMESPACE, key: DEVICES_NAMESPACE, xml: printXml(devicesElement(devices, {})) };
+}
+
+/** The element `data-devices`. */
+export function devicesElement(
+  devices: readonly KnownDevice[],
+  attributes: Readonly<Record<string, string>>,
+): XmlElement {
+  const entries = devices.map(({ path, identity, sizeMiB, isNew }) =>
+    element("device", { path, identity, size: sizeMiB, new: isNew && "yes" })
   );
-  const xml = printXml(element("data-devices", {}, entries));
-  return { uri: DEVICES_NAMESPACE, key: DEVICES_NAMESPACE, xml };
+  return element("data-devices", attributes, entries);
 }
 
 function namespaceOfOperation(op: Operation): string {
@@ -141,7 +150,8 @@ function readDevices(entry: XmlElement): readonly KnownDevice[] {
     const [path, identity, size] = ["path", "identity", "size"].map((name) => attribute(device, name));
     const sizeMiB = Number(size);
     const isSound = path !== undefined && identity !== undefined && Number.isSafeInteger(sizeMiB);
-    return isSound ? [{ path, identity, sizeMiB }] : [];
+    const isNew = attribute(device, "new") === "yes";
+    return isSound ? [{ path, identity, sizeMiB, ...(isNew && { isNew }) }] : [];
   });
 }
 

@@ -28,6 +28,7 @@ import { provisioningWipes } from "../luns/vm_wipes.ts";
 import type { OperationControl } from "../operations/operation_handle.ts";
 import type { DiskClaims } from "../ownership/claims.ts";
 import type { DiskOwners } from "../ownership/disk_owners.ts";
+import { withNewDevices } from "../ownership/known_devices.ts";
 import { disksOf } from "../ownership/registered_disks.ts";
 import type { VmHolders } from "../ownership/vm_holders.ts";
 import type { VmWork } from "./work.ts";
@@ -87,7 +88,7 @@ export class Creations {
         op: "create",
         vm: uuid,
         oldXml: undefined,
-        newXml: buildDomainXml(uuid, plan.def, monitor.context(plan.def.firmware)),
+        newXml: withNewDevices(storage, buildDomainXml(uuid, plan.def, monitor.context(plan.def.firmware))),
         provision: plan.provision,
         remove: new Map(),
         confirm: () => this.#confirm(uuid, vmdef, checked, verb),
@@ -235,8 +236,8 @@ export class Creations {
       op: "create",
       vm: uuid,
       oldXml: undefined,
-      newXml: xml,
-      ...(xml !== secretXml && { secret: { newXml: secretXml } }),
+      newXml: withNewDevices(this.#o.storage, xml),
+      ...(xml !== secretXml && { secret: { newXml: withNewDevices(this.#o.storage, secretXml) } }),
       provision: [],
       remove: new Map(),
       confirm: () => this.#confirm(uuid, def, definition, verb, named),

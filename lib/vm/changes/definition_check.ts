@@ -11,6 +11,7 @@ import { IMAGES_ROOT, isBelow } from "../../model/paths.ts";
 import { didYouMean } from "../../model/suggest.ts";
 import { allDisks, type DefinitionVerdict, namedDisks, vcpus, type Vmdef } from "../../model/vm.ts";
 import type { Registry } from "../../registry/registry.ts";
+import { namesOverlap } from "../../storage/block_devices.ts";
 import type { Storage } from "../../storage/storage.ts";
 import { idsElsewhere } from "../ownership/claims.ts";
 import type { DiskOwners } from "../ownership/disk_owners.ts";
@@ -26,7 +27,10 @@ export interface DefinitionCheckerOptions {
   readonly monitor: Pick<HostMonitor, "uuid" | "context" | "hasBridge">;
   readonly inventory: Pick<Inventory, "host" | "vm" | "vms">;
   readonly registry: Pick<Registry, "ofOthers">;
-  readonly storage: Pick<Storage, "plan" | "inspect" | "requireSoleName" | "requireUnusedDevice" | "room">;
+  readonly storage: Pick<
+    Storage,
+    "plan" | "inspect" | "requireSoleName" | "requireUnusedDevice" | "room" | "worldWideName"
+  >;
   readonly diskUsers: Pick<DiskUsers, "find">;
   readonly owners: Pick<DiskOwners, "recorded">;
   /** Whether the `prov` of a new LUN is honoured. */
@@ -96,6 +100,7 @@ export class DefinitionChecker {
         ...others,
         // If another VM has the disk, that obstacle explains more than these.
         ...[...obstacles, ...aliased].filter(({ field }) => !known.has(field)),
+        ...isRestored ? [] : doubledLuns(this.#o.storage, def, gainedDisks(def, old, plan)),
         ...rooms.flatMap(({ obstacles }) => obstacles),
         ...this.#platform(def, old),
       ],
@@ -317,6 +322,30 @@ function gainedDisks(def: Vmdef, old: Vmdef | undefined, { provision }: DiskPlan
   const made = new Set(provision.map(({ disk }) => disk.path));
   return namedDisks(def).filter(([, disk]) => isExclusive(disk) && !had.has(disk.path))
     .map(([name, { path }]) => ({ field: `${name}.path`, path, isMade: made.has(path) }));
+}
+
+/**
+ * New disks that are another disk of the same VM by a second path. The guest would take them for two, and
+ * destroy one when it formats the other.
+ */
+function* doubledLuns(
+  storage: Pick<Storage, "worldWideName">,
+  def: Vmdef,
+  gained: readonly GainedDisk[],
+): Generator<DefinitionObstacle> {
+  const isGained = (path: string) => gained.some((disk) => disk.path === path);
+  const seen = allDisks(def).map(({ path }) => path).filter((path) => isLunPath(path) && !isGained(path));
+  for (const { field, path } of gained.filter(({ path }) => isLunPath(path))) {
+    const name = storage.worldWideName(path);
+    const twin = name && seen.find((other) => namesOverlap(name, storage.worldWideName(other) ?? ""));
+    seen.push(path);
+    if (!twin) continue;
+    yield {
+      code: "invalid",
+      field,
+      message: `disk "${path}" is on the same LUN as disk "${twin}"; remove one`,
+    };
+  }
 }
 
 /** Problems of new disks with the free space. */

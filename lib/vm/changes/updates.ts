@@ -33,6 +33,7 @@ import { deletionWipes, unmanagedDevices, updateWipes } from "../luns/vm_wipes.t
 import type { OperationControl } from "../operations/operation_handle.ts";
 import type { DiskClaims } from "../ownership/claims.ts";
 import type { DiskOwners } from "../ownership/disk_owners.ts";
+import { withNewDevices } from "../ownership/known_devices.ts";
 import type { VmHolders } from "../ownership/vm_holders.ts";
 import { readable, unreadable } from "../local/readable.ts";
 import { type ChangeOutcome, withWarning } from "../interfaces/use_cases.ts";
@@ -123,7 +124,9 @@ export class Updates {
       }
       const loss = { vm: uuid, old, def: plan.def, removed: [...remove.keys()] };
       await using _leases = await holdEndingLeases(this.#o.storage, loss);
-      const edited = (before: string) => editDomainXml(before, plan.def, monitor.context(plan.def.firmware));
+      const context = monitor.context(plan.def.firmware);
+      const edited = (before: string) =>
+        withNewDevices(this.#o.storage, editDomainXml(before, plan.def, context), before);
       const outcome = await changes.apply({
         op: "update",
         vm: uuid,

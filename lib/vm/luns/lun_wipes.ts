@@ -2,6 +2,7 @@
 import { logFailure } from "../../diagnostics/defect.ts";
 import type { Logger } from "../../diagnostics/log.ts";
 import { ifReadable } from "../../domain_xml/if_readable.ts";
+import type { KnownDevice } from "../../domain_xml/metadata.ts";
 import { knownDevicesOf } from "../../domain_xml/parse.ts";
 import { VirtxError } from "../../model/error.ts";
 import { isLeaseKey, leaseKey, lunLeaseKey } from "../../model/lease_key.ts";
@@ -17,6 +18,7 @@ import type { Storage } from "../../storage/storage.ts";
 import { isDivided, wipeDevice } from "../../storage/wipe.ts";
 import type { OperationControl } from "../operations/operation_handle.ts";
 import type { DiskOwners } from "../ownership/disk_owners.ts";
+import { whenKnown } from "../ownership/known_devices.ts";
 import { mayHold } from "../ownership/registered_disks.ts";
 import type { LunFences } from "./lun_fences.ts";
 import { WipeClaim, type WipeRecords } from "./wipe_claim.ts";
@@ -47,10 +49,10 @@ interface LunToWipe {
   readonly path: string;
   readonly mode: WipeMode;
   /**
-   * The identity of the device that was at the path when its VM last started. No other device is wiped, and
-   * the partitions of this one are those of the guest.
+   * The device that its VM knows at the path. No other one is wiped. Unless it is new, its partitions are
+   * those of the guest.
    */
-  readonly was?: string | undefined;
+  readonly was?: Pick<KnownDevice, "identity" | "isNew"> | undefined;
 }
 
 /** A LUN that is open, and that no VM can get. */
@@ -148,9 +150,9 @@ export class LunWipes implements Disposable {
   ): Promise<HeldLun> {
     const { storage: { devices, leases }, owners, host, log, fault } = this.#o;
     const name = devices.wipeableName(path);
-    if (was !== undefined && !isSameDevice(was, devices.find(path)?.identity ?? "")) {
-      const before = worldWideName(was) ?? "another device";
-      throw new VirtxError("conflict", `it is ${name} here, and was ${before} when the VM last started`);
+    if (was !== undefined && !isSameDevice(was.identity, devices.find(path)?.identity ?? "")) {
+      const before = worldWideName(was.identity) ?? "another device";
+      throw new VirtxError("conflict", `it is ${name} here, and was ${before} ${whenKnown(was)}`);
     }
     await this.#requireHere(name);
     const id = crypto.randomUUID();
@@ -171,7 +173,8 @@ export class LunWipes implements Disposable {
     await leases.requireFree(keys);
     await this.#o.fences.join([path]);
     const device = held.use(await devices.open(path, name, { exclusive: true }));
-    if (!partitioned && was === undefined && (devices.isPartitioned(path) || await isDivided(device))) {
+    const isOfGuest = was !== undefined && !was.isNew;
+    if (!partitioned && !isOfGuest && (devices.isPartitioned(path) || await isDivided(device))) {
       const how = `virtx storage wipe ${name} --partitioned`;
       throw new VirtxError("conflict", `it has partitions or LVM volumes; if they are to go, say so: ${how}`);
     }

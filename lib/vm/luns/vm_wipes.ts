@@ -63,7 +63,7 @@ export function updateWipes(
 
 /** The wipes of a VM that is deleted: its managed block devices. */
 export function deletionWipes(vm: string, { def, xml }: Defined, mode: WipeMode, rate = 0): WipeRequest {
-  const known = new Map(knownDevicesOf(xml).map(({ path, identity }) => [path, identity]));
+  const known = new Map(knownDevicesOf(xml).map((device) => [device.path, device]));
   const luns = allDisks(def).filter(isWipedWithVm).map(({ path }) => ({ path, mode, was: known.get(path) }));
   return { subject: vm, luns, rate, partitioned: false };
 }

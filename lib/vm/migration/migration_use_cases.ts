@@ -135,6 +135,8 @@ export class MigrationUseCases {
     const domain = await vms.require(uuid, "migrate", migratable(options));
     readable(domain, "migrate");
     await work.requireStorage(vms.what(uuid, "migrate"));
+    await this.#o.iscsiLogins.preflight(domain, "migrate");
+    this.#o.knownDevices.requireSame(domain, "migrate");
     return await planner.verdicts(uuid, domain.xml, options);
   }
 

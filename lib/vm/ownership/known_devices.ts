@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { ifReadable } from "../../domain_xml/if_readable.ts";
+import { withKnownDevices } from "../../domain_xml/known_devices.ts";
 import { devicesMetadata, type KnownDevice } from "../../domain_xml/metadata.ts";
 import { knownDevicesOf } from "../../domain_xml/parse.ts";
 import type { DefinedDomain } from "../../host/monitor.ts";
@@ -18,9 +19,9 @@ export interface KnownDevicesOptions {
 }
 
 /**
- * Knows to which block devices the paths of a VM led when it last started. A path can lead to another LUN
- * since: somebody has mapped the LUNs anew, or given one another alias. The guest would destroy what is
- * there. The VM's metadata has the identities, so they go with it to other hosts.
+ * Knows to which block devices the paths of a VM led when it last started, or got them. A path can lead to
+ * another LUN since: somebody has mapped the LUNs anew, or given one another alias. The guest would destroy
+ * what is there. The VM's metadata has the identities, so they go with it to other hosts.
  */
 export class KnownDevices {
   readonly #o: KnownDevicesOptions;
@@ -51,7 +52,7 @@ export class KnownDevices {
       const now = used.includes(path) ? this.#o.storage.identifyDevice(path) : undefined;
       if (now === undefined) continue; // libvirt tells if it is missing
       if (isSameDevice(now.identity, before.identity) && now.sizeMiB >= before.sizeMiB) continue;
-      const was = `was ${described(before)} when the VM last started`;
+      const was = `was ${described(before)} ${whenKnown(before)}`;
       found.set(path, `disk "${path}" is ${described(now)} here, and ${was}`);
     }
     return found;
@@ -69,13 +70,44 @@ export class KnownDevices {
         throw VirtxError.wrap(error, `Cannot start VM "${this.#o.vmName(uuid)}"`);
       }
     }
-    const devices = writtenDevices(xml).flatMap((path): readonly KnownDevice[] => {
-      const { identity, sizeMiB } = this.#o.storage.identifyDevice(path) ?? {};
-      return identity === undefined || sizeMiB === undefined ? [] : [{ path, identity, sizeMiB }];
-    });
+    const devices = identified(this.#o.storage, writtenDevices(xml));
     if (JSON.stringify(devices) === JSON.stringify(ifReadable(() => knownDevicesOf(xml)) ?? [])) return;
     await this.#o.hypervisor.setMetadata(uuid, { ...devicesMetadata(devices), live: false });
   }
+}
+
+/**
+ * Notes in a definition which devices its new paths lead to. These were checked just now, and the first start
+ * may be weeks later.
+ * @param before the definition before an update
+ */
+export function withNewDevices(
+  storage: Pick<Storage, "identifyDevice">,
+  xml: string,
+  before?: string,
+): string {
+  const paths = writtenDevices(xml);
+  if (paths.length === 0) return xml;
+  const known = knownDevicesOf(xml);
+  const had = before === undefined ? known.map(({ path }) => path) : writtenDevices(before);
+  const gained = identified(storage, paths.filter((path) => !had.includes(path)));
+  if (gained.length === 0) return xml;
+  return withKnownDevices(xml, [
+    ...known.filter((old) => gained.every(({ path }) => path !== old.path)),
+    ...gained.map((device) => ({ ...device, isNew: true as const })),
+  ]);
+}
+
+/** Since when a device is known, for messages. */
+export function whenKnown({ isNew }: Pick<KnownDevice, "isNew">): string {
+  return isNew ? "when the VM got it" : "when the VM last started";
+}
+
+function identified(storage: Pick<Storage, "identifyDevice">, paths: readonly string[]): KnownDevice[] {
+  return paths.flatMap((path) => {
+    const { identity, sizeMiB } = storage.identifyDevice(path) ?? {};
+    return identity === undefined || sizeMiB === undefined ? [] : [{ path, identity, sizeMiB }];
+  });
 }
 
 function described({ identity, sizeMiB }: Omit<KnownDevice, "path">): string {

@@ -122,3 +122,33 @@ Deno.test("a VM wipes no LUN that an administrator has given to another host", a
   await assert.rejects(vms.delete(await vms.create({ vmdef: withLun(one.path), host: "" }), WIPE), refusal);
   assert.ok(await hasData(one));
 });
+
+Deno.test("a VM that has never started neither starts on nor wipes another LUN that has come to its path", async () => {
+  await using lab = await wipingHost();
+  const { vms, one, two } = lab;
+  const refusal = { message: /is 7+ .*here, and was [56]+ .*when the VM got it/ };
+  const vm = await vms.create({ vmdef: withLun(one.path), host: "" });
+  await write(one);
+  lab.name(one, "7".repeat(32));
+  await assert.rejects(vms.boot(vm, { cloud_init: [] }), refusal);
+  await assert.rejects(vms.delete(vm, WIPE), refusal);
+  assert.ok(await hasData(one));
+
+  await vms.update(vm, { vmdef: withLun(two.path), deletestorage: false });
+  lab.name(two, "7".repeat(32));
+  await vms.update(vm, { vmdef: { ...withLun(two.path), name: "renamed" }, deletestorage: false });
+  await assert.rejects(vms.boot(vm, { cloud_init: [] }), refusal);
+  lab.name(two, OTHER);
+  await vms.boot(vm, { cloud_init: [] });
+});
+
+Deno.test("a VM does not get one LUN twice by two paths", async () => {
+  await using lab = await wipingHost();
+  const { vms, one, two } = lab;
+  lab.name(two, NAME);
+  const vmdef = { ...withLun(one.path), disks: [withLun(two.path).osdisk] };
+  const refusal = { message: /same LUN as/ };
+  await assert.rejects(vms.create({ vmdef, host: "" }), refusal);
+  const vm = await vms.create({ vmdef: withLun(one.path), host: "" });
+  await assert.rejects(vms.update(vm, { vmdef, deletestorage: false }), refusal);
+});
