@@ -1,53 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
-import type { LabHost } from "../../scripts/lab/host.ts";
 import { installLine } from "../../scripts/lab/real_image.ts";
-import { until } from "../../scripts/lab/until.ts";
 import { TestLab } from "../lab/support/test_lab.ts";
-
-/** A guest that has nothing to boot from: the firmware runs, which is all that these tests need. */
-const CREATE = "virtx vm create --cpus 1 --memory 64MiB --cpu-model maximum --disk size=8MiB --name";
-
-/** An administrator's shell on a host. */
-class Desk {
-  constructor(readonly host: LabHost) {}
-
-  /** Runs a script that must succeed. */
-  async must(script: string): Promise<string> {
-    return (await this.host.exec(["bash", "-ec", script])).trim();
-  }
-
-  /** Runs a script until its output matches. */
-  async shows(script: string, pattern: RegExp): Promise<string> {
-    let said = "";
-    return await until(
-      `"${script}" to show ${pattern}`,
-      async () => {
-        const { stdout, stderr } = await this.host.run(["bash", "-c", script]);
-        said = stdout + stderr;
-        return pattern.test(said) ? said : undefined;
-      },
-      this.host.patienceMs,
-      5_000,
-    ).catch((cause) => assert.fail(`${cause}, but: ${said}`));
-  }
-
-  /** A property of virtxd's unit. */
-  async property(name: string): Promise<string> {
-    return await this.must(`systemctl show virtxd --value --property ${name}`);
-  }
-
-  /** Waits until virtxd has told systemd that it is ready, as another process than before. */
-  async restarted(before: string): Promise<void> {
-    const isOther = `[ "$(systemctl show virtxd --value --property MainPID)" != ${before} ]`;
-    await this.shows(`${isOther} && systemctl is-active virtxd`, /^active$/m);
-  }
-
-  /** The pids of all guests. */
-  async guests(): Promise<string> {
-    return await this.must("pgrep qemu-system");
-  }
-}
+import { CREATE, Desk } from "./support/real_desk.ts";
 
 Deno.test("on a Debian with systemd, virtxd starts, is restarted, survives a reboot, and logs with priorities", async (t) => {
   await using lab = await TestLab.up({ hosts: 1, bare: true, real: true });
@@ -91,11 +46,9 @@ Deno.test("on a Debian with systemd, virtxd starts, is restarted, survives a reb
   });
 
   await t.step("after a boot virtxd and its VMs are back", async () => {
-    const boot = await desk.must("cat /proc/sys/kernel/random/boot_id");
     // It has nothing that would shut down, for which libvirt would wait.
     await desk.must("virtx vm kill web --yes");
-    await desk.host.run(["systemctl", "reboot"]);
-    await desk.shows("cat /proc/sys/kernel/random/boot_id", new RegExp(`^(?!${boot})[0-9a-f-]{36}$`, "m"));
+    await desk.reboot();
     await desk.shows("virtx vm list", /\bweb\b.*running/);
     assert.equal(await desk.must("systemctl --failed --no-legend"), "");
   });
