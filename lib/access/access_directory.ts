@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { errnoCode } from "../posix/errno.ts";
 import type { Tree } from "../posix/tree.ts";
+import { type FaultHook, noFault } from "../std/fault.ts";
 
 const DIRECTORY = ".virtxd/access";
 /** A copy of the latest list, see {@link AccessDirectory}. */
@@ -27,10 +28,15 @@ export interface NumberedList {
  */
 export class AccessDirectory {
   readonly #tree: Tree;
+  readonly #fault: FaultHook;
 
-  /** @param tree the shared storage, /vms */
-  constructor(tree: Tree) {
+  /**
+   * @param tree the shared storage, /vms
+   * @param fault gets the points `access.written` and `access.named`, for each file
+   */
+  constructor(tree: Tree, fault = noFault) {
     this.#tree = tree;
+    this.#fault = fault;
   }
 
   /** The path of the copy, for messages. */
@@ -89,10 +95,20 @@ export class AccessDirectory {
     return true;
   }
 
+  /** Removes the temporary files of writers that were killed. They may have secrets that were never set. */
+  async sweep(): Promise<void> {
+    for (const name of await this.#names()) {
+      if (name.endsWith(".tmp")) await this.#tree.files.unlink(this.#at(name));
+    }
+  }
+
   async #numbers(): Promise<number[]> {
+    return (await this.#names()).flatMap((name) => LIST_NAME.exec(name)?.slice(1).map(Number) ?? []);
+  }
+
+  async #names(): Promise<readonly string[]> {
     if ((await this.#tree.missing(DIRECTORY)).length > 0) return [];
-    const names = await this.#tree.files.names(this.#tree.at(DIRECTORY));
-    return names.flatMap((name) => LIST_NAME.exec(name)?.slice(1).map(Number) ?? []);
+    return await this.#tree.files.names(this.#tree.at(DIRECTORY));
   }
 
   async #read(name: string): Promise<string | undefined> {
@@ -113,7 +129,9 @@ export class AccessDirectory {
     const temp = this.#at(`.${crypto.randomUUID()}.tmp`);
     try {
       await files.write(temp, new TextEncoder().encode(text), FILE_MODE);
+      await this.#fault("access.written");
       await name(temp);
+      await this.#fault("access.named");
     } finally {
       await files.unlink(temp).catch(() => {}); // an earlier error matters more
     }

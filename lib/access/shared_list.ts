@@ -11,6 +11,7 @@ import { onStorage } from "../posix/storage_error.ts";
 import type { Tree } from "../posix/tree.ts";
 import { inBackground } from "../std/background.ts";
 import type { Clock } from "../std/clock.ts";
+import type { FaultHook } from "../std/fault.ts";
 import { Mutex } from "../std/mutex.ts";
 import { settlesWithin } from "../std/timeout.ts";
 import { AccessDirectory } from "./access_directory.ts";
@@ -37,6 +38,8 @@ export interface SharedListOptions {
   readonly log: Logger;
   /** How often the list is read. */
   readonly readMs?: number;
+  /** Gets the fault points of {@link AccessDirectory}. */
+  readonly fault?: FaultHook | undefined;
 }
 
 /** A list, and its text with the signature. */
@@ -66,10 +69,12 @@ export class SharedList implements AsyncDisposable {
   #isClosed = false;
   /** Whether the last read has shown that this host is a member and knows the authority. */
   #isMember = false;
+  /** Whether a change that an earlier process left half done has been looked for. */
+  #isRecovered = false;
 
   private constructor(options: SharedListOptions, onChange: (list: AccessList) => void) {
     this.#o = options;
-    this.#directory = new AccessDirectory(options.tree);
+    this.#directory = new AccessDirectory(options.tree, options.fault);
     this.#onChange = onChange;
     this.#readAt = options.clock();
   }
@@ -198,6 +203,7 @@ export class SharedList implements AsyncDisposable {
     // A change of this host is on the storage only when it has ended.
     using _turn = await this.#changes.lock();
     const { credentials, health, log } = this.#o;
+    if (!this.#isRecovered) await this.#recover();
     const text = await this.#directory.latest();
     const { text: known, list: { number } } = this.#latest;
     if (text !== known) {
@@ -215,6 +221,32 @@ export class SharedList implements AsyncDisposable {
     }
     this.#isMember = !credentials.isRevoked(credentials.current);
     if (health.clear(CAUSE)) log.info("the access list can be read again");
+  }
+
+  /**
+   * Finishes a change that was decided when this host was killed. Otherwise it would come into force with the
+   * next change, which may be weeks later.
+   */
+  async #recover(): Promise<void> {
+    if (await this.#o.authority.read() !== undefined) {
+      await this.#directory.sweep();
+      const { text = "" } = await this.#directory.newest() ?? {};
+      if (text !== "") await this.#acceptIfValid(text);
+      const published = await this.#directory.latest();
+      if (text === this.#latest.text && this.#isBefore(published)) await this.#directory.publish(text);
+    }
+    this.#isRecovered = true;
+  }
+
+  /** Whether this is the list right before the latest one. */
+  #isBefore(text: string | undefined): boolean {
+    try {
+      const number = text === undefined ? 0 : readSignedList(text, this.#o.credentials.current).number;
+      return number === this.current.number - 1;
+    } catch (error) {
+      if (isDefect(error)) throw error;
+      return false; // the caller reports it
+    }
   }
 
   /** Returns why a list cannot be accepted, or undefined if it was. */

@@ -20,7 +20,7 @@ export async function openAccess(
   context: StartContext,
   parts: LocalHost & OtherHosts & SharedStorage,
 ): Promise<Access> {
-  const { credentials, directories, clock, health, log } = context;
+  const { credentials, directories, clock, health, log, fault } = context;
   const { hostUuid, tree, storage } = parts;
   const access = credentials && held.use(
     await AccessControl.open({
@@ -32,6 +32,7 @@ export async function openAccess(
       onDevices: (patterns) => storage.allowDevices(patterns),
       health,
       log,
+      fault,
     }),
   );
   const secrets = openSecrets(held, context, parts, access);

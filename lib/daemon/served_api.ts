@@ -64,7 +64,7 @@ export async function serveApi(
     leases: storage.leases,
     pools: new LocalPools({ watch: parts.poolWatch, monitor, storage: parts.storage }),
     luns: vms.luns,
-    poolProbe: lazyPoolProbe(held, parts),
+    poolProbe: lazyPoolProbe(held, context, parts),
     iscsiSessions: new IscsiSessions({
       initiator: new OpenIscsi(parts.libc),
       chap: parts.secrets.chap,
@@ -113,13 +113,14 @@ export async function serveApi(
 /** Loads the code that checks pools when a check needs it. */
 function lazyPoolProbe(
   held: AsyncDisposableStack,
+  { fault }: StartContext,
   { tree, poolWatch: watch, storage: { pools } }: SharedStorage,
 ): PoolProbe["step"] {
   let probe: PoolProbe | undefined;
   held.defer(() => probe?.[Symbol.dispose]());
   return async (step) => {
     const { PoolProbe } = await import("../storage/pool_probe.ts");
-    return await (probe ??= new PoolProbe({ tree, watch, pools })).step(step);
+    return await (probe ??= new PoolProbe({ tree, watch, pools, fault })).step(step);
   };
 }
 

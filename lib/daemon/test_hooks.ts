@@ -8,8 +8,9 @@ export interface TestHooks {
   readonly root: string | undefined;
   /**
    * VIRTX_TEST_STOP_AT: the fault point at which to halt until SIGCONT, so that the test can kill the process
-   * there or let others continue first. "point:2" means the second time. "@/path" is a file with the
-   * point, which can be written, changed and removed while virtxd runs.
+   * there or let others continue first. "point:2" means the second time, and "*:2" the second
+   * point of any name. "@/path" is a file with the point, which can be written, changed and removed while
+   * virtxd runs.
    */
   readonly stopAt: string | undefined;
   /** VIRTX_TEST_DEFECT: raises an uncaught error at the "start" or at each "SIGUSR2". */
@@ -46,7 +47,7 @@ export function haltingFault({ stopAt }: TestHooks, log: Pick<Logger, "warn">): 
     const now = stopAt.startsWith("@") ? readIfThere(stopAt.slice(1)) : stopAt;
     const [wanted, times = "1"] = now.split(":");
     if (now !== chosen) [chosen, left] = [now, Number(times)];
-    if (point !== wanted || --left !== 0) return;
+    if ((point !== wanted && wanted !== "*") || --left !== 0) return;
     log.warn("halted at a fault point", { point });
     const { promise, resolve } = Promise.withResolvers<void>();
     Deno.addSignalListener("SIGCONT", () => resolve());

@@ -6,6 +6,7 @@ import { isUuid } from "../model/uuid.ts";
 import { errnoCode, systemReason } from "../posix/errno.ts";
 import type { Tree } from "../posix/tree.ts";
 import { inBackground } from "../std/background.ts";
+import type { FaultHook } from "../std/fault.ts";
 import { settlesWithin } from "../std/timeout.ts";
 import { LOCKS_TRIED, type PoolFindings, type PoolStep } from "../wire/pool_checks.ts";
 import type { PoolWatch } from "./pool_watch.ts";
@@ -28,6 +29,8 @@ export interface PoolProbeOptions {
   readonly tree: Tree;
   readonly watch: Pick<PoolWatch, "lookAt" | "forget">;
   readonly pools: Pick<Pools, "add" | "forget">;
+  /** Fault points: `pool.step.` and the name of each step, after it. */
+  readonly fault?: FaultHook | undefined;
   /** Replace {@link STEP_MS} and {@link HOLD_MS}, for tests. */
   readonly stepMs?: number;
   readonly holdMs?: number;
@@ -72,7 +75,9 @@ export class PoolProbe implements Disposable {
       return { ...NOTHING, problems: [`${request.path} has not answered within ${stepMs / 1_000} s`] };
     }
     try {
-      return { ...NOTHING, ...await work };
+      const findings = await work;
+      await this.#o.fault?.(`pool.step.${request.step}`);
+      return { ...NOTHING, ...findings };
     } catch (error) {
       if (isDefect(error)) throw error;
       return { ...NOTHING, problems: [problemText(request.path, error)] };

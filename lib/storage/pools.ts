@@ -8,6 +8,7 @@ import { errnoCode } from "../posix/errno.ts";
 import type { Libc } from "../posix/libc.ts";
 import { isForSeveralHosts, type Mount, MOUNTS_FILE, mountsIn } from "../posix/mounts.ts";
 import type { Tree } from "../posix/tree.ts";
+import type { FaultHook } from "../std/fault.ts";
 import { decodeStorageId, encodeStorageId, ID_FILE, type StorageId } from "./storage_id.ts";
 
 /** The directory of the records on the shared storage. */
@@ -19,6 +20,8 @@ export interface PoolsOptions {
   readonly libc: Pick<Libc, "readKernelFile">;
   /** The shared storage, /vms. */
   readonly tree: Tree;
+  /** Fault points: `pool.` and `recorded`, `identified`, `added`, `unrecorded`, `forgotten`. */
+  readonly fault?: FaultHook | undefined;
 }
 
 /**
@@ -75,19 +78,25 @@ export class Pools {
   async add(path: string): Promise<void> {
     await this.requireOnePlace(`${path}/.`);
     await this.#record(path); // it may have been forgotten since this host has recorded it
+    await this.#o.fault?.("pool.recorded");
     if (await this.#idAt(path) === undefined) {
       throw new VirtxError("storage", `${path}/${ID_FILE} cannot be written, or is damaged`);
     }
+    await this.#o.fault?.("pool.identified");
     await this.#requireRecorded(path);
+    await this.#o.fault?.("pool.added");
   }
 
   /** Removes the records of a mount point, which is an ordinary directory from then on. */
   async forget(path: string): Promise<void> {
     const { tree } = this.#o;
     await this.remember();
-    await tree.files.unlink(tree.at(idRecordOf(path)));
     await tree.files.unlink(tree.at(recordOf(path)));
+    await this.#o.fault?.("pool.unrecorded");
+    // This one is last because it keeps the pool in the lists, so that the request can be repeated.
+    await tree.files.unlink(tree.at(idRecordOf(path)));
     await tree.files.syncDirectoryIfAny(tree.at(RECORDS));
+    await this.#o.fault?.("pool.forgotten");
   }
 
   /** The mount points that are recorded with an id. Earlier versions did not record the path. */

@@ -6,6 +6,7 @@ import { IscsiTarget } from "../../scripts/lab/iscsi_target.ts";
 import { until } from "../../scripts/lab/until.ts";
 import { CliHost } from "../lab/support/cli_host.ts";
 import { LabCluster } from "../lab/support/lab_cluster.ts";
+import { heldLeases, untilHeld, untilJoined } from "../lab/support/leased_lab.ts";
 import { Traveller } from "../lab/support/migration_cluster.ts";
 import { TestLab } from "../lab/support/test_lab.ts";
 import { HALTABLE, haltAt } from "../lab/support/victim.ts";
@@ -17,12 +18,13 @@ const PATIENCE_MS = 180_000;
 const CHAP = { user: "vms", password: "correct-horse-12" };
 
 /** Two hosts, and a target whose LUN has a guest that writes all the time. */
-async function scene(held: AsyncDisposableStack) {
-  const lab = held.use(await TestLab.up({ hosts: 2 }));
+async function scene(held: AsyncDisposableStack, sanlock = false) {
+  const lab = held.use(await TestLab.up({ hosts: 2, sanlock }));
   const target = await IscsiTarget.start(lab.host(1), { luns: [{ number: 1, mib: 8 }], chap: CHAP });
   const written = await WriterDisk.install(target.file(1));
   const cluster = held.use(await LabCluster.start(lab, HALTABLE));
   const cli = await CliHost.set(cluster);
+  if (sanlock) await untilJoined(cluster);
   await cli.must(`virtx storage allow 'iscsi://${target.portal}/*/*'`);
   await cli.must(`printf %s ${CHAP.password} | virtx secret set san --portal ${target.portal} --user vms`);
   const body = { vmdef: { ...SMALL_VMDEF, name: "db", osdisk: disk(target.url(1)) }, host: cluster.uuid(1) };
@@ -87,9 +89,10 @@ Deno.test("a guest waits for a target that is away, and then goes on", async (t)
   });
 });
 
-Deno.test("a VM with an iSCSI disk survives kill -9 of virtxd at each step", async (t) => {
+/** storage_kill_test.ts has the other changes. */
+async function killedMigrations(t: Deno.TestContext, sanlock: boolean): Promise<void> {
   await using held = new AsyncDisposableStack();
-  const { target, cluster, cli, create, goesOn } = await scene(held);
+  const { target, cluster, cli, create, goesOn } = await scene(held, sanlock);
   const step = dependentSteps(t);
   const killAt = async (n: number, point: string, act: () => Promise<unknown>) => {
     await haltAt(cluster.host(n), point);
@@ -102,24 +105,16 @@ Deno.test("a VM with an iSCSI disk survives kill -9 of virtxd at each step", asy
     await cluster.settled();
   };
 
-  for (const point of ["prepared", "taken", "defined", "registered"]) {
-    await step(`a creation is undone after "${point}"`, async () => {
-      await killAt(1, `create.${point}`, create);
-      assert.deepEqual(await cluster.vms(1), []);
-    });
-  }
-
-  let traveller = new Traveller(cluster, "");
-  await step("the LUN is free for the next VM", async () => {
-    traveller = new Traveller(cluster, await create());
-    await traveller.start();
-    await goesOn();
-  });
+  const traveller = new Traveller(cluster, await create());
+  await traveller.start();
+  await goesOn();
+  const leases = sanlock ? await heldLeases(cluster.host(1)) : [];
+  assert.equal(leases.length, sanlock ? 2 : 0);
 
   for (const point of ["recorded", "begun", "ended", "resumed", "handed", "settled"]) {
     await step(`after "${point}" of a migration one guest writes, under the name of its host`, async () => {
       const from = await traveller.whereabouts();
-      await cli.must(`virtx storage assign ${target.worldWideName(1)} virt${3 - from}`);
+      if (!sanlock) await cli.must(`virtx storage assign ${target.worldWideName(1)} virt${3 - from}`);
       await until("the target to accept the VM", async () => {
         return (await cli.sh(`virtx vm migrate db --host virt${3 - from} --dry-run`)).code === 0 || undefined;
       }, PATIENCE_MS);
@@ -128,6 +123,14 @@ Deno.test("a VM with an iSCSI disk survives kill -9 of virtxd at each step", asy
       await traveller.restsOn(at);
       await goesOn();
       assert.deepEqual(await target.initiators(), [`iqn.2008-11.org.linux-kvm:host-${cluster.uuid(at)}`]);
+      for (const n of sanlock ? cluster.numbers : []) {
+        await untilHeld(cluster.host(n), n === at ? leases : []);
+      }
     });
   }
-});
+}
+
+Deno.test("without leases, an iSCSI disk survives kill -9 of virtxd at each step of a migration", (t) =>
+  killedMigrations(t, false));
+Deno.test("under leases, an iSCSI disk survives kill -9 of virtxd at each step of a migration", (t) =>
+  killedMigrations(t, true));

@@ -22,7 +22,7 @@ const NEW: Vmdef = { ...OLD, name: "new", disks: [disk("/vms/ds/new/data.raw", m
  * The things that a change may leave behind: titles of domains and of registry files, and files below /vms,
  * including the journal but not the trash.
  */
-interface State {
+export interface State {
   readonly domains: readonly string[];
   readonly registry: readonly string[];
   readonly files: readonly string[];
@@ -143,7 +143,7 @@ const WRITING_MS = 60_000;
  * Returns the state at a moment when no file is being written. The daemon may be comparing the registry with
  * libvirt, for which it writes a temporary file.
  */
-async function restingState(host: LabHost): Promise<State> {
+export async function restingState(host: LabHost): Promise<State> {
   const began = performance.now();
   return await until("no file to be half written", async () => {
     const state = await stateOf(host);

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
+import { awaitedLater } from "../../../lib/std/background.ts";
+import { settlesWithin } from "../../../lib/std/timeout.ts";
 import type { LabHost } from "../../../scripts/lab/host.ts";
 import { until } from "../../../scripts/lab/until.ts";
 import { LabDaemon, type LabDaemonOptions } from "./lab_daemon.ts";
@@ -44,6 +46,25 @@ export class Victim implements AsyncDisposable {
     const request = act(this.daemon).then(() => "answered", () => "failed");
     await this.#killAt(point, request);
     await request;
+  }
+
+  /**
+   * Starts a task of the daemon, and kills the daemon at the n-th fault point that it passes, from 1.
+   * @returns the name of that point, or undefined if the task has succeeded before
+   */
+  async killAtStep(n: number, act: (daemon: LabDaemon) => Promise<unknown>): Promise<string | undefined> {
+    const { process } = this.daemon;
+    const halt = () => /halted at a fault point.*?point\W+([\w.]+)/.exec(process.output)?.[1];
+    await haltAt(this.host, `*:${n}`);
+    const request = awaitedLater(act(this.daemon));
+    const isOver = async () => halt() !== undefined || await settlesWithin(10, request) || undefined;
+    await until(`the daemon to halt at its step ${n}`, isOver, 120_000);
+    await haltAt(this.host, "");
+    const point = halt();
+    if (point === undefined) return void await request;
+    process.kill("SIGKILL");
+    await Promise.allSettled([process.status, request]);
+    return point;
   }
 
   async [Symbol.asyncDispose](): Promise<void> {

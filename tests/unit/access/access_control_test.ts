@@ -127,6 +127,27 @@ Deno.test("a clock that is ahead while a token is made ends no other token", asy
   assert.equal(signer.access.userOf(token), undefined);
 });
 
+Deno.test("a change that was decided when its host was killed is in force after the restart", async () => {
+  await using hosts = await AccessHosts.create();
+  let token: string, earlier: string, memory: string;
+  {
+    await using signer = await hosts.open({ isSigner: true });
+    token = await create(signer);
+    [earlier, memory] = [await Deno.readTextFile(hosts.path("latest")), signer.memory];
+    await signer.access.revokeToken("ci");
+  }
+  const later = await Deno.readTextFile(hosts.path("latest"));
+  for (const remembered of [earlier, later]) {
+    await Deno.writeTextFile(hosts.path("latest"), earlier);
+    await Deno.writeTextFile(memory, remembered);
+    await using signer = await hosts.open({ isSigner: true });
+    await signer.access.list.refresh();
+    assert.equal(signer.access.userOf(token), undefined);
+    assert.equal(await Deno.readTextFile(hosts.path("latest")), later);
+    assert.doesNotMatch(JSON.stringify(signer.lines), /somebody has tried/);
+  }
+});
+
 Deno.test("no file has the text of a token", async () => {
   await using hosts = await AccessHosts.create();
   await using signer = await hosts.open({ isSigner: true });

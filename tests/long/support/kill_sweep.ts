@@ -1,0 +1,58 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import assert from "node:assert/strict";
+import { isDeepStrictEqual } from "node:util";
+import { until } from "../../../scripts/lab/until.ts";
+import { print } from "../../../scripts/progress.ts";
+import type { LabDaemon } from "../../lab/support/lab_daemon.ts";
+import type { Victim } from "../../lab/support/victim.ts";
+
+/** How long a daemon that is ready may still take to tidy up. */
+const SETTLE_MS = 60_000;
+
+/** A change at whose steps the daemon is killed. */
+export interface SweptChange {
+  /** Brings the host to the state before the change, from that after it or after the change before. */
+  prepare(daemon: LabDaemon): Promise<unknown>;
+  act(daemon: LabDaemon): Promise<unknown>;
+  /** All that the change may touch or leave behind, as plain data. */
+  state(daemon: LabDaemon): Promise<unknown>;
+  /**
+   * For a change that may stop half-way: what a user does to finish it. Without this it is all or nothing.
+   */
+  finish?(daemon: LabDaemon): Promise<unknown>;
+}
+
+/**
+ * Kills the daemon at each fault point that a change passes, whatever its name, so that new ones are covered
+ * too. After each restart the state has to be that before the change, or that after an undisturbed one.
+ */
+export async function sweep(victim: Victim, change: SweptChange): Promise<void> {
+  await change.prepare(victim.daemon);
+  const before = await change.state(victim.daemon);
+  await change.act(victim.daemon);
+  const after = await change.state(victim.daemon);
+  assert.notDeepEqual(after, before);
+
+  const course: string[] = [];
+  for (let isDone = true;;) {
+    if (isDone) await change.prepare(victim.daemon);
+    const point = await victim.killAtStep(course.length + 1, change.act);
+    if (point !== undefined) {
+      await victim.start();
+      await change.finish?.(victim.daemon);
+    }
+    const allowed = point === undefined || change.finish ? [after] : [after, before];
+    let found: unknown;
+    const settled = async () => {
+      found = await change.state(victim.daemon);
+      return allowed.find((state) => isDeepStrictEqual(state, found));
+    };
+    isDone = after === await until("the state before or after the change", settled, SETTLE_MS, 1_000).catch(
+      (error) => assert.fail(`${error}\n${JSON.stringify({ course, point, found, before, after }, null, 1)}`),
+    );
+    if (point === undefined) break;
+    course.push(isDone ? point : `(${point})`);
+  }
+  assert.ok(course.length > 0, "the change has no fault point");
+  print(`Killed at ${course.length} steps; those in brackets were undone: ${course.join(" ")}\n`);
+}
