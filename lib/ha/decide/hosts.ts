@@ -9,7 +9,7 @@ import type { HostView, Observation } from "./types.ts";
  * A dead lease counts when two steps have seen it, so far apart. The sanlock of a host that was frozen calls
  * all others dead, until it notices a moment later that its own lease has run out.
  */
-const CONFIRM_MS = 1_000;
+export const CONFIRM_MS = 1_000;
 
 /** Completes "host virt2 is dead: …". */
 export const PROOF_TEXTS: Readonly<Record<Proof, string>> = {

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { movedTo, NO_TROUBLE } from "../../model/ha_record.ts";
+import { CONFIRM_MS } from "./hosts.ts";
 import { backOffMs } from "./timers.ts";
 import { type Decision, type Due, type Orphan, rewrite, since, type Turn, waitUntil } from "./turn.ts";
 import type { VmView } from "./types.ts";
@@ -33,13 +34,15 @@ export function judgeVm(turn: Turn, vm: VmView): Decision | Orphan | Due {
   const proof = isMine && record.hostGeneration !== me.hostGeneration
     ? "rejoined"
     : hosts.proofAgainst(record);
-  if (vm.migratingTo !== undefined && proof === undefined && hosts.proofOf(vm.migratingTo) === undefined) {
-    return MIGRATING;
-  }
+  // The record of a migration outlasts a source that dies. It no longer counts once the VM has another host.
+  const target = vm.migratingTo === record.host || record.phase !== "running" ? undefined : vm.migratingTo;
+  if (target !== undefined && proof === undefined && hosts.proofOf(target) === undefined) return MIGRATING;
   // The lease is the truth: virsh, or a host of an earlier version, has moved or started the guest.
   if (holder !== undefined && holder.host !== me.host && hosts.proofAgainst(holder) === undefined) {
-    if (holder.host === record.host && holder.hostGeneration === record.hostGeneration) {
-      return describe(turn, vm);
+    const isRecorded = holder.host === record.host && holder.hostGeneration === record.hostGeneration;
+    // Hosts see a lease end at different times. One that is late must not undo the claim of another one.
+    if (isRecorded || !hosts.isLive(holder.host)) {
+      return describe(turn, { ...vm, record: { ...record, ...holder } });
     }
     const why = `host ${hosts.name(holder.host)} holds its lease`;
     return rewrite(vm, "adopted", movedTo(record, holder, "running"), { state: "running", why });
@@ -47,8 +50,12 @@ export function judgeVm(turn: Turn, vm: VmView): Decision | Orphan | Due {
   if (record.phase === "failed") return describe(turn, vm);
   if (record.phase === "released") return { state: "orphan" };
   if (proof !== undefined) {
-    const isProven = record.phase !== "unguarded" || isMine || proof === "fence" || proof === "administrator";
-    if (isProven) return { state: "orphan", proof };
+    const isOff = proof === "fence" || proof === "administrator";
+    if (record.phase !== "unguarded" || isOff) return { state: "orphan", proof };
+    if (isMine) {
+      const why = "its guest that ran without a lease has ended";
+      return rewrite(vm, "tidied", { ...record, phase: "running" }, { state: "waiting", why });
+    }
     const why = `it ran without its lease on host ${hosts.name(record.host)}, and may still run there`;
     return { state: "blocked", why, next: { what: "switch that host off, and run virtx host confirm-dead" } };
   }
@@ -74,6 +81,10 @@ function withGuest(turn: Turn, vm: VmView): Decision {
       return { ...describe(turn, vm), action: { kind: "stop", vm: vm.uuid, generation: vm.generation, why } };
     }
     if (isHeldElsewhere) return MIGRATING;
+  }
+  // A host that has just thawed believes for a moment that its guests still hold their leases.
+  if (record.formerHosts.includes(me.host) && timers.isBefore(since(turn, vm, "back") + CONFIRM_MS)) {
+    return describe(turn, vm);
   }
   const isStopping = record.desired === "stopped" && record.phase !== "released" && record.host === me.host;
   if (isStopping) return { state: "unprotected", why: "it was told to stop, and has not done so yet" };
