@@ -61,6 +61,7 @@ import { TokenLimits } from "./pipeline/token_limits.ts";
 import { Tracking } from "./pipeline/tracking.ts";
 import { discreet } from "./pipeline/unsure.ts";
 import { addLeaseOperations, type LeaseUseCases } from "./routes/leases.ts";
+import { addFencingOperations, type FencingUseCases } from "./routes/fencing.ts";
 import { addTrashOperations } from "./routes/trash.ts";
 import { VmHosts } from "./pipeline/vm_hosts.ts";
 import { addVmOperations } from "./routes/vms.ts";
@@ -77,6 +78,8 @@ export interface ApiOptions extends ServiceOptions {
   readonly vms: VmUseCases;
   /** Without it, no lease is shown or broken. */
   readonly leases?: LeaseUseCases;
+  /** Without it, only an expired lease proves that a host is dead. */
+  readonly fencing?: FencingUseCases;
   /** Without it, deleted VMs cannot be restored. */
   readonly trash?: TrashUseCases;
   /** Without it, no VM of an inactive host can be shown, and no host be removed. */
@@ -225,11 +228,9 @@ export function createApp(o: ApiOptions): Api {
   if (o.audit) addAuditOperations(endpoints, { trail: o.audit.trail, hostUuid });
   addTokenOperations(endpoints, { access: o.access, signer, clock: o.clock });
   addOidcOperations(endpoints, { access: o.access, signer });
-  addSecretOperations(endpoints, {
-    secrets: o.secrets,
-    signer,
-    catchUp: async () => await o.access?.refresh(),
-  });
+  const catchUp = async () => await o.access?.refresh();
+  addSecretOperations(endpoints, { secrets: o.secrets, signer, catchUp });
+  if (o.fencing) addFencingOperations(endpoints, { fencing: o.fencing, signer, catchUp });
   if (cluster) addClusterOperations(endpoints, cluster);
   if (o.admission) addJoinOperations(endpoints, o.admission, o.gossipKeys);
   if (o.recertification) addRecertificationOperations(endpoints, o.recertification, signer);

@@ -13,6 +13,7 @@ import { openAdmission } from "./admission.ts";
 import { libvirtCertificates, openCertificates } from "./certificates.ts";
 import { openCluster } from "./cluster.ts";
 import { openClientAuthorities, openCredentials, requireOwn } from "./credentials.ts";
+import { openFencing } from "./fencing.ts";
 import { openGossipKeys } from "./gossip_keys.ts";
 import { addHostMetrics } from "./host_metrics.ts";
 import { openHost } from "./local_host.ts";
@@ -109,7 +110,10 @@ export class Daemon {
     const parts = { ...host, ...others, ...storage, ...management, ...access, admission, gossipKeys };
     const certificates = credentials && admission &&
       openCertificates(context, { ...parts, credentials, libvirt, admission });
-    const listeners = held.use(await serveApi(held, context, { ...parts, certificates }, options.logLevel));
+    const fencing = openFencing(held, context, parts, () => false);
+    const listeners = held.use(
+      await serveApi(held, context, { ...parts, certificates, fencing }, options.logLevel),
+    );
     await step(
       "the Serf agent is there, but does not answer as expected; see its own log",
       () => parts.cluster.start(),

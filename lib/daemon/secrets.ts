@@ -19,6 +19,8 @@ export interface Secrets {
   readonly chap: ChapSecrets;
   /** For the API. Undefined if this host is not secured. */
   readonly service: SecretService | undefined;
+  /** For fence devices. Likewise. */
+  readonly stored: ClusterSecrets | undefined;
 }
 
 /** Constructs what keeps the cluster's secrets. It does nothing until the cluster has one. */
@@ -28,7 +30,9 @@ export function openSecrets(
   { hostUuid, hypervisor, inventory, cluster, peers, tree }: LocalHost & OtherHosts & SharedStorage,
   access: AccessControl | undefined,
 ): Secrets {
-  if (credentials === undefined || access === undefined) return { chap: noChapSecrets, service: undefined };
+  if (credentials === undefined || access === undefined) {
+    return { chap: noChapSecrets, service: undefined, stored: undefined };
+  }
   const secrets = held.use(
     new ClusterSecrets({
       list: access.list,
@@ -45,5 +49,6 @@ export function openSecrets(
   return {
     chap: held.use(new ChapLogins({ secrets, libvirt: hypervisor.secrets, log })),
     service: new SecretService({ secrets, inventory, registry, isOut, clock, log }),
+    stored: secrets,
   };
 }

@@ -2,6 +2,7 @@
 import { AuditTrail } from "../access/audit_trail.ts";
 import { createApp } from "../api/app.ts";
 import { Listeners } from "../api/listeners/listen.ts";
+import type { FencingUseCases } from "../api/routes/fencing.ts";
 import type { SocketAddress } from "../std/address.ts";
 import { Auditing } from "../api/pipeline/auditing.ts";
 import type { PoolProbe } from "../storage/pool_probe.ts";
@@ -30,6 +31,7 @@ export async function serveApi(
   held: AsyncDisposableStack,
   context: StartContext,
   parts: LocalHost & OtherHosts & SharedStorage & VmManagement & Access & {
+    readonly fencing: FencingUseCases;
     readonly admission: Admission | undefined;
     readonly gossipKeys: GossipKeys | undefined;
     readonly certificates: Certificates | undefined;
@@ -62,6 +64,7 @@ export async function serveApi(
     secrets: parts.secrets.service,
     trash: deleted,
     leases: storage.leases,
+    fencing: parts.fencing,
     pools: new LocalPools({ watch: parts.poolWatch, monitor, storage: parts.storage }),
     luns: vms.luns,
     poolProbe: lazyPoolProbe(held, context, parts),

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import type { LeaseHost } from "../model/lease.ts";
+import type { DeathProof, HostLease, LeaseHost } from "../model/lease.ts";
 
 /** A host in the lockspace as the engine knows it: by its id alone. */
 export type EngineHost = Omit<LeaseHost, "uuid">;
@@ -32,6 +32,13 @@ export interface LeaseEngine {
   join(path: string, id: number, ioTimeoutS: number): Promise<void>;
   /** The hosts that have not left, or with an id that host alone. Asks no storage. */
   hosts(id?: number): Promise<readonly EngineHost[]>;
+  /** The leases of the hosts with ids in this range, as the storage has them now. */
+  hostLeases(lockspace: string, firstId: number, lastId: number): Promise<readonly HostLease[]>;
+  /**
+   * Ends the lease of a host, and with it all that the host holds. Returns false, and does nothing, if the
+   * host has renewed it or joined again since it was `seen`.
+   */
+  revoke(lockspace: string, seen: HostLease, proof: DeathProof): Promise<boolean>;
   /** Writes a free lease into an existing file, whatever that held. */
   format(lease: LeaseFile): Promise<void>;
   /** Who has taken a lease and not released it, read past all caches. Undefined if nobody has. */

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { VirtxError } from "../model/error.ts";
-import { HOST_ID_MAX } from "../model/lease.ts";
+import { DEATH_PROOFS, type DeathProof, HOST_ID_MAX, type HostLease } from "../model/lease.ts";
 import type { Files } from "../posix/files.ts";
 import type { EngineHost } from "./engine.ts";
 
@@ -10,7 +10,10 @@ const RECORD = {
   ownerAt: 32,
   generationAt: 40,
   versionAt: 48,
+  nameAt: 104,
   timestampAt: 152,
+  /** The CRC-32C of all that comes before it. */
+  checksumAt: 168,
   bytes: 160,
   /** Behind the part that every record has. */
   writerAt: 176,
@@ -19,7 +22,10 @@ const RECORD = {
 const BALLOT = { versionAt: 40, flagsAt: 52, released: 1 } as const;
 const LEASE_MAGIC = 0x06152010;
 /** The lockspace has such a record for each host: that of host n is in the nth sector. */
-const HOST_MAGIC = 0x12212010, SECTOR_BYTES = 512;
+const HOST_MAGIC = 0x12212010;
+export const SECTOR_BYTES = 512;
+/** A revoked host lease has this and the proof in the place of the host's name. */
+const REVOKED = "virtxd:dead:";
 
 /**
  * Reads who holds a lease, on a host that is not in the lockspace. Only sanlock could tell whether the holder
@@ -49,13 +55,54 @@ export async function recordedHolder(
   return { id, generation, state: hasLeft ? "left" : "unknown" };
 }
 
+/** Reads the sector of a host in the lockspace. Undefined if no host has ever had it. */
+export function hostLeaseIn(sector: Uint8Array): HostLease | undefined {
+  const record = recordIn(sector, HOST_MAGIC);
+  if (record === undefined || record.id === 0) return undefined;
+  const { id, generation, stamp } = record;
+  const [name] = new TextDecoder().decode(sector.subarray(RECORD.nameAt, RECORD.timestampAt)).split("\0");
+  const proof = stamp === 0n ? DEATH_PROOFS.find((proof) => name === REVOKED + proof) : undefined;
+  return { id, generation, stamp, proof };
+}
+
+/**
+ * The sector of a host as sanlock writes it when that host leaves: the timestamp is 0, so every lease of the
+ * host can be taken. It also gets another name. A sanlock that lives after all then cannot renew, and ends
+ * its guests.
+ * @throws VirtxError storage: the sector is damaged, or of a format that is not known
+ */
+export function revoked(sector: Uint8Array, proof: DeathProof): Uint8Array {
+  const bytes = sector.slice();
+  const record = new DataView(bytes.buffer);
+  if (record.getUint32(RECORD.checksumAt, true) !== checksumOf(bytes)) {
+    throw new VirtxError("storage", "the host's record in sanlock's lockspace has a wrong checksum");
+  }
+  bytes.fill(0, RECORD.nameAt, RECORD.timestampAt);
+  new TextEncoder().encodeInto(REVOKED + proof, bytes.subarray(RECORD.nameAt));
+  record.setBigUint64(RECORD.timestampAt, 0n, true);
+  record.setUint32(RECORD.checksumAt, checksumOf(bytes), true);
+  return bytes;
+}
+
+/** CRC-32C (RFC 3720 §12.1) as sanlock has it: it begins with ~1, and is not inverted at the end. */
+function checksumOf(record: Uint8Array): number {
+  let crc = ~1;
+  for (const byte of record.subarray(0, RECORD.checksumAt)) {
+    crc ^= byte;
+    for (let bit = 0; bit < 8; bit++) crc = crc >>> 1 ^ (crc & 1 ? 0x82f63b78 : 0);
+  }
+  return crc >>> 0;
+}
+
 function recordIn(bytes: Uint8Array, magic: number) {
   const record = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
   if (record.byteLength < RECORD.bytes || record.getUint32(RECORD.magicAt, true) !== magic) return undefined;
+  const stamp = record.getBigUint64(RECORD.timestampAt, true);
   return {
     id: Number(record.getBigUint64(RECORD.ownerAt, true)),
     generation: Number(record.getBigUint64(RECORD.generationAt, true)),
-    isReleased: record.getBigUint64(RECORD.timestampAt, true) === 0n,
+    stamp,
+    isReleased: stamp === 0n,
   };
 }
 

@@ -2,8 +2,11 @@
 import { errorMessage, VirtxError } from "../model/error.ts";
 import {
   deadAfterS,
+  type DeathProof,
   failingAfterS,
   GUEST_LEASES_MAX,
+  HOST_ID_MAX,
+  type HostLease,
   type Lease,
   type LeaseHost,
   type LeaseMode,
@@ -28,8 +31,10 @@ const RELEASE_LOOKS = 10, RELEASE_LOOK_MS = 200;
 const LOOK_MS = 1_000;
 /** How long to wait for a join. After a crash, sanlock first watches the host's old place for minutes. */
 const JOIN_MS = 240_000;
-/** The lease under which other leases are broken, so that two hosts never do that at a time. */
-const BREAK_KEY = "breaking";
+/** The lease of {@link Leases.exclusively}. It guards no VM, so lists leave it out. */
+const FENCE_KEY = "fencing";
+/** How long the ids of hosts are remembered. An id never passes to another host. */
+const IDS_MS = 10_000;
 
 /** Dependencies of {@link Leases}. */
 export interface LeasesOptions {
@@ -60,6 +65,8 @@ export class Leases implements Disposable {
   readonly #lockspace: Lockspace | undefined;
   /** The leases that this process holds for a change of a VM: that VM, by their keys. */
   readonly #heldFor = new Map<string, string | undefined>();
+
+  #knownIds: { readonly hosts: ReadonlyMap<number, string>; readonly at: number } | undefined;
 
   constructor(options: LeasesOptions) {
     const { tree, hostUuid, use, fault = noFault } = options;
@@ -229,16 +236,58 @@ export class Leases implements Disposable {
     return hosts.map((host) => ({ ...host, uuid: uuids?.get(host.id) }));
   }
 
+  /**
+   * The hosts' own leases as the storage has them now, by the UUIDs of the hosts. That is one small read.
+   * None if this host is not in the lockspace.
+   */
+  async hostLeases(): Promise<ReadonlyMap<string, HostLease>> {
+    const engine = this.#lockspace?.member?.engine;
+    if (engine === undefined) return new Map();
+    if (this.#knownIds === undefined || performance.now() - this.#knownIds.at > IDS_MS) {
+      this.#knownIds = { hosts: await this.#ids.hosts(), at: performance.now() };
+    }
+    const { hosts } = this.#knownIds;
+    const leases = await engine.hostLeases(this.#directory.lockspace, 1, Math.max(1, ...hosts.keys()));
+    return new Map(leases.flatMap((lease) => {
+      const host = hosts.get(lease.id);
+      return host === undefined ? [] : [[host, lease] as const];
+    }));
+  }
+
+  /** The hosts whose leases were revoked, and which have not joined again since, by their UUIDs. */
+  async deaths(): Promise<ReadonlyMap<string, { readonly generation: number; readonly proof: DeathProof }>> {
+    return new Map(
+      [...await this.hostLeases()].flatMap(([host, { generation, proof }]) =>
+        proof === undefined ? [] : [[host, { generation, proof }] as const]
+      ),
+    );
+  }
+
+  /** See {@link LeaseEngine.revoke}. The caller must have proof that the host runs no guest. */
+  async revoke(seen: HostLease, proof: DeathProof): Promise<boolean> {
+    const { engine } = await this.#requireMember();
+    return await engine.revoke(this.#directory.lockspace, seen, proof);
+  }
+
+  /**
+   * Does work that only one host of the cluster may do at a time, and only while it has the storage.
+   * @throws as {@link underLease}
+   */
+  async exclusively<T>(work: () => Promise<T>): Promise<T> {
+    await this.create([FENCE_KEY]); // so that it stays: a lease that is removed and made anew has two holders
+    return await this.underLease([FENCE_KEY], work);
+  }
+
   /** The keys of all leases, sorted. Far cheaper than {@link list}. */
   async keys(): Promise<readonly string[]> {
-    return await this.#directory.keys();
+    return (await this.#directory.keys()).filter((key) => key !== FENCE_KEY);
   }
 
   /** All leases, sorted by key. */
   async list(): Promise<readonly Lease[]> {
     const uuids = await this.#ids.hosts();
     const leases: Lease[] = [];
-    for (const key of await this.#directory.keys()) {
+    for (const key of await this.keys()) {
       try {
         if (!await this.#directory.has(key)) continue;
         const holder = await this.#holder(key);
@@ -254,24 +303,25 @@ export class Leases implements Disposable {
 
   /**
    * Frees a lease whose holder cannot release it. The lease of a host that renews it is never broken.
-   * @param off the UUID of the holder, or else its id, if an administrator says that it is switched off
+   * @param off the UUID of the holder, or else its id, if an administrator says that it is switched off.
+   * That {@link revoke}s all its leases
    * @returns the holder, or undefined if the lease was free
    * @throws VirtxError no_such_lease; lease_held: the holder may live; leases_unavailable
    */
   async break(key: string, off?: string): Promise<LeaseHost | undefined> {
     const { engine } = await this.#requireMember();
     if (!await this.#directory.has(key)) throw new VirtxError("no_such_lease", "there is no such lease");
-    return await this.underLease([BREAK_KEY], async () => {
-      const vm = await this.#directory.vmOf(key);
-      const holder = await this.holder(key);
-      if (holder === undefined) return undefined;
-      if (!mayHold(holder)) return await this.underLease([key], () => Promise.resolve(holder));
+    const holder = await this.holder(key);
+    if (holder === undefined) return undefined;
+    if (mayHold(holder)) {
       // A holder that is `unknown` may be renewing: sanlock has not watched it for long enough.
       const isSaidOff = holder.state === "failing" && off === (holder.uuid ?? String(holder.id));
-      if (!isSaidOff) throw await this.#held(key, holder);
-      await this.#directory.format(engine, this.#directory.fileOf(key), vm);
-      return holder;
-    });
+      const [seen] = await engine.hostLeases(this.#directory.lockspace, holder.id, holder.id);
+      const isRevoked = isSaidOff && seen?.generation === holder.generation &&
+        await this.revoke(seen, "administrator");
+      if (!isRevoked) throw await this.#held(key, holder);
+    }
+    return await this.underLease([key], () => Promise.resolve(holder));
   }
 
   async #removeUnnamed(key: string): Promise<void> {
@@ -303,6 +353,11 @@ export class Leases implements Disposable {
     const owner = await engine.owner(file);
     if (owner === undefined) return undefined;
     const { id, generation } = owner;
+    // sanlock notices a revoked lease only at its next renewal.
+    const [own] = id >= 1 && id <= HOST_ID_MAX
+      ? await engine.hostLeases(this.#directory.lockspace, id, id)
+      : [];
+    if (own?.proof !== undefined && own.generation >= generation) return { id, generation, state: "left" };
     const [host] = await engine.hosts(id);
     // sanlock reads the hosts only when it renews. So it knows none right after a join, as after a reboot.
     if (host === undefined) return { id, generation, state: (await recorded())?.state ?? "unknown" };
@@ -323,9 +378,12 @@ export class Leases implements Disposable {
       ? "; stop what uses it there"
       : state === "failing"
       ? `, and has stopped renewing it; it becomes free ${deadAfterS(timing)} s after the last renewal, or ` +
-        `if that host is switched off, by virtx lease break ${key} --host-is-off ${name}`
+        `if that host is switched off, by virtx ${
+          uuid === undefined ? `lease break ${key} --host-is-off` : "host confirm-dead"
+        } ${name}`
       : ", and may be alive; stop what uses it there, or if that host is switched off, try again: sanlock " +
         `needs up to ${failingAfterS(timing)} s to notice that`;
+
     return new VirtxError("lease_held", holds + advice);
   }
 

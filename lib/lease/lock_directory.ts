@@ -104,13 +104,13 @@ export class LockDirectory {
         "lease",
         temporary,
         this.fileOf(key).path,
-        (path) => this.format(engine, { key, path }, vm),
+        (path) => this.#format(engine, { key, path }, vm),
       );
     });
   }
 
   /** Makes the file a free lease for a VM. */
-  async format(engine: LeaseEngine, file: LeaseFile, vm: string | undefined): Promise<void> {
+  async #format(engine: LeaseEngine, file: LeaseFile, vm: string | undefined): Promise<void> {
     await engine.format(file);
     if (vm !== undefined) await this.#o.tree.files.writeAt(file.path, VALUE.at, new TextEncoder().encode(vm));
   }

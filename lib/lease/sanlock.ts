@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { VirtxError } from "../model/error.ts";
-import { LOCKSPACE } from "../model/lease.ts";
+import { type DeathProof, type HostLease, LOCKSPACE } from "../model/lease.ts";
+import { DirectFiles } from "../posix/direct_file.ts";
 import { errnoName } from "../posix/errno.ts";
 import { openLibc } from "../posix/open_libc.ts";
 import { cString } from "../posix/symbols.ts";
@@ -9,6 +10,7 @@ import { delay } from "../std/delay.ts";
 import { settlesWithin } from "../std/timeout.ts";
 import { CallQueue } from "./call_queue.ts";
 import type { EngineHost, LeaseEngine, LeaseFile, Place } from "./engine.ts";
+import { hostLeaseIn, revoked, SECTOR_BYTES } from "./leader_records.ts";
 import {
   HOST_BYTES,
   hostIn,
@@ -75,13 +77,18 @@ const WITH_FIRE_TIMEOUT = 0x03090000;
 
 /** How long to wait for an answer that the daemon has at hand, and for one that needs the storage. */
 const QUESTION_MS = 15_000, STORAGE_MS = 30_000;
+/** A sector that has taken longer to read is not written back: its host may have booted meanwhile. */
+const FRESH_MS = 5_000;
 
-/** The engine: the sanlock daemon of this host, through its client library. It takes at most two threads. */
+/** The engine: this host's sanlock daemon, through its client library. It takes at most three threads. */
 export class Sanlock implements LeaseEngine {
   readonly #library: Deno.DynamicLibrary<typeof SYMBOLS>["symbols"];
   readonly #libc = openLibc(LIBC).symbols;
   readonly #questions = new CallQueue("sanlock does not answer; systemctl status sanlock may tell why");
   readonly #storage = new CallQueue("sanlock has waited too long for the storage");
+  /** A join keeps the queue above for minutes. */
+  readonly #sectors = new CallQueue("the storage of sanlock's lockspace does not answer");
+  readonly #direct = new DirectFiles();
 
   /**
    * Loads the library. It is never unloaded, because a call may still hang in it.
@@ -132,6 +139,26 @@ export class Sanlock implements LeaseEngine {
     if (result === EAGAIN) return []; // it has joined, and not read the others yet
     this.#require(result, "list the hosts");
     return items.map(hostIn);
+  }
+
+  async hostLeases(lockspace: string, firstId: number, lastId: number): Promise<readonly HostLease[]> {
+    const count = lastId - firstId + 1;
+    const read = () => this.#direct.read(lockspace, (firstId - 1) * SECTOR_BYTES, count * SECTOR_BYTES);
+    const bytes = await this.#sectors.run(STORAGE_MS, read);
+    return Array.from({ length: count }, (_, at) => hostLeaseIn(bytes.subarray(at * SECTOR_BYTES)))
+      .filter((lease, at): lease is HostLease => lease?.id === firstId + at);
+  }
+
+  /** sanlock has no call for this: its daemon only releases the lease of its own host. */
+  async revoke(lockspace: string, seen: HostLease, proof: DeathProof): Promise<boolean> {
+    return await this.#sectors.run(STORAGE_MS, () => {
+      const began = performance.now();
+      return this.#direct.replace(lockspace, (seen.id - 1) * SECTOR_BYTES, SECTOR_BYTES, (sector) => {
+        const now = hostLeaseIn(sector);
+        const isSame = now?.generation === seen.generation && now.stamp === seen.stamp;
+        return isSame && performance.now() - began < FRESH_MS ? revoked(sector, proof) : undefined;
+      });
+    });
   }
 
   async format(lease: LeaseFile): Promise<void> {

@@ -51,6 +51,7 @@ export const SPECIFIC_CODES = {
   no_suitable_host: { kind: "conflict", meaning: "No host can take the VM" },
   not_migrating: { kind: "conflict", meaning: "The VM is not being migrated" },
   host_active: { kind: "conflict", meaning: "The host is active, so it cannot be removed" },
+  host_alive: { kind: "conflict", meaning: "The host shows signs of life, so it cannot be confirmed dead" },
   host_has_vms: { kind: "conflict", meaning: "VMs are registered on the host, so it cannot be removed" },
   operation_ended: { kind: "conflict", meaning: "The operation has ended, so it cannot be cancelled" },
   operation_not_cancellable: { kind: "conflict", meaning: "Operations of this type cannot be cancelled" },

@@ -93,3 +93,21 @@ export interface Lease {
   /** Why it cannot be read. Then nothing else is known of it. */
   readonly flaw?: string;
 }
+
+/**
+ * What proves, before its leases expire, that a host runs no guest. `fence`: its fence device has said that
+ * it is off. `administrator`: a person has said so.
+ */
+export const DEATH_PROOFS = ["fence", "administrator"] as const;
+export type DeathProof = (typeof DEATH_PROOFS)[number];
+
+/** A host's own lease in the lockspace, which keeps all others that it holds alive: sanlock's delta lease. */
+export interface HostLease {
+  readonly id: number;
+  /** How often the host has joined the lockspace. */
+  readonly generation: number;
+  /** Changes with each renewal. 0 if the host has left, or if the lease was revoked. */
+  readonly stamp: bigint;
+  /** Why it was revoked. The next join of the host overwrites that. */
+  readonly proof: DeathProof | undefined;
+}

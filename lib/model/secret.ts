@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { ChapPeer } from "./chap.ts";
+import type { FenceDevice } from "./fence.ts";
 import { ISCSI_PORT } from "./iscsi.ts";
 
 /** Where a CHAP secret may be sent, and as whom. Without a target, it is for all targets of the portal. */
@@ -10,8 +11,10 @@ export interface ChapBinding extends ChapPeer {
 /** What is told of a secret of the cluster. Its value never is. */
 export interface SecretInfo {
   readonly name: string;
-  /** What it is for. Undefined if a later version has made it for something else. */
+  /** What it is for. Undefined if it is for something else. */
   readonly chap?: ChapBinding | undefined;
+  /** The device whose password it is, if it is one. */
+  readonly fence?: FenceDevice | undefined;
   /** When its value was set, UTC milliseconds, and by whom. */
   readonly changed: number;
   readonly by: string;

@@ -5,7 +5,7 @@ import type { Inventory } from "../cluster/inventory/inventory.ts";
 import type { Logger } from "../diagnostics/log.ts";
 import { HostState } from "../model/enums.ts";
 import { VirtxError } from "../model/error.ts";
-import { type ChapBinding, secretFor, type SecretInfo } from "../model/secret.ts";
+import { secretFor, type SecretInfo } from "../model/secret.ts";
 import type { Registry } from "../registry/registry.ts";
 import type { Clock } from "../std/clock.ts";
 import { delay } from "../std/delay.ts";
@@ -44,7 +44,7 @@ export class SecretService {
 
   async list(): Promise<SecretList> {
     await this.#o.secrets.refresh();
-    const { items } = this.#o.secrets;
+    const items = this.#o.secrets.items.filter(({ fence }) => fence === undefined);
     const users = await this.#users();
     return {
       items: items.map(({ name, chap, changed, by }) => ({
@@ -63,12 +63,17 @@ export class SecretService {
    * direct a value that they do not know to another portal.
    * @returns a warning, if there is one
    */
-  async set(name: string, chap: ChapBinding, value: string, by: string): Promise<string | undefined> {
+  async set(
+    name: string,
+    binding: Pick<SecretInfo, "chap" | "fence">,
+    value: string,
+    by: string,
+  ): Promise<string | undefined> {
     const { secrets, clock, log } = this.#o;
     const wasThere = secrets.items.some((item) => item.name === name);
     const users = wasThere ? (await this.#users()).get(name) ?? [] : [];
-    await secrets.writer.set({ name, chap, changed: clock(), by }, value);
-    log.info("secret set", { name, portal: chap.portal, by });
+    await secrets.writer.set({ name, ...binding, changed: clock(), by }, value);
+    log.info("secret set", { name, portal: binding.chap?.portal, device: binding.fence?.address, by });
     const isAwaited = () => this.#lacking().some(({ cstate }) => cstate === HostState.active);
     for (let waited = 0; waited < READERS_MS && isAwaited(); waited += LOOK_MS) await delay(LOOK_MS);
     const lacking = this.#lacking().map(({ def }) => def.name);

@@ -10,7 +10,7 @@ import { epochOf, type HostKey } from "./host_key.ts";
 import { readersIn, removalOf, type SecretReader, secretsIn, type StoredSecret } from "./stored_secrets.ts";
 
 /** Every host reads the list all the time, so it is kept small. */
-const SECRETS_MAX = 100;
+const SECRETS_MAX = 100, FENCE_DEVICES_MAX = 500;
 
 /** The secrets while they are changed. */
 interface Opened {
@@ -43,7 +43,7 @@ export class SecretWriter {
    * @throws VirtxError conflict: another one is bound there, or there are too many
    */
   async set(secret: SecretInfo, value: string): Promise<void> {
-    const { name, chap } = secret;
+    const { name, chap, fence } = secret;
     await this.#change(`Cannot set secret "${name}"`, ({ items, readers, values }) => {
       const others = items.filter((other) => other.name !== name);
       const rival = chap && others.find((other) => other.chap && peerText(other.chap) === peerText(chap));
@@ -53,10 +53,12 @@ export class SecretWriter {
           `the secret "${rival.name}" is for ${peerText(chap)} already; set that one`,
         );
       }
-      if (others.length >= SECRETS_MAX) {
-        throw new VirtxError("conflict", `there are ${SECRETS_MAX} secrets already`);
+      const [max, called] = fence ? [FENCE_DEVICES_MAX, "fence devices"] : [SECRETS_MAX, "secrets"];
+      if (others.filter((other) => !other.fence === !fence).length >= max) {
+        throw new VirtxError("conflict", `there are ${max} ${called} already`);
       }
-      const item = { ...secret, chap: chap && { ...chap }, write: crypto.randomUUID() };
+      const bindings = { chap: chap && { ...chap }, fence: fence && { ...fence } };
+      const item = { ...secret, ...bindings, write: crypto.randomUUID() };
       return { items: [...others, item], readers, values: new Map(readable(values)).set(name, value) };
     });
   }

@@ -8,6 +8,15 @@ import { RECORD_FORMATS } from "../model/versions.ts";
 const Item = z.looseObject({
   name: z.string(),
   chap: z.looseObject({ portal: z.string(), target: z.string().optional(), user: z.string() }).optional(),
+  fence: z.looseObject({
+    host: z.string(),
+    address: z.string(),
+    user: z.string(),
+    system: z.string(),
+    fingerprint: z.string().optional(),
+    authority: z.string().optional(),
+    poweron: z.boolean(),
+  }).optional(),
   changed: z.int(),
   by: z.string(),
   /** Differs for each value that is set, whatever the clock says. */

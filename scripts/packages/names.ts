@@ -11,6 +11,7 @@ const LAB_PACKAGES = [
   "dmidecode",
   "e2fsprogs",
   "groff-base",
+  "ipmitool",
   "iproute2",
   "iptables",
   "libfaketime",
@@ -18,6 +19,7 @@ const LAB_PACKAGES = [
   "libvirt-daemon",
   "libvirt-daemon-driver-qemu",
   "mtools",
+  "openipmi", // with ipmi_sim
   "ovmf",
   "procps",
   "qemu-block-extra", // with libiscsi

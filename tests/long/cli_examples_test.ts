@@ -60,6 +60,11 @@ const ENDINGS: Readonly<Record<string, string>> = {
 const ELSEWHERE: ReadonlySet<string> = new Set([
   "vm console",
   "lease break", // leases_test.ts
+  "host confirm-dead", // this and the next four: fence_devices_test.ts
+  "host fence set",
+  "host fence list",
+  "host fence test",
+  "host fence remove",
   "host remove",
   "host invite",
   "cluster rekey",

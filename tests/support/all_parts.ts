@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { AuditTrail } from "../../lib/access/audit_trail.ts";
 import type { ApiOptions } from "../../lib/api/app.ts";
+import type { FencingUseCases } from "../../lib/api/routes/fencing.ts";
 import type { LeaseUseCases } from "../../lib/api/routes/leases.ts";
 import type { RecertificationUseCases } from "../../lib/api/routes/recertifying.ts";
 import type { SecuringUseCases } from "../../lib/api/routes/securing.ts";
@@ -19,6 +20,7 @@ import type {
 /** The parts that add operations to the API, for tests of its surface. No operation is carried out. */
 export const ALL_PARTS = {
   leases: {} as LeaseUseCases,
+  fencing: {} as FencingUseCases,
   trash: {} as TrashUseCases,
   pools: {} as PoolUseCases,
   iscsiSessions: {} as IscsiSessionUseCases,

@@ -26,6 +26,7 @@ const LAYERS: readonly string[] = [
   "http",
   "client",
   "peers",
+  "fence",
   "api",
   "daemon",
   "cli",

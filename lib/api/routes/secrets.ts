@@ -90,7 +90,12 @@ export function addSecretOperations(
       portal: canonicalPortal(chap.portal) ?? "",
       target: chap.target?.toLowerCase(),
     };
-    const warning = await secrets.set(checked(name), binding, value, principal ? nameOf(principal) : "");
+    const warning = await secrets.set(
+      checked(name),
+      { chap: binding },
+      value,
+      principal ? nameOf(principal) : "",
+    );
     return addWarning(respondEmpty(204), warning);
   });
 

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { Command } from "../core/command.ts";
 import { HOST, YES_FLAG } from "./common.ts";
+import { FENCING_COMMANDS } from "./fencing.ts";
 
 export const HOST_COMMANDS: readonly Command[] = [
   {
@@ -112,4 +113,5 @@ export const HOST_COMMANDS: readonly Command[] = [
     ],
     load: () => import("../run/host_remove.ts"),
   },
+  ...FENCING_COMMANDS,
 ];

@@ -28,7 +28,8 @@ export const LEASE_COMMANDS: readonly Command[] = [
       name: "host-is-off",
       value: "<host>",
       kind: "host",
-      summary: "Your word that this host, which holds them, is switched off",
+      summary:
+        "Your word that this host, which holds them, is off. Like host confirm-dead, it frees all its leases",
     }],
     examples: [
       {

@@ -2,8 +2,7 @@
 import { setSecret } from "../../client/secrets.ts";
 import { VirtxError } from "../../model/error.ts";
 import { peerText } from "../../model/secret.ts";
-import { reasonOf } from "../../posix/reason.ts";
-import { readSecret } from "../changes/prompt.ts";
+import { readPassword } from "../changes/password_input.ts";
 import type { Context } from "../core/command.ts";
 import { ExitCode } from "../core/exit_code.ts";
 import type { Input } from "../core/input.ts";
@@ -18,29 +17,11 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
   }
   const chap = { portal, target: input.string("target"), user };
   const { server } = await context.cluster();
-  const value = await readValue(context, input.string("file"));
-  if (value === "") {
-    throw new VirtxError(
-      "invalid",
-      "There is no password: type it, or give it on standard input or by --file",
-    );
-  }
+  const value = await readPassword(context, input.string("file"));
   const warning = await setSecret(server, name, chap, value);
   if (!context.options.quiet) {
     context.out.line(sanitize(`${name}: disks at ${peerText(chap)} log in with it`));
   }
   if (warning !== "") context.err.line(`Warning: ${sanitize(warning)}`);
   return ExitCode.ok;
-}
-
-/** The end of the line does not belong to the value. */
-async function readValue(context: Context, file: string | undefined): Promise<string> {
-  if (file === undefined && Deno.stdin.isTerminal()) return await readSecret(context, "Password: ");
-  try {
-    const isPiped = file === undefined || file === "-";
-    const text = await (isPiped ? new Response(Deno.stdin.readable).text() : Deno.readTextFile(file));
-    return text.replace(/\r?\n$/, "");
-  } catch (cause) {
-    throw new VirtxError("invalid", `Cannot read ${file ?? "standard input"}: ${reasonOf(cause)}`, { cause });
-  }
 }

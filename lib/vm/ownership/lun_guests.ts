@@ -18,7 +18,7 @@ const SILENT_MS = 45_000;
 export interface LunGuestsOptions {
   readonly monitor: Pick<HostMonitor, "uuid" | "domains">;
   readonly signs: SignsOfLife;
-  readonly storage: Pick<Storage, "refusal">;
+  readonly storage: Pick<Storage, "refusal" | "leases">;
   readonly peers: Pick<MigrationPeers, "address">;
   /** The names of a VM and of a host, for messages. */
   readonly vmName: (uuid: string) => string;
@@ -72,12 +72,12 @@ export class LunGuests {
     hosts: readonly string[],
     verb: string,
   ): Promise<void> {
-    const { monitor, signs, peers, vmName, hostName } = this.#o;
+    const { monitor, signs, storage, peers, vmName, hostName } = this.#o;
     if (writtenDevices(xml).length === 0) return;
     for (const host of new Set(hosts)) {
       if (host === monitor.uuid || peers.address(host) !== undefined) continue;
       const age = await signs.age(host);
-      if (age === undefined || age > SILENT_MS) continue;
+      if (age === undefined || age > SILENT_MS || (await storage.leases.deaths()).has(host)) continue;
       const [ago, wait] = [age, SILENT_MS - age].map((ms) => Math.ceil(ms / 1_000));
       throw new VirtxError(
         "conflict",

@@ -143,14 +143,15 @@ Deno.test("the word that a host is off breaks its lease only after it has missed
   const { engine, options } = hostOn(shared, 1);
   const holder = { id: 7, generation: 1, state: "live" as LeaseHostState };
   const key = leaseKey("/vms/ds/a.raw") ?? "";
-  const formatted: string[] = [];
+  const revoked: number[] = [];
   Object.assign(
     engine,
     {
       hosts: () => Promise.resolve([holder]),
       owner: () => Promise.resolve(holder),
       acquire: () => Promise.resolve(new AsyncDisposableStack()),
-      format: (lease) => Promise.resolve(void formatted.push(lease.key)),
+      hostLeases: () => Promise.resolve([{ id: 7, generation: 1, stamp: 5n, proof: undefined }]),
+      revoke: (_path, { id }) => Promise.resolve(revoked.push(id) > 0),
     } satisfies Partial<LeaseEngine>,
   );
   const setup = Object.assign(new HostSetup(), options.setup, { group: () => Promise.resolve(undefined) });
@@ -163,11 +164,11 @@ Deno.test("the word that a host is off breaks its lease only after it has missed
   }
   const patience = /may be alive; .* try again: sanlock needs up to 8 s to notice that$/;
   await assert.rejects(leases.requireFree([key]), { message: patience });
-  assert.ok(!formatted.includes(key));
+  assert.equal(revoked.length, 0);
   holder.state = "failing";
   await assert.rejects(leases.requireFree([key]), { message: /by virtx lease break \w+ --host-is-off 7$/ });
   await leases.break(key, "7");
-  assert.ok(formatted.includes(key));
+  assert.deepEqual(revoked, [7]);
 });
 
 Deno.test("a call that hangs takes one thread, and those that gave up behind it are never made", async () => {

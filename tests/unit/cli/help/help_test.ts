@@ -64,7 +64,7 @@ Deno.test("no line of help is wider than the terminal, but for command lines and
 Deno.test("the manual page has every command and flag, and groff has nothing to complain of", async () => {
   const page = manPage(CATALOGUE, "1.2.3");
   for (const { path } of CATALOGUE.all) {
-    assert.ok(page.includes(`.SS virtx ${path.join(" ")}`), path.join(" "));
+    assert.ok(page.includes(`.SS virtx ${path.join(" ").replaceAll("-", "\\-")}`), path.join(" "));
   }
   assert.match(page, /^\.TH VIRTX 1 .*"virtx 1\.2\.3"/);
   const { code, stdout, stderr } = await run(["groff", "-man", "-ww", "-Tascii", "-P-c"], { stdin: page });

@@ -1,6 +1,10 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import "reflect-metadata"; // @peculiar/x509 fails without it
-import { BasicConstraintsExtension, X509CertificateGenerator } from "@peculiar/x509";
+import {
+  BasicConstraintsExtension,
+  SubjectAlternativeNameExtension,
+  X509CertificateGenerator,
+} from "@peculiar/x509";
 import { createPrivateKey } from "node:crypto";
 import type { ClientIdentity } from "../../../../lib/http/transport.ts";
 import { newTlsKey } from "../../../../lib/pki/credentials.ts";
@@ -17,7 +21,9 @@ export interface Certified extends ClientIdentity {
 /** Makes the certificate of a person, or without `by` that of an authority. */
 export async function certified(
   name: string,
-  { by, key = newTlsKey(), isAuthority = by === undefined, until = Date.now() + DAY_MS }: {
+  { by, key = newTlsKey(), isAuthority = by === undefined, until = Date.now() + DAY_MS, names }: {
+    /** IP addresses, for a server. */
+    readonly names?: readonly string[];
     readonly by?: Certified;
     readonly key?: string;
     readonly isAuthority?: boolean;
@@ -34,7 +40,12 @@ export async function certified(
     signingAlgorithm: ALGORITHM,
     publicKey: Uint8Array.fromBase64(publicPem(key).replace(/-----.*-----/g, "")),
     signingKey: await crypto.subtle.importKey("pkcs8", new Uint8Array(signing), ALGORITHM, false, ["sign"]),
-    extensions: [new BasicConstraintsExtension(isAuthority, undefined, true)],
+    extensions: [
+      new BasicConstraintsExtension(isAuthority, undefined, true),
+      ...names
+        ? [new SubjectAlternativeNameExtension(names.map((value) => ({ type: "ip" as const, value })))]
+        : [],
+    ],
   });
   return { name, cert: `${certificate.toString("pem")}\n`, key };
 }

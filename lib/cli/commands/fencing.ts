@@ -1,0 +1,83 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import type { Command } from "../core/command.ts";
+import { HOST, YES_FLAG } from "./common.ts";
+
+/** The commands below `virtx host` that prove that a host is dead. */
+export const FENCING_COMMANDS: readonly Command[] = [
+  {
+    path: ["host", "confirm-dead"],
+    summary: "Give your word that a host is switched off",
+    description:
+      "Its leases become free at once, so its VMs need not wait until they expire. Those with high " +
+      "availability start on other hosts. Make sure that the host is off, not only frozen or cut off: if its " +
+      "guests run after all, two guests destroy a disk.\n\n" +
+      "The word is refused while the host answers or renews its leases, and stops counting when the host " +
+      "comes back. The audit trail records it.",
+    arguments: [HOST],
+    flags: [YES_FLAG],
+    examples: [{
+      command: "virtx host confirm-dead virt2",
+      summary: "After you have cut the power of virt2",
+    }],
+    load: () => import("../run/host_confirm_dead.ts"),
+  },
+  {
+    path: ["host", "fence", "set"],
+    summary: "Tell the cluster how to switch a host off",
+    description:
+      "A fence device is the management controller of a host (iDRAC, iLO, XClarity, any BMC). When it says " +
+      "that the host is off, the host's VMs start elsewhere without waiting for their leases. The power is only " +
+      "cut if a host with such VMs neither answers nor renews its leases.\n\n" +
+      "Asks for the password, or reads it from standard input or a file. Nobody can read it back. The device " +
+      "is asked at once, and has to tell the UUID of the host. Without --fingerprint or --ca, the refusal shows " +
+      "the fingerprint of a Redfish device. IPMI needs ipmitool on all hosts.",
+    arguments: [HOST, {
+      name: "address",
+      summary: "redfish://HOST[:PORT] or ipmi://HOST[:PORT]",
+      kind: "word",
+    }],
+    flags: [
+      { name: "user", value: "<name>", summary: "An operator of the device (required)" },
+      { name: "file", value: "<file>", kind: "file", summary: "Read the password from this file" },
+      { name: "fingerprint", value: "<sha256>", summary: "Redfish: trust the certificate with this SHA-256" },
+      { name: "ca", value: "<file>", kind: "file", summary: "Redfish: trust certificates of this authority" },
+      {
+        name: "system",
+        value: "<uuid>",
+        summary: "What dmidecode -s system-uuid shows on the host, if libvirt has another UUID for it",
+      },
+      { name: "power-on", summary: "Switch the host on again after its power was cut" },
+    ],
+    examples: [
+      {
+        command: "virtx host fence set virt2 redfish://bmc2.example.org --user virtx --ca ca.pem --power-on",
+        summary: "By Redfish",
+      },
+      { command: "virtx host fence set virt2 ipmi://192.0.2.12 --user virtx", summary: "By IPMI" },
+    ],
+    load: () => import("../run/host_fence_set.ts"),
+  },
+  {
+    path: ["host", "fence", "list"],
+    summary: "List the fence devices",
+    examples: [{ command: "virtx host fence list", summary: "All of them, without their passwords" }],
+    load: () => import("../run/host_fence_list.ts"),
+  },
+  {
+    path: ["host", "fence", "test"],
+    summary: "Check that the other hosts can use a host's fence device",
+    description:
+      "Each other active host asks the device for the machine's UUID and the state of its power. " +
+      "Nothing is switched.",
+    arguments: [{ ...HOST, optional: true, summary: "Only the device of this host" }],
+    examples: [{ command: "virtx host fence test virt2", summary: "The device of virt2" }],
+    load: () => import("../run/host_fence_check.ts"),
+  },
+  {
+    path: ["host", "fence", "remove"],
+    summary: "Forget the fence device of a host",
+    arguments: [HOST],
+    examples: [{ command: "virtx host fence remove virt2", summary: "Its VMs wait for their leases again" }],
+    load: () => import("../run/host_fence_remove.ts"),
+  },
+];

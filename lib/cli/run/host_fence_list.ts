@@ -1,0 +1,20 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import { listFenceDevices } from "../../client/fencing.ts";
+import { hostNames } from "../../client/hosts.ts";
+import type { Context } from "../core/command.ts";
+import { ExitCode } from "../core/exit_code.ts";
+import { isForPeople } from "../output/format.ts";
+import { FENCE_DEVICE_VIEW } from "../views/fence_list.ts";
+
+/** `host fence list`. */
+export async function run(context: Context): Promise<ExitCode> {
+  const cluster = await context.cluster();
+  const [hosts, devices] = await Promise.all([cluster.hosts(), listFenceDevices(cluster.server)]);
+  const hostName = hostNames(hosts);
+  const rows = devices.map((device) => ({ ...device, name: hostName(device.host) }))
+    .sort((a, b) => a.name < b.name ? -1 : 1);
+  const { format, quiet } = context.options;
+  if (rows.length === 0 && isForPeople(format) && !quiet) context.err.line("No fence devices.");
+  else await context.printer.list(FENCE_DEVICE_VIEW, rows);
+  return ExitCode.ok;
+}

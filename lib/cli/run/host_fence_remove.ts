@@ -1,0 +1,18 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import { removeFenceDevice } from "../../client/fencing.ts";
+import { resolve } from "../../client/resolve.ts";
+import { isUuid } from "../../model/uuid.ts";
+import type { Context } from "../core/command.ts";
+import { ExitCode } from "../core/exit_code.ts";
+import type { Input } from "../core/input.ts";
+import { sanitize } from "../output/sanitize.ts";
+
+/** `host fence remove`. A host that was removed from the cluster is named by its UUID. */
+export async function run(context: Context, input: Input): Promise<ExitCode> {
+  const cluster = await context.cluster();
+  const ref = input.required("host");
+  const { uuid, name } = isUuid(ref) ? { uuid: ref, name: ref } : resolve(ref, await cluster.hosts(), "host");
+  await removeFenceDevice(cluster.server, uuid);
+  if (!context.options.quiet) context.out.line(`${sanitize(name)}: fence device removed`);
+  return ExitCode.ok;
+}
