@@ -32,6 +32,8 @@ import { Endpoints } from "./pipeline/endpoints.ts";
 import { EventFeed } from "./events/event_feed.ts";
 import { addEventOperations } from "./routes/events.ts";
 import { type BodyOptions, BodyReader } from "../http/body.ts";
+import { addHaOperations } from "./routes/ha.ts";
+import type { HaUseCases } from "../ha/use_cases.ts";
 import { addHostOperations } from "./routes/hosts.ts";
 import { type PeerClient, peerUrl } from "../peers/peer_client.ts";
 import type { Api } from "./listeners/api.ts";
@@ -80,6 +82,8 @@ export interface ApiOptions extends ServiceOptions {
   readonly leases?: LeaseUseCases;
   /** Without it, only an expired lease proves that a host is dead. */
   readonly fencing?: FencingUseCases;
+  /** Without it, no VM can get high availability. */
+  readonly ha?: HaUseCases;
   /** Without it, deleted VMs cannot be restored. */
   readonly trash?: TrashUseCases;
   /** Without it, no VM of an inactive host can be shown, and no host be removed. */
@@ -186,6 +190,7 @@ export function createApp(o: ApiOptions): Api {
     hostUuid,
     memberOf,
     operations,
+    ha: o.ha,
     relayTo: others &&
       ((listener) => new OperationRelay({ inventory, others, hostUuid, listener, log: o.log })),
   });
@@ -223,6 +228,7 @@ export function createApp(o: ApiOptions): Api {
   if (o.iscsiSessions) addIscsiSessionOperations(endpoints, o.iscsiSessions);
   addDeviceOperations(endpoints, { access: o.access, signer });
   if (o.leases) addLeaseOperations(endpoints, { leases: o.leases, storage });
+  if (o.ha) addHaOperations(endpoints, { ha: o.ha, storage });
   if (trash) addTrashOperations(endpoints, { trash, storage });
   addServiceOperations(endpoints, { ...o, metrics });
   if (o.audit) addAuditOperations(endpoints, { trail: o.audit.trail, hostUuid });

@@ -17,10 +17,11 @@ export function operationWord(op: string): string {
   return OPERATION_WORDS.get(op) ?? hyphenated(op.replace(/^Vm(?=[A-Z])/, "")).replace(/^-/, "");
 }
 
-const OPERATION_WORDS: ReadonlyMap<string, string> = new Map([["VmBoot", "start"], ["VmShutdown", "stop"], [
-  "StorageWipe",
-  "wipe",
-]]);
+const OPERATION_WORDS: ReadonlyMap<string, string> = new Map([
+  ["VmBoot", "start"],
+  ["VmShutdown", "stop"],
+  ["StorageWipe", "wipe"],
+]);
 
 /** What decides how a host is described. */
 export interface HostStatus {

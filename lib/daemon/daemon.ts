@@ -15,6 +15,7 @@ import { openCluster } from "./cluster.ts";
 import { openClientAuthorities, openCredentials, requireOwn } from "./credentials.ts";
 import { openFencing } from "./fencing.ts";
 import { openGossipKeys } from "./gossip_keys.ts";
+import { openHa } from "./ha.ts";
 import { addHostMetrics } from "./host_metrics.ts";
 import { openHost } from "./local_host.ts";
 import type { LogThreshold } from "./log.ts";
@@ -53,6 +54,7 @@ export class Daemon {
   readonly readiness: () => Readiness;
   readonly #listeners: Listeners;
   readonly #vms: VmService;
+  readonly #ha: Disposable;
   /** All resources, in the order in which they were acquired. */
   readonly #held: AsyncDisposableStack;
 
@@ -60,11 +62,13 @@ export class Daemon {
     readiness: () => Readiness,
     listeners: Listeners,
     vms: VmService,
+    ha: Disposable,
     held: AsyncDisposableStack,
   ) {
     this.readiness = readiness;
     this.#listeners = listeners;
     this.#vms = vms;
+    this.#ha = ha;
     this.#held = held;
   }
 
@@ -107,10 +111,11 @@ export class Daemon {
     addHostMetrics(held, context, { ...host, ...others, ...storage, ...management });
     const admission = openAdmission(context, { ...host, ...others });
     const gossipKeys = openGossipKeys(context, { ...host, ...others, ...management, admission });
-    const parts = { ...host, ...others, ...storage, ...management, ...access, admission, gossipKeys };
+    const ha = held.use(openHa(context, { ...host, ...others, ...storage, ...management }));
+    const parts = { ...host, ...others, ...storage, ...management, ...access, ha, admission, gossipKeys };
     const certificates = credentials && admission &&
       openCertificates(context, { ...parts, credentials, libvirt, admission });
-    const fencing = openFencing(held, context, parts, () => false);
+    const fencing = openFencing(held, context, parts, (host) => ha.wantsFence(host));
     const listeners = held.use(
       await serveApi(held, context, { ...parts, certificates, fencing }, options.logLevel),
     );
@@ -120,8 +125,9 @@ export class Daemon {
     );
     if (config.serfRpc !== null) parts.hosts.start();
     startWatchers(held, context, parts);
+    ha.start();
     if (certificates) held.use(certificates.keep());
-    return new Daemon(() => readiness(parts, health), listeners, parts.vms, held.move());
+    return new Daemon(() => readiness(parts, health), listeners, parts.vms, ha, held.move());
   }
 
   /** The addresses at which requests are served, with the ports that the system chose. */
@@ -136,6 +142,7 @@ export class Daemon {
    */
   async stop(timeoutMs: number): Promise<boolean> {
     const deadline = performance.now() + timeoutMs;
+    this.#ha[Symbol.dispose](); // a VM that it claimed now would wait for the next virtxd
     const answered = await this.#listeners.close(timeoutMs);
     const ending = this.#vms[Symbol.asyncDispose]();
     if (!await settlesWithin(Math.max(0, deadline - performance.now()), ending)) return false;

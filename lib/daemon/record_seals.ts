@@ -9,6 +9,7 @@ import { step } from "./start_failure.ts";
 /** What signs and checks the records on the shared storage. */
 export interface RecordSeals {
   readonly definitions: RecordSeal;
+  readonly ha: RecordSeal;
   /** For unfinished changes and migrations of this host. */
   readonly journal: RecordSeal;
   /**
@@ -38,14 +39,15 @@ export async function openRecordSeals(
   const seenJournal = await seen("seen-journal.json");
   const seenDefinitions = await seen("seen-definitions.json");
   seenDefinitions.keep();
+  const ofAllHosts = {
+    credentials,
+    clock,
+    seen: seenDefinitions,
+    isRequired: () => [...cluster.hosts()].every(({ peer }) => peer.signs || peer.uuid === hostUuid),
+  };
   return {
-    definitions: new RecordSeal({
-      kind: "definition",
-      credentials,
-      clock,
-      seen: seenDefinitions,
-      isRequired: () => [...cluster.hosts()].every(({ peer }) => peer.signs || peer.uuid === hostUuid),
-    }),
+    definitions: new RecordSeal({ ...ofAllHosts, kind: "definition" }),
+    ha: new RecordSeal({ ...ofAllHosts, kind: "ha" }),
     journal: new RecordSeal({
       kind: "journal",
       credentials,

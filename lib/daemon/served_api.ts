@@ -13,6 +13,7 @@ import { LocalPools } from "../vm/local_pools.ts";
 import { IscsiSessions } from "../vm/luns/iscsi_sessions.ts";
 import type { Admission } from "../cluster/admission.ts";
 import type { GossipKeys } from "../cluster/gossip_keys.ts";
+import type { HaUseCases } from "../ha/use_cases.ts";
 import type { Access } from "./access.ts";
 import type { Certificates } from "./certificates.ts";
 import type { OtherHosts } from "./cluster.ts";
@@ -32,6 +33,7 @@ export async function serveApi(
   context: StartContext,
   parts: LocalHost & OtherHosts & SharedStorage & VmManagement & Access & {
     readonly fencing: FencingUseCases;
+    readonly ha: HaUseCases;
     readonly admission: Admission | undefined;
     readonly gossipKeys: GossipKeys | undefined;
     readonly certificates: Certificates | undefined;
@@ -63,6 +65,7 @@ export async function serveApi(
     access: parts.access,
     secrets: parts.secrets.service,
     trash: deleted,
+    ha: parts.ha,
     leases: storage.leases,
     fencing: parts.fencing,
     pools: new LocalPools({ watch: parts.poolWatch, monitor, storage: parts.storage }),

@@ -150,6 +150,13 @@ export const SETTINGS = {
     default: 10,
     help: "sanlock's io_timeout in seconds. The first host that uses leases sets it for the cluster.",
   }),
+  haColdStart: setting({
+    group: "storage",
+    type: duration(0, 86_400_000),
+    default: 120_000,
+    help:
+      "After a power cut of all hosts, how long to wait for the others before their VMs are started here.",
+  }),
   wipeLuns: setting({
     group: "storage",
     type: switchType,

@@ -2,7 +2,6 @@
 import { inBackground } from "../std/background.ts";
 import { logFailure } from "../diagnostics/defect.ts";
 import type { Logger } from "../diagnostics/log.ts";
-import type { DiskRecords, VmRecords } from "../registry/ownership.ts";
 import type { Storage } from "../storage/storage.ts";
 import type { DeletedVms } from "../vm/changes/deleted_vms.ts";
 
@@ -20,7 +19,7 @@ export interface TidyStorageOptions {
   readonly storage: Storage;
   readonly deleted: DeletedVms;
   /** Records that accumulate. */
-  readonly records: readonly (DiskRecords | VmRecords)[];
+  readonly records: readonly { sweep(): Promise<void> }[];
   readonly log: Logger;
 }
 

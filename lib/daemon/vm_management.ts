@@ -2,7 +2,9 @@
 import { HttpMigrationPeers } from "../peers/http_migrations.ts";
 import { unlessMissing } from "../posix/unless_missing.ts";
 import { baseRecords } from "../registry/base_record.ts";
+import { HaRecords } from "../registry/ha_records.ts";
 import { hostRecords } from "../registry/host_record.ts";
+import { HostSettingsRecords } from "../registry/host_settings.ts";
 import { Journal } from "../registry/journal.ts";
 import { lunRecords } from "../registry/lun_record.ts";
 import { machineRecords } from "../registry/machine_record.ts";
@@ -33,8 +35,10 @@ export interface VmManagement {
   readonly deleted: DeletedVms;
   readonly autostart: Autostart;
   readonly registry: Registry;
+  readonly hostSettings: HostSettingsRecords;
+  readonly haRecords: HaRecords;
   /** Records that have to be removed when nobody needs them. */
-  readonly ownership: readonly (DiskRecords | VmRecords)[];
+  readonly ownership: readonly (DiskRecords | VmRecords | HaRecords)[];
 }
 
 /**
@@ -63,7 +67,9 @@ export async function openVms(
   const registry = new Registry({ tree, hostUuid, seal: seals?.definitions, fault });
   const disks = diskRecords({ tree, fault });
   const holders = vmRecords({ tree, fault });
+  const haRecords = new HaRecords({ tree, seal: seals?.ha, fault });
   const records = hostRecords(tree);
+  const hostSettings = new HostSettingsRecords(tree);
   const bases = baseRecords({ tree, log });
   const trashSecrets = new SecretDefinitions(directories.stateFile(hostUuid, "trash-secrets"));
   const vms = held.use(
@@ -81,6 +87,7 @@ export async function openVms(
       hostRecords: records,
       baseRecords: bases,
       lunRecords: lunRecords(tree),
+      haRecords,
       wipesLuns: context.config.wipeLuns,
       signs: new SignsOfLife(tree),
       migrations: new MigrationRecords({ tree, hostUuid, log, seal: seals?.journal, health, fault }),
@@ -140,10 +147,21 @@ export async function openVms(
       hypervisor,
       storage,
       vmRecords: holders,
+      isProtected: (vm) => haRecords.isProtected(vm),
       boot: (vm) => vms.boot(vm, { cloud_init: [] }),
       timers: systemTimers,
       log,
     }),
   );
-  return { vms, operations, hosts, deleted, autostart, registry, ownership: [disks, holders] };
+  return {
+    vms,
+    operations,
+    hosts,
+    deleted,
+    autostart,
+    registry,
+    hostSettings,
+    haRecords,
+    ownership: [disks, holders, haRecords],
+  };
 }

@@ -29,7 +29,7 @@ import { type DomainTypeSetting, learnLocalHost, type LocalHost } from "./local_
 import { IoErrors, type IoPause } from "./io_errors.ts";
 import { parseCpuTimes, parseMeminfo } from "./proc.ts";
 import type { PauseTimes } from "./pause_times.ts";
-import { isPausedByIoError, runstateAfter, runstateOf, tellsIoError } from "./runstate.ts";
+import { isPausedByIoError, runstateAfter, runstateOf, tellsIoError, tellsSignal } from "./runstate.ts";
 import type { DiskSizes } from "./vm_figures.ts";
 
 export type { DefinedDomain, LocalDomain } from "./local_domains.ts";
@@ -54,6 +54,9 @@ const REDEFINING: readonly number[] = [
   LifecycleEvent.undefined,
   LifecycleEvent.stopped,
 ];
+
+/** Lifecycle events after which the end of an earlier guest does not matter any more. */
+const ANEW: readonly number[] = [LifecycleEvent.started, LifecycleEvent.undefined];
 
 /** The minimum pause after a comparison of all definitions, as a multiple of its duration. */
 const COMPARISON_REST = 10;
@@ -104,6 +107,7 @@ export class HostMonitor implements AsyncDisposable {
   readonly #samples = new Coalescer<"all">(() => this.sample());
   readonly #listeners = new Set<() => void>();
   readonly #ioErrors: IoErrors;
+  readonly #signalled = new Set<string>();
   #sampler: Promise<void> | undefined;
   #state: { host: LocalHost; readonly domains: LocalDomains } | undefined;
   #before: HostSample | undefined;
@@ -175,6 +179,14 @@ export class HostMonitor implements AsyncDisposable {
   /** The guests that QEMU has paused because of an I/O error, by UUID. Does not ask libvirt. */
   get ioPauses(): ReadonlyMap<string, IoPause> {
     return this.#ioErrors.pauses;
+  }
+
+  /**
+   * Whether a signal has ended the VM's last QEMU while this was watching. Afterwards libvirt says the same as
+   * if the guest had shut down.
+   */
+  wasSignalled(uuid: string): boolean {
+    return this.#signalled.has(uuid);
   }
 
   /** See {@link IoErrors.watch}. */
@@ -350,6 +362,8 @@ export class HostMonitor implements AsyncDisposable {
     }
     if (event.kind !== "lifecycle") return;
     if (event.event === LifecycleEvent.started) this.#ioErrors.forget(event.uuid);
+    if (tellsSignal(event.event, event.detail)) this.#signalled.add(event.uuid);
+    else if (ANEW.includes(event.event)) this.#signalled.delete(event.uuid);
     const runstate = runstateAfter(event.event, event.detail);
     if (runstate !== undefined) {
       this.#noteIoError(event.uuid, tellsIoError(event.event, event.detail));

@@ -96,6 +96,14 @@ export function runstateAfter(event: number, detail: number): Runstate | undefin
   }
 }
 
+/**
+ * Whether a lifecycle event reports that QEMU ends because of a signal, such as the SIGTERM of sanlock
+ * (VIR_DOMAIN_EVENT_SHUTDOWN_HOST).
+ */
+export function tellsSignal(event: number, detail: number): boolean {
+  return event === LifecycleEvent.shutdown && detail === 2;
+}
+
 /** Whether a lifecycle event reports that QEMU has paused the guest because of an I/O error. */
 export function tellsIoError(event: number, detail: number): boolean {
   return event === LifecycleEvent.suspended && detail === Suspended.ioError;

@@ -65,7 +65,8 @@ export class Leases implements Disposable {
   readonly #lockspace: Lockspace | undefined;
   /** The leases that this process holds for a change of a VM: that VM, by their keys. */
   readonly #heldFor = new Map<string, string | undefined>();
-
+  /** The ids and generations in the lockspace when {@link knownHosts} last read the hosts' ids. */
+  #joined = "";
   #knownIds: { readonly hosts: ReadonlyMap<number, string>; readonly at: number } | undefined;
 
   constructor(options: LeasesOptions) {
@@ -276,6 +277,25 @@ export class Leases implements Disposable {
   async exclusively<T>(work: () => Promise<T>): Promise<T> {
     await this.create([FENCE_KEY]); // so that it stays: a lease that is removed and made anew has two holders
     return await this.underLease([FENCE_KEY], work);
+  }
+
+  /**
+   * Like {@link hosts}, but with those that have left, and for frequent calls: it only reads the storage if a
+   * host has joined since the last call.
+   */
+  async knownHosts(): Promise<readonly LeaseHost[]> {
+    const engine = this.#lockspace?.member?.engine;
+    const hosts = [...await engine?.hosts() ?? []];
+    if (engine === undefined || hosts.length === 0) return [];
+    const joined = hosts.map(({ id, generation }) => `${id}:${generation}`).join();
+    if (this.#knownIds === undefined || joined !== this.#joined) {
+      this.#knownIds = { hosts: await this.#ids.hosts(), at: performance.now() };
+      this.#joined = joined;
+    }
+    const uuids = this.#knownIds.hosts;
+    const listed = new Set(hosts.map(({ id }) => id));
+    for (const id of uuids.keys()) if (!listed.has(id)) hosts.push(...await engine.hosts(id));
+    return hosts.map((host) => ({ ...host, uuid: uuids.get(host.id) }));
   }
 
   /** The keys of all leases, sorted. Far cheaper than {@link list}. */

@@ -47,6 +47,8 @@ export interface Member {
   readonly engine: LeaseEngine;
   readonly id: number;
   readonly timing: LeaseTiming;
+  /** When it joined (performance.now). Undefined if that was before virtxd started. */
+  readonly joinedAt?: number | undefined;
 }
 
 /**
@@ -149,7 +151,8 @@ export class Lockspace implements Disposable {
     let place = await engine.place();
     if (place === undefined) this.#requireNoGuests();
     const id = await ids.claim(hostUuid, place?.id);
-    if (place?.phase !== "joined") this.#report("this host is joining sanlock's lockspace", "info");
+    const isNew = place?.phase !== "joined";
+    if (isNew) this.#report("this host is joining sanlock's lockspace", "info");
     if (place === undefined) await engine.join(directory.lockspace, id, timing.ioTimeoutS);
     // An earlier virtxd may have begun to join.
     while ((place = await engine.place())?.phase === "joining" && !this.#isDisposed) await delay(500);
@@ -159,7 +162,7 @@ export class Lockspace implements Disposable {
     await Deno.writeTextFile(memory, storage.id ?? "", { mode: 0o600 });
     log.info("in sanlock's lockspace", { id, ...timing });
     this.#o.joined(id);
-    return { engine, id, timing };
+    return { engine, id, timing, joinedAt: isNew ? performance.now() : undefined };
   }
 
   /**

@@ -38,7 +38,15 @@ export const PausedReason = { migration: 2, startingUp: 11 } as const;
 export const RunningReason = { postcopy: 10, postcopyFailed: 11 } as const;
 
 /** virDomainShutoffReason */
-export const ShutoffReason = { unknown: 0, destroyed: 2, crashed: 3, failed: 6 } as const;
+export const ShutoffReason = {
+  unknown: 0,
+  shutdown: 1,
+  destroyed: 2,
+  crashed: 3,
+  migrated: 4,
+  saved: 5,
+  failed: 6,
+} as const;
 
 /** virDomainEventStoppedDetailType */
 export const StoppedDetail = { destroyed: 1, crashed: 2 } as const;

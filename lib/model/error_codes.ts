@@ -48,6 +48,7 @@ export const SPECIFIC_CODES = {
   unreadable_definition: { kind: "conflict", meaning: "The VM's definition cannot be read" },
   disk_in_use: { kind: "conflict", meaning: "A disk belongs to another VM" },
   lease_held: { kind: "conflict", meaning: "A host holds the lease of the VM or of a disk" },
+  ha_unfit: { kind: "conflict", meaning: "The VM could not be restarted safely" },
   no_suitable_host: { kind: "conflict", meaning: "No host can take the VM" },
   not_migrating: { kind: "conflict", meaning: "The VM is not being migrated" },
   host_active: { kind: "conflict", meaning: "The host is active, so it cannot be removed" },

@@ -66,7 +66,11 @@ export function firstRecord(at: Incarnation, desired: DesiredState, policy: HaPo
 }
 
 /** The record after the VM has gone to a host, or its host has joined the lockspace again. */
-export function movedTo(record: HaRecord, { host, hostGeneration }: Incarnation, phase: HaPhase): HaRecord {
+export function movedTo<R extends HaRecord>(
+  record: R,
+  { host, hostGeneration }: Incarnation,
+  phase: HaPhase,
+): R {
   const formerHosts = [...new Set([...record.formerHosts, record.host])].filter((other) => other !== host);
   return { ...record, host, hostGeneration, phase, formerHosts, attempts: 0 };
 }

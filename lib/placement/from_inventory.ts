@@ -1,11 +1,12 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { enumName, HostState } from "../model/enums.ts";
+import { enumName, HostState, NetType } from "../model/enums.ts";
 import type { Host } from "../model/host.ts";
 import type { HostCondition } from "../model/host_condition.ts";
 import { type HostSettings, maintenanceReason } from "../model/host_settings.ts";
+import { isKeptNet } from "../model/kept.ts";
 import { NO_RULES, rulesOf } from "../model/placement_rules.ts";
-import { type MigrationObstacle, vcpus, type VmInfo } from "../model/vm.ts";
-import type { PlacementHost, Resident } from "./facts.ts";
+import { type MigrationObstacle, type Net, vcpus, type Vmdef, type VmInfo } from "../model/vm.ts";
+import type { PlacementHost, PlacementVm, Resident } from "./facts.ts";
 
 /** A host of the inventory. */
 type KnownHost = Host & { readonly conditions?: readonly HostCondition[] | undefined };
@@ -38,4 +39,23 @@ function whyClosed(
     return { code: "inactive", message };
   }
   return conditions[0] && { code: "away", message: conditions[0].reason };
+}
+
+/** What a definition needs of a host. The caller adds the architecture and the storage, if it knows them. */
+export function placementVm(uuid: string, host: string, def: Vmdef): PlacementVm {
+  return {
+    uuid,
+    name: def.name,
+    host,
+    rules: rulesOf(def.custom),
+    memoryMiB: def.memory.total,
+    hugepages: def.memory.hp,
+    vcpus: vcpus(def.cpudef),
+    networks: [...new Set(def.nets.filter((net) => !isKeptNet(net)).map(networkName))],
+  };
+}
+
+/** The name of a network in the placement and in its messages: `bridge "br0"`, `network "default"`. */
+export function networkName({ name, nettype }: Pick<Net, "name" | "nettype">): string {
+  return `${nettype === NetType.bridge ? "bridge" : "network"} "${name}"`;
 }

@@ -88,6 +88,14 @@ export class MigrationRecords extends RecordDirectory<MigrationRecord> {
     this.#options = options;
   }
 
+  /** Returns the record of a host for a migration of this VM away from it. Its signature is not checked. */
+  async leaving(source: string, vm: string): Promise<MigrationRecord | undefined> {
+    const record = await new MigrationRecords({ ...this.#options, hostUuid: source, seal: undefined }).peek(
+      vm,
+    );
+    return record?.source === source ? record : undefined;
+  }
+
   /**
    * Returns the records of other hosts for migrations of this VM to a host. Normally there is at most one.
    */
@@ -99,9 +107,8 @@ export class MigrationRecords extends RecordDirectory<MigrationRecord> {
     );
     const sources = others.filter((host) => isUuid(host) && host !== target);
     const found = await Promise.all(sources.map(async (source) => {
-      const theirs = new MigrationRecords({ ...this.#options, hostUuid: source, seal: undefined });
-      const record = await theirs.peek(vm);
-      return record?.source === source && record.target === target ? [record] : [];
+      const record = await this.leaving(source, vm);
+      return record?.target === target ? [record] : [];
     }));
     return found.flat();
   }

@@ -25,7 +25,7 @@ export interface Verdict {
 
 export interface RecordSealOptions {
   /** A signature counts for records of one kind only, and in a journal only if it is this host's. */
-  readonly kind: "definition" | "journal";
+  readonly kind: "definition" | "journal" | "ha";
   readonly credentials: CurrentCredentials;
   readonly seen: SeenNumbers;
   readonly clock: Clock;
@@ -54,11 +54,10 @@ export class RecordSeal {
 
   /** Returns this host's signature for a record. Call {@link written} when the record is stored. */
   sign(name: string, content: string): string {
-    const { certificate, privateSigningKey } = this.#o.credentials.current;
+    const { privateSigningKey } = this.#o.credentials.current;
     const number = this.#next(name);
     const signature = sign(null, this.#signed(name, number, content), privateSigningKey);
-    const der = certificate.replace(/-----[A-Z ]+-----|\s/g, "");
-    return `${number} ${der} ${signature.toString("base64")}`;
+    return `${number} ${this.#certificate} ${signature.toString("base64")}`;
   }
 
   /** Remembers that a record with this signature of {@link sign} is stored: earlier ones are old now. */
@@ -74,6 +73,11 @@ export class RecordSeal {
   /** The highest number of a record that this host has seen. */
   latest(name: string): number {
     return this.#o.seen.of(name);
+  }
+
+  /** Whether a signature has the certificate that this host has now. That is not checked any further. */
+  isOwn(signature: string | undefined): boolean {
+    return SIGNATURE.exec(signature ?? "")?.[2] === this.#certificate;
   }
 
   /** Whether records without a signature are refused. */
@@ -118,6 +122,11 @@ export class RecordSeal {
     if (kind === "definition" && credentials.isRevoked(signer)) return undefined;
     seen.note(name, number);
     return { signer: signer.host };
+  }
+
+  /** That of this host: DER in base64. */
+  get #certificate(): string {
+    return this.#o.credentials.current.certificate.replace(/-----[A-Z ]+-----|\s/g, "");
   }
 
   #next(name: string): number {

@@ -34,6 +34,11 @@ export class Mutex {
 export class KeyedMutex {
   readonly #entries = new Map<string, { mutex: Mutex; users: number }>();
 
+  /** Whether a task runs or waits for a key. */
+  isLocked(key: string): boolean {
+    return this.#entries.has(key);
+  }
+
   /** Runs the task under the key's lock. @throws the errors of {@link Mutex.lock} and of the task */
   async run<T>(key: string, task: () => Promise<T>, wait?: LockWait): Promise<T> {
     const entry = this.#entries.get(key) ?? { mutex: new Mutex(), users: 0 };

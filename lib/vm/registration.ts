@@ -101,7 +101,9 @@ export class Registration {
     const holder = (await this.#o.vmRecords.read(uuid))?.value?.host;
     await this.#o.lunGuests.requireNone(
       { uuid, xml },
-      holder === undefined ? hosts : [holder, ...hosts],
+      (holder === undefined ? hosts : [holder, ...hosts]).filter((host) =>
+        !this.#o.holders.isSuperseded(uuid, host)
+      ),
       "register",
     );
   }

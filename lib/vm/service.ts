@@ -4,6 +4,7 @@ import type { Logger } from "../diagnostics/log.ts";
 import type { HostMonitor } from "../host/monitor.ts";
 import type { Hypervisor } from "../libvirt/hypervisor.ts";
 import type { BaseRecords } from "../registry/base_record.ts";
+import type { HaRecords } from "../registry/ha_records.ts";
 import type { HostRecords } from "../registry/host_record.ts";
 import type { Journal } from "../registry/journal.ts";
 import type { LunRecords } from "../registry/lun_record.ts";
@@ -28,6 +29,8 @@ import { Guests } from "./guest/guests.ts";
 import { IscsiLogins } from "./guest/iscsi_logins.ts";
 import { PowerOffs } from "./guest/power_off.ts";
 import { Rescans } from "./guest/rescans.ts";
+import { DesiredStates } from "./guest/desired_states.ts";
+import { Restarts } from "./restarts.ts";
 import { GuestLeases } from "./leases/guest_leases.ts";
 import { LocalVms } from "./local/local_vms.ts";
 import { LunFences } from "./luns/lun_fences.ts";
@@ -80,6 +83,7 @@ export interface VmServiceOptions {
   readonly hostRecords: Pick<HostRecords, "read">;
   readonly baseRecords: BaseRecords;
   readonly lunRecords: LunRecords;
+  readonly haRecords?: HaRecords | undefined;
   /** Whether the `prov` of a new LUN is honoured. */
   readonly wipesLuns?: boolean | undefined;
   readonly signs: SignsOfLife;
@@ -100,6 +104,9 @@ const TURN_TIMEOUT_MS = 60_000;
  */
 export class VmService implements VmUseCases, MigrationTargetUseCases, AsyncDisposable {
   readonly luns: LunUseCases;
+  /** For high availability. */
+  readonly restarts: Restarts;
+  readonly #desired: DesiredStates;
   readonly #o: VmServiceOptions;
   readonly #wipes: LunWipes;
   readonly #localDisks: DiskUsers;
@@ -168,8 +175,10 @@ export class VmService implements VmUseCases, MigrationTargetUseCases, AsyncDisp
     this.#localDisks = localDisks;
     this.#wipes = wipes;
     this.luns = new LunService({ ...ofLuns, fences, lunHosts, wipes, work });
+    const desired = this.#desired = new DesiredStates({ ...options, vms });
     const parts = {
       ...options,
+      desired,
       lunHosts,
       fences,
       wipes,
@@ -193,7 +202,12 @@ export class VmService implements VmUseCases, MigrationTargetUseCases, AsyncDisp
     const operationLog = new OperationLog(options);
     const variables = new Variables(options);
     const migrations = new Migrations({ ...parts, records: options.migrations, operationLog, variables });
-    const registrySync = new RegistrySync({ ...parts, operationLog, isOpen: isMigrating });
+    const registrySync = new RegistrySync({
+      ...parts,
+      operationLog,
+      isOpen: isMigrating,
+      isLeftOver: (vm) => desired.isLeftOver(vm),
+    });
     const powerOffs = new PowerOffs({
       ...options,
       nameOf: names.vmName,
@@ -227,6 +241,14 @@ export class VmService implements VmUseCases, MigrationTargetUseCases, AsyncDisp
     this.#registration = new Registration({ ...parts, migrations });
     const planner = new MigrationPlanner(parts);
     this.#migrationUseCases = new MigrationUseCases({ ...parts, planner, migrations, variables, powerOffs });
+    this.restarts = new Restarts({
+      ...parts,
+      guests: this.#guests,
+      registration: this.#registration,
+      planner,
+      isInUse: (vm) =>
+        locks.isLocked(vm) || powerOffs.isUnderWay(vm) || this.#migrationUseCases.isLeaving(vm),
+    });
     this.#target = new MigrationTarget({ ...parts, localDisks, isLeaving: isMigrating });
   }
 
@@ -369,14 +391,20 @@ export class VmService implements VmUseCases, MigrationTargetUseCases, AsyncDisp
   readonly checkImport: VmUseCases["checkImport"] = (...args) => this.#creations.checkImport(...args);
   readonly update: VmUseCases["update"] = (...args) => this.#updates.update(...args);
   readonly checkUpdate: VmUseCases["checkUpdate"] = (...args) => this.#updates.checkUpdate(...args);
-  readonly delete: VmUseCases["delete"] = (...args) => this.#updates.delete(...args);
+  readonly delete: VmUseCases["delete"] = async (uuid, ...others) => {
+    const outcome = await this.#updates.delete(uuid, ...others);
+    await this.#desired.deleted(uuid);
+    return outcome;
+  };
   readonly get: VmUseCases["get"] = (...args) => this.#details.get(...args);
   readonly named: VmUseCases["named"] = (...args) => this.#vms.withLibvirtName(...args);
   readonly recordedHost: VmUseCases["recordedHost"] = (...args) => recordedHost(this.#o, ...args);
   readonly register: VmUseCases["register"] = (...args) => this.#registration.register(...args);
 
-  readonly boot: VmUseCases["boot"] = (...args) => this.#guests.boot(...args);
-  readonly shutdown: VmUseCases["shutdown"] = (...args) => this.#guests.shutdown(...args);
+  readonly boot: VmUseCases["boot"] = (uuid, ...others) =>
+    this.#desired.start(uuid, () => this.#guests.boot(uuid, ...others));
+  readonly shutdown: VmUseCases["shutdown"] = (uuid, options) =>
+    this.#desired.stop(uuid, () => this.#guests.shutdown(uuid, options));
   readonly pause: VmUseCases["pause"] = (...args) => this.#guests.pause(...args);
   readonly resume: VmUseCases["resume"] = (...args) => this.#guests.resume(...args);
   readonly rescan: VmUseCases["rescan"] = (...args) => this.#rescans.rescan(...args);

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { must } from "../command.ts";
+import { labHasFixedFireTimeout } from "../lab/sanlock.ts";
 import type { Bench } from "./row.ts";
 import { measureSanlock } from "./support/sanlock_times.ts";
 
@@ -12,8 +12,7 @@ const bench: Bench = async ({ skip }) => {
     skip("sanlock", "a lab needs root");
     return [];
   }
-  // Before 3.9 the watchdog always takes 60 s.
-  const isOld = /^(sanlock )?3\.[0-8]\./m.test(await must(["/usr/sbin/sanlock", "version"]));
+  const isOld = await labHasFixedFireTimeout();
   const profiles = [{ ioTimeoutS: 2, fireTimeoutS: isOld ? 60 : 10 }, { ioTimeoutS: 10, fireTimeoutS: 60 }];
   return (await Promise.all(profiles.map((profile) => measureSanlock(profile)))).flat();
 };

@@ -11,9 +11,9 @@ export const RUNTIME_FLAGS: readonly string[] = [
   "--allow-net", // listens where the configuration says
   "--allow-read", // disks by path, the configuration wherever it is; /proc, /sys and /dev stay closed
   // nvram: UEFI variables that move to /vms; the sockets: libvirt is told to read its certificates again;
-  // nodes: CHAP secrets for open-iscsi
+  // nodes: CHAP secrets for open-iscsi; sanlock is asked whether it has a watchdog
   "--allow-write=/vms,/run/virtxd,/var/lib/virtxd,/var/lib/libvirt/qemu/nvram," +
-  "/etc/iscsi/nodes,/var/lib/iscsi/nodes," +
+  "/etc/iscsi/nodes,/var/lib/iscsi/nodes,/run/sanlock/sanlock.sock," +
   "/run/libvirt/libvirt-admin-sock,/run/libvirt/virtproxyd-admin-sock",
   // itself: lib/iscsi/probe_command.ts
   "--allow-run=/usr/bin/ipmitool,/usr/bin/qemu-img,/usr/sbin/iscsiadm,/proc/self/exe",

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { readIfAny } from "../../lib/posix/read_if_any.ts";
+import { must } from "../command.ts";
 import { type ServiceHost, startDaemon } from "./services.ts";
 import { SANLOCK_STUBS } from "./shared_storage.ts";
 import type { LabRecord } from "./state.ts";
@@ -12,6 +13,32 @@ import { until } from "./until.ts";
 
 /** libvirt takes the leases that a domain's XML names, and no others. Domains without any may start. */
 const PLUGIN_CONF = "auto_disk_leases = 0\nrequire_lease_for_disks = 0\n";
+
+/**
+ * A directory with another sanlock than the machine's, such as Debian 13's on Debian 12. It has the programs
+ * sanlock and wdmd, the loader ld-linux-x86-64.so.2 and their libraries, side by side.
+ */
+const OTHER_SANLOCK = Deno.env.get("VIRTX_LAB_SANLOCK");
+
+const USE_OTHER = `cd /opt/sanlock
+for name in sanlock wdmd; do
+  mountpoint -q /usr/sbin/$name && continue
+  printf '#!/bin/sh\\nexec %s/ld-linux-x86-64.so.2 --library-path %s %s "$@"\\n' $PWD $PWD $PWD/$name >$name.sh
+  chmod 755 $name.sh
+  mount --bind $name.sh /usr/sbin/$name
+done`;
+
+/** Whether the sanlock of lab hosts is older than 3.9, so that its watchdog always takes 60 s. */
+export async function labHasFixedFireTimeout(): Promise<boolean> {
+  return OTHER_SANLOCK === undefined &&
+    /^(sanlock )?3\.[0-8]\./m.test(await must(["/usr/sbin/sanlock", "version"]));
+}
+
+async function installOther(host: ServiceHost, directory: string): Promise<void> {
+  await Deno.mkdir(`${host.disk}/opt/sanlock`, { recursive: true });
+  await must(["cp", "--archive", "--update", `${directory}/.`, `${host.disk}/opt/sanlock`]);
+  await host.exec(["sh", "-ec", USE_OTHER]);
+}
 
 /**
  * Writes the settings of sanlock and of libvirt's plugin. A host that keeps its name gets its place in the
@@ -31,6 +58,7 @@ export async function configureSanlock(host: ServiceHost, lab: LabRecord): Promi
 
 /** Starts sanlock unless it runs, and waits until it answers. Its log is /var/log/sanlock.log. */
 export async function startSanlock(host: ServiceHost, lab: LabRecord): Promise<void> {
+  if (OTHER_SANLOCK !== undefined) await installOther(host, OTHER_SANLOCK);
   if (lab.watchdog) await start(host, "wdmd", ["-D"], ["test", "-S", "/run/wdmd/wdmd.sock"]);
   await start(host, "sanlock", ["daemon", "-D"], ["sanlock", "client", "status"]);
 }

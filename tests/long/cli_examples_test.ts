@@ -65,6 +65,7 @@ const ELSEWHERE: ReadonlySet<string> = new Set([
   "host fence list",
   "host fence test",
   "host fence remove",
+  "ha enable", // ha_test.ts
   "host remove",
   "host invite",
   "cluster rekey",

@@ -7,6 +7,7 @@ import type { RecertificationUseCases } from "../../lib/api/routes/recertifying.
 import type { SecuringUseCases } from "../../lib/api/routes/securing.ts";
 import type { Auditing } from "../../lib/api/pipeline/auditing.ts";
 import type { Admission } from "../../lib/cluster/admission.ts";
+import type { HaUseCases } from "../../lib/ha/use_cases.ts";
 import type { ConsoleUseCases } from "../../lib/vm/guest/consoles.ts";
 import type {
   HostUseCases,
@@ -21,6 +22,7 @@ import type {
 export const ALL_PARTS = {
   leases: {} as LeaseUseCases,
   fencing: {} as FencingUseCases,
+  ha: { watch: () => new DisposableStack() } as unknown as HaUseCases,
   trash: {} as TrashUseCases,
   pools: {} as PoolUseCases,
   iscsiSessions: {} as IscsiSessionUseCases,

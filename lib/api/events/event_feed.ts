@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { Inventory } from "../../cluster/inventory/inventory.ts";
+import type { HaUseCases } from "../../ha/use_cases.ts";
 import { VirtxError } from "../../model/error.ts";
 import type { Operations } from "../../vm/operations/operations.ts";
 import type { MemberOf } from "../lists/list_items.ts";
@@ -8,6 +9,7 @@ import {
   type EventFilter,
   type FeedEvent,
   gapEvent,
+  haEvent,
   InventoryEvents,
   isWanted,
   operationEvent,
@@ -72,6 +74,7 @@ export class EventFeed implements Disposable {
       readonly operations: Operations;
       /** The UUID of this host. */
       readonly hostUuid: string;
+      readonly ha?: Pick<HaUseCases, "watch"> | undefined;
       readonly relayTo?: RelayMaker | undefined;
     },
   ) {
@@ -83,6 +86,7 @@ export class EventFeed implements Disposable {
       vm: (uuid, vm) => this.#push(events.vm(uuid, vm)),
     }));
     this.#held.use(o.operations.watch((operation) => this.#push(operationEvent(operation, o.hostUuid))));
+    this.#held.use(o.ha?.watch((event) => this.#push(haEvent(event))));
   }
 
   /** Ends all streams. */

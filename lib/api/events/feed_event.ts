@@ -1,12 +1,13 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { HostEntry, Inventory, VmEntry } from "../../cluster/inventory/inventory.ts";
+import type { HaEvent } from "../../model/ha.ts";
 import type { TrackedOperation } from "../../vm/operations/operation_record.ts";
 import type { TrackedOperationJson } from "../../wire/operations.ts";
 import { completeHost, completeVm, type MemberOf, renderHost, renderVm } from "../lists/list_items.ts";
 import { toOperationJson } from "../schema/operation_json.ts";
 
 /** The topics of events, which are also the names of the events. */
-export const EVENT_TYPES = ["host", "vm", "operation"] as const;
+export const EVENT_TYPES = ["host", "vm", "operation", "ha"] as const;
 export type EventType = (typeof EVENT_TYPES)[number];
 
 /** Which events a client wants. */
@@ -51,6 +52,12 @@ export function wantsRelayed({ types, isOwn }: EventFilter): boolean {
 export function operationEvent(operation: TrackedOperation, host: string): FeedEvent {
   const render = () => JSON.stringify(toOperationJson(operation));
   return { type: "operation", vm: operation.vm, host, render };
+}
+
+/** A host or a VM has entered a state, as this host's high availability sees it. */
+export function haEvent(event: HaEvent): FeedEvent {
+  const vm = event.of === "vm" ? event.uuid : undefined;
+  return { type: "ha", vm, host: event.host, render: () => JSON.stringify(event) };
 }
 
 /** An operation of another host. */

@@ -24,7 +24,16 @@ export interface Operation<Query extends z.ZodObject, Body extends z.ZodType> {
   readonly method: "get" | "post" | "put" | "delete";
   /** An OpenAPI path template. It can have one parameter: {uuid}, or {name} for what has no UUID. */
   readonly path: string;
-  readonly tag: "VMs" | "Hosts" | "Operations" | "Tokens" | "Trash" | "Storage" | "Service" | "Between hosts";
+  readonly tag:
+    | "VMs"
+    | "Hosts"
+    | "Operations"
+    | "Tokens"
+    | "Trash"
+    | "Storage"
+    | "High availability"
+    | "Service"
+    | "Between hosts";
   readonly summary: string;
   readonly description?: string;
   /** Query parameters. Others are refused. */

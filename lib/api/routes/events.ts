@@ -33,7 +33,8 @@ export function addEventOperations(endpoints: Endpoints, feed: EventFeed): void 
     summary: "Follow the changes of hosts, VMs and operations",
     description:
       "Server-Sent Events of the whole cluster, from any host. The data of `host` and `vm` events is an item of HostList or " +
-      "VmList, or `uuid` and `removed`. The data of `operation` events is the answer of OperationGet without progress.\n\n" +
+      "VmList, or `uuid` and `removed`. The data of `operation` events is the answer of OperationGet without progress. " +
+      "An `ha` event is an HaHost or the state of an HaVm, with `of` and `host`, as this host sees it.\n\n" +
       "A client that reconnects to the same host with Last-Event-ID gets each missed event once. If that is impossible, because " +
       "virtxd was restarted or there were too many events, it gets an event `resync`, and has to read the lists again. It " +
       "also gets one if operations of another host may have been missed. To miss nothing, open the events before you read " +

@@ -3,6 +3,7 @@ import type { Catalogue, Noun } from "../core/command.ts";
 import { CLUSTER_COMMANDS, EVENT_COMMANDS } from "./cluster.ts";
 import { COMMON_FLAGS } from "./common.ts";
 import { CONFIG_COMMANDS, GENERAL_COMMANDS } from "./general.ts";
+import { HA_COMMANDS } from "./ha.ts";
 import { HOST_COMMANDS } from "./host.ts";
 import { LEASE_COMMANDS } from "./lease.ts";
 import { OIDC_COMMANDS } from "./oidc.ts";
@@ -16,6 +17,7 @@ import { VM_COMMANDS } from "./vm.ts";
 const NOUNS: readonly Noun[] = [
   { name: "vm", summary: "Virtual machines: create, run, move and watch them", commands: VM_COMMANDS },
   { name: "host", summary: "The hosts of the cluster, and their free capacity", commands: HOST_COMMANDS },
+  { name: "ha", summary: "High availability: restart VMs whose host is lost", commands: HA_COMMANDS },
   {
     name: "operation",
     summary: "Changes that were requested, and their results",

@@ -108,7 +108,7 @@ export const EVENT_COMMANDS: readonly Command[] = [
       {
         name: "type",
         value: "<type>",
-        choices: ["host", "vm", "operation"],
+        choices: ["host", "vm", "operation", "ha"],
         repeat: true,
         summary: "Only these types",
       },

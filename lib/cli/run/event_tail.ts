@@ -3,6 +3,7 @@ import type { Cluster } from "../../client/cluster.ts";
 import { type Directory, directoryOf } from "../../client/directory.ts";
 import { follow, type ServerEvent } from "../../client/events.ts";
 import { fieldsOf } from "../../client/fields.ts";
+import { readHaState } from "../../client/ha.ts";
 import { readHostItem } from "../../client/hosts.ts";
 import { readOperation } from "../../client/operations.ts";
 import { pauseReasons } from "../../client/pause_reasons.ts";
@@ -17,6 +18,7 @@ import { isEndOfWatching } from "../core/interrupts.ts";
 import { instant } from "../output/human.ts";
 import { jsonLine } from "../output/printer.ts";
 import { sanitize } from "../output/sanitize.ts";
+import { haStateRecord, nextText } from "../views/ha_status.ts";
 import { hostListView } from "../views/host_list.ts";
 import { operationRecord } from "../views/operation_list.ts";
 import { vmListView } from "../views/vm_list.ts";
@@ -89,6 +91,7 @@ function recordOf({ type, data }: ServerEvent, directory: Directory, why: Reason
   if (item.raw("removed") !== true) {
     if (type === "vm") return vmListView({ ...directory, now: 0, why }).record(readVmItem(item));
     if (type === "host") return hostListView(0).record(readHostItem(item));
+    if (type === "ha") return { of: item.text("of"), ...haStateRecord(readHaState(item)) };
     if (type === "operation") return operationRecord(readOperation(item), directory);
   }
   return typeof value === "object" && value !== null ? value : { data: value };
@@ -114,6 +117,11 @@ function describe(event: ServerEvent, directory: Directory, why: Reasons): strin
   if (event.type === "host") {
     const host = readHostItem(item);
     return `host ${sanitize(host.name)} is ${sanitize(hostStateText(host))}`;
+  }
+  if (event.type === "ha") {
+    const told = readHaState(item);
+    const details = [told.why, nextText(told)].filter((text) => text !== "").join("; ");
+    return sanitize(`ha: ${item.text("of")} ${told.name} is ${told.state}${details && `: ${details}`}`);
   }
   if (event.type === "operation") {
     const { op, vm, state, error, id } = readOperation(item);

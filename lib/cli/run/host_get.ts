@@ -1,9 +1,11 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import { haOfHost } from "../../client/ha.ts";
 import { poolsIfKnown } from "../../client/pools.ts";
 import { resolve } from "../../client/resolve.ts";
 import type { Context } from "../core/command.ts";
 import { ExitCode } from "../core/exit_code.ts";
 import type { Input } from "../core/input.ts";
+import { haStateRecord } from "../views/ha_status.ts";
 import { hostRecord, hostText } from "../views/host_details.ts";
 import { poolRecord } from "../views/pool_list.ts";
 
@@ -11,19 +13,24 @@ import { poolRecord } from "../views/pool_list.ts";
 export async function run(context: Context, input: Input): Promise<ExitCode> {
   const cluster = await context.cluster();
   const { uuid } = resolve(input.required("host"), await cluster.hosts(), "host");
-  const [host, vms, pools] = await Promise.all([
+  const [host, vms, pools, ha] = await Promise.all([
     cluster.host(uuid),
     cluster.vms({ host: uuid }),
     poolsIfKnown(cluster, uuid),
+    haOfHost(cluster, uuid),
   ]);
   const { printer } = context;
   await printer.one(
     {
       name: ({ def }) => def.name,
-      record: (host) => ({ ...hostRecord(host, vms), pools: pools.map(poolRecord) }),
+      record: (host) => ({
+        ...hostRecord(host, vms),
+        pools: pools.map(poolRecord),
+        ha: ha ? haStateRecord(ha) : null,
+      }),
     },
     host,
-    () => hostText(host, vms, { now: context.now(), printer, pools }),
+    () => hostText(host, vms, { now: context.now(), printer, pools, ha }),
   );
   return ExitCode.ok;
 }

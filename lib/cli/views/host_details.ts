@@ -3,11 +3,13 @@ import type { HostDetails } from "../../client/hosts.ts";
 import type { PoolItem } from "../../client/storage.ts";
 import type { VmItem } from "../../client/vms.ts";
 import { hostStateText, hostStateWord, runstateWord } from "../../client/words.ts";
+import type { HaState } from "../../model/ha.ts";
 import type { Hostresource } from "../../model/host.ts";
 import { vcpus } from "../../model/vm.ts";
 import { type DetailSection, INDENT, renderDetails } from "../output/details.ts";
 import { age, amount, frequency, instantOrNull, percent } from "../output/human.ts";
 import type { Printer } from "../output/printer.ts";
+import { haLines } from "./ha_status.ts";
 import { poolListView } from "./pool_list.ts";
 import { conditionRecords, hostStateStyle, runstateStyle } from "./states.ts";
 import { cpuText } from "./vm_details.ts";
@@ -16,7 +18,12 @@ import { cpuText } from "./vm_details.ts";
 export async function hostText(
   host: HostDetails,
   vms: readonly VmItem[],
-  o: { readonly now: number; readonly printer: Printer; readonly pools?: readonly PoolItem[] },
+  o: {
+    readonly now: number;
+    readonly printer: Printer;
+    readonly pools?: readonly PoolItem[];
+    readonly ha?: HaState | undefined;
+  },
 ): Promise<string> {
   const { def, resources } = host;
   const { printer, now, pools = [] } = o;
@@ -34,6 +41,7 @@ export async function hostText(
         ...host.conditions.map(({ reason, since }) =>
           ["Not in order", `${reason}, for ${age(since, now)}`, "red"] as const
         ),
+        ...o.ha ? haLines(o.ha, now) : [],
         ["Last seen", host.seen > 0 ? `${age(host.seen, now)} ago` : "-"],
         ...host.version !== "" ? [["Version", host.version] as const] : [],
         ["CPUs", joined(cpuText(def.cpudef), def.cpuarch.vendor, def.cpuarch.arch)],

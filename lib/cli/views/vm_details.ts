@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import type { HaVmItem } from "../../client/ha.ts";
 import type { VmDetails } from "../../client/vms.ts";
 import { operationWord, runstateWord } from "../../client/words.ts";
 import {
@@ -21,6 +22,7 @@ import { type DetailSection, INDENT, renderDetails } from "../output/details.ts"
 import { age, amount, elapsed, frequency, instantOrNull, percent, rate } from "../output/human.ts";
 import type { Printer } from "../output/printer.ts";
 import { formatSize } from "../output/units.ts";
+import { haLines } from "./ha_status.ts";
 import { runstateStyle } from "./states.ts";
 
 /** What follows the state, by its reason. */
@@ -49,7 +51,12 @@ const GUARD_WORDS: ReadonlyMap<string, string> = new Map([
 /** The details of a VM, for people. */
 export async function vmText(
   vm: VmDetails,
-  o: { readonly hostName: (uuid: string) => string; readonly now: number; readonly printer: Printer },
+  o: {
+    readonly hostName: (uuid: string) => string;
+    readonly now: number;
+    readonly printer: Printer;
+    readonly ha?: HaVmItem | undefined;
+  },
 ): Promise<string> {
   const { def, stats } = vm;
   const { printer, now } = o;
@@ -75,6 +82,7 @@ export async function vmText(
             vm.guard === "lost" ? "red" : undefined,
           ] as const,
         ],
+        ...o.ha ? haLines(o.ha, now) : [],
         ["CPUs", cpuText(def.cpudef)],
         ["Memory", `${formatSize(def.memory.total)}${def.memory.hp ? " of hugepages" : ""}`],
         ["Firmware", enumName(Firmware, def.firmware)],

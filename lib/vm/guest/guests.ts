@@ -25,6 +25,7 @@ import type { VmRecords } from "../../registry/ownership.ts";
 import type { Clock } from "../../std/clock.ts";
 import type { Storage } from "../../storage/storage.ts";
 import type { Settlement } from "../changes/settlement.ts";
+import type { DesiredStates } from "./desired_states.ts";
 import type { GuestLeases } from "../leases/guest_leases.ts";
 import { ACTIVE, type LocalVms } from "../local/local_vms.ts";
 import type { LunFences } from "../luns/lun_fences.ts";
@@ -58,6 +59,7 @@ export interface GuestsOptions {
   readonly fences: Pick<LunFences, "seize">;
   readonly cloneBases: Pick<CloneBases, "requireNone">;
   readonly guestLeases: GuestLeases;
+  readonly desired: Pick<DesiredStates, "requireCurrent">;
   readonly operationLog: OperationLog;
   readonly registrySync: RegistrySync;
   readonly powerOffs: PowerOffs;
@@ -86,6 +88,7 @@ export class Guests {
       if (domain.xml.includes(variablesPath(uuid))) await storage.variables.prepare();
       await this.#o.iscsiLogins.preflight(domain, "start");
       await lunGuests.expect(writtenDevices(domain.xml));
+      await this.#o.desired.requireCurrent(uuid);
       await holders.requireIdle(uuid, "start");
       await cloneBases.requireNone(domain);
       knownDevices.requireSame(domain, "start");

@@ -17,6 +17,15 @@ export interface LeasePlan {
   readonly unleased: readonly string[];
 }
 
+/** Whether other hosts may reach a disk. */
+export function isSharedDisk(
+  path: string,
+  storage: Pick<Storage, "worldWideName" | "isOnSharedMount">,
+): boolean {
+  return !path.startsWith("/") || isBelow(path, IMAGES_ROOT) || storage.isOnSharedMount(path) ||
+    storage.worldWideName(path) !== undefined;
+}
+
 /**
  * Chooses the leases of a VM: its own, one for each LUN that only it may write to, and one for each managed
  * disk. If there are too many, LUNs come before files, which QEMU locks. A VM whose disks no other host
@@ -39,11 +48,11 @@ export function planLeases(
     const key = (man === DiskManagement.managed && leaseKey(path)) || "";
     return isLeaseKey(key) && (written.includes(path) || present.keys.includes(key)) ? [key] : [];
   });
-  const isShared = (path: string) =>
-    !path.startsWith("/") || isBelow(path, IMAGES_ROOT) || storage.isOnSharedMount(path) ||
-    storage.worldWideName(path) !== undefined;
   const room = GUEST_LEASES_MAX - present.foreign;
-  if (room < 1 || (disks.length > 0 && managed.length === 0 && !disks.some(({ path }) => isShared(path)))) {
+  if (
+    room < 1 ||
+    (disks.length > 0 && managed.length === 0 && !disks.some(({ path }) => isSharedDisk(path, storage)))
+  ) {
     return { keys: [], unleased: [...luns.values()] };
   }
   const taken = [...new Set([...luns.keys(), ...managed])].slice(0, room - 1).sort();

@@ -28,6 +28,8 @@ export interface RegistrySyncOptions {
   readonly locked: (vm: string, task: () => Promise<void>) => Promise<void>;
   /** Whether a change or a migration of the VM is open, which updates the registry itself. */
   readonly isOpen: (vm: string) => boolean;
+  /** Whether another host has restarted the VM, so that the definition here must not be recorded again. */
+  readonly isLeftOver?: (vm: string) => Promise<boolean>;
   readonly log: Logger;
 }
 
@@ -50,6 +52,8 @@ export class RegistrySync implements AsyncDisposable {
   readonly #held = new DisposableStack();
   /** The known files without a definition. */
   readonly #orphans = new Set<string>();
+  /** The VMs whose definitions here are left over. Their files would outrank those of the present hosts. */
+  readonly #leftOver = new Set<string>();
   /** The work that is running. */
   readonly #work = new Pending();
   #started = false;
@@ -89,6 +93,7 @@ export class RegistrySync implements AsyncDisposable {
   }
 
   #record(vm: string, xml: string): void {
+    if (this.#leftOver.has(vm)) return;
     this.#background(this.#logged(vm, () => this.#o.registry.write(vm, xml)));
   }
 
@@ -124,6 +129,11 @@ export class RegistrySync implements AsyncDisposable {
     await this.#logged(vm, async () => {
       if (this.#stopped) return;
       const recorded = await this.#o.registry.readOwn(vm);
+      const isHere = this.#o.monitor.domain(vm) !== undefined;
+      if (isHere && recorded === undefined && await this.#o.isLeftOver?.(vm)) {
+        return void this.#leftOver.add(vm);
+      }
+      this.#leftOver.delete(vm);
       await this.#o.locked(vm, async () => {
         if (this.#stopped || this.#o.isOpen(vm)) return;
         if (this.#o.monitor.domain(vm) === undefined) await this.#giveOver(vm);

@@ -17,6 +17,8 @@ import type { MigrationPeers } from "../interfaces/migration_peers.ts";
 const PEER_TIMEOUT_MS = 5_000;
 /** The same for a host that Serf does not reach, and that is probably down. */
 const BEYOND_SERF_TIMEOUT_MS = 2_000;
+/** The same for a host of which high availability has proved that it has lost the VM. */
+const SUPERSEDED_TIMEOUT_MS = 500;
 
 /** Dependencies of {@link VmHolders}. */
 export interface VmHoldersOptions {
@@ -53,6 +55,8 @@ export interface Held {
  */
 export class VmHolders {
   readonly #o: VmHoldersOptions;
+  /** See {@link supersede}: the hosts, by VM. */
+  readonly #superseded = new Map<string, readonly string[]>();
 
   constructor(options: VmHoldersOptions) {
     this.#o = options;
@@ -173,6 +177,20 @@ export class VmHolders {
           `kill it, or if it is sure that they have not, virsh resume ${vm}`,
       );
     });
+  }
+
+  /**
+   * Lets this host take and start a VM whatever these hosts have of it, until disposed, because high
+   * availability has proved that they have lost it. Only one that says that its guest runs still prevents that.
+   */
+  supersede(vm: string, hosts: readonly string[]): Disposable {
+    this.#superseded.set(vm, hosts);
+    return { [Symbol.dispose]: () => void this.#superseded.delete(vm) };
+  }
+
+  /** See {@link supersede}. */
+  isSuperseded(vm: string, host: string): boolean {
+    return this.#superseded.get(vm)?.includes(host) ?? false;
   }
 
   /** Whether this host still holds the VM. */
@@ -300,6 +318,10 @@ export class VmHolders {
    */
   async #look(vm: string, host: string, what: string): Promise<DomainStatus["presence"] | undefined> {
     const { peers, inventory, hostName } = this.#o;
+    if (this.isSuperseded(vm, host)) {
+      const found = await this.#lookBeyondSerf(vm, host, SUPERSEDED_TIMEOUT_MS);
+      return found === "off" || found === "paused" ? undefined : found;
+    }
     if (!peers.areKnown) {
       const message = `Cannot ${what}: host ${
         hostName(host)
@@ -328,10 +350,14 @@ export class VmHolders {
    * What a host that Serf does not reach has of a VM: perhaps only its Serf agent is down. If the answer is
    * that it has nothing, that does not count: another machine may have its address by now.
    */
-  async #lookBeyondSerf(vm: string, host: string): Promise<DomainStatus["presence"] | undefined> {
+  async #lookBeyondSerf(
+    vm: string,
+    host: string,
+    timeoutMs = BEYOND_SERF_TIMEOUT_MS,
+  ): Promise<DomainStatus["presence"] | undefined> {
     const { peers, log } = this.#o;
     try {
-      const { presence } = await peers.lookBeyondSerf(host, vm, AbortSignal.timeout(BEYOND_SERF_TIMEOUT_MS));
+      const { presence } = await peers.lookBeyondSerf(host, vm, AbortSignal.timeout(timeoutMs));
       return presence === "absent" ? undefined : presence;
     } catch (error) {
       logFailure(log, "debug", "a host that Serf does not reach does not tell of a VM", error, { vm, host });

@@ -4,7 +4,7 @@ import type { LabHost } from "../host.ts";
 import { until } from "../until.ts";
 
 /** What runs on a host: one of its services, or the QEMU of a guest, by UUID. */
-export type Victim = "serf" | "libvirtd" | "sanlock" | { readonly guest: string };
+export type Victim = "serf" | "libvirtd" | "sanlock" | "wdmd" | { readonly guest: string };
 
 /**
  * Stops a process (SIGSTOP), as a machine without free memory might. It continues when this is disposed.
@@ -19,10 +19,10 @@ export async function freeze(host: LabHost, victim: Victim): Promise<AsyncDispos
   };
 }
 
-/** Kills a process (SIGKILL), and waits until it is gone. {@link Lab.boot} starts a service again. */
-export async function kill(host: LabHost, victim: Victim): Promise<void> {
+/** Kills a process, and waits until it is gone. {@link Lab.boot} starts a service again. */
+export async function kill(host: LabHost, victim: Victim, signal: Deno.Signal = "SIGKILL"): Promise<void> {
   const process = await find(host, victim);
-  Deno.kill(process.pid, "SIGKILL");
+  Deno.kill(process.pid, signal);
   await until(
     "the killed process to be gone",
     async () => await isRunning(process) ? undefined : true,

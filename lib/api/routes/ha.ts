@@ -1,0 +1,139 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import type { HaUseCases } from "../../ha/use_cases.ts";
+import { respondEmpty, respondJson } from "../../http/respond.ts";
+import { addWarning } from "../../http/warning.ts";
+import { nameOf } from "../../model/principal.ts";
+import { ALWAYS_RESPONSIVE, type Responsive } from "../../posix/files.ts";
+import type { Endpoints } from "../pipeline/endpoints.ts";
+import { onStorage } from "../pipeline/on_storage.ts";
+import {
+  HaFreezeOptionsSchema,
+  HaFreezeSchema,
+  HaHostSchema,
+  HaPolicyChangeSchema,
+  HaStatusSchema,
+  HaVmSchema,
+  toHaStatusJson,
+  toPolicyChange,
+} from "../schema/ha.ts";
+
+/** Operations on high availability (ha.md). */
+export function addHaOperations(
+  endpoints: Endpoints,
+  { ha, storage = ALWAYS_RESPONSIVE }: { readonly ha: HaUseCases; readonly storage?: Responsive | undefined },
+): void {
+  const tag = "High availability";
+  const failures = ["conflict", "storage", "unavailable", "timeout"] as const;
+
+  endpoints.add({
+    id: "HaStatus",
+    access: "viewer",
+    method: "get",
+    path: "/ha",
+    tag,
+    summary: "Get the status of high availability",
+    description: "Any host answers with what it sees. Without the storage, it tells what it saw last.",
+    answers: { 200: { description: "The hosts, and the VMs that have it", schema: HaStatusSchema } },
+  }, async () => respondJson(200, toHaStatusJson(await ha.status())));
+
+  endpoints.add({
+    id: "HaVmGet",
+    access: "viewer",
+    method: "get",
+    path: "/vms/{uuid}/ha",
+    tag,
+    summary: "Get the high availability of a VM",
+    answers: {
+      200: { description: "Its state and policy", schema: HaVmSchema },
+      204: { description: "The VM does not have it" },
+    },
+  }, async ({ uuid }) => found(toHaStatusJson(await ha.status()).vms, uuid));
+
+  endpoints.add({
+    id: "HaHostGet",
+    access: "viewer",
+    method: "get",
+    path: "/hosts/{uuid}/ha",
+    tag,
+    summary: "Get a host as high availability judges it",
+    answers: {
+      200: { description: "Its state", schema: HaHostSchema },
+      204: { description: "The host is not watched" },
+    },
+  }, async ({ uuid }) => found((await ha.status()).hosts, uuid));
+
+  endpoints.add({
+    id: "HaEnable",
+    access: "operator",
+    method: "put",
+    path: "/vms/{uuid}/ha",
+    tag,
+    summary: "Enable high availability for a VM",
+    description:
+      "Also changes its policy. It is refused, with all reasons, if the VM could not be restarted " +
+      "safely. A VM that is off stays off until it is started.",
+    body: { schema: HaPolicyChangeSchema, optional: true, example: { priority: 10 } },
+    at: "vm",
+    answers: { 204: { description: "The VM has it" } },
+    failures,
+  }, async ({ uuid, body }) => {
+    const warning = await onStorage(
+      storage,
+      "enable high availability",
+      () => ha.enable(uuid, toPolicyChange(body)),
+    );
+    return addWarning(respondEmpty(204), warning);
+  });
+
+  endpoints.add({
+    id: "HaDisable",
+    access: "operator",
+    method: "delete",
+    path: "/vms/{uuid}/ha",
+    tag,
+    summary: "Disable high availability for a VM",
+    description: "Any host answers, also while the VM's host is away. A guest that runs goes on.",
+    answers: { 204: { description: "The VM does not have it" } },
+    failures,
+  }, async ({ uuid }) => {
+    await onStorage(storage, "disable high availability", () => ha.disable(uuid));
+    return respondEmpty(204);
+  });
+
+  endpoints.add({
+    id: "HaFreeze",
+    access: "admin",
+    method: "put",
+    path: "/ha/freeze",
+    tag,
+    summary: "Freeze high availability",
+    description: "No host restarts a VM for this time. sanlock still ends the guests of a host that loses " +
+      "the storage.",
+    body: { schema: HaFreezeOptionsSchema, example: { seconds: 1800, reason: "new switch" } },
+    answers: { 200: { description: "It is frozen", schema: HaFreezeSchema } },
+    failures,
+  }, async ({ body, exchange: { principal } }) => {
+    const freeze = () => ha.freeze({ ...body, by: principal ? nameOf(principal) : "" });
+    return respondJson(200, await onStorage(storage, "freeze high availability", freeze));
+  });
+
+  endpoints.add({
+    id: "HaThaw",
+    access: "admin",
+    method: "delete",
+    path: "/ha/freeze",
+    tag,
+    summary: "Thaw high availability",
+    description: "VMs that should run and do not are restarted now.",
+    answers: { 204: { description: "It is not frozen" } },
+    failures,
+  }, async () => {
+    await onStorage(storage, "thaw high availability", () => ha.thaw());
+    return respondEmpty(204);
+  });
+}
+
+function found(items: readonly { readonly uuid: string }[], uuid: string): Response {
+  const item = items.find((each) => each.uuid === uuid);
+  return item === undefined ? respondEmpty(204) : respondJson(200, item);
+}

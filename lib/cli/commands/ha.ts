@@ -1,0 +1,87 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import { HA_CLASSES } from "../../model/ha.ts";
+import type { Command } from "../core/command.ts";
+import { SELECTOR_FLAG, VMS } from "./common.ts";
+
+export const HA_COMMANDS: readonly Command[] = [
+  {
+    path: ["ha", "status"],
+    summary: "Show which VMs are protected, which hosts are alive, and what happens next",
+    description: "A host is isolated if only its network is gone: its guests run on. It is suspect once it " +
+      "stops renewing its leases, and dead when they have expired. Only then are its VMs restarted elsewhere.",
+    examples: [{ command: "virtx ha status", summary: "As the server sees it" }],
+    load: () => import("../run/ha_status.ts"),
+  },
+  {
+    path: ["ha", "enable"],
+    summary: "Have VMs restarted after a crash or the loss of their host",
+    description:
+      "This needs leases (virtxd init --leases), a watchdog, and another host that reaches all of " +
+      "the VM. If something is missing, you are told all of it. A VM that is stopped on purpose stays off. " +
+      "Type it again to change a setting; the others are kept.",
+    arguments: [VMS],
+    flags: [
+      SELECTOR_FLAG,
+      {
+        name: "class",
+        value: "<class>",
+        choices: HA_CLASSES,
+        summary: "Restart it on any host (the default), or only on its own",
+      },
+      {
+        name: "priority",
+        value: "<number>",
+        summary: "If room is short, a higher priority wins (default 0)",
+      },
+      { name: "order", value: "<number>", summary: "VMs with a lower number start first (default 0)" },
+      {
+        name: "max-restarts",
+        value: "<number>",
+        summary: "How often in a row it is restarted after a crash (default 3)",
+      },
+      {
+        name: "max-host-losses",
+        value: "<number>",
+        summary: "After so many hosts in a row have died under it, it goes to no other (default 2)",
+      },
+      {
+        name: "accept-no-watchdog",
+        summary: "Accept hosts without a watchdog: if sanlock is killed there, the VM can run twice",
+      },
+      { name: "require-watchdog", summary: "Take that back" },
+    ],
+    examples: [{ command: "virtx ha enable web1 --priority 10", summary: "Restart web1, before other VMs" }],
+    load: () => import("../run/ha_enable.ts"),
+  },
+  {
+    path: ["ha", "disable"],
+    summary: "Stop restarting VMs",
+    description: "Guests that run go on. This also works while the host of a VM is away.",
+    arguments: [VMS],
+    flags: [SELECTOR_FLAG],
+    examples: [{ command: "virtx ha disable web1", summary: "Leave web1 off if its host is lost" }],
+    load: () => import("../run/ha_disable.ts"),
+  },
+  {
+    path: ["ha", "freeze"],
+    summary: "Restart no VM in the whole cluster for a time",
+    description:
+      "The freeze ends by itself. Then VMs that were lost meanwhile are restarted. sanlock still " +
+      "ends the guests of a host that loses the storage, and the watchdog still resets it.",
+    flags: [
+      { name: "for", value: "<time>", summary: "How long: 30m, 2h; at most 7 days (default 1h)" },
+      { name: "reason", value: "<text>", summary: "What it is for, shown by ha status" },
+    ],
+    examples: [{
+      command: "virtx ha freeze --for 30m --reason rewiring",
+      summary: "While you work on a rack",
+    }],
+    load: () => import("../run/ha_freeze.ts"),
+  },
+  {
+    path: ["ha", "thaw"],
+    summary: "End a freeze now",
+    examples: [{ command: "virtx ha thaw", summary: "Restart what was lost during the freeze" }],
+    load: () => import("../run/ha_thaw.ts"),
+  },
+];

@@ -1,0 +1,152 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import { logFailure } from "../../diagnostics/defect.ts";
+import type { Counter } from "../../diagnostics/metrics.ts";
+import { errorMessage } from "../../model/error.ts";
+import { movedTo } from "../../model/ha_record.ts";
+import { newIdOfHost } from "../../model/host_id.ts";
+import type { Found, StoredHaRecord } from "../../registry/ha_records.ts";
+import { inBackground } from "../../std/background.ts";
+import type { Action, Change } from "../decide/types.ts";
+import type { Sight } from "../observe/observer.ts";
+import { type HaParts, hostName, vmName } from "../observe/parts.ts";
+
+/** The name of a restart among the operations, and who has asked for it. */
+const OPERATION = { op: "VmRestart", by: "high availability" } as const;
+
+/** The changes that mean trouble. */
+const WARNED: readonly Change[] = ["claimed", "released", "crashed", "gave-up"];
+
+/** An action with the record from which it follows. */
+interface Task<Kind extends Action["kind"]> {
+  readonly action: Extract<Action, { kind: Kind }>;
+  readonly seen: Found<StoredHaRecord>;
+  readonly before: StoredHaRecord;
+  readonly sight: Sight;
+}
+
+/**
+ * Carries out the actions of the decision core, one at a time for each VM. The record of the VM is the journal:
+ * each action replaces it before it does anything else, and the next look shows how far it has got.
+ */
+export class Executor {
+  readonly #o: HaParts;
+  readonly #ended: () => void;
+  readonly #underWay = new Set<string>();
+  /** Why the last start on this host failed, by VM. */
+  readonly #failures = new Map<string, string>();
+  readonly #restarts: Counter<"completed" | "failed">;
+
+  /** @param ended is called after each action that has changed something */
+  constructor(parts: HaParts, ended: () => void) {
+    this.#o = parts;
+    this.#ended = ended;
+    const help = "Starts of VMs by high availability on this host.";
+    this.#restarts = parts.metrics.counter("virtxd_ha_restarts_total", help, "result", [
+      "completed",
+      "failed",
+    ]);
+  }
+
+  /** The VMs with an action that has not ended. */
+  get underWay(): ReadonlySet<string> {
+    return this.#underWay;
+  }
+
+  /** Why this host could not start a VM at its last attempt. */
+  failure(vm: string): string | undefined {
+    return this.#failures.get(vm);
+  }
+
+  /** Begins an action, unless one is under way for its VM. */
+  begin(action: Action, sight: Sight): void {
+    const seen = sight.found.get(action.vm), before = seen?.value;
+    if (seen === undefined || before === undefined) return;
+    const task = { seen, before, sight };
+    this.run(action.vm, () => {
+      if (action.kind === "record") return this.#record({ ...task, action });
+      return action.kind === "start" ? this.#start({ ...task, action }) : this.#stop({ ...task, action });
+    });
+  }
+
+  /**
+   * Begins other work on a VM under the same rule.
+   * @param work returns whether it has changed something
+   */
+  run(vm: string, work: () => Promise<boolean>): void {
+    if (this.#underWay.has(vm)) return;
+    this.#underWay.add(vm);
+    inBackground(
+      work().catch((error) => {
+        logFailure(this.#o.log, "warn", "high availability cannot act", error, { vm });
+        return false;
+      }).then((hasChanged) => {
+        this.#underWay.delete(vm);
+        if (hasChanged) this.#ended();
+      }),
+    );
+  }
+
+  async #record({ action, seen, before, sight }: Task<"record">): Promise<boolean> {
+    const { self, records, restarts, clock, log } = this.#o;
+    const { vm, change, why, proof } = action;
+    const record = { ...before, ...action.record, policy: before.policy };
+    if (change === "tidied" && before.formerHosts.includes(self) && !await restarts.discard(vm)) {
+      // The new host may still need this one's definition. If none is about to take it, this one keeps the VM.
+      const lease = sight.observation.hosts.find(({ uuid }) => uuid === before.host)?.lease;
+      const isComing = before.desired === "running" && ["claimed", "starting"].includes(before.phase);
+      if (isComing && lease?.state === "live" && lease.generation === before.hostGeneration) return false;
+    }
+    const isRestart = change === "crashed" || (change === "claimed" && proof !== undefined);
+    const restarted = isRestart ? { at: clock(), why } : before.restarted;
+    if (!await records.replace(vm, seen, { ...record, restarted })) return true;
+    if (change === "started" || change === "adopted") this.#failures.delete(vm);
+    const fields = { vm, name: vmName(this.#o, vm), why, proof, from: hostName(this.#o, before.host) };
+    log[WARNED.includes(change) ? "warn" : "info"](`high availability: ${change}`, fields);
+    return true;
+  }
+
+  async #start({ action: { vm, record }, seen, before, sight }: Task<"start">): Promise<boolean> {
+    const { self, records, restarts, registry, operations, log } = this.#o;
+    const holder = await restarts.holder(vm);
+    // Earlier versions delete and move VMs without a look at this record, and so does `vm register`.
+    if (holder === undefined && (await registry.everywhere(vm)).length === 0) {
+      log.info("high availability: the VM is gone", { vm });
+      return await records.replace(vm, seen, { ...before, isDisabled: true });
+    }
+    const lease = sight.observation.hosts.find(({ uuid }) => uuid === holder)?.lease;
+    if (
+      holder !== undefined && holder !== self && lease !== undefined && !before.formerHosts.includes(holder)
+    ) {
+      log.info("high availability: another host has the VM", { vm, host: hostName(this.#o, holder) });
+      const there = { host: holder, hostGeneration: lease.generation };
+      return await records.replace(vm, seen, movedTo(before, there, "running"));
+    }
+    if (!await records.replace(vm, seen, { ...before, ...record, policy: before.policy })) return true;
+    const { done } = operations.run({ ...OPERATION, id: newIdOfHost(self), vm }, async (control) => {
+      await restarts.restart(vm, record.formerHosts, control);
+      return { why: before.restarted?.why };
+    });
+    try {
+      await done;
+      this.#restarts.add("completed");
+      // At once: otherwise a guest that shuts down before the next look would count as a failed start.
+      await records.change(vm, (now) => {
+        const isSame = now.host === self && now.phase === "starting";
+        return isSame ? { ...now, phase: "running", avoid: [], rounds: 0 } : undefined;
+      });
+      this.#failures.delete(vm);
+      log.warn("high availability: restarted", { vm, name: vmName(this.#o, vm), why: before.restarted?.why });
+    } catch (error) {
+      this.#restarts.add("failed");
+      this.#failures.set(vm, errorMessage(error));
+      logFailure(log, "warn", "high availability cannot start a VM", error, { vm, attempt: record.attempts });
+    }
+    return true;
+  }
+
+  async #stop({ action: { vm, generation } }: Task<"stop">): Promise<boolean> {
+    const { records, restarts } = this.#o;
+    if ((await records.read(vm))?.generation === generation) await restarts.endStale(vm);
+    return true;
+  }
+}

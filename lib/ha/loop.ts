@@ -1,0 +1,110 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import { logFailure } from "../diagnostics/defect.ts";
+import type { HaEvent, HaStatus } from "../model/ha.ts";
+import { inBackground } from "../std/background.ts";
+import { Coalescer } from "../std/coalescer.ts";
+import { regularly } from "../std/regularly.ts";
+import { settlesWithin } from "../std/timeout.ts";
+import { step } from "./decide/step.ts";
+import { INITIAL_STATE, type State } from "./decide/types.ts";
+import { Executor } from "./execute/executor.ts";
+import { Upkeep } from "./execute/upkeep.ts";
+import { Observer, type Sight } from "./observe/observer.ts";
+import type { HaParts } from "./observe/parts.ts";
+import { Report } from "./report.ts";
+
+const STEP_MS = 1_000;
+/** How long the status waits for a new look. */
+const STATUS_MS = 3_000;
+
+/** Looks, decides and acts once a second, as long as some VM has a record. */
+export class HaLoop implements Disposable {
+  readonly #o: HaParts;
+  readonly #observer: Observer;
+  readonly #executor: Executor;
+  readonly #upkeep: Upkeep;
+  readonly #report: Report;
+  readonly #rounds = new Coalescer<"all">(() => this.#round());
+  #state: State = INITIAL_STATE;
+  #sight: Sight | undefined;
+  #beat: Disposable | undefined;
+  #wake: ReturnType<typeof setTimeout> | undefined;
+  #isDisposed = false;
+
+  constructor(parts: HaParts, emit: (event: HaEvent) => void) {
+    this.#o = parts;
+    this.#observer = new Observer(parts);
+    this.#executor = new Executor(parts, () => this.#soon());
+    this.#upkeep = new Upkeep(parts, this.#executor);
+    this.#report = new Report(parts, emit);
+  }
+
+  get isRunning(): boolean {
+    return this.#beat !== undefined;
+  }
+
+  run(): void {
+    if (!this.#isDisposed) this.#beat ??= regularly(STEP_MS, () => this.#soon());
+    this.#soon();
+  }
+
+  /** Begins no further action. Those under way end with the operations of the VMs. */
+  [Symbol.dispose](): void {
+    this.#isDisposed = true;
+    this.#rest();
+  }
+
+  async status(): Promise<HaStatus> {
+    this.#observer.sweepSoon();
+    if (await settlesWithin(STATUS_MS, this.#rounds.run("all"))) return this.#report.status;
+    const objection = "the storage or sanlock is slow to answer; this is what was seen before";
+    return { ...this.#report.status, objection };
+  }
+
+  /** See HaService.wantsFence. */
+  wantsFence(host: string): boolean {
+    const { member, frozenUntil = -Infinity, vms = [] } = this.#sight?.observation ?? {};
+    if (member === undefined || frozenUntil > performance.now()) return false;
+    return vms.some(({ uuid, record }) => {
+      const { policy, unfit } = this.#sight?.found.get(uuid)?.value ?? {};
+      const isMovable = policy?.class === "anywhere" && unfit === undefined;
+      return isMovable && record.host === host && record.desired === "running" &&
+        record.phase !== "failed" && record.phase !== "released";
+    });
+  }
+
+  #soon(): void {
+    if (this.isRunning) inBackground(this.#rounds.run("all"));
+  }
+
+  #rest(): void {
+    this.#beat?.[Symbol.dispose]();
+    this.#beat = undefined;
+    clearTimeout(this.#wake);
+  }
+
+  async #round(): Promise<void> {
+    try {
+      // What was seen of a VM during its action is outdated, even if the action has ended by now.
+      const acting = new Set(this.#executor.underWay);
+      const sight = await this.#observer.look();
+      if (!this.#isDisposed) this.#step(sight, acting);
+    } catch (error) {
+      logFailure(this.#o.log, "error", "high availability has failed to decide", error);
+    }
+  }
+
+  #step(sight: Sight, acting: ReadonlySet<string>): void {
+    const vms = sight.observation.vms.map((vm) => acting.has(vm.uuid) ? { ...vm, isBusy: true } : vm);
+    const now = performance.now();
+    const { state, actions } = step(this.#state, { ...sight.observation, vms }, now);
+    this.#state = state;
+    this.#sight = sight;
+    for (const action of actions) this.#executor.begin(action, sight);
+    this.#upkeep.follow(sight);
+    this.#report.take(sight, state, (vm) => this.#executor.failure(vm));
+    clearTimeout(this.#wake);
+    if (state.wakeAt - now < STEP_MS) this.#wake = setTimeout(() => this.#soon(), state.wakeAt - now + 1);
+    if (![...this.#o.records.known.values()].some(({ value, flaw }) => value ?? flaw)) this.#rest();
+  }
+}

@@ -1,0 +1,74 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import { hasLocalTpm } from "../../domain_xml/left_behind.ts";
+import { parsePlatform } from "../../domain_xml/platform.ts";
+import { showDomain } from "../../domain_xml/show.ts";
+import { localVariables } from "../../domain_xml/variables.ts";
+import { usesWatchdog } from "../../lease/watchdog.ts";
+import { NetType } from "../../model/enums.ts";
+import { errorMessage, VirtxError } from "../../model/error.ts";
+import type { OwnerPolicy } from "../../model/ha.ts";
+import { isIscsi } from "../../model/iscsi.ts";
+import { isKeptNet } from "../../model/kept.ts";
+import { allDisks } from "../../model/vm.ts";
+import { isSharedDisk } from "../../vm/leases/lease_plan.ts";
+import { type HaParts, hostName } from "./parts.ts";
+
+/**
+ * Why no other host may restart a VM of this host, each with what to do about it. Another host could not start
+ * all of it, or could not be sure that it has ended here.
+ * @throws VirtxError unavailable: sanlock does not answer
+ */
+export async function unfitness(
+  parts: HaParts,
+  { uuid, xml }: { readonly uuid: string; readonly xml: string },
+  policy: OwnerPolicy,
+  hasWatchdog: () => Promise<boolean> = usesWatchdog,
+): Promise<string[]> {
+  if (policy.class === "home") return [];
+  const here = `host ${hostName(parts, parts.self)}`;
+  const reasons: string[] = [];
+  if (!policy.acceptsNoWatchdog && !await hasWatchdog()) {
+    reasons.push(
+      `sanlock on ${here} has no watchdog, so the VM could run twice if sanlock is killed (set one up, see ` +
+        "virtxd doctor, or give --accept-no-watchdog)",
+    );
+  }
+  const local = diskPaths(uuid, xml).filter((path) => !isSharedDisk(path, parts.storage));
+  for (const path of local) reasons.push(`its disk "${path}" is on ${here} only (move it to /vms/ds)`);
+  const variables = localVariables(xml);
+  if (variables !== undefined) {
+    reasons.push(
+      `its UEFI variables are on ${here} only (stop it and migrate it once, which moves them to /vms)`,
+    );
+  }
+  if (hasLocalTpm(xml)) reasons.push(`the state of its TPM is on ${here} only (give --class home)`);
+  for (const what of parsePlatform(xml).bound) reasons.push(`it has ${what} (give --class home)`);
+  return reasons;
+}
+
+/** What this host lacks to start a VM of another one: disks, networks, or objects of libvirt. */
+export async function lacking(
+  { storage, monitor, hypervisor }: HaParts,
+  { uuid, xml }: { readonly uuid: string; readonly xml: string },
+): Promise<string | undefined> {
+  const { objects, networkDisks, volumes } = parsePlatform(xml);
+  try {
+    for (const { name, nettype } of showDomain(uuid, xml).def.nets.filter((net) => !isKeptNet(net))) {
+      if (nettype === NetType.network) {
+        if (!(await hypervisor.activeNetworks()).includes(name)) return `it has no active network "${name}"`;
+      } else if (!monitor.hasBridge(name, { orSwitch: true })) return `it has no bridge "${name}"`;
+    }
+    for (const object of objects) await hypervisor.requireObject(object);
+    // A login to an iSCSI target is left to the start: repeated every few seconds, it would flood the target.
+    const isSeen = (path: string) => !isIscsi(path) && !networkDisks.includes(path) && !volumes.has(path);
+    for (const path of diskPaths(uuid, xml).filter(isSeen)) await storage.identify(path);
+    return undefined;
+  } catch (error) {
+    if (error instanceof VirtxError) return errorMessage(error);
+    throw error;
+  }
+}
+
+function diskPaths(uuid: string, xml: string): readonly string[] {
+  return allDisks(showDomain(uuid, xml).def).map(({ path }) => path).filter((path) => path !== "");
+}

@@ -1,0 +1,236 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import { isDefect, logPeriodicFailure } from "../../diagnostics/defect.ts";
+import { HostState } from "../../model/enums.ts";
+import { errorMessage } from "../../model/error.ts";
+import type { HaFreeze } from "../../model/ha.ts";
+import type { HaRecord, Incarnation } from "../../model/ha_record.ts";
+import type { HostSettings } from "../../model/host_settings.ts";
+import { type LeaseHost, mayHold } from "../../model/lease.ts";
+import { vmLeaseKey } from "../../model/lease_key.ts";
+import type { Found, FoundFreeze, StoredHaRecord } from "../../registry/ha_records.ts";
+import { forEachConcurrently } from "../../std/concurrently.ts";
+import {
+  DEFAULT_HA_SETTINGS,
+  type HostView,
+  type Observation,
+  type Testimony,
+  type VmView,
+} from "../decide/types.ts";
+import { LocalGuests } from "./guests.ts";
+import { type HaParts, hostName, vmName } from "./parts.ts";
+import { Placers } from "./placer.ts";
+
+/** How often all records are looked at. Those of VMs in trouble are looked at each time. */
+const SWEEP_MS = 10_000;
+/** How many VMs are looked at at a time. */
+const LOOKERS = 8;
+/** For a host that has never been in the lockspace. It acts on nothing, so only countdowns use it. */
+const NO_TIMING = { ioTimeoutS: 0, fireTimeoutS: 0 };
+
+/** An observation, with what the executor and people need beside it. */
+export interface Sight {
+  readonly observation: Observation;
+  /** The records from which it was made, by VM. */
+  readonly found: ReadonlyMap<string, Found<StoredHaRecord>>;
+  readonly freeze: HaFreeze | undefined;
+  /** Why this host does nothing. Undefined if it is a member. */
+  readonly objection: string | undefined;
+}
+
+/** Collects what the decision core needs. A VM that is in order costs no access to the storage. */
+export class Observer {
+  readonly #o: HaParts;
+  readonly #guests: LocalGuests;
+  readonly #placers: Placers;
+  #sweptAt = -Infinity;
+  #leases: ReadonlyMap<string, LeaseHost> = new Map();
+  #settings: ReadonlyMap<string, HostSettings> = new Map();
+  #testimonies: ReadonlyMap<string, Testimony> = new Map();
+  #freeze: FoundFreeze | undefined;
+
+  constructor(parts: HaParts) {
+    this.#o = parts;
+    this.#guests = new LocalGuests(parts);
+    this.#placers = new Placers(parts);
+  }
+
+  /** Makes the next look read all records. */
+  sweepSoon(): void {
+    this.#sweptAt = -Infinity;
+  }
+
+  /** Never fails but for a defect. What cannot be found out makes this host stop acting. */
+  async look(): Promise<Sight> {
+    try {
+      return await this.#look();
+    } catch (error) {
+      if (isDefect(error)) throw error;
+      logPeriodicFailure(this.#o.log, "high availability cannot look", error);
+      return this.blind(errorMessage(error));
+    }
+  }
+
+  /** What is known without the storage and sanlock. */
+  blind(objection: string): Sight {
+    const found = new Map(this.#o.records.known);
+    const vms = [...found].flatMap(([uuid, { value: record, generation }]): VmView[] =>
+      record === undefined || record.isDisabled
+        ? []
+        : [{ uuid, name: vmName(this.#o, uuid), record, generation, guest: "unknown", isBusy: false }]
+    );
+    this.#guests.doubt();
+    this.sweepSoon();
+    return {
+      observation: this.#observation(found, vms, undefined),
+      found,
+      freeze: this.#freeze?.order,
+      objection,
+    };
+  }
+
+  async #look(): Promise<Sight> {
+    const { self, records, storage, hostSettings, restarts } = this.#o;
+    const { leases } = storage;
+    const refusal = await storage.refusal();
+    if (refusal !== undefined) return this.blind(refusal.message);
+    this.#freeze = await records.freeze();
+    await restarts.catchUp();
+    if (performance.now() - this.#sweptAt >= SWEEP_MS) {
+      this.#sweptAt = performance.now();
+      await records.all();
+      this.#settings = await hostSettings.all();
+    }
+    if (leases.member === undefined) {
+      return this.blind(leases.fault ?? await leases.objection() ?? "this host is not in the lockspace");
+    }
+    const found = new Map<string, Found<StoredHaRecord>>();
+    const vms: VmView[] = [];
+    await forEachConcurrently(LOOKERS, [...records.known.keys()], async (vm) => {
+      const view = await this.#vm(vm, found);
+      if (view !== undefined) vms.push(view);
+    });
+    if (vms.some(({ record }) => this.#isAstray(record))) this.#settings = await hostSettings.all();
+    this.#testimonies = new Map(
+      Array.from(
+        await leases.deaths(),
+        ([host, { proof, generation }]) => [host, { proof, hostGeneration: generation }],
+      ),
+    );
+    this.#takeLeases(await leases.knownHosts());
+    const own = this.#leases.get(self), { member } = leases;
+    if (own?.state !== "live" || member === undefined) {
+      return this.blind("sanlock does not tell of the hosts yet");
+    }
+    const observation = this.#observation(found, vms, {
+      generation: own.generation,
+      joinedAt: member.joinedAt,
+    });
+    return { observation, found, freeze: this.#freeze?.order, objection: undefined };
+  }
+
+  #takeLeases(hosts: readonly LeaseHost[]): void {
+    const before = this.#leases;
+    this.#leases = new Map(hosts.flatMap((host) => host.uuid === undefined ? [] : [[host.uuid, host]]));
+    for (const [uuid, { state, generation }] of this.#leases) {
+      if (before.get(uuid)?.state === state && before.get(uuid)?.generation === generation) continue;
+      // VMs may have gone to that host since the last sweep.
+      this.sweepSoon();
+      if (uuid === this.#o.self) this.#guests.doubt();
+    }
+  }
+
+  /** @param found gets the record on which the view is based */
+  async #vm(uuid: string, found: Map<string, Found<StoredHaRecord>>): Promise<VmView | undefined> {
+    const { records, restarts } = this.#o;
+    let view = await this.#view(uuid, records.known.get(uuid), found);
+    if (view === undefined || this.#isInOrder(view)) {
+      this.#placers.forget(uuid);
+      return view;
+    }
+    const current = await records.read(uuid);
+    if (current?.value === undefined) return await this.#view(uuid, current, found);
+    const holder = await this.#holder(uuid);
+    const migratingTo = await restarts.migrationTarget(uuid, current.value.host);
+    const { desired, phase, host } = current.value;
+    const isStartingHere = host === this.#o.self && (phase === "claimed" || phase === "starting") &&
+      current.value.hostGeneration === this.#leases.get(host)?.generation;
+    if (desired === "running" && !isStartingHere) await this.#placers.prepare(uuid, current.value);
+    view = await this.#view(uuid, current, found);
+    return view && { ...view, holder, migratingTo };
+  }
+
+  async #view(
+    uuid: string,
+    file: Found<StoredHaRecord> | undefined,
+    found: Map<string, Found<StoredHaRecord>>,
+  ): Promise<VmView | undefined> {
+    if (file === undefined) return void found.delete(uuid);
+    found.set(uuid, file);
+    const { value: record, generation } = file;
+    if (record === undefined || record.isDisabled) return undefined;
+    // An operation that ends during the look must not leave the guest's earlier state without its mark.
+    const wasBusy = this.#guests.isBusy(uuid);
+    const guest = wasBusy ? "unknown" : await this.#guests.of(uuid, record);
+    const isBusy = wasBusy || this.#guests.isBusy(uuid);
+    return { uuid, name: vmName(this.#o, uuid), record, generation, guest, isBusy };
+  }
+
+  /** Whether the record, the leases of the last look and the guest here all agree. */
+  #isInOrder({ record, guest }: VmView): boolean {
+    const { self } = this.#o;
+    if (record.formerHosts.includes(self)) return false;
+    if (record.desired === "stopped") return guest === "off";
+    return !this.#isAstray(record) && guest === (record.host === self ? "running" : "off");
+  }
+
+  /** Whether a VM that should run may need a host. */
+  #isAstray({ desired, phase, host, hostGeneration }: HaRecord): boolean {
+    const lease = this.#leases.get(host);
+    const isLive = lease?.state === "live" && lease.generation === hostGeneration &&
+      !this.#testimonies.has(host);
+    return desired === "running" && (phase !== "running" || !isLive);
+  }
+
+  async #holder(vm: string): Promise<Incarnation | undefined> {
+    const holder = await this.#o.storage.leases.holder(vmLeaseKey(vm));
+    if (holder === undefined || !mayHold(holder) || holder.uuid === undefined) return undefined;
+    return { host: holder.uuid, hostGeneration: holder.generation };
+  }
+
+  #observation(
+    found: ReadonlyMap<string, Found<StoredHaRecord>>,
+    vms: readonly VmView[],
+    member: Observation["member"],
+  ): Observation {
+    const { self, inventory, storage, settings } = this.#o;
+    const uuids = new Set([self, ...vms.map(({ record }) => record.host)]);
+    for (const { uuid } of inventory.hosts()) uuids.add(uuid);
+    const records = () => new Map([...found].flatMap(([vm, { value }]) => value ? [[vm, value]] : []));
+    return {
+      self,
+      member,
+      hosts: Array.from(uuids, (uuid) => this.#host(uuid)),
+      vms,
+      frozenUntil: this.#freeze?.endsAt,
+      timing: storage.leases.member?.timing ?? NO_TIMING,
+      settings: { ...DEFAULT_HA_SETTINGS, ...settings },
+      placer: () => this.#placers.make(records(), this.#settings),
+    };
+  }
+
+  #host(uuid: string): HostView {
+    const { self, cluster, inventory } = this.#o;
+    const member = cluster.member(uuid), entry = inventory.host(uuid);
+    const hasLeft = member === undefined ? entry === undefined : member.cstate === HostState.left;
+    const isOld = uuid !== self && (member?.peer.prototype || member?.peer.earlier);
+    return {
+      uuid,
+      name: hostName(this.#o, uuid),
+      serf: uuid === self || member?.cstate === HostState.active ? "alive" : hasLeft ? "left" : "failed",
+      lease: this.#leases.get(uuid),
+      unable: isOld ? "its version restarts no VMs" : entry?.conditions?.[0]?.reason,
+      isInMaintenance: this.#settings.get(uuid)?.maintenance !== undefined,
+      testimony: this.#testimonies.get(uuid),
+    };
+  }
+}

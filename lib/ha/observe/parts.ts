@@ -1,0 +1,51 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import type { Cluster } from "../../cluster/cluster.ts";
+import type { Inventory } from "../../cluster/inventory/inventory.ts";
+import type { Health } from "../../diagnostics/health.ts";
+import type { Logger } from "../../diagnostics/log.ts";
+import type { Metrics } from "../../diagnostics/metrics.ts";
+import type { HostMonitor } from "../../host/monitor.ts";
+import type { Hypervisor } from "../../libvirt/hypervisor.ts";
+import type { HaRecords } from "../../registry/ha_records.ts";
+import type { HostSettingsRecords } from "../../registry/host_settings.ts";
+import type { Registry } from "../../registry/registry.ts";
+import type { Clock } from "../../std/clock.ts";
+import type { Storage } from "../../storage/storage.ts";
+import type { Restarts } from "../../vm/restarts.ts";
+import type { Operations } from "../../vm/operations/operations.ts";
+import type { HaSettings } from "../decide/types.ts";
+
+/** What high availability looks at and acts through. */
+export interface HaParts {
+  /** The UUID of this host. */
+  readonly self: string;
+  readonly records: HaRecords;
+  readonly hostSettings: Pick<HostSettingsRecords, "all">;
+  readonly registry: Pick<Registry, "everywhere">;
+  readonly storage: Storage;
+  readonly hypervisor: Hypervisor;
+  readonly monitor: HostMonitor;
+  readonly inventory: Inventory;
+  readonly cluster: Pick<Cluster, "member" | "unsure">;
+  readonly restarts: Restarts;
+  readonly operations: Pick<Operations, "run">;
+  /** Those that differ from the defaults. */
+  readonly settings: Partial<HaSettings>;
+  readonly clock: Clock;
+  readonly health: Health;
+  readonly metrics: Metrics;
+  readonly log: Logger;
+}
+
+/** The name of a host, or its UUID if that is not known. */
+export function hostName(
+  { inventory, cluster }: Pick<HaParts, "inventory" | "cluster">,
+  uuid: string,
+): string {
+  return inventory.host(uuid)?.def.name ?? cluster.member(uuid)?.peer.name ?? uuid;
+}
+
+/** The name of a VM, or its UUID if that is not known. */
+export function vmName({ inventory }: Pick<HaParts, "inventory">, uuid: string): string {
+  return inventory.vm(uuid)?.name ?? uuid;
+}

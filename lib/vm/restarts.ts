@@ -1,0 +1,153 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import type { Logger } from "../diagnostics/log.ts";
+import { libvirtName } from "../domain_xml/libvirt_name.ts";
+import type { HostMonitor } from "../host/monitor.ts";
+import type { Hypervisor } from "../libvirt/hypervisor.ts";
+import { ignoreNotFound } from "../libvirt/ignore_not_found.ts";
+import { MigrationType, Runstate } from "../model/enums.ts";
+import { VirtxError } from "../model/error.ts";
+import type { Guard } from "../model/lease.ts";
+import type { MigrationVerdict } from "../model/vm.ts";
+import type { MigrationRecords } from "../registry/migration_record.ts";
+import type { VmRecords } from "../registry/ownership.ts";
+import type { Registry } from "../registry/registry.ts";
+import type { FaultHook } from "../std/fault.ts";
+import type { VmWork } from "./changes/work.ts";
+import type { Guests } from "./guest/guests.ts";
+import type { GuestLeases } from "./leases/guest_leases.ts";
+import type { LocalVms } from "./local/local_vms.ts";
+import type { MigrationPlanner } from "./migration/migration_planner.ts";
+import type { OperationControl } from "./operations/operation_handle.ts";
+import type { VmHolders } from "./ownership/vm_holders.ts";
+import type { Registration } from "./registration.ts";
+import type { DesiredStates } from "./guest/desired_states.ts";
+
+/** Dependencies of {@link Restarts}. */
+export interface RestartsOptions {
+  readonly hypervisor: Hypervisor;
+  readonly monitor: HostMonitor;
+  readonly registry: Registry;
+  readonly vmRecords: Pick<VmRecords, "read">;
+  readonly migrations: Pick<MigrationRecords, "leaving">;
+  readonly vms: LocalVms;
+  readonly work: VmWork;
+  readonly holders: VmHolders;
+  readonly guestLeases: Pick<GuestLeases, "guardOf">;
+  readonly guests: Pick<Guests, "boot">;
+  readonly registration: Pick<Registration, "register">;
+  readonly planner: Pick<MigrationPlanner, "verdicts">;
+  readonly desired: DesiredStates;
+  /** Whether an operation holds or awaits the VM's lock, powers it off, or migrates it. */
+  readonly isInUse: (vm: string) => boolean;
+  readonly log: Logger;
+  /** Fault points: `restart.begun`, `restart.registered`, `discard.undefined`. */
+  readonly fault?: FaultHook | undefined;
+}
+
+/** What high availability does with the VMs of this host. It uses the same use cases as people do. */
+export class Restarts {
+  readonly #o: RestartsOptions;
+
+  constructor(options: RestartsOptions) {
+    this.#o = options;
+  }
+
+  /** Whether something is being done with the VM here, so that its state says nothing yet. */
+  isBusy(vm: string): boolean {
+    return this.#o.isInUse(vm) || this.#o.desired.isChanging(vm);
+  }
+
+  /** See {@link DesiredStates.catchUp}. */
+  async catchUp(): Promise<void> {
+    await this.#o.desired.catchUp();
+  }
+
+  /** The host that may define the VM, by its record. Undefined if the VM was deleted. */
+  async holder(vm: string): Promise<string | undefined> {
+    return (await this.#o.vmRecords.read(vm))?.value?.host;
+  }
+
+  /** The host to which a VM is migrating away from this one, by the record of the migration. */
+  async migrationTarget(vm: string, source: string): Promise<string | undefined> {
+    return (await this.#o.migrations.leaving(source, vm))?.target;
+  }
+
+  /** @throws VirtxError unless the VM is this host's; see {@link VmHolders.require} */
+  async requireOwn(vm: string, verb: string): Promise<void> {
+    const { vms, work, holders } = this.#o;
+    vms.find(vm, verb);
+    await work.onStorage(vm, verb, () => holders.require(vm, verb));
+  }
+
+  /** See {@link GuestLeases.guardOf}. */
+  async guardOf(vm: string): Promise<Guard | undefined> {
+    const domain = this.#o.monitor.domain(vm);
+    return domain && await this.#o.guestLeases.guardOf(domain);
+  }
+
+  /** Asks other hosts whether they could start the VM from its definition. */
+  async targets(vm: string, xml: string): Promise<readonly MigrationVerdict[]> {
+    const cold = { host: "", migration_type: MigrationType.cold };
+    const unused = { deadline: 0, convergence: [], bandwidth: 0, connections: 0 };
+    return await this.#o.planner.verdicts(vm, xml, { ...cold, ...unused });
+  }
+
+  /**
+   * Takes a VM over unless it is here, and starts it. Each step can be repeated, so a restart that virtxd does
+   * not finish is simply begun again.
+   * @param former the hosts that have lost the VM. They may still have its definition, or a paused guest
+   * @throws VirtxError as `register` and `boot`
+   */
+  async restart(vm: string, former: readonly string[], control: OperationControl): Promise<void> {
+    const { monitor, holders, registration, guests, fault } = this.#o;
+    await fault?.("restart.begun");
+    using _superseded = holders.supersede(vm, former);
+    if (monitor.domain(vm) === undefined || !await holders.holds(vm)) {
+      await this.discard(vm);
+      await registration.register(vm, control);
+    }
+    await fault?.("restart.registered");
+    await guests.boot(vm, { cloud_init: [] }, control);
+  }
+
+  /** Ends a guest here that another host has replaced, unless it holds its lease and so is the true one. */
+  async endStale(vm: string): Promise<void> {
+    const { hypervisor, monitor, vms, log } = this.#o;
+    const { xml, runstate } = await monitor.refresh(vm) ?? {};
+    if (xml === undefined || hypervisor.qemuPid(vm, libvirtName(xml)) === undefined) return;
+    const isStale = runstate === Runstate.paused || runstate === Runstate.crashed ||
+      runstate === Runstate.running && ["lost", "records"].includes(await this.guardOf(vm) ?? "");
+    if (!isStale) {
+      throw new VirtxError("conflict", `Cannot ${vms.what(vm, "end")}: it may hold its lease here`);
+    }
+    await hypervisor.destroy(vm, { graceful: false, name: libvirtName(xml) });
+    await vms.refresh(vm);
+    log.warn("ended an old guest of a VM that another host has taken over", { vm });
+  }
+
+  /**
+   * Removes what is left here of a VM that another host has taken over or deleted. Its disks, UEFI variables
+   * and TPM stay. A saved memory goes, because it would destroy the disks.
+   * @returns false if this host's definition may still be needed, as no other host has registered the VM yet
+   */
+  async discard(vm: string): Promise<boolean> {
+    const { hypervisor, monitor, registry, vms, work, log, fault } = this.#o;
+    return await work.exclusively(vm, "discard", async () => {
+      if (await monitor.refresh(vm) === undefined) return true;
+      const record = await this.#o.vmRecords.read(vm);
+      const holder = record?.value?.host;
+      if (record === undefined || holder === monitor.uuid) return false;
+      if (holder !== undefined && await registry.of(holder).read(vm) === undefined) return false;
+      await this.endStale(vm);
+      // The file first: without a domain, it would be handed over, or shown as a VM that libvirt has lost.
+      await registry.remove(vm);
+      await hypervisor.undefine(vm, { keepVariables: true, keepTpm: true, keepMemory: false }).catch(
+        ignoreNotFound,
+      );
+      await fault?.("discard.undefined");
+      await vms.refresh(vm);
+      log.info("removed the old definition of a VM that another host has taken over", { vm, host: holder });
+      return true;
+    });
+  }
+}
