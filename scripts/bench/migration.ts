@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import { remoteUri } from "../../lib/libvirt/uri.ts";
 import { delay } from "../../lib/std/delay.ts";
 import { MigrationCluster, Traveller } from "../../tests/lab/support/migration_cluster.ts";
 import type { Bench } from "./row.ts";
@@ -8,11 +9,13 @@ import { percentile } from "./support/stall.ts";
 /** How many times each of the two programs moves the guest there and back. */
 const ROUNDS = 5;
 const MOST = 1.1;
+/** Each question takes CPU time from the migration, which virsh does not lose. */
+const POLL_MS = 20;
 
 /**
  * Two real hosts, and an idle guest that migrates there and back while it runs. virtxd is measured from the
  * request until the host that got it reports the end, and virsh from its start to its end. The two take
- * turns.
+ * turns. The hosts are secured, so both encrypt the guest's memory; tls_migration.ts tells what that costs.
  */
 const bench: Bench = async ({ skip }) => {
   if (Deno.uid() !== 0 || !await isBuilt()) {
@@ -37,7 +40,7 @@ const bench: Bench = async ({ skip }) => {
     name: "live migration, p50",
     value,
     unit: "ms",
-    comparedTo: "virsh migrate",
+    comparedTo: "virsh migrate --tls",
     comparedValue,
     ratio: value / comparedValue,
     target: `≤ ${MOST} ×`,
@@ -49,7 +52,7 @@ export default bench;
 async function byVirtxd(traveller: Traveller, from: number, to: number): Promise<number> {
   const began = performance.now();
   await traveller.begin(to, {}, from);
-  while (await traveller.whereabouts(from) !== to) await delay(5);
+  while (await traveller.whereabouts(from) !== to) await delay(POLL_MS);
   return performance.now() - began;
 }
 
@@ -59,8 +62,8 @@ async function byVirsh(traveller: Traveller, from: number, to: number): Promise<
   const began = performance.now();
   await traveller.cluster.host(from).exec([
     ...["virsh", "migrate", "--live", "--p2p", "--persistent", "--undefinesource", "--abort-on-error"],
-    ...["--migrateuri", `tcp://${target}`, "--listen-address", target],
-    ...[traveller.vm, `qemu+tcp://${target}/system`],
+    ...["--tls", "--migrateuri", `tcp://${target}`, "--listen-address", target],
+    ...[traveller.vm, remoteUri(target, true)],
   ]);
   return performance.now() - began;
 }
