@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { ChapPeer } from "./chap.ts";
 import type { FenceDevice } from "./fence.ts";
-import { ISCSI_PORT } from "./iscsi.ts";
+import { parsePortal } from "./iscsi.ts";
 
 /** Where a CHAP secret may be sent, and as whom. Without a target, it is for all targets of the portal. */
 export interface ChapBinding extends ChapPeer {
@@ -20,11 +20,13 @@ export interface SecretInfo {
   readonly by: string;
 }
 
-/** A portal in the form in which portals are compared. Undefined if the text is none. */
+/**
+ * A portal as {@link parsePortal} returns it, with an IPv6 address in its shortest form. The paths of disks
+ * keep the form that they were given. Undefined if the text is no portal.
+ */
 export function canonicalPortal(text: string): string | undefined {
-  if (!/^(\[[0-9a-f:.]+\]|[a-z0-9][a-z0-9._-]{0,252})(:[1-9]\d{0,4})?$/i.test(text)) return undefined;
-  const url = URL.parse(`iscsi://${text.toLowerCase()}`);
-  return url === null ? undefined : `${url.hostname}:${url.port || ISCSI_PORT}`;
+  const portal = parsePortal(text);
+  return portal && URL.parse(`iscsi://${portal}`)?.host;
 }
 
 /** Portal and target as one text, which is equal for equal ones. Names of iSCSI have no case (RFC 3722). */

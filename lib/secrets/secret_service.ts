@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { ifReadable } from "../domain_xml/if_readable.ts";
-import { iscsiPeersOf } from "../domain_xml/iscsi_peers.ts";
+import { iscsiDisks } from "../domain_xml/iscsi.ts";
+import { parseIscsi } from "../model/iscsi.ts";
 import type { Inventory } from "../cluster/inventory/inventory.ts";
 import type { Logger } from "../diagnostics/log.ts";
 import { HostState } from "../model/enums.ts";
@@ -119,7 +120,8 @@ export class SecretService {
     if (items.length === 0) return new Map();
     const users = new Map(items.map(({ name }) => [name, new Set<string>()]));
     const add = (vm: string, xml: string) => {
-      for (const peer of ifReadable(() => iscsiPeersOf(xml)) ?? []) {
+      const disks = ifReadable(() => iscsiDisks(xml)) ?? [];
+      for (const peer of disks.flatMap(({ path }) => parseIscsi(path) ?? [])) {
         users.get(secretFor(items, peer)?.name ?? "")?.add(inventory.vm(vm)?.name ?? vm);
       }
     };
