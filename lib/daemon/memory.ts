@@ -13,7 +13,7 @@ const GIVE_BACK_MS = 60_000;
 /** The daemon is quiet if it has used at most this share of one CPU since the last look. */
 const QUIET_SHARE = 0.1;
 /** The heap is compacted again when it has grown by this factor, but at most once in that many looks. */
-const GROWTH = 1.2, PAUSE_LOOKS = 3;
+const GROWTH = 1.3, PAUSE_LOOKS = 3;
 
 /** V8's heap, and how busy the process is. */
 export interface Heap {

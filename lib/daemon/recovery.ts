@@ -4,7 +4,7 @@ import { logFailure } from "../diagnostics/defect.ts";
 import { VirtxError } from "../model/error.ts";
 import type { Health } from "../diagnostics/health.ts";
 import type { Logger } from "../diagnostics/log.ts";
-import type { Mounted, StorageMount } from "../storage/mount.ts";
+import type { CheckDepth, Mounted, StorageMount } from "../storage/mount.ts";
 
 /** The delay after a failed attempt. */
 const RETRY_MS = 5_000;
@@ -37,8 +37,8 @@ export class Recovery implements Mounted, Disposable {
     return this.#mount.id;
   }
 
-  async check(): Promise<VirtxError | undefined> {
-    const refusal = await this.#mount.check();
+  async check(depth?: CheckDepth): Promise<VirtxError | undefined> {
+    const refusal = await this.#mount.check(depth);
     if (refusal || this.#done) return refusal;
     return new VirtxError("starting", REASON, { retryAfterS: RETRY_MS / 1_000 });
   }

@@ -3,7 +3,7 @@ import { learnMachine } from "../host/machine.ts";
 import { VirtxError } from "../model/error.ts";
 import { isBelow } from "../model/paths.ts";
 import { errnoCode } from "../posix/errno.ts";
-import { MOUNTS_FILE, mountsIn } from "../posix/mounts.ts";
+import { MOUNTS_FILE, mountsParser } from "../posix/mounts.ts";
 import { RemoteFiles } from "../posix/remote_files.ts";
 import { LookingFiles, ThriftyWorker } from "../posix/thrifty_worker.ts";
 import { Tree } from "../posix/tree.ts";
@@ -49,6 +49,7 @@ export async function openStorage(
   const { hostUuid, libc, inventory, cluster } = host;
   const { config, directories, clock, log, health, fault } = context;
   const root = directories.shared;
+  const mountsIn = mountsParser();
   const mounts = () =>
     mountsIn(libc.readKernelFile(MOUNTS_FILE)).filter(({ path }) => isBelow(path, `${root}/ds`));
   const worker = () => new ThriftyWorker(startFilesWorker, new LookingFiles(libc));

@@ -121,7 +121,7 @@ export async function openVms(
       bases,
       registry,
       self: hostUuid,
-      refusal: () => storage.refusal(),
+      refusal: (depth) => storage.refusal(depth),
       timers: systemTimers,
       log,
     }),

@@ -73,7 +73,7 @@ export function startWatchers(
     registry,
     isOpen: (vm: string) => vms.isOpen(vm),
     unsure: () => cluster.unsure ?? hosts.unsure,
-    refusal: () => storage.refusal(),
+    refusal: () => storage.refusal({ atGlance: true }),
     hostName,
     health,
     timers,

@@ -2,13 +2,15 @@
 import { Firmware } from "../model/enums.ts";
 import { VirtxError } from "../model/error.ts";
 import type { Operation } from "../model/operation.ts";
-import { type Cpudef, vcpus, type Vmdef } from "../model/vm.ts";
+import { type Cpudef, type Disk, vcpus, type Vmdef } from "../model/vm.ts";
 import { CPU_MODES, FALLBACK_CPU_MODE } from "./build_cpu.ts";
 import { attribute, child, children, descend, integer, trimmedText, type XmlElement } from "./element.ts";
 import { readPolicy } from "./error_policy.ts";
+import { ifReadable } from "./if_readable.ts";
 import { DEVICES_NAMESPACE, type KnownDevice, readMetadata } from "./metadata.ts";
 import { parseDisks, parseInterface } from "./parse_devices.ts";
 import { readXml } from "./read.ts";
+import { type Parts, readParts } from "./read_parts.ts";
 import { summarise } from "./summary.ts";
 
 /** The content of a domain's XML. */
@@ -56,6 +58,21 @@ export function parseDomainXml(xml: string): ParsedDomain {
     },
     operations: metadata.operations,
   };
+}
+
+const DISK_PARTS: Parts = new Map([[
+  "devices",
+  new Map<string, Parts>([["disk", "all"], ["controller", "all"]]),
+]]);
+
+/**
+ * Only the disks, the OS disk first, and several times faster than {@link parseDomainXml}.
+ * @throws VirtxError `internal` if the document is not well-formed or not a `<domain>`
+ */
+export function parseAllDisks(xml: string): readonly Disk[] {
+  // Only the slower reader accepts unknown entities.
+  const domain = ifReadable(() => readParts(xml, "domain", DISK_PARTS)) ?? readXml(xml, "domain", "kept");
+  return parseDisks(child(domain, "devices"));
 }
 
 /** Only the operations. Empty if the definition cannot be read. */

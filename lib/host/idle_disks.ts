@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { logFailure } from "../diagnostics/defect.ts";
 import type { Logger } from "../diagnostics/log.ts";
-import { parseDomainXml } from "../domain_xml/mod.ts";
+import { parseAllDisks } from "../domain_xml/parse.ts";
 import { DiskDevice } from "../model/enums.ts";
 import { isAway, type VirtxError } from "../model/error.ts";
-import { allDisks } from "../model/vm.ts";
 import { inBackground } from "../std/background.ts";
 import { Coalescer } from "../std/coalescer.ts";
+import type { CheckDepth } from "../storage/mount.ts";
 import { isActive } from "./local_domains.ts";
 import type { HostMonitor } from "./monitor.ts";
 import type { DiskSizes } from "./vm_figures.ts";
@@ -16,7 +16,7 @@ interface MeasuredStorage {
   /** @throws VirtxError */
   measure(path: string): Promise<DiskSizes>;
   /** Why it cannot be used now: it hangs, or is not mounted. */
-  refusal(): Promise<VirtxError | undefined>;
+  refusal(depth: CheckDepth): Promise<VirtxError | undefined>;
 }
 
 /** Dependencies of {@link IdleDisks}. */
@@ -66,7 +66,7 @@ export class IdleDisks implements Disposable {
         monitor.measureDisks(uuid, await this.#sizes(xml));
       } catch (error) {
         logFailure(log, "debug", "cannot measure the disks of a VM", error, { vm: uuid });
-        if (isAway(error) || await storage.refusal() !== undefined) return; // the next look tries again
+        if (isAway(error) || await storage.refusal({ atGlance: true }) !== undefined) return; // until the next look
       }
       this.#measured.set(uuid, ts);
     }
@@ -75,7 +75,7 @@ export class IdleDisks implements Disposable {
   /** One at a time, since nobody waits for them. */
   async #sizes(xml: string): Promise<readonly DiskSizes[]> {
     const sizes: DiskSizes[] = [];
-    for (const { device, path } of allDisks(parseDomainXml(xml).def)) {
+    for (const { device, path } of parseAllDisks(xml)) {
       if (device !== DiskDevice.cdrom) sizes.push(await this.#o.storage.measure(path));
     }
     return sizes;

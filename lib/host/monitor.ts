@@ -279,7 +279,10 @@ export class HostMonitor implements AsyncDisposable {
     const compare = (xml: string, uuid: string) => {
       if (domains.get(uuid)?.xml !== xml) suspects.push(uuid);
     };
-    await this.#o.hypervisor.definitions(told.map(({ uuid }) => uuid), compare, { connections: 1 });
+    await this.#o.hypervisor.definitions(told.map(({ uuid }) => uuid), compare, {
+      connections: 1,
+      areAll: true,
+    });
     for (const uuid of suspects) this.#readSoon(uuid);
   }
 

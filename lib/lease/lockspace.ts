@@ -9,6 +9,7 @@ import { unlessMissing } from "../posix/unless_missing.ts";
 import { inBackground } from "../std/background.ts";
 import { delay } from "../std/delay.ts";
 import { regularly } from "../std/regularly.ts";
+import { SingleFlight } from "../std/single_flight.ts";
 import type { LeaseEngine } from "./engine.ts";
 import type { HostIds } from "./host_ids.ts";
 import { DEFAULT_FIRE_TIMEOUT_S, type HostSetup } from "./host_setup.ts";
@@ -61,7 +62,7 @@ export class Lockspace implements Disposable {
   #member: Member | undefined;
   #fault: string | undefined;
   #watch: Disposable | undefined;
-  #looking: Promise<void> | undefined;
+  readonly #looks = new SingleFlight(() => this.#look());
   #isOutside = false;
   #isDisposed = false;
 
@@ -117,7 +118,7 @@ export class Lockspace implements Disposable {
 
   /** Brings {@link member} and {@link fault} up to date, and joins if need be. That can take minutes. */
   look(): Promise<void> {
-    return this.#looking ??= this.#look().finally(() => this.#looking = undefined);
+    return this.#looks.run();
   }
 
   async #look(): Promise<void> {

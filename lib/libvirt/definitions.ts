@@ -33,15 +33,18 @@ export class DefinitionsJob<T> implements Definitions<T> {
   readonly #done = Promise.withResolvers<void>();
   #left: number;
 
-  /** @param underJob whether libvirt only prints a domain when no other job runs on it */
+  /**
+   * @param o.underJob whether libvirt only prints a domain when no other job runs on it
+   * @param o.areAll whether these are all domains, or nearly
+   */
   constructor(
     uuids: readonly string[],
     read: (xml: string, uuid: string) => T,
-    { underJob }: { readonly underJob: boolean },
+    { underJob, areAll }: { readonly underJob: boolean; readonly areAll: boolean },
   ) {
     this.#read = read;
     this.#uuids = uuids.values();
-    this.#bulk = uuids.length >= BULK;
+    this.#bulk = areAll || uuids.length >= BULK;
     this.#underJob = underJob;
     this.#left = uuids.length;
     if (this.#left === 0) this.#done.resolve();

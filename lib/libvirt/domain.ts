@@ -221,6 +221,11 @@ export class Domain implements Disposable {
     return await this.#int((domain) => this.#libvirt.virDomainIsActive(domain)) === 1;
   }
 
+  /** virDomainIsPersistent: whether it has a definition. A transient domain only exists while it runs. */
+  async isPersistent(): Promise<boolean> {
+    return await this.#int((domain) => this.#libvirt.virDomainIsPersistent(domain)) === 1;
+  }
+
   /**
    * virDomainGetAutostart, virDomainGetAutostartOnce, virDomainHasManagedSaveImage, virDomainSnapshotNum,
    * virDomainListAllCheckpoints. A driver that does not support one of them has nothing to store.

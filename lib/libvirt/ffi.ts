@@ -25,8 +25,6 @@ const SYMBOLS = {
 
   // int virEventRegisterDefaultImpl(void);
   virEventRegisterDefaultImpl: { parameters: [], result: "i32" },
-  // int virEventRunDefaultImpl(void);
-  virEventRunDefaultImpl: { parameters: [], result: "i32", nonblocking: true },
   // int virEventAddTimeout(int frequency, virEventTimeoutCallback cb, void *opaque, virFreeCallback ff);
   virEventAddTimeout: { parameters: ["i32", "function", "pointer", "pointer"], result: "i32" },
   // void virEventUpdateTimeout(int timer, int frequency);
@@ -195,6 +193,8 @@ const SYMBOLS = {
   },
   // int virDomainIsActive(virDomainPtr dom);
   virDomainIsActive: { parameters: ["pointer"], result: "i32", nonblocking: true },
+  // int virDomainIsPersistent(virDomainPtr dom);
+  virDomainIsPersistent: { parameters: ["pointer"], result: "i32", nonblocking: true },
   // int virDomainCreateWithFlags(virDomainPtr domain, unsigned int flags);
   virDomainCreateWithFlags: { parameters: ["pointer", "u32"], result: "i32", nonblocking: true },
   // int virDomainShutdownFlags(virDomainPtr domain, unsigned int flags);
@@ -309,6 +309,16 @@ const SYMBOLS = {
   virStreamAbort: { parameters: ["pointer"], result: "i32", nonblocking: true },
   // int virStreamFree(virStreamPtr st);
   virStreamFree: { parameters: ["pointer"], result: "i32" },
+
+  // These are of GLib, which libvirt brings along (glib/gmain.h).
+  // GMainLoop *g_main_loop_new(GMainContext *context, gboolean is_running);
+  g_main_loop_new: { parameters: ["pointer", "i32"], result: "pointer" },
+  // void g_main_loop_run(GMainLoop *loop);
+  g_main_loop_run: { parameters: ["pointer"], result: "void", nonblocking: true },
+  // void g_main_loop_quit(GMainLoop *loop);
+  g_main_loop_quit: { parameters: ["pointer"], result: "void" },
+  // void g_main_loop_unref(GMainLoop *loop);
+  g_main_loop_unref: { parameters: ["pointer"], result: "void" },
 
   // void free(void *ptr); of libc, which libvirt brings along: for the strings and arrays that libvirt hands
   // over

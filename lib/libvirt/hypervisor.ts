@@ -324,16 +324,24 @@ export class Hypervisor implements AsyncDisposable {
     return this.#scheduler.look("get the state of", uuid, (domain) => domain.isActive());
   }
 
+  /** See {@link Domain.isPersistent}. */
+  isPersistent(uuid: string): Promise<boolean> {
+    return this.#scheduler.look("get the state of", uuid, (domain) => domain.isPersistent());
+  }
+
   /**
    * Fetches many definitions by UUID, over all query connections at once or the given number. `read`
-   * processes each one while libvirt prints the next.
+   * processes each one while libvirt prints the next. With `areAll`, one list replaces a look-up of each.
    */
   async definitions<T>(
     uuids: readonly string[],
     read: (xml: string, uuid: string) => T,
-    { connections = this.#scheduler.queries }: { readonly connections?: number } = {},
+    { connections = this.#scheduler.queries, areAll = false }: {
+      readonly connections?: number;
+      readonly areAll?: boolean;
+    } = {},
   ): Promise<Definitions<T>> {
-    const job = new DefinitionsJob(uuids, read, { underJob: this.#scheduler.printsUnderJob });
+    const job = new DefinitionsJob(uuids, read, { underJob: this.#scheduler.printsUnderJob, areAll });
     const lanes = Math.min(connections, uuids.length);
     const work = Array.from(
       { length: lanes },

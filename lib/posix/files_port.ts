@@ -2,6 +2,7 @@
 import { errorMessage, VirtxError } from "../model/error.ts";
 import { errnoCode, PosixError } from "./errno.ts";
 import type { FileCall } from "./files.ts";
+import type { MountedFile } from "./libc.ts";
 
 /** A request to the Worker that serves files. `args` are the arguments of the operation. */
 export interface FileRequest {
@@ -27,6 +28,11 @@ export interface WriteGuard {
   /** "major:minor". */
   readonly device: string;
   readonly modified: bigint;
+}
+
+/** Whether the condition holds. @param file as it is now, or undefined if it is missing */
+export function isAsGuarded(file: MountedFile | undefined, guard: WriteGuard): boolean {
+  return file?.mountId === guard.mountId && file.device === guard.device && file.modified === guard.modified;
 }
 
 /**

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { PosixError } from "./errno.ts";
 import { CALL_KINDS, type Files } from "./files.ts";
-import { type FileReply, type FileRequest, toFailure, type WriteGuard } from "./files_port.ts";
+import { type FileReply, type FileRequest, isAsGuarded, toFailure, type WriteGuard } from "./files_port.ts";
 
 /** Carries out a request. Never rejects. */
 export async function replyTo(files: Files, { id, call, args, provided }: FileRequest): Promise<FileReply> {
@@ -20,9 +20,9 @@ export async function replyTo(files: Files, { id, call, args, provided }: FileRe
 }
 
 /** Checks that the file is still as it was. @throws PosixError unavailable */
-async function requireUnchanged(files: Files, { path, ...then }: WriteGuard): Promise<void> {
-  const now = await files.mountedFile(path);
-  if (now?.mountId === then.mountId && now.device === then.device && now.modified === then.modified) return;
+async function requireUnchanged(files: Files, guard: WriteGuard): Promise<void> {
+  const { path } = guard;
+  if (isAsGuarded(await files.mountedFile(path), guard)) return;
   throw new PosixError(
     "ESTALE",
     `"${path}" is not there as it was: is the storage still mounted?`,

@@ -57,6 +57,11 @@ export class Lane {
     return [...this.#queues.keys()];
   }
 
+  /** Whether no call is open or waits. */
+  get isIdle(): boolean {
+    return this.#queues.size === 0;
+  }
+
   isFull(mount: string): boolean {
     return (this.#queues.get(mount)?.open ?? 0) >= this.#places;
   }

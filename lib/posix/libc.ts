@@ -89,6 +89,9 @@ export class Libc implements Disposable {
   readonly #library: Deno.DynamicLibrary<typeof LIBC_SYMBOLS>;
   /** The address of the main thread's errno. It stays the same for the life of the thread. */
   readonly #errno: Deno.UnsafePointerView;
+  /** Is used again for each file of the kernel. Some of them are read every few seconds. */
+  readonly #kernelText = new Uint8Array(64 << 10);
+  readonly #decoder = new TextDecoder();
 
   private constructor(library: Deno.DynamicLibrary<typeof LIBC_SYMBOLS>, errno: Deno.UnsafePointerView) {
     this.#library = library;
@@ -156,11 +159,11 @@ export class Libc implements Disposable {
     const fd = open(cString(path), O_RDONLY | O_CLOEXEC);
     if (fd < 0) throw this.#failure(`Cannot open "${path}"`);
     try {
-      let content = new Uint8Array(64 << 10);
+      let content = this.#kernelText;
       for (let length = 0;;) {
         const count = Number(read(fd, content.subarray(length), BigInt(content.length - length)));
         if (count < 0) throw this.#failure(`Cannot read "${path}"`);
-        if (count === 0) return new TextDecoder().decode(content.subarray(0, length));
+        if (count === 0) return this.#decoder.decode(content.subarray(0, length));
         length += count;
         if (length < content.length) continue;
         if (length >= KERNEL_FILE_LIMIT) {

@@ -53,6 +53,15 @@ export function mountsIn(mounts: string): readonly Mount[] {
   });
 }
 
+/** Returns a function like {@link mountsIn} that parses a text only if it differs from the last one. */
+export function mountsParser(): (mounts: string) => readonly Mount[] {
+  let last = { text: "", mounts: mountsIn("") };
+  return (text) => {
+    if (text !== last.text) last = { text, mounts: mountsIn(text) };
+    return last.mounts;
+  };
+}
+
 /**
  * The mount with the longest path that leads to a file. Of several at the same path, the last one counts.
  * @param mounts the text of {@link MOUNTS_FILE}, or what {@link mountsIn} has made of it

@@ -35,6 +35,7 @@ const PLACES: Readonly<Record<CallKind, number>> = { read: 12, write: 12, bulk: 
 /** How many calls of a kind may wait for one file system. */
 const MAX_WAITING = 4_000;
 
+/** How often the time of open calls is counted. While none is open, every second tick is left out. */
 const TICK_MS = 500;
 /** A longer tick means that the whole process was delayed, so the excess does not count. */
 const MAX_TICK_MS = 2 * TICK_MS;
@@ -104,7 +105,10 @@ export class RemoteFiles implements Files, Responsive, Disposable {
   #silent: ReadonlySet<string> = new Set();
   #stuck: ReadonlySet<string> = new Set();
   #lastTick = performance.now();
-  #untilProbe = 0;
+  /** The tick between two regular ones. */
+  #halfway: ReturnType<typeof setTimeout> | undefined;
+  /** When the next probe is due (performance.now). */
+  #probeAt = 0;
   /** How long it has been known to hang, in ms, or undefined if it does not. */
   #hungFor: number | undefined;
   /** The condition for writes, or why they are refused. Undefined until {@link restrictWrites} is called. */
@@ -117,12 +121,16 @@ export class RemoteFiles implements Files, Responsive, Disposable {
     this.#hungMs = options.hungMs ?? HUNG_MS;
     this.#worker = this.#start();
     this.#learnMounts();
-    this.#ticking = regularly(TICK_MS, () => this.#tick());
+    this.#ticking = regularly(2 * TICK_MS, () => {
+      if (this.#isWaiting) this.#halfway = setTimeout(() => this.#tick(), TICK_MS);
+      this.#tick();
+    });
   }
 
   /** Ends the Worker. Open calls never settle. */
   [Symbol.dispose](): void {
     this.#ticking[Symbol.dispose]();
+    clearTimeout(this.#halfway);
     this.#worker?.terminate();
   }
 
@@ -294,6 +302,7 @@ export class RemoteFiles implements Files, Responsive, Disposable {
   #enter(lane: Lane, call: FileCall, args: readonly unknown[], provided?: WriteGuard): Promise<unknown> {
     const { promise, resolve, reject } = Promise.withResolvers<unknown>();
     const mount = this.#mountOf(args);
+    if (!this.#isWaiting) this.#lastTick = performance.now(); // the time before this call does not count
     lane.enter({ id: ++this.#lastId, call, args, mount, provided, resolve, reject, openMs: 0 });
     this.#begin(lane);
     return promise;
@@ -357,8 +366,7 @@ export class RemoteFiles implements Files, Responsive, Disposable {
     this.#lastTick = now;
     for (const lane of this.#allLanes) lane.tick(ms);
     if (this.#hungFor !== undefined) this.#hungFor += ms;
-    this.#untilProbe -= ms;
-    if (this.#untilProbe <= 0) this.#probe();
+    if (now + TICK_MS / 2 >= this.#probeAt) this.#probe(); // ticks are not punctual
     this.#review();
     this.#tellOfSlowCalls();
   }
@@ -369,7 +377,7 @@ export class RemoteFiles implements Files, Responsive, Disposable {
    * return.
    */
   #probe(): void {
-    this.#untilProbe = Math.max(PROBE_MS, this.#hungFor ?? 0);
+    this.#probeAt = performance.now() + Math.max(PROBE_MS, this.#hungFor ?? 0);
     this.#learnMounts();
     if (this.#lanes.read.isFull(OWN)) return; // the open calls show as much
     // even an error is an answer
@@ -438,6 +446,7 @@ export class RemoteFiles implements Files, Responsive, Disposable {
 
   /** Checks whether the storage hangs, and acts on a change. */
   #review(): void {
+    if (!this.#isWaiting && this.#hungFor === undefined && this.#silent.size + this.#stuck.size === 0) return;
     this.#reviewInner();
     const { root, health, log } = this.#o;
     const reason = this.#silence();
@@ -501,6 +510,12 @@ export class RemoteFiles implements Files, Responsive, Disposable {
   /** Reads continue if only writes hang. */
   #refusalOf(kind: CallKind): VirtxError | undefined {
     return kind === "read" && !this.#isSilent(this.#lanes.read) ? undefined : this.refusal();
+  }
+
+  /** Whether any call is open. */
+  get #isWaiting(): boolean {
+    const { read, write, bulk } = this.#lanes;
+    return !(read.isIdle && write.isIdle && bulk.isIdle);
   }
 
   get #allLanes(): readonly Lane[] {

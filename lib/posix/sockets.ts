@@ -33,6 +33,7 @@ const SYMBOLS = {
  * the same on x86_64 and aarch64.
  */
 const F_DUPFD_CLOEXEC = 1030;
+const STDERR = 2;
 const SHUT_RDWR = 2;
 const SOL_SOCKET = 1, SO_PEERCRED = 17, SO_ACCEPTCONN = 30, SO_PEEK_OFF = 42, SO_ATTACH_REUSEPORT_CBPF = 51;
 const SOL_TCP = 6, TCP_INFO = 11;
@@ -116,6 +117,14 @@ export class Sockets implements Disposable {
     } finally {
       close(directory);
     }
+  }
+
+  /** The descriptor that the next connection or file gets. -1 if there is none left. */
+  nextDescriptor(): number {
+    const { fcntl, close } = this.#library.symbols;
+    const next = fcntl(STDERR, F_DUPFD_CLOEXEC, 0);
+    if (next >= 0) close(next);
+    return next;
   }
 
   /** The sockets that accept connections at this address. */

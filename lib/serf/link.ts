@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { delay } from "../std/delay.ts";
+import { regularly } from "../std/regularly.ts";
 import { logFailure } from "../diagnostics/defect.ts";
 import { VirtxError } from "../model/error.ts";
 import type { Logger } from "../diagnostics/log.ts";
@@ -95,11 +96,11 @@ export class Link implements AsyncDisposable {
   async #follow(first: Connection): Promise<void> {
     const { signal } = this.#closing;
     for (let connection: Connection | undefined = first; connection !== undefined;) {
-      const heart = setInterval(() => {
+      const heart = regularly(this.#options.heartbeatMs, () => {
         connection?.call(STATS).catch(() => {}); // if the agent does not answer, this ends the connection
-      }, this.#options.heartbeatMs);
+      });
       const { message: reason } = await connection.ended;
-      clearInterval(heart);
+      heart[Symbol.dispose]();
       this.#connection = undefined;
       await connection[Symbol.asyncDispose]();
       if (signal.aborted) return;

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /** The time between two beats. Periods are multiples of it. */
-const BEAT_MS = 500;
+const BEAT_MS = 1_000;
 
 interface Regular {
   /** Its period in beats. */

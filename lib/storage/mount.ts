@@ -2,6 +2,7 @@
 import { inBackground } from "../std/background.ts";
 import type { Clock } from "../std/clock.ts";
 import { regularly } from "../std/regularly.ts";
+import { SingleFlight } from "../std/single_flight.ts";
 import { isDefect, logFailure } from "../diagnostics/defect.ts";
 import { errorMessage, VirtxError } from "../model/error.ts";
 import type { Health } from "../diagnostics/health.ts";
@@ -10,7 +11,7 @@ import type { PoolFault } from "../model/pool.ts";
 import type { ToldStorage } from "../model/told_storage.ts";
 import { errnoCode, systemReason } from "../posix/errno.ts";
 import type { Files } from "../posix/files.ts";
-import type { WriteGuard } from "../posix/files_port.ts";
+import { isAsGuarded, type WriteGuard } from "../posix/files_port.ts";
 import { FORMAT_FILE, formatFlaw } from "./storage_format.ts";
 import { decodeStorageId, encodeStorageId, ID_FILE } from "./storage_id.ts";
 import type { RememberedStorage, StorageMemory } from "./storage_memory.ts";
@@ -35,6 +36,14 @@ export interface FoundStorage {
   readonly mounted: boolean;
   readonly imagesMounted: boolean;
   readonly readOnly: boolean;
+}
+
+/** The mounts through which the storage was found. */
+interface FoundMounts {
+  /** Undefined if there is no id file. */
+  readonly guard: WriteGuard | undefined;
+  /** The mount of the directory for images. */
+  readonly imagesMountId: bigint | undefined;
 }
 
 /** The verdict: the expected storage, a new one that is to get an id, or one that must not be written to. */
@@ -99,6 +108,15 @@ export function judgeStorage(
   };
 }
 
+/** How closely the storage is checked. */
+export interface CheckDepth {
+  /**
+   * The last check counts if it has found no fault, and the storage is still mounted as it was. That takes
+   * two calls instead of twenty. It is meant for periodic work, not for the changes that users ask for.
+   */
+  readonly atGlance?: boolean;
+}
+
 /** Tells which storage the host has, and whether it is there. */
 export interface Mounted {
   /** Undefined if it is not known yet. */
@@ -107,7 +125,7 @@ export interface Mounted {
    * Checks now. Returns why nothing may be changed on the storage (VirtxError `unavailable`), or undefined if
    * it may.
    */
-  check(): Promise<VirtxError | undefined>;
+  check(depth?: CheckDepth): Promise<VirtxError | undefined>;
 }
 
 /** For a plain directory, which is always there. */
@@ -152,10 +170,12 @@ export class StorageMount implements Mounted, Disposable {
   #id: string | undefined;
   #refusal: VirtxError | undefined;
   #fault: PoolFault | undefined;
-  #looking: Promise<VirtxError | undefined> | undefined;
+  readonly #looks = new SingleFlight(() => this.#look());
   /** The content of the file, unless it could not be written. */
   #remembered: RememberedStorage | undefined;
   #isKept = true;
+  /** Undefined unless the last look has accepted the storage. */
+  #accepted: FoundMounts | undefined;
 
   constructor(options: StorageMountOptions) {
     this.#o = options;
@@ -180,20 +200,35 @@ export class StorageMount implements Mounted, Disposable {
     return this.#fault;
   }
 
-  async check(): Promise<VirtxError | undefined> {
-    if (this.#looking !== undefined) {
+  async check({ atGlance = false }: CheckDepth = {}): Promise<VirtxError | undefined> {
+    if (atGlance && await this.#isAsAccepted()) return undefined;
+    const { running } = this.#looks;
+    if (running !== undefined) {
       // That look may have begun before a mount or an unmount. It only counts if the storage hangs.
-      const error = await this.#looking;
+      const error = await running;
       if (error !== undefined && error !== this.#refusal) return error;
     }
-    this.#looking ??= this.#look().finally(() => this.#looking = undefined);
-    return await this.#looking;
+    return await this.#looks.run();
   }
 
   /** Calls the listener each time the storage is back, until disposed. */
   onReturn(listener: () => void): Disposable {
     this.#listeners.add(listener);
     return { [Symbol.dispose]: () => this.#listeners.delete(listener) };
+  }
+
+  async #isAsAccepted(): Promise<boolean> {
+    const { root, files } = this.#o;
+    const accepted = this.#accepted;
+    if (accepted?.guard === undefined) return false;
+    try {
+      return isAsGuarded(await files.mountedFile(this.#idFile), accepted.guard) &&
+        (await files.mountedFile(`${root}/ds/.`))?.mountId === accepted.imagesMountId &&
+        this.#refusal === undefined;
+    } catch (error) {
+      if (isDefect(error)) throw error;
+      return false; // a close look tells what is wrong
+    }
   }
 
   async #look(): Promise<VirtxError | undefined> {
@@ -236,7 +271,7 @@ export class StorageMount implements Mounted, Disposable {
     return judgeStorage(this.#o.root, found, this.#remembered, await this.#o.told());
   }
 
-  async #find(): Promise<(FoundStorage & { readonly guard: WriteGuard | undefined }) | undefined> {
+  async #find(): Promise<(FoundStorage & FoundMounts) | undefined> {
     const { root, host, files } = this.#o;
     // If a directory cannot be read, lstat reports the reason. The "." makes the root follow a symbolic link.
     if (!(await files.lstat(`${root}/.`)) || !(await files.lstat(`${root}/ds/.`))) return undefined;
@@ -258,15 +293,17 @@ export class StorageMount implements Mounted, Disposable {
       readOnly: system?.readOnly ?? false,
       guard: file &&
         { path: this.#idFile, mountId: file.mountId, device: file.device, modified: file.modified },
+      imagesMountId: images?.mountId,
     };
   }
 
   async #accept(
-    { id, mounted, imagesMounted, guard }: RememberedStorage & { readonly guard: WriteGuard | undefined },
+    { id, mounted, imagesMounted, guard, imagesMountId }: RememberedStorage & FoundMounts,
   ): Promise<undefined> {
     const { root, health, log, restrictWrites } = this.#o;
     await this.#remember({ id, mounted, imagesMounted });
     if (guard) restrictWrites(guard);
+    this.#accepted = { guard, imagesMountId };
     const isNews = this.#id !== id;
     this.#id = id;
     if (isNews) log.info("this is the storage", { storage: root, id, mounted });
@@ -281,6 +318,7 @@ export class StorageMount implements Mounted, Disposable {
     const { reason } = fault;
     const { root, health, log, restrictWrites } = this.#o;
     const refusal = new VirtxError("storage_unavailable", reason, { retryAfterS: RETRY_AFTER_S });
+    this.#accepted = undefined;
     this.#refusal = refusal;
     this.#fault = fault;
     restrictWrites(refusal);

@@ -13,13 +13,14 @@ import {
   MOUNT_STATS_FILE,
   mountOf,
   MOUNTS_FILE,
-  mountsIn,
+  mountsParser,
   nfsLeaseSeconds,
 } from "../posix/mounts.ts";
 import type { Tree } from "../posix/tree.ts";
 import { inBackground } from "../std/background.ts";
 import type { Clock } from "../std/clock.ts";
 import { regularly } from "../std/regularly.ts";
+import { SingleFlight } from "../std/single_flight.ts";
 import { mountFlaws } from "./mount_flaws.ts";
 import { leaseWarnings, nfsClientName } from "./nfs_client.ts";
 import type { Pools } from "./pools.ts";
@@ -59,8 +60,8 @@ interface Pool {
   isReadOnly: boolean;
   /** What the last look has found wrong. */
   fault: PoolFault | undefined;
-  /** The look that is under way. */
-  asking: Promise<void> | undefined;
+  /** Measures it. */
+  readonly looks: SingleFlight<void>;
   /** When the first of the slow answers in a row was asked for. Undefined if the last one was quick. */
   slowSince: number | undefined;
   /** When the first look began that was not answered (performance.now). Undefined if all were. */
@@ -77,6 +78,7 @@ export class PoolWatch implements Disposable {
   readonly #pools = new Map<string, Pool>();
   readonly #flaws = new Set<string>();
   readonly #looking: Disposable;
+  readonly #mountsIn = mountsParser();
   #hasReadRecords = false;
 
   /** Begins at once. */
@@ -122,15 +124,14 @@ export class PoolWatch implements Disposable {
   /** Looks at all pools, except for those that have not answered the last look yet. */
   async look(): Promise<void> {
     this.#learnMounts();
-    const ready = [...this.#pools].filter(([, { asking }]) => asking === undefined);
-    await Promise.all([...ready.map(([path, pool]) => this.#ask(path, pool)), this.#learnRecords()]);
+    const ready = [...this.#pools.values()].filter(({ looks }) => looks.running === undefined);
+    await Promise.all([...ready.map(({ looks }) => looks.run()), this.#learnRecords()]);
   }
 
   /** Looks at one pool now, and waits for no other. Undefined if this host does not know it. */
   async lookAt(path: string): Promise<PoolView | undefined> {
     this.#learnMounts();
-    const pool = this.#pools.get(path);
-    if (pool !== undefined) await this.#ask(path, pool);
+    await this.#pools.get(path)?.looks.run();
     return this.list().find((pool) => pool.path === path);
   }
 
@@ -142,14 +143,14 @@ export class PoolWatch implements Disposable {
 
   #learnMounts(): void {
     const { libc, tree, pools } = this.#o;
-    const all = mountsIn(libc.readKernelFile(MOUNTS_FILE));
+    const all = this.#mountsIn(libc.readKernelFile(MOUNTS_FILE));
     const mounted = new Map(pools.mounted(all));
     const own = mountOf(`${tree.root}/ds`, all);
     if (own !== undefined) mounted.set(SHARED_ROOT, own);
     for (const [path, mount] of mounted) {
       const pool = this.#pools.get(path);
       if (pool !== undefined) pool.mount = mount;
-      else this.#pools.set(path, newPool(mount));
+      else this.#add(path, mount);
     }
     for (const [path, pool] of this.#pools) {
       pool.isMounted = mounted.has(path);
@@ -163,7 +164,7 @@ export class PoolWatch implements Disposable {
     if (this.#hasReadRecords || this.#o.fault() !== undefined) return;
     try {
       for (const path of await this.#o.pools.recorded()) {
-        if (!this.#pools.has(path)) this.#pools.set(path, newPool(undefined));
+        if (!this.#pools.has(path)) this.#add(path, undefined);
       }
       this.#hasReadRecords = true;
     } catch (error) {
@@ -171,9 +172,9 @@ export class PoolWatch implements Disposable {
     }
   }
 
-  /** Measures a pool, or waits for the look that is under way. */
-  #ask(path: string, pool: Pool): Promise<void> {
-    return pool.asking ??= this.#measureUntilSure(path, pool).finally(() => pool.asking = undefined);
+  #add(path: string, mount: Mount | undefined): void {
+    const pool: Pool = newPool(mount, new SingleFlight(() => this.#measureUntilSure(path, pool)));
+    this.#pools.set(path, pool);
   }
 
   /** A single slow answer may be the fault of this host, so the question is repeated at once. */
@@ -300,14 +301,14 @@ function kindOf(mount: Mount | undefined): PoolView["kind"] {
   return isNfs(mount) ? "nfs" : isForSeveralHosts(mount) ? "shared" : "local";
 }
 
-function newPool(mount: Mount | undefined): Pool {
+function newPool(mount: Mount | undefined, looks: Pool["looks"]): Pool {
   return {
     mount,
     isMounted: mount !== undefined,
     figures: undefined,
     isReadOnly: false,
     fault: undefined,
-    asking: undefined,
+    looks,
     slowSince: undefined,
     askedAt: undefined,
   };

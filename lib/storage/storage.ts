@@ -37,7 +37,7 @@ import { imageAt, ImageFiles } from "./image_files.ts";
 import { ImageReach } from "./image_reach.ts";
 import { IscsiDisks, type IscsiDisksOptions } from "./iscsi_disks.ts";
 import { type DiskLocation, locateDisk, nameBelowRoot, splitName } from "./location.ts";
-import { ALWAYS_MOUNTED, type Mounted } from "./mount.ts";
+import { ALWAYS_MOUNTED, type CheckDepth, type Mounted } from "./mount.ts";
 import { backingName, hasRawBase, QCOW2_START_BYTES } from "./qcow2.ts";
 import { QemuImg } from "./qemu_img.ts";
 import { listLuns, lunAt, type LunView } from "./luns.ts";
@@ -176,8 +176,8 @@ export class Storage {
   /**
    * Why nothing can be changed on it now: it hangs, is missing, or is a different one. Undefined if it can.
    */
-  async refusal(): Promise<VirtxError | undefined> {
-    return this.#files.refusal() ?? await this.#mount.check();
+  async refusal(depth?: CheckDepth): Promise<VirtxError | undefined> {
+    return this.#files.refusal() ?? await this.#mount.check(depth);
   }
 
   /** Lets VMs use the block devices that the cluster's list has, instead of those of an earlier list. */

@@ -25,6 +25,8 @@ export const RUNTIME_FLAGS: readonly string[] = [
   "--allow-env", // all of it, because finding a misspelt VIRTXD_ variable takes the list of all
   // V8 lets the young generation grow to 16 MiB before it collects garbage. With a quarter of it, the daemon
   // needs about 30 MB less, and a list of 1,000 VMs costs as much CPU as before (with an eighth it would cost
-  // 40 % more). The daemon runs one collection itself after its start.
-  "--v8-flags=--max-semi-space-size=4,--expose-gc",
+  // 40 % more). The daemon decides itself when the heap is compacted (lib/daemon/memory.ts), so V8's own
+  // reducer would only repeat that. Sparkplug would keep 3 MiB of machine code for functions that seldom run;
+  // those that run often are optimised without it.
+  "--v8-flags=--max-semi-space-size=4,--expose-gc,--no-memory-reducer,--no-sparkplug",
 ];

@@ -38,6 +38,8 @@ const UNIX_LOOK_MS = 50;
 const CALM_MS = 5_000;
 /** How soon the next check follows if there were too many connections. */
 const HURRY_MS = 100;
+/** How many checks in a row may be left out while nothing happens. */
+const SKIPS_MAX = 4;
 
 /** Limits for a process with this many file descriptors. libvirt, files and other hosts need some as well. */
 export function limitsFor(descriptors: number): ConnectionLimits {
@@ -74,6 +76,11 @@ class Watched {
   get isBusy(): boolean {
     return this.open > 0;
   }
+
+  /** Whether it only waits for a further request. */
+  get isIdle(): boolean {
+    return !this.isBusy && this.askedMs !== undefined && this.endMs === Infinity;
+  }
 }
 
 /** The time between two passes, with the requests that arrived in it and are still being answered. */
@@ -92,6 +99,7 @@ class WatchedTcp extends Watched implements RequestsOfConnection {
   }
 
   busyUntil(ended: Promise<unknown>): void {
+    this.keeper.stir();
     this.open++;
     const end = () => {
       this.open--;
@@ -104,6 +112,7 @@ class WatchedTcp extends Watched implements RequestsOfConnection {
   hangUpSoon(): void {
     // Only HTTP/2 has several requests at a time on a connection, and it can end each of them by itself.
     if (this.open > 1) return;
+    this.keeper.stir();
     this.endMs = this.keeper.nowMs + this.keeper.limits.passMs + LAST_WORDS_MS;
   }
 
@@ -150,6 +159,7 @@ export class TcpConnections {
   /** Records a request from this address. */
   asked(address: string, port: number): RequestsOfConnection {
     const watched = this.find(address, port);
+    this.#keeper.stir();
     watched.askedMs = this.#keeper.nowMs;
     watched.asked++;
     watched.endMs = Infinity; // the request before it has ended after all
@@ -216,6 +226,9 @@ export class ConnectionKeeper implements Disposable {
   readonly #passing: Disposable;
   /** For the pass that follows soon if there were too many. */
   #hurry: ReturnType<typeof setTimeout> | undefined;
+  /** The next descriptor at the last pass. Undefined unless all connections have been idle since then. */
+  #calmAt: number | undefined;
+  #skips = 0;
 
   constructor(
     o: {
@@ -261,8 +274,14 @@ export class ConnectionKeeper implements Disposable {
 
   /** Records a request on a unix socket. */
   askedOnUnix(): RequestsOfConnection {
+    this.stir();
     this.#interval.begun++;
     return new UnixRequest(this, this.#interval);
+  }
+
+  /** Has the next pass take place, because something has happened on a connection. */
+  stir(): void {
+    this.#calmAt = undefined;
   }
 
   get sockets(): Sockets {
@@ -288,8 +307,8 @@ export class ConnectionKeeper implements Disposable {
 
   /** Checks all connections and closes some. Returns how many are above the limit. */
   pass(): number {
-    this.#now += Math.min(this.sincePassMs, 2 * this.limits.passMs);
-    this.#passedMs = performance.now();
+    this.#advance();
+    this.#skips = 0;
     this.#passes++;
     this.#find();
     this.#forgetClosed();
@@ -305,11 +324,22 @@ export class ConnectionKeeper implements Disposable {
       else clients.set(watched.network, [watched]);
     }
     this.#interval = new Interval();
-    return this.#thinOut(clients);
+    const tooMany = this.#thinOut(clients);
+    const isCalm = this.#closed === 0 && [...this.#all()].every(({ isIdle }) => isIdle);
+    this.#calmAt = isCalm ? this.#sockets.nextDescriptor() : undefined;
+    return tooMany;
   }
 
+  #advance(): void {
+    this.#now += Math.min(this.sincePassMs, 2 * this.limits.passMs);
+    this.#passedMs = performance.now();
+  }
+
+  /** A pass asks the kernel about each descriptor. Few are needed while no request or connection arrives. */
   #passOn(): void {
     clearTimeout(this.#hurry);
+    const isCalm = (this.#calmAt ?? -1) >= 0 && this.#calmAt === this.#sockets.nextDescriptor();
+    if (isCalm && this.#skips++ < SKIPS_MAX) return this.#advance();
     const tooMany = this.pass();
     if (tooMany > 0 && HURRY_MS < this.limits.passMs) {
       this.#hurry = setTimeout(() => this.#passOn(), HURRY_MS);

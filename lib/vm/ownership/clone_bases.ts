@@ -62,7 +62,7 @@ export class CloneBases {
    */
   async tell(): Promise<void> {
     const { monitor, records, storage } = this.#o;
-    if (await storage.refusal() !== undefined) return;
+    if (await storage.refusal({ atGlance: true }) !== undefined) return;
     const isComplete = await this.#look();
     const told = (await records.peek(monitor.uuid))?.bases ?? [];
     const known = [...this.#known.values()].flatMap(({ bases }) => bases);

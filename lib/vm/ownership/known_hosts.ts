@@ -15,6 +15,7 @@ import { type HostRecord, type HostRecords, RECORDED_TEXT_MAX } from "../../regi
 import type { MachineRecords } from "../../registry/machine_record.ts";
 import type { Registry } from "../../registry/registry.ts";
 import { listed } from "../../std/listed.ts";
+import type { CheckDepth } from "../../storage/mount.ts";
 import { RegisteredVms } from "./registered_vms.ts";
 import type { HostUseCases } from "../interfaces/use_cases.ts";
 
@@ -42,7 +43,7 @@ export interface KnownHostsOptions {
   /** The UUID of this host. */
   readonly self: string;
   /** Why the storage cannot be used, or undefined if it can. */
-  readonly refusal: () => Promise<VirtxError | undefined>;
+  readonly refusal: (depth?: CheckDepth) => Promise<VirtxError | undefined>;
   readonly timers: Timers;
   readonly log: Logger;
 }
@@ -151,7 +152,7 @@ export class KnownHosts implements HostUseCases, Disposable {
   /** Reads the records once. */
   async look(): Promise<void> {
     const { cluster, self, refusal, registry, records, timers } = this.#o;
-    if (!this.#isCertain() || await refusal() !== undefined) return;
+    if (!this.#isCertain() || await refusal({ atGlance: true }) !== undefined) return;
     this.#looks++;
     await this.#recordSelf();
     const listed = [...await records.keys(), ...await registry.hosts()].filter(isUuid);

@@ -132,7 +132,7 @@ export class LiveDisks implements AsyncDisposable {
     if (known !== undefined || summary === undefined) return known ?? new Map();
     const found = await commonNames(this.#o, xml);
     // While the storage is not mounted, no name leads there.
-    if (await this.#o.storage.refusal() === undefined) this.#common.set(summary, found);
+    if (await this.#o.storage.refusal({ atGlance: true }) === undefined) this.#common.set(summary, found);
     return found;
   }
 

@@ -58,7 +58,7 @@ export class LunGuests {
 
   async #giveSign(): Promise<void> {
     const { monitor, signs, storage } = this.#o;
-    if (await storage.refusal() === undefined) await signs.give(monitor.uuid);
+    if (await storage.refusal({ atGlance: true }) === undefined) await signs.give(monitor.uuid);
   }
 
   /**

@@ -2,12 +2,12 @@
 import type { Health } from "../../diagnostics/health.ts";
 import type { Logger } from "../../diagnostics/log.ts";
 import { ifReadable } from "../../domain_xml/if_readable.ts";
-import { parseDomainXml } from "../../domain_xml/parse.ts";
+import { parseAllDisks } from "../../domain_xml/parse.ts";
 import type { DomainSummary } from "../../domain_xml/summary.ts";
 import type { DefinedDomain, HostMonitor } from "../../host/monitor.ts";
 import { VirtxError } from "../../model/error.ts";
 import { IMAGES_ROOT, isBelow } from "../../model/paths.ts";
-import { allDisks, ownsStorage } from "../../model/vm.ts";
+import { ownsStorage } from "../../model/vm.ts";
 import type { Storage } from "../../storage/storage.ts";
 import { lookRegularly } from "./regular_look.ts";
 
@@ -104,7 +104,6 @@ export class MissingDisks implements Disposable {
 
 /** None if the definition cannot be read. */
 function managedDisks(xml: string): readonly string[] {
-  const def = ifReadable(() => parseDomainXml(xml).def);
-  const disks = def === undefined ? [] : allDisks(def).filter(ownsStorage);
+  const disks = ifReadable(() => parseAllDisks(xml))?.filter(ownsStorage) ?? [];
   return disks.map(({ path }) => path).filter((path) => isBelow(path, IMAGES_ROOT));
 }

@@ -3,6 +3,7 @@ import type { Inventory } from "../../cluster/inventory/inventory.ts";
 import { operationsOf } from "../../domain_xml/parse.ts";
 import type { HostMonitor } from "../../host/monitor.ts";
 import type { Hypervisor } from "../../libvirt/hypervisor.ts";
+import { ignoreNotFound } from "../../libvirt/ignore_not_found.ts";
 import { inBackground } from "../../std/background.ts";
 import { Pending } from "../../std/pending.ts";
 import { logPeriodicFailure } from "../../diagnostics/defect.ts";
@@ -164,8 +165,7 @@ export class RegistrySync implements AsyncDisposable {
       if (!recorded.isSigned) this.#record(vm, xml);
       return;
     }
-    const known = (await hypervisor.domains()).find(({ uuid }) => uuid === vm);
-    if (!known?.persistent) return;
+    if (!await hypervisor.isPersistent(vm).catch(ignoreNotFound)) return;
     if (arrived && startsWithHost(arrived.msg)) await hypervisor.setAutostart(vm, true);
     if (arrived && hasLeftSource(arrived, runstate)) {
       this.#background(

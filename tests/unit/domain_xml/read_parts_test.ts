@@ -3,9 +3,10 @@ import fc from "fast-check";
 import assert from "node:assert/strict";
 import { printXml, type XmlElement } from "../../../lib/domain_xml/element.ts";
 import { parseDomainXml, parseSummary } from "../../../lib/domain_xml/mod.ts";
+import { parseAllDisks } from "../../../lib/domain_xml/parse.ts";
 import { readXml } from "../../../lib/domain_xml/read.ts";
 import { type Parts, readParts } from "../../../lib/domain_xml/read_parts.ts";
-import { vcpus } from "../../../lib/model/vm.ts";
+import { allDisks, vcpus } from "../../../lib/model/vm.ts";
 import { fixture } from "../../support/fixtures.ts";
 
 const anyElementName = fc.stringMatching(/^[a-z][a-z0-9-]{0,5}$/);
@@ -74,7 +75,7 @@ Deno.test("only the requested parts are kept", () => {
 });
 
 for (const name of ["bios-inactive", "bios-live", "uefi-inactive", "uefi-migratable", "foreign"]) {
-  Deno.test(`the summary of libvirt's ${name} equals the full parse`, () => {
+  Deno.test(`the summary and the disks of libvirt's ${name} equal the full parse`, () => {
     const xml = fixture(`domain_xml/libvirt-9.0/${name}.xml`);
     const { uuid, def } = parseDomainXml(xml);
     assert.deepEqual(parseSummary(xml), {
@@ -84,6 +85,8 @@ for (const name of ["bios-inactive", "bios-live", "uefi-inactive", "uefi-migrata
       custom: def.custom,
       vcpus: vcpus(def.cpudef),
     });
+    assert.deepEqual(parseAllDisks(xml), allDisks(def));
+    assert.deepEqual(parseAllDisks(xml.replace("</name>", "&unknown;</name>")), allDisks(def));
   });
 }
 

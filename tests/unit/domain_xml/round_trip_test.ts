@@ -8,8 +8,9 @@ import {
   parseDomainXml,
   parseSummary,
 } from "../../../lib/domain_xml/mod.ts";
+import { parseAllDisks } from "../../../lib/domain_xml/parse.ts";
 import { Firmware } from "../../../lib/model/enums.ts";
-import { vcpus } from "../../../lib/model/vm.ts";
+import { allDisks, vcpus } from "../../../lib/model/vm.ts";
 import { fixture } from "../../support/fixtures.ts";
 import { anyVmdef } from "../../support/vmdef_arbitrary.ts";
 import { ENUM_VMDEFS } from "../../support/vmdef_examples.ts";
@@ -39,6 +40,7 @@ Deno.test("any definition is the same after a round trip through XML, on any kin
     assert.deepEqual(parseDomainXml(xml), { uuid: UUID, def, operations: [] });
     const { name, vlanid, custom } = def;
     assert.deepEqual(parseSummary(xml), { uuid: UUID, name, vlanid, custom, vcpus: vcpus(def.cpudef) });
+    assert.deepEqual(parseAllDisks(xml), allDisks(def));
   }));
 });
 

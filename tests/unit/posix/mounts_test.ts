@@ -1,6 +1,14 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
-import { mountsIn, nfsLeaseSeconds } from "../../../lib/posix/mounts.ts";
+import { mountsIn, mountsParser, nfsLeaseSeconds } from "../../../lib/posix/mounts.ts";
+
+Deno.test("the list of mounts is only parsed again when it has changed", () => {
+  const parse = mountsParser();
+  const text = "1 0 8:1 / / rw - ext4 /dev/sda1 rw\n";
+  assert.equal(parse(text), parse(text));
+  const more = `${text}2 1 0:53 / /vms rw - nfs4 filer:/vms rw\n`;
+  assert.deepEqual(parse(more).map(({ path }) => path), ["/", "/vms"]);
+});
 
 Deno.test("a mount is read with what is mounted there, also if a name has spaces", () => {
   const text =

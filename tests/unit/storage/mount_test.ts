@@ -253,6 +253,28 @@ Deno.test("a check is not answered by a look that began before it", async () => 
   }
 });
 
+Deno.test("a glance relies on the last check only while the same storage is mounted in the same way", async () => {
+  await using host = await Host.create();
+  const glance = async () => (await host.mount.check({ atGlance: true }))?.message ?? "";
+  await host.show("one");
+  assert.equal(await glance(), "");
+  await host.good();
+  host.kernel.afterLook = () => assert.fail("it has looked closely");
+  assert.equal(await glance(), "");
+  host.kernel.afterLook = undefined;
+
+  await host.show("empty");
+  assert.match(await glance(), /is not the storage/);
+  await host.show("one");
+  assert.equal(await glance(), "");
+
+  host.kernel.mounts.set(host.dir.at("vms/ds"), 7n);
+  await host.good();
+  host.kernel.mounts.delete(host.dir.at("vms/ds"));
+  assert.match(await glance(), /nothing is mounted at .*\/ds any more/);
+  assert.match(await glance(), /nothing is mounted at .*\/ds any more/);
+});
+
 Deno.test("storage that a later version keeps, or nobody knows which, is not changed until that is over", async () => {
   await using host = await Host.create();
   await host.show("one");

@@ -2,10 +2,12 @@
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import { connect as connectFrom } from "node:net";
-import { limitsFor } from "../../../../lib/api/listeners/connections.ts";
+import { ConnectionKeeper, limitsFor } from "../../../../lib/api/listeners/connections.ts";
 import { Listeners, type ListenOptions, type PlainAddress } from "../../../../lib/api/listeners/listen.ts";
 import { Health } from "../../../../lib/diagnostics/health.ts";
 import { BODY_MAX_BYTES } from "../../../../lib/model/limits.ts";
+import { silentLogger } from "../../../../lib/diagnostics/log.ts";
+import { Sockets } from "../../../../lib/posix/sockets.ts";
 import { delay } from "../../../../lib/std/delay.ts";
 import { until } from "../../../../scripts/lab/until.ts";
 import { type ApiFixture, apiFixture, HERE } from "../../../support/api_fixture.ts";
@@ -239,6 +241,27 @@ Deno.test("a client whose body is refused can go on using its connection", async
   await delay(2_500); // neither may be closed, as one with the rest of a body would be by then
   await ask(malformed);
   await ask(large);
+});
+
+Deno.test("most passes are left out while nothing happens, but not after a request or a new descriptor", async () => {
+  using sockets = Sockets.open();
+  let next = 40;
+  sockets.nextDescriptor = () => next;
+  const limits = { ...limitsFor(1_024), passMs: 5 };
+  using keeper = new ConnectionKeeper({ sockets, limits, health: new Health(), log: silentLogger });
+  /** The passes in ten periods. Timers of the same length take turns, however busy the machine is. */
+  async function passesWith(event: () => void): Promise<number> {
+    const before = keeper.passes;
+    for (let period = 0; period < 10; period++) {
+      event();
+      await delay(limits.passMs);
+    }
+    return keeper.passes - before;
+  }
+  const calm = await passesWith(() => {});
+  assert.ok(calm >= 1 && calm <= 4, `${calm} passes`);
+  assert.ok(await passesWith(() => next++) >= 7);
+  assert.ok(await passesWith(() => keeper.askedOnUnix()) >= 7);
 });
 
 Deno.test("the limits leave descriptors for everything else, however few there are", () => {
