@@ -118,6 +118,7 @@ export function isAbout(uuid: string): (body: DataView) => boolean {
  */
 export class LibvirtServer implements AsyncDisposable {
   readonly #dir: TempDir;
+  readonly #subscribers = new WeakSet<Deno.Conn>();
   readonly #sockets = new Set<Deno.UnixConn>();
   readonly #held = new Map<number, Held>();
   #listener: Deno.UnixListener | undefined;
@@ -214,7 +215,9 @@ export class LibvirtServer implements AsyncDisposable {
    */
   async emit(procedure: number, eventId: number, details: XdrWriter): Promise<void> {
     const body = writeDomain(new XdrWriter().int(eventId)).opaque(details.bytes);
-    for (const socket of this.#sockets) await send(socket, procedure, MESSAGE, 0, OK, body);
+    // An event on another connection may be read while that is being closed, which libvirt does not survive.
+    const subscribers = [...this.#sockets].filter((socket) => this.#subscribers.has(socket));
+    for (const socket of subscribers) await send(socket, procedure, MESSAGE, 0, OK, body);
   }
 
   #answer(call: Call): Answer {
@@ -279,6 +282,7 @@ export class LibvirtServer implements AsyncDisposable {
           terminal = new ServedConsole((bytes) => writeAll(socket, bytes), serial);
           this.consoles.push(terminal);
         }
+        if (procedure === Procedure.registerEvent) this.#subscribers.add(socket);
         this.#calls.set(procedure, this.calls(procedure) + 1);
         const answering = call;
         const reply = () => {
