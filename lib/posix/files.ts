@@ -82,6 +82,8 @@ export interface Files {
   writeAt(path: string, offset: number, content: Uint8Array<ArrayBuffer>): Promise<void>;
   /** chmod(2), and chown(2) to a group if one is given. */
   setAccess(path: string, mode: number, group: number | undefined): Promise<void>;
+  /** lchown(2) of a regular file that only root may write to. Returns false and leaves any other alone. */
+  takeFromRoot(path: string, uid: number, gid: number): Promise<boolean>;
   /** rename(2) */
   rename(path: string, to: string): Promise<void>;
   /** link(2). Unlike rename(2), it never replaces a file. */
@@ -169,6 +171,7 @@ export const CALL_KINDS: Readonly<Record<FileCall, CallKind>> = {
   writeOnce: "write",
   writeAt: "write",
   setAccess: "write",
+  takeFromRoot: "write",
   rename: "write",
   link: "write",
   unlink: "write",

@@ -155,6 +155,15 @@ export class LocalFiles implements Files {
     await Deno.chmod(path, mode);
   }
 
+  async takeFromRoot(path: string, uid: number, gid: number): Promise<boolean> {
+    await this.#revalidate(path);
+    const info = await Deno.lstat(path);
+    if (!info.isFile || info.uid !== 0 || info.gid !== 0 || ((info.mode ?? 0) & 0o002) !== 0) return false;
+    const { lchown } = await import("node:fs/promises"); // Deno.chown follows links
+    await lchown(path, uid, gid);
+    return true;
+  }
+
   async rename(path: string, to: string): Promise<void> {
     await this.#revalidate(path);
     await Deno.rename(path, to);

@@ -229,6 +229,10 @@ export class RemoteFiles implements Files, Responsive, Disposable {
     return this.#call("setAccess", path, mode, group);
   }
 
+  takeFromRoot(path: string, uid: number, gid: number): Promise<boolean> {
+    return this.#call("takeFromRoot", path, uid, gid);
+  }
+
   rename(path: string, to: string): Promise<void> {
     return this.#call("rename", path, to);
   }

@@ -56,6 +56,19 @@ export class ImageReach {
   }
 
   /**
+   * Gives an image to a guest's user if only root may write to it. Returns whether it has.
+   * @throws VirtxError conflict: the path leads out of /vms/ds
+   */
+  async takeFromRoot(
+    path: string,
+    { uid, gid }: { readonly uid: number; readonly gid: number },
+  ): Promise<boolean> {
+    const image = await this.#realPath(path);
+    if (image === undefined || !isBelow(image, IMAGES_ROOT)) return false;
+    return await this.#tree.files.takeFromRoot(this.#at(image), uid, gid);
+  }
+
+  /**
    * A path below /vms/ds without symbolic links. Undefined if there is nothing.
    * @param shown the path in messages
    */

@@ -4,6 +4,7 @@ import { ImageLocks } from "./image_locks.ts";
 import type { IscsiLogins } from "./iscsi_logins.ts";
 import type { PowerOffs } from "./power_off.ts";
 import { type PauseRule, ruleFor } from "./io_pause_rule.ts";
+import { regainImages } from "./regain_images.ts";
 import { resumeAfterIoError } from "./resumption.ts";
 import { Seed } from "./seed.ts";
 import type { Inventory } from "../../cluster/inventory/inventory.ts";
@@ -167,12 +168,14 @@ export class Guests {
     const { uuid, xml } = domain;
     const { hypervisor, holders, vms } = this.#o;
     const before = await hypervisor.state(uuid);
+    const isAfterError = isPausedByIoError(before.state, before.reason);
     const resume = async () => {
       if (isGuarded(xml)) await holders.requireLeasedGuest(uuid, "resume");
       else await holders.requireOwnGuest(uuid, "resume");
+      if (isAfterError) await regainImages(this.#o, uuid, vms.what(uuid, "resume"));
       await this.#o.guestLeases.resume(domain, () => hypervisor.resume(uuid));
     };
-    if (!isPausedByIoError(before.state, before.reason)) return await resume();
+    if (!isAfterError) return await resume();
     // A LUN that was taken away causes such a pause, and another one may be in its place by now.
     await this.#o.iscsiLogins.preflight(domain, "resume");
     this.#o.knownDevices.requireSame(domain, "resume");

@@ -1,0 +1,35 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import type { Logger } from "../../diagnostics/log.ts";
+import { imageOwner } from "../../domain_xml/image_owner.ts";
+import { heldDisks } from "../../domain_xml/writable_disks.ts";
+import type { Hypervisor } from "../../libvirt/hypervisor.ts";
+import { IMAGES_ROOT, isBelow, variablesPath } from "../../model/paths.ts";
+import { onStorage } from "../../posix/storage_error.ts";
+import type { ImageReach } from "../../storage/image_reach.ts";
+
+/** Dependencies of {@link regainImages}. */
+export interface RegainImagesOptions {
+  readonly hypervisor: Pick<Hypervisor, "liveXml">;
+  readonly storage: { readonly reach: Pick<ImageReach, "takeFromRoot"> };
+  readonly log: Logger;
+}
+
+/**
+ * Gives a guest back the images that the libvirt of another host has taken from it. libvirt gives them to
+ * root whenever a QEMU of the VM ends there: after a start that was refused, or when a host that was cut off
+ * reaches the storage again. An NFS server checks the owner at each request, so the guest gets I/O errors.
+ * @param what for messages: `resume VM "web1"`
+ * @throws VirtxError of libvirt and of the storage
+ */
+export async function regainImages(o: RegainImagesOptions, vm: string, what: string): Promise<void> {
+  const xml = await o.hypervisor.liveXml(vm);
+  const owner = imageOwner(xml);
+  if (owner === undefined) return;
+  const variables = xml.includes(variablesPath(vm)) ? [variablesPath(vm)] : [];
+  for (
+    const path of [...heldDisks(xml, "write"), ...variables].filter((path) => isBelow(path, IMAGES_ROOT))
+  ) {
+    if (!await onStorage(`Cannot ${what}`, () => o.storage.reach.takeFromRoot(path, owner))) continue;
+    o.log.warn("gave a guest its image back, which another host had given to root", { vm, path });
+  }
+}
