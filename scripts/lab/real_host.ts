@@ -30,6 +30,8 @@ const SSH = [
   "-o",
   "ConnectTimeout=300",
   "-o",
+  "KexAlgorithms=curve25519-sha256", // the default takes seconds on an emulated processor
+  "-o",
   "LogLevel=ERROR",
   "-o",
   "ServerAliveInterval=60", // a host whose power has failed does not close its connections
@@ -58,6 +60,7 @@ export class RealHost extends LabHost {
       const { stdout } = await this.run(["systemctl", "is-system-running"]);
       return /^(running|degraded)$/m.test(stdout) || undefined;
     }, PATIENCE_MS);
+    await this.exec(["loginctl", "enable-linger"]); // else each command starts a systemd for root
     await this.exec(["tee", "/etc/hosts"], { stdin: hostsFile(this.lab) });
     await this.#shareStorage();
     if (this.lab.bare) await installVirtxd(this);

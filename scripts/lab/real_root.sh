@@ -21,9 +21,8 @@ printf 'virtio_pci\nvirtio_blk\n' >/etc/initramfs-tools/modules
 
 echo 'APT::Get::Assume-Yes "true";' >/etc/apt/apt.conf.d/assume-yes
 apt-get install linux-image-cloud-amd64
-# A package with "-" stays out: that one would bring a desktop. The others are for leases and iSCSI.
-$install qemu-system-gui- sanlock libvirt-sanlock qemu-block-extra tgt
-systemctl disable tgt
+# A package with "-" stays out: these two would bring a desktop and the clients of clusters of disks.
+$install qemu-system-gui- qemu-block-extra-
 
 # The kernel's command line has the host's name, identity and network.
 systemctl enable systemd-networkd systemd-network-generator

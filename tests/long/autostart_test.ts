@@ -30,7 +30,7 @@ Deno.test("VMs with leases that are marked for it start once with their host", a
     await leased("taken", true),
     await leased("deleted", true),
   ];
-  await leased("unmarked", false);
+  const saved = await leased("saved", false);
   /** Waits until virtxd has dealt with all VMs, and returns those that run on the first host. */
   const running = async () => {
     const isDone = async () =>
@@ -55,7 +55,19 @@ Deno.test("VMs with leases that are marked for it start once with their host", a
     assert.equal(cluster.daemon(1).process.output.match(/does not name this host for it/g)?.length, 2);
   });
 
-  await step("it stays off once it is stopped, also if libvirt and virtxd restart", async () => {
+  await step("a guest that libvirt-guests has saved, and could not restore, goes on", async () => {
+    await saved.start();
+    await one.exec(["virsh", "managedsave", saved.vm]);
+    await one.crash();
+    await lab.lab.boot(one);
+    assert.match((await one.run(["virsh", "start", saved.vm])).stderr, /Failed to acquire lock/);
+    await cluster.boot(1);
+    assert.deepEqual((await running()).sort(), [web.vm, saved.vm].sort());
+    assert.match(await one.exec(["virsh", "domstate", "--reason", saved.vm]), /^running \(restored\)/);
+    await saved.powerOff();
+  });
+
+  await step("a VM stays off once it is stopped, also if libvirt and virtxd restart", async () => {
     await web.powerOff();
     await kill(one, "libvirtd");
     await cluster.boot(1);

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { installLine } from "../../scripts/lab/real_image.ts";
 import { TestLab } from "../lab/support/test_lab.ts";
-import { CREATE, Desk } from "./support/real_desk.ts";
+import { CREATE, Desk } from "./support/desk.ts";
 
 Deno.test("on a Debian with systemd, virtxd starts, is restarted, survives a reboot, and logs with priorities", async (t) => {
   await using lab = await TestLab.up({ hosts: 1, bare: true, real: true });

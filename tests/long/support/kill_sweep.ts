@@ -25,6 +25,8 @@ export interface SweptChange {
 /**
  * Kills the daemon at each fault point that a change passes, whatever its name, so that new ones are covered
  * too. After each restart the state has to be that before the change, or that after an undisturbed one.
+ * Points are counted, and work in the background passes some as well. So on a busy machine a run may hit one
+ * point twice and miss another; it prints those that it has hit.
  */
 export async function sweep(victim: Victim, change: SweptChange): Promise<void> {
   await change.prepare(victim.daemon);

@@ -6,7 +6,7 @@ import { until } from "../../../scripts/lab/until.ts";
 /** A guest that has nothing to boot from: the firmware runs, which is all that these tests need. */
 export const CREATE = "virtx vm create --cpus 1 --memory 64MiB --cpu-model maximum --disk size=8MiB --name";
 
-/** An administrator's shell on a real host. */
+/** An administrator's shell on a host. */
 export class Desk {
   constructor(readonly host: LabHost) {}
 
