@@ -12,7 +12,7 @@ import { until } from "./until.ts";
  */
 
 /** libvirt takes the leases that a domain's XML names, and no others. Domains without any may start. */
-const PLUGIN_CONF = "auto_disk_leases = 0\nrequire_lease_for_disks = 0\n";
+export const PLUGIN_CONF = "auto_disk_leases = 0\nrequire_lease_for_disks = 0\n";
 
 /**
  * A directory with another sanlock than the machine's, such as Debian 13's on Debian 12. It has the programs

@@ -45,7 +45,7 @@ ${KEEPALIVE.trim()}
  * these. There are no core files either: sudo lowers the limit for them, and root may not raise it again in a
  * container.
  */
-const QEMU_CONF = `
+export const QEMU_CONF = `
 user = "root"
 group = "root"
 dynamic_ownership = 0

@@ -8,6 +8,7 @@ import { CredentialStore } from "../../lib/pki/credentials.ts";
 import { CLUSTER, securedHost } from "../unit/pki/support/credentials.ts";
 import { DaemonProcess, daemonStorage } from "./daemon_process.ts";
 import type { TempDir } from "./temp_dir.ts";
+import { freePort } from "./free_port.ts";
 
 export interface SecuredDaemonOptions {
   /** The program to run instead of the source. Needs root. */
@@ -70,9 +71,4 @@ async function uuidOfThisHost(): Promise<string> {
   await using root = await daemonStorage();
   await using daemon = DaemonProcess.spawn(root);
   return uuid = String((await daemon.line("monitoring")).host);
-}
-
-function freePort(): number {
-  using listener = Deno.listen({ hostname: "127.0.0.1", port: 0 });
-  return listener.addr.port;
 }

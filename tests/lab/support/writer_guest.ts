@@ -32,18 +32,22 @@ export interface Marker {
 
 /** The raw disk of such guests, as a file of the machine: an image, or what is behind a LUN. */
 export class WriterDisk {
-  private constructor(readonly file: string) {}
+  private constructor(readonly file: string, private readonly offset: number) {}
 
-  /** Writes the guest and empty markers to the beginning of a file, which gets at least 8 MiB. */
-  static async install(path: string): Promise<WriterDisk> {
+  /**
+   * Writes the guest and empty markers to a file, which gets at least 8 MiB.
+   * @param offset where the disk begins in the file, in bytes
+   */
+  static async install(path: string, offset = 0): Promise<WriterDisk> {
     const sectors = new Uint8Array(3 * SECTOR);
     sectors.set(Uint8Array.fromHex(CODE));
     sectors.set([0x55, 0xaa], SECTOR - 2);
     using file = await Deno.open(path, { write: true, create: true });
     if ((await file.stat()).size < 8 << 20) await file.truncate(8 << 20);
+    await file.seek(offset, Deno.SeekMode.Start);
     await file.write(sectors);
     await file.sync();
-    return new WriterDisk(path);
+    return new WriterDisk(path, offset);
   }
 
   async marker(): Promise<Marker> {
@@ -71,7 +75,7 @@ export class WriterDisk {
 
   async #read(sector: number): Promise<Marker> {
     using file = await Deno.open(this.file);
-    await file.seek(sector * SECTOR, Deno.SeekMode.Start);
+    await file.seek(this.offset + sector * SECTOR, Deno.SeekMode.Start);
     const words = new Uint32Array(3);
     await file.read(new Uint8Array(words.buffer));
     const [writer = 0, sequence = 0, starts = 0] = words;

@@ -1,0 +1,204 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+/** The steps of kernel_hosts_test.ts with a LUN as a pool. Each needs what the previous one has left. */
+import assert from "node:assert/strict";
+import { until } from "../../../scripts/lab/until.ts";
+import { WriterDisk } from "../../lab/support/writer_guest.ts";
+import {
+  type KernelHost,
+  type KernelHosts,
+  PATIENCE_MS,
+  POOL_LUN,
+  PORTAL,
+  SMALL_VM,
+  TARGET,
+} from "./kernel_hosts.ts";
+import { delay } from "../../../lib/std/delay.ts";
+
+const MIB = 2 ** 20;
+/** The metadata comes first on the LUN. */
+const FIRST_VOLUME_AT = 16 * MIB;
+const CAPACITY = POOL_LUN.mib - FIRST_VOLUME_AT / MIB;
+
+/** The volumes that are active on a host, as device-mapper lists them. */
+async function active({ guest }: KernelHost): Promise<string> {
+  return (await guest.must("ls /dev/mapper")).split("\n").filter((name) => name.startsWith("virtxd")).join();
+}
+
+async function untilActive(host: KernelHost, names: string): Promise<void> {
+  const isSo = async () => await active(host) === names || undefined;
+  await until(`the volumes [${names}] to be active on ${host.name}`, isSo, PATIENCE_MS);
+}
+
+/** Runs LVM by hand, as the owner of the pool. */
+async function lvm({ guest }: KernelHost, line: string): Promise<string> {
+  return await guest.must(`${line} --config 'global/system_id_source="lvmlocal" local/system_id="virtxd"'`);
+}
+
+/** The names of all volumes, from LVM itself. */
+async function volumes(host: KernelHost): Promise<string> {
+  return (await lvm(host, "lvs --noheadings --options lv_name virtxd.san")).trim().split(/\s+/).join();
+}
+
+/** Kills virtxd of a host at a fault point of a command, and starts it again. */
+async function killAt(host: KernelHost, point: string, line: string): Promise<void> {
+  await host.haltedAt(point, line, async () => {
+    await host.killDaemon();
+    await host.startDaemon();
+  });
+}
+
+function create(name: string, mib: number, host: KernelHost): string {
+  return `vm create --name ${name} ${SMALL_VM} --disk size=${mib}MiB,pool=san --host ${host.name}`;
+}
+
+export const VOLUME_STEPS: Readonly<Record<string, (hosts: KernelHosts) => Promise<void>>> = {
+  async "only an empty LUN becomes a pool"({ one, two }) {
+    const add = `storage add ${POOL_LUN.name} --name san`;
+    await one.guest.must(`mkswap /dev/disk/by-id/wwn-0x${POOL_LUN.name}`);
+    await one.refuses(add, /it has to be empty.*swap signature/);
+    assert.doesNotMatch(await one.virtx("storage list"), /virtxd\.san/);
+    await one.guest.must(`wipefs --all /dev/disk/by-id/wwn-0x${POOL_LUN.name}`);
+    await one.virtx(add);
+    await two.virtx(add);
+    await two.shows("storage list", new RegExp(`/dev/virtxd.san +ok +lvm +${CAPACITY} MiB +${CAPACITY} MiB`));
+  },
+
+  async "the LUN of a pool is for nothing else"({ one, two }) {
+    const path = `/dev/disk/by-id/wwn-0x${POOL_LUN.name}`;
+    await two.refuses(`vm create --name raw ${SMALL_VM} --disk ${path} --host virt2`, /belongs to pool san/);
+    await two.refuses(`storage wipe ${POOL_LUN.name} --partitioned --yes`, /it is the pool/);
+    await one.refuses(`storage add ${POOL_LUN.name} --name other`, /it is pool san already/);
+  },
+
+  async "a new volume is all zeros, and active nowhere"({ one, two, directory }) {
+    await one.refuses(create("huge", CAPACITY + 1, one), new RegExp(`${CAPACITY} MiB are free`));
+    await one.virtx(create("web", 9, one));
+    const bytes = (await Deno.readFile(`${directory}/lun${POOL_LUN.number}`)).subarray(FIRST_VOLUME_AT);
+    assert.equal(bytes.findIndex((byte) => byte !== 0), 9 * MIB);
+    await two.shows("storage get san", /web\.disk0 +9 MiB +web/);
+    // This is what a host does at its boot.
+    await two.guest.run("pvscan --cache --activate ay; vgchange --activate y");
+    assert.deepEqual([await active(one), await active(two)], ["", ""]);
+  },
+
+  async "a volume is active where its guest runs, also after a live migration"({ one, two, directory }) {
+    const disk = await WriterDisk.install(`${directory}/lun${POOL_LUN.number}`, FIRST_VOLUME_AT);
+    const before = await disk.marker();
+    await one.virtx("vm start web");
+    await disk.writtenSince(before, PATIENCE_MS);
+    await one.shows("vm migrate web --dry-run", /virt2/);
+    assert.deepEqual([await active(one), await active(two)], ["virtxd.san-web.disk0", ""]);
+    await two.shows("storage get san", /web\.disk0 +9 MiB +web/);
+    await two.refuses("storage delete san/web.disk0 --yes", /belongs to VM "web"/);
+    await one.migrate("web", two);
+    await untilActive(one, "");
+    assert.equal(await active(two), "virtxd.san-web.disk0");
+    await disk.writtenSince(before, PATIENCE_MS);
+    assert.equal((await disk.marker()).starts, 1);
+    assert.equal(await disk.secondWriter(), undefined);
+  },
+
+  async "the kernel removes the mapping when the guest ends, also without virtxd"(hosts) {
+    const { two } = hosts;
+    await two.killDaemon();
+    await two.guest.must('virsh destroy "$(virsh list --uuid)"');
+    await untilActive(two, "");
+    await two.startDaemon();
+    await hosts.agreed();
+  },
+
+  async "a stale mapping is never written through"({ one, two, directory }) {
+    await two.migrate("web", one);
+    await one.shows("vm list", /web .*virt1/);
+    const file = `${directory}/lun${POOL_LUN.number}`;
+    const disk = await WriterDisk.install(file, FIRST_VOLUME_AT);
+    const decoy = await WriterDisk.install(file, FIRST_VOLUME_AT + 32 * MIB);
+    const before = await disk.marker();
+    // The right volume, with the blocks of another one.
+    await lvm(one, "lvchange --activate y --ignoreactivationskip virtxd.san/web.disk0");
+    const sector = (FIRST_VOLUME_AT + 32 * MIB) / 512;
+    await one.guest.must(`
+      dmsetup load virtxd.san-web.disk0 --table "0 18432 linear /dev/disk/by-id/wwn-0x${POOL_LUN.name} ${sector}"
+      dmsetup resume virtxd.san-web.disk0
+      sleep 3600 </dev/mapper/virtxd.san-web.disk0 >/dev/null 2>&1 & echo $! > /tmp/holder`);
+    await one.refuses("vm start web", /has \/dev\/mapper\/virtxd.san-web.disk0 open/);
+    await one.guest.must('kill "$(cat /tmp/holder)"');
+    await one.virtx("vm start web");
+    await disk.writtenSince(before, PATIENCE_MS);
+    assert.equal((await decoy.marker()).starts, 0);
+    await one.virtx("vm kill web --yes");
+    await untilActive(one, "");
+  },
+
+  async "one host at a time changes a pool"({ one, two }) {
+    let second: Promise<string> | undefined;
+    const first = await one.haltedAt("volume.leased", create("a", 2, one), async () => {
+      second = two.virtx(create("b", 3, two));
+      await two.shows("lease list", /held +virt2 /); // that of its new volume
+      await delay(30_000); // far longer than lvcreate takes
+      await two.shows("lease list", new RegExp(`held +virt1 +3${POOL_LUN.name}`));
+      assert.equal(await volumes(two), "web.disk0");
+      await one.guest.must('kill -CONT "$(cat /run/virtxd.pid)"');
+    });
+    assert.equal(first.code, 0, first.stderr);
+    await second;
+    assert.equal(await volumes(one), "a.disk0,b.disk0,web.disk0");
+  },
+
+  async "a volume goes with its VM, or stays until it is deleted"({ one, two }) {
+    await one.refuses("vm delete a --storage --wipe zero --yes", /volumes are not wiped/);
+    await one.virtx("vm delete a --storage --yes");
+    await two.virtx("vm delete b --yes");
+    await one.refuses(create("b", 3, one), /it exists already/);
+    await one.refuses("storage forget san", /VMs have disks there: web/);
+    await one.virtx("storage delete san/b.disk0 --yes");
+    assert.equal(await volumes(one), "web.disk0");
+  },
+
+  async "kill -9 leaves no volume and no mapping behind"(hosts) {
+    const { one, two } = hosts;
+    for (const point of ["volume.created", "volume.named"]) {
+      await killAt(two, point, create("lost", 4, two));
+      assert.deepEqual([await volumes(one), await active(two)], ["web.disk0", ""], point);
+    }
+    await killAt(one, "boot.volumes_active", "vm start web");
+    assert.equal(await active(one), "");
+    await killAt(one, "volume.leased", "vm delete web --storage --yes");
+    assert.equal(await volumes(two), "");
+    await hosts.agreed();
+  },
+
+  async "after a power cut the other host takes the VM over, and goes on with its data"(
+    { one, two, directory },
+  ) {
+    await two.virtx(create("last", 8, two));
+    const disk = await WriterDisk.install(`${directory}/lun${POOL_LUN.number}`, FIRST_VOLUME_AT);
+    const empty = await disk.marker();
+    await two.virtx("vm start last");
+    await disk.writtenSince(empty, PATIENCE_MS);
+    await one.refuses(`storage iscsi logout ${PORTAL} ${TARGET} --host virt2`, /belongs to VM "last"/);
+    await two.guest.cutPower();
+    const before = await disk.marker();
+    const isTaken = async () =>
+      (await one.run("vm register last --host virt1 --yes")).code === 0 || undefined;
+    await until("the leases of virt2 to expire", isTaken, PATIENCE_MS, 10_000);
+    await one.virtx("vm start last");
+    assert.equal((await disk.writtenSince(before, PATIENCE_MS)).starts, 2);
+    await one.virtx("vm kill last --yes");
+    await one.virtx("vm delete last --storage --yes");
+  },
+
+  async "a pool that is forgotten is an ordinary LUN again"({ one }) {
+    await killAt(one, "pool.closed", "storage forget san");
+    await one.refuses(create("late", 1, one), /not completely added or forgotten/);
+    await one.virtx("storage forget san");
+    await one.shows("storage list", new RegExp(`${POOL_LUN.name} +ok +lun`));
+    await one.virtx(`storage wipe ${POOL_LUN.name} --yes`);
+    assert.doesNotMatch(await one.virtx("lease list"), new RegExp(POOL_LUN.name));
+  },
+
+  async "the host logs out of the target"({ one }) {
+    await one.virtx(`storage iscsi logout ${PORTAL} ${TARGET} --host virt1`);
+    assert.doesNotMatch(await one.virtx("storage list"), /wwn-0x/);
+  },
+};
