@@ -19,6 +19,7 @@ import type {
   TrashUseCases,
   VmUseCases,
 } from "../vm/interfaces/use_cases.ts";
+import type { VolumePoolUseCases } from "../vm/interfaces/volume_pools.ts";
 import type { AuditTrail } from "../access/audit_trail.ts";
 import { addAuditOperations } from "./routes/audit.ts";
 import { addPoolCheckOperations, type PoolChecking } from "./routes/pool_checks.ts";
@@ -67,6 +68,7 @@ import { addFencingOperations, type FencingUseCases } from "./routes/fencing.ts"
 import { addTrashOperations } from "./routes/trash.ts";
 import { VmHosts } from "./pipeline/vm_hosts.ts";
 import { addVmOperations } from "./routes/vms.ts";
+import { addVolumePoolOperations } from "./routes/volume_pools.ts";
 import { VmSchema } from "./schema/vms.ts";
 
 /** How long another host may take to answer a read, and a change that writes no disk. */
@@ -92,6 +94,7 @@ export interface ApiOptions extends ServiceOptions {
   readonly pools?: PoolUseCases;
   /** Without it, LUNs are only shown. */
   readonly luns?: LunUseCases;
+  readonly volumePools?: VolumePoolUseCases;
   /** Without it, no pool can be added or checked. */
   readonly poolProbe?: PoolChecking["probe"];
   /** Without it, the kernel's iSCSI initiator is left alone. */
@@ -217,13 +220,19 @@ export function createApp(o: ApiOptions): Api {
     });
   }
   if (o.pools) {
-    const lookup = { pools: o.pools, luns: o.luns, inventory, hostUuid, forwarder };
+    const lookup = {
+      pools: o.pools,
+      luns: o.luns,
+      volumePools: o.volumePools,
+      inventory,
+      hostUuid,
+      forwarder,
+    };
     addStorageOperations(endpoints, lookup);
     if (o.luns) addLunOperations(endpoints, { ...lookup, luns: o.luns, tracking });
+    if (o.volumePools) addVolumePoolOperations(endpoints, { ...lookup, volumePools: o.volumePools });
     addIscsiOperations(endpoints, lookup);
-  }
-  if (o.pools && o.poolProbe) {
-    addPoolCheckOperations(endpoints, { pools: o.pools, probe: o.poolProbe, inventory, hostUuid, forwarder });
+    if (o.poolProbe) addPoolCheckOperations(endpoints, { ...lookup, probe: o.poolProbe });
   }
   if (o.iscsiSessions) addIscsiSessionOperations(endpoints, o.iscsiSessions);
   addDeviceOperations(endpoints, { access: o.access, signer });

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { VirtxError } from "../model/error.ts";
 import { IMAGES_ROOT } from "../model/paths.ts";
+import { volumePoolPath } from "../model/volume.ts";
 import type { Cluster } from "./cluster.ts";
 import { fieldsOf } from "./fields.ts";
 import { resolve } from "./resolve.ts";
@@ -30,11 +31,22 @@ export function poolPath(name: string): string {
 }
 
 /**
- * Finds a pool by its {@link poolPath}, a LUN by its world-wide name, or either as {@link resolve} does.
+ * Finds a pool by its path or its name: "fast" is /vms/ds/fast, or the pool of volumes /dev/virtxd.fast.
+ * @throws VirtxError ambiguous_name: there are both
+ */
+export function namedPool(name: string, pools: readonly PoolItem[]): PoolItem | undefined {
+  const paths = [poolPath(name), volumePoolPath(name)];
+  const [found, other] = pools.filter((pool) => paths.includes(pool.name));
+  if (other === undefined || other.name === found?.name) return found;
+  throw new VirtxError("ambiguous_name", `Two pools are called ${name}; write ${paths.join(" or ")}`);
+}
+
+/**
+ * Finds a pool as {@link namedPool} does, a LUN by its world-wide name, or either as {@link resolve} does.
  * @throws VirtxError not_found, conflict
  */
 export function findPool(ref: string, pools: readonly PoolItem[]): PoolItem {
-  return pools.find(({ name }) => name === poolPath(ref)) ??
+  return namedPool(ref, pools) ??
     pools.find((pool) => !isOfFiles(pool) && pool.source === ref) ?? resolve(ref, pools, "pool");
 }
 
@@ -43,10 +55,15 @@ export function isOfFiles({ kind }: PoolItem): boolean {
   return ["nfs", "shared", "local"].includes(kind);
 }
 
-/** The pools of files, or none if the host does not tell them, as one with an earlier version. */
+/** Whether new disks can be made in it: files or volumes. */
+export function isPool(pool: PoolItem): boolean {
+  return isOfFiles(pool) || pool.kind === "lvm";
+}
+
+/** The pools, or none if the host does not tell them, as one with an earlier version. */
 export async function poolsIfKnown(cluster: Cluster, host?: string): Promise<readonly PoolItem[]> {
   try {
-    return (await cluster.storage({ host }, { timeoutMs: ASIDE_MS })).items.filter(isOfFiles);
+    return (await cluster.storage({ host }, { timeoutMs: ASIDE_MS })).items.filter(isPool);
   } catch (error) {
     if (error instanceof VirtxError && error.kind !== "internal") return [];
     throw error;
@@ -56,6 +73,22 @@ export async function poolsIfKnown(cluster: Cluster, host?: string): Promise<rea
 /** Checks a mount point on all hosts, and makes it a pool. @throws VirtxError conflict if the check fails */
 export async function addPool({ server }: Cluster, path: string): Promise<readonly HostVerdict[]> {
   return readVerdicts((await server.request("POST", "/storage", { path }, { timeoutMs: CHECK_MS })).body);
+}
+
+/** Makes a LUN a pool of volumes. @param uuid that of the LUN */
+export async function addLun(
+  { server }: Cluster,
+  uuid: string,
+  name: string,
+): Promise<readonly HostVerdict[]> {
+  const { body } = await server.request("POST", `/storage/${uuid}/pool`, { name }, { timeoutMs: CHECK_MS });
+  return readVerdicts(body);
+}
+
+/** Deletes a volume that no VM has. @param uuid that of its pool */
+export async function deleteVolume({ server }: Cluster, uuid: string, name: string): Promise<void> {
+  const path = `/storage/${uuid}/volumes?name=${encodeURIComponent(name)}`;
+  await server.request("DELETE", path, undefined, { timeoutMs: CHECK_MS });
 }
 
 /** Checks a pool on all hosts. */

@@ -26,7 +26,16 @@ export interface PoolOnHost {
   readonly ts: number;
 }
 
-/** A pool of files or a LUN, as in StorageList. */
+/** A volume in a pool. */
+export interface PoolVolume {
+  readonly name: string;
+  /** MiB. */
+  readonly size: number;
+  /** The UUID of the VM that has it, as far as the hosts that have answered know. */
+  readonly vm: string | undefined;
+}
+
+/** A pool or a LUN, as in StorageList. */
 export interface PoolItem {
   readonly uuid: string;
   /** Its path. */
@@ -51,6 +60,8 @@ export interface PoolItem {
   readonly assigned: string | undefined;
   /** A wipe that has not completed: "running" or "unfinished", and the UUID of its host. */
   readonly wipe: { readonly state: string; readonly host: string } | undefined;
+  /** Of a pool of volumes. Undefined for others, or if they are unknown. */
+  readonly volumes?: readonly PoolVolume[] | undefined;
   readonly hosts: readonly PoolOnHost[];
   /** UUIDs. */
   readonly vms: readonly string[];
@@ -75,8 +86,9 @@ export interface PoolList {
 
 /** Reads the answer of StorageList. LUNs are listed behind the pools. */
 export function readPoolList(list: Fields): PoolList {
+  const ifTold = (name: string) => list.raw(name) === undefined ? [] : list.list(name);
   return {
-    items: [...list.list("items"), ...list.raw("luns") === undefined ? [] : list.list("luns")].map(readPool),
+    items: [...list.list("items"), ...ifTold("lvm"), ...ifTold("luns")].map(readPool),
     paused: list.list("paused").map((guest) => ({
       vm: guest.text("vm"),
       why: guest.text("why"),
@@ -105,6 +117,11 @@ function readPool(pool: Fields): PoolItem {
     wipe: pool.raw("wipe") === undefined
       ? undefined
       : { state: pool.object("wipe").text("state"), host: pool.object("wipe").text("host") },
+    volumes: pool.raw("volumes") === undefined ? undefined : pool.list("volumes").map((volume) => ({
+      name: volume.text("name"),
+      size: volume.number("size"),
+      vm: volume.textOr("vm", undefined),
+    })),
     hosts: pool.list("hosts").map((look) => ({
       host: look.text("host"),
       health: look.text("health"),

@@ -70,6 +70,7 @@ export async function serveApi(
     fencing: parts.fencing,
     pools: new LocalPools({ watch: parts.poolWatch, monitor, storage: parts.storage }),
     luns: vms.luns,
+    volumePools: vms.volumePools,
     poolProbe: lazyPoolProbe(held, context, parts),
     iscsiSessions: new IscsiSessions({
       initiator: new OpenIscsi(parts.libc),

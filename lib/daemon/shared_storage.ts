@@ -8,6 +8,7 @@ import { RemoteFiles } from "../posix/remote_files.ts";
 import { LookingFiles, ThriftyWorker } from "../posix/thrifty_worker.ts";
 import { Tree } from "../posix/tree.ts";
 import { machineRecords } from "../registry/machine_record.ts";
+import { volumePoolRecords } from "../registry/volume_pool_record.ts";
 import { inBackground } from "../std/background.ts";
 import { StorageMount } from "../storage/mount.ts";
 import { PoolWatch } from "../storage/pool_watch.ts";
@@ -98,6 +99,7 @@ export async function openStorage(
     hostUuid,
     mount: recovery,
     leases,
+    volumePools: volumePoolRecords(tree),
     blockDevices: config.blockDevices,
     deviceWorker: () => new Worker(Deno.mainModule, { type: "module", name: "device" }),
     qemuImg: QEMU_IMG,

@@ -3,6 +3,7 @@ import { createHash } from "node:crypto";
 import { DiskManagement } from "./enums.ts";
 import { DEVICES_ROOT, IMAGES_ROOT, isBelow } from "./paths.ts";
 import { allDisks, type Vmdef } from "./vm.ts";
+import { isVolume } from "./volume.ts";
 
 /** The prefixes of the links in /dev/disk/by-id, and what replaces them in the key. */
 const BY_ID: readonly (readonly [prefix: string, instead: string])[] = [
@@ -34,7 +35,7 @@ function md5(text: string): string {
 export function leaseKey(path: string): string | undefined {
   const image = imageKey(path);
   if (image !== undefined) return image;
-  if (!isBelow(path, DEVICES_ROOT)) return undefined;
+  if (!isBelow(path, DEVICES_ROOT) || isVolume(path)) return undefined;
   const name = path.slice(path.lastIndexOf("/") + 1);
   const [prefix, instead] = BY_ID.find(([prefix]) => name.startsWith(prefix)) ?? [];
   return prefix === undefined ? undefined : `${instead}${name.slice(prefix.length)}`;

@@ -8,9 +8,9 @@ import { IMAGES_ROOT, isBelow, isOwn } from "./paths.ts";
  * - `shared`: another file system that several hosts can use at a time.
  * - `local`: a file system for a single host, or one of unknown kind, such as a bind mount.
  *
- * A LUN is shown like a pool, with the kind `lun`.
+ * A LUN is shown like a pool, with the kind `lun`. A pool of volumes on a LUN has the kind `lvm`.
  */
-export const POOL_KINDS = ["nfs", "shared", "local", "lun"] as const;
+export const POOL_KINDS = ["nfs", "shared", "local", "lun", "lvm"] as const;
 export type PoolKind = (typeof POOL_KINDS)[number];
 
 /** In which state a host finds a pool, the best one first. Only a LUN can be `not_allowed`. */

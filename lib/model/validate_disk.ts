@@ -5,6 +5,7 @@ import { DISK_MAX_MIB } from "./limits.ts";
 import { DEVICES_ROOT, IMAGES_ROOT, isBelow, isOwn, OWN_DIRECTORY, SEEDS_ROOT } from "./paths.ts";
 import { type Issues, pathProblem } from "./rules.ts";
 import type { Disk } from "./vm.ts";
+import { isValidVolume, isVolume, VOLUME_RULE } from "./volume.ts";
 
 /** Checks one disk. `at` is its path in the definition, such as `disks[2]`. */
 export function validateDisk(issues: Issues, at: string, disk: Disk): void {
@@ -13,6 +14,7 @@ export function validateDisk(issues: Issues, at: string, disk: Disk): void {
   // without a medium
   if (disk.path === "" && disk.device === DiskDevice.cdrom) return validateProvisioning(issues, at, disk);
   if (isIscsi(disk.path)) return validateIscsi(issues, at, disk);
+  if (isVolume(disk.path)) return validateVolume(issues, at, disk);
   const sound = issues.report(`${at}.path`, pathProblem(disk.path));
   if (sound && validatePlace(issues, `${at}.path`, disk.path)) {
     validateKind(issues, at, disk);
@@ -27,6 +29,18 @@ function validateIscsi(issues: Issues, at: string, { path, device, man, prov }: 
   const why = "for an iSCSI disk: only its target creates and deletes it";
   issues.check(man === DiskManagement.unmanaged, `${at}.man`, `must be unmanaged (0) ${why}`);
   issues.check(prov === DiskProvisioning.none, `${at}.prov`, `must be none (0) ${why}`);
+}
+
+/** A volume is created like a file, but always has all its blocks. */
+function validateVolume(issues: Issues, at: string, { path, device, man, prov }: Disk): void {
+  issues.check(isValidVolume(path), `${at}.path`, VOLUME_RULE);
+  issues.check(device === DiskDevice.disk, `${at}.device`, "must be disk (0) for a volume");
+  issues.check(prov !== DiskProvisioning.thin, `${at}.prov`, "must not be thin: a volume has all its blocks");
+  issues.check(
+    prov === DiskProvisioning.none || man === DiskManagement.managed,
+    `${at}.man`,
+    "must be managed (1) for a disk that is to be provisioned",
+  );
 }
 
 /** Checks that the bus supports the device. */

@@ -9,7 +9,7 @@ import { Generations } from "./generations.ts";
 export interface DiskRecord {
   /** The path as in domain definitions. */
   readonly path: string;
-  /** The VM's UUID. */
+  /** The VM's UUID, or {@link poolOwner}. */
   readonly vm: string;
   /** The UUID of the host that wrote the record. The VM may be on another host by now. */
   readonly host: string;
@@ -36,6 +36,21 @@ interface Place {
   readonly fault?: FaultHook | undefined;
 }
 
+const POOL_OWNER = "pool:";
+
+/**
+ * What the record of a LUN has in the place of a VM, if the LUN is a pool of volumes. Earlier versions cannot
+ * read such a record. So they never replace it, and neither give the LUN to a VM nor wipe it.
+ */
+export function poolOwner(pool: string): string {
+  return POOL_OWNER + pool;
+}
+
+/** The name of the pool in a {@link poolOwner}. Undefined for a VM. */
+export function owningPool(owner: string): string | undefined {
+  return owner.startsWith(POOL_OWNER) ? owner.slice(POOL_OWNER.length) : undefined;
+}
+
 const Uuid = z.string().refine(isUuid);
 
 /**
@@ -48,7 +63,7 @@ export function diskRecords({ tree, fault }: Place): DiskRecords {
     directory: ".virtxd/disks",
     schema: z.object({
       path: z.string(),
-      vm: Uuid,
+      vm: z.string().refine((vm) => isUuid(vm) || owningPool(vm) !== undefined),
       host: Uuid,
       change: Uuid.optional(),
       wipe: Uuid.optional(),

@@ -3,6 +3,7 @@ import { DiskProvisioning } from "../model/enums.ts";
 import { VirtxError } from "../model/error.ts";
 import { DEVICES_ROOT, isBelow } from "../model/paths.ts";
 import { NOT_ALLOWED } from "../model/pool.ts";
+import { GROUP_PREFIX } from "../model/volume.ts";
 import { errnoCode } from "../posix/errno.ts";
 import type { Libc } from "../posix/libc.ts";
 import { MOUNTS_FILE, mountsIn } from "../posix/mounts.ts";
@@ -40,7 +41,7 @@ export class BlockDevices implements DiskSource {
 
   /** Whether VMs may use what is at this path. */
   allows(path: string): boolean {
-    return this.#allowed.has(path, () => this.#nameOf(path));
+    return this.#allowed.has(path, () => this.#nameOf(path)) && !this.#isVolume(path);
   }
 
   /** Also throws as {@link requireFree}. */
@@ -100,6 +101,13 @@ export class BlockDevices implements DiskSource {
    */
   overlapping(path: string): readonly string[] {
     return ifThere(path, () => overlappingDevices(this.#libc, this.#libc.blockDeviceNumber(path))) ?? [];
+  }
+
+  /** The volumes of virtxd's pools that are active on this host, by their names in /dev/mapper. */
+  mappedVolumes(): readonly string[] {
+    return this.#libc.kernelNames("/sys/class/block").filter((device) => device.startsWith("dm-"))
+      .map((device) => this.#libc.findKernelFile(`/sys/class/block/${device}/dm/name`)?.trim() ?? "")
+      .filter((name) => name.startsWith(GROUP_PREFIX));
   }
 
   /** The file behind a loop device or its partition. Undefined if the path leads to no such device. */
@@ -211,6 +219,13 @@ export class BlockDevices implements DiskSource {
     }
   }
 
+  /** By another path than that in its pool, a volume would have neither its record nor its lease. */
+  #isVolume(path: string): boolean {
+    const number = ifThere(path, () => this.#libc.blockDeviceNumber(path));
+    const name = number && this.#libc.findKernelFile(`/sys/dev/block/${number}/dm/name`);
+    return name?.startsWith(GROUP_PREFIX) ?? false;
+  }
+
   #requireUnheld(path: string): void {
     const [holder] = this.#devicesOn(path).holders;
     if (holder === undefined) return;
@@ -229,6 +244,12 @@ export class BlockDevices implements DiskSource {
 
   /** @throws VirtxError denied: not allowed; invalid: there is no such device, or it is not one; storage */
   #look(path: string): DiskFacts {
+    if (this.#isVolume(path)) {
+      throw new VirtxError(
+        "denied",
+        `it is a volume of a pool, which VMs only get as /dev/${GROUP_PREFIX}POOL/NAME`,
+      );
+    }
     if (!this.allows(path)) {
       const name = this.#nameOf(path);
       const everywhere = name === undefined ? "" : `, or on all hosts: virtx storage allow ${name}`;

@@ -2,6 +2,7 @@
 import { VirtxError } from "../model/error.ts";
 import { isIscsi } from "../model/iscsi.ts";
 import { isOwn, OWN_DIRECTORY } from "../model/paths.ts";
+import { isVolume } from "../model/volume.ts";
 
 /** The format in which QEMU reads an image. The extension decides, never the content (protocol.md §3). */
 export type ImageFormat = "qcow2" | "raw";
@@ -27,7 +28,7 @@ export interface ImageLocation {
 }
 
 /** The location of a disk, on one of the kinds of storage. */
-export type DiskLocation = ImageLocation | { readonly kind: "device" | "iscsi" };
+export type DiskLocation = ImageLocation | { readonly kind: "device" | "iscsi" | "volume" };
 
 /**
  * Parses a disk's path in a definition.
@@ -36,6 +37,7 @@ export type DiskLocation = ImageLocation | { readonly kind: "device" | "iscsi" }
 export function locateDisk(path: string): DiskLocation {
   if (isIscsi(path)) return { kind: "iscsi" };
   if (!isNormalised(path)) throw refusal("the path is not absolute and normalised");
+  if (isVolume(path)) return { kind: "volume" };
   if (path.startsWith(DEVICES)) return { kind: "device" };
   if (!path.startsWith(FILES)) throw refusal(`it is neither below ${FILES} nor below ${DEVICES}`);
   const name = path.slice(FILES.length);

@@ -2,15 +2,14 @@
 import { VirtxError } from "../model/error.ts";
 import type { Libc } from "../posix/libc.ts";
 import { onStorage } from "../posix/storage_error.ts";
+import { runTool, type Tool } from "./run_tool.ts";
 
-/** A full path, because the executable is allowed to run nothing else. */
-const ISCSIADM = "/usr/sbin/iscsiadm";
+/** iscsid gives up a portal that does not answer after two minutes. */
+const ISCSIADM: Tool = { path: "/usr/sbin/iscsiadm", from: "open-iscsi", timeoutMs: 180_000 };
 /** Where open-iscsi keeps the records of targets: in Debian 12, and from its version 2.1.9 on. */
 const NODES = ["/etc/iscsi/nodes", "/var/lib/iscsi/nodes"];
 /** Exit codes of iscsiadm(8). */
 const SESSION_EXISTS = 15, NOT_FOUND = 21, LOGIN_REFUSED = 24;
-/** iscsid gives up a portal that does not answer after two minutes. */
-const TIMEOUT_MS = 180_000;
 const SESSIONS = "/sys/class/iscsi_session";
 
 /** A target at one of its portals, as parsePortal and isIscsiName accept them. */
@@ -133,31 +132,11 @@ async function* filesBelow(directory: string): AsyncGenerator<string> {
  * @param harmless exit codes that are no failures, beside 0
  */
 async function iscsiadm(args: readonly string[], harmless: readonly number[] = []) {
-  const limit = new AbortController();
-  const timer = setTimeout(() => limit.abort(), TIMEOUT_MS);
-  try {
-    const output = await new Deno.Command(ISCSIADM, {
-      args: [...args],
-      cwd: "/",
-      clearEnv: true,
-      env: { LC_ALL: "C", PATH: "/usr/sbin:/usr/bin" },
-      stdin: "null",
-      stdout: "null",
-      stderr: "piped",
-      signal: limit.signal,
-    }).spawn().output();
-    const { code } = output;
-    const stderr = new TextDecoder().decode(output.stderr).trim().replaceAll("\n", "; ");
-    if (limit.signal.aborted) throw new VirtxError("timeout", "iscsiadm has not ended in time");
-    if (code === 0 || harmless.includes(code)) return { code, stderr };
-    const hint = code === LOGIN_REFUSED
-      ? "the target refuses the login; virtx secret set keeps CHAP secrets: "
-      : "";
-    throw new VirtxError("conflict", `${hint}${stderr || `iscsiadm has ended with ${code}`}`);
-  } catch (error) {
-    if (!(error instanceof Deno.errors.NotFound)) throw error;
-    throw new VirtxError("conflict", `there is no ${ISCSIADM}; apt-get install open-iscsi`);
-  } finally {
-    clearTimeout(timer);
-  }
+  const end = await runTool(ISCSIADM, args);
+  const { code, stderr } = end;
+  if (code === 0 || harmless.includes(code)) return end;
+  const hint = code === LOGIN_REFUSED
+    ? "the target refuses the login; virtx secret set keeps CHAP secrets: "
+    : "";
+  throw new VirtxError("conflict", `${hint}${stderr || `iscsiadm has ended with ${code}`}`);
 }

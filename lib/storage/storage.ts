@@ -12,6 +12,7 @@ import type { Logger } from "../diagnostics/log.ts";
 import { Leases } from "../lease/leases.ts";
 import { DEVICES_ROOT, IMAGES_ROOT, isBelow, SEEDS_ROOT } from "../model/paths.ts";
 import type { Disk } from "../model/vm.ts";
+import { isValidVolume, isVolume } from "../model/volume.ts";
 import type { Files } from "../posix/files.ts";
 import type { Libc } from "../posix/libc.ts";
 import {
@@ -46,6 +47,8 @@ import { Pools } from "./pools.ts";
 import { Seeds } from "./seeds.ts";
 import { Trash } from "./trash.ts";
 import type { Removal, RemovalOutcome } from "./trash_removal.ts";
+import { NO_VOLUME_POOLS, type VolumePoolRecords } from "./volume_pool_records.ts";
+import type { Volumes } from "./volumes.ts";
 
 /** How many files are looked at at a time. */
 const LOOKS = 8;
@@ -62,6 +65,8 @@ export interface StorageOptions {
   readonly blockDevices: readonly string[];
   /** By default this host takes no leases, and only respects those of others. */
   readonly leases?: Leases | undefined;
+  /** By default there are no pools of volumes. */
+  readonly volumePools?: VolumePoolRecords | undefined;
   /** Starts a Worker that runs serveDevice. Without it, no LUN can be wiped. */
   readonly deviceWorker?: (() => Worker) | undefined;
   /** The qemu-img program. Default: "qemu-img". */
@@ -93,10 +98,10 @@ export interface BackingFile {
 }
 
 /**
- * The storage of disks: image files below /vms/ds, which it creates, inspects and deletes, and block devices,
- * which it only inspects (protocol.md §3). A {@link DiskSource} has what is special about each kind. Storage
- * never follows a symbolic link below /vms/ds, never overwrites a file, and never lets the content of an
- * image decide how it is read.
+ * The storage of disks: image files below /vms/ds, and volumes of LVM, which it creates, inspects and
+ * deletes, and block devices, which it only inspects (protocol.md §3). A {@link DiskSource} has what is
+ * special about each kind. Storage never follows a symbolic link below /vms/ds, never overwrites a file, and
+ * never lets the content of an image decide how it is read.
  *
  * Errors name the disk. They are VirtxErrors of the kinds invalid (the path or the image), denied (a block
  * device that is not allowed), storage, timeout, and cancelled (the signal aborted).
@@ -112,11 +117,14 @@ export class Storage {
   readonly room: PoolRoom;
   /** The LUNs that QEMU reaches by its own initiator. */
   readonly iscsi: IscsiDisks;
+  readonly volumePools: VolumePoolRecords;
+  /** The volumes of those pools. Their code is loaded by the first call. */
+  readonly volumes: () => Promise<Volumes>;
   readonly #libc: Libc;
   readonly #tree: Tree;
   readonly #mount: Mounted;
   readonly #devices: BlockDevices;
-  readonly #sources: Readonly<Record<DiskLocation["kind"], DiskSource>>;
+  readonly #sources: Readonly<Record<Exclude<DiskLocation["kind"], "volume">, DiskSource>>;
   readonly #images: ImageFiles;
   readonly #seeds: Seeds;
   readonly #log: Logger;
@@ -134,7 +142,7 @@ export class Storage {
     this.#devices = new BlockDevices(options.libc, options.blockDevices, options.deviceWorker);
     this.iscsi = new IscsiDisks({ ...options, allowed: this.#devices.allowed });
     this.#images = new ImageFiles(this.#tree);
-    this.reach = new ImageReach(this.#tree, (path) => this.allowsDevice(path));
+    this.reach = new ImageReach(this.#tree, (path) => this.#devices.allows(path));
     this.variables = new FirmwareVariables(this.#tree, (point) => fault(`variables.${point}`));
     this.trash = new Trash({
       tree: this.#tree,
@@ -165,6 +173,11 @@ export class Storage {
       device: this.#devices,
       iscsi: this.iscsi,
     };
+    this.volumePools = options.volumePools ?? NO_VOLUME_POOLS;
+    const { volumePools: records, leases } = this;
+    const ofVolumes = { ...options, records, leases, devices: this.#devices, luns: () => this.luns(), fault };
+    let volumes: Promise<Volumes> | undefined;
+    this.volumes = () => volumes ??= import("./volumes.ts").then(({ Volumes }) => new Volumes(ofVolumes));
     this.#seeds = new Seeds(this.#tree, (point) => fault(`seed.${point}`));
   }
 
@@ -187,7 +200,7 @@ export class Storage {
 
   /** Whether VMs may use this block device. */
   allowsDevice(path: string): boolean {
-    return this.#devices.allows(path);
+    return isValidVolume(path) || this.#devices.allows(path);
   }
 
   /**
@@ -197,13 +210,16 @@ export class Storage {
   async inspect(disk: Disk): Promise<DiskFacts> {
     return await onStorage(
       `Cannot use disk "${disk.path}"`,
-      () => this.#source(disk.path).inspect(disk.path),
+      async () => (await this.#source(disk.path)).inspect(disk.path),
     );
   }
 
   /** The sizes of an existing disk, whatever else is wrong with it. */
   async measure(path: string): Promise<DiskSizes> {
-    return await onStorage(`Cannot measure disk "${path}"`, () => this.#source(path).measure(path));
+    return await onStorage(
+      `Cannot measure disk "${path}"`,
+      async () => (await this.#source(path)).measure(path),
+    );
   }
 
   /**
@@ -231,7 +247,7 @@ export class Storage {
   async identify(path: string): Promise<DiskIdentity> {
     return await onStorage(`Cannot use disk "${path}"`, async () => {
       await this.pools.requireRight(path);
-      const source = isBelow(path, SEEDS_ROOT) ? this.#sources.file : this.#source(path);
+      const source = isBelow(path, SEEDS_ROOT) ? this.#sources.file : await this.#source(path);
       return await source.identify(path);
     });
   }
@@ -265,13 +281,19 @@ export class Storage {
   /**
    * The name of a block device that all hosts know it by, whatever its path is there. Undefined if the path
    * leads to none, or if it has no such name. For an iSCSI disk, see {@link IscsiDisks.lastSeen}.
+   * A volume has its path as its name, also where it is not active.
    */
   worldWideName(path: string): string | undefined {
+    if (isVolume(path)) return path;
     return this.iscsi.lastSeen(path)?.name ?? this.#devices.worldWideName(path);
   }
 
-  /** Identifies any block device, whether VMs may use it or not. Undefined if there is none at the path. */
+  /**
+   * Identifies any block device, whether VMs may use it or not. Undefined if there is none at the path, and
+   * for a volume: like a file, that is what its path says.
+   */
   identifyDevice(path: string): DiskIdentity | undefined {
+    if (isVolume(path)) return undefined;
     return this.iscsi.lastSeen(path) ?? this.#devices.find(path);
   }
 
@@ -296,7 +318,10 @@ export class Storage {
   }
 
   /** What is needed to write to a block device. */
-  get devices(): Pick<BlockDevices, "wipeableName" | "isPartitioned" | "open" | "find"> {
+  get devices(): Pick<
+    BlockDevices,
+    "wipeableName" | "isPartitioned" | "open" | "find" | "worldWideName" | "mappedVolumes"
+  > {
     return this.#devices;
   }
 
@@ -307,7 +332,7 @@ export class Storage {
 
   /** The LUN or other common device at a path. Undefined if there is none. */
   lunAt(path: string): LunView | undefined {
-    return lunAt(this.#devices, path);
+    return isVolume(path) ? undefined : lunAt(this.#devices, path);
   }
 
   /**
@@ -315,7 +340,7 @@ export class Storage {
    * on it.
    */
   overlappingDevices(path: string): readonly string[] {
-    return this.#devices.overlapping(path);
+    return isVolume(path) ? [] : this.#devices.overlapping(path); // its LUN belongs to its pool
   }
 
   /**
@@ -409,7 +434,7 @@ export class Storage {
   async plan(disk: Disk, tag: string): Promise<CreatedDisk> {
     return await onStorage(
       `Cannot create disk "${disk.path}"`,
-      () => this.#creator(disk.path).plan(disk, tag),
+      async () => (await this.#creator(disk.path)).plan(disk, tag),
     );
   }
 
@@ -423,10 +448,10 @@ export class Storage {
     try {
       await onStorage(
         `Cannot create ${what}`,
-        () => this.#creator(disk.path).create(created, disk, signal),
+        async () => (await this.#creator(disk.path)).create(created, disk, signal),
       );
     } catch (error) {
-      throw await this.room.explained(error, disk.path);
+      throw isVolume(disk.path) ? error : await this.room.explained(error, disk.path);
     }
     this.#log.info("disk created", {
       path: disk.path,
@@ -439,7 +464,7 @@ export class Storage {
   async writtenMiB(created: CreatedDisk): Promise<number> {
     return await onStorage(
       `Cannot look at disk "${created.path}"`,
-      () => this.#creator(created.path).writtenMiB(created),
+      async () => (await this.#creator(created.path)).writtenMiB(created),
     );
   }
 
@@ -447,7 +472,7 @@ export class Storage {
   async commit(created: CreatedDisk): Promise<void> {
     await onStorage(
       `Cannot keep disk "${created.path}"`,
-      () => this.#creator(created.path).commit(created),
+      async () => (await this.#creator(created.path)).commit(created),
     );
   }
 
@@ -455,7 +480,7 @@ export class Storage {
   async undo(created: CreatedDisk): Promise<void> {
     await onStorage(
       `Cannot undo the creation of disk "${created.path}"`,
-      () => this.#creator(created.path).undo(created),
+      async () => (await this.#creator(created.path)).undo(created),
     );
   }
 
@@ -467,6 +492,7 @@ export class Storage {
    */
   async mark(path: string): Promise<FileMark | undefined> {
     return await onStorage(`Cannot delete disk "${path}"`, async () => {
+      if (isVolume(path)) return await (await this.volumes()).mark(path);
       const mark = await this.trash.mark(path);
       await this.pools.requireMounted(path);
       return mark;
@@ -530,12 +556,13 @@ export class Storage {
     return links;
   }
 
-  #source(path: string): DiskSource {
-    return this.#sources[locateDisk(path).kind];
+  async #source(path: string): Promise<DiskSource> {
+    const { kind } = locateDisk(path);
+    return kind === "volume" ? await this.volumes() : this.#sources[kind];
   }
 
-  #creator(path: string): DiskCreator {
-    const { creator } = this.#source(path);
+  async #creator(path: string): Promise<DiskCreator> {
+    const { creator } = await this.#source(path);
     if (creator !== undefined) return creator;
     throw new VirtxError("invalid", "block devices are never created");
   }
@@ -555,7 +582,7 @@ export class Storage {
   /** What identifies on this host the file or LUN to which a path leads, or undefined if it leads nowhere. */
   async #fileAt(path: string): Promise<string | undefined> {
     if (path.includes("\0")) return undefined;
-    if (isIscsi(path)) return this.worldWideName(path);
+    if (isIscsi(path) || isVolume(path)) return this.worldWideName(path);
     const found = this.#devices.identity(path) ??
       await this.#files.identity(this.#at(path), { follow: true });
     return typeof found === "object" ? `${found.device} ${found.inode}` : found;

@@ -6,6 +6,7 @@ import type { IoPause } from "../host/io_errors.ts";
 import type { HostMonitor, LocalDomain } from "../host/monitor.ts";
 import { DEVICES_ROOT, isBelow } from "../model/paths.ts";
 import type { PoolView } from "../model/pool.ts";
+import { isVolume } from "../model/volume.ts";
 import type { Storage } from "../storage/storage.ts";
 import type { IscsiDiscovery, PoolUseCases, UsedLun, UsedPool } from "./interfaces/use_cases.ts";
 import { IscsiLuns } from "./iscsi_luns.ts";
@@ -59,6 +60,14 @@ export class LocalPools implements PoolUseCases {
     }
     const devices = Array.from(luns.values(), ({ lun, vms }) => ({ ...lun, vms: [...vms].sort() }));
     return [...devices, ...await this.#iscsi.list()];
+  }
+
+  volumeUsers(): ReadonlyMap<string, string> {
+    return new Map(
+      [...this.#o.monitor.domains()].flatMap((domain) =>
+        this.#disksOf(domain).filter(isVolume).map((path) => [path, domain.uuid] as const)
+      ),
+    );
   }
 
   discover(portal: string): Promise<IscsiDiscovery> {

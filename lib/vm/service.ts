@@ -33,10 +33,12 @@ import { DesiredStates } from "./guest/desired_states.ts";
 import { Restarts } from "./restarts.ts";
 import { GuestLeases } from "./leases/guest_leases.ts";
 import { LocalVms } from "./local/local_vms.ts";
+import { GuestVolumes } from "./luns/guest_volumes.ts";
 import { LunFences } from "./luns/lun_fences.ts";
 import { LunHosts } from "./luns/lun_hosts.ts";
 import { LunService } from "./luns/lun_service.ts";
 import { LunWipes } from "./luns/lun_wipes.ts";
+import { VolumePoolService } from "./luns/volume_pool_service.ts";
 import { MigrationUseCases } from "./migration/migration_use_cases.ts";
 import { Migrations } from "./migration/migrations.ts";
 import type { MigrationPeers } from "./interfaces/migration_peers.ts";
@@ -65,6 +67,7 @@ import { RegistrySync } from "./ownership/registry_sync.ts";
 import { VmHolders } from "./ownership/vm_holders.ts";
 import { VmTurns } from "./local/turns.ts";
 import type { LunUseCases, MigrationTargetUseCases, VmUseCases } from "./interfaces/use_cases.ts";
+import type { VolumePoolUseCases } from "./interfaces/volume_pools.ts";
 import { VmDetails } from "./vm_details.ts";
 import { VmWork } from "./changes/work.ts";
 
@@ -107,7 +110,9 @@ export class VmService implements VmUseCases, MigrationTargetUseCases, AsyncDisp
   /** For high availability. */
   readonly restarts: Restarts;
   readonly #desired: DesiredStates;
+  readonly volumePools: VolumePoolUseCases;
   readonly #o: VmServiceOptions;
+  readonly #guestVolumes: GuestVolumes;
   readonly #wipes: LunWipes;
   readonly #localDisks: DiskUsers;
   readonly #locks = new KeyedMutex();
@@ -176,9 +181,12 @@ export class VmService implements VmUseCases, MigrationTargetUseCases, AsyncDisp
     this.#wipes = wipes;
     this.luns = new LunService({ ...ofLuns, fences, lunHosts, wipes, work });
     const desired = this.#desired = new DesiredStates({ ...options, vms });
+    this.volumePools = new VolumePoolService({ ...options, owners, wipes, work });
+    this.#guestVolumes = new GuestVolumes(options);
     const parts = {
       ...options,
       desired,
+      guestVolumes: this.#guestVolumes,
       lunHosts,
       fences,
       wipes,
@@ -262,6 +270,7 @@ export class VmService implements VmUseCases, MigrationTargetUseCases, AsyncDisp
    */
   async recover(): Promise<void> {
     const { registry, journal, secrets } = this.#o;
+    await this.#guestVolumes.recover();
     await registry.sweep();
     await journal.sweep();
     await this.#settlement.settleAll();
@@ -327,8 +336,9 @@ export class VmService implements VmUseCases, MigrationTargetUseCases, AsyncDisp
   /** Which of these devices a VM of this host has, or this host wipes: a description of that, by path. */
   async deviceUsers(paths: readonly string[]): Promise<ReadonlyMap<string, string>> {
     const wiped = await this.#o.storage.sameFiles(paths, this.#wipes.paths);
+    const ofVolumes = await this.#guestVolumes.users(paths);
     const users = await this.#localDisks.users(paths, "", "any");
-    return new Map([...wiped.map(({ path }) => [path, "a wipe"] as const), ...users]);
+    return new Map([...wiped.map(({ path }) => [path, "a wipe"] as const), ...ofVolumes, ...users]);
   }
 
   /** Records which VM a disk belongs to. */

@@ -55,6 +55,8 @@ const TargetCheckSchema = z.object({
   nets: z.array(z.object({ name: z.string(), nettype: z.literal(Object.values(NetType)) })).max(ITEMS_MAX),
   /** Whether it is guarded by leases. Earlier versions do not check it, nor confirm it in their verdict. */
   leases: z.literal(true).optional(),
+  /** Set if this host is chosen and a live migration follows. Only sent for a VM with volumes. */
+  follows: z.literal(true).optional(),
   /** The id of the storage with its disks, if there is one and it is known. */
   storage: z.string().refine(isUuid, UUID_RULE).optional(),
 });

@@ -34,7 +34,7 @@ const PoolSchema = z.object({
   path: text("Where it is mounted; of a LUN, its path on most hosts").openapi({ example: "/vms/ds/fast" }),
   kind: z.enum(POOL_KINDS).openapi({
     description: "nfs; shared: another file system for several hosts; local: one for a single host, or a " +
-      "directory of which that cannot be told; lun: a block device that VMs can have as a disk",
+      "directory of which that cannot be told; lun: a block device that VMs can have as a disk; lvm: a LUN with volumes",
   }),
   type: text("Type of the file system; of a LUN, block or iscsi").openapi({ example: "nfs4" }),
   source: text("What is mounted; of a LUN, its world-wide name").openapi({ example: "filer:/vms" }),
@@ -60,6 +60,11 @@ const PoolSchema = z.object({
   wipe: z.object({ state: z.enum(["running", "unfinished"]), host: Uuid }).optional().openapi({
     description: "A wipe of a LUN that has not completed",
   }),
+  volumes: z.array(z.object({
+    name: text("Its name. Its path is that of the pool, a slash, and this"),
+    size: int64("MiB"),
+    vm: Uuid.optional().openapi({ description: "Missing if no VM of the hosts that have answered has it" }),
+  })).optional().openapi({ description: "Of a pool of the kind lvm, by name. Missing if unknown" }),
   hosts: z.array(PoolOnHostSchema),
   vms: z.array(Uuid).openapi({ description: "The VMs with disks there" }),
 }).openapi("Pool", { description: "A file system with the disks of VMs" });
@@ -77,6 +82,10 @@ export const PoolListSchema = z.object({
     description:
       "The LUNs that VMs have or may have, and all that several hosts reach, by world-wide name. Their " +
       "hosts are those that reach them, with the path there as source",
+  }),
+  // Earlier versions would refuse a list whose items have this kind.
+  lvm: z.array(PoolSchema).default([]).openapi({
+    description: "The pools of volumes, by path. Their source is the world-wide name of their LUN",
   }),
   paused: z.array(z.object({
     vm: Uuid,

@@ -16,7 +16,8 @@ export const RUNTIME_FLAGS: readonly string[] = [
   "/etc/iscsi/nodes,/var/lib/iscsi/nodes,/run/sanlock/sanlock.sock," +
   "/run/libvirt/libvirt-admin-sock,/run/libvirt/virtproxyd-admin-sock",
   // itself: lib/iscsi/probe_command.ts
-  "--allow-run=/usr/bin/ipmitool,/usr/bin/qemu-img,/usr/sbin/iscsiadm,/proc/self/exe",
+  "--allow-run=/usr/bin/ipmitool,/usr/bin/qemu-img,/usr/sbin/dmsetup,/usr/sbin/iscsiadm,/usr/sbin/lvm," +
+  "/proc/self/exe",
   // A request's signal aborts when its client disconnects, not at the end of each answer. This cancels
   // requests that were forwarded to another host. Without the flag, Deno prints a warning into the log at the
   // first of them.

@@ -86,6 +86,7 @@ const ELSEWHERE: ReadonlySet<string> = new Set([
   "storage iscsi discover",
   "storage add",
   "storage forget",
+  "storage delete",
   "storage allow",
   "storage forbid",
   "storage assign",

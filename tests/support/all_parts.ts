@@ -17,6 +17,7 @@ import type {
   PoolUseCases,
   TrashUseCases,
 } from "../../lib/vm/interfaces/use_cases.ts";
+import type { VolumePoolUseCases } from "../../lib/vm/interfaces/volume_pools.ts";
 
 /** The parts that add operations to the API, for tests of its surface. No operation is carried out. */
 export const ALL_PARTS = {
@@ -27,6 +28,7 @@ export const ALL_PARTS = {
   pools: {} as PoolUseCases,
   iscsiSessions: {} as IscsiSessionUseCases,
   luns: {} as LunUseCases,
+  volumePools: {} as VolumePoolUseCases,
   poolProbe: () => Promise.reject(new Error("no pool is checked")),
   hosts: {} as HostUseCases,
   arrivals: {} as MigrationTargetUseCases,

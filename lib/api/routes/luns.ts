@@ -2,7 +2,7 @@
 import { respondEmpty } from "../../http/respond.ts";
 import { VirtxError } from "../../model/error.ts";
 import { isIscsi } from "../../model/iscsi.ts";
-import { NOT_ALLOWED } from "../../model/pool.ts";
+import { lunId, NOT_ALLOWED } from "../../model/pool.ts";
 import type { LunUseCases } from "../../vm/interfaces/use_cases.ts";
 import { flag, hostWish, Uuid } from "../../wire/fields.ts";
 import { WipeOptionsSchema } from "../../wire/luns.ts";
@@ -115,8 +115,13 @@ export function addLunOperations(
 
 /** A LUN as all hosts see it. @throws VirtxError no_such_pool */
 async function find(o: PoolLookup, exchange: Exchange, id: string, verb: string): Promise<PoolJson> {
-  const lun = (await collect(o, exchange)).luns.find(({ uuid }) => uuid === id);
+  const { luns, lvm } = await collect(o, exchange);
+  const lun = luns.find(({ uuid }) => uuid === id);
   if (lun !== undefined) return lun;
+  const pool = lvm.find(({ source }) => lunId(source) === id);
+  if (pool !== undefined) {
+    throw new VirtxError("disk_in_use", `Cannot ${verb} LUN ${pool.source}: it is the pool ${pool.path}`);
+  }
   const why = "no host that answers has it; virtx storage list shows the LUNs";
   throw new VirtxError("no_such_pool", `Cannot ${verb} LUN ${id}: ${why}`);
 }
@@ -147,7 +152,10 @@ function pathHere({ inventory, hostUuid }: PoolLookup, { source, hosts }: PoolJs
   const nameOf = (host: string) => inventory.host(host)?.def.name ?? host;
   const here = hosts.find(({ host }) => host === hostUuid);
   if (here !== undefined && isIscsi(here.source)) {
-    throw new VirtxError("conflict", `${what}: only QEMU's initiator reaches it here; wipe it on its target`);
+    const how = verb === "wipe"
+      ? "wipe it on its target"
+      : "a fence needs the kernel's (virtx storage iscsi login)";
+    throw new VirtxError("conflict", `${what}: only QEMU's initiator reaches it here; ${how}`);
   }
   if (here !== undefined) return here.source;
   const others = hosts.map(({ host }) => nameOf(host)).join(", ");

@@ -15,11 +15,13 @@ import {
   type PoolStep,
   PoolStepSchema,
 } from "../../wire/pool_checks.ts";
+import type { PoolListJson } from "../../wire/storage.ts";
 import * as z from "../../wire/zod.ts";
 import { askHosts } from "../pipeline/ask_hosts.ts";
 import type { Endpoints } from "../pipeline/endpoints.ts";
 import type { Exchange } from "../pipeline/exchange.ts";
 import { collect, type PoolLookup } from "./storage.ts";
+import { forgetVolumePool } from "./volume_pools.ts";
 
 /** A host answers after 20 s at the latest, also if the pool hangs. */
 const STEP_MS = 30_000;
@@ -28,7 +30,8 @@ const CONCURRENCY = 128;
 
 const ForgetQuery = z.strictObject({
   force: z.enum(["true", "false"]).optional().openapi({
-    description: "Also if it is not known of some hosts whether they use it",
+    description:
+      "Also if it is not known of some hosts whether they use it. A pool of volumes: leave its LUN as it is",
   }),
 });
 
@@ -70,7 +73,7 @@ export function addPoolCheckOperations(endpoints: Endpoints, o: PoolChecking): v
     answers: { 200: { description: "The verdict of each host, also if it is bad", schema: PoolCheckSchema } },
     failures: ["not_found"],
   }, async ({ uuid, exchange }) => {
-    const { pool: { path } } = await find(o, exchange, uuid, "check");
+    const { pool: { path } } = find(await collect(o, exchange), uuid, "check");
     return respondJson(200, { uuid, path, hosts: await check(o, path) });
   });
 
@@ -80,10 +83,10 @@ export function addPoolCheckOperations(endpoints: Endpoints, o: PoolChecking): v
     method: "delete",
     path: "/storage/{uuid}",
     tag: "Storage",
-    summary: "Forget a pool of files",
+    summary: "Forget a pool",
     description:
       "No VM may have a disk in it, and no host may have it mounted. Its mount point is an ordinary directory " +
-      "from then on. No file of the pool is touched.",
+      "from then on. No file of the pool is touched. A pool of volumes must be empty, and becomes an ordinary LUN.",
     query: ForgetQuery,
     answers: { 204: { description: "It is no pool any more" } },
     failures: ["not_found", "conflict", "storage"],
@@ -126,7 +129,10 @@ async function add(o: PoolChecking, path: string): Promise<HostVerdict[]> {
 }
 
 async function forget(o: PoolChecking, exchange: Exchange, uuid: string, force: boolean): Promise<void> {
-  const { pool: { path, vms, hosts }, missing } = await find(o, exchange, uuid, "forget");
+  const list = await collect(o, exchange);
+  const ofVolumes = list.lvm.find((pool) => pool.uuid === uuid);
+  if (ofVolumes !== undefined) return await forgetVolumePool(o, ofVolumes, force);
+  const { pool: { path, vms, hosts }, missing } = find(list, uuid, "forget");
   const refuse = (why: string) => new VirtxError("conflict", `Cannot forget pool ${path}: ${why}`);
   if (path === SHARED_ROOT) throw refuse("the cluster keeps its records there");
   if (vms.length > 0) {
@@ -149,9 +155,8 @@ async function forget(o: PoolChecking, exchange: Exchange, uuid: string, force: 
   await all.ask([...all.names.keys()].filter((host) => host !== o.hostUuid), step);
 }
 
-/** Finds a pool as the hosts see it at this moment. @throws VirtxError no_such_pool */
-async function find(o: PoolChecking, exchange: Exchange, uuid: string, verb: string) {
-  const { items, missing } = await collect(o, exchange);
+/** Finds a pool of files. @throws VirtxError no_such_pool */
+function find({ items, missing }: PoolListJson, uuid: string, verb: string) {
   const pool = items.find((pool) => pool.uuid === uuid);
   if (pool !== undefined) return { pool, missing };
   throw new VirtxError("no_such_pool", `Cannot ${verb} pool ${uuid}: no host has such a pool of files`);

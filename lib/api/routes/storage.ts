@@ -2,12 +2,17 @@
 import type { Inventory } from "../../cluster/inventory/inventory.ts";
 import { VirtxError } from "../../model/error.ts";
 import { isIscsi } from "../../model/iscsi.ts";
+import { isBelow } from "../../model/paths.ts";
 import { lunId, POOL_HEALTH, type PoolHealth, poolId } from "../../model/pool.ts";
 import { maySee } from "../../model/principal.ts";
+import { volumePoolPath } from "../../model/volume.ts";
 import { respondJson } from "../../http/respond.ts";
+import { awaitedLater } from "../../std/background.ts";
 import { listed } from "../../std/listed.ts";
+import { toMiB } from "../../storage/image.ts";
 import { sameClientWarnings } from "../../storage/nfs_client.ts";
 import type { LunUseCases, PoolUseCases, UsedLun, UsedPool } from "../../vm/interfaces/use_cases.ts";
+import type { VolumePoolUseCases, VolumePoolView } from "../../vm/interfaces/volume_pools.ts";
 import { Uuid } from "../../wire/fields.ts";
 import {
   PoolAnswerSchema,
@@ -31,6 +36,7 @@ const StorageListQuery = z.strictObject({
 export interface PoolLookup {
   readonly pools: PoolUseCases;
   readonly luns?: LunUseCases | undefined;
+  readonly volumePools?: VolumePoolUseCases | undefined;
   readonly inventory: Inventory;
   readonly hostUuid: string;
   readonly forwarder: Forwarder;
@@ -44,7 +50,7 @@ export function addStorageOperations(endpoints: Endpoints, o: PoolLookup): void 
     method: "get",
     path: "/storage",
     tag: "Storage",
-    summary: "List the pools of files, and the LUNs",
+    summary: "List the pools and the LUNs",
     description:
       "Pools are the storage at /vms, and each file system that is mounted below /vms/ds. All hosts are asked, " +
       "and answer from memory, also while the storage hangs. The answer names those that did not respond.",
@@ -56,7 +62,12 @@ export function addStorageOperations(endpoints: Endpoints, o: PoolLookup): void 
   }, async ({ query: { host, path = "" }, exchange }) => {
     const list = await collect(o, exchange, host);
     const wanted = (pools: readonly PoolJson[]) => pools.filter((pool) => pool.path.includes(path));
-    return respondJson(200, { ...list, items: wanted(list.items), luns: wanted(list.luns) });
+    return respondJson(200, {
+      ...list,
+      items: wanted(list.items),
+      luns: wanted(list.luns),
+      lvm: wanted(list.lvm),
+    });
   });
 
   endpoints.add({
@@ -65,14 +76,14 @@ export function addStorageOperations(endpoints: Endpoints, o: PoolLookup): void 
     method: "get",
     path: "/storage/{uuid}",
     tag: "Storage",
-    summary: "Get a pool of files, or a LUN",
+    summary: "Get a pool or a LUN",
     description: "Any host answers, as StorageList does.",
     isFiltered: true,
     answers: { 200: { description: "The pool", schema: PoolAnswerSchema } },
     failures: ["not_found"],
   }, async ({ uuid, exchange }) => {
-    const { items, luns, missing } = await collect(o, exchange);
-    const pool = [...items, ...luns].find((pool) => pool.uuid === uuid);
+    const { items, luns, lvm, missing } = await collect(o, exchange);
+    const pool = [...items, ...lvm, ...luns].find((pool) => pool.uuid === uuid);
     if (pool !== undefined) return respondJson(200, { ...pool, missing });
     const names = missing.map(({ name }) => name).join(", ");
     const unsure = names === "" ? "" : `; it is not known what ${names} has`;
@@ -81,12 +92,14 @@ export function addStorageOperations(endpoints: Endpoints, o: PoolLookup): void 
 }
 
 /** The pools, LUNs and paused guests of this host. */
-async function ownList({ pools, luns, hostUuid }: PoolLookup): Promise<PoolListJson> {
+async function ownList({ pools, luns, volumePools, hostUuid }: PoolLookup): Promise<PoolListJson> {
+  const ofVolumes = awaitedLater(volumePools?.list() ?? Promise.resolve([]));
   const found = (await pools.luns()).map((lun) => lunJson(lun, hostUuid));
   const stateOf = found.length === 0 ? undefined : await luns?.states();
   return {
     items: pools.list().map((pool) => toJson(pool, hostUuid)),
     luns: found.map((lun) => ({ ...lun, ...stateOf?.({ name: lun.source, vms: lun.vms }) })),
+    lvm: (await ofVolumes).map((pool) => volumePoolJson(pool, hostUuid, pools.volumeUsers())),
     paused: Array.from(pools.paused(), ([vm, { why, since }]) => ({ vm, host: hostUuid, why, since })),
     missing: [],
   };
@@ -120,6 +133,34 @@ function toJson(pool: UsedPool, host: string): PoolJson {
   };
 }
 
+/** @param users see PoolUseCases.volumeUsers */
+function volumePoolJson(
+  { name, lun, report, fault }: VolumePoolView,
+  host: string,
+  users: ReadonlyMap<string, string>,
+): PoolJson {
+  const path = volumePoolPath(name);
+  const look = { health: fault?.health ?? "ok", latency: report?.latency ?? 0, ts: report?.ts ?? 0 } as const;
+  const volumes = report?.volumes.map(({ name, bytes }) => ({
+    name,
+    size: toMiB(bytes),
+    vm: users.get(`${path}/${name}`),
+  }));
+  return {
+    uuid: poolId(path),
+    path,
+    kind: "lvm",
+    type: "lvm",
+    source: lun,
+    ...(report && { capacity: toMiB(report.bytes), free: toMiB(report.freeBytes) }),
+    ...look,
+    guard: "lease",
+    volumes: volumes?.sort((a, b) => a.name < b.name ? -1 : 1),
+    hosts: [{ host, reason: fault?.reason ?? "", flaws: [], source: lun, ...look }],
+    vms: [...new Set([...users].flatMap(([volume, vm]) => isBelow(volume, path) ? [vm] : []))].sort(),
+  };
+}
+
 function lunJson({ name, path, sizeMiB, refusal, fault, vms }: UsedLun, host: string): PoolJson {
   const health = fault?.health ?? (refusal === undefined ? "ok" : "not_allowed");
   const look = { health, latency: 0, ts: 0 } as const;
@@ -139,11 +180,13 @@ function lunJson({ name, path, sizeMiB, refusal, fault, vms }: UsedLun, host: st
 /**
  * Asks the hosts that the user may see, and merges what they see.
  * @param only one of them alone
+ * @param options withPooledLuns: also list the LUNs that are pools of volumes
  */
 export async function collect(
   o: PoolLookup,
   { principal, request: { signal } }: Exchange,
   only?: string,
+  { withPooledLuns = only !== undefined } = {},
 ): Promise<PoolListJson> {
   const { inventory, hostUuid, forwarder } = o;
   const isAsked = (host: string) => (only ?? host) === host && maySee(principal, host);
@@ -159,12 +202,15 @@ export async function collect(
     },
     signal,
   });
+  const lvm = mergeVolumePools(lists);
   return {
+    lvm,
     items: mergePools(lists).map((pool) => withSameClients(pool, inventory)),
     luns: mergeLuns([...lists.values()].flatMap(({ luns }) => luns))
       .filter(({ hosts, vms }) =>
         only !== undefined || hosts.length > 1 || vms.length > 0 || hosts.some(isAllowed)
-      ),
+      )
+      .filter(({ source }) => withPooledLuns || lvm.every((pool) => pool.source !== source)),
     paused: [...lists].flatMap(([host, { paused }]) => paused.map((guest) => ({ ...guest, host }))),
     missing,
   };
@@ -174,7 +220,10 @@ export async function collect(
  * The pools of several hosts, by path. A host that lacks a pool has nothing mounted there.
  * @param lists what each host says of itself alone, by its UUID
  */
-function mergePools(lists: ReadonlyMap<string, Pick<PoolListJson, "items">>): PoolJson[] {
+function mergePools(
+  lists: ReadonlyMap<string, Pick<PoolListJson, "items">>,
+  lacking = unmounted,
+): PoolJson[] {
   const paths = new Set([...lists.values()].flatMap(({ items }) => items.map(({ path }) => path)));
   return [...paths].sort().flatMap((path) => {
     const found = [...lists].map(([host, { items }]) => ({
@@ -184,10 +233,25 @@ function mergePools(lists: ReadonlyMap<string, Pick<PoolListJson, "items">>): Po
     const seen = found.flatMap(({ pool }) => pool ?? []);
     const [best] = seen.toSorted((a, b) => rank(a.health) - rank(b.health) || b.ts - a.ts);
     if (best === undefined) return [];
-    const hosts = found.map(({ host, pool }) => ({ ...pool?.hosts[0] ?? unmounted(path), host }));
+    const hosts = found.map(({ host, pool }) => ({ ...pool?.hosts[0] ?? lacking(path), host }));
     const [worst = best.health] = hosts.map(({ health }) => health).sort((a, b) => rank(b) - rank(a));
     const vms = [...new Set(seen.flatMap((pool) => pool.vms))].sort();
     return [{ ...best, uuid: poolId(path), health: worst, hosts, vms }];
+  });
+}
+
+/** The same for pools of volumes. Each host only knows which volumes its own VMs have. */
+function mergeVolumePools(lists: ReadonlyMap<string, PoolListJson>): PoolJson[] {
+  const reason = "it knows no such pool: it has an earlier version, or cannot read /vms";
+  const pools = mergePools(
+    new Map(Array.from(lists, ([host, { lvm }]) => [host, { items: lvm }])),
+    (path) => ({ ...unmounted(path), health: "unusable", reason }),
+  );
+  return pools.map((pool) => {
+    const told = [...lists.values()].flatMap(({ lvm }) => lvm).filter(({ path }) => path === pool.path)
+      .flatMap(({ volumes = [] }) => volumes);
+    const users = new Map(told.flatMap(({ name, vm }) => vm === undefined ? [] : [[name, vm] as const]));
+    return { ...pool, volumes: pool.volumes?.map((volume) => ({ ...volume, vm: users.get(volume.name) })) };
   });
 }
 

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { Cluster } from "../../client/cluster.ts";
-import { isOfFiles, poolPath } from "../../client/pools.ts";
+import { isPool, namedPool, poolPath } from "../../client/pools.ts";
 import { VirtxError } from "../../model/error.ts";
 import type { DefinitionFlags } from "../definition/flags.ts";
 
@@ -18,13 +18,15 @@ export async function withPoolPaths(
   connect: () => Promise<Pick<Cluster, "storage">>,
 ): Promise<DefinitionFlags> {
   if (!flags.disk?.some((text) => POOL.test(text))) return flags;
-  const paths = (await (await connect()).storage()).items.filter(isOfFiles).map(({ name }) => name);
-  const pathOf = (name: string) => {
-    const path = poolPath(name.replaceAll(",,", ","));
-    if (paths.includes(path)) return path.replaceAll(",", ",,");
+  const pools = (await (await connect()).storage()).items.filter(isPool);
+  const pathOf = (text: string) => {
+    const name = text.replaceAll(",,", ",");
+    const pool = namedPool(name, pools);
+    if (pool !== undefined) return pool.name.replaceAll(",", ",,");
+    const known = pools.map(({ name }) => name).join(", ");
     throw new VirtxError(
       "no_such_pool",
-      `--disk pool: there is no pool ${path}; these exist: ${paths.join(", ")}`,
+      `--disk pool: there is no pool ${poolPath(name)}; these exist: ${known}`,
     );
   };
   return { ...flags, disk: flags.disk.map((text) => text.replace(POOL, pathOf)) };

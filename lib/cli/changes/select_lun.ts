@@ -3,6 +3,7 @@ import type { Cluster } from "../../client/cluster.ts";
 import { resolve } from "../../client/resolve.ts";
 import type { PoolItem } from "../../client/storage.ts";
 import { devicePattern } from "../../model/device_pattern.ts";
+import { lunId } from "../../model/pool.ts";
 
 /**
  * Finds a LUN by its world-wide name, its path or its UUID. The beginning of a path or name is not enough: a
@@ -10,9 +11,12 @@ import { devicePattern } from "../../model/device_pattern.ts";
  * @throws VirtxError no_such_pool; ambiguous_name: the path leads to other LUNs on other hosts
  */
 export async function selectLun(cluster: Cluster, ref: string): Promise<PoolItem> {
-  const luns = (await cluster.storage()).items.filter(({ kind }) => kind === "lun");
-  const named = luns.find(({ source }) => source === ref || source === devicePattern(ref));
-  if (named !== undefined) return named;
+  const { items } = await cluster.storage();
+  const luns = items.filter(({ kind }) => kind === "lun");
+  const named = [...luns, ...items.filter(({ kind }) => kind === "lvm")]
+    .find(({ source }) => source === ref || source === devicePattern(ref));
+  // The LUN of a pool is not listed by itself. The server tells what may be done with it.
+  if (named !== undefined) return named.kind === "lvm" ? { ...named, uuid: lunId(named.source) } : named;
   const byPath = luns.map((lun) =>
     lun.hosts.some(({ source }) => source === ref) ? { ...lun, name: ref } : lun
   );

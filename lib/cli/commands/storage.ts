@@ -16,9 +16,10 @@ const LUN: Argument = { name: "lun", summary: "Its world-wide name, its path or 
 export const STORAGE_COMMANDS: readonly Command[] = [
   {
     path: ["storage", "list"],
-    summary: "List the pools of files and the LUNs: where the disks of VMs are",
+    summary: "List the pools and the LUNs: where the disks of VMs are",
     description:
-      "Pools are the storage at /vms, and each file system that is mounted below /vms/ds. LUNs are listed if " +
+      "Pools are the storage at /vms, each file system that is mounted below /vms/ds, and LUNs that were added. " +
+      "Other LUNs are listed if " +
       "several hosts reach them, or if VMs may use them; virtx storage allow decides that. HEALTH tells what is " +
       "wrong, and on which hosts; HOSTS which ones can use it. The figures are the last known, so that the " +
       "answer comes at once, also while the storage hangs.",
@@ -34,7 +35,7 @@ export const STORAGE_COMMANDS: readonly Command[] = [
   },
   {
     path: ["storage", "get"],
-    summary: "Show everything about a pool of files or a LUN",
+    summary: "Show everything about a pool or a LUN",
     description: "Shows how each host sees it, which VMs have disks there, and harmful mount options.",
     arguments: [{
       name: "pool",
@@ -46,13 +47,30 @@ export const STORAGE_COMMANDS: readonly Command[] = [
   },
   {
     path: ["storage", "add"],
-    summary: "Add a file system as a pool for disks",
+    summary: "Add a file system or a LUN as a pool for disks",
     description:
-      "First mount it on every host at the same directory below /vms/ds. It is checked as by virtx storage " +
+      "Mount a file system on every host at the same directory below /vms/ds. It is checked as by virtx storage " +
       "check, and only added if no host fails. From then on no host takes the empty mount point, or another " +
-      "file system, for the pool. Hosts that are off or have an earlier version are named, and not checked.",
-    arguments: [{ name: "path", summary: "Its mount point; fast stands for /vms/ds/fast", kind: "word" }],
-    examples: [{ command: "virtx storage add /vms/ds/fast", summary: "Then --disk pool=fast uses it" }],
+      "file system, for the pool. Hosts that are off or have an earlier version are named, and not checked.\n\n" +
+      "A LUN must be allowed and empty. All hosts must reach it, use leases, and have lvm2. Each disk in it is a " +
+      "volume of LVM, which is only active on the host where its VM runs.",
+    arguments: [{
+      name: "path",
+      summary: "A mount point, where fast stands for /vms/ds/fast; or the path or world-wide name of a LUN",
+      kind: "word",
+    }],
+    flags: [{
+      name: "name",
+      value: "<name>",
+      summary: "The name of a pool on a LUN. Default: lun- and the end of its world-wide name",
+    }],
+    examples: [
+      { command: "virtx storage add /vms/ds/fast", summary: "Then --disk pool=fast uses it" },
+      {
+        command: "virtx storage add 600a098038303053 --name san",
+        summary: "Then --disk pool=san makes a volume",
+      },
+    ],
     load: () => import("../run/storage_add.ts"),
   },
   {
@@ -68,14 +86,27 @@ export const STORAGE_COMMANDS: readonly Command[] = [
   },
   {
     path: ["storage", "forget"],
-    summary: "Forget a pool of files that is not mounted any more",
+    summary: "Forget a pool that is not used any more",
     description:
       "First move or delete the disks of VMs, and unmount it on every host. Its files are not touched. " +
-      "Afterwards its mount point is an ordinary directory, or another file system can be added there.",
+      "Afterwards its mount point is an ordinary directory, or another file system can be added there.\n\n" +
+      "A pool on a LUN must have no volumes, and is an ordinary LUN afterwards. With --force the LUN is left as " +
+      "it is, or may be gone; virtx storage add with the same name finds its volumes again.",
     arguments: [{ name: "pool", summary: "Its path or UUID", kind: "storage" }],
     flags: [{ name: "force", summary: "Also if some hosts do not answer" }],
     examples: [{ command: "virtx storage forget /vms/ds/fast", summary: "After its last umount" }],
     load: () => import("../run/storage_forget.ts"),
+  },
+  {
+    path: ["storage", "delete"],
+    summary: "Delete a volume that no VM has",
+    description:
+      "A volume stays in its pool if its VM is deleted without --storage. virtx storage get POOL lists the " +
+      "volumes and their VMs. The trash keeps no volumes.",
+    arguments: [{ name: "volume", summary: "POOL/NAME, or its path", kind: "word" }],
+    flags: [YES_FLAG],
+    examples: [{ command: "virtx storage delete san/web1.disk0 --yes", summary: "Its space is free again" }],
+    load: () => import("../run/storage_delete.ts"),
   },
   {
     path: ["storage", "allow"],

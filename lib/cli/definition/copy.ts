@@ -4,6 +4,7 @@ import { VirtxError } from "../../model/error.ts";
 import { isLunPath } from "../../model/iscsi.ts";
 import { IMAGES_ROOT, isBelow } from "../../model/paths.ts";
 import { allDisks, type Disk, type Vmdef } from "../../model/vm.ts";
+import { isVolume, volumeAt, volumePoolPath } from "../../model/volume.ts";
 import { newPath } from "./disks.ts";
 
 /**
@@ -19,13 +20,14 @@ export function copyDefinition(def: Vmdef, name: string): Vmdef {
   const impossible: string[] = [];
   const [osdisk = def.osdisk, ...disks] = allDisks(def).map((disk): Disk => {
     if (disk.man !== DiskManagement.managed) return disk;
-    const path = isLunPath(disk.path) ? undefined : copiedPath(disk, def.name, name, taken);
+    const path = copiedPath(disk, def.name, name, taken);
     if (path === undefined || disk.size === 0) {
       impossible.push(disk.path);
       return disk;
     }
     taken.add(path);
-    return { ...disk, path, prov: disk.prov === DiskProvisioning.none ? DiskProvisioning.thin : disk.prov };
+    const usual = isVolume(path) ? DiskProvisioning.thick : DiskProvisioning.thin;
+    return { ...disk, path, prov: disk.prov === DiskProvisioning.none ? usual : disk.prov };
   });
   if (impossible.length > 0) {
     throw new VirtxError(
@@ -51,6 +53,8 @@ export function copyDefinition(def: Vmdef, name: string): Vmdef {
  * of the old VM. Returns undefined if there is no such path.
  */
 function copiedPath(disk: Disk, from: string, to: string, taken: ReadonlySet<string>): string | undefined {
+  if (isVolume(disk.path)) return newPath(disk, to, taken, volumePoolPath(volumeAt(disk.path).pool));
+  if (isLunPath(disk.path)) return undefined;
   const old = `${IMAGES_ROOT}/${from}`;
   const fresh = newPath(disk, to, taken);
   if (fresh === undefined) return undefined;

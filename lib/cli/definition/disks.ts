@@ -4,13 +4,14 @@ import { isLunPath, normaliseIscsi } from "../../model/iscsi.ts";
 import { DISK_MAX_MIB } from "../../model/limits.ts";
 import { IMAGES_ROOT, isBelow, SEEDS_ROOT, SHARED_ROOT } from "../../model/paths.ts";
 import type { Disk } from "../../model/vm.ts";
+import { isVolume, volumeName } from "../../model/volume.ts";
 import type { Field } from "./field.ts";
 import type { Naming } from "./names.ts";
 
 /** The properties of a disk that the user has given. */
 export interface DiskDraft {
   readonly given: Partial<Disk>;
-  /** The mount point of the pool that a new disk without a path is created in. */
+  /** The path of the pool that a new disk without a path is created in. */
   readonly pool?: string | undefined;
   readonly naming: Naming;
   readonly field: Field;
@@ -56,7 +57,10 @@ export function readDisk(field: Field): DiskDraft {
 
 function readPool(field: Field | undefined, path: string | undefined): string | undefined {
   const pool = field?.text();
-  if (pool === undefined || (path === undefined && (pool === SHARED_ROOT || isBelow(pool, IMAGES_ROOT)))) {
+  if (
+    pool === undefined ||
+    (path === undefined && (pool === SHARED_ROOT || isBelow(pool, IMAGES_ROOT) || isVolume(pool)))
+  ) {
     return pool;
   }
   field?.refuse(
@@ -76,15 +80,18 @@ const BUS_FOR: Readonly<Record<DiskDevice, DiskBus>> = {
 };
 
 /**
- * Adds the defaults of a disk. An .iso image is a CD-ROM. A disk with a size is created thin and managed by
- * virtxd. A disk without a size already exists. virtxd does not manage it, so that it never deletes it.
+ * Adds the defaults of a disk. An .iso image is a CD-ROM. A disk with a size is managed by virtxd, and
+ * created thin unless it is a volume. A disk without a size already exists. virtxd does not manage it, so
+ * that it never deletes it.
  */
 export function completeDisk(given: Partial<Disk> & { readonly path: string }): Disk {
   const { path, size = 0, man } = given;
   const file = !isLunPath(path);
   const device = given.device ?? (file && path.endsWith(".iso") ? DiskDevice.cdrom : DiskDevice.disk);
-  const made = size > 0 && file && device === DiskDevice.disk && man !== DiskManagement.unmanaged;
-  const prov = given.prov ?? (made ? DiskProvisioning.thin : DiskProvisioning.none);
+  const made = size > 0 && (file || isVolume(path)) && device === DiskDevice.disk &&
+    man !== DiskManagement.unmanaged;
+  const usual = file ? DiskProvisioning.thin : DiskProvisioning.thick;
+  const prov = given.prov ?? (made ? usual : DiskProvisioning.none);
   return {
     path,
     device,
@@ -149,7 +156,7 @@ function isNew({ size = 0, device = DiskDevice.disk }: Partial<Disk>): boolean {
 /**
  * The path of a new disk: /vms/ds/web1/disk0.qcow2, or the next free number. Returns undefined if it is no
  * new disk, or if no directory can have the VM's name.
- * @param pool the mount point of its pool
+ * @param pool the path of its pool. A volume is called /dev/virtxd.fast/web1.disk0
  */
 export function newPath(
   given: Partial<Disk>,
@@ -162,7 +169,9 @@ export function newPath(
     return undefined;
   }
   for (let number = 0;; number++) {
-    const path = `${directory}/disk${number}.qcow2`;
+    const path = isVolume(pool)
+      ? `${pool}/${volumeName(vmName, number)}`
+      : `${directory}/disk${number}.qcow2`;
     if (!taken.has(path)) return path;
   }
 }

@@ -1,26 +1,50 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { addPool, poolPath } from "../../client/pools.ts";
+import type { Cluster } from "../../client/cluster.ts";
+import { addLun, addPool, poolPath } from "../../client/pools.ts";
+import { VirtxError } from "../../model/error.ts";
 import { IMAGES_ROOT } from "../../model/paths.ts";
+import { lunId } from "../../model/pool.ts";
+import { isUuid } from "../../model/uuid.ts";
+import { isPoolName, POOL_NAME_RULE, volumePoolPath } from "../../model/volume.ts";
 import type { Context } from "../core/command.ts";
 import { ExitCode } from "../core/exit_code.ts";
 import type { Input } from "../core/input.ts";
 import { nameList } from "../output/human.ts";
 import { sanitize } from "../output/sanitize.ts";
 import { VERDICT_VIEW } from "../views/pool_check.ts";
+import { selectLun } from "../changes/select_lun.ts";
+
+/** The path of a LUN, or its world-wide name. */
+const LUN = /^\/dev\/|^(?:naa\.|eui\.|(?:wwn-)?0x)?[0-9a-f]{16,32}$|^uuid\./;
 
 /** `storage add`. */
 export async function run(context: Context, input: Input): Promise<ExitCode> {
-  const path = poolPath(input.required("path"));
-  const verdicts = await addPool(await context.cluster(), path);
+  const ref = input.required("path");
+  const cluster = await context.cluster();
+  const isLun = input.string("name") !== undefined || LUN.test(ref) || isUuid(ref);
+  const { path, name, verdicts } =
+    await (isLun ? ofVolumes(cluster, ref, input.string("name")) : ofFiles(cluster, ref));
   await context.printer.list(VERDICT_VIEW, verdicts.map((verdict) => ({ ...verdict, path })));
   if (context.options.quiet) return ExitCode.ok;
-  const name = path.slice(IMAGES_ROOT.length + 1);
   context.err.line(sanitize(`${path}: added; --disk size=20GiB,pool=${name} creates a disk there`));
   const unchecked = verdicts.filter(({ verdict }) => verdict !== "ok");
   if (unchecked.length > 0) {
-    context.err.line(
-      sanitize(`It is not checked on ${nameList(unchecked)}: virtx storage check does that later`),
-    );
+    const later = isLun ? "virtx storage list tells that later" : "virtx storage check does that later";
+    context.err.line(sanitize(`It is not checked on ${nameList(unchecked)}: ${later}`));
   }
   return ExitCode.ok;
+}
+
+async function ofFiles(cluster: Cluster, ref: string) {
+  const path = poolPath(ref);
+  return { path, name: path.slice(IMAGES_ROOT.length + 1), verdicts: await addPool(cluster, path) };
+}
+
+async function ofVolumes(cluster: Cluster, ref: string, wanted: string | undefined) {
+  if (wanted !== undefined && !isPoolName(wanted)) {
+    throw new VirtxError("invalid", `--name: ${POOL_NAME_RULE}`);
+  }
+  const { source } = await selectLun(cluster, ref);
+  const name = wanted ?? `lun-${source.replaceAll(/[^0-9a-z]/g, "").slice(-6)}`;
+  return { path: volumePoolPath(name), name, verdicts: await addLun(cluster, lunId(source), name) };
 }

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { findPool, forgetPool, isOfFiles } from "../../client/pools.ts";
+import { findPool, forgetPool, isPool } from "../../client/pools.ts";
 import type { Context } from "../core/command.ts";
 import { ExitCode } from "../core/exit_code.ts";
 import type { Input } from "../core/input.ts";
@@ -8,10 +8,15 @@ import { sanitize } from "../output/sanitize.ts";
 /** `storage forget`. */
 export async function run(context: Context, input: Input): Promise<ExitCode> {
   const cluster = await context.cluster();
-  const { uuid, name } = findPool(input.required("pool"), (await cluster.storage()).items.filter(isOfFiles));
+  const { uuid, name, kind } = findPool(
+    input.required("pool"),
+    (await cluster.storage()).items.filter(isPool),
+  );
   await forgetPool(cluster, uuid, input.flag("force"));
   if (!context.options.quiet) {
-    context.out.line(`${sanitize(name)}: forgotten; it is an ordinary directory now`);
+    context.out.line(
+      `${sanitize(name)}: forgotten; it is an ordinary ${kind === "lvm" ? "LUN" : "directory"} now`,
+    );
   }
   return ExitCode.ok;
 }

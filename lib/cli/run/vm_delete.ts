@@ -1,8 +1,10 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { Cluster } from "../../client/cluster.ts";
+import { poolsIfKnown } from "../../client/pools.ts";
 import type { VmItem } from "../../client/vms.ts";
 import { VirtxError } from "../../model/error.ts";
 import { allDisks, ownsStorage } from "../../model/vm.ts";
+import { isVolume } from "../../model/volume.ts";
 import { isWipedWithVm } from "../../model/wipe.ts";
 import { looseFields } from "../../std/fields.ts";
 import { changeEach } from "../changes/bulk.ts";
@@ -45,9 +47,10 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
   const yes = input.flag("yes");
   const hosts = deletestorage && (now || !yes) ? [...new Set(vms.map(({ host }) => host))] : [];
   const hours = await hoursOf(cluster, hosts);
-  if (deletestorage && !yes) await showDisks(context, cluster, vms, wipe !== undefined);
-  const question = `Delete ${nameList(vms)}${
-    deletestorage ? disksOf(vms, now ? 0 : Math.min(...hours.values())) : ""
+  const hasVolumes = deletestorage && !yes && await showDisks(context, cluster, vms, wipe !== undefined);
+  const keptHours = now ? 0 : Math.min(...hours.values());
+  const question = `Delete ${nameList(vms)}${deletestorage ? disksOf(vms, keptHours) : ""}${
+    hasVolumes && keptHours > 0 ? ", except for volumes" : ""
   }${wipe === undefined ? "" : ", and wipe the LUNs for good"}?`;
   if (!await confirm(context, question, yes)) return ExitCode.refused;
   return await changeEach({ context, input, cluster, vms }, (vm) => ({
@@ -62,19 +65,27 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
   }));
 }
 
-/** Lists the disks that will be deleted. */
+/**
+ * Lists the disks that will be deleted. Returns whether volumes are among them, which the trash does not
+ * keep.
+ */
 async function showDisks(
   { err }: Context,
   cluster: Cluster,
   vms: readonly VmItem[],
   wipes: boolean,
-): Promise<void> {
+): Promise<boolean> {
+  let hasVolumes = false;
   for (const { uuid } of vms.slice(0, SHOWN)) {
     const { def } = await cluster.vm(uuid);
     const disks = allDisks(def).filter((disk) => ownsStorage(disk) || (wipes && isWipedWithVm(disk)));
     for (const { path } of disks) err.line(`  ${sanitize(path)}`);
+    hasVolumes ||= disks.some(({ path }) => isVolume(path));
   }
   if (vms.length > SHOWN) err.line(`  and those of ${counted(vms.length - SHOWN, "other VM")}`);
+  if (hasVolumes || vms.length <= SHOWN) return hasVolumes;
+  const users = (await poolsIfKnown(cluster)).flatMap(({ kind, vms }) => kind === "lvm" ? vms : []);
+  return vms.some(({ uuid }) => users.includes(uuid));
 }
 
 /** Continues the question with the disks, and for how long they can be restored. */

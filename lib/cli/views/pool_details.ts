@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import type { PausedGuest, PoolItem, PoolOnHost, PoolWarning } from "../../client/storage.ts";
+import type { PausedGuest, PoolItem, PoolOnHost, PoolVolume, PoolWarning } from "../../client/storage.ts";
 import { type VmItem, vmNames } from "../../client/vms.ts";
 import { type DetailSection, INDENT, renderDetails } from "../output/details.ts";
 import { age } from "../output/human.ts";
@@ -45,7 +45,7 @@ export async function poolText(
           pool.health === "ok" && !isLun ? healthText(pool, hostName) : healthWord(pool.health),
           poolStyle(pool),
         ],
-        ["Kind", `${pool.kind} (${pool.type})`],
+        ["Kind", pool.kind === pool.type ? pool.kind : `${pool.kind} (${pool.type})`],
         [isLun ? "World-wide name" : "Source", pool.source],
         ["Capacity", sizeText(pool.capacity)],
         ...isLun ? [] : [["Free", `${sizeText(pool.free)}, measured ${age(pool.ts, now)} ago`] as const],
@@ -82,6 +82,15 @@ export async function poolText(
       ),
     },
   ];
+  if (pool.volumes?.length) {
+    const columns = [
+      { heading: "NAME", text: ({ name }: PoolVolume) => name },
+      { heading: "SIZE", text: ({ size }: PoolVolume) => sizeText(size), right: true },
+      { heading: "VM", text: ({ vm }: PoolVolume) => vm === undefined ? "-" : vmName(vm) },
+    ];
+    const table = await printer.table({ columns }, pool.volumes, INDENT);
+    parts.push({ heading: `Volumes (${pool.volumes.length})`, table });
+  }
   if (pool.vms.length > 0) {
     const why = new Map(paused.map((guest) => [guest.vm, guest]));
     const pausedText = (vm: string) => {

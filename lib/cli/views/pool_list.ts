@@ -74,6 +74,7 @@ export function poolListView(
         measured: instantOrNull(ts),
       })),
       vms: pool.vms,
+      ...pool.volumes && { volumes: pool.volumes.map((volume) => ({ ...volume, vm: volume.vm ?? null })) },
     }),
   };
 }

@@ -10,6 +10,7 @@ import { isKeptNet } from "../../model/kept.ts";
 import { IMAGES_ROOT, isBelow } from "../../model/paths.ts";
 import { didYouMean } from "../../model/suggest.ts";
 import { allDisks, type DefinitionVerdict, namedDisks, vcpus, type Vmdef } from "../../model/vm.ts";
+import { isVolume, volumeAt, volumePoolPath } from "../../model/volume.ts";
 import type { Registry } from "../../registry/registry.ts";
 import { namesOverlap } from "../../storage/block_devices.ts";
 import type { Storage } from "../../storage/storage.ts";
@@ -29,7 +30,7 @@ export interface DefinitionCheckerOptions {
   readonly registry: Pick<Registry, "ofOthers">;
   readonly storage: Pick<
     Storage,
-    "plan" | "inspect" | "requireSoleName" | "requireUnusedDevice" | "room" | "worldWideName"
+    "plan" | "inspect" | "requireSoleName" | "requireUnusedDevice" | "room" | "volumes" | "worldWideName"
   >;
   readonly diskUsers: Pick<DiskUsers, "find">;
   readonly owners: Pick<DiskOwners, "recorded">;
@@ -153,11 +154,17 @@ export class DefinitionChecker {
   async #rooms({ provision }: DiskPlan, def: Vmdef): Promise<readonly Room[]> {
     const { storage } = this.#o;
     const pools = new Map<string, string[]>();
-    for (const { disk: { path } } of provision) {
+    const made = provision.map(({ disk }) => disk.path);
+    for (const path of made.filter((path) => !isVolume(path))) {
       const pool = await storage.room.poolOf(path);
       pools.set(pool, [...pools.get(pool) ?? [], path]);
     }
     const rooms: Room[] = [];
+    for (const [pool, paths] of Map.groupBy(made.filter(isVolume), (path) => volumeAt(path).pool)) {
+      rooms.push(
+        storageRoom(paths, def, volumePoolPath(pool), await (await storage.volumes()).freeMiB(pool)),
+      );
+    }
     for (const [pool, paths] of pools) {
       const free = await storage.room.freeMiB(pool);
       if (free === undefined) continue;

@@ -1,10 +1,12 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { logFailure } from "../../diagnostics/defect.ts";
+import { isDefect, logFailure } from "../../diagnostics/defect.ts";
 import type { Logger } from "../../diagnostics/log.ts";
 import { leasesIn } from "../../domain_xml/leases.ts";
-import { errorMessage } from "../../model/error.ts";
+import { errorMessage, VirtxError } from "../../model/error.ts";
 import { vmLeaseKey } from "../../model/lease_key.ts";
+import { isVolume } from "../../model/volume.ts";
 import type { Change } from "../../registry/change.ts";
+import type { FileMark } from "../../storage/file_mark.ts";
 import type { Storage } from "../../storage/storage.ts";
 import type { ChangeOutcome } from "../interfaces/use_cases.ts";
 import { endDiskLeases, endUnusedLeases } from "../leases/ended_leases.ts";
@@ -12,7 +14,7 @@ import { nameIn, unleased } from "./change_plan.ts";
 
 /** Dependencies of {@link DiskRemoval}. */
 export interface DiskRemovalOptions {
-  readonly storage: Pick<Storage, "discard" | "leases" | "exists">;
+  readonly storage: Pick<Storage, "discard" | "volumes" | "leases" | "exists">;
   /** This host's UUID. */
   readonly host: string;
   readonly log: Logger;
@@ -28,7 +30,8 @@ export class DiskRemoval {
 
   /**
    * Moves the disks that the change removes into the trash, or deletes them. A disk that cannot be removed
-   * does not prevent the end of the change.
+   * does not prevent the end of the change, unless it is a volume.
+   * @throws VirtxError storage_unavailable: a volume cannot be deleted now
    */
   async discard(change: Change): Promise<ChangeOutcome> {
     const { id, vm, oldXml, newXml, removed, marks, now } = change;
@@ -40,12 +43,15 @@ export class DiskRemoval {
       this.#o.log.warn(warning, { vm });
       return { warning };
     }
-    const files = removed.flatMap((path) => {
+    const marked = removed.flatMap((path) => {
       const mark = marks[path];
       return mark === undefined ? [] : [{ path, mark }];
     });
+    const files = marked.filter(({ path }) => !isVolume(path));
+    const volumes = marked.filter(({ path }) => isVolume(path));
+    for (const { path, mark } of volumes) await this.#discardVolume(path, mark);
     try {
-      const { failures, until } = await this.#o.storage.discard({
+      const { failures: failed, until } = await this.#o.storage.discard({
         id,
         vm,
         name: nameIn(oldXml) ?? vm,
@@ -54,6 +60,10 @@ export class DiskRemoval {
         files,
         now: now === true,
       });
+      const lost = until === undefined
+        ? []
+        : volumes.map(({ path }) => `volume "${path}" is deleted for good`);
+      const failures = [...failed, ...lost];
       return {
         ...(failures.length > 0 && { warning: failures.join("; ") }),
         ...(until !== undefined && { trash: { id, until } }),
@@ -61,6 +71,19 @@ export class DiskRemoval {
     } catch (error) {
       logFailure(this.#o.log, "warn", "cannot remove a VM's disks", error, { vm });
       return { warning: errorMessage(error) };
+    }
+  }
+
+  /**
+   * Its pool or a lease may be held for a moment. The change then stays in the journal, and is tried again.
+   */
+  async #discardVolume(path: string, mark: FileMark): Promise<void> {
+    try {
+      await (await this.#o.storage.volumes()).discard(path, mark);
+    } catch (error) {
+      if (isDefect(error)) throw error;
+      const message = `Cannot delete volume "${path}" yet: ${errorMessage(error)}`;
+      throw new VirtxError("storage_unavailable", message, { cause: error });
     }
   }
 

@@ -29,6 +29,7 @@ import type { Settlement } from "../changes/settlement.ts";
 import type { DesiredStates } from "./desired_states.ts";
 import type { GuestLeases } from "../leases/guest_leases.ts";
 import { ACTIVE, type LocalVms } from "../local/local_vms.ts";
+import type { GuestVolumes } from "../luns/guest_volumes.ts";
 import type { LunFences } from "../luns/lun_fences.ts";
 import type { LunHosts } from "../luns/lun_hosts.ts";
 import type { OperationControl } from "../operations/operation_handle.ts";
@@ -57,6 +58,7 @@ export interface GuestsOptions {
   readonly iscsiLogins: IscsiLogins;
   readonly lunGuests: Pick<LunGuests, "expect">;
   readonly lunHosts: Pick<LunHosts, "admit">;
+  readonly guestVolumes: Pick<GuestVolumes, "around">;
   readonly fences: Pick<LunFences, "seize">;
   readonly cloneBases: Pick<CloneBases, "requireNone">;
   readonly guestLeases: GuestLeases;
@@ -103,7 +105,7 @@ export class Guests {
             const { reach } = storage;
             await requireContainedFiles({ hypervisor, reach }, domain, `Cannot ${vms.what(uuid, "start")}`);
             await this.#o.fences.seize(domain.xml, vms.what(uuid, "start"));
-            await hypervisor.start(uuid);
+            await this.#o.guestVolumes.around(domain, vms.what(uuid, "start"), () => hypervisor.start(uuid));
           }, control));
       await this.#o.guestLeases.start(domain, start, control);
     });

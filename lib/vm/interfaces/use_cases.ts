@@ -201,6 +201,8 @@ export interface PoolUseCases {
    * @throws VirtxError storage_unavailable, conflict: it does not answer, or refuses this host
    */
   discover(portal: string): Promise<IscsiDiscovery>;
+  /** The volumes that VMs of this host have: the UUID of the VM, by path. */
+  volumeUsers(): ReadonlyMap<string, string>;
   /** The guests of this host that an I/O error has paused, by UUID. */
   paused(): ReadonlyMap<string, IoPause>;
 }

@@ -3,6 +3,7 @@ import { leasesIn } from "../../domain_xml/leases.ts";
 import { VirtxError } from "../../model/error.ts";
 import { lunLeaseKey } from "../../model/lease_key.ts";
 import { lunId } from "../../model/pool.ts";
+import { isVolume } from "../../model/volume.ts";
 import { changeLun, type LunRecord, type LunRecords } from "../../registry/lun_record.ts";
 import type { Storage } from "../../storage/storage.ts";
 import { planLeases } from "../leases/lease_plan.ts";
@@ -122,7 +123,7 @@ export class LunHosts {
     const luns: Lun[] = [];
     for (const path of disksOf(xml) ?? []) {
       const name = storage.worldWideName(path);
-      if (name === undefined) continue;
+      if (name === undefined || isVolume(path)) continue; // no guest gets a volume without leases
       luns.push({ path, name, record: (await lunRecords.read(lunId(name)))?.value ?? {} });
     }
     return luns;

@@ -165,10 +165,10 @@ export class LunWipes implements Disposable {
         .catch((error) => logFailure(log, "warn", "cannot free a LUN after its wipe", error, { lun: name }));
       this.#running.delete(id);
     });
-    await this.#requireUnused(path, name, subject); // first: a refusal must leave a VM its record
+    await this.requireUnused(path, name, subject); // first: a refusal must leave a VM its record
     claim.replaced(await owners.takeForWipe(subject, path, { id, lun: lunId(name) }));
     await fault?.("wipe.taken");
-    await this.#requireUnused(path, name, subject);
+    await this.requireUnused(path, name, subject);
     const keys = [lunLeaseKey(name), leaseKey(path) ?? ""].filter(isLeaseKey);
     await leases.requireFree(keys);
     await this.#o.fences.join([path]);
@@ -193,7 +193,7 @@ export class LunWipes implements Disposable {
   }
 
   /** @throws VirtxError disk_in_use: a VM other than `except` has the LUN, or a part of it */
-  async #requireUnused(path: string, name: string, except: string): Promise<void> {
+  async requireUnused(path: string, name: string, except: string): Promise<void> {
     const { owners, registry, hostName } = this.#o;
     const user = (await owners.users([path], except, "any")).get(path);
     if (user !== undefined) throw new VirtxError("disk_in_use", `it belongs to ${user}`);

@@ -5,6 +5,7 @@ import { VirtxError } from "../../model/error.ts";
 import { isLunPath } from "../../model/iscsi.ts";
 import { DEVICES_ROOT, isBelow } from "../../model/paths.ts";
 import { allDisks, type Vmdef } from "../../model/vm.ts";
+import { isVolume } from "../../model/volume.ts";
 import { isWipedWithVm, type WipeMode } from "../../model/wipe.ts";
 import { namesOverlap, worldWideName } from "../../storage/block_devices.ts";
 import type { Storage } from "../../storage/storage.ts";
@@ -61,8 +62,16 @@ export function updateWipes(
   );
 }
 
-/** The wipes of a VM that is deleted: its managed block devices. */
+/**
+ * The wipes of a VM that is deleted: its managed block devices.
+ * @throws VirtxError invalid: it has a volume
+ */
 export function deletionWipes(vm: string, { def, xml }: Defined, mode: WipeMode, rate = 0): WipeRequest {
+  const volume = allDisks(def).find(({ path }) => isVolume(path));
+  if (volume !== undefined) {
+    const why = "volumes are not wiped when they are deleted, but before a VM gets their space";
+    throw new VirtxError("invalid", `Cannot wipe "${volume.path}": ${why}; delete the VM without a wipe`);
+  }
   const known = new Map(knownDevicesOf(xml).map((device) => [device.path, device]));
   const luns = allDisks(def).filter(isWipedWithVm).map(({ path }) => ({ path, mode, was: known.get(path) }));
   return { subject: vm, luns, rate, partitioned: false };

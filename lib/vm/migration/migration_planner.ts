@@ -8,6 +8,7 @@ import { enumName, HostState, MigrationType } from "../../model/enums.ts";
 import { errorMessage, VirtxError } from "../../model/error.ts";
 import { virtxdAway } from "../../model/host_condition.ts";
 import type { MigrationObstacle, MigrationVerdict, VmMigrateOptions } from "../../model/vm.ts";
+import { isVolume } from "../../model/volume.ts";
 import type { Storage } from "../../storage/storage.ts";
 import type { TargetCheck } from "../../wire/migrations.ts";
 import type { ObstacleCode } from "./migration_obstacles.ts";
@@ -38,8 +39,8 @@ export interface MigrationPlan {
   readonly initiator: string | undefined;
 }
 
-/** How long a host may take to check a VM: it looks at every disk. */
-const CHECK_TIMEOUT_MS = 15_000;
+/** How long a host may take to check a VM: it looks at every disk. And to activate its volumes besides. */
+const CHECK_TIMEOUT_MS = 15_000, ACTIVATION_TIMEOUT_MS = 30_000;
 
 /**
  * Finds the target of a migration. If the client names no host, the hosts with the most free capacity are
@@ -75,6 +76,11 @@ export class MigrationPlanner {
     const verdicts = await this.#ask(request, definition, options);
     const [best] = verdicts;
     if (best === undefined || !best.fits) throw this.#refusal(verb, verdicts, options);
+    if (request.check.live && request.check.disks.some(({ path }) => isVolume(path))) {
+      // All hosts were asked, but only this one may activate the volumes.
+      const ready = await this.#verdict(best.host, { ...request.check, follows: true });
+      if (!ready.fits) throw this.#refusal(verb, [ready], options);
+    }
     const { unlocked, autostart } = request;
     return { target: best.host, unlocked, autostart, initiator: best.initiator };
   }
@@ -139,7 +145,11 @@ export class MigrationPlanner {
     if (away) return refused("away", away.reason);
     try {
       const [verdict, unreached] = await Promise.all([
-        peers.check(host, check, AbortSignal.timeout(CHECK_TIMEOUT_MS)),
+        peers.check(
+          host,
+          check,
+          AbortSignal.timeout(check.follows ? ACTIVATION_TIMEOUT_MS : CHECK_TIMEOUT_MS),
+        ),
         this.#way(peers.address(host) ?? "", check.live),
       ]);
       return adding(verdict, [...unreached, ...await this.#unregistered(verdict, check)]);

@@ -10,10 +10,12 @@ import type { Registry } from "../../registry/registry.ts";
 import { domainStatus } from "./domain_status.ts";
 import { orRefusal } from "./libvirt_check.ts";
 import { TargetChecker, type TargetCheckerOptions } from "./migration_check.ts";
+import type { ObstacleCode } from "./migration_obstacles.ts";
 import type { DomainStatus, TargetCheck } from "../../wire/migrations.ts";
 import type { MigrationPeers } from "../interfaces/migration_peers.ts";
 import { ignoreNotFound } from "../../libvirt/ignore_not_found.ts";
 import { localVariables } from "../../domain_xml/variables.ts";
+import type { GuestVolumes } from "../luns/guest_volumes.ts";
 import type { LunFences } from "../luns/lun_fences.ts";
 import type { LunGuests } from "../ownership/lun_guests.ts";
 
@@ -23,6 +25,7 @@ export interface MigrationTargetOptions extends TargetCheckerOptions {
   readonly monitor: Pick<HostMonitor, "uuid" | "hasBridge" | "refresh">;
   readonly registry: Registry;
   readonly lunGuests: Pick<LunGuests, "expect">;
+  readonly guestVolumes: Pick<GuestVolumes, "expect">;
   readonly fences: Pick<LunFences, "join">;
   readonly migrations: Pick<MigrationRecords, "leadingTo">;
   readonly peers: Pick<MigrationPeers, "look">;
@@ -57,10 +60,17 @@ export class MigrationTarget {
     const verdict = await this.#checker.check(request);
     // A host that was fenced off and still has the VM does not fit, so it stays fenced off.
     if (!request.live || !verdict.fits) return verdict;
-    const joined = await orRefusal(this.#o.fences.join(request.disks.map(({ path }) => path)));
-    if (!(joined instanceof VirtxError)) return joined ? { ...verdict, registered: true } : verdict;
-    const obstacles = [...verdict.obstacles, { code: "disk_fence", message: joined.message }];
-    return { ...verdict, fits: false, obstacles };
+    const paths = request.disks.map(({ path }) => path);
+    const refused = (code: ObstacleCode, { message }: VirtxError) => ({
+      ...verdict,
+      fits: false,
+      obstacles: [...verdict.obstacles, { code, message }],
+    });
+    const joined = await orRefusal(this.#o.fences.join(paths));
+    if (joined instanceof VirtxError) return refused("disk_fence", joined);
+    const active = request.follows && await orRefusal(this.#o.guestVolumes.expect(request.vm, paths));
+    if (active instanceof VirtxError) return refused("disk_missing", active);
+    return joined ? { ...verdict, registered: true } : verdict;
   }
 
   /** The status of a VM in this host's libvirt, which the inventory then shows as well. */

@@ -8,7 +8,7 @@ import type { Logger } from "../../diagnostics/log.ts";
 import type { HostRecords } from "../../registry/host_record.ts";
 import type { Journal } from "../../registry/journal.ts";
 import type { LunRecords } from "../../registry/lun_record.ts";
-import type { DiskRecord, DiskRecords } from "../../registry/ownership.ts";
+import { type DiskRecord, type DiskRecords, owningPool } from "../../registry/ownership.ts";
 import type { Registry } from "../../registry/registry.ts";
 import type { Storage } from "../../storage/storage.ts";
 import type { DiskClaims } from "./claims.ts";
@@ -306,6 +306,8 @@ export class DiskOwners {
   ): Promise<string | undefined> {
     const { registry, journal, monitor, vmName, hostName } = this.#o;
     const on = (uuid: string) => `VM "${vmName(vm)}" (${vm}) of host ${hostName(uuid)}`;
+    const pool = owningPool(vm);
+    if (pool !== undefined) return `pool ${pool}, which has its volumes on it`;
     if (wipe !== undefined) {
       const state = (await this.#o.lunRecords.read(wipe))?.value?.wipe;
       const runs = state !== undefined && state.id === change && state.running &&

@@ -7,6 +7,7 @@ import { isIscsi, isLunPath } from "../../model/iscsi.ts";
 import { DEVICES_ROOT, IMAGES_ROOT, isBelow } from "../../model/paths.ts";
 import type { Hypervisor } from "../../libvirt/hypervisor.ts";
 import type { Disk } from "../../model/vm.ts";
+import { isVolume } from "../../model/volume.ts";
 import type { Registry } from "../../registry/registry.ts";
 import type { Storage } from "../../storage/storage.ts";
 import { DiskPaths } from "./disk_paths.ts";
@@ -61,7 +62,8 @@ export class RegisteredDisks implements DiskHolders {
 
 /** Whether a path leads to the same disk on all hosts. */
 export function isCommon(path: string): boolean {
-  return isBelow(path, IMAGES_ROOT) || isBelow(path, `${DEVICES_ROOT}/disk/by-id`) || isIscsi(path);
+  return isBelow(path, IMAGES_ROOT) || isBelow(path, `${DEVICES_ROOT}/disk/by-id`) || isIscsi(path) ||
+    isVolume(path);
 }
 
 /**

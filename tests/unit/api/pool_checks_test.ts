@@ -72,6 +72,7 @@ async function scene(...storages: readonly string[]) {
         list: () => host(at).watch.list().map((pool) => ({ ...pool, vms: host(at).vms })),
         luns: () => Promise.resolve([]),
         discover: () => assert.fail("no portal is asked"),
+        volumeUsers: () => new Map(),
         paused: () => new Map(),
       },
       ...(storages[at] !== "old" && { poolProbe: (step) => host(at).probe.step(step) }),

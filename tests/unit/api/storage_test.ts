@@ -2,8 +2,9 @@
 import assert from "node:assert/strict";
 import type { IoPause } from "../../../lib/host/io_errors.ts";
 import { HostState } from "../../../lib/model/enums.ts";
-import { type PoolFault, poolId } from "../../../lib/model/pool.ts";
+import { lunId, NOT_ALLOWED, type PoolFault, poolId } from "../../../lib/model/pool.ts";
 import type { PoolUseCases, UsedLun, UsedPool } from "../../../lib/vm/interfaces/use_cases.ts";
+import type { VolumePoolUseCases } from "../../../lib/vm/interfaces/volume_pools.ts";
 import type { PoolJson, PoolListJson } from "../../../lib/wire/storage.ts";
 import { ApiCluster } from "../../support/api_cluster.ts";
 import { apiFixture } from "../../support/api_fixture.ts";
@@ -36,6 +37,7 @@ function poolsOf(
     list: () => list,
     luns: () => Promise.resolve(luns),
     discover: () => assert.fail("no portal is asked"),
+    volumeUsers: () => new Map(),
     paused: () => paused,
   };
 }
@@ -104,6 +106,78 @@ Deno.test("a LUN is shown with the hosts that reach it, whatever its path is the
   assert.equal(found.source, "600a01");
   const own: PoolListJson = await (await two.call("GET", `/storage?host=${one.uuid}`)).json();
   assert.equal(own.luns.length, 4);
+});
+
+/** A host with the pool "san" on LUN 600a01, which has the volumes a and b. */
+function withVolumes(
+  users: Readonly<Record<string, string>>,
+  luns: readonly UsedLun[],
+  added: string[] = [],
+) {
+  const volumes = ["b", "a"].map((name) => ({ name, identity: "", bytes: 2 << 20, tags: [] }));
+  const report = { bytes: 8 << 20, freeBytes: 4 << 20, volumes, ts: 7, latency: 3 };
+  const unused = () => assert.fail("nothing is removed");
+  const volumePools: VolumePoolUseCases = {
+    list: () => Promise.resolve([{ name: "san", lun: "600a01", report }]),
+    add: (name, path) => Promise.resolve(void added.push(`${name} ${path}`)),
+    forget: unused,
+    deleteVolume: unused,
+  };
+  return {
+    volumePools,
+    pools: { ...poolsOf([], undefined, luns), volumeUsers: () => new Map(Object.entries(users)) },
+  };
+}
+
+Deno.test("a pool of volumes is listed in the place of its LUN, where earlier hosts do not look", async () => {
+  const luns = [lun("600a01", { refusal: undefined })];
+  const overrides = [
+    withVolumes({ "/dev/virtxd.san/a": WEB }, luns),
+    withVolumes({ "/dev/virtxd.san/b": DB }, luns),
+    { pools: poolsOf([], undefined, luns) },
+  ];
+  await using cluster = await ApiCluster.start(3, (at) => overrides[at] ?? {});
+  const list: PoolListJson = await (await cluster.host(0).call("GET", "/storage")).json();
+  const [san] = list.lvm;
+  assert.deepEqual([list.items, list.luns, list.lvm.length], [[], [], 1]);
+  assert.deepEqual([san?.path, san?.capacity, san?.free, san?.vms], ["/dev/virtxd.san", 8, 4, [WEB, DB]]);
+  assert.deepEqual(san?.volumes, [{ name: "a", size: 2, vm: WEB }, { name: "b", size: 2, vm: DB }]);
+  const unfit = san?.hosts.filter(({ health }) => health !== "ok").map(({ host }) => host);
+  assert.deepEqual(unfit, [cluster.host(2).uuid]);
+});
+
+Deno.test("a LUN only becomes a pool if each host that answers could use it", async () => {
+  const fit = (name: string) => lun(name, { refusal: undefined });
+  const luns = [
+    ["600a01", "600a02", "600a03", "600a04", "600a05"].map(fit),
+    [fit("600a02"), lun("600a03", { refusal: NOT_ALLOWED }), lun("600a04", { refusal: "it is mounted" })],
+  ];
+  const added: string[] = [];
+  await using cluster = await ApiCluster.start(2, (at) => withVolumes({}, luns[at] ?? [], added));
+  const add = (name: string) => cluster.host(0).call("POST", `/storage/${lunId(name)}/pool`, { name: "new" });
+  const refusals = {
+    "600a01": /is pool san already/,
+    "600a03": /virtx storage allow 600a03/,
+    "600a04": /it is mounted/,
+    "600a05": /does not reach the LUN/,
+    "600a06": /no host that answers has it/,
+  };
+  for (const [name, why] of Object.entries(refusals)) {
+    assert.match((await (await add(name)).json()).detail, why);
+  }
+  assert.equal((await (await add("600a02")).json()).path, "/dev/virtxd.new");
+  assert.deepEqual(added, ["new /dev/disk/by-id/wwn-0x600a02"]);
+});
+
+Deno.test("the fence of an iSCSI disk is refused for its own reason", async () => {
+  const path = "iscsi://192.0.2.5/iqn.2026-01.test.lab:disks/1";
+  const unused = () => assert.fail("nothing is changed");
+  const { call } = apiFixture({
+    pools: poolsOf([], undefined, [lun("600a01", { path, refusal: undefined })]),
+    luns: { states: () => Promise.resolve(() => undefined), assign: unused, fence: unused, wipe: unused },
+  });
+  const { detail } = await (await call("PUT", `/storage/${lunId("600a01")}/fence`, { fence: true })).json();
+  assert.match(detail, /^Cannot fence .*a fence needs the kernel's/);
 });
 
 Deno.test("a user who may see only one host is told what that one sees", async () => {

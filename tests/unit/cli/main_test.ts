@@ -101,6 +101,7 @@ Deno.test("pools of files are shown with what is wrong, and the list of VMs says
     list: () => list,
     luns: () => Promise.resolve([lun]),
     discover: () => assert.fail("no portal is asked"),
+    volumeUsers: () => new Map(),
     paused: () => new Map([[web, pause]]),
   };
   await using api = await connectedTo({ pools }, "web1", "db1");

@@ -1,0 +1,28 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import { deleteVolume } from "../../client/pools.ts";
+import { VirtxError } from "../../model/error.ts";
+import { poolId } from "../../model/pool.ts";
+import { isVolume, volumeAt, volumePath, volumePoolPath } from "../../model/volume.ts";
+import { confirm } from "../changes/prompt.ts";
+import type { Context } from "../core/command.ts";
+import { ExitCode } from "../core/exit_code.ts";
+import type { Input } from "../core/input.ts";
+import { sanitize } from "../output/sanitize.ts";
+
+/** `storage delete`. */
+export async function run(context: Context, input: Input): Promise<ExitCode> {
+  const ref = input.required("volume");
+  const volume = volumeAt(isVolume(ref) ? ref : volumePoolPath(ref));
+  if (volume.pool === "" || volume.name === "") {
+    throw new VirtxError(
+      "invalid",
+      "Name the volume as POOL/NAME, or by its path; virtx storage get POOL lists them",
+    );
+  }
+  const path = sanitize(volumePath(volume));
+  const cluster = await context.cluster();
+  if (!await confirm(context, `Delete ${path} for good?`, input.flag("yes"))) return ExitCode.refused;
+  await deleteVolume(cluster, poolId(volumePoolPath(volume.pool)), volume.name);
+  if (!context.options.quiet) context.out.line(`${path}: deleted`);
+  return ExitCode.ok;
+}

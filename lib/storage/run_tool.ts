@@ -1,0 +1,68 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import { basename } from "node:path/posix";
+import { VirtxError } from "../model/error.ts";
+import { awaitedLater } from "../std/background.ts";
+import { settlesWithin } from "../std/timeout.ts";
+
+/** A program of the system's administration. */
+export interface Tool {
+  /** Its full path, because the executable is allowed to run nothing else. */
+  readonly path: string;
+  /** The Debian package that has it. */
+  readonly from: string;
+  readonly timeoutMs: number;
+  /** Whether its standard output is read. That of some programs can have passwords. */
+  readonly answers?: boolean;
+}
+
+/** How a tool has ended. */
+export interface ToolEnd {
+  readonly code: number;
+  readonly stdout: string;
+  /** In one line. */
+  readonly stderr: string;
+}
+
+/**
+ * Runs a tool, whatever its exit code. After its time limit it is killed.
+ * @param onLate gets the end of a tool that was killed. It does not end while it waits for a device
+ * @throws VirtxError conflict: it is not installed; timeout
+ */
+export async function runTool(
+  { path, from, timeoutMs, answers = false }: Tool,
+  args: readonly string[],
+  onLate?: (ended: Promise<unknown>) => void,
+): Promise<ToolEnd> {
+  let child: Deno.ChildProcess;
+  try {
+    child = new Deno.Command(path, {
+      args: [...args],
+      cwd: "/",
+      clearEnv: true,
+      env: { LC_ALL: "C", PATH: "/usr/sbin:/usr/bin", LVM_SUPPRESS_FD_WARNINGS: "1" },
+      stdin: "null",
+      stdout: answers ? "piped" : "null",
+      stderr: "piped",
+    }).spawn();
+  } catch (error) {
+    if (!(error instanceof Deno.errors.NotFound)) throw error;
+    throw new VirtxError("conflict", `there is no ${path}; apt-get install ${from}`);
+  }
+  const ended = awaitedLater(child.output());
+  if (!await settlesWithin(timeoutMs, ended)) {
+    try {
+      child.kill("SIGKILL");
+    } catch {
+      // It has just ended.
+    }
+    onLate?.(ended);
+    throw new VirtxError("timeout", `${basename(path)} has not ended within ${timeoutMs / 1_000} s`);
+  }
+  const output = await ended;
+  const decoder = new TextDecoder();
+  return {
+    code: output.code,
+    stdout: answers ? decoder.decode(output.stdout) : "",
+    stderr: decoder.decode(output.stderr).trim().replaceAll(/\s*\n\s*/g, "; "),
+  };
+}

@@ -1,0 +1,167 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import { logFailure } from "../diagnostics/defect.ts";
+import type { Logger } from "../diagnostics/log.ts";
+import type { Leases } from "../lease/leases.ts";
+import { VirtxError } from "../model/error.ts";
+import { lunLeaseKey } from "../model/lease_key.ts";
+import { isPoolName } from "../model/volume.ts";
+import { inBackground } from "../std/background.ts";
+import { delay } from "../std/delay.ts";
+import type { FaultHook } from "../std/fault.ts";
+import { Mutex } from "../std/mutex.ts";
+import type { LunView } from "./luns.ts";
+import { type GroupReport, Lvm } from "./lvm.ts";
+import type { VolumePoolRecord, VolumePoolRecords } from "./volume_pool_records.ts";
+
+/** How long a change waits for the lease while other hosts make theirs, and the longest pause meanwhile. */
+const TURN_MS = 120_000, TURN_PAUSE_MS = 500;
+/**
+ * If virtxd is killed, its lease is free at once, but the lvm that it has started lives until systemd ends it
+ * or it is done. The next host gives it this long.
+ */
+const ORPHAN_MS = 10_000;
+
+/** Dependencies of {@link VolumeGroups}. Fault point: `volume.leased`. */
+export interface VolumeGroupsOptions {
+  readonly hostUuid: string;
+  readonly records: VolumePoolRecords;
+  readonly leases: Pick<Leases, "requireReady" | "create" | "hold">;
+  /** The LUNs of this host. */
+  readonly luns: () => Promise<readonly LunView[]>;
+  readonly log: Logger;
+  readonly fault: FaultHook;
+}
+
+/** The report of a group, and when it was asked for in UTC milliseconds. */
+export interface DatedReport extends GroupReport {
+  readonly ts: number;
+  /** How long it took, in milliseconds. */
+  readonly latency: number;
+}
+
+/** What this process keeps of a pool. */
+interface Group {
+  readonly lvm: Lvm;
+  readonly turns: Mutex;
+  /** The latest report that was asked for, with the time on the monotonic clock. */
+  asked?: { readonly at: number; readonly report: Promise<DatedReport>; isOpen: boolean } | undefined;
+}
+
+/**
+ * The volume groups of the pools. Any host reads their metadata at any time, from the LUN itself. One host at
+ * a time changes it, under the lease of the LUN. Errors only give the reason.
+ */
+export class VolumeGroups {
+  readonly #o: VolumeGroupsOptions;
+  readonly #groups = new Map<string, Group>();
+
+  constructor(options: VolumeGroupsOptions) {
+    this.#o = options;
+  }
+
+  /** @throws VirtxError no_such_pool; conflict: it is being added or forgotten */
+  async require(name: string): Promise<VolumePoolRecord> {
+    const pool = isPoolName(name) ? await this.#o.records.find(name) : undefined;
+    if (pool === undefined) {
+      throw new VirtxError("no_such_pool", `there is no pool ${name}; virtx storage list shows the pools`);
+    }
+    if (pool.ready) return pool;
+    const how = `virtx storage add ${pool.lun} --name ${name}, or virtx storage forget ${name}`;
+    throw new VirtxError("conflict", `pool ${name} is not completely added or forgotten; ${how}`);
+  }
+
+  /**
+   * Reads the metadata of a pool.
+   * @param maxAgeMs how old an earlier report may be. One that is under way counts as new, unless this is 0
+   */
+  async report(pool: VolumePoolRecord, maxAgeMs = 0): Promise<DatedReport> {
+    const group = this.#groupOf(pool);
+    const { asked } = group;
+    const at = performance.now();
+    if (asked && maxAgeMs > 0 && (asked.isOpen || at - asked.at < maxAgeMs)) return await asked.report;
+    const ts = Date.now();
+    const report = group.lvm.report().then((found) => ({
+      ...found,
+      ts,
+      latency: Math.round(performance.now() - at),
+    }));
+    const mine = group.asked = { at, report, isOpen: true as boolean };
+    try {
+      return await report;
+    } finally {
+      mine.isOpen = false;
+    }
+  }
+
+  /** See {@link Lvm.activate}. */
+  async activate(pool: VolumePoolRecord, name: string): Promise<void> {
+    await this.#groupOf(pool).lvm.activate(name);
+  }
+
+  /**
+   * Changes the metadata of a pool, while no other host does.
+   * @param work gets the record as it is by then
+   * @throws VirtxError lease_held; leases_unavailable; no_such_pool; what `work` throws
+   */
+  async change<T>(
+    pool: VolumePoolRecord,
+    work: (lvm: Lvm, pool: VolumePoolRecord) => Promise<T>,
+    signal?: AbortSignal,
+  ): Promise<T> {
+    const { records, hostUuid, log, fault } = this.#o;
+    const group = this.#groupOf(pool);
+    const mark = (changing: string | undefined) =>
+      records.change(pool.name, (now) => now?.lun === pool.lun ? { ...now, changing } : now);
+    using _turn = await group.turns.lock({ signal });
+    group.lvm.requireAnswers();
+    const held = new AsyncDisposableStack();
+    const release = () =>
+      held.disposeAsync().catch((error) =>
+        logFailure(log, "warn", "cannot record the end of a change of a pool", error, { pool: pool.name })
+      );
+    try {
+      held.use(await this.#lease(pool, signal));
+      const before = await mark(hostUuid);
+      if (before?.lun !== pool.lun) throw new VirtxError("no_such_pool", "its pool was forgotten meanwhile");
+      // On one host, the locks of lvm itself do that.
+      if (before.changing !== undefined && before.changing !== hostUuid) await delay(ORPHAN_MS);
+      held.defer(async () => void await mark(undefined));
+      await fault("volume.leased");
+      return await work(group.lvm, before);
+    } finally {
+      group.asked = undefined;
+      // A command that hangs may still write, so the lease stays until it has ended.
+      const { late } = group.lvm;
+      if (late === undefined) await release();
+      else inBackground(late.then(release));
+    }
+  }
+
+  async #lease({ lun }: VolumePoolRecord, signal: AbortSignal | undefined): Promise<AsyncDisposable> {
+    const { leases } = this.#o;
+    const keys = [lunLeaseKey(lun)];
+    await leases.requireReady(() => signal?.throwIfAborted());
+    await leases.create(keys); // so that it stays: hosts that remove and make it by turns could both hold one
+    for (const began = performance.now();;) {
+      try {
+        return await leases.hold(keys);
+      } catch (error) {
+        const isHeld = error instanceof VirtxError && error.code === "lease_held";
+        if (!isHeld || performance.now() - began > TURN_MS) throw error;
+        await delay(TURN_PAUSE_MS * Math.random(), signal);
+      }
+    }
+  }
+
+  #groupOf({ name, lun }: VolumePoolRecord): Group {
+    const key = `${name} ${lun}`;
+    const device = async () => {
+      const found = (await this.#o.luns()).find((each) => each.name === lun);
+      if (found !== undefined) return found.path;
+      throw new VirtxError("conflict", `this host does not reach LUN ${lun} of pool ${name}`);
+    };
+    const group = this.#groups.get(key) ?? { lvm: new Lvm(name, device), turns: new Mutex() };
+    this.#groups.set(key, group);
+    return group;
+  }
+}

@@ -1,0 +1,189 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import type { Leases } from "../lease/leases.ts";
+import { DiskProvisioning } from "../model/enums.ts";
+import { VirtxError } from "../model/error.ts";
+import { lunLeaseKey } from "../model/lease_key.ts";
+import type { Disk } from "../model/vm.ts";
+import { isValidVolume, VOLUME_RULE, volumeAt, volumePath } from "../model/volume.ts";
+import type { BlockDevices } from "./block_devices.ts";
+import type { CreatedDisk } from "./created_disk.ts";
+import type { DiskCreator, DiskIdentity, DiskSource } from "./disk_source.ts";
+import type { FileMark } from "./file_mark.ts";
+import { type DiskFacts, type DiskSizes, toMiB } from "./image.ts";
+import type { LogicalVolume } from "./lvm.ts";
+import { VolumeGroups, type VolumeGroupsOptions } from "./volume_groups.ts";
+import { VolumeMappings } from "./volume_mappings.ts";
+import { wipeDevice } from "./wipe.ts";
+
+/** How old the metadata may be where it is only shown. Each report starts a program. */
+const SHOWN_MS = 5_000;
+/** The name of a volume until all of it is zeros. No VM can have such a name. */
+const UNFINISHED = /^_new\.[0-9a-f]{32}$/;
+
+/** Dependencies of {@link Volumes}. Fault points: `volume.` and `created`, `zeroed`, `named`, `removed`. */
+export interface VolumesOptions extends VolumeGroupsOptions {
+  readonly leases: VolumeGroupsOptions["leases"] & Pick<Leases, "underLease" | "end">;
+  readonly devices: Pick<BlockDevices, "open" | "find" | "mappedVolumes">;
+}
+
+/**
+ * The volumes of the pools on LUNs. A new volume has a name of its own until all of it is zeros, so no VM
+ * gets what another one has left. It keeps that name as a tag, which proves which change has made it.
+ */
+export class Volumes implements DiskSource, DiskCreator {
+  readonly creator: DiskCreator = this;
+  readonly groups: VolumeGroups;
+  readonly mappings: VolumeMappings;
+  readonly #o: VolumesOptions;
+  /** The bytes that are zeros, of each volume that is being created. */
+  readonly #zeroed = new Map<string, number>();
+
+  constructor(options: VolumesOptions) {
+    this.#o = options;
+    this.groups = new VolumeGroups(options);
+    this.mappings = new VolumeMappings({ mapped: () => options.devices.mappedVolumes(), log: options.log });
+  }
+
+  async inspect(path: string): Promise<DiskFacts> {
+    const sizeMiB = toMiB((await this.#require(path, SHOWN_MS)).bytes);
+    return { sizeMiB, prov: DiskProvisioning.thick, format: "raw", physicalMiB: sizeMiB, dirty: false };
+  }
+
+  async measure(path: string): Promise<DiskSizes> {
+    const { bytes } = await this.#require(path, SHOWN_MS);
+    return { capacity: bytes, allocation: bytes, physical: bytes };
+  }
+
+  /** Also makes sure that this host could map it. */
+  async identify(path: string): Promise<DiskIdentity> {
+    await this.mappings.requireUsable();
+    const { identity, bytes } = await this.#require(path);
+    return { identity, sizeMiB: toMiB(bytes) };
+  }
+
+  /** The free space of a pool in MiB. */
+  async freeMiB(pool: string): Promise<number> {
+    return toMiB((await this.groups.report(await this.groups.require(pool), SHOWN_MS)).freeBytes);
+  }
+
+  /** Makes a volume a device of this host, see {@link VolumeMappings.map}. */
+  async activate(path: string): Promise<AsyncDisposable> {
+    const volume = volumeAt(validated(path));
+    const pool = await this.groups.require(volume.pool);
+    return await this.mappings.map(volume, () => this.groups.activate(pool, volume.name));
+  }
+
+  async plan({ path }: Disk): Promise<CreatedDisk> {
+    await this.mappings.requireUsable();
+    if (await this.#find(validated(path)) !== undefined) {
+      const how = `leave its size out to use it, or virtx storage delete ${path}`;
+      throw new VirtxError("conflict", `it exists already; ${how}`);
+    }
+    const name = `_new.${crypto.randomUUID().replaceAll("-", "")}`;
+    return { path, temp: volumePath({ ...volumeAt(path), name }), directories: [] };
+  }
+
+  async create({ path, temp }: CreatedDisk, { size }: Disk, signal?: AbortSignal): Promise<void> {
+    const { leases, fault } = this.#o;
+    const unfinished = volumeAt(temp);
+    const pool = await this.groups.require(unfinished.pool);
+    const allocate = () =>
+      this.groups.change(pool, async (lvm, { ready }) => {
+        if (!ready) throw new VirtxError("no_such_pool", "its pool is being forgotten");
+        const free = toMiB((await lvm.report()).freeBytes);
+        if (free < size) throw new VirtxError("no_space", `pool ${pool.name} has only ${free} MiB free`);
+        await lvm.create(unfinished.name, size);
+      }, signal);
+    // Its lease keeps other hosts from deleting it, and from giving its blocks away, while zeros are written.
+    await leases.underLease([lunLeaseKey(temp)], async () => {
+      await using _mapping = await this.mappings.map(unfinished, allocate);
+      await fault("volume.created");
+      await this.#zero(temp, signal);
+    });
+    await fault("volume.zeroed");
+    await this.groups.change(pool, (lvm) => lvm.rename(unfinished.name, volumeAt(path).name), signal);
+    await fault("volume.named");
+  }
+
+  writtenMiB({ temp }: CreatedDisk): Promise<number> {
+    return Promise.resolve(toMiB(this.#zeroed.get(temp) ?? 0));
+  }
+
+  /** A volume that has not got its name is removed: it may have the data of others. */
+  async commit({ temp }: CreatedDisk): Promise<void> {
+    this.#zeroed.delete(temp);
+    if (!UNFINISHED.test(volumeAt(temp).name)) return; // others can write to the journal
+    await this.remove(temp, () => true);
+    await this.#o.leases.end(lunLeaseKey(temp), "");
+  }
+
+  async undo(created: CreatedDisk): Promise<void> {
+    const { name } = volumeAt(created.temp);
+    await this.commit(created);
+    await this.remove(created.path, ({ tags }) => UNFINISHED.test(name) && tags.includes(name));
+  }
+
+  /** Identifies a volume for {@link discard}, in the form that the journal has for files. */
+  async mark(path: string): Promise<FileMark | undefined> {
+    const found = await this.#find(validated(path));
+    return found && { inode: found.identity, bytes: found.bytes, modified: "" };
+  }
+
+  /** Removes the volume that was marked, and no later one of its name. May be repeated. */
+  async discard(path: string, mark: FileMark): Promise<void> {
+    await this.remove(path, ({ identity }) => identity === mark.inode);
+  }
+
+  /**
+   * Removes a volume under its lease, so that no guest has it. Does nothing if it or its pool is gone.
+   * @param isMeant is asked again when no other host can change the pool
+   * @returns whether there was one
+   */
+  async remove(path: string, isMeant: (volume: LogicalVolume) => boolean): Promise<boolean> {
+    const { records, leases, fault } = this.#o;
+    const address = volumeAt(path);
+    const pool = await records.find(address.pool);
+    const isThere = ({ volumes }: { readonly volumes: readonly LogicalVolume[] }) =>
+      volumes.some((volume) => volume.name === address.name && isMeant(volume));
+    if (!pool?.ready) return false;
+    // An lvm of a virtxd that was killed may still be creating it. Then only a change sees the result.
+    if (pool.changing === undefined && !isThere(await this.groups.report(pool))) return false;
+    return await leases.underLease([lunLeaseKey(path)], () =>
+      this.groups.change(pool, async (lvm) => {
+        if (!isThere(await lvm.report())) return false;
+        await lvm.remove(address.name);
+        await fault("volume.removed");
+        return true;
+      }));
+  }
+
+  async #zero(path: string, signal = new AbortController().signal): Promise<void> {
+    const { devices } = this.#o;
+    const name = devices.find(path)?.identity ?? "";
+    if (!name.startsWith("LVM-")) throw new VirtxError("storage", `udev has not made ${path}`);
+    await using device = await devices.open(path, name, { exclusive: true });
+    const bytes = await device.bytes();
+    const beforeStep = (done: number) => Promise.resolve(void this.#zeroed.set(path, done));
+    await wipeDevice(device, { bytes, mode: "zero", rate: 0, signal, beforeStep });
+    this.#zeroed.set(path, bytes);
+  }
+
+  async #require(path: string, maxAgeMs = 0): Promise<LogicalVolume> {
+    // Another host may have created it since the last report.
+    const found = await this.#find(validated(path), maxAgeMs) ?? (maxAgeMs > 0 && await this.#find(path));
+    if (found) return found;
+    throw new VirtxError("invalid", "it does not exist");
+  }
+
+  async #find(path: string, maxAgeMs = 0): Promise<LogicalVolume | undefined> {
+    const { pool, name } = volumeAt(path);
+    const { volumes } = await this.groups.report(await this.groups.require(pool), maxAgeMs);
+    return volumes.find((volume) => volume.name === name);
+  }
+}
+
+/** Definitions of other tools have not been validated. */
+function validated(path: string): string {
+  if (isValidVolume(path)) return path;
+  throw new VirtxError("invalid", `its path ${VOLUME_RULE}`);
+}
