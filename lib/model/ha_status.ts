@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 
-/** What high availability thinks of hosts and VMs. Times are milliseconds on the monotonic clock of a host. */
+/**
+ * What high availability thinks of hosts and VMs. Times are milliseconds on the monotonic clock of a host.
+ */
 
 /**
  * What proves that the guests of a host have ended.

@@ -6,3 +6,5 @@ import "../lab/migration_test.ts";
 import "../lab/mount_test.ts";
 import "../lab/setup_test.ts";
 import "../unit/cluster/recertification_test.ts";
+import "../unit/ha/decide/small_model_test.ts";
+import "../unit/ha/simulate/schedules_test.ts";

@@ -44,20 +44,20 @@ export async function definitionFile(input: Input, options: ReadOptions = {}): P
   const [path] = named;
   if (path === undefined) return undefined;
   if (named.length > 1) throw new VirtxError("invalid", "Name one file: by --file, or as an argument");
-  const text = await readText(path);
+  const text = await readText(path, /[./]/.test(path) ? "" : `; a VM of that name is made by --name ${path}`);
   return await parseDefinition(text, formatOf(path, text), path === "-" ? "standard input" : path, options);
 }
 
 /**
  * Reads a file, or standard input if the path is "-".
+ * @param hint is added to the message if there is no such file
  * @throws VirtxError invalid
  */
-export async function readText(path: string): Promise<string> {
+export async function readText(path: string, hint = ""): Promise<string> {
   try {
     return path === "-" ? await new Response(Deno.stdin.readable).text() : await Deno.readTextFile(path);
   } catch (error) {
     const missing = error instanceof Deno.errors.NotFound;
-    const hint = missing && !/[./]/.test(path) ? `; a VM of that name is made by --name ${path}` : "";
     const why = missing ? `there is no such file${hint}` : reasonOf(error);
     throw new VirtxError("invalid", `Cannot read ${JSON.stringify(path)}: ${why}`, { cause: error });
   }

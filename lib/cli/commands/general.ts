@@ -110,6 +110,32 @@ export const GENERAL_COMMANDS: readonly Command[] = [
     load: () => import("../run/login.ts"),
   },
   {
+    path: ["simulate"],
+    summary: "Show what high availability would do after faults",
+    description:
+      "It runs the code that decides on each host against a model of sanlock, in virtual time. It needs no " +
+      "cluster, and changes nothing. A scenario in YAML has hosts, VMs and events, such as power-cut, " +
+      "network-cut and storage-cut. The timeline marks these with >. A start takes 3 s in the model, and " +
+      "the boot of the guest is not counted. Exits with 1 if a promise is broken, as without a watchdog.",
+    arguments: [{
+      name: "file",
+      summary: "The scenario, or - for standard input",
+      kind: "file",
+      optional: true,
+    }],
+    flags: [{ name: "example", summary: "Print a scenario that explains all fields and events" }],
+    examples: [
+      { command: "virtx simulate --example > faults.yaml", summary: "A scenario to edit" },
+      { command: "virtx simulate faults.yaml", summary: "What happens when" },
+      {
+        command:
+          "echo '{hosts: [a, b], vms: [{name: db, host: a}], events: [{at: 5s, what: power-cut, host: a}]}' | virtx simulate -",
+        summary: "One of two hosts loses its power",
+      },
+    ],
+    load: () => import("../run/simulate.ts"),
+  },
+  {
     path: ["completion"],
     summary: "Print a script for your shell that completes commands, flags and names",
     description: "Install it for your shell:\n\n" +

@@ -8,7 +8,7 @@ import type { Placer, VmView } from "./types.ts";
 
 /** No host waits for more turns than these, so that a large cluster is as quick as a small one. */
 const TURNS_MAX = 4;
-/** With so many losses the back-off is at its limit, so further ones of the same hosts are not noted. */
+/** After so many lost hosts in a row, also the same ones, the VM stays off. */
 const LOSSES_MAX = 10;
 
 /**
@@ -19,12 +19,16 @@ export function claim(turn: Turn, placer: Placer, vm: VmView, { proof }: Orphan)
   const { me, hosts, observation: { settings } } = turn;
   const home = vm.record.host;
   const lost = proof !== undefined && vm.record.phase !== "claimed";
-  let record = lost ? withLoss(vm.record) : vm.record;
+  let record = lost ? { ...vm.record, lostHosts: [...vm.record.lostHosts, home] } : vm.record;
   const why = proof === undefined
-    ? `host ${hosts.name(home)} does not start it`
+    ? `host ${hosts.name(home)} ${vm.record.phase === "released" ? "has released" : "does not start"} it`
     : `host ${hosts.name(home)} has lost it: ${PROOF_TEXTS[proof]}`;
 
   // The VM may be what kills its hosts. Then it must not get further ones.
+  if (record.lostHosts.length >= LOSSES_MAX) {
+    const why = `its host has died ${LOSSES_MAX} times in a row soon after its start`;
+    return { state: "blocked", why, next: { what: `it stays off until virtx vm start ${vm.name}` } };
+  }
   const isConfined = new Set(record.lostHosts).size >= record.policy.maxHostLosses;
   const among = hosts.takers.filter((host) => !isConfined || record.lostHosts.includes(host));
   const { hosts: fitting, reasons } = placer.rank(vm.uuid, among);
@@ -62,12 +66,6 @@ export function claim(turn: Turn, placer: Placer, vm: VmView, { proof }: Orphan)
   }
   placer.reserve(vm.uuid, me.host);
   return rewrite(vm, "claimed", movedTo(record, me, "claimed"), { state: "starting", why, proof });
-}
-
-function withLoss(record: HaRecord): HaRecord {
-  const { lostHosts, host } = record;
-  if (lostHosts.length >= LOSSES_MAX && lostHosts.includes(host)) return record;
-  return { ...record, lostHosts: [...lostHosts, host] };
 }
 
 /** The wait for the host that had the VM, if that may still take it itself. */

@@ -21,7 +21,7 @@ export interface Decision extends Verdict<HaVmState> {
 /** A VM that should run, and for which any host may ask. */
 export interface Orphan {
   readonly state: "orphan";
-  /** Undefined if its host has not lost it, but released it or never begun to start it. */
+  /** Undefined if its host has not lost it, but released it or never got it to run. */
   readonly proof?: Proof;
 }
 

@@ -43,9 +43,13 @@ export interface HostView {
   readonly name: string;
   /** `left` also if it was removed. */
   readonly serf: "alive" | "failed" | "left";
-  /** Undefined if sanlock says nothing of it. That is not `left`: right after a join sanlock knows no host. */
+  /**
+   * Undefined if sanlock says nothing of it. That is not `left`: right after a join sanlock knows no host.
+   */
   readonly lease: Pick<LeaseHost, "state" | "generation"> | undefined;
-  /** Why it restarts no VMs: its virtxd or libvirt does not answer, its version is too old. Else undefined. */
+  /**
+   * Why it restarts no VMs: its virtxd or libvirt does not answer, its version is too old. Else undefined.
+   */
   readonly unable?: string | undefined;
   readonly isInMaintenance: boolean;
   readonly testimony?: Testimony | undefined;

@@ -16,7 +16,9 @@ const SHUTDOWN_MS = 3_000;
 const STOPPED: Decision = { state: "stopped", why: "it should be off" };
 const MIGRATING: Decision = { state: "running", why: "it is migrating" };
 
-/** Decides what follows for a VM from its record, its lease and its guest. The first rule that applies wins. */
+/**
+ * Decides what follows for a VM from its record, its lease and its guest. The first rule that applies wins.
+ */
 export function judgeVm(turn: Turn, vm: VmView): Decision | Orphan | Due {
   const { me, hosts } = turn;
   const { record, guest, holder } = vm;
@@ -60,8 +62,8 @@ export function judgeVm(turn: Turn, vm: VmView): Decision | Orphan | Due {
     return { state: "blocked", why, next: { what: "switch that host off, and run virtx host confirm-dead" } };
   }
   if (isMine) return withoutGuest(turn, vm);
-  // A start begins with a new record. So no guest can exist while the record says "claimed".
-  if (record.phase === "claimed" && !hosts.takers.includes(record.host)) {
+  // Its host has never seen a guest, and does not get on. If that starts one after all, the lease decides.
+  if ((record.phase === "claimed" || record.phase === "starting") && !hosts.takers.includes(record.host)) {
     const { orderMs, homeMs } = turn.observation.settings;
     if (!turn.timers.isBefore(since(turn, vm, "idle") + orderMs + homeMs)) return { state: "orphan" };
   }

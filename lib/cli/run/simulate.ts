@@ -1,0 +1,34 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import { type Outcome, simulate } from "../../ha/simulate/simulate.ts";
+import { VirtxError } from "../../model/error.ts";
+import type { Context } from "../core/command.ts";
+import { ExitCode } from "../core/exit_code.ts";
+import type { Input } from "../core/input.ts";
+import { EXAMPLE } from "../simulation/example.ts";
+import { readScenario } from "../simulation/read_scenario.ts";
+import { timelineText } from "../simulation/timeline.ts";
+import { readText } from "../changes/definition_input.ts";
+
+/** `simulate`. */
+export async function run({ out, printer }: Context, input: Input): Promise<ExitCode> {
+  const file = input.argument("file");
+  if ((file === undefined) !== input.flag("example")) {
+    throw new VirtxError("invalid", "Give either a file with a scenario, or --example to print one");
+  }
+  if (file === undefined) {
+    out.write(EXAMPLE);
+    return ExitCode.ok;
+  }
+  const where = file === "-" ? "standard input" : JSON.stringify(file);
+  const outcome = simulate(readScenario(await readText(file), where));
+  await printer.one({ name: () => file, record }, outcome, timelineText);
+  return outcome.violations.length === 0 ? ExitCode.ok : ExitCode.refused;
+}
+
+function record({ timeline, vms, violations }: Outcome) {
+  return {
+    timeline: timeline.map(({ atS, kind, subject, text }) => ({ at_s: atS, kind, subject, text })),
+    vms: vms.map(({ name, host, downS }) => ({ name, host: host ?? null, down_s: downS })),
+    violations: violations.map(({ invariant, atS, text }) => ({ invariant, at_s: atS, text })),
+  };
+}

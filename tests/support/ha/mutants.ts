@@ -1,0 +1,155 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import assert from "node:assert/strict";
+import type { step } from "../../../lib/ha/decide/step.ts";
+
+/** A rule of the decision core, broken by replacing a text in one of its files. */
+export type Mutant = readonly [fault: string, file: string, text: string, replacement: string];
+
+export const MUTANTS: readonly Mutant[] = [
+  [
+    "Serf alone is a proof",
+    "hosts",
+    "    if (lease === undefined || lease.generation <",
+    `if (this.#byUuid.get(host)?.serf === "failed") return "lease"; if (lease === undefined || lease.generation <`,
+  ],
+  [
+    "a failing lease is a proof",
+    "hosts",
+    "!mayHold(lease)",
+    `lease.state !== "live" && lease.state !== "unknown"`,
+  ],
+  [
+    "an unknown lease is a proof",
+    "hosts",
+    "lease.generation < hostGeneration) return undefined",
+    `lease.generation < hostGeneration) return "lease"`,
+  ],
+  ["a dead lease counts at first sight", "hosts", "!timers.isBefore(since + CONFIRM_MS)", "true"],
+  ["a dead lease is no proof", "hosts", "this.#ended.add(uuid)", "void 0"],
+  ["a new generation is no proof", "hosts", `return "rejoined"`, "return undefined"],
+  ["a testimony covers later generations", "hosts", " && testimony.hostGeneration >= hostGeneration", ""],
+  ["a testimony is no proof", "hosts", "testimony !== undefined &&", "false &&"],
+  ["hosts in maintenance take VMs", "hosts", `if (isInMaintenance) return "it is in maintenance";`, ""],
+  ["old and hung hosts are ranked", "hosts", `serf === "alive" ? unable :`, `serf === "alive" ? undefined :`],
+  [
+    "a host outside the lockspace acts",
+    "step",
+    "const { self, member } = observation",
+    "const { self, member = { generation: 1 } } = observation",
+  ],
+  [
+    "a claim is not bound to its generation",
+    "turn",
+    `kind: "record", vm, generation,`,
+    `kind: "record", vm, generation: generation + 1,`,
+  ],
+  ["a freeze is ignored", "turn", "waitUntil(turn, frozenUntil,", "waitUntil(turn, -Infinity,"],
+  ["VMs that should be off are started", "vms", `  if (record.desired === "stopped") {`, "if (false) {"],
+  ["a shutdown is a crash", "vms", `if (guest === "shutdown")`, "if (false)"],
+  [
+    "sanlock's signal is a shutdown",
+    "vms",
+    "  if (proof !== undefined) {",
+    `if (proof !== undefined && guest !== "shutdown") {`,
+  ],
+  [
+    "a free lease is a proof",
+    "vms",
+    `if (record.phase === "released") return { state: "orphan" }`,
+    `if (record.phase === "released" || (!isMine && !holder)) return { state: "orphan" }`,
+  ],
+  ["a silent libvirt is a crash", "vms", ` || (isMine && guest === "unknown")`, ""],
+  ["work under way is ignored", "vms", "vm.isBusy || ", ""],
+  ["a lease proves the end of a guest without one", "vms", `record.phase !== "unguarded" || isOff`, "true"],
+  ["a guest without a lease is never given up", "vms", "    if (isMine) {", "if (false) {"],
+  ["an outdated guest stays", "vms", "record.formerHosts.includes(me.host) || (", "("],
+  [
+    "a host stays a former one",
+    "vms",
+    `guest !== "unknown" && record.formerHosts.includes(me.host)`,
+    "false",
+  ],
+  [
+    "the record does not follow the lease",
+    "vms",
+    "holder !== undefined && holder.host !== me.host && hosts",
+    "false && hosts",
+  ],
+  ["the record follows a failing lease", "vms", " || !hosts.isLive(holder.host)", ""],
+  [
+    "a thawed host takes its VMs back",
+    "vms",
+    `timers.isBefore(since(turn, vm, "back") + CONFIRM_MS)`,
+    "false",
+  ],
+  ["a start by virsh leaves the VM unwanted", "vms", `desired: "running", avoid`, "avoid"],
+  [
+    "a claim lasts for ever",
+    "vms",
+    `(record.phase === "claimed" || record.phase === "starting") && `,
+    "false && ",
+  ],
+  [
+    "a migration is ignored",
+    "vms",
+    "target !== undefined && proof === undefined",
+    "false && proof === undefined",
+  ],
+  ["a migration outlasts its source", "vms", ` || record.phase !== "running" ? undefined`, " ? undefined"],
+  ["crashes have no limit", "vms", "record.crashes >= record.policy.maxRestarts", "false"],
+  ["crashes are never forgotten", "vms", "hadTrouble &&", "false &&"],
+  ["a host tries for ever", "vms", "record.attempts >= ATTEMPTS", "false"],
+  ["a guest restarts on a host in maintenance", "vms", "hosts.isInMaintenance(me.host)", "false"],
+  ["a host that has failed is not avoided", "claims", "!record.avoid.includes(host)", "true"],
+  [
+    "a VM may kill all hosts",
+    "claims",
+    "new Set(record.lostHosts).size >= record.policy.maxHostLosses",
+    "false",
+  ],
+  ["a VM may kill hosts for ever", "claims", "record.lostHosts.length >= LOSSES_MAX", "false"],
+  ["nobody backs off", "timers", "BACK_OFF_FIRST_MS * 2 ** failures", "0"],
+  ["the old host does not come first", "claims", "hosts.proofOf(home) === undefined || ", ""],
+  ["the first host that is back takes all", "claims", "!isOnItsWay ||", "true ||"],
+  [
+    "hosts that stay away are awaited for ever",
+    "claims",
+    "member.joinedAt + settings.coldStartMs",
+    "Infinity",
+  ],
+  ["hosts do not take turns", "claims", "Math.min(position, TURNS_MAX)", "0"],
+  ["a host that is cut off comes first", "claims", "hosts.isInMinority", "false"],
+  [
+    "room is promised twice",
+    "step",
+    "observation.placer()",
+    "observation.placer(); placer.reserve = () => {}",
+  ],
+  [
+    "priorities are reversed",
+    "step",
+    "b.record.policy.priority - a.record.policy.priority",
+    "a.record.policy.priority - b.record.policy.priority",
+  ],
+  ["the order is ignored", "step", "first.record.policy.order < record.policy.order", "false"],
+  ["all VMs start at once", "step", "free-- <= 0", "false"],
+];
+
+const CORE = new URL("../../../lib/ha/decide/", import.meta.url);
+
+/** Loads a copy of the core with the fault. It fails if the core no longer has the text exactly once. */
+export async function mutated(
+  [fault, file, text, replacement]: Mutant,
+  directory: string,
+): Promise<typeof step> {
+  const copy = await Deno.makeTempDir({ dir: directory });
+  for await (const { name } of Deno.readDir(CORE)) {
+    if (!name.endsWith(".ts")) continue;
+    const parts = (await Deno.readTextFile(new URL(name, CORE))).split(text);
+    const isTarget = name === `${file}.ts`;
+    if (isTarget) assert.equal(parts.length, 2, `${fault}: ${name} must have ${JSON.stringify(text)} once`);
+    const source = parts.join(isTarget ? replacement : text).replaceAll('from "../', `from "${CORE.href}../`);
+    await Deno.writeTextFile(`${copy}/${name}`, source);
+  }
+  return (await import(`file://${copy}/step.ts`)).step;
+}
