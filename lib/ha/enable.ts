@@ -44,7 +44,9 @@ export async function enable(
   await records.put(vm, (record) => {
     const policy = policyAfter(record);
     if (record !== undefined && !record.isDisabled) {
-      return { ...record, policy, unfit: undefined, crashes: 0, lostHosts: [] };
+      // A guest that has ignored the request to stop is wanted again.
+      const desired = isOff ? record.desired : "running";
+      return { ...record, policy, desired, unfit: undefined, crashes: 0, lostHosts: [] };
     }
     const first = firstRecord({ host: self, hostGeneration }, isOff ? "stopped" : "running", policy);
     const formerHosts = record?.formerHosts.filter((host) => host !== self) ?? [];

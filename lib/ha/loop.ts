@@ -54,8 +54,12 @@ export class HaLoop implements Disposable {
     this.#rest();
   }
 
-  async status(): Promise<HaStatus> {
+  /** See {@link Observer.sweepSoon}. */
+  sweepSoon(): void {
     this.#observer.sweepSoon();
+  }
+
+  async status(): Promise<HaStatus> {
     if (await settlesWithin(STATUS_MS, this.#rounds.run("all"))) return this.#report.status;
     const objection = "the storage or sanlock is slow to answer; this is what was seen before";
     return { ...this.#report.status, objection };

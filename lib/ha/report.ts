@@ -89,10 +89,15 @@ export class Report {
       if (record === undefined || told === undefined) continue;
       const { desired, policy, restarted, unfit } = record;
       const failed = told.state === "waiting" || told.state === "blocked" ? failure(uuid) : undefined;
+      const isStopping = told.state === "unprotected" && desired === "stopped";
+      const next = isStopping
+        ? { what: `it stays off once it has ended; virtx ha enable ${name} takes that back` }
+        : told.next;
       const shown = told.state === "running" && unfit !== undefined
         ? unprotected(unfit, "no other host restarts it")
         : this.#shown(uuid, name, {
           ...told,
+          ...next && { next },
           why: [told.why, failed ?? [], reduced(told, policy)].flat().join("; "),
         });
       yield {

@@ -39,8 +39,17 @@ export class HaService implements HaUseCases, Disposable {
 
   async status(): Promise<HaStatus> {
     if (!this.#loop?.isRunning) await this.#discover();
+    this.#loop?.sweepSoon();
     return await this.#loop?.status() ??
       { freeze: (await this.#o.records.freeze())?.order, hosts: [], vms: [] };
+  }
+
+  async glance(vm?: string): Promise<HaStatus> {
+    const { storage, records } = this.#o;
+    if (!await storage.leases.areUsed()) return { hosts: [], vms: [] };
+    if (!this.#loop?.isRunning) return await this.status();
+    if (vm !== undefined && await storage.refusal() === undefined) await records.read(vm);
+    return await this.#loop.status();
   }
 
   async enable(vm: string, change: HaPolicyChange): Promise<string | undefined> {

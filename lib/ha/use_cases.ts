@@ -5,6 +5,8 @@ import type { HaEvent, HaFreeze, HaPolicyChange, HaStatus } from "../model/ha.ts
 export interface HaUseCases {
   /** What this host sees now, or saw last if the storage or sanlock does not answer. */
   status(): Promise<HaStatus>;
+  /** The same at less cost, if only hosts or one VM matter. Empty on a host that uses no leases. */
+  glance(vm?: string): Promise<HaStatus>;
   /**
    * Gives a VM of this host high availability, or changes its policy and forgets its crashes and lost hosts.
    * @returns a warning, if there is one

@@ -96,7 +96,7 @@ export class Restarts {
    * Takes a VM over unless it is here, and starts it. Each step can be repeated, so a restart that virtxd does
    * not finish is simply begun again.
    * @param former the hosts that have lost the VM. They may still have its definition, or a paused guest
-   * @throws VirtxError as `register` and `boot`
+   * @throws VirtxError as `register` and `boot`; cancelled: it was stopped, or lost its high availability
    */
   async restart(vm: string, former: readonly string[], control: OperationControl): Promise<void> {
     const { monitor, holders, registration, guests, fault } = this.#o;
@@ -107,6 +107,12 @@ export class Restarts {
       await registration.register(vm, control);
     }
     await fault?.("restart.registered");
+    if (!await this.#o.desired.isWantedHere(vm)) {
+      throw new VirtxError(
+        "cancelled",
+        `Cannot ${this.#o.vms.what(vm, "restart")}: that was called off meanwhile`,
+      );
+    }
     await guests.boot(vm, { cloud_init: [] }, control);
   }
 

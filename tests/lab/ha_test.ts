@@ -47,10 +47,16 @@ Deno.test("a VM with high availability runs whenever its owner wants it to", asy
     assert.match((await runsOn(1)).restarted?.why ?? "", /crashed/);
   });
 
-  await step("virsh destroy means off, and virsh start on", async () => {
+  await step("virsh destroy and a shutdown inside the guest mean off, and virsh start on", async () => {
     await one.exec(["virsh", "destroy", vm]);
     await untilShown(cluster, 2, vm, { state: "stopped" });
     await one.exec(["virsh", "start", vm]);
+    await runsOn(1, 2);
+    // The guest misses a button that is pressed before it is up.
+    const isOff = async () => (await one.run(["virsh", "shutdown", vm])).code !== 0 || undefined;
+    await until("the guest to shut down", isOff, HA_PATIENCE_MS, 2_000);
+    await untilShown(cluster, 2, vm, { state: "stopped" });
+    await cli.must("virtx vm start web");
     await runsOn(1, 2);
   });
 
@@ -72,7 +78,7 @@ Deno.test("a VM with high availability runs whenever its owner wants it to", asy
 
   await step("the host that is back removes its definition, also if HA was disabled meanwhile", async () => {
     await cluster.daemon(2).json("DELETE", `/vms/${vm}/runstate/boot`, { force: 2 });
-    assert.equal((await haStatus(cluster, 2)).vms[0]?.desired, "stopped");
+    await untilShown(cluster, 2, vm, { state: "stopped" });
     await cluster.daemon(2).json("DELETE", `/vms/${vm}/ha`);
     await cluster.startDaemon(1);
     const isGone = async () => (await one.run(["virsh", "domstate", vm])).code !== 0 || undefined;

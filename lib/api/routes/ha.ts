@@ -47,7 +47,7 @@ export function addHaOperations(
       200: { description: "Its state and policy", schema: HaVmSchema },
       204: { description: "The VM does not have it" },
     },
-  }, async ({ uuid }) => found(toHaStatusJson(await ha.status()).vms, uuid));
+  }, async ({ uuid }) => found(toHaStatusJson(await ha.glance(uuid)).vms, uuid));
 
   endpoints.add({
     id: "HaHostGet",
@@ -60,7 +60,7 @@ export function addHaOperations(
       200: { description: "Its state", schema: HaHostSchema },
       204: { description: "The host is not watched" },
     },
-  }, async ({ uuid }) => found((await ha.status()).hosts, uuid));
+  }, async ({ uuid }) => found((await ha.glance()).hosts, uuid));
 
   endpoints.add({
     id: "HaEnable",

@@ -56,6 +56,12 @@ export class DesiredStates {
     return (await vmRecords.read(vm))?.value?.host !== monitor.uuid;
   }
 
+  /** Whether this host is to run a VM by its record. @throws VirtxError of the storage */
+  async isWantedHere(vm: string): Promise<boolean> {
+    const record = (await (await this.#records())?.read(vm))?.value;
+    return record?.host === this.#o.monitor.uuid && record.desired === "running" && !record.isDisabled;
+  }
+
   /** Starts a VM on request. From then on it should run, and its earlier troubles are forgotten. */
   async start(vm: string, start: () => Promise<void>): Promise<void> {
     using _changing = this.#changing(vm);

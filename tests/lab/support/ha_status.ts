@@ -27,7 +27,9 @@ export async function untilShown(
     return await until(
       `host ${n} to show ${uuid} as ${JSON.stringify(wanted)}`,
       async () => {
-        const { hosts, vms } = last = await haStatus(cluster, n);
+        const status = await haStatus(cluster, n).catch((error) => void (last = errorMessage(error)));
+        if (status === undefined) return undefined;
+        const { hosts, vms } = last = status;
         const item: HaState & Partial<HaVm> | undefined = [...hosts, ...vms].find((item) =>
           item.uuid === uuid
         );
