@@ -1,17 +1,13 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { powerFailure } from "../lab/faults/power.ts";
 import { GuestConsole } from "../lab/guest_console.ts";
 import { imagesOf } from "../lab/images.ts";
 import type { Lab } from "../lab/lab.ts";
 import { until } from "../lab/until.ts";
 import { print } from "../progress.ts";
-import { type DemoHost, heading, PATIENCE_MS, waitForAll } from "./demo_lab.ts";
+import { type DemoHost, heading, PATIENCE_MS } from "./demo_lab.ts";
 
-/** Values of runstate, cstate and migration state of protocol.md §1. */
-const UNKNOWN = 0;
+/** Values of runstate and migration state of protocol.md §1. */
 const POWEROFF = 2;
-const RUNNING = 4;
-const FAILED = 3;
 const MIGRATION = { cancelled: 3, completed: 8, failed: 9 } as const;
 
 /**
@@ -109,44 +105,10 @@ async function watch({ rest }: DemoHost, path: string): Promise<true | undefined
   return state === MIGRATION.completed || undefined;
 }
 
-/** The guest's host loses power, the others report it, and the host comes back. */
-export async function killAndHeal(cast: Cast, uuid: string): Promise<void> {
-  const { lab, one, two, three } = cast;
-  heading("The power of virt2 fails, and with it the guest is gone");
-  {
-    await using _dark = await powerFailure(lab, two.host);
-    await until(
-      "virt3 to notice",
-      async () => {
-        const { items } = await three.rest.get("/hosts") as {
-          items: { uuid: string; fields: { cstate: number } }[];
-        };
-        return items.find((item) => item.uuid === two.host.record.uuid)?.fields.cstate === FAILED ||
-          undefined;
-      },
-      PATIENCE_MS,
-      100,
-    );
-    heading("The others say so: virt2 has failed (cstate 3), and nobody knows the VM's state (runstate 0)");
-    await one.rest.show({ method: "GET", path: "/hosts?cstate=failed" });
-    await three.rest.show({ method: "GET", path: "/vms?runstate=none" });
-    await state(three, uuid, UNKNOWN);
-    heading("It is switched on again");
-  }
-  await waitForAll([one, two, three]);
-  await state(one, uuid, POWEROFF);
-  heading("The VM is still there, without power (runstate 2), and is booted by asking virt1");
-  await one.rest.show({ method: "GET", path: "/vms" });
-  await one.rest.show({ method: "POST", path: `/vms/${uuid}/runstate/boot` });
-  await using terminal = await GuestConsole.open(two.host, uuid);
-  quote(await terminal.expect(/^guest up:.*/m, PATIENCE_MS));
-  await state(three, uuid, RUNNING);
-}
-
 /** The end of the VM: by its power button, then its disks. */
-export async function shutDownAndDelete({ two, three }: Cast, uuid: string): Promise<void> {
+export async function shutDownAndDelete({ three }: Cast, uuid: string, { host }: DemoHost): Promise<void> {
   heading("Shut it down by the ACPI power button, by asking virt3");
-  await using terminal = await GuestConsole.open(two.host, uuid);
+  await using terminal = await GuestConsole.open(host, uuid);
   await three.rest.show({ method: "DELETE", path: `/vms/${uuid}/runstate/boot`, body: '{"force":0}' });
   quote(await terminal.expect(/^guest down:.*/m, PATIENCE_MS));
   await state(three, uuid, POWEROFF);

@@ -12,6 +12,8 @@ import { giveAccess, Rest } from "./rest.ts";
 export const LAB = "demo";
 const HOSTS = 3;
 const PORT = 8080;
+/** Half of sanlock's default. With less, a busy machine could miss its renewals, and sanlock would end the guests. */
+const IO_TIMEOUT_S = 5;
 /** HostState "active" of protocol.md §1. */
 const ACTIVE = 1;
 /** How long anything may take on a busy machine. It takes seconds on a quiet one. */
@@ -49,14 +51,18 @@ export async function lockDemo(): Promise<Disposable | undefined> {
 export async function prepare(): Promise<Lab> {
   const image = await guestImage(`${ROOT}/.lab/cache`, progress);
   await progress.step(`Lab ${LAB}: end what an earlier demo kept`, () => Lab.down(LAB));
-  const lab = await Lab.up({ name: LAB, hosts: HOSTS, progress, bare: true });
-  await progress.step("Copy the guest's disk", () => lab.host("virt1").install(image, "/vms/ds/web1.qcow2"));
+  const lab = await Lab.up({ name: LAB, hosts: HOSTS, progress, bare: true, watchdog: true });
+  const first = lab.host("virt1");
+  await first.exec(["tee", "--append", "/etc/virtxd/virtxd.toml"], {
+    stdin: `lease-io-timeout = ${IO_TIMEOUT_S}\n`,
+  });
+  await progress.step("Copy the guest's disk", () => first.install(image, "/vms/ds/web1.qcow2"));
   return lab;
 }
 
 /** Makes the hosts a secure cluster, and returns the API of each. */
 export async function beginCluster(lab: Lab): Promise<readonly DemoHost[]> {
-  await secureCluster(lab.hosts, progress);
+  await secureCluster(lab.hosts, progress, ["--leases"]);
   const file = `.lab/${LAB}.curl`;
   const access = await progress.step(
     "Host virt1: virtx token create",
@@ -75,6 +81,16 @@ async function build(): Promise<void> {
   const { code } = await new Deno.Command(Deno.execPath(), { args, stdout: "inherit", stderr: "inherit" })
     .output();
   if (code !== 0) throw new Error(`The executable could not be built: scripts/build.ts ended with ${code}`);
+}
+
+/** Waits until every host is in sanlock's lockspace. */
+export async function waitForLeases(hosts: readonly DemoHost[]): Promise<void> {
+  await progress.step("All hosts have joined sanlock's lockspace", async () => {
+    for (const { host, rest } of hosts) {
+      const isMember = async () => (await rest.get("/leases") as { timing?: unknown }).timing;
+      await until(`${host.name} to join the lockspace`, isMember, PATIENCE_MS, 500);
+    }
+  });
 }
 
 /** Waits until every host is ready, and lists all hosts as active. */

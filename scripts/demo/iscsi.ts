@@ -26,7 +26,6 @@ export async function iscsiDisk(cast: Cast): Promise<void> {
   }
 
   heading("Move it to virt2 while it runs: virt2 checks the LUN, and logs in under its own name");
-  await showCommand(one, `virtx storage assign ${target.worldWideName(1)} virt2`);
   await fits(one, "virt2");
   await showCommand(one, "virtx vm migrate db1 --host virt2");
   {

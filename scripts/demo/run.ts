@@ -3,12 +3,13 @@
  * What `deno task demo` shows, run as root once all is built: three hosts of a lab become a secure cluster,
  * and do what is asked by REST.
  */
-import { type Cast, createAndBoot, killAndHeal, lookAround, migrate, shutDownAndDelete } from "./chapters.ts";
+import { type Cast, createAndBoot, lookAround, migrate, shutDownAndDelete } from "./chapters.ts";
 import { inBackground } from "../../lib/std/background.ts";
 import { Lab } from "../lab/lab.ts";
 import { fallSilent, print, seconds } from "../progress.ts";
-import { beginCluster, heading, LAB, lockDemo, prepare, waitForAll } from "./demo_lab.ts";
+import { beginCluster, heading, LAB, lockDemo, prepare, waitForAll, waitForLeases } from "./demo_lab.ts";
 import { iscsiDisk } from "./iscsi.ts";
+import { powerCut } from "./power_cut.ts";
 
 function keepNotes({ three: { rest } }: Cast, uuid: string): void {
   const shutdown = rest.curl({ method: "DELETE", path: `/vms/${uuid}/runstate/boot`, body: '{"force":0}' });
@@ -30,6 +31,7 @@ async function demonstrate(keep: boolean): Promise<void> {
     heading("Make the three hosts a secure cluster, by one command on each");
     const hosts = await beginCluster(lab);
     await waitForAll(hosts);
+    await waitForLeases(hosts);
     const [one, two, three] = hosts;
     if (!one || !two || !three) throw new Error("The demo needs three hosts");
     const cast: Cast = { lab, one, two, three };
@@ -37,11 +39,11 @@ async function demonstrate(keep: boolean): Promise<void> {
     await lookAround(cast, uuid);
     await migrate(cast, uuid);
     await iscsiDisk(cast);
-    await killAndHeal(cast, uuid);
+    const heir = await powerCut(cast, uuid);
     if (keep) return keepNotes(cast, uuid);
-    await shutDownAndDelete(cast, uuid);
+    await shutDownAndDelete(cast, uuid, heir);
     heading(
-      "Done: a VM was created, seen from everywhere, moved while it ran, lost with its host, found again and deleted in " +
+      "Done: a VM was created, seen from everywhere, moved while it ran, lost with its host, restarted and deleted in " +
         `${seconds(performance.now() - prepared)}.`,
     );
   } catch (error) {
