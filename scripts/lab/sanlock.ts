@@ -34,6 +34,14 @@ export async function labHasFixedFireTimeout(): Promise<boolean> {
     /^(sanlock )?3\.[0-8]\./m.test(await must(["/usr/sbin/sanlock", "version"]));
 }
 
+/** Returns what prepares a new host so that its watchdog has this time. sanlock obeys that since 3.9. */
+export function withFireTimeout(seconds: number): (host: ServiceHost) => Promise<void> {
+  return async ({ disk }) => {
+    await Deno.mkdir(`${disk}/etc/sanlock`, { recursive: true });
+    await Deno.writeTextFile(`${disk}/etc/sanlock/sanlock.conf`, `watchdog_fire_timeout = ${seconds}\n`);
+  };
+}
+
 async function installOther(host: ServiceHost, directory: string): Promise<void> {
   await Deno.mkdir(`${host.disk}/opt/sanlock`, { recursive: true });
   await must(["cp", "--archive", "--update", `${directory}/.`, `${host.disk}/opt/sanlock`]);

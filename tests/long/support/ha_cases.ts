@@ -115,8 +115,7 @@ export async function runCase(ha: HaLab, name: keyof typeof HA_CASES): Promise<n
   if (!name.includes("of all")) {
     assert.deepEqual(await Promise.all(others.map(resets)), before, "a healthy host was reset");
   }
-  await ha.repair();
-  await ha.settled();
+  await ha.heal();
   return seconds;
 }
 

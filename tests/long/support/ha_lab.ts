@@ -4,7 +4,7 @@ import { errorMessage } from "../../../lib/model/error.ts";
 import type { LeaseTiming } from "../../../lib/model/lease.ts";
 import { freeze } from "../../../scripts/lab/faults/processes.ts";
 import type { LabHost } from "../../../scripts/lab/host.ts";
-import { labHasFixedFireTimeout } from "../../../scripts/lab/sanlock.ts";
+import { labHasFixedFireTimeout, withFireTimeout } from "../../../scripts/lab/sanlock.ts";
 import { until } from "../../../scripts/lab/until.ts";
 import { FuseStorage } from "../../lab/support/fuse_storage.ts";
 import { HA_PATIENCE_MS, haStatus } from "../../lab/support/ha_status.ts";
@@ -72,8 +72,14 @@ export class HaLab implements AsyncDisposable {
   /** Gives a VM high availability. It may lose any number of hosts in a row, as it does in these tests. */
   async protect(vm: string, policy: object = {}): Promise<void> {
     const all = { maxhostlosses: 1_000, maxrestarts: 1_000, nowatchdog: !this.hasWatchdog, ...policy };
-    await this.cluster.agreed();
-    await this.cluster.daemon(1).json("PUT", `/vms/${vm}/ha`, all);
+    // It is refused until the other hosts are known to be in order.
+    let refusal = "";
+    const isDone = () =>
+      this.cluster.daemon(1).json("PUT", `/vms/${vm}/ha`, all).then(
+        () => true,
+        (error) => void (refusal = errorMessage(error)),
+      );
+    await until("high availability", isDone, 120_000, 2_000).catch(() => assert.fail(refusal));
   }
 
   /** Restarts the daemon of a host so that it halts at a fault point. */
@@ -101,17 +107,37 @@ export class HaLab implements AsyncDisposable {
     return frozen.move();
   }
 
-  /** Switches on the hosts that are off, starts what is missing on the others, and waits for their joins. */
+  /** Switches on the hosts that are off, starts what is missing on the others. */
   async repair(): Promise<void> {
     const { cluster } = this;
     await Promise.all(cluster.numbers.map(async (n) => {
       const host = this.host(n);
       const wasOff = !await host.isUp();
       await cluster.lab.lab.boot(host);
+      // That has written the same settings again. virtxd would take them for news that libvirt has not read.
+      await host.exec(["touch", "--date=1 day ago", "/etc/libvirt/qemu.conf"]);
       if (wasOff) await this.#attach(host, n);
       if (wasOff || cluster.daemon(n).process.pid === undefined) await cluster.startDaemon(n, this.#options);
     }));
-    await untilJoined(cluster);
+  }
+
+  /** Repairs the lab until it has {@link settled}. A watchdog may still reset a host after its fault has ended. */
+  async heal(): Promise<void> {
+    let failure = "";
+    const isHealed = async () => {
+      try {
+        await this.repair();
+        return await this.#isSettled() || undefined;
+      } catch (error) {
+        failure = errorMessage(error);
+      }
+    };
+    await this.explained(() =>
+      until("the lab to heal", isHealed, HA_PATIENCE_MS, 2_000).catch((error) => {
+        throw new Error(`${errorMessage(error)}; ${failure}`);
+      })
+    );
+    await this.settled();
   }
 
   /** The hosts on which a QEMU of the VM exists. Asks neither virtxd nor libvirt. */
@@ -176,13 +202,7 @@ export class HaLab implements AsyncDisposable {
     for (const at of writers.keys()) {
       this.#luns.push(this.#held.use(await Lun.create(8, `naa.600140500000000000000000000000a${at}`)));
     }
-    const prepare = async ({ disk }: LabHost) => {
-      await Deno.mkdir(`${disk}/etc/sanlock`, { recursive: true });
-      await Deno.writeTextFile(
-        `${disk}/etc/sanlock/sanlock.conf`,
-        `watchdog_fire_timeout = ${this.timing.fireTimeoutS}\n`,
-      );
-    };
+    const prepare = withFireTimeout(this.timing.fireTimeoutS);
     const lab = this.#held.use(
       await TestLab.up({ hosts, sanlock: true, watchdog: this.hasWatchdog, prepare }),
     );
