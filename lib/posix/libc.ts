@@ -2,7 +2,6 @@
 import { VirtxError } from "../model/error.ts";
 import { errnoCode, errnoName, PosixError } from "./errno.ts";
 import {
-  AT_EMPTY_PATH,
   AT_FDCWD,
   AT_STATX_FORCE_SYNC,
   AT_SYMLINK_NOFOLLOW,
@@ -12,16 +11,13 @@ import {
   F_OK,
   LIBC_SYMBOLS,
   libcPaths,
+  LINKS_MAX,
   MADV_DONTNEED,
   O_CLOEXEC,
   O_NONBLOCK,
-  O_PATH,
   O_RDONLY,
   O_RDWR,
-  openHow,
-  RESOLVE_BENEATH,
-  RESOLVE_NO_MAGICLINKS,
-  SYS_OPENAT2,
+  PATH_MAX,
 } from "./symbols.ts";
 import { codeRanges } from "./memory_map.ts";
 import {
@@ -338,38 +334,50 @@ export class Libc implements Disposable {
     return failed ? undefined : new Statx(buffer);
   }
 
-  /** openat2(2) and statx(2): follows symbolic links, but never out of the directory. */
+  /**
+   * statx(2) that follows symbolic links, but never out of the directory. That is what openat2(2) does with
+   * RESOLVE_BENEATH, but systemd forbids that call to a service with RestrictSUIDSGID, such as virtxd.
+   */
   #statBeneath(directory: string, path: string): Statx {
-    const { open, openat2, statx, close } = this.#library.symbols;
-    const base = open(cString(directory), O_PATH | O_CLOEXEC);
-    if (base < 0) throw this.#failure(`Cannot open "${directory}"`);
-    try {
-      const how = openHow(O_PATH | O_CLOEXEC, RESOLVE_BENEATH | RESOLVE_NO_MAGICLINKS);
-      const relative = path.startsWith(`${directory}/`) ? path.slice(directory.length + 1) : path;
-      const fd = Number(openat2(SYS_OPENAT2, base, cString(relative), how, BigInt(how.byteLength)));
-      if (fd < 0) {
-        throw this.#failure(`Cannot look up "${path}"`, { ENOSYS: "openat2 needs Linux 5.6 or later" });
+    const { readlink, statx } = this.#library.symbols;
+    const what = `Cannot look up "${path}"`;
+    const outside = () => new PosixError("EXDEV", `${what}: it leads out of ${directory} (EXDEV)`);
+    if (!path.startsWith(`${directory}/`)) throw outside();
+    const reached = [directory];
+    const ahead = path.slice(directory.length + 1).split("/");
+    const target = new Uint8Array(PATH_MAX);
+    for (let name, links = 0; (name = ahead.shift()) !== undefined;) {
+      if (name === "" || name === ".") continue;
+      if (name === "..") {
+        if (reached.length === 1) throw outside();
+        reached.pop();
+        continue;
       }
-      try {
-        const buffer = new Uint8Array(STATX_SIZE);
-        if (statx(fd, cString(""), AT_EMPTY_PATH, STATX_BASIC, buffer) !== 0) {
-          throw this.#failure(`Cannot stat "${path}"`);
-        }
-        return new Statx(buffer);
-      } finally {
-        close(fd);
+      const length = Number(readlink(cString([...reached, name].join("/")), target, BigInt(target.length)));
+      if (length < 0) {
+        const failure = this.#failure(what);
+        if (failure.errno !== "EINVAL") throw failure;
+        reached.push(name); // it is no link
+        continue;
       }
-    } finally {
-      close(base);
+      if (++links > LINKS_MAX) throw new PosixError("ELOOP", `${what}: too many symbolic links (ELOOP)`);
+      const text = new TextDecoder().decode(target.subarray(0, length));
+      if (text.startsWith("/")) throw outside();
+      ahead.unshift(...text.split("/"));
     }
+    const buffer = new Uint8Array(STATX_SIZE);
+    if (statx(AT_FDCWD, cString(reached.join("/")), AT_SYMLINK_NOFOLLOW, STATX_BASIC, buffer) !== 0) {
+      throw this.#failure(`Cannot stat "${path}"`);
+    }
+    return new Statx(buffer);
   }
 
   /** The errno of the last synchronous call, as an error. */
-  #failure(what: string, hints: Readonly<Record<string, string>> = {}): PosixError {
+  #failure(what: string): PosixError {
     const errno = this.#errno.getInt32();
     const code = errnoName(errno);
     const text = this.#library.symbols.strerror(errno);
-    const reason = hints[code] ?? (text ? Deno.UnsafePointerView.getCString(text) : "unknown reason");
+    const reason = text ? Deno.UnsafePointerView.getCString(text) : "unknown reason";
     return new PosixError(code, `${what}: ${reason} (${code})`);
   }
 }

@@ -21,8 +21,8 @@ export const LIBC_SYMBOLS = {
   readdir: { parameters: ["pointer"], result: "pointer" },
   // int closedir(DIR *dirp);
   closedir: { parameters: ["pointer"], result: "i32" },
-  // long syscall(SYS_openat2, int dirfd, const char *pathname, const struct open_how *how, size_t size);
-  openat2: { name: "syscall", parameters: ["i64", "i32", "buffer", "buffer", "usize"], result: "i64" },
+  // ssize_t readlink(const char *pathname, char *buf, size_t bufsiz);
+  readlink: { parameters: ["buffer", "buffer", "usize"], result: "isize" },
   // int statx(int dirfd, const char *pathname, int flags, unsigned int mask, struct statx *buf);
   statx: { parameters: ["i32", "buffer", "i32", "u32", "buffer"], result: "i32" },
   statxOnPool: {
@@ -61,7 +61,7 @@ export function libcPaths(arch: string = Deno.build.arch): readonly string[] {
 }
 
 /**
- * From <fcntl.h>, <sys/mman.h> and <linux/openat2.h>. The values are the same on x86_64 and aarch64.
+ * From <fcntl.h>, <sys/mman.h> and <limits.h>. The values are the same on x86_64 and aarch64.
  * O_DIRECTORY differs and is therefore not used.
  */
 export const O_RDONLY = 0;
@@ -79,14 +79,9 @@ export const F_OFD_SETLK = 37;
 export const MADV_DONTNEED = 4;
 export const SIGKILL = 9;
 export const SIGTERM = 15;
-export const SYS_OPENAT2 = 437n;
-export const RESOLVE_NO_MAGICLINKS = 0x02n;
-export const RESOLVE_BENEATH = 0x08n;
-
-/** struct open_how { __u64 flags; __u64 mode; __u64 resolve; } of openat2(2). */
-export function openHow(flags: number, resolve: bigint): BigUint64Array<ArrayBuffer> {
-  return BigUint64Array.of(BigInt(flags), 0n, resolve);
-}
+export const PATH_MAX = 4_096;
+/** How many symbolic links the kernel follows in one path: path_resolution(7). */
+export const LINKS_MAX = 40;
 
 /** Converts a string to C. A NUL inside would silently cut it off, so it is an error. */
 export function cString(text: string): Uint8Array<ArrayBuffer> {

@@ -111,13 +111,22 @@ Deno.test("the size of a block device is read without opening it, through links 
   const escape = `${link}-escape`;
   await Deno.symlink(name, link);
   await Deno.symlink(target, escape);
+  const directory = `${link}-by-id`;
+  await Deno.mkdir(directory);
   try {
+    await Deno.symlink(`../${name}`, `${directory}/up`);
+    await Deno.symlink("circle", `${directory}/circle`);
+    await Deno.symlink(`../../dev/${name}`, `${directory}/out`);
+    assert.equal(libc.blockDeviceBytes(`${directory}/up`), 5 << 20);
+    failureOf("ELOOP", () => libc.blockDeviceBytes(`${directory}/circle`));
+    failureOf("EXDEV", () => libc.blockDeviceBytes(`${directory}/out`));
     assert.equal(libc.blockDeviceBytes(device.path), 5 << 20);
     assert.equal(libc.blockDeviceBytes(link), 5 << 20);
     failureOf("EXDEV", () => libc.blockDeviceBytes(escape));
   } finally {
     await Deno.remove(link);
     await Deno.remove(escape);
+    await Deno.remove(directory, { recursive: true });
   }
   failureOf("EXDEV", () => libc.blockDeviceBytes("/dev/../etc/hostname"));
   failureOf("EXDEV", () => libc.blockDeviceBytes("/etc/hostname"));
