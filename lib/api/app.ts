@@ -41,6 +41,8 @@ import type { Api } from "./listeners/api.ts";
 import type { MemberOf } from "./lists/list_items.ts";
 import { addInventoryOperations } from "./routes/inventory.ts";
 import { addDeviceOperations } from "./routes/devices.ts";
+import { addDrainOperations } from "./routes/drains.ts";
+import { addPlacementOperations, type SchedulingUseCases } from "./routes/placement.ts";
 import { addIscsiOperations } from "./routes/iscsi.ts";
 import { addOidcOperations } from "./routes/oidc.ts";
 import { addOperationOperations } from "./routes/operations.ts";
@@ -80,6 +82,8 @@ const PROVISION_MS = 3_600_000;
 /** Dependencies of the API. */
 export interface ApiOptions extends ServiceOptions {
   readonly vms: VmUseCases;
+  /** Without it, no host is ranked or drained. */
+  readonly scheduling?: SchedulingUseCases;
   /** Without it, no lease is shown or broken. */
   readonly leases?: LeaseUseCases;
   /** Without it, only an expired lease proves that a host is dead. */
@@ -233,6 +237,10 @@ export function createApp(o: ApiOptions): Api {
     if (o.volumePools) addVolumePoolOperations(endpoints, { ...lookup, volumePools: o.volumePools });
     addIscsiOperations(endpoints, lookup);
     if (o.poolProbe) addPoolCheckOperations(endpoints, { ...lookup, probe: o.poolProbe });
+  }
+  if (o.scheduling) {
+    addPlacementOperations(endpoints, { ...o.scheduling, inventory, definitionOf, storage });
+    addDrainOperations(endpoints, o.scheduling);
   }
   if (o.iscsiSessions) addIscsiSessionOperations(endpoints, o.iscsiSessions);
   addDeviceOperations(endpoints, { access: o.access, signer });

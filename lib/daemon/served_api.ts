@@ -20,6 +20,7 @@ import type { OtherHosts } from "./cluster.ts";
 import type { LocalHost } from "./local_host.ts";
 import type { LogThreshold } from "./log.ts";
 import { readiness } from "./readiness.ts";
+import { openScheduling } from "./scheduling.ts";
 import type { Config } from "./settings.ts";
 import type { SharedStorage } from "./shared_storage.ts";
 import { socketGroup } from "./socket_group.ts";
@@ -53,9 +54,11 @@ export async function serveApi(
   const auditing = held.use(
     new Auditing({ trail, required: config.auditRequired, operations, health, metrics, log }),
   );
+  const { landing, scheduler } = openScheduling(held, context, parts);
   const api = createApp({
     audit: { trail, auditing },
-    vms,
+    vms: landing.guard(vms),
+    scheduling: { scheduler, hostSettings: parts.hostSettings },
     hosts,
     operations,
     admission: parts.admission,
@@ -64,8 +67,8 @@ export async function serveApi(
     securing: config.insecure ? context.securing : undefined,
     access: parts.access,
     secrets: parts.secrets.service,
-    trash: deleted,
     ha: parts.ha,
+    trash: landing.guardTrash(deleted),
     leases: storage.leases,
     fencing: parts.fencing,
     pools: new LocalPools({ watch: parts.poolWatch, monitor, storage: parts.storage }),

@@ -200,6 +200,18 @@ export const SETTINGS = {
     default: false,
     help: "Refuse changes that cannot be recorded in the audit trail, for example because the disk is full.",
   }),
+  rebalanceInterval: setting({
+    group: "operation",
+    type: duration(0, 86_400_000),
+    default: 0,
+    help: "How often this host gives VMs away as virtx cluster rebalance would; 0s: never.",
+  }),
+  rebalanceMoves: setting({
+    group: "operation",
+    type: integer(1, 100),
+    default: 2,
+    help: "How many VMs it may move each time.",
+  }),
   shutdownTimeout: setting({
     group: "operation",
     type: duration(0, 3_600_000),

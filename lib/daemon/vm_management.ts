@@ -85,6 +85,7 @@ export async function openVms(
       diskRecords: disks,
       vmRecords: holders,
       hostRecords: records,
+      hostSettings,
       baseRecords: bases,
       lunRecords: lunRecords(tree),
       haRecords,

@@ -60,6 +60,16 @@ export function hostResources(
   };
 }
 
+/** The resources of a sample, with the memory that these VMs reserve instead of what was reserved then. */
+export function withReservations({ memory, hp, cpu }: Hostresources, vms: Iterable<VmDemand>): Hostresources {
+  const reserved = { memory: 0, hp: 0 };
+  for (const vm of vms) reserved[vm.hugepages ? "hp" : "memory"] += vm.memoryMiB;
+  const reserving = (before: Hostresource, reservedvms: number) => {
+    return { ...before, reservedvms, availablevms: before.availablevms + before.reservedvms - reservedvms };
+  };
+  return { memory: reserving(memory, reserved.memory), hp: reserving(hp, reserved.hp), cpu };
+}
+
 /** The share of CPU time between two samples that was not idle, from 0 to 1. */
 function busyShare(before: CpuTimes, now: CpuTimes): number {
   const all = counterDelta(before.all, now.all);

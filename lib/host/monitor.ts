@@ -14,6 +14,7 @@ import type { Clock } from "../std/clock.ts";
 import { logFailure } from "../diagnostics/defect.ts";
 import { enumName, type Firmware, HostState } from "../model/enums.ts";
 import { isAway, isNotFound, VirtxError } from "../model/error.ts";
+import type { Host } from "../model/host.ts";
 import { Health } from "../diagnostics/health.ts";
 import type { Logger } from "../diagnostics/log.ts";
 import { Mutex } from "../std/mutex.ts";
@@ -22,7 +23,7 @@ import type { Libc } from "../posix/libc.ts";
 import { Coalescer } from "../std/coalescer.ts";
 import { type BridgeOptions, isBridge } from "./bridges.ts";
 import { type Definition, readDefinition, withheldDefinition } from "./definition.ts";
-import { hostResources, type HostSample } from "./figures.ts";
+import { hostResources, type HostSample, withReservations } from "./figures.ts";
 import { FlawedDefinitions } from "./flawed_definitions.ts";
 import { type LocalDomain, LocalDomains, type Moment } from "./local_domains.ts";
 import { type DomainTypeSetting, learnLocalHost, type LocalHost } from "./local_host.ts";
@@ -182,8 +183,8 @@ export class HostMonitor implements AsyncDisposable {
   }
 
   /**
-   * Whether a signal has ended the VM's last QEMU while this was watching. Afterwards libvirt says the same as
-   * if the guest had shut down.
+   * Whether a signal has ended the VM's last QEMU while this was watching. Afterwards libvirt says the same
+   * as if the guest had shut down.
    */
   wasSignalled(uuid: string): boolean {
     return this.#signalled.has(uuid);
@@ -257,6 +258,11 @@ export class HostMonitor implements AsyncDisposable {
   async refresh(uuid: string): Promise<LocalDomain | undefined> {
     await this.#readings.run(uuid);
     return this.domain(uuid);
+  }
+
+  /** This host with the memory that its VMs reserve now. The last sample lacks those that have come since. */
+  withPresentVms(host: Host): Host {
+    return { ...host, resources: withReservations(host.resources, this.#here.domains.demands()) };
   }
 
   /** Samples all figures: one round trip to libvirt, and one for each domain that runs. */

@@ -50,6 +50,10 @@ export const SPECIFIC_CODES = {
   lease_held: { kind: "conflict", meaning: "A host holds the lease of the VM or of a disk" },
   ha_unfit: { kind: "conflict", meaning: "The VM could not be restarted safely" },
   no_suitable_host: { kind: "conflict", meaning: "No host can take the VM" },
+  host_refused: {
+    kind: "conflict",
+    meaning: "The host is in maintenance, or the VM's placement rules forbid it; another host may do",
+  },
   not_migrating: { kind: "conflict", meaning: "The VM is not being migrated" },
   host_active: { kind: "conflict", meaning: "The host is active, so it cannot be removed" },
   host_alive: { kind: "conflict", meaning: "The host shows signs of life, so it cannot be confirmed dead" },

@@ -6,7 +6,7 @@ import type { CustomField } from "./vm.ts";
  * custom fields and gossips them, so each host knows the rules of all VMs without asking. Each value is a
  * list of labels, separated by commas.
  */
-export const RULE_FIELDS = {
+const RULE_FIELDS = {
   /** Groups whose VMs must be on one host. */
   affinity: "virtx.affinity",
   /** Groups whose VMs must be on different hosts. */
@@ -22,6 +22,10 @@ export const RULE_FIELDS = {
 
 /** Where a VM may run: the labels of each rule in {@link RULE_FIELDS}. */
 export type PlacementRules = { readonly [Rule in keyof typeof RULE_FIELDS]: readonly string[] };
+
+const RULES_BY_FIELD = new Map<string, string>(
+  Object.entries(RULE_FIELDS).map(([rule, field]) => [field, rule]),
+);
 
 /** The rules of a VM that may run anywhere. */
 export const NO_RULES: PlacementRules = {
@@ -42,7 +46,7 @@ export const LABEL_RULE =
 export function rulesOf(custom: readonly CustomField[]): PlacementRules {
   let rules = NO_RULES;
   for (const { name, value } of custom) {
-    const rule = Object.entries(RULE_FIELDS).find(([, field]) => field === name)?.[0];
+    const rule = RULES_BY_FIELD.get(name);
     if (rule !== undefined) rules = { ...rules, [rule]: labelsIn(value) };
   }
   return rules;
@@ -51,4 +55,34 @@ export function rulesOf(custom: readonly CustomField[]): PlacementRules {
 /** The distinct labels in a list that is separated by commas. */
 export function labelsIn(list: string): string[] {
   return [...new Set(list.split(",").map((label) => label.trim()).filter((label) => label !== ""))];
+}
+
+/** The custom field that says what a drain may do with a VM, as a list of {@link DRAIN_POLICIES}. */
+const DRAIN_FIELD = "virtx.drain";
+
+/**
+ * - `postcopy`: let it run on the target before all its memory is there. It is lost if either host fails
+ * then.
+ * - `restart`: if it cannot migrate live, shut it down and start it on another host.
+ * - `shutdown`: the same, and if no host can take it, leave it off until its host is resumed.
+ * - `keep-running`: never shut it down, whatever the drain allows.
+ */
+const DRAIN_POLICIES = ["postcopy", "restart", "shutdown", "keep-running"] as const;
+export type DrainPolicy = (typeof DRAIN_POLICIES)[number];
+
+/** What a drain may do with a VM. Words of later versions are left out. */
+export function drainPolicyOf(custom: readonly CustomField[]): readonly DrainPolicy[] {
+  const words = labelsIn(custom.find(({ name }) => name === DRAIN_FIELD)?.value ?? "");
+  return DRAIN_POLICIES.filter((policy) => words.includes(policy));
+}
+
+/** What is wrong with the value of a custom field that is a rule, or undefined. */
+export function ruleProblem({ name, value }: CustomField): string | undefined {
+  const labels = labelsIn(value);
+  if (name === DRAIN_FIELD) {
+    const isKnown = drainPolicyOf([{ name, value }]).length === labels.length;
+    return isKnown ? undefined : `must be some of ${DRAIN_POLICIES.join(", ")}, separated by commas`;
+  }
+  if (!RULES_BY_FIELD.has(name) || labels.every((label) => LABEL.test(label))) return undefined;
+  return `must be names that are separated by commas; each ${LABEL_RULE}`;
 }

@@ -20,6 +20,7 @@ import {
 import { duplicates, Issues, nameProblem, textProblem, UNPRINTABLE } from "./rules.ts";
 import { isUuid } from "./uuid.ts";
 import { validateDisk } from "./validate_disk.ts";
+import { ruleProblem } from "./placement_rules.ts";
 import { allDisks, type CustomField, type Disk, type Net, vcpus, type Vmdef } from "./vm.ts";
 
 /**
@@ -211,7 +212,10 @@ function validateCustom(issues: Issues, custom: readonly CustomField[]): void {
   issues.check(custom.length <= CUSTOM_FIELDS_MAX, "custom", `must be at most ${CUSTOM_FIELDS_MAX}`);
   for (const [position, field] of custom.entries()) {
     issues.report(`custom[${position}].name`, nameProblem(field.name, CUSTOM_NAME_MAX));
-    issues.report(`custom[${position}].value`, textProblem(field.value, CUSTOM_VALUE_MAX));
+    issues.report(
+      `custom[${position}].value`,
+      textProblem(field.value, CUSTOM_VALUE_MAX) ?? ruleProblem(field),
+    );
   }
   for (const position of duplicates(custom.map((field) => field.name))) {
     issues.add(`custom[${position}].name`, "must not be that of another custom field of this VM");

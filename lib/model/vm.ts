@@ -7,7 +7,7 @@ import {
   type DiskProvisioning,
   type Firmware,
   type MigrationState,
-  type MigrationType,
+  MigrationType,
   type NetModel,
   type NetType,
   type Runstate,
@@ -214,6 +214,16 @@ export interface VmMigrateOptions {
   /** The number of parallel connections for memory, or 0 for a single ordinary one. */
   readonly connections: number;
 }
+
+/** A migration of a VM that is off, to the best host. */
+export const COLD_MIGRATION: VmMigrateOptions = {
+  host: "",
+  migration_type: MigrationType.cold,
+  deadline: 0,
+  convergence: [],
+  bandwidth: 0,
+  connections: 0,
+};
 
 /** Why a host cannot take a VM. */
 export interface MigrationObstacle {

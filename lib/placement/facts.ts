@@ -28,7 +28,9 @@ export interface PlacementHost {
   readonly tags?: readonly string[] | undefined;
   /** Hosts that may fail together, such as those of a rack. A host without one is a domain by itself. */
   readonly failureDomain?: string | undefined;
-  /** The names of its networks and bridges. */
+  /** Why it could not be asked what it has. That counts like a broken soft rule. */
+  readonly unchecked?: string | undefined;
+  /** Its networks and bridges, see networkName. */
   readonly networks?: readonly string[] | undefined;
   /** The pools and LUNs that it is known not to reach, by the names that VMs have in `storage`. */
   readonly lacksStorage?: readonly string[] | undefined;
@@ -53,6 +55,15 @@ export interface PlacementVm extends Resident, Demand {
   readonly storage?: readonly string[] | undefined;
   /** Hosts that cannot take it for a reason that only the caller knows, by UUID. */
   readonly refused?: ReadonlyMap<string, MigrationObstacle> | undefined;
+  /** A VM that is off needs no new host when its own is lost, and costs nothing to move. */
+  readonly isOff?: boolean | undefined;
   /** Why it cannot leave its host at all. */
   readonly bound?: string | undefined;
+}
+
+const RULE_CODES: readonly string[] = ["maintenance", "tag", "affinity", "anti_affinity", "spread"];
+
+/** Whether an obstacle comes from what people have decided, and not from what a host has or can do. */
+export function isRule({ code }: MigrationObstacle): boolean {
+  return RULE_CODES.includes(code);
 }

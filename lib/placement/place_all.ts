@@ -7,7 +7,7 @@ import { compareIds } from "./ranking.ts";
 export type Assignment = ReadonlyMap<string, string>;
 
 /** How many times the search may judge a host. It counts steps, not time, so that all hosts agree. */
-const SEARCH_STEPS = 300_000;
+export const SEARCH_STEPS = 300_000;
 /** The search is recursive, and could change little for more VMs than this. */
 const SEARCHED_VMS_MAX = 500;
 

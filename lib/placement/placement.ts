@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import { NO_RULES } from "../model/placement_rules.ts";
 import type { MigrationObstacle, MigrationVerdict } from "../model/vm.ts";
 import type { PlacementHost, PlacementVm, Resident } from "./facts.ts";
 import { Groups, type Membership, obstacleOf, penaltyOf } from "./groups.ts";
@@ -6,8 +7,10 @@ import { compareIds, compareVerdicts, loadWith, overload, score, type Usage, usa
 
 /** A host, and what is taken of it after the moves so far. */
 interface Slot {
-  readonly host: PlacementHost;
+  host: PlacementHost;
   readonly usage: Usage;
+  /** The VMs here that count in groups. */
+  readonly members: Set<Resident>;
 }
 
 const NO_DEMAND = { memoryMiB: 0, hugepages: false, vcpus: 0 };
@@ -28,12 +31,12 @@ export class Placement {
   /** @param residents the VMs that count in groups. Those without rules can be left out */
   constructor(hosts: Iterable<PlacementHost>, residents: Iterable<Resident> = []) {
     this.#slots = [...hosts].sort((a, b) => compareIds(a.uuid, b.uuid))
-      .map((host) => ({ host, usage: usageOf(host.resources) }));
+      .map((host) => ({ host, usage: usageOf(host.resources), members: new Set() }));
     this.#byUuid = new Map(this.#slots.map((slot) => [slot.host.uuid, slot]));
     for (const vm of residents) {
       if (this.#where.has(vm.uuid)) continue;
       this.#where.set(vm.uuid, { vm, host: vm.host });
-      this.#groups.count(vm, this.#byUuid.get(vm.host)?.host, 1);
+      this.#countInGroups(vm, this.#byUuid.get(vm.host), 1);
     }
   }
 
@@ -42,7 +45,9 @@ export class Placement {
     return this.#slots.map(({ host }) => host);
   }
 
-  /** The verdict on every host, the best one first, each with all its reasons. The VM's own host counts too. */
+  /**
+   * The verdict on every host, the best one first, each with all its reasons. The VM's own host counts too.
+   */
   rank(vm: PlacementVm): MigrationVerdict[] {
     return this.#without(vm, (groups) => this.#slots.map((slot) => this.#verdict(vm, groups, slot)))
       .sort(compareVerdicts);
@@ -52,6 +57,12 @@ export class Placement {
   verdict(vm: PlacementVm, host: string): MigrationVerdict | undefined {
     const slot = this.#byUuid.get(host);
     return slot && this.#without(vm, (groups) => this.#verdict(vm, groups, slot));
+  }
+
+  /** The penalty in the verdict on a host, or Infinity if the VM does not fit there. */
+  penalty(vm: PlacementVm, host: string): number {
+    const slot = this.#byUuid.get(host);
+    return slot ? this.#without(vm, (groups) => this.#judge(vm, groups, slot)) : Infinity;
   }
 
   /** The first host of {@link rank} if it fits. This is much faster, because it makes no messages. */
@@ -97,11 +108,30 @@ export class Placement {
     return slot ? loadWith(slot.usage, NO_DEMAND) : 0;
   }
 
+  /** The highest load among the hosts that take VMs. */
+  highestLoad(): number {
+    return this.#slots.reduce(
+      (most, { host, usage }) => Math.max(most, host.closed ? 0 : loadWith(usage, NO_DEMAND)),
+      0,
+    );
+  }
+
   /** Assumes from now on that the VM is on this host, whether it fits or not. An empty host means none. */
   move(vm: PlacementVm, host: string): void {
     this.#count(vm, -1);
     this.#where.set(vm.uuid, { vm, host });
     this.#count(vm, 1);
+  }
+
+  /** Assumes that these hosts take no VMs, until the result is disposed. */
+  close(hosts: readonly string[], closed: MigrationObstacle): Disposable {
+    const reopening = new DisposableStack();
+    for (const slot of hosts.flatMap((host) => this.#byUuid.get(host) ?? [])) {
+      const { host } = slot;
+      this.#replaceHost(slot, { ...host, closed });
+      reopening.defer(() => this.#replaceHost(slot, host));
+    }
+    return reopening;
   }
 
   /** Runs `look` while the VM is on no host, so that it does not stand in its own way. */
@@ -115,10 +145,23 @@ export class Placement {
   #count(vm: PlacementVm, sign: 1 | -1): void {
     const known = this.#where.get(vm.uuid);
     const slot = this.#byUuid.get(known?.host ?? vm.host);
-    if (known) this.#groups.count(known.vm, slot?.host, sign);
+    if (known) this.#countInGroups(known.vm, slot, sign);
     if (!slot) return;
     slot.usage[vm.hugepages ? "hugepages" : "memory"] += sign * vm.memoryMiB;
     slot.usage.cpu += sign * Math.round(vm.mhz ?? 0);
+  }
+
+  #countInGroups(vm: Resident, slot: Slot | undefined, sign: 1 | -1): void {
+    if (vm.rules === NO_RULES) return;
+    this.#groups.count(vm, slot?.host, sign);
+    if (sign > 0) slot?.members.add(vm);
+    else slot?.members.delete(vm);
+  }
+
+  #replaceHost(slot: Slot, host: PlacementHost): void {
+    for (const vm of slot.members) this.#groups.count(vm, slot.host, -1);
+    slot.host = host;
+    for (const vm of slot.members) this.#groups.count(vm, slot.host, 1);
   }
 
   #verdict(vm: PlacementVm, groups: readonly Membership[], slot: Slot): MigrationVerdict {
@@ -163,7 +206,7 @@ export class Placement {
     for (const network of vm.networks ?? NOTHING) {
       if (host.networks?.includes(network) ?? true) continue;
       penalty = Infinity;
-      told?.push({ code: "network", message: `it has no network or bridge "${network}"` });
+      told?.push({ code: "network", message: `it has no ${network}` });
     }
     for (const storage of vm.storage ?? NOTHING) {
       if (!host.lacksStorage?.includes(storage)) continue;
@@ -182,6 +225,10 @@ export class Placement {
         message: `it has ${host.cpus} CPUs for ${vm.vcpus} virtual ones`,
         soft: true,
       });
+    }
+    if (host.unchecked !== undefined) {
+      penalty += 1;
+      told?.push({ code: "unchecked", message: host.unchecked, soft: true });
     }
     for (const membership of groups) {
       const added = penaltyOf(membership, host, availableMiB - vm.memoryMiB);

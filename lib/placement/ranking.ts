@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { Hostresources } from "../model/host.ts";
 import type { MigrationObstacle, MigrationVerdict } from "../model/vm.ts";
+import { listed } from "../std/listed.ts";
 import type { Demand } from "./facts.ts";
 
 /** A host with more load than this, of memory or CPU, is chosen only if there is no other. */
@@ -60,6 +61,24 @@ export function score(isPrototype: boolean, penalty: number, load: number): numb
 /** Sorts hosts by preference: those that fit, then by {@link score}, then by UUID. */
 export function compareVerdicts(a: MigrationVerdict, b: MigrationVerdict): number {
   return Number(b.fits) - Number(a.fits) || scoreOf(a) - scoreOf(b) || compareIds(a.host, b.host);
+}
+
+/**
+ * The hard obstacles of all hosts, for a message: "virt1: it lacks …; virt2: …". At most `max` hosts are
+ * named.
+ */
+export function refusalsOf(verdicts: readonly MigrationVerdict[], max = 5): string {
+  const hard = ({ obstacles }: MigrationVerdict) =>
+    obstacles.flatMap(({ message, soft }) => soft ? [] : [message]);
+  const byReason = Map.groupBy(
+    verdicts.filter(({ fits }) => !fits),
+    (verdict) => hard(verdict).join(", and "),
+  );
+  const told = [...byReason].map(([reason, hosts]) =>
+    `${listed(hosts.map(({ name }) => name).sort())}: ${reason}`
+  );
+  const more = told.length > max ? [`and ${told.length - max} other reasons`] : [];
+  return [...told.slice(0, max), ...more].join("; ");
 }
 
 /** An order of texts that is the same in every locale. */

@@ -6,6 +6,7 @@ import type { Hypervisor } from "../libvirt/hypervisor.ts";
 import type { BaseRecords } from "../registry/base_record.ts";
 import type { HaRecords } from "../registry/ha_records.ts";
 import type { HostRecords } from "../registry/host_record.ts";
+import type { HostSettingsRecords } from "../registry/host_settings.ts";
 import type { Journal } from "../registry/journal.ts";
 import type { LunRecords } from "../registry/lun_record.ts";
 import type { MigrationRecords } from "../registry/migration_record.ts";
@@ -44,6 +45,7 @@ import { Migrations } from "./migration/migrations.ts";
 import type { MigrationPeers } from "./interfaces/migration_peers.ts";
 import { MigrationPlanner } from "./migration/migration_planner.ts";
 import { MigrationTarget } from "./migration/migration_target.ts";
+import { TargetRanking } from "./migration/target_ranking.ts";
 import { outcomeAfterRestart } from "./operations/outcome_after_restart.ts";
 import { InterruptedOperations } from "./interrupted_operations.ts";
 import type { OperationControl } from "./operations/operation_handle.ts";
@@ -84,6 +86,7 @@ export interface VmServiceOptions {
   readonly diskRecords: DiskRecords;
   readonly vmRecords: VmRecords;
   readonly hostRecords: Pick<HostRecords, "read">;
+  readonly hostSettings: HostSettingsRecords;
   readonly baseRecords: BaseRecords;
   readonly lunRecords: LunRecords;
   readonly haRecords?: HaRecords | undefined;
@@ -247,7 +250,8 @@ export class VmService implements VmUseCases, MigrationTargetUseCases, AsyncDisp
     this.#guests = new Guests({ ...parts, operationLog, registrySync, powerOffs });
     this.#rescans = new Rescans({ ...parts, registrySync });
     this.#registration = new Registration({ ...parts, migrations });
-    const planner = new MigrationPlanner(parts);
+    const ranking = new TargetRanking({ ...options, departures: () => migrations.departures() });
+    const planner = new MigrationPlanner({ ...parts, ranking });
     this.#migrationUseCases = new MigrationUseCases({ ...parts, planner, migrations, variables, powerOffs });
     this.restarts = new Restarts({
       ...parts,
@@ -388,6 +392,13 @@ export class VmService implements VmUseCases, MigrationTargetUseCases, AsyncDisp
 
   /** See {@link Guests.recover}. */
   readonly recoverGuest: Guests["recover"] = (...args) => this.#guests.recover(...args);
+
+  /** See {@link MigrationUseCases.coldTargets}. */
+  readonly coldTargets: MigrationUseCases["coldTargets"] = (uuid) =>
+    this.#migrationUseCases.coldTargets(uuid);
+
+  /** See {@link Migrations.departures}. */
+  readonly departures: Migrations["departures"] = () => this.#migrations.departures();
 
   /** See {@link Creations.redefine}. */
   readonly redefine: Creations["redefine"] = (...args) => this.#creations.redefine(...args);

@@ -15,9 +15,9 @@ export const RUNTIME_FLAGS: readonly string[] = [
   "--allow-write=/vms,/run/virtxd,/var/lib/virtxd,/var/lib/libvirt/qemu/nvram," +
   "/etc/iscsi/nodes,/var/lib/iscsi/nodes,/run/sanlock/sanlock.sock," +
   "/run/libvirt/libvirt-admin-sock,/run/libvirt/virtproxyd-admin-sock",
-  // itself: lib/iscsi/probe_command.ts
+  // systemctl: reboots a host that is drained; itself: lib/iscsi/probe_command.ts
   "--allow-run=/usr/bin/ipmitool,/usr/bin/qemu-img,/usr/sbin/dmsetup,/usr/sbin/iscsiadm,/usr/sbin/lvm," +
-  "/proc/self/exe",
+  "/usr/bin/systemctl,/proc/self/exe",
   // A request's signal aborts when its client disconnects, not at the end of each answer. This cancels
   // requests that were forwarded to another host. Without the flag, Deno prints a warning into the log at the
   // first of them.

@@ -68,7 +68,7 @@ Deno.test("the command line shows a cluster to a person", async (t) => {
       assert.ok(help.includes(line), line);
     }
     // The processor is one that the lab's hosts can emulate.
-    await does(`${create} --cpu-model maximum`, /^web2: created, [0-9a-f-]{36}$/m);
+    await does(`${create} --cpu-model maximum --host virt1`, /^web2: created, [0-9a-f-]{36}$/m);
     await does("virtx vm start web2", /^web2: started$/m);
     await does("virtx vm watch", /web2 +running +virt1[^]*Ctrl-C stops\./);
     await desk.must("virtx vm pause web2");
@@ -132,7 +132,7 @@ Deno.test("the command line shows a cluster to a person", async (t) => {
       const names = ["idle1", "idle2", "idle3", "idle4"];
       for (const name of names) {
         await desk.must(
-          `virtx vm create --name ${name} --memory 64MiB --disk size=8MiB --cpu-model maximum --start`,
+          `virtx vm create --name ${name} --memory 64MiB --disk size=8MiB --cpu-model maximum --host virt1 --start`,
         );
       }
       await using terminal = await openTerminal(desk);

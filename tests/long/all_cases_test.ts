@@ -8,3 +8,4 @@ import "../lab/setup_test.ts";
 import "../unit/cluster/recertification_test.ts";
 import "../unit/ha/decide/small_model_test.ts";
 import "../unit/ha/simulate/schedules_test.ts";
+import "../unit/placement/optimum_test.ts";

@@ -67,6 +67,7 @@ const ELSEWHERE: ReadonlySet<string> = new Set([
   "host fence remove",
   "ha enable", // ha_test.ts
   "host remove",
+  "cluster reboot", // drain_test.ts
   "host invite",
   "cluster rekey",
   "cluster recertify",

@@ -40,7 +40,8 @@ Deno.test("what is wrong with an iSCSI disk is told before libvirt is asked, als
   const MIGRATE = "virtx vm migrate db --host virt2";
   await setSecret(CHAP.password);
   await cli.must(`virtx storage allow 'iscsi://${target.portal}/*/*'`);
-  const vm = (await cli.must(`virtx vm create --name db ${SMALL} -q --disk ${target.url(1)}`)).trim();
+  const vm = (await cli.must(`virtx vm create --name db ${SMALL} --host virt1 -q --disk ${target.url(1)}`))
+    .trim();
 
   await step(
     "a dry run knows that no host is named for the LUN, also after a restart of virtxd",
@@ -105,7 +106,10 @@ Deno.test("what is wrong with an iSCSI disk is told before libvirt is asked, als
         await refused(line, fault.said);
       }
       if (ofTarget.includes(fault)) {
-        await refused(`virtx vm create --name new ${SMALL} --disk ${target.url(2)} --dry-run`, fault.said);
+        await refused(
+          `virtx vm create --name new ${SMALL} --host virt1 --disk ${target.url(2)} --dry-run`,
+          fault.said,
+        );
       }
       assert.deepEqual(await guests(), [0, 0]);
       await fault.mend();
@@ -116,7 +120,7 @@ Deno.test("what is wrong with an iSCSI disk is told before libvirt is asked, als
     await cli.must("virtx storage allow 'iscsi://virt1/*/*'");
     await cli.must(`printf %s ${CHAP.password} | virtx secret set alias --portal virt1 --user ${CHAP.user}`);
     const disks = `--disk ${target.url(2)} --disk ${target.url(2).replace(target.portal, "virt1")}`;
-    await refused(`virtx vm create --name twice ${SMALL} ${disks}`, /same LUN as/);
+    await refused(`virtx vm create --name twice ${SMALL} --host virt1 ${disks}`, /same LUN as/);
   });
 
   const written = await WriterDisk.install(target.file(1));

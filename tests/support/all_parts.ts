@@ -3,6 +3,7 @@ import type { AuditTrail } from "../../lib/access/audit_trail.ts";
 import type { ApiOptions } from "../../lib/api/app.ts";
 import type { FencingUseCases } from "../../lib/api/routes/fencing.ts";
 import type { LeaseUseCases } from "../../lib/api/routes/leases.ts";
+import type { SchedulingUseCases } from "../../lib/api/routes/placement.ts";
 import type { RecertificationUseCases } from "../../lib/api/routes/recertifying.ts";
 import type { SecuringUseCases } from "../../lib/api/routes/securing.ts";
 import type { Auditing } from "../../lib/api/pipeline/auditing.ts";
@@ -24,6 +25,7 @@ export const ALL_PARTS = {
   leases: {} as LeaseUseCases,
   fencing: {} as FencingUseCases,
   ha: { watch: () => new DisposableStack() } as unknown as HaUseCases,
+  scheduling: { hostSettings: { all: () => Promise.resolve(new Map()) } } as unknown as SchedulingUseCases,
   trash: {} as TrashUseCases,
   pools: {} as PoolUseCases,
   iscsiSessions: {} as IscsiSessionUseCases,

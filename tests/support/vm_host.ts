@@ -5,6 +5,7 @@ import { type Logger, silentLogger } from "../../lib/diagnostics/log.ts";
 import { VirtxError } from "../../lib/model/error.ts";
 import { baseRecords } from "../../lib/registry/base_record.ts";
 import { hostRecords } from "../../lib/registry/host_record.ts";
+import { HostSettingsRecords } from "../../lib/registry/host_settings.ts";
 import { Journal } from "../../lib/registry/journal.ts";
 import { lunRecords } from "../../lib/registry/lun_record.ts";
 import { MigrationRecords } from "../../lib/registry/migration_record.ts";
@@ -89,6 +90,7 @@ export class VmHost implements AsyncDisposable {
         diskRecords: records,
         vmRecords: holders,
         hostRecords: hostRecords(shared.tree),
+        hostSettings: new HostSettingsRecords(shared.tree),
         baseRecords: baseRecords(place),
         lunRecords: lunRecords(shared.tree),
         signs: new SignsOfLife(shared.tree),

@@ -23,6 +23,7 @@ const LAYERS: readonly string[] = [
   "host",
   "vm",
   "ha",
+  "scheduler",
   "http",
   "client",
   "peers",

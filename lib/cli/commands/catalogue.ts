@@ -6,6 +6,11 @@ import { CONFIG_COMMANDS, GENERAL_COMMANDS } from "./general.ts";
 import { HA_COMMANDS } from "./ha.ts";
 import { HOST_COMMANDS } from "./host.ts";
 import { LEASE_COMMANDS } from "./lease.ts";
+import {
+  CLUSTER_MAINTENANCE_COMMANDS,
+  HOST_MAINTENANCE_COMMANDS,
+  PLACEMENT_COMMANDS,
+} from "./maintenance.ts";
 import { OIDC_COMMANDS } from "./oidc.ts";
 import { OPERATION_COMMANDS } from "./operation.ts";
 import { SECRET_COMMANDS } from "./secret.ts";
@@ -16,7 +21,12 @@ import { VM_COMMANDS } from "./vm.ts";
 
 const NOUNS: readonly Noun[] = [
   { name: "vm", summary: "Virtual machines: create, run, move and watch them", commands: VM_COMMANDS },
-  { name: "host", summary: "The hosts of the cluster, and their free capacity", commands: HOST_COMMANDS },
+  {
+    name: "host",
+    summary: "The hosts of the cluster, and their free capacity",
+    commands: [...HOST_COMMANDS, ...HOST_MAINTENANCE_COMMANDS],
+  },
+  { name: "placement", summary: "Which hosts could have a VM, and why", commands: PLACEMENT_COMMANDS },
   { name: "ha", summary: "High availability: restart VMs whose host is lost", commands: HA_COMMANDS },
   {
     name: "operation",
@@ -37,7 +47,11 @@ const NOUNS: readonly Noun[] = [
   { name: "secret", summary: "Passwords with which iSCSI disks log in (CHAP)", commands: SECRET_COMMANDS },
   { name: "token", summary: "Access to the cluster over the network", commands: TOKEN_COMMANDS },
   { name: "event", summary: "Changes in the cluster, as they happen", commands: EVENT_COMMANDS },
-  { name: "cluster", summary: "The cluster as a whole", commands: CLUSTER_COMMANDS },
+  {
+    name: "cluster",
+    summary: "The cluster as a whole",
+    commands: [...CLUSTER_COMMANDS, ...CLUSTER_MAINTENANCE_COMMANDS],
+  },
   {
     name: "config",
     summary: "Profiles of this client, each with the servers to ask",

@@ -87,7 +87,7 @@ export const VM_DEFINITION_COMMANDS: readonly Command[] = [
         name: "host",
         value: "<host>",
         kind: "host",
-        summary: "Create it on this host (default: the one that answers)",
+        summary: "Create it on this host (default: the best one; see placement explain)",
       },
       { name: "start", summary: "Start it afterwards" },
       DUPLICATE_NAME,

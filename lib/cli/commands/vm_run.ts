@@ -18,8 +18,17 @@ export const VM_RUN_COMMANDS: readonly Command[] = [
   {
     path: ["vm", "start"],
     summary: "Start VMs",
+    description:
+      "A VM starts on its host. If that host is in maintenance, lacks the memory, or is forbidden by the " +
+      "VM's rules, the VM first moves to the best other one; see placement explain.",
     arguments: [VMS],
     flags: [
+      {
+        name: "host",
+        value: "<host>",
+        kind: "host",
+        summary: "Start them on this host, and move them there if needed",
+      },
       {
         name: "user-data",
         value: "<file>",

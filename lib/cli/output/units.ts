@@ -99,3 +99,14 @@ export function parseDuration(text: string, what: string): number {
   }
   return ms;
 }
+
+/**
+ * The whole number that a flag gives, or undefined if it was not given.
+ * @param what the name of the flag, for messages: "--parallel"
+ * @throws VirtxError invalid
+ */
+export function countOf(text: string | undefined, what: string): number | undefined {
+  if (text === undefined) return undefined;
+  if (/^\d{1,6}$/.test(text)) return Number(text);
+  throw new VirtxError("invalid", `${what} must be a number, not ${JSON.stringify(text)}`);
+}

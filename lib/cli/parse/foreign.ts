@@ -34,7 +34,8 @@ const HOST_WORDS: readonly (readonly [words: string, ours: string])[] = [
   ["ls ps", "host list"],
   ["show info inspect describe status nodeinfo", "host get"],
   ["stats", "host top"],
-  ["drain evacuate cordon maintenance", "vm migrate --selector host=<host>"],
+  ["evacuate cordon maintenance", "host drain <host>"],
+  ["uncordon undrain activate", "host resume <host>"],
 ];
 
 const OPERATION_WORDS: readonly (readonly [words: string, ours: string])[] = [

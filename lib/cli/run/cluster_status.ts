@@ -2,6 +2,7 @@
 import type { Cluster } from "../../client/cluster.ts";
 import { differentStorage } from "../../client/comparison.ts";
 import { type HostItem, hostNames } from "../../client/hosts.ts";
+import { hostSettingsIfKnown, ifAnswered, planCapacity } from "../../client/placement.ts";
 import { poolsIfKnown } from "../../client/pools.ts";
 import { recertificationText } from "../../client/recertification.ts";
 import type { PoolItem } from "../../client/storage.ts";
@@ -16,11 +17,15 @@ import type { Style } from "../output/colours.ts";
 import { type DetailLine, renderDetails } from "../output/details.ts";
 import { amount, counted, nameList } from "../output/human.ts";
 import { sanitize } from "../output/sanitize.ts";
+import { redundancyLine } from "../views/capacity.ts";
 import { isAlarming, poolLine, poolRecord } from "../views/pool_list.ts";
 import { conditionsText, hostStateStyle, runstateStyle } from "../views/states.ts";
 
 /** The most operations that are counted. */
 const OPERATIONS = "1000";
+
+/** How long N+1 may take. It is left out after that. */
+const PLAN_MS = 8_000;
 
 const OPEN_TO_ALL =
   "everybody who reaches a host controls all VMs; virtx cluster secure ends that, once no host runs the prototype";
@@ -28,12 +33,14 @@ const OPEN_TO_ALL =
 /** `cluster status`. */
 export async function run(context: Context): Promise<ExitCode> {
   const cluster = await context.cluster();
-  const [hosts, vms, operations, faults, pools] = await Promise.all([
+  const [hosts, vms, operations, faults, pools, settings, plan] = await Promise.all([
     cluster.hosts(),
     cluster.vms(),
     cluster.operations({ state: "running", limit: OPERATIONS }),
     cluster.faults(),
     poolsIfKnown(cluster),
+    hostSettingsIfKnown(cluster),
+    ifAnswered(planCapacity(cluster, { loseany: 1 }, PLAN_MS)),
   ]);
   const active = hosts.filter(({ cstate }) => cstate === HostState.active);
   const [first] = active;
@@ -47,6 +54,7 @@ export async function run(context: Context): Promise<ExitCode> {
   const legacy = active.filter(({ runs }) => runs !== "");
   const unsigned = hosts.filter((host) => host.unsigned);
   const disordered = hosts.filter((host) => !isInOrder(host));
+  const maintained = hosts.filter(({ uuid }) => settings.get(uuid)?.maintenance);
   const amiss = faults.filter(({ elsewhere }) => !elsewhere);
   const hostCounts = counts(hosts, ({ cstate }) => cstate);
   const vmCounts = counts(vms, ({ runstate }) => runstate);
@@ -63,6 +71,8 @@ export async function run(context: Context): Promise<ExitCode> {
     memoryavailable: sum(active, ({ memoryAvailable }) => memoryAvailable),
     hpavailable: sum(active, ({ hpAvailable }) => hpAvailable),
     storageavailable: storage ?? null,
+    maintenance: maintained.map(({ name }) => name),
+    nplusone: plan?.fits ?? null,
     pools: pools.map(poolRecord),
     operations: operations.items.length,
     silent: operations.missing.map(({ name }) => name),
@@ -88,10 +98,14 @@ export async function run(context: Context): Promise<ExitCode> {
     ...disordered.filter((host) => !host.gone).map((host) =>
       ["Not in order", `${host.name}: ${reasonOf(host)}`, "red"] as const
     ),
+    ...maintained.length > 0
+      ? [["Maintenance", `${nameList(maintained)}, until virtx host resume`, "yellow"] as const]
+      : [],
     ...versions.size > 0 ? [versionLine(versions)] : [],
     ["VMs", summary(vms.length, vmCounts, runstateWord), worstVm(vms)],
     ["Memory left", `${amount(status.memoryavailable)} on ${counted(active.length, "active host")}`],
     ...status.hpavailable > 0 ? [["Hugepages left", amount(status.hpavailable)] as const] : [],
+    ...plan && hosts.length > 1 ? [redundancyLine(plan)] : [],
     ...storage !== undefined ? [["Storage left", amount(storage)] as const] : [],
     ...pools.map((pool) => poolLine(pool, hostNames(hosts))),
     ...differing.length > 0

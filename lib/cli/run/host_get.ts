@@ -1,11 +1,13 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { haOfHost } from "../../client/ha.ts";
+import { hostSettingsIfKnown } from "../../client/placement.ts";
 import { poolsIfKnown } from "../../client/pools.ts";
 import { resolve } from "../../client/resolve.ts";
 import type { Context } from "../core/command.ts";
 import { ExitCode } from "../core/exit_code.ts";
 import type { Input } from "../core/input.ts";
 import { haStateRecord } from "../views/ha_status.ts";
+import { settingsRecord } from "../views/capacity.ts";
 import { hostRecord, hostText } from "../views/host_details.ts";
 import { poolRecord } from "../views/pool_list.ts";
 
@@ -13,7 +15,8 @@ import { poolRecord } from "../views/pool_list.ts";
 export async function run(context: Context, input: Input): Promise<ExitCode> {
   const cluster = await context.cluster();
   const { uuid } = resolve(input.required("host"), await cluster.hosts(), "host");
-  const [host, vms, pools, ha] = await Promise.all([
+  const [settings, host, vms, pools, ha] = await Promise.all([
+    hostSettingsIfKnown(cluster).then((all) => all.get(uuid) ?? {}),
     cluster.host(uuid),
     cluster.vms({ host: uuid }),
     poolsIfKnown(cluster, uuid),
@@ -25,12 +28,13 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
       name: ({ def }) => def.name,
       record: (host) => ({
         ...hostRecord(host, vms),
+        ...settingsRecord(settings),
         pools: pools.map(poolRecord),
         ha: ha ? haStateRecord(ha) : null,
       }),
     },
     host,
-    () => hostText(host, vms, { now: context.now(), printer, pools, ha }),
+    () => hostText(host, vms, { now: context.now(), printer, pools, ha, settings }),
   );
   return ExitCode.ok;
 }

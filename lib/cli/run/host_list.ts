@@ -1,4 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import { hostSettingsIfKnown } from "../../client/placement.ts";
+import { awaitedLater } from "../../std/background.ts";
 import type { Context } from "../core/command.ts";
 import { ExitCode } from "../core/exit_code.ts";
 import type { Input } from "../core/input.ts";
@@ -11,6 +13,7 @@ const MIB = { bare: true };
 /** `host list`. */
 export async function run(context: Context, input: Input): Promise<ExitCode> {
   const cluster = await context.cluster();
+  const settings = awaitedLater(hostSettingsIfKnown(cluster));
   const hosts = await cluster.hosts({
     name: input.string("name"),
     cstate: input.string("state"),
@@ -19,6 +22,6 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
     memoryavailable: sizeOf(input.string("memory"), "--memory", MIB)?.toString(),
     hpavailable: sizeOf(input.string("hp"), "--hp", MIB)?.toString(),
   });
-  await context.printer.list(hostListView(context.now()), hosts);
+  await context.printer.list(hostListView(context.now(), await settings), hosts);
   return ExitCode.ok;
 }

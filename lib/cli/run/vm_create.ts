@@ -3,10 +3,11 @@ import type { Cluster } from "../../client/cluster.ts";
 import { resolve } from "../../client/resolve.ts";
 import { VirtxError } from "../../model/error.ts";
 import { newNameProblem } from "../../model/validate.ts";
-import type { VmCreateOptions, Vmdef } from "../../model/vm.ts";
+import type { VmCreateOptions } from "../../model/vm.ts";
 import { carryOut, type ChangeOptions, isNoWait } from "../changes/change.ts";
 import { definitionFile, definitionFlags, hasAny } from "../changes/definition_input.ts";
 import { withPoolPaths } from "../changes/disk_pools.ts";
+import { hostForNewVm } from "../changes/host_choice.ts";
 import { type Outcome, OUTCOME_VIEW, outcomeLine, outcomeLineWithOperation } from "../changes/outcome.ts";
 import { starting } from "../changes/power.ts";
 import { Tracker } from "../changes/tracker.ts";
@@ -38,11 +39,14 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
   }
   const cluster = await context.cluster();
   const wanted = input.string("host");
-  const host = wanted === undefined ? "" : resolve(wanted, await cluster.hosts(), "host").uuid;
+  const chosen = wanted === undefined ? await hostForNewVm(cluster, vmdef) : undefined;
+  const host = wanted === undefined
+    ? chosen?.host ?? ""
+    : resolve(wanted, await cluster.hosts(), "host").uuid;
   if (input.flag("dry-run")) return await tryOut(context, cluster, { vmdef, host }, input);
   await using tracker = await Tracker.start(context, cluster, [vmdef.name]);
   const options = { context, cluster, tracker, noWait: isNoWait(input) };
-  const created = await create(vmdef, host, input, options);
+  const created = await create({ vmdef, host }, chosen?.name, input, options);
   return input.flag("start") && created.state === "completed" ? await start(created, options) : ExitCode.ok;
 }
 
@@ -61,8 +65,16 @@ async function tryOut(
   return await dryRun(context, cluster, { method: "POST", path: definitionPath("/vms", input), body });
 }
 
-/** Creates the VM and prints the outcome. */
-async function create(vmdef: Vmdef, host: string, input: Input, options: ChangeOptions): Promise<Outcome> {
+/**
+ * Creates the VM and prints the outcome.
+ * @param chosen the name of its host, if the user has not named it
+ */
+async function create(
+  { vmdef, host }: VmCreateOptions,
+  chosen: string | undefined,
+  input: Input,
+  options: ChangeOptions,
+): Promise<Outcome> {
   const { context, tracker } = options;
   let uuid = "";
   const created = await carryOut({
@@ -73,7 +85,7 @@ async function create(vmdef: Vmdef, host: string, input: Input, options: ChangeO
     body: { vmdef, host },
     done: (result, warning) => {
       uuid = String(result);
-      return `created, ${uuid}${warning && `; ${warning}`}`;
+      return `created, ${uuid}${chosen ? `, on ${chosen}` : ""}${warning && `; ${warning}`}`;
     },
     begun: "creating",
   }, options);

@@ -1,19 +1,18 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import type { Directory } from "../../client/directory.ts";
 import type { VmItem } from "../../client/vms.ts";
 import { OFF } from "../../model/desired_state.ts";
 import { MigrationType } from "../../model/enums.ts";
 import { VirtxError } from "../../model/error.ts";
 import { CONVERGENCE_MEASURES, type ConvergenceMeasure, type VmMigrateOptions } from "../../model/vm.ts";
-import { looseFields } from "../../std/fields.ts";
 import { changeEach } from "../changes/bulk.ts";
 import type { Change } from "../changes/change.ts";
+import { migrating } from "../changes/migration.ts";
 import { selectVms } from "../changes/select.ts";
 import type { Context } from "../core/command.ts";
 import { ExitCode } from "../core/exit_code.ts";
 import type { Input } from "../core/input.ts";
 import { sanitize } from "../output/sanitize.ts";
-import { parseDuration, sizeOf } from "../output/units.ts";
+import { countOf, parseDuration, sizeOf } from "../output/units.ts";
 import { VERDICT_VIEW } from "../views/migration.ts";
 
 /** Migrations at a time. They share the network between the hosts. */
@@ -36,21 +35,7 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
     }
     return fits ? ExitCode.ok : ExitCode.refused;
   }
-  return await changeEach(bulk, (vm) => migrating(vm, options(vm, host, input), directory));
-}
-
-function migrating(vm: VmItem, body: VmMigrateOptions, { hostName }: Directory): Change {
-  const from = hostName(vm.host);
-  const to = body.host === "" ? "" : ` to ${hostName(body.host)}`;
-  return {
-    vm,
-    title: `Migrating ${vm.name}${to}`,
-    method: "POST",
-    path: `/vms/${vm.uuid}/runstate/migrate`,
-    body,
-    done: (result) => `migrated from ${from}${arrival(result, hostName) || to}`,
-    begun: `migrating from ${from}${to}`,
-  };
+  return await changeEach(bulk, (vm) => migrating(vm, options(vm, host, input), directory.hostName));
 }
 
 function aborting(vm: VmItem): Change {
@@ -64,15 +49,8 @@ function aborting(vm: VmItem): Change {
   };
 }
 
-/** Continues a sentence with the VM's new host, if the result of the operation has it. */
-function arrival(result: unknown, hostName: (uuid: string) => string): string {
-  const host = looseFields(result).text("host");
-  return host === undefined ? "" : ` to ${hostName(host)}`;
-}
-
 function options(vm: VmItem, host: string, input: Input): VmMigrateOptions {
   const deadline = input.string("deadline");
-  const connections = input.string("connections");
   const migration_type = typeOf(vm, input);
   const isCold = migration_type === MigrationType.cold;
   return {
@@ -83,7 +61,7 @@ function options(vm: VmItem, host: string, input: Input): VmMigrateOptions {
     ...(isCold ? { deadline: 0, bandwidth: 0, connections: 0 } : {
       deadline: deadline === undefined ? 0 : Math.ceil(parseDuration(deadline, "--deadline") / 1000),
       bandwidth: sizeOf(input.string("bandwidth"), "--bandwidth") ?? 0,
-      connections: connections === undefined ? 0 : count(connections),
+      connections: countOf(input.string("connections"), "--connections") ?? 0,
     }),
   };
 }
@@ -111,9 +89,4 @@ function measures(text: string | undefined): readonly ConvergenceMeasure[] {
       `--converge must be some of ${CONVERGENCE_MEASURES.join(", ")}, not ${JSON.stringify(word)}`,
     );
   });
-}
-
-function count(text: string): number {
-  if (/^\d{1,3}$/.test(text)) return Number(text);
-  throw new VirtxError("invalid", `--connections must be a number, not ${JSON.stringify(text)}`);
 }

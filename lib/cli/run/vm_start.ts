@@ -2,7 +2,8 @@
 import { VirtxError } from "../../model/error.ts";
 import type { CloudInitName, VmBootOptions } from "../../model/vm.ts";
 import { reasonOf } from "../../posix/reason.ts";
-import { changeEach } from "../changes/bulk.ts";
+import { doEach } from "../changes/bulk.ts";
+import { startSomewhere } from "../changes/host_choice.ts";
 import { starting } from "../changes/power.ts";
 import { selectVms } from "../changes/select.ts";
 import type { Context } from "../core/command.ts";
@@ -12,8 +13,13 @@ import type { Input } from "../core/input.ts";
 /** `vm start`. */
 export async function run(context: Context, input: Input): Promise<ExitCode> {
   const documents = await cloudInit(input);
-  const { cluster, vms } = await selectVms(context, input);
-  return await changeEach({ context, input, cluster, vms }, (vm) => starting(vm, documents));
+  const { cluster, directory, vms } = await selectVms(context, input);
+  const wanted = input.string("host");
+  const where = { directory, pinned: wanted === undefined ? undefined : directory.host(wanted).uuid };
+  return await doEach(
+    { context, input, cluster, vms },
+    (vm, options) => startSomewhere(vm, starting(vm, documents), where, options),
+  );
 }
 
 const DOCUMENTS: readonly (readonly [flag: string, name: CloudInitName])[] = [

@@ -5,11 +5,13 @@ import type { VmItem } from "../../client/vms.ts";
 import { hostStateText, hostStateWord, runstateWord } from "../../client/words.ts";
 import type { HaState } from "../../model/ha.ts";
 import type { Hostresource } from "../../model/host.ts";
+import type { HostSettings } from "../../model/host_settings.ts";
 import { vcpus } from "../../model/vm.ts";
 import { type DetailSection, INDENT, renderDetails } from "../output/details.ts";
 import { age, amount, frequency, instantOrNull, percent } from "../output/human.ts";
 import type { Printer } from "../output/printer.ts";
 import { haLines } from "./ha_status.ts";
+import { settingsLines } from "./capacity.ts";
 import { poolListView } from "./pool_list.ts";
 import { conditionRecords, hostStateStyle, runstateStyle } from "./states.ts";
 import { cpuText } from "./vm_details.ts";
@@ -23,10 +25,11 @@ export async function hostText(
     readonly printer: Printer;
     readonly pools?: readonly PoolItem[];
     readonly ha?: HaState | undefined;
+    readonly settings?: HostSettings;
   },
 ): Promise<string> {
   const { def, resources } = host;
-  const { printer, now, pools = [] } = o;
+  const { printer, now, pools = [], settings = {} } = o;
   const uses: readonly Use[] = [
     { name: "Memory", resource: resources.memory, text: amount },
     { name: "Hugepages", resource: resources.hp, text: amount },
@@ -42,6 +45,7 @@ export async function hostText(
           ["Not in order", `${reason}, for ${age(since, now)}`, "red"] as const
         ),
         ...o.ha ? haLines(o.ha, now) : [],
+        ...settingsLines(settings, now),
         ["Last seen", host.seen > 0 ? `${age(host.seen, now)} ago` : "-"],
         ...host.version !== "" ? [["Version", host.version] as const] : [],
         ["CPUs", joined(cpuText(def.cpudef), def.cpuarch.vendor, def.cpuarch.arch)],

@@ -1,20 +1,26 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { HostItem } from "../../client/hosts.ts";
 import { hostStateText, hostStateWord, hostVersionText } from "../../client/words.ts";
+import type { HostSettings } from "../../model/host_settings.ts";
 import { vcpus } from "../../model/vm.ts";
 import { age, amount, instantOrNull } from "../output/human.ts";
 import type { View } from "../output/printer.ts";
+import { settingsRecord } from "./capacity.ts";
 import { conditionRecords, conditionsText, hostStateStyle } from "./states.ts";
 
 /** Hosts as `host list` prints them. */
-export function hostListView(now: number): View<HostItem> {
+export function hostListView(
+  now: number,
+  settings: ReadonlyMap<string, HostSettings> = new Map(),
+): View<HostItem> {
+  const isInMaintenance = ({ uuid }: HostItem) => settings.get(uuid)?.maintenance !== undefined;
   return {
     name: ({ name }) => name,
     columns: [
       { heading: "NAME", text: ({ name }) => name, minWidth: 8 },
       {
         heading: "STATE",
-        text: hostStateText,
+        text: (host) => hostStateText(host) + (isInMaintenance(host) ? ", maintenance" : ""),
         style: hostStateStyle,
       },
       { heading: "CPUS", text: ({ cpu }) => String(vcpus(cpu)), right: true, spare: 2 },
@@ -34,6 +40,8 @@ export function hostListView(now: number): View<HostItem> {
       { heading: "VERSION", text: hostVersionText, spare: 3 },
       { heading: "SEEN", text: ({ seen }) => age(seen, now), right: true, spare: 1 },
       { heading: "NOT IN ORDER", text: ({ conditions }) => conditionsText(conditions), wide: true },
+      { heading: "TAGS", text: ({ uuid }) => settings.get(uuid)?.tags?.join(",") ?? "", wide: true },
+      { heading: "FAILURE DOMAIN", text: ({ uuid }) => settings.get(uuid)?.failureDomain ?? "", wide: true },
       { heading: "CPU MODEL", text: ({ cpu }) => cpu.model, wide: true },
       { heading: "VENDOR", text: ({ vendor }) => vendor, wide: true },
       { heading: "UUID", text: ({ uuid }) => uuid, wide: true },
@@ -44,6 +52,7 @@ export function hostListView(now: number): View<HostItem> {
       state: hostStateWord(host.cstate),
       gone: host.gone,
       conditions: conditionRecords(host.conditions),
+      ...settingsRecord(settings.get(host.uuid)),
       cpus: vcpus(host.cpu),
       cpumodel: host.cpu.model,
       arch: host.arch,

@@ -4,9 +4,11 @@ import type { Hypervisor } from "../../libvirt/hypervisor.ts";
 import type { HostMonitor } from "../../host/monitor.ts";
 import { NetType } from "../../model/enums.ts";
 import { errorMessage, VirtxError } from "../../model/error.ts";
+import { maintenanceReason } from "../../model/host_settings.ts";
 import { isIscsi, isLunPath } from "../../model/iscsi.ts";
 import { DEVICES_ROOT, IMAGES_ROOT, isBelow } from "../../model/paths.ts";
 import type { MigrationVerdict } from "../../model/vm.ts";
+import type { HostSettingsRecords } from "../../registry/host_settings.ts";
 import { isSameDevice, worldWideName } from "../../storage/block_devices.ts";
 import type { Storage } from "../../storage/storage.ts";
 import type { IscsiLogins } from "../guest/iscsi_logins.ts";
@@ -19,7 +21,8 @@ import { Obstacles, verdictOf } from "./migration_obstacles.ts";
 /** Dependencies of {@link TargetChecker}. */
 export interface TargetCheckerOptions {
   readonly hypervisor: AskedLibvirt & Pick<Hypervisor, "encryptionProblem" | "phantom">;
-  readonly monitor: Pick<HostMonitor, "uuid" | "hasBridge">;
+  readonly monitor: Pick<HostMonitor, "uuid" | "hasBridge" | "withPresentVms">;
+  readonly hostSettings: Pick<HostSettingsRecords, "of">;
   readonly inventory: Pick<Inventory, "host">;
   readonly storage: Pick<Storage, "id" | "identify" | "iscsi" | "refusal" | "leases">;
   readonly iscsiLogins: Pick<IscsiLogins, "provide">;
@@ -57,19 +60,29 @@ export class TargetChecker {
         checkLibvirt(this.#o.hypervisor, request, obstacles),
         this.#storage(request, obstacles),
         this.#leases(request, obstacles),
+        this.#maintenance(obstacles),
         this.#disks(request, obstacles),
       ]);
     } catch (error) {
       if (!(error instanceof VirtxError)) throw error;
       obstacles.require(false, "away", errorMessage(error));
     }
-    const verdict = verdictOf(inventory.host(monitor.uuid), monitor.uuid, request, obstacles);
+    const host = inventory.host(monitor.uuid);
+    const verdict = verdictOf(host && monitor.withPresentVms(host), monitor.uuid, request, obstacles);
     const hasIscsi = request.disks.some(({ path }) => isIscsi(path));
     return {
       ...verdict,
       ...request.leases && { leases: true },
       ...hasIscsi && { initiator: await this.#o.storage.iscsi.initiatorName() },
     };
+  }
+
+  /** A source with an earlier version does not look at the maintenance of hosts. */
+  async #maintenance(obstacles: Obstacles): Promise<void> {
+    const { storage, hostSettings, monitor } = this.#o;
+    if (await storage.refusal()) return;
+    const { maintenance } = await hostSettings.of(monitor.uuid);
+    if (maintenance) obstacles.require(false, "maintenance", maintenanceReason(maintenance));
   }
 
   async #leases(request: TargetCheck, obstacles: Obstacles): Promise<void> {

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { resourceLoad } from "../../cluster/inventory/placement.ts";
 import type { Host } from "../../model/host.ts";
+import { loadWith, usageOf } from "../../placement/ranking.ts";
 import type { MigrationObstacle, MigrationVerdict } from "../../model/vm.ts";
 import type { TargetCheck } from "../../wire/migrations.ts";
 
@@ -22,6 +22,11 @@ export const OBSTACLES = {
   disk_host: "no lease guards a LUN, and no administrator has named the host for it",
   disk_unseen:
     "a disk is on the network, in a storage pool or on other shared storage, where virtxd does not look (soft)",
+  maintenance: "the host is in maintenance",
+  tag: "the host lacks a tag that the VM needs",
+  affinity: "VMs that it must or should be with are elsewhere (soft if the host is named)",
+  anti_affinity: "the host has a VM that it must not or should not be with",
+  spread: "the failure domain has VMs of its spread group (soft)",
   overloaded: "the host is busy as it is (soft: it is taken if it is named, or if no other can take the VM)",
   away: "its libvirt is away",
   certificate: "a QEMU has no valid certificate, so that the guest's memory cannot be encrypted",
@@ -91,6 +96,6 @@ export function verdictOf(
     name: host?.def.name ?? uuid,
     fits: obstacles.found.every(({ soft }) => soft),
     obstacles: obstacles.found,
-    load: host === undefined ? 0 : resourceLoad(host.resources, request),
+    load: host === undefined ? 0 : loadWith(usageOf(host.resources), request),
   };
 }

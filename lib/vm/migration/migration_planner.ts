@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { Inventory } from "../../cluster/inventory/inventory.ts";
-import { candidates, compareVerdicts, isOverloaded } from "../../cluster/inventory/placement.ts";
 import type { HostMonitor } from "../../host/monitor.ts";
 import type { Hypervisor } from "../../libvirt/hypervisor.ts";
 import { isDefect } from "../../diagnostics/defect.ts";
@@ -9,6 +8,7 @@ import { errorMessage, VirtxError } from "../../model/error.ts";
 import { virtxdAway } from "../../model/host_condition.ts";
 import type { MigrationObstacle, MigrationVerdict, VmMigrateOptions } from "../../model/vm.ts";
 import { isVolume } from "../../model/volume.ts";
+import { compareVerdicts, overload } from "../../placement/ranking.ts";
 import type { Storage } from "../../storage/storage.ts";
 import type { TargetCheck } from "../../wire/migrations.ts";
 import type { ObstacleCode } from "./migration_obstacles.ts";
@@ -16,6 +16,7 @@ import type { MigrationPeers } from "../interfaces/migration_peers.ts";
 import type { LunFences } from "../luns/lun_fences.ts";
 import type { LunHosts } from "../luns/lun_hosts.ts";
 import { describeForTarget, type MigrationRequest } from "./migration_request.ts";
+import type { RankedTarget, TargetRanking } from "./target_ranking.ts";
 
 /** Dependencies of {@link MigrationPlanner}. */
 export interface MigrationPlannerOptions {
@@ -24,6 +25,7 @@ export interface MigrationPlannerOptions {
   readonly inventory: Inventory;
   readonly storage: Storage;
   readonly peers: MigrationPeers;
+  readonly ranking: TargetRanking;
   readonly fences: Pick<LunFences, "fenced">;
   readonly lunHosts: Pick<LunHosts, "objections">;
 }
@@ -43,10 +45,9 @@ export interface MigrationPlan {
 const CHECK_TIMEOUT_MS = 15_000, ACTIVATION_TIMEOUT_MS = 30_000;
 
 /**
- * Finds the target of a migration. If the client names no host, the hosts with the most free capacity are
- * asked (placement.ts). Hosts without hard obstacles are suitable, and the least loaded one is chosen. An
- * overloaded host is chosen only if there is no other, and a host of the prototype, which cannot be checked
- * as well, only after that.
+ * Finds the target of a migration. If the client names no host, the best hosts of the placement are asked.
+ * Hosts without hard obstacles are suitable. They are ranked again by the load that they have told
+ * (placement/ranking.ts).
  */
 export class MigrationPlanner {
   readonly #o: MigrationPlannerOptions;
@@ -95,11 +96,9 @@ export class MigrationPlanner {
     { host }: VmMigrateOptions,
   ): Promise<MigrationVerdict[]> {
     const { check, bound, unseen } = request;
-    const { inventory, monitor } = this.#o;
-    const hosts = host === ""
-      ? candidates(inventory.hosts(), monitor.uuid, check.arch, check).map(({ uuid }) => uuid)
-      : [host];
-    const verdicts = await Promise.all(hosts.map((candidate) => this.#verdict(candidate, check)));
+    const { inventory, monitor, ranking } = this.#o;
+    const targets = host === "" ? await ranking.candidates(check) : [await ranking.named(check, host)];
+    const verdicts = await Promise.all(targets.map((target) => this.#ranked(target, check)));
     const tied = bound.map((what) => against("device", `it has ${what}`));
     const untold = unseen.map((disk): MigrationObstacle => ({
       ...against(
@@ -122,10 +121,18 @@ export class MigrationPlanner {
         ...kept(verdict),
         ...untold,
         ...this.#unconfirmedLeases(request, verdict),
-        ...overload(verdict),
+        ...overload(verdict.load),
       ])
     )
       .sort(compareVerdicts);
+  }
+
+  /** A host that the rules forbid is not asked, because a host that fits prepares for the guest. */
+  async #ranked(target: RankedTarget, check: TargetCheck): Promise<MigrationVerdict> {
+    const { host, name, obstacles, penalty } = target;
+    if (obstacles.some(({ soft }) => !soft)) return { host, name, fits: false, obstacles, load: 0 };
+    const verdict = adding(await this.#verdict(host, check), obstacles);
+    return { ...verdict, load: Math.max(verdict.load, target.load), ...penalty > 0 && { penalty } };
   }
 
   async #verdict(host: string, check: TargetCheck): Promise<MigrationVerdict> {
@@ -249,12 +256,6 @@ export class MigrationPlanner {
 function adding(verdict: MigrationVerdict, added: readonly MigrationObstacle[]): MigrationVerdict {
   const fits = verdict.fits && added.every(({ soft }) => soft);
   return { ...verdict, fits, obstacles: [...verdict.obstacles, ...added] };
-}
-
-function overload({ load }: MigrationVerdict): MigrationObstacle[] {
-  if (!isOverloaded(load)) return [];
-  const message = `its load would be ${Math.round(100 * load)} %; a host with more room is preferred`;
-  return [{ ...against("overloaded", message), soft: true }];
 }
 
 function against(code: ObstacleCode, message: string): MigrationObstacle {

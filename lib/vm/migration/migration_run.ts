@@ -77,6 +77,12 @@ export class MigrationRuns {
     return run?.hasStayed ? undefined : run;
   }
 
+  /** The target of each migration that is under way, by VM. */
+  targets(): Map<string, string> {
+    const underWay = [...this.#runs.values()].filter(({ hasStayed }) => !hasStayed);
+    return new Map(underWay.map(({ record }) => [record.vm, record.target]));
+  }
+
   /** The current migration, or else the last one. */
   info(vm: string): MigrationInfo | undefined {
     return this.underWay(vm)?.info ?? this.#last.get(vm);

@@ -22,7 +22,7 @@ import type { LunGuests } from "../ownership/lun_guests.ts";
 /** Dependencies of {@link MigrationTarget}. */
 export interface MigrationTargetOptions extends TargetCheckerOptions {
   readonly hypervisor: Hypervisor;
-  readonly monitor: Pick<HostMonitor, "uuid" | "hasBridge" | "refresh">;
+  readonly monitor: Pick<HostMonitor, "uuid" | "hasBridge" | "withPresentVms" | "refresh">;
   readonly registry: Registry;
   readonly lunGuests: Pick<LunGuests, "expect">;
   readonly guestVolumes: Pick<GuestVolumes, "expect">;

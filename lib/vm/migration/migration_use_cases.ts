@@ -8,7 +8,12 @@ import type { Hypervisor } from "../../libvirt/hypervisor.ts";
 import { OFF } from "../../model/desired_state.ts";
 import { MigrationState, MigrationType, Runstate } from "../../model/enums.ts";
 import { VirtxError } from "../../model/error.ts";
-import type { MigrationInfo, MigrationVerdict, VmMigrateOptions } from "../../model/vm.ts";
+import {
+  COLD_MIGRATION,
+  type MigrationInfo,
+  type MigrationVerdict,
+  type VmMigrateOptions,
+} from "../../model/vm.ts";
 import type { Clock } from "../../std/clock.ts";
 import type { Variables } from "../changes/variables.ts";
 import type { IscsiLogins } from "../guest/iscsi_logins.ts";
@@ -138,6 +143,15 @@ export class MigrationUseCases {
     await this.#o.iscsiLogins.preflight(domain, "migrate");
     this.#o.knownDevices.requireSame(domain, "migrate");
     return await planner.verdicts(uuid, domain.xml, options);
+  }
+
+  /** Which hosts could take a VM if it were off, the best one first. The VM may still run. */
+  async coldTargets(uuid: string): Promise<readonly MigrationVerdict[]> {
+    const { vms, work, planner } = this.#o;
+    const domain = await vms.require(uuid, "migrate", [...ACTIVE, ...OFF]);
+    readable(domain, "migrate");
+    await work.requireStorage(vms.what(uuid, "migrate"));
+    return await planner.verdicts(uuid, domain.xml, COLD_MIGRATION);
   }
 
   async info(uuid: string): Promise<MigrationInfo> {

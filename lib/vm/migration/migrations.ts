@@ -107,6 +107,11 @@ export class Migrations implements AsyncDisposable {
     return this.#runs.underWay(vm) !== undefined;
   }
 
+  /** The target of each migration that is under way, by VM. */
+  departures(): ReadonlyMap<string, string> {
+    return this.#runs.targets();
+  }
+
   /**
    * Waits for the end of the current migration. Never resolves if virtxd ends before.
    * @throws VirtxError conflict: there is none

@@ -14,6 +14,9 @@ Deno.test("the OpenAPI document is the one that was agreed on, byte for byte", a
   assert.equal(readable, golden("api/openapi.json", readable));
 });
 
+/** Operations that change nothing, and are a POST because their question is a body. */
+const QUESTIONS = ["PlacementRank", "PlacementPlan", "PlacementRebalancing"];
+
 Deno.test("every operation says whom it is meant for: viewers only read, and only hosts do what is between hosts", async () => {
   await using cluster = await ApiCluster.start(1, ALL_PARTS);
   const { paths } = await (await cluster.host(0).call("GET", "/openapi.json")).json();
@@ -25,7 +28,7 @@ Deno.test("every operation says whom it is meant for: viewers only read, and onl
       ? ["public"] // a new host has nothing but its invitation
       : String(tags) === "Between hosts"
       ? ["peer"]
-      : method === "get"
+      : method === "get" || QUESTIONS.includes(String(operationId))
       ? ["public", "viewer", "operator", "admin"]
       : ["operator", "admin"];
     assert.ok(allowed.includes(String(access)), `${operationId}: ${access}`);

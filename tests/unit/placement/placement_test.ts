@@ -35,13 +35,13 @@ Deno.test("a busy processor counts like full memory", () => {
 Deno.test("a host that does not fit has all its reasons", () => {
   const lacking = { arch: "aarch64", networks: ["br1"], lacksStorage: ['pool "fast"'], tags: ["hdd"] };
   const placement = new Placement([host("a", 1_500, 600, lacking), host("b", 8_000, 0, { tags: ["ssd"] })]);
-  const needs = { arch: "x86_64", networks: ["br0"], storage: ['pool "fast"'] };
+  const needs = { arch: "x86_64", networks: ['bridge "br0"'], storage: ['pool "fast"'] };
   const [first, second] = placement.rank(vm("x", 1_000, { hostTags: ["ssd"] }, needs));
   assert.deepEqual(first?.obstacles, []);
   assert.deepEqual(second?.obstacles.map(({ message }) => message), [
     "1000 MiB are needed and 900 MiB available",
     "it is aarch64, not x86_64",
-    'it has no network or bridge "br0"',
+    'it has no bridge "br0"',
     'it does not reach pool "fast"',
     'it lacks the tag "ssd"',
   ]);

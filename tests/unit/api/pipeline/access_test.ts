@@ -146,7 +146,15 @@ Deno.test("no operation can be called by a name that somebody else's DNS may poi
 /**
  * The operations that leave out what a user may not see, or have nothing of hosts. Think before you add one.
  */
-const FILTERED = ["VmList", "HostList", "Events", "OperationList", "StorageList", "Whoami"];
+const FILTERED = [
+  "HostSettingsList",
+  "VmList",
+  "HostList",
+  "Events",
+  "OperationList",
+  "StorageList",
+  "Whoami",
+];
 
 Deno.test("a token for another host is good for no operation that shows or changes something of this one", async () => {
   await using tokens = await withTokens();

@@ -155,7 +155,7 @@ Deno.test("words and flags of other tools are answered by what they are here", (
     ["vm clone web1", "vm create"],
     ["vm move web1", "vm migrate"],
     ["host ls", "host list"],
-    ["host drain virt1", "vm migrate --selector host=<host>"],
+    ["host cordon virt1", "host drain <host>"],
     ["operation abort x", "operation cancel"],
   ];
   for (const [line, meant] of cases) {

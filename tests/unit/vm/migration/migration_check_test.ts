@@ -4,6 +4,7 @@ import type { CpuComparison } from "../../../../lib/libvirt/cpu.ts";
 import { DiskProvisioning, NetType } from "../../../../lib/model/enums.ts";
 import { VirtxError } from "../../../../lib/model/error.ts";
 import { hostCpuOf, parsePlatform } from "../../../../lib/domain_xml/mod.ts";
+import { HostSettingsRecords } from "../../../../lib/registry/host_settings.ts";
 import { TargetChecker, type TargetCheckerOptions } from "../../../../lib/vm/migration/migration_check.ts";
 import { parseTargetCheck, type TargetCheck } from "../../../../lib/wire/migrations.ts";
 import { OBSTACLES } from "../../../../lib/vm/migration/migration_obstacles.ts";
@@ -85,7 +86,8 @@ class Target implements AsyncDisposable {
     });
     const checker = new TargetChecker({
       hypervisor: libvirt(but),
-      monitor: { uuid: HERE, hasBridge: (name) => name === "br0" },
+      monitor: { uuid: HERE, hasBridge: (name) => name === "br0", withPresentVms: (host) => host },
+      hostSettings: new HostSettingsRecords(this.shared.tree),
       inventory: { host: () => host },
       storage: this.shared.storage({ mount: MOUNT, blockDevices }),
       iscsiLogins: { provide: () => Promise.resolve() },

@@ -1,0 +1,81 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import { respondJson } from "../../http/respond.ts";
+import { ANYONE, nameOf } from "../../model/principal.ts";
+import { DrainOptionsSchema, DrainSchema } from "../../wire/drains.ts";
+import { text } from "../../wire/fields.ts";
+import * as z from "../../wire/zod.ts";
+import type { Endpoints } from "../pipeline/endpoints.ts";
+import type { SchedulingUseCases } from "./placement.ts";
+
+const PATH = "/hosts/{uuid}/drain";
+
+const ReportSchema = DrainSchema.extend({
+  guests: z.array(text("The name of a guest that is on the host now")),
+})
+  .openapi("Drain");
+const Switch = z.enum(["true", "false"]).optional();
+
+/** Operations that take a host out of service, and back. The host itself answers them. */
+export function addDrainOperations(endpoints: Endpoints, { scheduler }: SchedulingUseCases): void {
+  const drains = async () => await (await scheduler()).drains();
+  const failures = ["not_found", "conflict", "storage", "unavailable", "timeout"] as const;
+
+  endpoints.add({
+    id: "HostDrain",
+    access: "admin",
+    method: "post",
+    path: PATH,
+    tag: "Hosts",
+    summary: "Put a host into maintenance, and move its VMs away",
+    description: "The host takes no VMs until HostResume. The drain goes on in the background, also over " +
+      "restarts of virtxd, and always ends; HostDrainGet follows it. A drain that is under way gets the new " +
+      "options. The custom field virtx.drain of a VM may allow postcopy, restart or shutdown, or say keep-running.",
+    query: z.strictObject({
+      dry_run: Switch.openapi({ description: "Only tell what would become of each VM" }),
+    }),
+    body: { schema: DrainOptionsSchema, optional: true, example: { purpose: "upgrade", deadline: 600 } },
+    at: ({ uuid }) => uuid,
+    answers: {
+      200: { description: "With dry_run: the expected outcomes", schema: DrainSchema.pick({ vms: true }) },
+      202: { description: "The drain has begun", schema: ReportSchema },
+    },
+    failures,
+  }, async ({ query, body, exchange: { principal = ANYONE } }) => {
+    if (query.dry_run === "true") {
+      return respondJson(200, { vms: await (await scheduler()).previewDrain(body) });
+    }
+    return respondJson(202, await (await drains()).drain(body, nameOf(principal)));
+  });
+
+  endpoints.add({
+    id: "HostDrainGet",
+    access: "viewer",
+    method: "get",
+    path: PATH,
+    tag: "Hosts",
+    summary: "Get the last drain of a host, or its resume",
+    at: ({ uuid }) => uuid,
+    answers: { 200: { description: "Its phase, and what has become of each VM", schema: ReportSchema } },
+    failures,
+  }, async () => respondJson(200, (await drains()).report()));
+
+  endpoints.add({
+    id: "HostResume",
+    access: "admin",
+    method: "delete",
+    path: PATH,
+    tag: "Hosts",
+    summary: "End the maintenance of a host, and restore what was there",
+    description:
+      "Ends a drain that is under way. In the background the VMs that have moved are brought back, " +
+      "and those that the drain has shut down are started.",
+    query: z.strictObject({
+      bringback: Switch.openapi({ description: "With false, the VMs stay where they are" }),
+    }),
+    at: ({ uuid }) => uuid,
+    answers: { 202: { description: "The host takes VMs again", schema: ReportSchema } },
+    failures,
+  }, async ({ query, exchange: { principal = ANYONE } }) => {
+    return respondJson(202, await (await drains()).resume(query.bringback !== "false", nameOf(principal)));
+  });
+}

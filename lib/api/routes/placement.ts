@@ -1,0 +1,165 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import type { Inventory, VmEntry } from "../../cluster/inventory/inventory.ts";
+import { respondEmpty, respondJson } from "../../http/respond.ts";
+import { VirtxError } from "../../model/error.ts";
+import { maySee } from "../../model/principal.ts";
+import type { Vmdef } from "../../model/vm.ts";
+import { ALWAYS_RESPONSIVE, type Responsive } from "../../posix/files.ts";
+import type { HostSettingsRecords } from "../../registry/host_settings.ts";
+import type { Scheduler } from "../../scheduler/scheduler.ts";
+import { unknownVm } from "../../vm/local/local_vms.ts";
+import { SURVEY_PATH, SurveyQuestionSchema, SurveySchema } from "../../wire/surveys.ts";
+import * as z from "../../wire/zod.ts";
+import type { Endpoints } from "../pipeline/endpoints.ts";
+import { onStorage } from "../pipeline/on_storage.ts";
+import {
+  CapacityPlanSchema,
+  HostSettingsChangeSchema,
+  HostSettingsListSchema,
+  RankingSchema,
+  RebalancingLimitsSchema,
+  RebalancingSchema,
+  WhatIfSchema,
+} from "../schema/placement.ts";
+import { VM_CREATE_EXAMPLE } from "../schema/vm_example.ts";
+import { VmdefSchema } from "../schema/vms.ts";
+
+/** What the operations of placement and maintenance need. */
+export interface SchedulingUseCases {
+  readonly scheduler: () => Promise<Scheduler>;
+  readonly hostSettings: HostSettingsRecords;
+}
+
+/** Operations that tell where VMs should be, and the settings of hosts for that. */
+export function addPlacementOperations(
+  endpoints: Endpoints,
+  o: SchedulingUseCases & {
+    readonly inventory: Inventory;
+    readonly definitionOf: (vm: VmEntry) => Promise<Vmdef>;
+    readonly storage?: Responsive | undefined;
+  },
+): void {
+  const { scheduler, hostSettings, inventory, storage = ALWAYS_RESPONSIVE } = o;
+  const failures = ["storage", "unavailable", "timeout"] as const;
+  const advised = async (what: string, ask: (advisor: Scheduler["advisor"]) => Promise<unknown>) =>
+    respondJson(200, await onStorage(storage, what, async () => await ask((await scheduler()).advisor)));
+
+  endpoints.add({
+    id: "PlacementRank",
+    access: "viewer",
+    method: "post",
+    path: "/placement/ranking",
+    tag: "VMs",
+    summary: "Rank the hosts for a new VM",
+    description: "Give the first host to VmCreate. The VM's rules are its custom fields virtx.affinity, " +
+      "virtx.anti-affinity, virtx.soft-affinity, virtx.soft-anti-affinity, virtx.spread and virtx.host-tags.",
+    body: { schema: z.strictObject({ vmdef: VmdefSchema }), example: { vmdef: VM_CREATE_EXAMPLE.vmdef } },
+    readsOnly: true,
+    answers: { 200: { description: "The hosts, each with its reasons", schema: RankingSchema } },
+    failures,
+  }, ({ body }) => advised("rank the hosts", async (advisor) => ({ items: await advisor.rank(body.vmdef) })));
+
+  endpoints.add({
+    id: "VmPlacement",
+    access: "viewer",
+    method: "get",
+    path: "/vms/{uuid}/placement",
+    tag: "VMs",
+    summary: "Rank the hosts for a VM",
+    description: "Any host answers, also if the VM's host is away. That host is among the hosts.",
+    namedHost: () => undefined,
+    answers: { 200: { description: "The hosts, each with its reasons", schema: RankingSchema } },
+    failures: ["not_found", ...failures],
+  }, async ({ uuid }) => {
+    const vm = inventory.vm(uuid);
+    if (vm === undefined) throw unknownVm(uuid, "rank the hosts for");
+    const def = await o.definitionOf(vm);
+    return await advised("rank the hosts", async (advisor) => ({ items: await advisor.rank(def, vm) }));
+  });
+
+  endpoints.add({
+    id: "PlacementPlan",
+    access: "viewer",
+    method: "post",
+    path: "/placement/plan",
+    tag: "Hosts",
+    summary: "Find out what would not fit if hosts were lost or VMs added",
+    description: "With loseany 1 this tells whether the cluster is N+1. VMs that are off need no new host.",
+    body: { schema: WhatIfSchema, example: { loseany: 1, add: [{ count: 20, vcpus: 4, memory: 16_384 }] } },
+    readsOnly: true,
+    answers: { 200: { description: "The worst case", schema: CapacityPlanSchema } },
+    failures: ["not_found", ...failures],
+  }, ({ body, request }) => advised("make a plan", (advisor) => advisor.plan(body, request.signal)));
+
+  endpoints.add(
+    {
+      id: "PlacementRebalancing",
+      access: "viewer",
+      method: "post",
+      path: "/placement/rebalancing",
+      tag: "Hosts",
+      summary: "Plan migrations that mend broken rules and even out the load",
+      description: "Nothing is moved. Carry the moves out by VmMigrate, one after the other.",
+      body: { schema: RebalancingLimitsSchema, optional: true, example: { moves: 10, gain: 0.05 } },
+      readsOnly: true,
+      answers: { 200: { description: "The moves, with cost and gain", schema: RebalancingSchema } },
+      failures,
+    },
+    ({ body, request }) =>
+      advised("plan a rebalancing", (advisor) => advisor.rebalancing(body, request.signal)),
+  );
+
+  endpoints.add({
+    id: "HostSettingsList",
+    access: "viewer",
+    method: "get",
+    path: "/placement/hosts",
+    tag: "Hosts",
+    summary: "List the tags, failure domains and maintenance of hosts",
+    isFiltered: true,
+    answers: { 200: { description: "The hosts that have or had any", schema: HostSettingsListSchema } },
+    failures,
+  }, async ({ exchange }) => {
+    const all = await onStorage(storage, "read the settings of hosts", () => hostSettings.all());
+    const items = [...all].filter(([host]) => inventory.host(host) && maySee(exchange.principal, host))
+      .map(([host, { tags = [], failureDomain = "", maintenance }]) => {
+        return { host, tags, failuredomain: failureDomain, maintenance };
+      });
+    return respondJson(200, { items });
+  });
+
+  endpoints.add({
+    id: "HostSettingsSet",
+    access: "admin",
+    method: "put",
+    path: "/hosts/{uuid}/settings",
+    tag: "Hosts",
+    summary: "Set the tags and the failure domain of a host",
+    description: "Any host answers. No VM is moved for it; PlacementRebalancing tells which should be.",
+    body: { schema: HostSettingsChangeSchema, example: { tags: ["ssd"], failuredomain: "rack1" } },
+    answers: { 204: { description: "All hosts use them from now on" } },
+    failures: ["not_found", "conflict", ...failures],
+  }, async ({ uuid, body: { tags, failuredomain } }) => {
+    const what = `change the settings of host ${uuid}`;
+    if (!inventory.host(uuid)) throw new VirtxError("no_such_host", `Cannot ${what}: it is not known`);
+    const change = {
+      ...tags && { tags: [...new Set(tags)].sort() },
+      ...failuredomain !== undefined && { failureDomain: failuredomain || undefined },
+    };
+    await onStorage(storage, what, () => hostSettings.change(uuid, () => change));
+    return respondEmpty(204);
+  });
+
+  endpoints.add({
+    id: "ClusterSurvey",
+    access: "peer",
+    method: "post",
+    path: SURVEY_PATH,
+    tag: "Between hosts",
+    summary: "Tell what this host has, and what its VMs need",
+    body: { schema: SurveyQuestionSchema },
+    readsOnly: true,
+    answers: { 200: { description: "The answer", schema: SurveySchema } },
+    failures,
+  }, async ({ body }) => respondJson(200, await (await scheduler()).survey.answer(body)));
+}

@@ -1,0 +1,94 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import {
+  type CapacityPlan,
+  DEFAULT_REBALANCING,
+  type Rebalancing,
+  type WhatIf,
+} from "../../model/capacity.ts";
+import { MEMORY_MAX_MIB, VCPUS_MAX } from "../../model/limits.ts";
+import { LABEL, LABEL_RULE } from "../../model/placement_rules.ts";
+import { flag, int16, int32, list, text, timestamp, Uuid } from "../../wire/fields.ts";
+import { MigrationVerdictSchema } from "../../wire/migrations.ts";
+import * as z from "../../wire/zod.ts";
+
+const Label = z.string().regex(LABEL, LABEL_RULE);
+const Load = z.number().openapi({ description: "The highest load of a host: 0 to 1, or more" });
+
+export const RankingSchema = z.object({ items: z.array(MigrationVerdictSchema) }).openapi("Ranking", {
+  description: "Whether each host can have a VM, the best host first",
+});
+
+export const HostSettingsChangeSchema = z.strictObject({
+  tags: z.array(Label).max(64).optional().openapi({
+    description: "Replaces all tags. If missing, they stay",
+  }),
+  failuredomain: z.union([Label, z.literal("")]).optional().openapi({
+    description: "Hosts that may fail together have the same one; empty for none. If missing, it stays",
+  }),
+}).openapi("HostSettingsChange");
+
+export const HostSettingsListSchema = z.object({
+  items: z.array(z.object({
+    host: Uuid,
+    tags: z.array(z.string()),
+    failuredomain: text("Empty for none"),
+    maintenance: z.object({
+      purpose: text("What it is for"),
+      by: text("Who has begun it"),
+      since: timestamp("When"),
+    }).optional().openapi({ description: "Set while the host takes no VMs" }),
+  })),
+}).openapi("HostSettingsList");
+
+export const WhatIfSchema = z.strictObject({
+  lose: list(Uuid, 1_000, "Hosts that are lost"),
+  loseany: int16("How many other hosts are lost, whichever is worst", 16).default(0),
+  add: list(
+    z.strictObject({
+      count: int16("How many", 5_000, 1),
+      vcpus: int16("Virtual CPUs of each", VCPUS_MAX, 1),
+      memory: int32("MiB of each", MEMORY_MAX_MIB, 1),
+    }),
+    8,
+    "VMs that are added",
+  ),
+}).openapi("WhatIf") satisfies z.ZodType<WhatIf>;
+
+export const CapacityPlanSchema = z.object({
+  fits: flag("Whether all VMs find a host in every case that was tried"),
+  lost: z.array(text("The name of a host that is lost in the worst case")),
+  vms: int32("How many VMs need a host then"),
+  unplaced: int32("How many of them find none"),
+  homeless: z.array(z.object({
+    uuid: text("Empty for a VM that is added"),
+    name: text("The name of the VM"),
+    memory: int32("MiB"),
+    reason: text("The reasons of the hosts"),
+  })).openapi({ description: "The largest VMs without a host" }),
+  load: Load,
+  cases: int32("How many combinations of lost hosts were tried"),
+  failing: int32("In how many a VM finds no host"),
+  exhaustive: flag("Whether those were all combinations, or only those of the largest hosts"),
+  unchecked: z.array(text("The name of a host that could not be asked for its networks and storage")),
+}).openapi("CapacityPlan") satisfies z.ZodType<CapacityPlan>;
+
+export const RebalancingLimitsSchema = z.strictObject({
+  moves: int16("The most migrations", 1_000, 1).default(DEFAULT_REBALANCING.moves),
+  gain: z.number().min(0).max(1).default(DEFAULT_REBALANCING.gain).openapi({
+    description: "By how much the load of a host must fall to be worth a migration",
+  }),
+}).openapi("RebalancingLimits");
+
+export const RebalancingSchema = z.object({
+  moves: z.array(z.object({
+    vm: Uuid,
+    name: text("The name of the VM"),
+    source: Uuid,
+    target: Uuid,
+    live: flag("Whether the VM runs"),
+    sent: int32("The cost: MiB of memory to be sent"),
+    gain: text("The gain, in words"),
+  })).openapi({ description: "Migrations, in the order in which they fit" }),
+  before: Load,
+  after: Load,
+}).openapi("Rebalancing") satisfies z.ZodType<Rebalancing>;

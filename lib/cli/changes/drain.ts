@@ -1,0 +1,121 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import type { Cluster } from "../../client/cluster.ts";
+import type { Directory } from "../../client/directory.ts";
+import { drainOf, type DrainStatus } from "../../client/drains.ts";
+import type { Named } from "../../client/resolve.ts";
+import { DEFAULT_DRAIN, type DrainOptions, isOutcome } from "../../model/drain.ts";
+import { isAway, VirtxError } from "../../model/error.ts";
+import { delay } from "../../std/delay.ts";
+import type { Context } from "../core/command.ts";
+import { ExitCode } from "../core/exit_code.ts";
+import type { Input } from "../core/input.ts";
+import { isForPeople } from "../output/format.ts";
+import { sanitize } from "../output/sanitize.ts";
+import { countOf, parseDuration, sizeOf } from "../output/units.ts";
+import { drainSummary, drainView } from "../views/drain.ts";
+
+const POLL_MS = 500;
+/** How long a host may be silent while it is followed. A server can take many minutes to boot. */
+const SILENT_MS = 20 * 60_000;
+
+/** A host whose drain is followed. */
+export interface FollowedHost {
+  readonly context: Context;
+  readonly cluster: Cluster;
+  readonly host: Named;
+  readonly hostName: Directory["hostName"];
+}
+
+/** The options that the flags of a drain ask for. @throws VirtxError invalid */
+export function drainOptions(input: Input): DrainOptions {
+  const deadline = input.string("deadline");
+  return {
+    purpose: input.string("for") === "upgrade" ? "upgrade" : "repair",
+    deadline: deadline === undefined
+      ? DEFAULT_DRAIN.deadline
+      : Math.ceil(parseDuration(deadline, "--deadline") / 1_000),
+    parallel: countOf(input.string("parallel"), "--parallel") ?? DEFAULT_DRAIN.parallel,
+    pertarget: countOf(input.string("per-target"), "--per-target") ?? DEFAULT_DRAIN.pertarget,
+    bandwidth: sizeOf(input.string("bandwidth"), "--bandwidth") ?? 0,
+    postcopy: input.flag("postcopy"),
+    shutdown: input.flag("shutdown"),
+    force: input.flag("force"),
+    reboot: input.flag("reboot"),
+  };
+}
+
+/**
+ * Tells on standard error what happens, until the host is drained or resumed. It waits while the host does
+ * not answer. Leaving it changes nothing on the host.
+ * @param isEnough ends it earlier
+ */
+export async function followDrain(
+  { context, cluster, host, hostName }: FollowedHost,
+  first: DrainStatus,
+  isEnough: (status: DrainStatus) => boolean = () => false,
+): Promise<DrainStatus> {
+  const tell = (line: string) => context.options.quiet || context.err.line(sanitize(line));
+  const told = new Map(first.vms.filter(({ state }) => isOutcome(state)).map(({ vm, state }) => [vm, state]));
+  let [status, phase] = [first, first.phase];
+  let silentSince: number | undefined;
+  try {
+    for (;;) {
+      for (const { vm, name, state, host: at } of status.vms) {
+        if (state === "waiting" || told.get(vm) === state) continue;
+        told.set(vm, state);
+        tell(`${name}: ${state}${at === host.uuid ? "" : ` (${hostName(at)})`}`);
+      }
+      if (status.phase === "drained" || status.phase === "resumed" || isEnough(status)) return status;
+      if (status.phase !== phase) tell(`${host.name} is ${phase = status.phase}`);
+      await delay(POLL_MS, context.signal);
+      try {
+        status = await drainOf(cluster, host.uuid);
+        silentSince = undefined;
+      } catch (error) {
+        // A host that has just started may not know the others yet.
+        const isSilent = isAway(error) || (error instanceof VirtxError && error.code === "no_such_host");
+        if (context.signal.aborted || !isSilent) throw error;
+        if (silentSince === undefined) tell(`${host.name} does not answer; waiting for it`);
+        if (performance.now() - (silentSince ??= performance.now()) > SILENT_MS) throw error;
+      }
+    }
+  } catch (error) {
+    context.err.line(
+      sanitize(`${host.name} goes on by itself; virtx host drain ${host.name} --status follows it.`),
+    );
+    throw error;
+  }
+}
+
+/** Prints what has become of each VM. Returns ok unless an administrator has to do something. */
+export async function printDrain(
+  { context, host, hostName }: FollowedHost,
+  status: DrainStatus,
+): Promise<ExitCode> {
+  const { vms, phase, problem, guests } = status;
+  if (vms.length > 0 || !isForPeople(context.options.format)) {
+    await context.printer.list(drainView(hostName), vms);
+  }
+  if (!context.options.quiet) context.err.line(sanitize(drainSummary(host.name, status)));
+  const isDown = vms.some(({ state, host: at, interrupted }) =>
+    interrupted && (phase === "resumed" || (state === "stopped" && at !== host.uuid))
+  );
+  return problem !== "" || isDown || (phase === "drained" && guests.length > 0)
+    ? ExitCode.refused
+    : ExitCode.ok;
+}
+
+/** Explains the failure of a host that does not know drains. For `catch`. */
+export function unlessTooOld({ name }: Named): (error: unknown) => never {
+  return (error) => {
+    const isUnknown = error instanceof VirtxError && error.code !== "no_such_host" &&
+      ["not_found", "unimplemented"].includes(error.kind);
+    if (!isUnknown) throw error;
+    throw new VirtxError(
+      "unimplemented",
+      `Host "${name}", or the one that answers, runs an earlier version or the prototype, which have no drains; ` +
+        `virtx vm migrate --selector host=${name} moves its VMs`,
+      { cause: error },
+    );
+  };
+}

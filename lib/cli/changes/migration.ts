@@ -1,0 +1,31 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import type { Directory } from "../../client/directory.ts";
+import type { VmItem } from "../../client/vms.ts";
+import type { VmMigrateOptions } from "../../model/vm.ts";
+import { looseFields } from "../../std/fields.ts";
+import type { Change } from "./change.ts";
+
+/** Migrates a VM. */
+export function migrating(
+  vm: Pick<VmItem, "uuid" | "name" | "host">,
+  body: VmMigrateOptions,
+  hostName: Directory["hostName"],
+): Change {
+  const from = hostName(vm.host);
+  const to = body.host === "" ? "" : ` to ${hostName(body.host)}`;
+  return {
+    vm,
+    title: `Migrating ${vm.name}${to}`,
+    method: "POST",
+    path: `/vms/${vm.uuid}/runstate/migrate`,
+    body,
+    done: (result) => `migrated from ${from}${arrival(result, hostName) || to}`,
+    begun: `migrating from ${from}${to}`,
+  };
+}
+
+/** Continues a sentence with the VM's new host, if the result of the operation has it. */
+function arrival(result: unknown, hostName: (uuid: string) => string): string {
+  const host = looseFields(result).text("host");
+  return host === undefined ? "" : ` to ${hostName(host)}`;
+}

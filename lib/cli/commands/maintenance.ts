@@ -1,0 +1,178 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import type { Command, Flag } from "../core/command.ts";
+import { HOST, VM, YES_FLAG } from "./common.ts";
+
+/** How the VMs leave a host. */
+const DRAIN_FLAGS: readonly Flag[] = [
+  {
+    name: "shutdown",
+    summary: "Shut down guests that cannot migrate live, and start them elsewhere if possible",
+  },
+  { name: "force", summary: "Power off a guest that may be shut down and does not obey within 3 minutes" },
+  {
+    name: "postcopy",
+    summary: "Allow post-copy for guests that write too fast; a failure then loses the guest",
+  },
+  {
+    name: "deadline",
+    value: "<time>",
+    summary: "Begin nothing after this long, and give up migrations (default: 30m)",
+  },
+  { name: "parallel", value: "<number>", summary: "Migrations at the same time (default: 2)" },
+  { name: "per-target", value: "<number>", summary: "Migrations at the same time to one host (default: 1)" },
+  { name: "bandwidth", value: "<size>", summary: "The most that each migration sends in a second" },
+];
+
+const NO_WAIT: Flag = { name: "no-wait", summary: "Return as soon as it has begun" };
+
+export const HOST_MAINTENANCE_COMMANDS: readonly Command[] = [
+  {
+    path: ["host", "set"],
+    summary: "Set the tags or the failure domain of a host",
+    description:
+      "A VM with the custom field virtx.host-tags only goes to hosts with all of those tags. The VMs " +
+      "of a group in virtx.spread are spread over the failure domains. No VM is moved at once: see cluster rebalance.",
+    arguments: [HOST],
+    flags: [
+      { name: "tags", value: "<tag,…>", summary: 'Replace all its tags; "" for none' },
+      {
+        name: "failure-domain",
+        value: "<name>",
+        summary: 'The same for hosts that may fail together; "" for none',
+      },
+    ],
+    examples: [{
+      command: "virtx host set virt1 --tags ssd,gpu --failure-domain rack1",
+      summary: "Both at once",
+    }],
+    load: () => import("../run/host_set.ts"),
+  },
+  {
+    path: ["host", "drain"],
+    summary: "Take a host out of service, and move its VMs away",
+    description:
+      "The host takes and starts no VMs until host resume. Guests migrate live; if one writes too fast, it may " +
+      "pause for up to 5 s, and is slowed down. The host carries the drain out by itself, also if this command or " +
+      "virtxd ends. On a terminal it first shows what would happen, and asks. Exits with 1 if a guest is still " +
+      "on the host, or if a VM did not start again.\n\n" +
+      "The custom field virtx.drain of a VM allows more or less than the flags: postcopy; restart (shut it down if " +
+      "another host can start it); shutdown (also if it then stays off until the resume); keep-running (never).",
+    arguments: [HOST],
+    flags: [
+      {
+        name: "for",
+        value: "<purpose>",
+        choices: ["repair", "upgrade"],
+        summary: "repair moves all VMs (the default); upgrade leaves those that are off",
+      },
+      ...DRAIN_FLAGS,
+      { name: "reboot", summary: "Reboot the host if no guest is left, and resume it afterwards" },
+      { name: "dry-run", summary: "Only show what would become of each VM" },
+      { name: "status", summary: "Only show the last drain or resume, and follow it if it is under way" },
+      NO_WAIT,
+      YES_FLAG,
+    ],
+    examples: [
+      { command: "virtx host drain virt2 --dry-run", summary: "Which VMs could not move, and why?" },
+      { command: "virtx host drain virt2 --for upgrade --shutdown --yes", summary: "Leave no guest there" },
+      { command: "virtx host drain virt2 --status", summary: "What has become of each VM" },
+    ],
+    load: () => import("../run/host_drain.ts"),
+  },
+  {
+    path: ["host", "resume"],
+    summary: "Put a drained host back into service",
+    description:
+      "Ends a drain that is under way, brings back the VMs that it has moved, and starts those that it " +
+      "has shut down. A VM that has been moved again since, or cannot migrate live, stays where it is. Exits with 1 " +
+      "if a VM did not start.",
+    arguments: [HOST],
+    flags: [{ name: "stay", summary: "Leave the VMs on their new hosts" }, NO_WAIT],
+    examples: [{ command: "virtx host resume virt2", summary: "As it was before the drain" }],
+    load: () => import("../run/host_resume.ts"),
+  },
+];
+
+export const CLUSTER_MAINTENANCE_COMMANDS: readonly Command[] = [
+  {
+    path: ["cluster", "rebalance"],
+    summary: "Show migrations that mend broken rules and even out the load",
+    description:
+      "Shows the cost and the gain of each move, and moves nothing without --apply. A host's load is the " +
+      "greater of its shares of reserved memory and of used CPU. The setting rebalance-interval of virtxd does " +
+      "this regularly.",
+    flags: [
+      { name: "apply", summary: "Carry the moves out, one after the other" },
+      { name: "moves", value: "<number>", summary: "The most migrations (default: 10)" },
+      {
+        name: "gain",
+        value: "<percent>",
+        summary: "The fall in a host's load that is worth a move (default: 5)",
+      },
+      YES_FLAG,
+    ],
+    examples: [
+      { command: "virtx cluster rebalance", summary: "What would be moved, and why" },
+      { command: "virtx cluster rebalance --moves 3 --apply --yes", summary: "Move at most three VMs" },
+    ],
+    load: () => import("../run/cluster_rebalance.ts"),
+  },
+  {
+    path: ["cluster", "reboot"],
+    summary: "Reboot the hosts one after the other, while their VMs run on",
+    description:
+      "Each host is drained as for an upgrade, reboots, and gets its VMs back before the next one begins. " +
+      "It stops at the first host that cannot be emptied or does not come back; that host stays in maintenance. The " +
+      "host on which this command runs comes last, and finishes by itself.",
+    arguments: [{ ...HOST, many: true, optional: true, summary: "Only these hosts" }],
+    flags: [...DRAIN_FLAGS, YES_FLAG],
+    examples: [{
+      command: "virtx cluster reboot --shutdown",
+      summary: "After a new kernel was installed everywhere",
+    }],
+    load: () => import("../run/cluster_reboot.ts"),
+  },
+];
+
+export const PLACEMENT_COMMANDS: readonly Command[] = [
+  {
+    path: ["placement", "explain"],
+    summary: "Show which hosts could have a VM, the best one first, and why not",
+    description:
+      "Checks memory, CPUs, networks, storage, maintenance and the VM's rules. vm migrate --dry-run also " +
+      "compares processors and devices.\n\n" +
+      "Rules are custom fields (vm create --custom), each with names that are separated by commas. VMs with the " +
+      "same name in virtx.affinity must share a host, and in virtx.anti-affinity must not; virtx.soft-affinity and " +
+      "virtx.soft-anti-affinity are kept if possible. VMs with the same name in virtx.spread are spread over the " +
+      "failure domains. virtx.host-tags names the tags that the host must have; see host set.",
+    arguments: [VM],
+    examples: [{ command: "virtx placement explain web1", summary: "Each host with its reasons" }],
+    load: () => import("../run/placement_explain.ts"),
+  },
+];
+
+export const PLAN_COMMAND: Command = {
+  path: ["plan"],
+  summary: "Show what would not fit if hosts were lost, or VMs added",
+  description:
+    "Changes nothing. Without flags it tries the loss of each host (N+1). VMs that are off keep their " +
+    "memory reserved, and need no new host. Exits with 1 if a VM would have no host.",
+  flags: [
+    {
+      name: "lose",
+      value: "<host|number>",
+      kind: "host",
+      repeat: true,
+      summary: "This host, or so many hosts, whichever are worst",
+    },
+    { name: "add", value: "<vms>", repeat: true, summary: "New VMs: '20x(4cpu,16GiB)'" },
+  ],
+  examples: [
+    { command: "virtx plan --lose virt2", summary: "Would the others take its VMs?" },
+    {
+      command: "virtx plan --lose 1 --add '2x(1cpu,128MiB)'",
+      summary: "Is there room for two more, and still for a failure?",
+    },
+  ],
+  load: () => import("../run/plan.ts"),
+};

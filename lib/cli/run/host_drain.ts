@@ -1,0 +1,40 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import { beginDrain, drainOf, previewDrain } from "../../client/drains.ts";
+import { hostNames } from "../../client/hosts.ts";
+import { resolve } from "../../client/resolve.ts";
+import { drainOptions, followDrain, printDrain, unlessTooOld } from "../changes/drain.ts";
+import { canAsk, confirm } from "../changes/prompt.ts";
+import type { Context } from "../core/command.ts";
+import { ExitCode } from "../core/exit_code.ts";
+import type { Input } from "../core/input.ts";
+import { isForPeople } from "../output/format.ts";
+import { sanitize } from "../output/sanitize.ts";
+import { drainView } from "../views/drain.ts";
+
+/** `host drain`. */
+export async function run(context: Context, input: Input): Promise<ExitCode> {
+  const options = drainOptions(input);
+  const cluster = await context.cluster();
+  const hosts = await cluster.hosts();
+  const isUnasked = input.flag("yes");
+  const host = resolve(input.required("host"), hosts, "host", { isUnasked });
+  const followed = { context, cluster, host, hostName: hostNames(hosts) };
+  const isAsked = !isUnasked && canAsk(context);
+  if (!input.flag("status") && (input.flag("dry-run") || isAsked)) {
+    const vms = await previewDrain(cluster, host.uuid, options).catch(unlessTooOld(host));
+    if (vms.length === 0 && isForPeople(context.options.format)) {
+      context.err.line(`${sanitize(host.name)} has no VMs.`);
+    } else await context.printer.list(drainView(followed.hostName, "WOULD BE"), vms);
+    if (input.flag("dry-run")) {
+      return vms.some(({ state }) => state === "stayed") ? ExitCode.refused : ExitCode.ok;
+    }
+  }
+  if (!input.flag("status") && (isAsked || options.shutdown || options.force || options.reboot)) {
+    const question = `Drain ${options.reboot ? "and reboot " : ""}host ${sanitize(host.name)}?`;
+    if (!await confirm(context, question, isUnasked)) return ExitCode.refused;
+  }
+  const status = input.flag("status")
+    ? await drainOf(cluster, host.uuid)
+    : await beginDrain(cluster, host.uuid, options).catch(unlessTooOld(host));
+  return await printDrain(followed, input.flag("no-wait") ? status : await followDrain(followed, status));
+}

@@ -1,0 +1,22 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import { resolve } from "../../client/resolve.ts";
+import { VirtxError } from "../../model/error.ts";
+import { labelsIn } from "../../model/placement_rules.ts";
+import type { Context } from "../core/command.ts";
+import { ExitCode } from "../core/exit_code.ts";
+import type { Input } from "../core/input.ts";
+import { sanitize } from "../output/sanitize.ts";
+
+/** `host set`. */
+export async function run(context: Context, input: Input): Promise<ExitCode> {
+  const [tags, failuredomain] = [input.string("tags"), input.string("failure-domain")];
+  if (tags === undefined && failuredomain === undefined) {
+    throw new VirtxError("invalid", "Say what to set: --tags, --failure-domain, or both");
+  }
+  const cluster = await context.cluster();
+  const { uuid, name } = resolve(input.required("host"), await cluster.hosts(), "host");
+  const body = { tags: tags === undefined ? undefined : labelsIn(tags), failuredomain };
+  await cluster.server.request("PUT", `/hosts/${uuid}/settings`, body);
+  if (!context.options.quiet) context.out.line(`${sanitize(name)}: changed`);
+  return ExitCode.ok;
+}

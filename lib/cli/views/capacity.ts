@@ -1,0 +1,83 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import type { CapacityPlan, HomelessVm, RebalancingMove } from "../../model/capacity.ts";
+import type { HostSettings } from "../../model/host_settings.ts";
+import { listed } from "../../std/listed.ts";
+import type { DetailLine } from "../output/details.ts";
+import { age, amount, counted, instantOrNull, percent } from "../output/human.ts";
+import type { View } from "../output/printer.ts";
+
+/** The VMs without a host in a plan. Equal ones are one row. */
+export const HOMELESS_VIEW: Pick<View<readonly HomelessVm[]>, "columns"> = {
+  columns: [
+    { heading: "WOULD NOT FIT", text: ([vm]) => vm?.name ?? "", minWidth: 13 },
+    { heading: "MEMORY", text: ([vm]) => amount(vm?.memory ?? 0), right: true },
+    { heading: "WHY", text: ([vm]) => vm?.reason ?? "", minWidth: 20, wraps: true },
+  ],
+};
+
+/** The answer of a plan in sentences. */
+export function planText(
+  { fits, lost, vms, unplaced, load, cases, failing, exhaustive, unchecked }: CapacityPlan,
+): string[] {
+  const without = lost.length === 0 ? "" : ` without ${listed(lost)}`;
+  const outcome = fits
+    ? `${counted(vms, "VM")} would get a host, and the highest load would be ${percent(load, 1)}`
+    : `${unplaced} of ${counted(vms, "VM")} would have no host`;
+  const tried = `${cases} cases${exhaustive ? "" : " with the largest hosts"}`;
+  return [
+    `${fits ? "Fits" : "Does not fit"}${without}: ${outcome}.`,
+    ...cases > 1
+      ? [`That is the worst of ${tried}; ${fits ? "all fit" : `${cases - failing} of them would fit`}.`]
+      : [],
+    ...unchecked.length > 0 ? [`The networks and the storage of ${listed(unchecked)} were not checked.`] : [],
+  ];
+}
+
+/** Whether the cluster can lose any one host, as a line of its status. */
+export function redundancyLine({ fits, lost, unplaced }: CapacityPlan): DetailLine {
+  return fits ? ["N+1", "yes: whichever host is lost, the others have room for its guests"] : [
+    "N+1",
+    `no: without ${listed(lost)}, ${counted(unplaced, "VM")} would have no host; virtx plan tells why`,
+    "yellow",
+  ];
+}
+
+/** The moves of a rebalancing. */
+export function moveView(hostName: (uuid: string) => string): View<RebalancingMove> {
+  return {
+    name: ({ name }) => name,
+    columns: [
+      { heading: "VM", text: ({ name }) => name, minWidth: 8 },
+      { heading: "FROM", text: ({ source }) => hostName(source) },
+      { heading: "TO", text: ({ target }) => hostName(target) },
+      { heading: "COST", text: ({ live, sent }) => live ? `${amount(sent)} live` : "none: it is off" },
+      { heading: "GAIN", text: ({ gain }) => gain, minWidth: 20, wraps: true },
+    ],
+    record: ({ vm, source, target, ...rest }) => ({
+      uuid: vm,
+      source: hostName(source),
+      target: hostName(target),
+      ...rest,
+    }),
+  };
+}
+
+/** The settings of a host that has any, as lines of its details. */
+export function settingsLines(
+  { tags = [], failureDomain, maintenance }: HostSettings,
+  now: number,
+): DetailLine[] {
+  const told = maintenance &&
+    `${maintenance.purpose}, begun by ${maintenance.by} ${age(maintenance.since, now)} ago; it takes no VMs`;
+  return [
+    ...told ? [["Maintenance", told, "yellow"] as const] : [],
+    ...tags.length > 0 ? [["Tags", tags.join(", ")] as const] : [],
+    ...failureDomain ? [["Failure domain", failureDomain] as const] : [],
+  ];
+}
+
+/** The settings of a host, for programs. */
+export function settingsRecord({ tags = [], failureDomain, maintenance }: HostSettings = {}) {
+  const told = maintenance && { ...maintenance, since: instantOrNull(maintenance.since) };
+  return { tags, failuredomain: failureDomain || null, maintenance: told ?? null };
+}

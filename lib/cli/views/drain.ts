@@ -1,0 +1,44 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import type { DrainItem, DrainStatus } from "../../client/drains.ts";
+import { listed } from "../../std/listed.ts";
+import type { Style } from "../output/colours.ts";
+import type { View } from "../output/printer.ts";
+
+const STYLES: Readonly<Record<string, Style>> = {
+  moved: "green",
+  back: "green",
+  restarted: "yellow",
+  stopped: "yellow",
+  away: "yellow",
+  stayed: "red",
+};
+
+/** The VMs of a drain, or of its preview. */
+export function drainView(hostName: (uuid: string) => string, heading = "OUTCOME"): View<DrainItem> {
+  return {
+    name: ({ name }) => name,
+    columns: [
+      { heading: "VM", text: ({ name }) => name, minWidth: 8 },
+      { heading, text: ({ state }) => state, style: ({ state }) => STYLES[state] },
+      { heading: "HOST", text: ({ host, state }) => state === "gone" ? "-" : hostName(host) },
+      { heading: "WHY", text: ({ reason }) => reason, minWidth: 20, wraps: true },
+    ],
+    record: ({ vm, name, state, host, reason }) => ({
+      uuid: vm,
+      name,
+      outcome: state,
+      host: hostName(host),
+      reason,
+    }),
+  };
+}
+
+/** One sentence about a host and its drain. */
+export function drainSummary(name: string, { phase, problem, vms, guests }: DrainStatus): string {
+  const counts = [...Map.groupBy(vms, ({ state }) => state)].map(([state, all]) => `${all.length} ${state}`);
+  const told = [counts.join(", ") || "no VMs", ...problem === "" ? [] : [problem]].join("; ");
+  if (phase === "resumed") return `${name} is in service: ${told}.`;
+  if (phase !== "drained") return `${name} is ${phase}: ${told}.`;
+  const state = guests.length === 0 ? "has no guests" : `still has ${listed(guests)}`;
+  return `${name} is in maintenance and ${state}: ${told}. virtx host resume ${name} ends the maintenance.`;
+}

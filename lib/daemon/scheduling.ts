@@ -1,0 +1,97 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import { onStorage } from "../api/pipeline/on_storage.ts";
+import { logFailure } from "../diagnostics/defect.ts";
+import { HEADERS } from "../http/headers.ts";
+import { HostState } from "../model/enums.ts";
+import { VirtxError } from "../model/error.ts";
+import { cannotAsk } from "../peers/peer_client.ts";
+import { readIfAny } from "../posix/read_if_any.ts";
+import { Landing } from "../scheduler/landing.ts";
+import type { OtherHosts as AskedHosts } from "../vm/interfaces/other_hosts.ts";
+import type { Scheduler } from "../scheduler/scheduler.ts";
+import { inBackground } from "../std/background.ts";
+import { lookRegularly } from "../vm/ownership/regular_look.ts";
+import { formatUser } from "../wire/principal.ts";
+import type { OtherHosts } from "./cluster.ts";
+import type { LocalHost } from "./local_host.ts";
+import type { SharedStorage } from "./shared_storage.ts";
+import type { StartContext } from "./start_context.ts";
+import type { VmManagement } from "./vm_management.ts";
+
+/** The longest answer of another host: it may describe all its VMs. */
+const ANSWER_MAX_BYTES = 16 * 1024 * 1024;
+
+/** Placement, plans and maintenance. */
+export interface Scheduling {
+  readonly landing: Landing;
+  /** Loads the code when it is first needed. */
+  readonly scheduler: () => Promise<Scheduler>;
+}
+
+/** Continues an interrupted drain, and starts the rebalancing if it is configured. */
+export function openScheduling(
+  held: AsyncDisposableStack,
+  { config, directories, clock, log }: StartContext,
+  parts: LocalHost & OtherHosts & SharedStorage & VmManagement,
+): Scheduling {
+  const { hostUuid, files, storage } = parts;
+  const drainPath = directories.stateFile(hostUuid, "drain");
+  let loaded: Scheduler | undefined;
+  held.defer(() => loaded?.[Symbol.dispose]());
+  const scheduler = async () => {
+    const { Scheduler } = await import("../scheduler/scheduler.ts");
+    return loaded ??= new Scheduler({
+      ...parts,
+      others: askedHosts(parts),
+      onStorage: (what, task) =>
+        onStorage(files, what, async () => {
+          const refusal = await storage.refusal();
+          if (refusal) throw VirtxError.wrap(refusal, `Cannot ${what}`);
+          await task();
+        }),
+      drainPath,
+      bootMarkPath: `${directories.run}/${hostUuid}.reboot`,
+      clock,
+      log,
+    });
+  };
+  const continueDrain = async () => {
+    const last = await readIfAny(drainPath);
+    if (last !== undefined && !/"phase":"(drained|resumed)"/.test(last)) await (await scheduler()).drains();
+  };
+  inBackground(continueDrain().catch((error) => logFailure(log, "error", "cannot continue a drain", error)));
+  if (config.rebalanceInterval > 0) {
+    held.use(lookRegularly(async () => await (await scheduler()).rebalance(config.rebalanceMoves), {
+      intervalMs: config.rebalanceInterval,
+      failure: "cannot plan a rebalancing",
+      log,
+    }));
+  }
+  return { landing: new Landing(parts), scheduler };
+}
+
+function askedHosts({ cluster, peers }: OtherHosts): AskedHosts {
+  return {
+    get areKnown() {
+      return cluster.unsure === undefined;
+    },
+    isPrototype: (host) => cluster.member(host)?.peer.prototype ?? false,
+    async ask(host, { method, path, body, timeoutMs, by }) {
+      const member = cluster.member(host);
+      if (member?.cstate !== HostState.active) {
+        throw new VirtxError("unreachable", `${cannotAsk(member?.peer ?? host, path)}: it is not active`);
+      }
+      const user = by === undefined ? undefined : formatUser({ kind: "user", name: by, role: "operator" });
+      const headers = user === undefined ? {} : { [HEADERS.principal]: user };
+      // The prototype wants a body with each request.
+      const text = method === "GET" ? undefined : JSON.stringify(body ?? null);
+      const answer = await peers.askJson(
+        member.peer,
+        { method, path, headers, body: text, timeoutMs },
+        ANSWER_MAX_BYTES,
+      );
+      if (by !== undefined && method !== "GET") await cluster.catchUp(host);
+      return answer;
+    },
+  };
+}

@@ -1,0 +1,87 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import type { Inventory } from "../cluster/inventory/inventory.ts";
+import type { CapacityPlan, Rebalancing, RebalancingLimits, WhatIf } from "../model/capacity.ts";
+import { VirtxError } from "../model/error.ts";
+import type { MigrationVerdict, Vmdef } from "../model/vm.ts";
+import { placementVm, residentsOf } from "../placement/from_inventory.ts";
+import { Placement } from "../placement/placement.ts";
+import { rebalance } from "../placement/rebalance.ts";
+import { whatIf } from "../placement/what_if.ts";
+import { delay } from "../std/delay.ts";
+import { Mutex } from "../std/mutex.ts";
+import { type ClusterFacts, questionFor, Reach } from "./cluster_facts.ts";
+import { needsOf } from "./own_survey.ts";
+
+/** How many of the best hosts are asked about one VM. */
+const ASKED = 16;
+/** How long a plan may keep other work waiting, in milliseconds. */
+const TURN_MS = 20;
+
+/** Answers where VMs should be. It changes nothing. All methods throw the errors of the shared storage. */
+export class Advisor {
+  readonly #facts: ClusterFacts;
+  readonly #inventory: Pick<Inventory, "host" | "vms">;
+  /** Plans hold the facts of all VMs, so only one is made at a time. */
+  readonly #planning = new Mutex();
+
+  constructor(facts: ClusterFacts, inventory: Pick<Inventory, "host" | "vms">) {
+    this.#facts = facts;
+    this.#inventory = inventory;
+  }
+
+  /**
+   * The verdicts of all hosts on a definition, the best one first.
+   * @param known the VM that has the definition. Undefined for a new one
+   */
+  async rank(
+    def: Vmdef,
+    known?: { readonly uuid: string; readonly host: string },
+  ): Promise<MigrationVerdict[]> {
+    const { uuid = "", host = "" } = known ?? {};
+    const arch = this.#inventory.host(host)?.def.cpuarch.arch;
+    const hosts = await this.#facts.hosts();
+    const residents = residentsOf(this.#inventory.vms());
+    const open = new Set(hosts.filter(({ closed }) => !closed).map(({ uuid }) => uuid));
+    const best = new Placement(hosts, residents).rank({ ...placementVm(uuid, host, def), arch })
+      .map(({ host }) => host).slice(0, ASKED);
+    const needs = needsOf(uuid, def);
+    const question = questionFor([needs], () => true);
+    const asked = [...new Set([...best, host]).intersection(open)];
+    const reach = new Reach(question, await this.#facts.ask(asked, question));
+    const vm = { ...reach.vm({ uuid, host, name: def.name, custom: def.custom }, needs), arch };
+    return new Placement(hosts.map((host) => reach.host(host)), residents).rank(vm);
+  }
+
+  /** @throws VirtxError no_such_host */
+  async plan(question: WhatIf, signal: AbortSignal): Promise<CapacityPlan> {
+    const unknown = question.lose.find((host) => this.#inventory.host(host) === undefined);
+    if (unknown) {
+      throw new VirtxError("no_such_host", `Cannot plan the loss of host ${unknown}: it is not known`);
+    }
+    using _turn = await this.#turn(signal);
+    const { hosts, vms } = await this.#facts.all();
+    const cases = whatIf(hosts, vms, question);
+    for (let since = performance.now();;) {
+      const { done, value } = cases.next();
+      if (done) return value;
+      if (performance.now() - since < TURN_MS) continue;
+      await delay(0);
+      if (signal.aborted) throw abandoned();
+      since = performance.now();
+    }
+  }
+
+  async rebalancing(limits: RebalancingLimits, signal: AbortSignal): Promise<Rebalancing> {
+    using _turn = await this.#turn(signal);
+    const { hosts, vms } = await this.#facts.all();
+    return rebalance(hosts, vms, limits);
+  }
+
+  async #turn(signal: AbortSignal): Promise<Disposable> {
+    return await this.#planning.lock({ signal }).catch(() => Promise.reject(abandoned()));
+  }
+}
+
+function abandoned(): VirtxError {
+  return new VirtxError("cancelled", "Cannot finish the plan: nobody waits for it any more");
+}

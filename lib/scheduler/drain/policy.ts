@@ -1,0 +1,55 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import type { DrainOptions } from "../../model/drain.ts";
+import { VirtxError } from "../../model/error.ts";
+import { drainPolicyOf } from "../../model/placement_rules.ts";
+import type { MigrationVerdict } from "../../model/vm.ts";
+import { refusalsOf } from "../../placement/ranking.ts";
+import { reasonOf } from "./job.ts";
+import type { DrainedHost, OwnVm } from "./ports.ts";
+
+/** What a drain may do with one VM, by its options and the VM's policy. */
+export interface Permissions {
+  readonly postcopy: boolean;
+  /** Whether it may be shut down to be started on another host, and whether also if it then stays off. */
+  readonly restart: boolean;
+  readonly stayOff: boolean;
+}
+
+/** The permissions for a VM. Its policy keep-running counts more than the options. */
+export function permissionsOf({ custom }: OwnVm, options: DrainOptions): Permissions {
+  const policy = drainPolicyOf(custom);
+  const mayStop = !policy.includes("keep-running");
+  const stayOff = mayStop && (options.shutdown || policy.includes("shutdown"));
+  return {
+    postcopy: options.postcopy || policy.includes("postcopy"),
+    restart: stayOff || (mayStop && policy.includes("restart")),
+    stayOff,
+  };
+}
+
+/** Why a guest that cannot migrate live is not shut down either, or undefined if it is. */
+export async function objectionToShutdown(
+  host: DrainedHost,
+  vm: OwnVm,
+  options: DrainOptions,
+): Promise<string | undefined> {
+  const { restart, stayOff } = permissionsOf(vm, options);
+  if (drainPolicyOf(vm.custom).includes("keep-running")) return "its policy is keep-running";
+  if (!restart) return "it may not be shut down (--shutdown)";
+  try {
+    if (!await host.isPersistent(vm.uuid)) return "it has no definition, so a shutdown would delete it";
+    if (stayOff) return undefined;
+    const [best] = await host.targets(vm.uuid, false);
+    return best?.fits ? undefined : "no host could start it either, and it may not stay off (--shutdown)";
+  } catch (error) {
+    if (!(error instanceof VirtxError)) throw error;
+    return `it was not shut down: ${reasonOf(error)}`;
+  }
+}
+
+/** Why none of these hosts takes a VM. */
+export function noTarget(verdicts: readonly MigrationVerdict[]): string {
+  return verdicts.length > 0
+    ? `no host can take it: ${refusalsOf(verdicts)}`
+    : "no other host is in order and has the memory for it";
+}

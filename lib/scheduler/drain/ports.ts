@@ -1,0 +1,47 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import type { Logger } from "../../diagnostics/log.ts";
+import type { Runstate } from "../../model/enums.ts";
+import type { CustomField, MigrationVerdict, VmMigrateOptions } from "../../model/vm.ts";
+import type { Clock } from "../../std/clock.ts";
+import type { OtherHosts } from "../../vm/interfaces/other_hosts.ts";
+
+/** A VM in this host's libvirt. */
+export interface OwnVm {
+  readonly uuid: string;
+  readonly name: string;
+  readonly runstate: Runstate;
+  readonly memoryMiB: number;
+  readonly custom: readonly CustomField[];
+}
+
+/**
+ * What a drain needs of its host. Changes are the ordinary use cases, each carried out as an operation of the
+ * user `by`, and throw their errors.
+ */
+export interface DrainedHost {
+  readonly uuid: string;
+  readonly others: Pick<OtherHosts, "areKnown" | "ask">;
+  readonly clock: Clock;
+  /** Milliseconds on a clock that nobody sets. */
+  readonly monotonic: () => number;
+  readonly log: Logger;
+  /** Waits. @throws the signal's reason */
+  pause(ms: number, signal: AbortSignal): Promise<void>;
+  nameOf(host: string): string;
+  vms(): readonly OwnVm[];
+  vm(uuid: string): OwnVm | undefined;
+  /** Where the cluster shows a VM, and whether it is between two hosts. Undefined if it is not known. */
+  find(
+    vm: string,
+  ): { readonly host: string; readonly runstate: Runstate; readonly isMoving: boolean } | undefined;
+  /** The target of each migration from this host that is under way, by VM. */
+  departures(): ReadonlyMap<string, string>;
+  /** Whether a guest still exists after it has shut down. */
+  isPersistent(vm: string): Promise<boolean>;
+  /** The best host first. A VM that runs can be asked about a cold migration, too. */
+  targets(vm: string, isLive: boolean): Promise<readonly MigrationVerdict[]>;
+  /** Resolves when the migration has begun. */
+  migrate(vm: string, options: VmMigrateOptions, by: string): Promise<{ readonly ended: Promise<unknown> }>;
+  shutDown(vm: string, force: 0 | 2, by: string): Promise<void>;
+  start(vm: string, by: string): Promise<void>;
+}

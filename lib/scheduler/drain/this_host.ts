@@ -1,0 +1,76 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import { isSettled } from "../../cluster/inventory/claims.ts";
+import type { Inventory } from "../../cluster/inventory/inventory.ts";
+import type { Logger } from "../../diagnostics/log.ts";
+import type { HostMonitor, LocalDomain } from "../../host/monitor.ts";
+import { HostState, MigrationType, Runstate } from "../../model/enums.ts";
+import { newIdOfHost } from "../../model/host_id.ts";
+import { COLD_MIGRATION } from "../../model/vm.ts";
+import type { Clock } from "../../std/clock.ts";
+import { delay } from "../../std/delay.ts";
+import type { OperationControl } from "../../vm/operations/operation_handle.ts";
+import type { Operations } from "../../vm/operations/operations.ts";
+import type { VmService } from "../../vm/service.ts";
+import type { OtherHosts } from "../../vm/interfaces/other_hosts.ts";
+import type { DrainedHost, OwnVm } from "./ports.ts";
+
+/** Dependencies of {@link thisHost}. */
+export interface ThisHostOptions {
+  readonly monitor: Pick<HostMonitor, "uuid" | "domain" | "domains">;
+  readonly inventory: Pick<Inventory, "host" | "vm" | "claimsTo">;
+  readonly vms: VmService;
+  readonly operations: Pick<Operations, "run">;
+  readonly others: OtherHosts;
+  readonly clock: Clock;
+  readonly log: Logger;
+}
+
+/** This host for a drain. Each change is an operation, so that users can see and cancel it. */
+export function thisHost(
+  { monitor, inventory, vms, operations, others, clock, log }: ThisHostOptions,
+): DrainedHost {
+  const operate = <T>(op: string, vm: string, by: string, work: (control: OperationControl) => Promise<T>) =>
+    operations.run({ id: newIdOfHost(monitor.uuid), op, vm, by }, work);
+  return {
+    uuid: monitor.uuid,
+    others,
+    clock,
+    monotonic: () => performance.now(),
+    log,
+    pause: delay,
+    nameOf: (host) => inventory.host(host)?.def.name ?? host,
+    vms: () => Array.from(monitor.domains(), ownVm),
+    vm(uuid) {
+      const domain = monitor.domain(uuid);
+      return domain && ownVm(domain);
+    },
+    find(vm) {
+      const shown = inventory.vm(vm);
+      const claims = [...inventory.claimsTo(vm)].filter(({ cstate }) => cstate === HostState.active);
+      const isMoving = claims.length > 1 && claims.some((claim) => !isSettled(claim)) ||
+        shown?.runstate === Runstate.migrating;
+      return shown && { host: shown.host, runstate: shown.runstate, isMoving };
+    },
+    departures: vms.departures,
+    isPersistent: async (vm) => (await vms.lookAt(vm)).persistent,
+    targets: (vm, isLive) =>
+      isLive
+        ? vms.migrationTargets(vm, { ...COLD_MIGRATION, migration_type: MigrationType.live })
+        : vms.coldTargets(vm),
+    async migrate(vm, options, by) {
+      const { done, goesOn } = operate("VmMigrate", vm, by, async (control) => {
+        const { ended } = await vms.migrate(vm, options, control);
+        control.begun();
+        return await ended;
+      });
+      await Promise.race([done, goesOn]);
+      return { ended: done };
+    },
+    shutDown: (vm, force, by) => operate("VmShutdown", vm, by, () => vms.shutdown(vm, { force })).done,
+    start: (vm, by) => operate("VmBoot", vm, by, (control) => vms.boot(vm, { cloud_init: [] }, control)).done,
+  };
+}
+
+function ownVm({ uuid, summary: { name, custom }, runstate, stats }: LocalDomain): OwnVm {
+  return { uuid, name, custom, runstate, memoryMiB: stats.memory_capacity };
+}

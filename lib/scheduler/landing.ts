@@ -1,0 +1,149 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import type { Inventory } from "../cluster/inventory/inventory.ts";
+import { OFF } from "../model/desired_state.ts";
+import { VirtxError } from "../model/error.ts";
+import { maintenanceReason } from "../model/host_settings.ts";
+import { NO_RULES, rulesOf } from "../model/placement_rules.ts";
+import type { CustomField } from "../model/vm.ts";
+import { isRule } from "../placement/facts.ts";
+import { placementHost, residentsOf } from "../placement/from_inventory.ts";
+import { Placement } from "../placement/placement.ts";
+import type { Responsive } from "../posix/files.ts";
+import type { HostSettingsRecords } from "../registry/host_settings.ts";
+import type { Storage } from "../storage/storage.ts";
+import type { TrashUseCases, VmUseCases } from "../vm/interfaces/use_cases.ts";
+
+/** Dependencies of {@link Landing}. */
+export interface LandingOptions {
+  readonly hostUuid: string;
+  readonly inventory: Pick<Inventory, "host" | "hosts" | "vm" | "vms" | "claimsOf">;
+  readonly hostSettings: Pick<HostSettingsRecords, "of" | "all">;
+  readonly storage: Pick<Storage, "refusal">;
+  readonly files: Responsive;
+}
+
+/**
+ * Refuses what users would add to this host, or start here, against its maintenance or a hard rule of the VM.
+ * Migrations are checked by their planner and their target.
+ */
+export class Landing {
+  readonly #o: LandingOptions;
+
+  constructor(options: LandingOptions) {
+    this.#o = options;
+  }
+
+  /**
+   * The use cases for requests of users. @param vms must have its methods as properties, as VmService does
+   */
+  guard(vms: VmUseCases): VmUseCases {
+    const { inventory, hostUuid } = this.#o;
+    const isHere = (vm: string) => inventory.claimsOf(hostUuid).has(vm);
+    return {
+      ...vms,
+      create: async (options, ...others) => {
+        await this.#admit(`create VM "${options.vmdef.name}"`, { ...options.vmdef, uuid: "" });
+        return await vms.create(options, ...others);
+      },
+      checkCreate: async (options) => {
+        const [verdict, why] = await Promise.all([
+          vms.checkCreate(options),
+          this.#objection({ ...options.vmdef, uuid: "" }),
+        ]);
+        if (why === undefined) return verdict;
+        return {
+          ...verdict,
+          fits: false,
+          obstacles: [...verdict.obstacles, { field: "host", message: why }],
+        };
+      },
+      import: async (options, uuid, control) => {
+        if (!isHere(uuid)) await this.#admit("import a VM");
+        return await vms.import(options, uuid, control);
+      },
+      register: async (uuid, ...others) => {
+        if (!isHere(uuid)) await this.#admit(`register VM ${uuid}`);
+        return await vms.register(uuid, ...others);
+      },
+      boot: async (uuid, ...others) => {
+        const vm = inventory.claimsOf(hostUuid).get(uuid);
+        if (vm && OFF.includes(vm.runstate)) await this.#admit(`start VM "${vm.name}"`, vm);
+        return await vms.boot(uuid, ...others);
+      },
+    };
+  }
+
+  /** The trash for requests of users. A restored VM would be defined here. */
+  guardTrash(trash: TrashUseCases): TrashUseCases {
+    return {
+      hours: trash.hours,
+      list: () => trash.list(),
+      empty: (...args) => trash.empty(...args),
+      emptyAll: () => trash.emptyAll(),
+      restore: async (id) => {
+        await this.#admit(`restore entry ${id} of the trash`);
+        return await trash.restore(id);
+      },
+    };
+  }
+
+  /**
+   * @param what for the message: `start VM "web1"`
+   * @param vm whose rules count. Its UUID is empty if it is new
+   * @throws VirtxError host_refused
+   */
+  async #admit(what: string, vm?: Newcomer): Promise<void> {
+    const why = await this.#objection(vm).catch((error) =>
+      Promise.reject(VirtxError.wrap(error, `Cannot ${what}`))
+    );
+    if (why === undefined) return;
+    const { inventory, hostUuid } = this.#o;
+    const name = inventory.host(hostUuid)?.def.name ?? hostUuid;
+    throw new VirtxError("host_refused", `Cannot ${what} on host "${name}": ${why}`);
+  }
+
+  /** Without the shared storage nothing is known. What needs the storage is then refused for that reason. */
+  async #objection(vm: Newcomer | undefined): Promise<string | undefined> {
+    const { storage, files } = this.#o;
+    if (files.refusal() || await storage.refusal()) return undefined;
+    try {
+      return await files.whileAnswering(this.#look(vm));
+    } catch (error) {
+      if (error instanceof VirtxError && files.refusal()) return undefined;
+      throw error;
+    }
+  }
+
+  async #look(vm: Newcomer | undefined): Promise<string | undefined> {
+    const { inventory, hostSettings, hostUuid } = this.#o;
+    const { maintenance } = await hostSettings.of(hostUuid);
+    if (maintenance) return maintenanceReason(maintenance);
+    const rules = rulesOf(vm?.custom ?? []);
+    if (vm === undefined || rules === NO_RULES) return undefined;
+    const settings = await hostSettings.all();
+    // A VM that is off must not keep another one from starting. It is checked when it starts itself.
+    const partners = [...inventory.vms()].filter(({ runstate }) => vm.uuid === "" || !OFF.includes(runstate));
+    const placement = new Placement(
+      Array.from(inventory.hosts(), (host) => placementHost(host, settings.get(host.uuid))),
+      residentsOf(partners),
+    );
+    const placed = {
+      uuid: vm.uuid,
+      name: vm.name,
+      host: "",
+      rules,
+      memoryMiB: 0,
+      hugepages: false,
+      vcpus: 0,
+    };
+    const broken = placement.verdict(placed, hostUuid)?.obstacles.filter((one) => isRule(one) && !one.soft) ??
+      [];
+    return broken.map(({ message }) => message).join(", and ") || undefined;
+  }
+}
+
+interface Newcomer {
+  readonly uuid: string;
+  readonly name: string;
+  readonly custom: readonly CustomField[];
+}

@@ -1,0 +1,98 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import type { Inventory } from "../cluster/inventory/inventory.ts";
+import { ifReadable } from "../domain_xml/if_readable.ts";
+import { parsePlatform } from "../domain_xml/platform.ts";
+import { showDomain } from "../domain_xml/show.ts";
+import type { DomainSummary } from "../domain_xml/summary.ts";
+import type { HostMonitor, LocalDomain } from "../host/monitor.ts";
+import type { Hypervisor } from "../libvirt/hypervisor.ts";
+import { NetType } from "../model/enums.ts";
+import { VirtxError } from "../model/error.ts";
+import { isIscsi } from "../model/iscsi.ts";
+import { isKeptDisk, isKeptNet } from "../model/kept.ts";
+import { TOLD_TEXT_MAX } from "../model/limits.ts";
+import type { PoolView } from "../model/pool.ts";
+import { allDisks, vcpus, type Vmdef } from "../model/vm.ts";
+import type { Storage } from "../storage/storage.ts";
+import type { Survey, SurveyQuestion, VmNeeds } from "../wire/surveys.ts";
+
+/** Dependencies of {@link OwnSurvey}. */
+export interface OwnSurveyOptions {
+  readonly inventory: Pick<Inventory, "host">;
+  readonly monitor: Pick<HostMonitor, "uuid" | "domains" | "hasBridge" | "withPresentVms">;
+  readonly hypervisor: Pick<Hypervisor, "activeNetworks">;
+  readonly storage: Pick<Storage, "identify">;
+  readonly poolWatch: { list(): readonly PoolView[] };
+}
+
+/** Tells what this host has, and what its VMs need. */
+export class OwnSurvey {
+  readonly #o: OwnSurveyOptions;
+  /** The key is the summary of a definition, which stays the same object until the definition changes. */
+  readonly #needs = new WeakMap<DomainSummary, VmNeeds>();
+
+  constructor(options: OwnSurveyOptions) {
+    this.#o = options;
+  }
+
+  /** @throws VirtxError unavailable: libvirt is away */
+  async answer({ vms, nets, disks }: SurveyQuestion): Promise<Survey> {
+    const { inventory, monitor, hypervisor, poolWatch } = this.#o;
+    const host = inventory.host(monitor.uuid);
+    if (host === undefined) throw new VirtxError("starting", "this host has not measured itself yet");
+    const networks = nets.some(({ nettype }) => nettype === NetType.network)
+      ? await hypervisor.activeNetworks()
+      : [];
+    const reached: string[] = [];
+    for (const path of disks) if (await this.#reaches(path)) reached.push(path);
+    const { memory, hp } = monitor.withPresentVms(host).resources;
+    return {
+      memory: memory.availablevms,
+      hp: hp.availablevms,
+      nets: nets.filter(({ name, nettype }) =>
+        nettype === NetType.network ? networks.includes(name) : monitor.hasBridge(name, { orSwitch: true })
+      ),
+      disks: reached,
+      pools: poolWatch.list().map(({ path, fault }) => ({ path, usable: fault === undefined })),
+      vms: vms ? [...monitor.domains()].flatMap((domain) => this.#needsOf(domain)) : [],
+    };
+  }
+
+  async #reaches(path: string): Promise<boolean> {
+    if (isIscsi(path)) return false; // nobody asks for these, and a question must not open connections
+    try {
+      await this.#o.storage.identify(path);
+      return true;
+    } catch (error) {
+      if (error instanceof VirtxError) return false;
+      throw error;
+    }
+  }
+
+  #needsOf({ uuid, summary, xml, stats }: LocalDomain): VmNeeds[] {
+    if (xml === undefined) return [];
+    const needs = this.#needs.getOrInsertComputed(summary, () => needsOfXml(uuid, xml));
+    return [{ ...needs, mhz: Math.round(stats.mhz_used) }];
+  }
+}
+
+/** What a definition needs. iSCSI disks are left out, because a host would have to log in to check them. */
+export function needsOf(uuid: string, def: Vmdef): VmNeeds {
+  return {
+    uuid,
+    memory: def.memory.total,
+    hp: def.memory.hp,
+    vcpus: vcpus(def.cpudef),
+    mhz: 0,
+    nets: def.nets.filter((net) => !isKeptNet(net)).map(({ name, nettype }) => ({ name, nettype })),
+    disks: allDisks(def).filter((disk) => !isKeptDisk(disk)).map(({ path }) => path)
+      .filter((path) => path !== "" && !isIscsi(path)),
+  };
+}
+
+/** The same for libvirt's XML, which also shows what ties a VM to its host. */
+export function needsOfXml(uuid: string, xml: string): VmNeeds {
+  const [tie] = ifReadable(() => parsePlatform(xml).bound) ?? [];
+  const needs = needsOf(uuid, showDomain(uuid, xml).def);
+  return tie === undefined ? needs : { ...needs, bound: `the VM has ${tie}`.slice(0, TOLD_TEXT_MAX) };
+}

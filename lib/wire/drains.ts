@@ -1,0 +1,51 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import {
+  DEFAULT_DRAIN,
+  type Drain,
+  DRAIN_PHASES,
+  DRAIN_PURPOSES,
+  DRAIN_STATES,
+  type DrainOptions,
+} from "../model/drain.ts";
+import { flag, int16, int32, text, timestamp, Uuid } from "./fields.ts";
+import * as z from "./zod.ts";
+
+const OPTIONS = {
+  purpose: z.enum(DRAIN_PURPOSES).default(DEFAULT_DRAIN.purpose).openapi({
+    description: "repair moves all VMs; upgrade leaves those that are off",
+  }),
+  deadline: int32("Seconds after which nothing more is begun, and migrations end", 86_400, 1)
+    .default(DEFAULT_DRAIN.deadline),
+  parallel: int16("Migrations at a time", 16, 1).default(DEFAULT_DRAIN.parallel),
+  pertarget: int16("Migrations at a time to one host", 16, 1).default(DEFAULT_DRAIN.pertarget),
+  bandwidth: int32("The limit for each migration, MiB/s; 0 for none").default(0),
+  postcopy: flag("Allow post-copy for all VMs").default(false),
+  shutdown: flag("Shut down guests that cannot migrate live, unless their policy is keep-running").default(
+    false,
+  ),
+  force: flag("Power off a guest that may be shut down and does not obey").default(false),
+  reboot: flag("Reboot the host if no guest is left, and resume it afterwards").default(false),
+};
+
+export const DrainOptionsSchema = z.strictObject(OPTIONS).openapi("DrainOptions") satisfies z.ZodType<
+  DrainOptions
+>;
+
+/** A drain in answers, and in the file of its host. Unknown fields are dropped. */
+export const DrainSchema = z.object({
+  phase: z.enum(DRAIN_PHASES),
+  options: z.object(OPTIONS),
+  by: text("Who has asked for the present phase"),
+  started: timestamp("When the draining or the resuming began"),
+  ended: timestamp("When it ended"),
+  bringback: flag("Whether the resume brings back the VMs that have moved"),
+  problem: text("What went wrong for the whole host, or empty"),
+  vms: z.array(z.object({
+    vm: Uuid,
+    name: text("The name of the VM"),
+    state: z.enum(DRAIN_STATES).openapi({ description: "A step, or from moved on an outcome" }),
+    host: Uuid.openapi({ description: "Where it is, or is going" }),
+    reason: text("Why it has not simply moved, or empty"),
+    interrupted: flag("Whether the drain has shut it down, and has not started it again yet"),
+  })),
+}) satisfies z.ZodType<Drain>;

@@ -1,0 +1,46 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import { NetType } from "../model/enums.ts";
+import { HOST_VMS_MAX, INT32_MAX, PATH_MAX_BYTES, TOLD_TEXT_MAX } from "../model/limits.ts";
+import { Uuid } from "./fields.ts";
+import * as z from "./zod.ts";
+
+/** How hosts ask each other for what the placement needs and gossip lacks. */
+
+export const SURVEY_PATH = "/cluster/survey";
+
+/** The most networks, and disks, in one question. Others are not checked. */
+export const SURVEYED_MAX = 256;
+
+const Text = z.string().max(TOLD_TEXT_MAX);
+const Path = z.string().max(PATH_MAX_BYTES);
+const Count = z.int().min(0).max(INT32_MAX);
+const Net = z.object({ name: Text, nettype: z.literal(Object.values(NetType)) });
+
+export const SurveyQuestionSchema = z.object({
+  vms: z.boolean().openapi({ description: "Whether the host is to describe its VMs" }),
+  nets: z.array(Net).max(SURVEYED_MAX),
+  disks: z.array(Path).max(SURVEYED_MAX),
+}).openapi("SurveyQuestion");
+
+export const SurveySchema = z.object({
+  memory: z.int().openapi({ description: "MiB that are left for VMs at this moment" }),
+  hp: z.int().openapi({ description: "The same in hugepages" }),
+  nets: z.array(Net).max(SURVEYED_MAX).openapi({ description: "Those of the question that the host has" }),
+  disks: z.array(Path).max(SURVEYED_MAX).openapi({ description: "Likewise" }),
+  pools: z.array(z.object({ path: Path, usable: z.boolean() })),
+  vms: z.array(z.object({
+    uuid: Uuid,
+    memory: Count,
+    hp: z.boolean(),
+    vcpus: Count,
+    mhz: Count,
+    nets: z.array(Net),
+    disks: z.array(Path),
+    bound: Text.optional().openapi({ description: "What ties it to its host" }),
+  })).max(HOST_VMS_MAX),
+}).openapi("Survey");
+
+export type SurveyQuestion = z.DataOf<typeof SurveyQuestionSchema>;
+export type Survey = z.DataOf<typeof SurveySchema>;
+/** What a VM needs, as its host tells. */
+export type VmNeeds = Survey["vms"][number];

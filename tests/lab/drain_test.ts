@@ -1,0 +1,54 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import assert from "node:assert/strict";
+import { dependentSteps } from "../support/dependent_steps.ts";
+import { CliHost } from "./support/cli_host.ts";
+import { LabCluster } from "./support/lab_cluster.ts";
+import { TestLab } from "./support/test_lab.ts";
+
+const CREATE = "virtx vm create --cpu-model maximum --memory 32MiB --disk size=8MiB --name";
+
+Deno.test("VMs go where their rules allow, leave a host that is drained, and come back", async (t) => {
+  const step = dependentSteps(t);
+  await using lab = await TestLab.up({ hosts: 2, certified: true });
+  await using cluster = await LabCluster.start(lab);
+  const desk = await CliHost.set(cluster);
+  const shows = async (...expected: string[]) => {
+    await cluster.agreed();
+    const listed = await desk.must("virtx vm list -o 'template={name} {state} {host}'");
+    assert.deepEqual(listed.trim().split("\n"), expected);
+  };
+  const refused = async (line: string, pattern: RegExp) => {
+    const { code, stdout, stderr } = await desk.sh(line);
+    assert.notEqual(code, 0, line);
+    assert.match(stdout + stderr, pattern);
+  };
+
+  await step("a new VM gets a host that its rules allow", async () => {
+    await desk.must("virtx host set virt2 --tags ssd");
+    await desk.must(`${CREATE} a --custom virtx.host-tags=ssd --custom virtx.anti-affinity=db --start`);
+    await desk.must(`${CREATE} b --host virt2 --start`);
+    await shows("a running virt2", "b running virt2");
+    await refused(
+      `${CREATE} c --custom virtx.anti-affinity=db --host virt2`,
+      /it has VM "a" of anti-affinity group "db"/,
+    );
+  });
+
+  await step("a drain moves what can move, and tells why the rest stays", async () => {
+    await refused(
+      "virtx host drain virt2",
+      /^a +stayed +virt2 +no host can take it: virt1: it lacks the tag "ssd"/m,
+    );
+    await shows("a running virt2", "b running virt1");
+  });
+
+  await step("nothing lands on the host meanwhile", async () => {
+    await refused(`${CREATE} c --host virt2`, /on host "virt2": it is in maintenance/);
+    await refused("virtx vm migrate b --host virt2", /virt2: it is in maintenance/);
+  });
+
+  await step("the resume brings back what was there", async () => {
+    await desk.must("virtx host resume virt2");
+    await shows("a running virt2", "b running virt2");
+  });
+});

@@ -1,0 +1,202 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import assert from "node:assert/strict";
+import type { DrainReport } from "../../lib/model/drain.ts";
+import { until } from "../../scripts/lab/until.ts";
+import { installButtonGuest } from "../lab/support/button_guest.ts";
+import { CliHost } from "../lab/support/cli_host.ts";
+import type { LabCluster } from "../lab/support/lab_cluster.ts";
+import { MigrationCluster, Traveller } from "../lab/support/migration_cluster.ts";
+import { dependentSteps } from "../support/dependent_steps.ts";
+
+const PATIENCE_MS = 1_800_000;
+const SMALL = "--cpu-model maximum --memory 16MiB -q";
+
+/** The drain of host 1, or undefined while that host does not tell. */
+function reportOf(cluster: LabCluster): Promise<DrainReport | undefined> {
+  return cluster.daemon(1).json<DrainReport>("GET", `/hosts/${cluster.uuid(1)}/drain`).catch(() => undefined);
+}
+
+/**
+ * Each VM with its state and host, once all invariants hold: no second guest, no record or file left over.
+ */
+async function whereabouts(desk: CliHost): Promise<string[]> {
+  await desk.cluster.settled(300_000);
+  return (await desk.must("virtx vm list -o 'template={name} {state} {host}'")).trim().split("\n");
+}
+
+/** Creates a VM on host 1 whose guest obeys the power button. */
+async function createObedient(desk: CliHost, name: string, flags = ""): Promise<void> {
+  const image = `/vms/ds/${name}.qcow2`;
+  await installButtonGuest(desk.host, image);
+  await desk.must(
+    `virtx vm create --name ${name} ${SMALL} --host virt1 --disk path=${image},man=managed ${flags}`,
+  );
+}
+
+Deno.test("a drain of 20 VMs ends with four named reasons and no orphan, although virtxd is killed five times", async (t) => {
+  const step = dependentSteps(t);
+  await using up = await MigrationCluster.up(3);
+  const { cluster } = up;
+  const desk = await CliHost.set(cluster, 2);
+  const first = await CliHost.set(cluster, 1);
+  const create = (name: string, flags = "") =>
+    desk.must(`virtx vm create --name ${name} ${SMALL} --host virt1 --disk size=8MiB --start ${flags}`);
+  const plain = Array.from({ length: 16 }, (_, n) => `vm${n + 10}`);
+
+  await step("a host has 16 plain guests, three that cannot move, and one that writes too fast", async () => {
+    const dirty = await Traveller.create(cluster, "dirty");
+    await dirty.start();
+    await desk.must("virtx host set virt1 --tags gpu");
+    await first.must("ip link add only1 type bridge && ip link set only1 up");
+    await create("tagged", "--custom virtx.host-tags=gpu");
+    await create("bridged", "--net bridge=only1");
+    const snapped = (await create("snapped")).trim();
+    await first.must(`virsh snapshot-create-as ${snapped} before`);
+    for (const name of plain) await create(name);
+    await first.boot(dirty.vm);
+    await dirty.dirty(1, [48, 40]);
+    await cluster.agreed();
+  });
+
+  await step("the preview names the three", async () => {
+    const { code, stdout } = await desk.sh("virtx host drain virt1 --dry-run -o 'template={name} {outcome}'");
+    assert.deepEqual([code, stdout.match(/^\w+(?= stayed)/gm)], [1, ["bridged", "snapped", "tagged"]]);
+  });
+
+  await step("the drain ends", async () => {
+    // The guest is throttled until it would fit through, unless the deadline comes first.
+    await desk.must(
+      "virtx host drain virt1 --bandwidth 2MiB --deadline 8m --parallel 4 --per-target 2 --no-wait",
+    );
+    for (const moved of [0, 2, 6, 10, 16]) {
+      await until(`${moved} VMs to have moved, and another one to migrate`, async () => {
+        const { phase = "draining", vms = [] } = await reportOf(cluster) ?? {};
+        assert.equal(phase, "draining", JSON.stringify(vms));
+        const count = (wanted: string) => vms.filter(({ state }) => state === wanted).length;
+        return (count("moved") >= moved && count("migrating") > 0) || undefined;
+      }, PATIENCE_MS);
+      await cluster.killDaemon(1);
+      await cluster.startDaemon(1);
+    }
+    const { code, stdout, stderr } = await desk.sh("virtx host drain virt1 --status -o wide", PATIENCE_MS);
+    assert.equal(code, 1, stderr);
+    assert.equal(stdout.match(/^vm\d+ +moved +virt[23]/gm)?.length, 16, stdout);
+    assert.match(stdout, /^tagged +stayed +virt1 .*virt2, virt3: it lacks the tag "gpu"/m);
+    assert.match(stdout, /^bridged +stayed +virt1 .*there is no bridge "only1"/m);
+    assert.match(stdout, /^snapped +stayed +virt1 .*it has snapshots \(1\)/m);
+    assert.match(stdout, /^dirty +stayed +virt1 +given up: .* MiB\/s written/m);
+    assert.match(stderr, /virt1 is in maintenance and still has bridged, dirty, snapped, tagged/);
+    const found = await whereabouts(desk);
+    assert.equal(found.filter((line) => /^vm\d+ running virt[23]$/.test(line)).length, 16, found.join("\n"));
+    assert.equal(found.filter((line) => / running virt1$/.test(line)).length, 4, found.join("\n"));
+  });
+
+  await step("post-copy moves the guest that writes too fast", async () => {
+    const { stdout } = await desk.sh("virtx host drain virt1 --postcopy --bandwidth 2MiB --deadline 60s");
+    assert.match(stdout, /^dirty +moved/m);
+    await desk.must("virtx vm kill dirty --yes");
+  });
+
+  await step("the resume brings all back, although virtxd is killed again", async () => {
+    await desk.must("virtx host resume virt1 --no-wait");
+    await until("a VM to return", async () => {
+      return (await reportOf(cluster))?.vms.some(({ state }) => state === "returning") || undefined;
+    }, PATIENCE_MS);
+    await cluster.killDaemon(1);
+    await cluster.startDaemon(1);
+    const { code, stdout } = await desk.sh("virtx host drain virt1 --status", PATIENCE_MS);
+    assert.equal(code, 0, stdout);
+    assert.deepEqual((await whereabouts(desk)).filter((line) => !/ running virt1$/.test(line)), [
+      "dirty poweroff virt1",
+    ]);
+  });
+});
+
+Deno.test("guests that cannot migrate live are shut down, hosts reboot in turn, and VMs are rebalanced", async (t) => {
+  const step = dependentSteps(t);
+  await using up = await MigrationCluster.up(2);
+  const { cluster } = up;
+  const desk = await CliHost.set(cluster, 1);
+  const second = await CliHost.set(cluster, 2);
+  await desk.must("virtx host set virt1 --tags gpu");
+  await createObedient(desk, "plain");
+  await createObedient(desk, "tagged", "--custom virtx.host-tags=gpu");
+  await createObedient(desk, "unmovable", "--custom virtx.drain=restart");
+  await createObedient(desk, "idle");
+  // Only libvirt itself refuses to migrate a guest with shared memory, so the drain learns it by trying.
+  const vm = (await desk.must("virtx vm get unmovable -o 'template={uuid}'")).trim();
+  const shared = "<shmem name='shared'><model type='ivshmem-plain'/><size unit='M'>1</size></shmem>";
+  await desk.must(
+    `virsh dumpxml --inactive ${vm} | sed "s#</devices>#${shared}&#" | virsh define /dev/stdin`,
+  );
+  await desk.must("virtx vm start plain tagged unmovable");
+
+  await step("the plan names the VM that the cluster cannot take over", async () => {
+    const { code, stdout } = await desk.sh("virtx plan");
+    assert.equal(code, 1);
+    assert.match(stdout, /^Does not fit without virt1[^]*^tagged +16 MiB +virt2: it lacks the tag "gpu"/m);
+    await desk.shows("virtx cluster status", /N\+1 +no: without virt1/);
+    await desk.must("virtx plan --lose virt2 --add '2x(1cpu,16MiB)'");
+  });
+
+  await step("a drain shuts down what cannot migrate, and a start moves a VM off the host", async () => {
+    const outcomes = await desk.must("virtx host drain virt1 --for upgrade --shutdown --yes");
+    assert.match(
+      outcomes,
+      /^plain +moved +virt2[^]*^tagged +stopped +virt1[^]*^unmovable +restarted +virt2[^]*^idle +off/m,
+    );
+    assert.match(await desk.must("virtx vm start idle"), /^idle: migrated from virt1 to virt2, and started/);
+    assert.match(await desk.must("virtx host list"), /^virt1 +active, maintenance/m);
+    await desk.must("virtx vm kill unmovable idle --yes && virtx host resume virt1");
+    assert.deepEqual(await whereabouts(desk), [
+      "idle poweroff virt2",
+      "plain running virt1",
+      "tagged running virt1",
+      "unmovable poweroff virt1",
+    ]);
+  });
+
+  await step("the hosts reboot one after the other", async () => {
+    // The lab has no systemd. The test cuts the power of a host that has asked for its reboot.
+    for (const { host } of [desk, second]) {
+      await host.exec(["tee", "/tmp/systemctl"], { stdin: '#!/bin/sh\necho "$@" >/run/asked\n' });
+      await host.exec([
+        "sh",
+        "-c",
+        "chmod +x /tmp/systemctl && mount --bind /tmp/systemctl /usr/bin/systemctl",
+      ]);
+    }
+    const before = await whereabouts(desk);
+    const command = desk.sh("virtx cluster reboot --shutdown --yes", PATIENCE_MS);
+    for (const n of [2, 1]) {
+      await until(`virt${n} to ask for its reboot`, async () => {
+        return (await cluster.host(n).run(["cat", "/run/asked"])).stdout === "reboot\n" || undefined;
+      }, PATIENCE_MS);
+      assert.equal((await cluster.host(n).exec(["virsh", "list", "--name"])).trim(), "");
+      if (n === 1) assert.equal((await command).code, 0, (await command).stderr);
+      await cluster.host(n).crash();
+      await cluster.boot(n);
+    }
+    await until(
+      "virt1 to resume",
+      async () => (await reportOf(cluster))?.phase === "resumed" || undefined,
+      PATIENCE_MS,
+    );
+    assert.deepEqual(await whereabouts(await CliHost.set(cluster, 2)), before);
+  });
+
+  await step("a rebalancing mends a rule that is broken, on request and on a timer", async () => {
+    const again = await CliHost.set(cluster, 1);
+    await again.must("virtx host set virt1 --tags '' && virtx host set virt2 --tags gpu");
+    const line = "virtx cluster rebalance --gain 100";
+    assert.match(
+      await again.must(line),
+      /^tagged +virt1 +virt2 +16 MiB live +where it is, it lacks the tag "gpu"/m,
+    );
+    await again.must(`${line} --apply --yes`);
+    assert.ok((await whereabouts(again)).includes("tagged running virt2"));
+    await again.must("virtx host set virt1 --tags gpu && virtx host set virt2 --tags ''");
+    await cluster.startDaemon(2, { args: ["--rebalance-interval", "5s"] });
+    await again.shows("virtx vm list", /^tagged +running +virt1/m);
+  });
+});

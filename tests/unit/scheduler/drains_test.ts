@@ -1,0 +1,311 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import assert from "node:assert/strict";
+import { silentLogger } from "../../../lib/diagnostics/log.ts";
+import { DEFAULT_DRAIN, type Drain, type DrainOptions } from "../../../lib/model/drain.ts";
+import { MigrationState, MigrationType, Runstate } from "../../../lib/model/enums.ts";
+import { VirtxError } from "../../../lib/model/error.ts";
+import type { VmMigrateOptions } from "../../../lib/model/vm.ts";
+import { Drains } from "../../../lib/scheduler/drain/drains.ts";
+import type { DrainedHost } from "../../../lib/scheduler/drain/ports.ts";
+import { VirtualTime } from "../../support/virtual_time.ts";
+
+const HERE = "here";
+const MIGRATION_MS = 10_000;
+
+/** A VM, and what is odd about it. */
+interface Guest {
+  host: string;
+  runstate: Runstate;
+  policy?: string;
+  /** The migrations that no host accepts. */
+  tied?: "live" | "always";
+  /** How its live migration fails. */
+  fails?: "dirty" | "hangs";
+  deaf?: boolean;
+}
+
+/** The decisions of a drain against hosts that are only data. The lab tests have real ones. */
+class Scene {
+  readonly time = new VirtualTime();
+  readonly departures = new Map<string, string>();
+  /** The most migrations at a time: in all, and to one host. */
+  readonly most = { all: 0, toOne: 0 };
+  readonly guests: Map<string, Guest>;
+  inMaintenance = false;
+  reboots = 0;
+  isMarked = false;
+  drains: Drains;
+  #stored: Drain | undefined;
+
+  constructor(guests: Readonly<Record<string, Partial<Guest>>>) {
+    const all = Object.entries(guests);
+    this.guests = new Map(
+      all.map(([name, odd]) => [name, { host: HERE, runstate: Runstate.running, ...odd }]),
+    );
+    this.drains = this.#process();
+  }
+
+  /** Ends virtxd, and starts it again after this time. */
+  async restart(afterMs = 0): Promise<void> {
+    this.drains[Symbol.dispose]();
+    await this.time.pass(afterMs);
+    this.drains = this.#process();
+    await this.drains.recover();
+  }
+
+  async drain(options: Partial<DrainOptions> = {}): Promise<void> {
+    await this.drains.drain({ ...DEFAULT_DRAIN, ...options }, "anna");
+  }
+
+  /** Waits for a phase. Returns each VM's outcome with its reason. */
+  async reaches(phase: Drain["phase"]): Promise<Record<string, string>> {
+    await this.time.until(() => this.drains.report().phase === phase, 3_600_000, 1_000);
+    const report = this.drains.report();
+    assert.equal(report.phase, phase);
+    return Object.fromEntries(
+      report.vms.map(({ name, state, reason }) => [name, state + (reason && `: ${reason}`)]),
+    );
+  }
+
+  /** Where each VM is, and whether it runs. */
+  get state(): string {
+    return [...this.guests].map(([name, { host, runstate }]) =>
+      `${name} ${host === HERE ? HERE : "away"} ${runstate === Runstate.poweroff ? "off" : "on"}`
+    ).join(", ");
+  }
+
+  #guest(vm: string): Guest {
+    const guest = this.guests.get(vm);
+    assert.ok(guest, vm);
+    return guest;
+  }
+
+  #after(ms: number, signal?: AbortSignal): Promise<void> {
+    return new Promise((resolve, reject) => {
+      signal?.addEventListener("abort", () => reject(signal.reason), { once: true });
+      if (signal?.aborted) reject(signal.reason);
+      this.time.after(ms, () => {
+        resolve();
+        this.time.settle();
+      });
+    });
+  }
+
+  async #migrate(vm: string, { host, migration_type, convergence }: VmMigrateOptions): Promise<void> {
+    const guest = this.#guest(vm);
+    const isLive = migration_type === MigrationType.live;
+    assert.equal(isLive, guest.runstate === Runstate.running);
+    assert.ok(!this.departures.has(vm));
+    this.departures.set(vm, host);
+    const toOne = [...this.departures.values()].filter((target) => target === host).length;
+    this.most.all = Math.max(this.most.all, this.departures.size);
+    this.most.toOne = Math.max(this.most.toOne, toOne);
+    await this.#after(isLive && guest.fails === "hangs" ? 1e12 : MIGRATION_MS);
+    this.departures.delete(vm);
+    if (isLive && guest.fails === "dirty" && !convergence.includes("postcopy")) {
+      throw new VirtxError("refused", `Cannot migrate VM "${vm}": given up: too fast`);
+    }
+    guest.host = host;
+  }
+
+  #process(): Drains {
+    const own = (uuid: string) => {
+      const { host, runstate, policy = "" } = this.guests.get(uuid) ?? {};
+      const custom = [{ name: "virtx.drain", value: policy }];
+      return host === HERE && runstate ? { uuid, name: uuid, runstate, memoryMiB: 1, custom } : undefined;
+    };
+    const start = (vm: string) => Promise.resolve(void (this.#guest(vm).runstate = Runstate.running));
+    const host: DrainedHost = {
+      uuid: HERE,
+      clock: () => this.time.now(),
+      monotonic: () => this.time.now(),
+      log: silentLogger,
+      pause: (ms, signal) => this.#after(ms, signal),
+      nameOf: (host) => host,
+      vms: () => [...this.guests.keys()].flatMap((vm) => own(vm) ?? []),
+      vm: own,
+      find: (vm) =>
+        this.guests.has(vm) ? { ...this.#guest(vm), isMoving: this.departures.has(vm) } : undefined,
+      departures: () => this.departures,
+      isPersistent: () => Promise.resolve(true),
+      targets: (vm, isLive) => {
+        const { tied } = this.#guest(vm);
+        const fits = tied === undefined || (tied === "live" && !isLive);
+        const obstacles = fits ? [] : [{ code: "device", message: "tied" }];
+        return Promise.resolve(["b", "c"].map((host) => ({ host, name: host, fits, obstacles, load: 0 })));
+      },
+      migrate: (vm, options) => Promise.resolve({ ended: this.#migrate(vm, options) }),
+      shutDown: (vm, force) => {
+        const guest = this.#guest(vm);
+        if (force !== 0) guest.runstate = Runstate.poweroff;
+        else if (!guest.deaf) this.time.after(3_000, () => guest.runstate = Runstate.poweroff);
+        return Promise.resolve();
+      },
+      start,
+      others: {
+        areKnown: true,
+        ask: (_host, { method, path, body }) => {
+          const [, , vm = "", , what] = path.split("/");
+          if (what === "boot") return start(vm);
+          if (method === "GET") return Promise.resolve({ state: MigrationState.active });
+          const { tied, runstate } = this.#guest(vm);
+          if (tied && runstate === Runstate.running) {
+            return Promise.reject(new VirtxError("conflict", "tied"));
+          }
+          this.#migrate(vm, body as VmMigrateOptions).catch(assert.fail);
+          return Promise.resolve(undefined);
+        },
+      },
+    };
+    const file = {
+      drain: this.#stored,
+      write: (drain: Drain) => Promise.resolve(void (this.#stored = file.drain = drain)),
+    };
+    return new Drains({
+      host,
+      file,
+      mark: (maintenance) => Promise.resolve(void (this.inMaintenance = maintenance !== undefined)),
+      machine: {
+        markBoot: () => Promise.resolve(void (this.isMarked = true)),
+        hasRebooted: () => Promise.resolve(!this.isMarked),
+        reboot: () => Promise.resolve(void this.reboots++),
+      },
+    });
+  }
+}
+
+const TIED = "no host can take it: b, c: tied";
+
+const MIXED = {
+  plain: {},
+  off: { runstate: Runstate.poweroff },
+  tied: { tied: "always" },
+  restart: { tied: "live", policy: "restart" },
+  nowhere: { tied: "always", policy: "restart" },
+  shutdown: { tied: "always", policy: "shutdown" },
+  dirty: { fails: "dirty" },
+} as const;
+
+const MIXED_OUTCOMES = {
+  plain: "moved",
+  off: "moved",
+  tied: `stayed: ${TIED}; it may not be shut down (--shutdown)`,
+  restart: `restarted: ${TIED}`,
+  nowhere: `stayed: ${TIED}; no host could start it either, and it may not stay off (--shutdown)`,
+  shutdown: `stopped: ${TIED}`,
+  dirty: "stayed: given up: too fast; it may not be shut down (--shutdown)",
+};
+
+Deno.test("each VM gets the mildest treatment that works and that its policy allows, wherever virtxd is killed", async () => {
+  for (let killedAtMs = 0; killedAtMs < 50_000; killedAtMs += 2_000) {
+    const scene = new Scene(MIXED);
+    const before = scene.state;
+    await scene.drain();
+    await scene.time.pass(killedAtMs);
+    await scene.restart(1_000);
+    assert.deepEqual(await scene.reaches("drained"), MIXED_OUTCOMES, `${killedAtMs} ms`);
+    assert.match(scene.state, /restart away on, nowhere here on, shutdown here off/);
+    await scene.drains.resume(true, "anna");
+    await scene.time.pass(killedAtMs / 2);
+    await scene.restart(1_000);
+    assert.equal((await scene.reaches("resumed")).restart, "away: tied");
+    assert.equal(scene.state, before.replace("restart here", "restart away"));
+    assert.ok(!scene.inMaintenance);
+  }
+});
+
+Deno.test("a resume at any moment of a drain leaves no guest off", async () => {
+  for (let resumedAtMs = 0; resumedAtMs < 30_000; resumedAtMs += 1_000) {
+    const scene = new Scene({ a: {}, b: { tied: "live" }, c: { tied: "always" } });
+    await scene.drain({ shutdown: true });
+    await scene.time.pass(resumedAtMs);
+    await scene.drains.resume(true, "anna");
+    await scene.reaches("resumed");
+    await scene.time.pass(60_000);
+    assert.match(scene.state, /^a here on, b \w+ on, c here on$/, `${resumedAtMs} ms`);
+  }
+});
+
+Deno.test("the flags allow more for all VMs but those that must keep running", async () => {
+  const scene = new Scene({
+    dirty: { fails: "dirty" },
+    deaf: { tied: "live", deaf: true },
+    keep: { tied: "live", policy: "keep-running" },
+    off: { runstate: Runstate.poweroff },
+  });
+  await scene.drain({ purpose: "upgrade", postcopy: true, shutdown: true });
+  const outcomes = { dirty: "moved", keep: `stayed: ${TIED}; its policy is keep-running`, off: "off" };
+  assert.deepEqual(await scene.reaches("drained"), {
+    ...outcomes,
+    deaf: `stayed: ${TIED}; it has not shut down (--force)`,
+  });
+  await scene.drain({ purpose: "upgrade", shutdown: true, force: true });
+  assert.deepEqual(await scene.reaches("drained"), {
+    ...outcomes,
+    deaf: `restarted: ${TIED}; it was powered off`,
+  });
+});
+
+Deno.test("no more migrations run than the caps allow, also after a restart", async () => {
+  for (
+    const [parallel, pertarget, most] of [[3, 1, { all: 2, toOne: 1 }], [3, 2, { all: 3, toOne: 2 }]] as const
+  ) {
+    const scene = new Scene(Object.fromEntries([..."abcdefgh"].map((name) => [name, {}])));
+    await scene.drain({ parallel, pertarget });
+    await scene.time.pass(15_000);
+    await scene.restart();
+    await scene.reaches("drained");
+    assert.deepEqual(scene.most, most);
+  }
+});
+
+Deno.test("a drain ends although a migration never does", async () => {
+  const scene = new Scene({ a: { fails: "hangs" }, b: {} });
+  await scene.drain({ deadline: 60, parallel: 1 });
+  assert.deepEqual(await scene.reaches("drained"), {
+    a: "stayed: it was still migrating: the deadline of 60 s has passed",
+    b: "stayed: it was still waiting: the deadline of 60 s has passed",
+  });
+  assert.ok(scene.time.now() <= 182_000);
+});
+
+Deno.test("a host that was off for a week shuts nothing down when it is back", async () => {
+  const scene = new Scene({ a: { fails: "dirty" } });
+  await scene.drain({ shutdown: true, force: true });
+  await scene.time.pass(1_000);
+  await scene.restart(7 * 86_400_000);
+  assert.match((await scene.reaches("drained")).a ?? "", /^stayed: .* the deadline/);
+  assert.equal(scene.state, "a here on");
+});
+
+Deno.test("a VM that arrives during a drain leaves too, and one that was moved again is not fetched back", async () => {
+  const scene = new Scene({ a: {} });
+  await scene.drain();
+  await scene.time.pass(1_000);
+  scene.guests.set("late", { host: HERE, runstate: Runstate.running });
+  assert.deepEqual(await scene.reaches("drained"), { a: "moved", late: "moved" });
+  scene.guests.set("a", { host: "d", runstate: Runstate.running });
+  await scene.drains.resume(true, "anna");
+  assert.deepEqual(await scene.reaches("resumed"), {
+    a: "away: it has been moved again since the drain",
+    late: "back",
+  });
+});
+
+Deno.test("a host only reboots without guests, and only resumes by itself after a real boot", async () => {
+  const scene = new Scene({ a: {}, tied: { tied: "always" } });
+  await scene.drain({ reboot: true });
+  await scene.reaches("drained");
+  assert.deepEqual([scene.reboots, scene.drains.report().problem], [
+    0,
+    "it was not rebooted, because it still has tied",
+  ]);
+  await scene.drain({ reboot: true, shutdown: true });
+  await scene.reaches("rebooting");
+  await scene.restart(5_000);
+  assert.deepEqual([scene.reboots, scene.drains.report().phase], [1, "rebooting"]);
+  scene.isMarked = false;
+  await scene.restart(300_000);
+  await scene.reaches("resumed");
+  assert.deepEqual([scene.state, scene.inMaintenance], ["a here on, tied here on", false]);
+});
