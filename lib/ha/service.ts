@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { VirtxError } from "../model/error.ts";
 import type { HaEvent, HaFreeze, HaPolicyChange, HaStatus } from "../model/ha.ts";
+import type { CheckDepth } from "../storage/mount.ts";
 import { lookRegularly } from "../vm/ownership/regular_look.ts";
 import type { HaLoop } from "./loop.ts";
 import { type HaParts, vmName } from "./observe/parts.ts";
@@ -98,7 +99,7 @@ export class HaService implements HaUseCases, Disposable {
   /** Starts the loop if some VM has a record. It ends by itself when none has. */
   async #discover(): Promise<void> {
     const { records, storage } = this.#o;
-    await this.#requireStorage("tell which VMs have high availability");
+    await this.#requireStorage("tell which VMs have high availability", { atGlance: true });
     if (![...(await records.all()).values()].some(({ value, flaw }) => value ?? flaw)) return;
     const { HaLoop } = await import("./loop.ts");
     if (this.#held.disposed) return;
@@ -108,8 +109,8 @@ export class HaService implements HaUseCases, Disposable {
     if (await storage.leases.areUsed()) this.#loop.run();
   }
 
-  async #requireStorage(what: string): Promise<void> {
-    const refusal = await this.#o.storage.refusal();
+  async #requireStorage(what: string, depth?: CheckDepth): Promise<void> {
+    const refusal = await this.#o.storage.refusal(depth);
     if (refusal !== undefined) throw VirtxError.wrap(refusal, `Cannot ${what}`);
   }
 }

@@ -88,10 +88,11 @@ export class Observer {
     };
   }
 
-  async #look(): Promise<Sight> {
+  /** @param mayRepeat whether to look once more if a VM turns out to need a host, so that it is prepared */
+  async #look(mayRepeat = true): Promise<Sight> {
     const { self, records, storage, hostSettings, restarts } = this.#o;
     const { leases } = storage;
-    const refusal = await storage.refusal();
+    const refusal = await storage.refusal({ atGlance: true });
     if (refusal !== undefined) return this.blind(refusal.message);
     this.#freeze = await records.freeze();
     await restarts.catchUp();
@@ -109,7 +110,9 @@ export class Observer {
       const view = await this.#vm(vm, found);
       if (view !== undefined) vms.push(view);
     });
-    if (vms.some(({ record }) => this.#isAstray(record))) this.#settings = await hostSettings.all();
+    const astray = () => vms.filter(({ record }) => this.#isAstray(record)).length;
+    const wereAstray = astray();
+    if (wereAstray > 0) this.#settings = await hostSettings.all();
     this.#testimonies = new Map(
       Array.from(
         await leases.deaths(),
@@ -117,6 +120,7 @@ export class Observer {
       ),
     );
     this.#takeLeases(await leases.knownHosts());
+    if (mayRepeat && astray() > wereAstray) return await this.#look(false);
     const own = this.#leases.get(self), { member } = leases;
     if (own?.state !== "live" || member === undefined) {
       return this.blind("sanlock does not tell of the hosts yet");
