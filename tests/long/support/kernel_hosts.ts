@@ -14,8 +14,8 @@ import { freePort } from "../../support/free_port.ts";
 export const PATIENCE_MS = 15 * 60_000;
 export const PORTAL = "192.0.2.1";
 export const TARGET = "iqn.2026-01.test.lab:disks";
-/** The world-wide name of the drive that both hosts have by NVMe. */
-export const NVME = "0011223344556677";
+/** The world-wide name of the drive that both hosts have by NVMe over TCP. */
+export const NVME = "uuid.00112233-4455-4677-8899-aabbccddeeff";
 const NVME_MIB = 16;
 /** Where the executable unpacks its runtime. */
 const CACHE = "/var/cache/virtxd";
@@ -43,7 +43,7 @@ const CAPABILITIES = `${/^CapabilityBoundingSet=(.*)$/m.exec(serviceUnit(""))?.[
 /** Starts what a host runs beside virtxd. The shared directory of the machine is /san, and has /vms. */
 const services = (n: number, uuid: string) => `
 exec >/share/setup.log 2>&1
-modprobe -a iscsi_tcp sd_mod crc32c_generic nvme dm_mod
+modprobe -a iscsi_tcp sd_mod crc32c_generic dm_mod
 mkdir -p /san /vms /dev/pts /dev/shm /var/log/libvirt/qemu /etc/libvirt /run/sanlock
 mount -t devpts devpts /dev/pts
 mount -t tmpfs shm /dev/shm
@@ -213,7 +213,6 @@ export class KernelHosts implements AsyncDisposable {
     held.defer(() => Deno.remove(directory, { recursive: true }));
     await Deno.mkdir(`${directory}/vms/ds`, { recursive: true });
     await Deno.copyFile(`${ROOT}/scripts/lab/emulator.sh`, `${directory}/emulator.sh`);
-    await Deno.writeFile(`${directory}/nvme`, new Uint8Array(NVME_MIB << 20).fill(1));
     const client = `${directory}/virtx`;
     const boot = async (n: number) => {
       const [name, port] = [`virt${n}`, freePort()];
@@ -228,8 +227,6 @@ export class KernelHosts implements AsyncDisposable {
           ...["-device", `virtio-net-pci,netdev=cable,romfile=,mac=52:54:00:00:01:0${n}`],
           ...["-netdev", `user,id=api,net=10.0.3.0/24,restrict=on,hostfwd=tcp:127.0.0.1:${port}-:8080`],
           ...["-device", `virtio-net-pci,netdev=api,romfile=,mac=52:54:00:00:02:0${n}`],
-          ...["-drive", `if=none,id=nvme,format=raw,file=${directory}/nvme,file.locking=off`],
-          ...["-device", "nvme,serial=lab", "-device", `nvme-ns,drive=nvme,eui64=0x${NVME}`],
         ],
       });
       return new KernelHost(name, held.use(guest), `http://127.0.0.1:${port}`, client);
@@ -281,6 +278,28 @@ export class KernelHosts implements AsyncDisposable {
       echo 1 > $store/enable
       echo ${serial} > $store/wwn/vpd_unit_serial
       ln -s $store $mapped/lun`);
+  }
+
+  /**
+   * Gives both hosts a drive of the kernel's NVMe target. Its file is nvme in {@link directory}. The drive that
+   * QEMU emulates will not do: Linux distrusts its identifiers, so it has no world-wide name.
+   */
+  async addNvme(): Promise<void> {
+    await Deno.writeFile(`${this.directory}/nvme`, new Uint8Array(NVME_MIB << 20).fill(1));
+    await this.one.guest.must(`
+      modprobe -a loop nvmet_tcp
+      cd /sys/kernel/config/nvmet
+      mkdir -p subsystems/lab/namespaces/1 ports/1
+      echo 1 > subsystems/lab/attr_allow_any_host
+      losetup --find --show /san/nvme > subsystems/lab/namespaces/1/device_path
+      echo ${NVME.slice("uuid.".length)} > subsystems/lab/namespaces/1/device_uuid
+      echo 1 > subsystems/lab/namespaces/1/enable
+      echo ipv4 > ports/1/addr_adrfam; echo tcp > ports/1/addr_trtype
+      echo ${PORTAL} > ports/1/addr_traddr; echo 4420 > ports/1/addr_trsvcid
+      ln -s "$PWD/subsystems/lab" ports/1/subsystems/lab`);
+    const connect = `modprobe nvme_tcp
+      echo transport=tcp,traddr=${PORTAL},trsvcid=4420,nqn=lab,keep_alive_tmo=600 > /dev/nvme-fabrics`;
+    await Promise.all([this.one, this.two].map(({ guest }) => guest.must(connect)));
   }
 
   async [Symbol.asyncDispose](): Promise<void> {

@@ -72,8 +72,10 @@ export const LUN_STEPS: Readonly<Record<string, (hosts: KernelHosts) => Promise<
 
   async "an NVMe drive is known by its name, is wiped, and has a guest that migrates"(hosts) {
     const { one, two, directory } = hosts;
-    const path = `/dev/disk/by-id/nvme-eui.${NVME}`;
-    await one.refuses(`storage fence ${NVME} on`, /persistent reservations/); // QEMU's drive has none
+    const path = `/dev/disk/by-id/nvme-${NVME}`;
+    await hosts.addNvme();
+    await two.shows("storage list", new RegExp(`${path} +ok .*virt1, virt2`));
+    await one.refuses(`storage fence ${NVME} on`, /persistent reservations/); // Linux 6.1's target has none
     await two.virtx(`storage wipe ${NVME} --yes`);
     assert.ok((await Deno.readFile(`${directory}/nvme`)).every((byte) => byte === 0));
     const disk = await WriterDisk.install(`${directory}/nvme`);
