@@ -69,7 +69,6 @@ import { RegistrySync } from "./ownership/registry_sync.ts";
 import { VmHolders } from "./ownership/vm_holders.ts";
 import { VmTurns } from "./local/turns.ts";
 import type { LunUseCases, MigrationTargetUseCases, VmUseCases } from "./interfaces/use_cases.ts";
-import type { VolumePoolUseCases } from "./interfaces/volume_pools.ts";
 import { VmDetails } from "./vm_details.ts";
 import { VmWork } from "./changes/work.ts";
 
@@ -113,7 +112,7 @@ export class VmService implements VmUseCases, MigrationTargetUseCases, AsyncDisp
   /** For high availability. */
   readonly restarts: Restarts;
   readonly #desired: DesiredStates;
-  readonly volumePools: VolumePoolUseCases;
+  readonly volumePools: VolumePoolService;
   readonly #o: VmServiceOptions;
   readonly #guestVolumes: GuestVolumes;
   readonly #wipes: LunWipes;
@@ -280,6 +279,7 @@ export class VmService implements VmUseCases, MigrationTargetUseCases, AsyncDisp
     await this.#settlement.settleAll();
     await secrets.sweep(new Set(await this.openChanges()));
     await this.#wipes.recover();
+    await this.volumePools.recover();
     await this.#migrations.recover();
     await this.#interrupted.close();
     await this.#liveDisks.start();

@@ -34,6 +34,13 @@ export class VolumePoolService implements VolumePoolUseCases {
     this.#o = options;
   }
 
+  /**
+   * Learns which pools exist. Else a first list that cannot wait for the storage would say there are none.
+   */
+  async recover(): Promise<void> {
+    await this.#learn().catch(unlessDefect(this.#o.log, "cannot read the pools of volumes"));
+  }
+
   async list(): Promise<readonly VolumePoolView[]> {
     const reading = this.#reading ??= this.#read()
       .catch(unlessDefect(this.#o.log, "cannot read the pools of volumes"))
@@ -68,17 +75,20 @@ export class VolumePoolService implements VolumePoolUseCases {
   }
 
   async #read(): Promise<void> {
-    const { storage } = this.#o;
-    if (await storage.refusal() !== undefined) return;
-    const pools = await storage.volumePools.all();
+    if (await this.#o.storage.refusal() !== undefined) return;
+    for (const pool of (await this.#learn()).filter(({ name }) => !this.#looks.has(name))) {
+      const done = awaitedLater(this.#look(pool).finally(() => this.#looks.delete(pool.name)));
+      this.#looks.set(pool.name, { since: performance.now(), done });
+    }
+  }
+
+  async #learn(): Promise<readonly VolumePoolRecord[]> {
+    const pools = await this.#o.storage.volumePools.all();
     this.#views = new Map(pools.map(({ name, lun }) => {
       const known = this.#views.get(name);
       return [name, known?.lun === lun ? known : { name, lun }];
     }));
-    for (const pool of pools.filter(({ name }) => !this.#looks.has(name))) {
-      const done = awaitedLater(this.#look(pool).finally(() => this.#looks.delete(pool.name)));
-      this.#looks.set(pool.name, { since: performance.now(), done });
-    }
+    return pools;
   }
 
   async #look(pool: VolumePoolRecord): Promise<void> {

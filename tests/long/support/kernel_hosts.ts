@@ -281,8 +281,8 @@ export class KernelHosts implements AsyncDisposable {
   }
 
   /**
-   * Gives both hosts a drive of the kernel's NVMe target. Its file is nvme in {@link directory}. The drive that
-   * QEMU emulates will not do: Linux distrusts its identifiers, so it has no world-wide name.
+   * Gives both hosts a drive of the kernel's NVMe target. Its file is nvme in {@link directory}. The drive
+   * that QEMU emulates will not do: Linux distrusts its identifiers, so it has no world-wide name.
    */
   async addNvme(): Promise<void> {
     await Deno.writeFile(`${this.directory}/nvme`, new Uint8Array(NVME_MIB << 20).fill(1));

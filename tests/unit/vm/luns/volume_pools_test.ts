@@ -4,6 +4,7 @@ import assert from "node:assert/strict";
 import * as z from "zod";
 import { buildDomainXml } from "../../../../lib/domain_xml/mod.ts";
 import { DiskProvisioning } from "../../../../lib/model/enums.ts";
+import { VirtxError } from "../../../../lib/model/error.ts";
 import { deviceKey } from "../../../../lib/model/lease_key.ts";
 import { Generations } from "../../../../lib/registry/generations.ts";
 import { diskRecords, poolOwner } from "../../../../lib/registry/ownership.ts";
@@ -73,4 +74,13 @@ Deno.test("a host does not log out of a LUN on which one of its VMs has a volume
   await defineWithVolume(host);
   const users = await host.vms.deviceUsers(["/dev/sda", "/dev/sdb"]);
   assert.deepEqual([...users.keys()], ["/dev/sdb"]);
+});
+
+Deno.test("the first list after a start has the pools, also if the storage does not answer by then", async () => {
+  let all = () => Promise.resolve([{ name: "san", lun: LUN, ready: true }]);
+  const storage = { volumePools: { ...NO_VOLUME_POOLS, all: () => all() } };
+  await using host = await VmHost.start(undefined, undefined, undefined, undefined, { storage });
+  await host.vms.recover();
+  all = () => Promise.reject(new VirtxError("storage_unavailable", "it hangs"));
+  assert.deepEqual((await host.vms.volumePools.list()).map(({ name }) => name), ["san"]);
 });
