@@ -40,7 +40,7 @@ Deno.test("leases, iSCSI, LUNs and pools work within the sandbox of virtxd's uni
   await step("a pool is added, and a portal is asked with a secret", async () => {
     await one.shows("virtx storage add /vms/ds/fast", /virt1 +ok.*virt2 +ok/s);
     await one.must(`printf %s ${CHAP.password} | virtx secret set san --portal ${target.portal} --user vms
-      virtx storage allow 'iscsi://${target.portal}/*/*' ${DEVICE} --yes`);
+      virtx storage allow 'iscsi://${target.portal}/*/*' ${lun.name}`);
     await two.shows(`virtx storage iscsi discover ${target.portal}`, /:disks\/1 +8 ?MiB/);
   });
 
