@@ -37,6 +37,10 @@ export async function main(args: readonly string[], version: string): Promise<nu
     const { setup } = await import("./setup/setup.ts");
     return await setup(command, rest);
   }
+  if (command === "recover") {
+    const { recoverCommand } = await import("./recovery/command.ts");
+    return await recoverCommand(rest);
+  }
   if (command === "doctor") {
     const { doctor } = await import("./doctor/doctor.ts");
     return await doctor(rest, version);

@@ -12,7 +12,7 @@ import type { Told } from "./told.ts";
  * What is wrong with the cluster, as this host's virtxd sees it.
  * @param version of this program, which may be newer than the one that runs
  */
-export function clusterProblems(told: Omit<Told, "pools">, version: string): readonly Problem[] {
+export function clusterProblems(told: Omit<Told, "pools" | "ha">, version: string): readonly Problem[] {
   const { hosts, faults, auditFlaw, recertification } = told;
   const problems: Problem[] = faults.filter(({ elsewhere }) => !elsewhere)
     .map(({ reason }) => ({ what: reason }));

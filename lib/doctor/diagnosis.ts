@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { ConfigError, loadConfig } from "../daemon/config.ts";
 import type { Config } from "../daemon/settings.ts";
+import type { Hypervisor } from "../libvirt/hypervisor.ts";
 import type { Credentials } from "../pki/credentials.ts";
 import { CredentialStore } from "../pki/credentials.ts";
 import { Libc } from "../posix/libc.ts";
@@ -14,6 +15,8 @@ import { settlesWithin } from "../std/timeout.ts";
 import { bridgeProblems } from "./bridge_problems.ts";
 import { clusterProblems } from "./cluster_problems.ts";
 import { credentialProblems, NEW_CERTIFICATE } from "./credential_problems.ts";
+import { fenceProblems } from "./fence_problems.ts";
+import { haProblems } from "./ha_problems.ts";
 import { hypervisorProblems } from "./hypervisor_problems.ts";
 import { leaseProblems } from "./lease_problems.ts";
 import { neighbourProblems } from "./neighbour_problems.ts";
@@ -21,6 +24,7 @@ import { permissionProblems } from "./permission_problems.ts";
 import { serviceProblems } from "./service_problems.ts";
 import { startProblems } from "./start_problems.ts";
 import { sameClientProblems, storageAdvice, storageProblems } from "./storage_problems.ts";
+import { timingProblems } from "./timing_problems.ts";
 import { askVirtxd } from "./told.ts";
 
 /** How long each group of checks may take. */
@@ -57,13 +61,20 @@ export async function diagnose(version: string): Promise<Diagnosis> {
   }
   const allowedDevices = "away" in told ? [] : told.allowedDevices;
   const others = "away" in told ? [] : told.hosts.filter(({ uuid }) => uuid !== plan?.uuid);
+  const forHa = (hypervisor: Hypervisor) =>
+    haProblems("away" in told ? { vms: [] } : told.ha, hypervisor, systemd);
   problems.add(
     ...await withinLimit("the services", isMember && systemd ? serviceProblems(systemd) : []),
     ...await withinLimit("the shared storage", storageProblems(libc, others.length > 0)),
     ...("away" in told ? [] : sameClientProblems(told.pools, plan?.uuid)),
     ...await withinLimit("the leases", leaseProblems(systemd, isMember)),
+    ...await withinLimit("sanlock's times", timingProblems("away" in told ? [] : told.hosts)),
     ...(plan ? await passingHostUuid(systemd, plan.uuid) : []),
-    ...await withinLimit("libvirt", config ? hypervisorProblems(libc, config, others.length > 0) : []),
+    ...await withinLimit("libvirt", config ? hypervisorProblems(libc, config, others.length > 0, forHa) : []),
+    ...await withinLimit(
+      "the fence devices",
+      plan && others.length > 0 ? fenceProblems(plan.uuid, others) : [],
+    ),
     ...await withinLimit("the VMs' images", config ? startProblems(libc, config, allowedDevices) : []),
     ...bridgeProblems(libc),
     ...await permissionProblems(plan?.program),

@@ -84,7 +84,7 @@ function doctorHelp(): string {
     paragraph(
       "Says what is wrong with this host and its cluster, and how to correct it. It looks at the programs, " +
         "services and configuration files, certificates and permissions, clocks and firewalls, the shared storage, " +
-        "sanlock and its watchdog, the images of VMs, and what virtxd itself reports. It changes nothing.",
+        "sanlock and its watchdog, high availability and fence devices, the images of VMs, and what virtxd itself reports. It changes nothing.",
     ),
     `Usage: ${PROGRAM} [options]\n`,
     section("Options", [

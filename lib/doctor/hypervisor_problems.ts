@@ -18,16 +18,19 @@ const QEMU_9 = 9_000_000;
 /**
  * What libvirt and QEMU cannot do on this host, or should not. That libvirt is away is reported elsewhere.
  * @param isShared whether there are other hosts
+ * @param more further checks that need libvirt
  */
 export async function hypervisorProblems(
   libc: Libc,
   { libvirtUri: uri, domainType }: Config,
   isShared: boolean,
+  more: (hypervisor: Hypervisor) => Promise<readonly Problem[]>,
 ): Promise<readonly Problem[]> {
   try {
     await using hypervisor = await Hypervisor.open({ uri, log: silentLogger });
     return [
       ...isShared ? await autostartProblems(hypervisor) : [],
+      ...await more(hypervisor),
       ...await capabilityProblems(hypervisor, libc, domainType),
     ];
   } catch (error) {

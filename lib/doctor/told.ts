@@ -2,6 +2,7 @@
 import { Cluster, type Fault } from "../client/cluster.ts";
 import { DEFAULT_ENDPOINTS } from "../client/endpoint.ts";
 import { fieldsOf } from "../client/fields.ts";
+import { type HaOverview, haStatus } from "../client/ha.ts";
 import type { HostItem } from "../client/hosts.ts";
 import { poolsIfKnown } from "../client/pools.ts";
 import type { Recertification } from "../client/recertification.ts";
@@ -20,6 +21,7 @@ export interface Told {
   readonly allowedDevices: readonly string[];
   /** The pools of files. */
   readonly pools: readonly PoolItem[];
+  readonly ha: Pick<HaOverview, "vms" | "objection">;
   /** Where the audit trail was changed afterwards, or empty. */
   readonly auditFlaw: string;
   /** The progress of replacing the cluster's authority. Undefined if that is not under way. */
@@ -36,16 +38,17 @@ export async function askVirtxd(): Promise<Told | { readonly away: string }> {
   const cluster = new Cluster(server);
   try {
     const { body } = await server.request("GET", "/healthz");
-    const [hosts, faults, allowedDevices, pools, audit, recertification] = await Promise.all([
+    const [hosts, faults, allowedDevices, pools, ha, audit, recertification] = await Promise.all([
       cluster.hosts(),
       cluster.faults(),
       cluster.allowedDevices().catch(noneIfUnknown),
       poolsIfKnown(cluster),
+      haStatus(cluster).catch((error) => ({ vms: noneIfUnknown(error) })),
       cluster.audit({ check: "true", limit: "1" }),
       cluster.recertification(),
     ]);
     const version = fieldsOf(body, "health").text("version");
-    return { version, hosts, faults, allowedDevices, pools, auditFlaw: audit.flaw, recertification };
+    return { version, hosts, faults, allowedDevices, pools, ha, auditFlaw: audit.flaw, recertification };
   } catch (error) {
     if (error instanceof VirtxError && !error.isDefect) return { away: errorMessage(error) };
     throw error;
@@ -53,7 +56,7 @@ export async function askVirtxd(): Promise<Told | { readonly away: string }> {
 }
 
 /** Earlier versions have no such list. */
-function noneIfUnknown(error: unknown): readonly string[] {
+function noneIfUnknown(error: unknown): readonly never[] {
   if (isNotFound(error)) return [];
   throw error;
 }

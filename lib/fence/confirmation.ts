@@ -2,7 +2,7 @@
 import type { Logger } from "../diagnostics/log.ts";
 import type { Leases } from "../lease/leases.ts";
 import { VirtxError } from "../model/error.ts";
-import type { HostLease, LeaseTiming } from "../model/lease.ts";
+import type { HostLease } from "../model/lease.ts";
 import { delay } from "../std/delay.ts";
 import type { Presence } from "./ports.ts";
 import { isUnchanged, missedAfterMs, Renewals } from "./renewals.ts";
@@ -13,7 +13,7 @@ const SERF_MS = 30_000;
 
 /** Dependencies of {@link confirmDead}. */
 export interface ConfirmationOptions {
-  readonly leases: Pick<Leases, "requireReady" | "member" | "hosts" | "hostLeases" | "revoke">;
+  readonly leases: Pick<Leases, "requireReady" | "hosts" | "hostLeases" | "revoke">;
   readonly presence: Presence;
   /** The UUID of this host. */
   readonly self: string;
@@ -33,13 +33,12 @@ export async function confirmDead(o: ConfirmationOptions, host: string, by: stri
   const { leases, presence, self, log } = o;
   if (host === self || await presence.answers(host)) throw alive("it answers");
   await leases.requireReady();
-  const timing = leases.member?.timing;
   const seen = (await leases.hostLeases()).get(host);
-  if (seen === undefined || timing === undefined) {
+  if (seen === undefined) {
     throw new VirtxError("conflict", "it has never held leases; virtx vm register takes its VMs over");
   }
   if (seen.proof !== undefined) return seen.generation;
-  await requireSilence(o, host, seen, timing);
+  await requireSilence(o, host, seen);
   const isRevoked = await leases.revoke(seen, "administrator") ||
     (await leases.hostLeases()).get(host)?.proof !== undefined;
   if (!isRevoked) throw renews();
@@ -52,16 +51,15 @@ async function requireSilence(
   { leases, presence, self }: ConfirmationOptions,
   host: string,
   seen: HostLease,
-  timing: LeaseTiming,
 ): Promise<void> {
   const isLongSilent = seen.stamp === 0n ||
     (await leases.hosts()).some(({ id, generation, state }) =>
       id === seen.id && generation === seen.generation && (state === "failing" || state === "dead")
     );
   const renewals = new Renewals(self);
-  const deadline = performance.now() + 2 * missedAfterMs(timing) + SERF_MS;
+  const deadline = performance.now() + 2 * missedAfterMs(seen) + SERF_MS;
   for (;; await delay(LOOK_MS)) {
-    renewals.observe(await leases.hostLeases(), timing, performance.now());
+    renewals.observe(await leases.hostLeases(), performance.now());
     if (renewals.leaseOf(host)?.proof !== undefined) return; // somebody else was faster
     if (!isUnchanged(seen, renewals.leaseOf(host))) throw renews();
     const isSilent = isLongSilent || renewals.hasMissed(host);

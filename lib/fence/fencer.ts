@@ -10,7 +10,7 @@ import type { Timers } from "../std/timers.ts";
 import type { FenceDevices } from "./devices.ts";
 import type { Presence } from "./ports.ts";
 import type { PowerSwitch } from "./power_switch.ts";
-import { isUnchanged, missedAfterMs, Renewals } from "./renewals.ts";
+import { isUnchanged, Renewals } from "./renewals.ts";
 
 /** Controllers are slow, so hosts do not all ask at once: each begins this much after the one before. */
 const TURN_MS = 3_000;
@@ -38,8 +38,8 @@ export interface FencerOptions {
  *
  * Asking does no harm, so a device is asked as soon as its host has missed a renewal. Power is only cut when
  * sanlock says that the host is failing, which is when that host has to end its guests anyway, and if nobody
- * reaches it. A host cuts power under a lease that only one has at a time, and looks again under it. So of two
- * hosts that suspect each other, the second finds that the first renews.
+ * reaches it. A host cuts power under a lease that only one has at a time, and looks again under it. So of
+ * two hosts that suspect each other, the second finds that the first renews.
  *
  * Only the answer "off" is proof. It is for the generation that was read before the device was asked.
  */
@@ -89,7 +89,7 @@ export class Fencer implements Disposable {
 
   async #look(timing: LeaseTiming): Promise<void> {
     const { leases, devices, self, timers } = this.#o;
-    this.#renewals.observe(await leases.hostLeases(), timing, timers.now());
+    this.#renewals.observe(await leases.hostLeases(), timers.now());
     for (const { host } of devices.all) {
       const seen = this.#renewals.leaseOf(host);
       if (!this.#renewals.hasMissed(host)) this.#failures.delete(host);
@@ -101,9 +101,9 @@ export class Fencer implements Disposable {
 
   /** Once the lease has expired, that is the proof, and the device is left alone. */
   #isDue(host: string, timing: LeaseTiming): boolean {
-    const silenceMs = this.#renewals.silenceMs(host);
-    return silenceMs > missedAfterMs(timing) + this.#renewals.rank * TURN_MS &&
-      silenceMs < 1_000 * deadAfterS(timing);
+    const renewals = this.#renewals;
+    return renewals.hasMissed(host, renewals.rank * TURN_MS) &&
+      renewals.silenceMs(host) < 1_000 * deadAfterS(timing);
   }
 
   async #attempt(host: string, seen: HostLease): Promise<void> {

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import type { HostLease, LeaseTiming } from "../model/lease.ts";
+import type { HostLease } from "../model/lease.ts";
 
 /** After how many milliseconds a host has missed a renewal. sanlock renews every 2 × io_timeout. */
-export function missedAfterMs({ ioTimeoutS }: LeaseTiming): number {
+export function missedAfterMs({ ioTimeoutS }: HostLease): number {
   return 1_000 * (2 * ioTimeoutS + Math.max(ioTimeoutS, 3));
 }
 
@@ -21,7 +21,6 @@ export class Renewals {
   #seen = new Map<string, { readonly lease: HostLease; readonly since: number }>();
   /** Since when this host has renewed without a gap. Undefined while it has not been seen to. */
   #soundSince: number | undefined;
-  #missedMs = Infinity;
   #now = 0;
 
   /** @param self the UUID of this host */
@@ -30,12 +29,11 @@ export class Renewals {
   }
 
   /** @param now milliseconds on a monotonic clock, taken after the leases were read */
-  observe(leases: ReadonlyMap<string, HostLease>, timing: LeaseTiming, now: number): void {
+  observe(leases: ReadonlyMap<string, HostLease>, now: number): void {
     const before = this.#seen;
     const own = before.get(this.#self), lease = leases.get(this.#self);
-    this.#missedMs = missedAfterMs(timing);
     this.#now = now;
-    if (own === undefined || !lease?.stamp || now - own.since > this.#missedMs) this.#soundSince = undefined;
+    if (!own || !lease?.stamp || now - own.since > missedAfterMs(lease)) this.#soundSince = undefined;
     else if (!isUnchanged(own.lease, lease)) this.#soundSince ??= own.since;
     this.#seen = new Map([...leases].map(([host, lease]) => {
       const earlier = before.get(host);
@@ -55,8 +53,10 @@ export class Renewals {
     return this.#now - Math.max(seen.since, this.#soundSince);
   }
 
-  hasMissed(host: string): boolean {
-    return this.silenceMs(host) > this.#missedMs;
+  /** @param byMs for how much longer than that it has to be silent */
+  hasMissed(host: string, byMs = 0): boolean {
+    const lease = this.leaseOf(host);
+    return lease !== undefined && this.silenceMs(host) > missedAfterMs(lease) + byMs;
   }
 
   /** How many hosts with a lower id than this one renew. Hosts take turns by that. */

@@ -14,6 +14,7 @@ const RECORD = {
   timestampAt: 152,
   /** The CRC-32C of all that comes before it. */
   checksumAt: 168,
+  ioTimeoutAt: 174,
   bytes: 160,
   /** Behind the part that every record has. */
   writerAt: 176,
@@ -62,7 +63,8 @@ export function hostLeaseIn(sector: Uint8Array): HostLease | undefined {
   const { id, generation, stamp } = record;
   const [name] = new TextDecoder().decode(sector.subarray(RECORD.nameAt, RECORD.timestampAt)).split("\0");
   const proof = stamp === 0n ? DEATH_PROOFS.find((proof) => name === REVOKED + proof) : undefined;
-  return { id, generation, stamp, proof };
+  const ioTimeoutS = new DataView(sector.buffer, sector.byteOffset).getUint16(RECORD.ioTimeoutAt, true);
+  return { id, generation, ioTimeoutS, stamp, proof };
 }
 
 /**

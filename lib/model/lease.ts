@@ -106,6 +106,8 @@ export interface HostLease {
   readonly id: number;
   /** How often the host has joined the lockspace. */
   readonly generation: number;
+  /** The io_timeout with which it has joined. That of a host of the prototype may differ. */
+  readonly ioTimeoutS: number;
   /** Changes with each renewal. 0 if the host has left, or if the lease was revoked. */
   readonly stamp: bigint;
   /** Why it was revoked. The next join of the host overwrites that. */

@@ -49,6 +49,8 @@ export interface HaRecordsOptions {
   readonly fault?: FaultHook | undefined;
 }
 
+/** The directory of the records, relative to /vms. */
+export const HA_RECORDS = ".virtxd/ha";
 /** The key of the freeze. No VM has this UUID. */
 const FREEZE = "00000000-0000-0000-0000-000000000000";
 /** How many records are read at a time. */
@@ -102,7 +104,7 @@ export class HaRecords {
     this.#seal = seal;
     this.#files = new Generations({
       tree,
-      directory: ".virtxd/ha",
+      directory: HA_RECORDS,
       schema: z.object({ content: z.unknown(), signature: z.string().optional() }),
       called: "what high availability has recorded",
       fault: fault && ((point) => fault(`ha.${point}`)),

@@ -51,6 +51,16 @@ export class SignsOfLife {
     });
   }
 
+  /** The hosts that have ever given a sign. It writes nothing. */
+  async hosts(): Promise<readonly string[]> {
+    return await onStorage("Cannot list the signs of life", () => this.#signs.names());
+  }
+
+  /** Removes the sign of a host that is gone. A copy of the storage may show it as a new one. */
+  async forget(host: string): Promise<void> {
+    await onStorage(`Cannot forget host ${host}`, () => this.#signs.remove(host));
+  }
+
   #at(name: string): string {
     if (!isUuid(name)) throw new TypeError(`"${name}" is not a host`);
     return this.#tree.at(`${DIRECTORY}/${name}`);

@@ -21,6 +21,7 @@ export function serveHelp(): string {
       ["virtxd init", "Begin a cluster with this host: keys, Serf, configuration and service."],
       ["virtxd join <token> <address>", "Add this host. virtx host invite prints the whole command."],
       ["virtxd leave", "Take this host out of its cluster for good."],
+      ["virtxd recover", "Take over the storage of a cluster whose hosts are all lost."],
       ["virtxd doctor", "Say what is wrong with this host and its cluster, and how to correct it."],
     ]),
     paragraph(

@@ -43,7 +43,9 @@ import { onSharedStorage } from "./shared_files.ts";
 export async function init(options: SetupOptions, report: Report, backup?: Backup): Promise<void> {
   const plan = await examineHost(options);
   report.line(`Setting up ${plan.name} at ${plan.address} as the first host of its cluster`);
-  const isStarted = await beginCluster(plan, report, { backup: backup && await updated(backup) });
+  const isStarted = await beginCluster(plan, report, {
+    backup: backup && await withSigningAuthority(backup),
+  });
   if (isStarted) await awaitCluster(1);
   await explain(plan, isStarted, report);
 }
@@ -77,7 +79,7 @@ export async function beginCluster(
 }
 
 /** A backup with the authority that signs now. @throws VirtxError conflict if it lacks that; storage */
-async function updated(backup: Backup): Promise<Backup> {
+export async function withSigningAuthority(backup: Backup): Promise<Backup> {
   const list = await onSharedStorage((tree) => new AccessDirectory(tree).latest());
   return { ...backup, authority: restoredAuthority(backup, list ?? "") };
 }

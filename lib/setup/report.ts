@@ -1,6 +1,19 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { Terminal } from "../cli/output/terminal.ts";
 
+/** How a step has ended. */
+export type Done =
+  | "wrote"
+  | "kept"
+  | "started"
+  | "stopped"
+  | "closed"
+  | "removed"
+  | "sent"
+  | "took"
+  | "guarded"
+  | "failed";
+
 /** Prints the steps of a setup, each when it is done. */
 export class Report {
   readonly #out: Terminal;
@@ -10,7 +23,7 @@ export class Report {
   }
 
   step(
-    done: "wrote" | "kept" | "started" | "stopped" | "closed" | "removed" | "sent",
+    done: Done,
     thing: string,
     about?: string,
   ): void {

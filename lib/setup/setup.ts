@@ -62,7 +62,7 @@ export async function setup(command: SetupCommand, args: readonly string[]): Pro
 }
 
 /** Reads a backup. The passphrase comes from standard input. @throws VirtxError */
-async function readBackup(path: string, err: Terminal): Promise<Backup> {
+export async function readBackup(path: string, err: Terminal): Promise<Backup> {
   const text = await readIfAny(path);
   if (text === undefined) throw new VirtxError("invalid", `There is no file ${path}`);
   using interrupts = new Interrupts(undefined);

@@ -3,7 +3,7 @@ import { isIP } from "node:net";
 import { didYouMean } from "../model/suggest.ts";
 
 /** The commands that set a host up, or undo that. */
-export type SetupCommand = "init" | "join" | "leave" | "install";
+export type SetupCommand = "init" | "join" | "leave" | "install" | "recover";
 
 /** What `virtxd init` and `virtxd join` have in common. */
 export interface SetupOptions {
@@ -27,6 +27,9 @@ export type SetupRequest =
   | { readonly kind: "leave" | "install" }
   /** `restore` is the path of a backup, if one is given. */
   | ({ readonly kind: "init"; readonly restore: string | undefined } & SetupOptions)
+  | ({ readonly kind: "recover"; readonly restore: string | undefined; readonly yes: boolean } & SetupOptions)
+  /** `virtxd recover --start`. */
+  | { readonly kind: "start" }
   /** `token` is "-" if it is on standard input. */
   | ({ readonly kind: "join" } & JoinOptions);
 
@@ -59,7 +62,12 @@ export function parseSetupArguments(command: SetupCommand, args: readonly string
     if (args.includes("--help") || args.includes("-h")) return { kind: "help" };
     return args.length === 0 ? { kind: command } : mistake(`${command} takes no argument ${args[0]}`);
   }
+  if (command === "recover" && args.includes("--start")) {
+    if (args.includes("--help") || args.includes("-h")) return { kind: "help" };
+    return args.length === 1 ? { kind: "start" } : mistake("--start goes with nothing else");
+  }
   const words: string[] = [];
+  let yes = false;
   let address: string | undefined;
   let force = false;
   let replaceInsecure = false;
@@ -70,13 +78,14 @@ export function parseSetupArguments(command: SetupCommand, args: readonly string
   for (let arg = rest.shift(); arg !== undefined; arg = rest.shift()) {
     if (arg === "--help" || arg === "-h") return { kind: "help" };
     else if (arg === "--force") force = true;
+    else if (command === "recover" && (arg === "--yes" || arg === "-y")) yes = true;
     else if (arg === "--leases") leases ??= "watchdog";
     else if (arg === "--no-watchdog") leases = "no-watchdog";
     else if (arg === "--replace-insecure") replaceInsecure = true;
     else if (arg === "--address" || arg.startsWith("--address=")) {
       address = arg === "--address" ? rest.shift() ?? "" : arg.slice("--address=".length);
       if (isIP(address) === 0) return mistake(`--address needs an IP address of this host`);
-    } else if (command === "init" && (arg === "--restore" || arg.startsWith("--restore="))) {
+    } else if (command !== "join" && (arg === "--restore" || arg.startsWith("--restore="))) {
       restore = arg === "--restore" ? rest.shift() : arg.slice("--restore=".length);
       if (!restore) return mistake("--restore needs the file that virtx cluster backup has made");
     } else if (command === "join" && (arg === "--hosts" || arg.startsWith("--hosts="))) {
@@ -88,10 +97,11 @@ export function parseSetupArguments(command: SetupCommand, args: readonly string
   }
   const [token, at, ...more] = words;
   const options = { address, force, replaceInsecure, ...(leases && { leases }) };
-  if (command === "init") {
-    return token === undefined
-      ? { kind: "init", ...options, restore }
-      : mistake(`init takes no argument ${token}`);
+  if (command !== "join") {
+    if (token !== undefined) return mistake(`${command} takes no argument ${token}`);
+    return command === "init"
+      ? { kind: command, ...options, restore }
+      : { kind: command, ...options, restore, yes };
   }
   if (token === undefined || at === undefined || more.length > 0) {
     return mistake(

@@ -9,7 +9,8 @@ export function setupHelp(command: SetupCommand): string {
     paragraph(about),
     `Usage: ${usage}\n`,
     section("Options", [
-      ...command === "init" || command === "join" ? SETUP_OPTIONS : [],
+      ...command === "leave" || command === "install" ? [] : SETUP_OPTIONS,
+      ...command === "recover" ? RECOVER_OPTIONS : [],
       ...command === "init" ? [RESTORE] : [],
       ["-h, --help", "Print this."],
     ]),
@@ -20,6 +21,12 @@ export function setupHelp(command: SetupCommand): string {
 const RESTORE = [
   "--restore <file>",
   "Take over the part of a first host that is lost, by a backup of virtx cluster backup.",
+] as const;
+
+const RECOVER_OPTIONS = [
+  ["--restore <file>", "The file of virtx cluster backup. With it, tokens and secrets stay valid."],
+  ["-y, --yes", "Do not ask whether the old hosts are gone."],
+  ["--start", "The second step: start the VMs that ran, and give them their high availability back."],
 ] as const;
 
 const SETUP_OPTIONS: readonly (readonly [string, string])[] = [
@@ -65,6 +72,17 @@ const HELP: Readonly<
         "virtxd join - 10.0.0.1 < token",
         "Read the token from standard input, which keeps it out of the shell's history.",
       ],
+    ],
+  ],
+  recover: [
+    "virtxd recover [options]",
+    "Takes over the storage of a cluster whose hosts are all lost: a replica or a restored backup, mounted at /vms. " +
+    "It shows what it finds there, refuses while an old host lives, and asks you. Then it begins a cluster as " +
+    "virtxd init does, removes the old hosts, and defines their VMs on this host. It starts none of them before " +
+    "--start. Both steps can be repeated.",
+    [
+      ["virtxd recover --restore cluster.backup", "On the first new host. Let the others join afterwards."],
+      ["virtxd recover --start", "When all hosts are there, and you have looked at the VMs."],
     ],
   ],
   install: [

@@ -85,8 +85,8 @@ Deno.test("fence devices are checked when they are set, and prove that a host is
   await using lab = await TestLab.up({ hosts: 2, sanlock: true });
   await using cluster = await LabCluster.start(lab, FAST);
   const cli = await CliHost.set(cluster, 2);
-  await using one = await startBmc(cluster, 1, FAST);
-  await using two = await startBmc(cluster, 2, FAST);
+  await using one = await startBmc(lab.host(1), () => cluster.boot(1, FAST));
+  await using two = await startBmc(lab.host(2), () => cluster.boot(2, FAST));
   await using ipmi = await IpmiBmc.start(one);
   await untilJoined(cluster);
 

@@ -69,6 +69,10 @@ Deno.test("the leases of a host that has lost its power expire, or an administra
   });
 
   await t.step("when it is dead, its lease is the proof for a take-over", async () => {
+    // The word has freed all leases of that host.
+    await cluster.boot(1, FAST);
+    await db.start(1);
+    await lab.host(1).crash();
     await untilHolderIs("dead");
     assert.match(await cli.must("virtx lease list"), /^db +vm +expired +virt1 /m);
     await register(db);

@@ -64,9 +64,14 @@ export class RedfishBmc implements AsyncDisposable {
     return this.requests.filter((request) => !request.includes(" "));
   }
 
+  /** Waits until the machines have done what they were told. */
+  async idle(): Promise<void> {
+    await this.#switching;
+  }
+
   async [Symbol.asyncDispose](): Promise<void> {
     await this.#server.shutdown();
-    await this.#switching;
+    await this.idle();
   }
 
   async #serve(request: Request): Promise<Response> {

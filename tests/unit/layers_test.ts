@@ -32,6 +32,7 @@ const LAYERS: readonly string[] = [
   "daemon",
   "cli",
   "setup",
+  "recovery",
   "doctor",
   "serve",
   "main.ts",

@@ -69,7 +69,7 @@ export async function readSecret(
 }
 
 /** Whether there is a user who can answer questions. */
-export function canAsk({ err }: Context): boolean {
+export function canAsk({ err }: Pick<Context, "err">): boolean {
   return err.isTerminal && Deno.stdin.isTerminal();
 }
 
@@ -78,7 +78,11 @@ export function canAsk({ err }: Context): boolean {
  * @param yes whether --yes was given: then nothing is asked
  * @throws VirtxError invalid if nobody can be asked
  */
-export async function confirm(context: Context, question: string, yes: boolean): Promise<boolean> {
+export async function confirm(
+  context: Pick<Context, "err" | "signal">,
+  question: string,
+  yes: boolean,
+): Promise<boolean> {
   if (yes) return true;
   if (!canAsk(context)) {
     throw new VirtxError("invalid", `${question} There is no terminal to ask on: use --yes`);

@@ -144,7 +144,7 @@ async function loseStorage(ha: HaLab, n: number): Promise<number> {
 }
 
 /** Causes a fault, and returns the seconds until a new guest writes. */
-async function restarts(ha: HaLab, fault: () => Promise<void> | void): Promise<number> {
+export async function restarts(ha: HaLab, fault: () => Promise<void> | void): Promise<number> {
   const { written } = ha.writer;
   const { starts } = await written.marker();
   const began = performance.now();
@@ -154,7 +154,7 @@ async function restarts(ha: HaLab, fault: () => Promise<void> | void): Promise<n
 }
 
 /** Checks that the same guest writes after a fault. */
-async function runsOn(ha: HaLab, fault: () => Promise<void>): Promise<void> {
+export async function runsOn(ha: HaLab, fault: () => Promise<void>): Promise<void> {
   const { written } = ha.writer;
   const before = await written.marker();
   await fault();

@@ -36,7 +36,7 @@ class Site implements Disposable {
   constructor(names: string, readonly poweron = false) {
     this.hosts = [...names].map((name, at) => ({
       name,
-      lease: { id: at + 1, generation: 1, stamp: 1n, proof: undefined },
+      lease: { id: at + 1, generation: 1, ioTimeoutS: TIMING.ioTimeoutS, stamp: 1n, proof: undefined },
       renewedAt: 0,
       isOn: true,
       hasStorage: true,

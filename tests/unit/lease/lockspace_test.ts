@@ -150,7 +150,8 @@ Deno.test("the word that a host is off breaks its lease only after it has missed
       hosts: () => Promise.resolve([holder]),
       owner: () => Promise.resolve(holder),
       acquire: () => Promise.resolve(new AsyncDisposableStack()),
-      hostLeases: () => Promise.resolve([{ id: 7, generation: 1, stamp: 5n, proof: undefined }]),
+      hostLeases: () =>
+        Promise.resolve([{ id: 7, generation: 1, ioTimeoutS: 1, stamp: 5n, proof: undefined }]),
       revoke: (_path, { id }) => Promise.resolve(revoked.push(id) > 0),
     } satisfies Partial<LeaseEngine>,
   );

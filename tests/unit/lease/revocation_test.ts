@@ -18,7 +18,7 @@ Deno.test("sanlock's own program accepts a revoked host lease, and a join ends t
   const leases = () => engine.hostLeases(path, 1, 4);
   const [two, three] = await leases();
   assert.ok(two && three);
-  assert.deepEqual([two.id, two.generation, two.proof, three.id], [2, 1, undefined, 3]);
+  assert.deepEqual([two.id, two.generation, two.ioTimeoutS, two.proof, three.id], [2, 1, 1, undefined, 3]);
 
   for (const earlier of [{ ...two, stamp: two.stamp - 1n }, { ...two, generation: 0 }]) {
     assert.equal(await engine.revoke(path, earlier, "fence"), false);

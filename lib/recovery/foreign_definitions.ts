@@ -1,0 +1,48 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import { STATE_DIRECTORY } from "../daemon/start_context.ts";
+import { silentLogger } from "../diagnostics/log.ts";
+import { ifReadable } from "../domain_xml/if_readable.ts";
+import { reachesOut } from "../domain_xml/trust.ts";
+import type { Credentials } from "../pki/credentials.ts";
+import { CurrentCredentials } from "../pki/current_credentials.ts";
+import type { Tree } from "../posix/tree.ts";
+import { unlessMissing } from "../posix/unless_missing.ts";
+import { RecordSeal } from "../registry/record_seal.ts";
+import { Registry } from "../registry/registry.ts";
+import { SeenNumbers } from "../registry/seen_numbers.ts";
+import { systemClock } from "../std/clock.ts";
+
+/** Where distributions have QEMU. */
+const EMULATORS = [`/usr/bin/qemu-system-${Deno.build.arch}`, "/usr/bin/kvm", "/usr/libexec/qemu-kvm"];
+
+/**
+ * Signs the definitions of old hosts whose authority is lost, so that this cluster accepts them. Nobody can
+ * tell who has written them. So only those are signed that have nothing but what every operator may give a
+ * guest. The others stay refused until an administrator has read them.
+ */
+export async function signHarmlessDefinitions(
+  tree: Tree,
+  hosts: readonly string[],
+  credentials: Credentials,
+): Promise<void> {
+  const numbers = `${STATE_DIRECTORY}/seen-recovery.json`; // virtxd has its own
+  {
+    await using seen = await SeenNumbers.open(numbers, silentLogger);
+    const seal = new RecordSeal({
+      kind: "definition",
+      credentials: new CurrentCredentials(credentials),
+      seen,
+      clock: systemClock,
+      isRequired: () => true,
+    });
+    for (const hostUuid of hosts) {
+      const registry = new Registry({ tree, hostUuid, seal });
+      for (const vm of await registry.list()) {
+        const xml = await registry.skim(vm) ?? "";
+        const found = ifReadable(() => reachesOut(xml, { emulators: EMULATORS, allowsDevice: () => false }));
+        if (found?.length === 0) await registry.write(vm, xml);
+      }
+    }
+  }
+  await unlessMissing(Deno.remove(numbers));
+}
