@@ -193,7 +193,6 @@ export const VOLUME_STEPS: Readonly<Record<string, (hosts: KernelHosts) => Promi
     await one.refuses(create("late", 1, one), /not completely added or forgotten/);
     await one.virtx("storage forget san");
     await one.shows("storage list", new RegExp(`${POOL_LUN.name} +ok +lun`));
-    await one.virtx(`storage wipe ${POOL_LUN.name} --yes`);
     assert.doesNotMatch(await one.virtx("lease list"), new RegExp(POOL_LUN.name));
   },
 
