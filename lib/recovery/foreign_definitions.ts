@@ -1,8 +1,11 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import { loadConfig } from "../daemon/config.ts";
 import { STATE_DIRECTORY } from "../daemon/start_context.ts";
 import { silentLogger } from "../diagnostics/log.ts";
+import { parseCapabilities } from "../domain_xml/capabilities.ts";
 import { ifReadable } from "../domain_xml/if_readable.ts";
 import { reachesOut } from "../domain_xml/trust.ts";
+import { Hypervisor } from "../libvirt/hypervisor.ts";
 import type { Credentials } from "../pki/credentials.ts";
 import { CurrentCredentials } from "../pki/current_credentials.ts";
 import type { Tree } from "../posix/tree.ts";
@@ -12,8 +15,12 @@ import { Registry } from "../registry/registry.ts";
 import { SeenNumbers } from "../registry/seen_numbers.ts";
 import { systemClock } from "../std/clock.ts";
 
-/** Where distributions have QEMU. */
-const EMULATORS = [`/usr/bin/qemu-system-${Deno.build.arch}`, "/usr/bin/kvm", "/usr/libexec/qemu-kvm"];
+/** The programs with which libvirt runs guests on this host. */
+async function localEmulators(): Promise<readonly string[]> {
+  const { libvirtUri: uri } = (await loadConfig({ values: new Map() }, {})).values;
+  await using hypervisor = await Hypervisor.open({ uri, log: silentLogger });
+  return parseCapabilities(await hypervisor.capabilities()).guests.map(({ emulator }) => emulator);
+}
 
 /**
  * Signs the definitions of old hosts whose authority is lost, so that this cluster accepts them. Nobody can
@@ -25,6 +32,7 @@ export async function signHarmlessDefinitions(
   hosts: readonly string[],
   credentials: Credentials,
 ): Promise<void> {
+  const emulators = await localEmulators();
   const numbers = `${STATE_DIRECTORY}/seen-recovery.json`; // virtxd has its own
   {
     await using seen = await SeenNumbers.open(numbers, silentLogger);
@@ -39,7 +47,7 @@ export async function signHarmlessDefinitions(
       const registry = new Registry({ tree, hostUuid, seal });
       for (const vm of await registry.list()) {
         const xml = await registry.skim(vm) ?? "";
-        const found = ifReadable(() => reachesOut(xml, { emulators: EMULATORS, allowsDevice: () => false }));
+        const found = ifReadable(() => reachesOut(xml, { emulators, allowsDevice: () => false }));
         if (found?.length === 0) await registry.write(vm, xml);
       }
     }
