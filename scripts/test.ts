@@ -120,7 +120,7 @@ const AGAIN_MAX = 3;
  * while, or look at once a minute; or they install a new Debian.
  */
 const WAITING =
-  /\/(fresh\/.*|lab\/(cli_interrupt|cli_terminal|gone_hosts|hang|mount|owners|picture)_test\.ts)$/;
+  /\/(fresh\/.*|lab\/(cli_interrupt|cli_terminal|gone_hosts|ha|hang|mount|owners|picture)_test\.ts)$/;
 
 /**
  * Runs tests, several at a time, and some more of those that mostly wait. A part in which something only took

@@ -11,8 +11,8 @@ import type { HaUseCases } from "./use_cases.ts";
 const LOOK_MS = 5_000;
 
 /**
- * High availability on this host. Until some VM has it, nothing else of lib/ha is loaded, and a host that uses
- * no leases does not even look.
+ * High availability on this host. Until some VM has it, nothing else of lib/ha is loaded, and a host that
+ * uses no leases does not even look.
  */
 export class HaService implements HaUseCases, Disposable {
   readonly #o: HaParts;

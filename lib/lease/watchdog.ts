@@ -9,9 +9,9 @@ const STATE_BYTES = 8_192;
 const TIMEOUT_MS = 15_000;
 
 /**
- * Whether the sanlock that runs here uses the watchdog. If so, it joins no lockspace without wdmd. Its library
- * has no call for this, and its settings may have changed since it started. So this asks as `sanlock client
- * status` does.
+ * Whether the sanlock that runs here uses the watchdog. If so, it joins no lockspace without wdmd. Its
+ * library has no call for this, and its settings may have changed since it started. So this asks as `sanlock
+ * client status` does.
  * @throws VirtxError unavailable
  */
 export async function usesWatchdog(): Promise<boolean> {

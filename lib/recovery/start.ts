@@ -16,8 +16,8 @@ import { type LostVm, readPlan, writePlan } from "./plan.ts";
 const LOOK_MS = 200;
 
 /**
- * `virtxd recover --start`: starts the VMs that ran at the lost site, by their order and priority, each on the
- * best host. Then it gives back high availability. A repetition only does what has failed.
+ * `virtxd recover --start`: starts the VMs that ran at the lost site, by their order and priority, each on
+ * the best host. Then it gives back high availability. A repetition only does what has failed.
  * @returns whether all is done
  * @throws VirtxError conflict: no recovery waits for this
  */

@@ -93,8 +93,8 @@ export class Restarts {
   }
 
   /**
-   * Takes a VM over unless it is here, and starts it. Each step can be repeated, so a restart that virtxd does
-   * not finish is simply begun again.
+   * Takes a VM over unless it is here, and starts it. Each step can be repeated, so a restart that virtxd
+   * does not finish is simply begun again.
    * @param former the hosts that have lost the VM. They may still have its definition, or a paused guest
    * @throws VirtxError as `register` and `boot`; cancelled: it was stopped, or lost its high availability
    */

@@ -14,8 +14,8 @@ import { atMost, type Bench, type BenchRow } from "./row.ts";
 type Profile = LeaseTiming & { readonly goalS: number };
 
 /**
- * The stop-watch of high availability, for the table in README.md: from a power cut to the "up" of a Linux guest
- * on another host. tests/long/ha_test.ts prints the times of the other faults.
+ * The stop-watch of high availability, for the table in README.md: from a power cut to the "up" of a Linux
+ * guest on another host. tests/long/ha_test.ts prints the times of the other faults.
  */
 const bench: Bench = async ({ skip }) => {
   if (Deno.uid() !== 0) {
@@ -53,7 +53,8 @@ async function powerCut({ goalS, ...timing }: Profile): Promise<readonly BenchRo
 
   const began = performance.now();
   await lab.host(1).crash();
-  // The log is watched, because a request for the status would make the host look sooner than it does by itself.
+  // The log is watched, because a request for the status would make the host look sooner than it does by
+  // itself.
   const logged = (text: string) =>
     when(text, () => Promise.resolve(cluster.daemon(2).process.output.includes(text)));
   const dead = await logged("a host is dead");

@@ -12,7 +12,10 @@ import { giveAccess, Rest } from "./rest.ts";
 export const LAB = "demo";
 const HOSTS = 3;
 const PORT = 8080;
-/** Half of sanlock's default. With less, a busy machine could miss its renewals, and sanlock would end the guests. */
+/**
+ * Half of sanlock's default. With less, a busy machine could miss its renewals, and sanlock would end the
+ * guests.
+ */
 const IO_TIMEOUT_S = 5;
 /** HostState "active" of protocol.md §1. */
 const ACTIVE = 1;

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-/** High availability with sanlock's default times. tests/long has the cases that wait for a lease to expire. */
+/**
+ * High availability with sanlock's default times. tests/long has the cases that wait for a lease to expire.
+ */
 import assert from "node:assert/strict";
 import { kill } from "../../scripts/lab/faults/processes.ts";
 import { until } from "../../scripts/lab/until.ts";

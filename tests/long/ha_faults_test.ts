@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /**
- * Random schedules of overlapping faults on real hosts. Each guest writes a sequence of markers to its LUN, and
- * notices a second writer. VIRTX_TEST_ROUNDS changes the number of schedules, and VIRTX_TEST_SEED their course.
+ * Random schedules of overlapping faults on real hosts. Each guest writes a sequence of markers to its LUN,
+ * and notices a second writer. VIRTX_TEST_ROUNDS changes the number of schedules, and VIRTX_TEST_SEED their
+ * course.
  */
 import { deadAfterS } from "../../lib/model/lease.ts";
 import { delay } from "../../lib/std/delay.ts";

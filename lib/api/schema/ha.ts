@@ -87,7 +87,7 @@ export function toPolicyChange(body: z.output<typeof HaPolicyChangeSchema>): HaP
   return { ...same, maxRestarts: maxrestarts, maxHostLosses: maxhostlosses, acceptsNoWatchdog: nowatchdog };
 }
 
-export function toHaVmJson({ policy, ...state }: HaVmState): z.input<typeof HaVmSchema> {
+function toHaVmJson({ policy, ...state }: HaVmState): z.input<typeof HaVmSchema> {
   const { priority, order, maxRestarts: maxrestarts, maxHostLosses: maxhostlosses } = policy;
   const nowatchdog = policy.acceptsNoWatchdog;
   return {

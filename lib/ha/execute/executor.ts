@@ -25,8 +25,8 @@ interface Task<Kind extends Action["kind"]> {
 }
 
 /**
- * Carries out the actions of the decision core, one at a time for each VM. The record of the VM is the journal:
- * each action replaces it before it does anything else, and the next look shows how far it has got.
+ * Carries out the actions of the decision core, one at a time for each VM. The record of the VM is the
+ * journal: each action replaces it before it does anything else, and the next look shows how far it has got.
  */
 export class Executor {
   readonly #o: HaParts;
@@ -91,7 +91,8 @@ export class Executor {
     const { vm, change, why, proof } = action;
     const record = { ...before, ...action.record, policy: before.policy };
     if (change === "tidied" && before.formerHosts.includes(self) && !await restarts.discard(vm)) {
-      // The new host may still need this one's definition. If none is about to take it, this one keeps the VM.
+      // The new host may still need this one's definition. If none is about to take it, this one keeps the
+      // VM.
       const lease = sight.observation.hosts.find(({ uuid }) => uuid === before.host)?.lease;
       const isComing = before.desired === "running" && ["claimed", "starting"].includes(before.phase);
       if (isComing && lease?.state === "live" && lease.generation === before.hostGeneration) return false;

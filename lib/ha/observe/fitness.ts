@@ -14,8 +14,8 @@ import { isSharedDisk } from "../../vm/leases/lease_plan.ts";
 import { type HaParts, hostName } from "./parts.ts";
 
 /**
- * Why no other host may restart a VM of this host, each with what to do about it. Another host could not start
- * all of it, or could not be sure that it has ended here.
+ * Why no other host may restart a VM of this host, each with what to do about it. Another host could not
+ * start all of it, or could not be sure that it has ended here.
  * @throws VirtxError unavailable: sanlock does not answer
  */
 export async function unfitness(

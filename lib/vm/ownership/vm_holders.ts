@@ -181,7 +181,8 @@ export class VmHolders {
 
   /**
    * Lets this host take and start a VM whatever these hosts have of it, until disposed, because high
-   * availability has proved that they have lost it. Only one that says that its guest runs still prevents that.
+   * availability has proved that they have lost it. Only one that says that its guest runs still prevents
+   * that.
    */
   supersede(vm: string, hosts: readonly string[]): Disposable {
     this.#superseded.set(vm, hosts);

@@ -11,13 +11,13 @@ import { HA_PATIENCE_MS, untilShown } from "../../lab/support/ha_status.ts";
 import type { HaLab } from "./ha_lab.ts";
 
 /**
- * The named faults of high availability, for tests and for the benchmark. Each hits the host of the lab's first
- * writer, checks what has to follow, and returns how many seconds the guest was down or away from its usual
- * work: undefined if it has run on.
+ * The named faults of high availability, for tests and for the benchmark. Each hits the host of the lab's
+ * first writer, checks what has to follow, and returns how many seconds the guest was down or away from its
+ * usual work: undefined if it has run on.
  */
 export type HaCase = (ha: HaLab, n: number) => Promise<number | undefined>;
 
-export const HA_CASES = {
+const HA_CASES = {
   async "power cut"(ha, n) {
     const back = await restarts(ha, () => ha.host(n).crash());
     const there = await ha.hostOf();
@@ -106,7 +106,7 @@ export const HA_CASES = {
 } as const satisfies Record<string, HaCase>;
 
 /** Runs a case, repairs the lab, and waits until all is as it should be. */
-export async function runCase(ha: HaLab, name: keyof typeof HA_CASES): Promise<number | undefined> {
+async function runCase(ha: HaLab, name: keyof typeof HA_CASES): Promise<number | undefined> {
   await ha.forgetTroubles();
   const n = await ha.hostOf();
   const others = ha.cluster.numbers.filter((each) => each !== n).map((each) => ha.host(each));

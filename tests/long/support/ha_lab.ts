@@ -33,8 +33,9 @@ export interface HaLabOptions {
 }
 
 /**
- * Hosts with sanlock, each with its own mount of /vms that can hang, and VMs with high availability. Their LUNs
- * stay within reach whatever becomes of /vms, and QEMU does not lock them. So only leases keep two guests apart.
+ * Hosts with sanlock, each with its own mount of /vms that can hang, and VMs with high availability. Their
+ * LUNs stay within reach whatever becomes of /vms, and QEMU does not lock them. So only leases keep two
+ * guests apart.
  */
 export class HaLab implements AsyncDisposable {
   readonly writers: Writer[] = [];
@@ -121,7 +122,10 @@ export class HaLab implements AsyncDisposable {
     }));
   }
 
-  /** Repairs the lab until it has {@link settled}. A watchdog may still reset a host after its fault has ended. */
+  /**
+   * Repairs the lab until it has {@link settled}. A watchdog may still reset a host after its fault has
+   * ended.
+   */
   async heal(): Promise<void> {
     let failure = "";
     const isHealed = async () => {
