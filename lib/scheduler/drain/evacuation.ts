@@ -159,7 +159,12 @@ export class Evacuation {
     const job = this.#job;
     const failedAt = new Set<string>();
     const attempt = async () => {
-      await job.until(() => !this.#host.departures().has(vm));
+      // A migration of an earlier process counts as this attempt if it is given up.
+      if (this.#host.departures().has(vm)) {
+        await job.until(() => !this.#host.departures().has(vm));
+        const failure = this.#host.vm(vm) && await this.#host.lastFailure(vm);
+        if (failure?.startsWith("given up: ")) throw new Final(failure);
+      }
       const begun = await this.#choosing.run(() => this.#begin(vm, state, isMeant, failedAt));
       try {
         await begun?.ended;

@@ -36,6 +36,8 @@ export interface DrainedHost {
   ): { readonly host: string; readonly runstate: Runstate; readonly isMoving: boolean } | undefined;
   /** The target of each migration from this host that is under way, by VM. */
   departures(): ReadonlyMap<string, string>;
+  /** Why the last migration of a VM that is here has failed, or empty. */
+  lastFailure(vm: string): Promise<string>;
   /** Whether a guest still exists after it has shut down. */
   isPersistent(vm: string): Promise<boolean>;
   /** The best host first. A VM that runs can be asked about a cold migration, too. */

@@ -52,6 +52,7 @@ export function thisHost(
       return shown && { host: shown.host, runstate: shown.runstate, isMoving };
     },
     departures: vms.departures,
+    lastFailure: async (vm) => (await vms.migration(vm)).reason,
     isPersistent: async (vm) => (await vms.lookAt(vm)).persistent,
     targets: (vm, isLive) =>
       isLive

@@ -127,6 +127,7 @@ class Scene {
       find: (vm) =>
         this.guests.has(vm) ? { ...this.#guest(vm), isMoving: this.departures.has(vm) } : undefined,
       departures: () => this.departures,
+      lastFailure: (vm) => Promise.resolve(this.#guest(vm).fails === "dirty" ? "given up: too fast" : ""),
       isPersistent: () => Promise.resolve(true),
       targets: (vm, isLive) => {
         const { tied } = this.#guest(vm);
@@ -267,6 +268,14 @@ Deno.test("a drain ends although a migration never does", async () => {
     b: "stayed: it was still waiting: the deadline of 60 s has passed",
   });
   assert.ok(scene.time.now() <= 182_000);
+});
+
+Deno.test("a migration that an earlier process has begun keeps its reason at the deadline", async () => {
+  const scene = new Scene({ a: { fails: "dirty" } });
+  await scene.drain({ deadline: 8 });
+  await scene.time.pass(1_000);
+  await scene.restart();
+  assert.deepEqual(await scene.reaches("drained"), { a: "stayed: given up: too fast" });
 });
 
 Deno.test("a host that was off for a week shuts nothing down when it is back", async () => {
