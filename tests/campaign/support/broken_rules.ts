@@ -51,8 +51,8 @@ export const BROKEN_RULES: readonly BrokenRule[] = [
       },
       {
         file: "lib/vm/changes/updates.ts",
-        find: "editDomainXml(before, plan.def, monitor.context(plan.def.firmware));",
-        put: "buildDomainXml(before && uuid, plan.def, monitor.context(plan.def.firmware));",
+        find: "editDomainXml(before, plan.def, context)",
+        put: "buildDomainXml(uuid, plan.def, context)",
       },
     ],
     drill: drills.changeWhatOthersMade,
@@ -80,8 +80,8 @@ export const BROKEN_RULES: readonly BrokenRule[] = [
     replacements: [
       {
         file: "lib/storage/storage.ts",
-        find: "return this.#files.refusal() ?? await this.#mount.check();",
-        put: "return this.#files.refusal() ?? await Promise.resolve(undefined);",
+        find: "return this.#files.refusal() ?? await this.#mount.check(depth);",
+        put: "return this.#files.refusal() ?? await Promise.resolve(depth && undefined);",
       },
       {
         file: "lib/storage/mount.ts",

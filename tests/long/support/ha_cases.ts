@@ -15,7 +15,7 @@ import type { HaLab } from "./ha_lab.ts";
  * first writer, checks what has to follow, and returns how many seconds the guest was down or away from its
  * usual work: undefined if it has run on.
  */
-export type HaCase = (ha: HaLab, n: number) => Promise<number | undefined>;
+type HaCase = (ha: HaLab, n: number) => Promise<number | undefined>;
 
 const HA_CASES = {
   async "power cut"(ha, n) {

@@ -109,9 +109,9 @@ export class HaLab implements AsyncDisposable {
   }
 
   /** Switches on the hosts that are off, starts what is missing on the others. */
-  async repair(): Promise<void> {
+  async repair(hosts: readonly number[] = this.cluster.numbers): Promise<void> {
     const { cluster } = this;
-    await Promise.all(cluster.numbers.map(async (n) => {
+    await Promise.all(hosts.map(async (n) => {
       const host = this.host(n);
       const wasOff = !await host.isUp();
       await cluster.lab.lab.boot(host);
