@@ -59,7 +59,7 @@ export class Realm {
     const unshare = ["unshare", "--pid", ...namespaces.map((name) => `--${name}`), "--fork", "--kill-child"];
     await must([...unshare, "true"]); // gives a clear error if namespaces cannot be created
     await must(["setsid", "--fork", ...unshare, ...HOLDER], { cwd: "/", env: { [KEY]: key }, discard: true });
-    return await until(`realm ${key} to start`, () => Realm.find(key), 5_000);
+    return await until(`realm ${key} to start`, () => Realm.find(key), 30_000);
   }
 
   /**
