@@ -85,7 +85,7 @@ export function duration(minMs: number, maxMs: number): ValueType<number> {
 /** Writes a time span in the largest unit that gives a whole number: 90000 is "90s". */
 function formatDuration(ms: number): string {
   for (const unit of ["h", "m", "s"] as const) {
-    if (ms > 0 && ms % UNITS_MS[unit] === 0) return `${ms / UNITS_MS[unit]}${unit}`;
+    if (ms % UNITS_MS[unit] === 0 && (ms > 0 || unit === "s")) return `${ms / UNITS_MS[unit]}${unit}`;
   }
   return `${ms}ms`;
 }
