@@ -70,7 +70,7 @@ Deno.test("a VM of another tool is imported from its host or from a file, and wh
     assert.match(registered, /<name>legacy</);
     assert.doesNotMatch(registered, /s3cr3t/);
     const { stderr } = await desk.sh(
-      "virtx vm create --name thief --host virt1 --memory 64MiB --disk path=/vms/ds/legacy.qcow2",
+      "virtx vm create --name thief --host virt2 --memory 64MiB --disk path=/vms/ds/legacy.qcow2",
     );
     assert.match(stderr, /"\/vms\/ds\/legacy.qcow2" belongs to VM "Till 7"/);
   });
