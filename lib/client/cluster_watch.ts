@@ -5,6 +5,7 @@ import { follow } from "./events.ts";
 import { fieldsOf } from "./fields.ts";
 import { type HostItem, hostNames, readHostItem } from "./hosts.ts";
 import { readVmItem, type VmItem } from "./vms.ts";
+import { byName } from "../std/by_name.ts";
 
 /** The current hosts and VMs of the cluster: read once, and kept up to date by events. */
 export class ClusterWatch {
@@ -23,7 +24,7 @@ export class ClusterWatch {
 
   /** All VMs, by name. */
   vms(): readonly VmItem[] {
-    return [...this.#vms.values()].sort((a, b) => a.name < b.name ? -1 : a.name > b.name ? 1 : 0);
+    return [...this.#vms.values()].sort(byName);
   }
 
   vm(uuid: string): VmItem | undefined {

@@ -12,6 +12,7 @@ import { deadAfterS } from "../model/lease.ts";
 import type { State } from "./decide/types.ts";
 import type { Sight } from "./observe/observer.ts";
 import { type HaParts, hostName, vmName } from "./observe/parts.ts";
+import { byName } from "../std/by_name.ts";
 
 /** The states of VMs that need an administrator. */
 const ALARMING: readonly string[] = ["blocked", "unprotected"];
@@ -59,13 +60,13 @@ export class Report {
   take(sight: Sight, state: State, failure: (vm: string) => string | undefined): void {
     const { freeze, objection, observation: { timing, member } } = sight;
     const before = this.#status;
-    const vms = byName(this.#vms(sight, state, failure));
+    const vms = [...this.#vms(sight, state, failure)].sort(byName);
     const hosts = Array.from(state.hosts, ([uuid, told]) => this.#shown(uuid, hostName(this.#o, uuid), told));
     this.#status = {
       freeze,
       objection: vms.length > 0 ? objection : undefined,
       deadafter: member && deadAfterS(timing),
-      hosts: vms.length > 0 ? byName(hosts) : [],
+      hosts: vms.length > 0 ? hosts.sort(byName) : [],
       vms,
     };
     this.#announce("host", before.hosts, this.#status.hosts);
@@ -178,8 +179,4 @@ export class Report {
 /** A reminder that the owner has accepted less safety. */
 function reduced({ state }: Verdict<string>, { acceptsNoWatchdog }: OwnerPolicy): readonly string[] {
   return state === "running" && acceptsNoWatchdog ? ["reduced safety: no watchdog is required"] : [];
-}
-
-function byName<T extends HaState>(items: Iterable<T>): T[] {
-  return [...items].sort((a, b) => a.name < b.name ? -1 : Number(a.name > b.name));
 }

@@ -13,6 +13,7 @@ import { hostRecords } from "../registry/host_record.ts";
 import { Registry } from "../registry/registry.ts";
 import { disksOf } from "../vm/ownership/registered_disks.ts";
 import type { LostVm, RecoveryPlan } from "./plan.ts";
+import { byName } from "../std/by_name.ts";
 
 /** A VM in the registry. */
 export interface FoundVm extends LostVm {
@@ -66,7 +67,6 @@ export async function survey(tree: Tree, self: string, earlier: RecoveryPlan | u
       });
     }
   }
-  const byName = (a: { readonly name: string }, b: { readonly name: string }) => a.name < b.name ? -1 : 1;
   return { hosts: hosts.sort(byName), vms: [...vms.values()].sort(byName), unfinished };
 }
 

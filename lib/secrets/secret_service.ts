@@ -12,6 +12,7 @@ import type { Clock } from "../std/clock.ts";
 import { delay } from "../std/delay.ts";
 import { listed } from "../std/listed.ts";
 import type { ClusterSecrets } from "./cluster_secrets.ts";
+import { byName } from "../std/by_name.ts";
 
 /** How long a new secret waits for active hosts to send their keys. They notice it within 2.5 s. */
 const READERS_MS = 10_000, LOOK_MS = 100;
@@ -54,7 +55,7 @@ export class SecretService {
         changed,
         by,
         vms: users.get(name) ?? [],
-      })).toSorted((a, b) => a.name < b.name ? -1 : 1),
+      })).toSorted(byName),
       lacking: this.#lacking().map(({ def }) => def.name),
     };
   }

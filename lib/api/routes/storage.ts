@@ -26,6 +26,7 @@ import { askHosts } from "../pipeline/ask_hosts.ts";
 import type { Endpoints } from "../pipeline/endpoints.ts";
 import type { Exchange } from "../pipeline/exchange.ts";
 import type { Forwarder } from "../pipeline/forwarder.ts";
+import { byName } from "../../std/by_name.ts";
 
 const StorageListQuery = z.strictObject({
   host: Uuid.optional().openapi({ description: "Only what this host sees. By default, all hosts are asked" }),
@@ -155,7 +156,7 @@ function volumePoolJson(
     ...(report && { capacity: toMiB(report.bytes), free: toMiB(report.freeBytes) }),
     ...look,
     guard: "lease",
-    volumes: volumes?.sort((a, b) => a.name < b.name ? -1 : 1),
+    volumes: volumes?.sort(byName),
     hosts: [{ host, reason: fault?.reason ?? "", flaws: [], source: lun, ...look }],
     vms: [...new Set([...users].flatMap(([volume, vm]) => isBelow(volume, path) ? [vm] : []))].sort(),
   };

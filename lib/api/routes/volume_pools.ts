@@ -11,6 +11,7 @@ import type { PoolJson, PoolListJson } from "../../wire/storage.ts";
 import * as z from "../../wire/zod.ts";
 import type { Endpoints } from "../pipeline/endpoints.ts";
 import { collect, type PoolLookup } from "./storage.ts";
+import { byName } from "../../std/by_name.ts";
 
 const AdditionSchema = z.strictObject({
   name: z.string().refine(isPoolName, POOL_NAME_RULE).openapi({ description: "The name of the pool" }),
@@ -112,7 +113,7 @@ function verdicts({ inventory }: PoolLookup, lun: PoolJson, list: PoolListJson, 
     const problem = away ?? problemOn(host);
     const verdict = away !== undefined ? "unknown" : problem === undefined ? "ok" : "failed";
     return { host, name, verdict, problems: problem === undefined ? [] : [problem], warnings: [] };
-  }).sort((a, b) => a.name < b.name ? -1 : 1);
+  }).sort(byName);
   const problems = all.filter(({ verdict }) => verdict === "failed")
     .map(({ name, problems }) => `on ${name}: ${problems.join()}`);
   if (lun.guard === "host") problems.push("all hosts have to use leases (virtxd init --leases)");

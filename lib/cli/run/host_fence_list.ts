@@ -5,6 +5,7 @@ import type { Context } from "../core/command.ts";
 import { ExitCode } from "../core/exit_code.ts";
 import { isForPeople } from "../output/format.ts";
 import { FENCE_DEVICE_VIEW } from "../views/fence_list.ts";
+import { byName } from "../../std/by_name.ts";
 
 /** `host fence list`. */
 export async function run(context: Context): Promise<ExitCode> {
@@ -12,7 +13,7 @@ export async function run(context: Context): Promise<ExitCode> {
   const [hosts, devices] = await Promise.all([cluster.hosts(), listFenceDevices(cluster.server)]);
   const hostName = hostNames(hosts);
   const rows = devices.map((device) => ({ ...device, name: hostName(device.host) }))
-    .sort((a, b) => a.name < b.name ? -1 : 1);
+    .sort(byName);
   const { format, quiet } = context.options;
   if (rows.length === 0 && isForPeople(format) && !quiet) context.err.line("No fence devices.");
   else await context.printer.list(FENCE_DEVICE_VIEW, rows);
