@@ -12,6 +12,7 @@
  *                                    depends on all of lib/
  *     deno task test fresh           on a new Debian that is made for the purpose
  *     deno task test long            those that take too long for every day: tests/long and tests/fresh
+ *     deno task test debians         `deno task test` on a new Debian 12 and 13, as root and as a user
  *     deno task test campaign        ten minutes of random requests, other tools and failures, and the tests
  *                                    of its checker
  *     … --seed 5                     repeats the random choices of the run with that seed
@@ -87,13 +88,14 @@ async function stage(title: string, task: () => Promise<Outcome>): Promise<Outco
 /**
  * Directories in which each file or directory has a process of its own: a process that libvirt's threads end
  * neither hides what went wrong nor takes other tests along. The number says how many of them run at a time.
- * Those in unit and lab wait as much as they work, or longer, and each has a network or a lab of its own.
+ * Those in unit, lab and long wait as much as they work, or longer, and each has a network or a lab of its own.
  */
 const EACH_ALONE: Readonly<Record<string, number>> = {
   "tests/unit": 3 * navigator.hardwareConcurrency,
   "tests/lab": 2 * navigator.hardwareConcurrency,
   "tests/fresh": 1,
-  "tests/long": 1,
+  "tests/long": 2 * navigator.hardwareConcurrency,
+  "tests/debians": 1,
   "tests/campaign": 1,
 };
 
@@ -120,7 +122,7 @@ const AGAIN_MAX = 3;
  * while, or look at once a minute; or they install a new Debian.
  */
 const WAITING =
-  /\/(fresh\/.*|lab\/(cli_interrupt|cli_terminal|gone_hosts|ha|hang|mount|owners|picture)_test\.ts)$/;
+  /\/(fresh\/.*|(lab\/(cli_interrupt|cli_terminal|gone_hosts|ha|hang|mount|owners|picture)|long\/(fencing|ha_faults|ha_mishaps|iscsi))_test\.ts)$/;
 
 /**
  * Runs tests, several at a time, and some more of those that mostly wait. A part in which something only took
@@ -153,7 +155,8 @@ async function runBeside(part: string): Promise<Outcome> {
 }
 
 /** Files that run for longer than their size suggests. */
-const LONG_RUNNING = /\/(campaign|migration|migration_faults|setup)_test\.ts$/;
+const LONG_RUNNING =
+  /\/(lab\/(campaign|migration|migration_faults|setup)|long\/(abuse|all_cases|demo|kernel_hosts))_test\.ts$/;
 
 /**
  * The test files in a directory, and the directories in it that are not support for others. The largest come
@@ -282,9 +285,10 @@ async function testAll(paths: readonly string[]): Promise<readonly Outcome[]> {
     stage("Build the executable", build),
   ]);
   // While a new Debian is installed, there is time for the tests in the lab.
-  const isBeside = (path: string) => path === "fresh" && paths.includes("lab");
+  const companion = paths.find((path) => path === "lab" || path === "long");
+  const isBeside = (path: string) => path === "fresh" && companion !== undefined;
   for (const path of paths.filter((path) => !isBeside(path))) {
-    const beside = path === "lab" ? paths.filter(isBeside).map((path) => `tests/${path}`) : [];
+    const beside = path === companion ? paths.filter(isBeside).map((path) => `tests/${path}`) : [];
     const title = ["Tests in", ...beside, `tests/${path}`].join(" ");
     all.push(await stage(title, () => runTests(`tests/${path}`, beside)));
   }
@@ -321,7 +325,7 @@ async function script(): Promise<number> {
   try {
     const changed = Deno.args.includes("--changed");
     const paths = wanted(Deno.args.filter((arg) => arg !== "--changed"));
-    const fresh = paths.some((path) => /^(fresh|long)\b/.test(path));
+    const fresh = paths.some((path) => /^(debians|fresh|long)\b/.test(path));
     await ensurePackages(progress, fresh ? FRESH_ROOT_PACKAGES : []);
     await asRoot([]); // sudo asks now, rather than when all is built
     try {

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /**
  * Random schedules of overlapping faults on real hosts. Each guest writes a sequence of markers to its LUN,
- * and notices a second writer. VIRTX_TEST_ROUNDS changes the number of schedules, and VIRTX_TEST_SEED their
- * course.
+ * and notices a second writer. A schedule takes a minute. VIRTX_TEST_ROUNDS changes their number, and
+ * VIRTX_TEST_SEED their course.
  */
 import { deadAfterS } from "../../lib/model/lease.ts";
 import { delay } from "../../lib/std/delay.ts";
@@ -13,7 +13,7 @@ import { seededRandom } from "../support/virtual_time.ts";
 import { cutOff } from "./support/ha_cases.ts";
 import { HaLab } from "./support/ha_lab.ts";
 
-const ROUNDS = Number(Deno.env.get("VIRTX_TEST_ROUNDS") ?? 200);
+const ROUNDS = Number(Deno.env.get("VIRTX_TEST_ROUNDS") ?? 20);
 const SEED = Number(Deno.env.get("VIRTX_TEST_SEED") ?? 1);
 const HOSTS = [1, 2, 3];
 
