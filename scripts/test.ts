@@ -88,7 +88,8 @@ async function stage(title: string, task: () => Promise<Outcome>): Promise<Outco
 /**
  * Directories in which each file or directory has a process of its own: a process that libvirt's threads end
  * neither hides what went wrong nor takes other tests along. The number says how many of them run at a time.
- * Those in unit, lab and long wait as much as they work, or longer, and each has a network or a lab of its own.
+ * Those in unit, lab and long wait as much as they work, or longer, and each has a network or a lab of its
+ * own.
  */
 const EACH_ALONE: Readonly<Record<string, number>> = {
   "tests/unit": 3 * navigator.hardwareConcurrency,
