@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { Reply, RequestOptions } from "../http/client.ts";
+import { HEADERS } from "../http/headers.ts";
 import { warningIn } from "../http/warning.ts";
 import { HostState, Runstate } from "../model/enums.ts";
 import { isAway, VirtxError } from "../model/error.ts";
@@ -61,8 +62,16 @@ export class Cluster {
   constructor(readonly server: Server) {}
 
   async vms(query: Query = {}): Promise<readonly VmItem[]> {
-    const { body } = await this.server.request("GET", withQuery("/vms", query));
-    return fieldsOf(body, "the list of VMs").list("items").map(readVmItem);
+    return (await this.vmList(query)).items;
+  }
+
+  /** The VMs, and why some may be missing from this very answer, or undefined if none is. */
+  async vmList(query: Query = {}): Promise<{ items: readonly VmItem[]; incomplete: string | undefined }> {
+    const { body, headers } = await this.server.request("GET", withQuery("/vms", query));
+    return {
+      items: fieldsOf(body, "the list of VMs").list("items").map(readVmItem),
+      incomplete: headers.get(HEADERS.incomplete) ?? undefined,
+    };
   }
 
   async hosts(query: Query = {}): Promise<readonly HostItem[]> {

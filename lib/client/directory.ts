@@ -22,8 +22,7 @@ export interface Directory {
 
 /** Reads the lists of VMs and hosts. */
 export async function directoryOf(cluster: Cluster): Promise<Directory> {
-  const [vms, hosts] = await Promise.all([cluster.vms(), cluster.hosts()]);
-  const { incomplete } = cluster.server;
+  const [{ items: vms, incomplete }, hosts] = await Promise.all([cluster.vmList(), cluster.hosts()]);
   const hostName = hostNames(hosts);
   const distinction = {
     path: ({ host, name }: VmItem) => `${hostName(host)}/${name}`,

@@ -55,8 +55,6 @@ export class Server implements Disposable {
   /** Index of the endpoint that answered last. */
   #current = 0;
   readonly #warned = new Set<string>();
-  /** Why VMs may be missing from the last answer, or undefined if it is complete. */
-  incomplete: string | undefined;
   /** Whether a host that has answered lets everybody in. */
   isInsecure = false;
 
@@ -153,7 +151,6 @@ export class Server implements Disposable {
   }
 
   #readWarnings(headers: Headers): void {
-    this.incomplete = headers.get(HEADERS.incomplete) ?? undefined;
     if (headers.has(HEADERS.insecure)) this.isInsecure = true;
     for (const [name, warning] of Object.entries(WARNINGS)) {
       const value = headers.get(name);

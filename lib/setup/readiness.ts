@@ -35,8 +35,7 @@ export async function awaitCluster(
       const active = (await cluster.hosts()).filter(({ cstate, api }) =>
         cstate === HostState.active && (!isWhole || api.startsWith("https:"))
       );
-      if (isWhole) await cluster.vms();
-      missing = isWhole ? server.incomplete ?? "" : "";
+      missing = isWhole ? (await cluster.vmList()).incomplete ?? "" : "";
       if (active.length >= hosts && missing === "") return active.map(({ name }) => name);
       if (active.length < hosts) missing = `it sees ${active.length} of ${hosts} hosts`;
     } catch (error) {

@@ -107,8 +107,10 @@ export class Routing {
     { exchange }: ForwardedRequest,
     here: () => Response | Promise<Response>,
   ): Response | Promise<Response> {
+    // While this host looks for the VM, another one may report it, and be the last to report.
+    const before = this.#unsure(exchange.principal);
     const refuse = (error: unknown) => {
-      throw unlessUnsure(error, this.#unsure, exchange.principal);
+      throw unlessUnsure(error, (principal) => before ?? this.#unsure(principal), exchange.principal);
     };
     try {
       const response = here();

@@ -1,9 +1,11 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
 import { Cluster } from "../../../lib/client/cluster.ts";
+import { findVm } from "../../../lib/client/directory.ts";
 import { readEvents } from "../../../lib/client/events.ts";
 import { Server } from "../../../lib/client/server.ts";
 import { VirtxError } from "../../../lib/model/error.ts";
+import { delay } from "../../../lib/std/delay.ts";
 
 const forever = new AbortController().signal;
 
@@ -151,14 +153,24 @@ Deno.test("each kind of warning about incomplete or old answers is shown once", 
   });
   await server.request("GET", "/vms");
   await server.request("GET", "/hosts");
-  assert.equal(server.incomplete, "virt2 is not known");
   assert.match(
     warnings.join("\n"),
     /^libvirt has been away for 7 s .*\nVMs may be missing: virt2 is not known$/,
   );
-  delete headers["x-virtx-incomplete"];
-  await server.request("GET", "/vms");
-  assert.equal(server.incomplete, undefined);
+});
+
+Deno.test("a VM is not called gone if its list was incomplete, although a later answer is complete", async () => {
+  let headers: Record<string, string> = { "x-virtx-incomplete": "virt2 is not known" };
+  await using host = serve(async (request) => {
+    if (request.url.endsWith("/vms")) return Response.json({ items: [] }, { headers });
+    await delay(50); // so that this answer is the later one
+    return Response.json({ items: [] });
+  });
+  using server = new Server({ endpoints: [host.url], signal: forever, headers: {} });
+  const find = () => findVm(new Cluster(server), "web");
+  await assert.rejects(find, { kind: "unavailable", message: /but virt2 is not known$/ });
+  headers = {};
+  await assert.rejects(find, { kind: "not_found" });
 });
 
 Deno.test("a server tells which faults are those of other hosts; an earlier version does not", async () => {

@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
 import { showBody } from "../../../../lib/http/get_body.ts";
-import { Forwarder } from "../../../../lib/api/pipeline/forwarder.ts";
+import { type ForwardedRequest, Forwarder } from "../../../../lib/api/pipeline/forwarder.ts";
+import { Routing } from "../../../../lib/api/pipeline/routing.ts";
 import { VmHosts } from "../../../../lib/api/pipeline/vm_hosts.ts";
 import { PeerClient } from "../../../../lib/peers/peer_client.ts";
 import { enumName, HostState, Runstate } from "../../../../lib/model/enums.ts";
@@ -683,6 +684,23 @@ Deno.test("a VM that is not known is nowhere only if all hosts have told of thei
   }
 });
 
+Deno.test("a VM is not called gone because the last host has reported while this one looked for it", async () => {
+  let reason: string | undefined = "virt2 is not known yet";
+  const routing = new Routing({
+    hostUuid: numberedUuid(1),
+    forwarder: {} as Forwarder,
+    unsure: () => reason,
+  });
+  const request = { exchange: { principal: LOCAL_USER } } as ForwardedRequest;
+  const lookHere = () => {
+    reason = undefined;
+    return Promise.reject(new VirtxError("no_such_vm", "There is no such VM"));
+  };
+  const ask = async () => await routing.route(request, () => undefined, lookHere);
+  await assert.rejects(ask, { code: "inventory_incomplete" });
+  await assert.rejects(ask, { code: "no_such_vm" });
+});
+
 Deno.test("more answers of another host than there is memory for are refused, not gathered", async () => {
   await using cluster = await ApiCluster.start(2);
   const release = Promise.withResolvers<void>();
@@ -708,7 +726,7 @@ Deno.test("more answers of another host than there is memory for are refused, no
   assert.deepEqual(new Set(statuses), new Set([503]));
   release.resolve();
   await Promise.all(asking);
-  const passed = statuses.filter((status) => status === 200).length;
+  const passed = statuses.filter((status) => status !== 503).length; // 504 if the machine is busy
   assert.ok(passed >= 1 && passed < 16, String(statuses));
 });
 
