@@ -52,7 +52,8 @@ export async function runClient(call: Call): Promise<ExitCode> {
 async function complete({ args, version }: Call): Promise<ExitCode> {
   const { answer } = await import("./completion/answer.ts");
   const env = (name: string) => Deno.env.get(name);
-  const options = { catalogue: CATALOGUE, env, version, now: Date.now() };
+  const timeoutMs = 150; // the user is waiting
+  const options = { catalogue: CATALOGUE, env, version, now: Date.now(), timeoutMs };
   terminalOf(Deno.stdout, false).data(await answer(args.slice(2), options));
   return ExitCode.ok;
 }

@@ -10,8 +10,6 @@ import type { Candidate } from "./candidates.ts";
 
 /** How long names are cached. Pressing the key again does not ask the cluster again. */
 const FRESH_MS = 5_000;
-/** Time limit for the cluster's answer. The user is waiting. */
-const ANSWER_MS = 150;
 /** The most names that are completed. */
 const NAMES_MAX = 20_000;
 
@@ -22,6 +20,8 @@ export interface NameOptions {
   readonly env: (name: string) => string | undefined;
   readonly version: string;
   readonly now: number;
+  /** Time limit for the cluster's answer. */
+  readonly timeoutMs: number;
 }
 
 /** The cached names of one kind. */
@@ -55,7 +55,7 @@ async function ask(kind: Kind, o: NameOptions): Promise<readonly Candidate[]> {
   try {
     const cluster = await openCluster({
       ...o,
-      signal: AbortSignal.timeout(ANSWER_MS),
+      signal: AbortSignal.timeout(o.timeoutMs),
       onWarning: () => {},
     });
     using _ = cluster.server;

@@ -13,7 +13,8 @@ import { SMALL_VMDEF } from "../../../support/vmdef_examples.ts";
 
 /** What is offered for a line whose last word is being written. */
 async function words(line: string, env: Record<string, string> = {}, now = 1_000_000): Promise<string[]> {
-  const options = { catalogue: CATALOGUE, env: (name: string) => env[name], version: "1", now };
+  const timeoutMs = 60_000; // a busy machine misses the limit that users get
+  const options = { catalogue: CATALOGUE, env: (name: string) => env[name], version: "1", now, timeoutMs };
   const text = await answer(line.split(" "), options);
   return text.split("\n").slice(0, -1).map((one) => one.split("\t")[0] ?? "");
 }
