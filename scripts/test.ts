@@ -120,10 +120,15 @@ const AGAIN_MAX = 3;
 
 /**
  * Files that use a processor for less than a fifth of their time: they wait for what hosts give up after a
- * while, or look at once a minute; or they install a new Debian.
+ * while, or look at once a minute.
  */
-const WAITING =
-  /\/(fresh\/.*|(lab\/(cli_interrupt|cli_terminal|gone_hosts|ha|hang|mount|owners|picture)|long\/(fencing|ha_faults|ha_mishaps|iscsi))_test\.ts)$/;
+const WAITING = [
+  /\/lab\/(cli_interrupt|cli_terminal|gone_hosts|ha|hang|mount|owners|picture)_test\.ts$/,
+  /\/long\/(fencing|ha_faults|ha_mishaps|iscsi)_test\.ts$/,
+];
+
+/** Files that install a new Debian. They share a cache of packages, which only one of them can use at a time. */
+const INSTALLING = /\/(fresh\/.*|long\/(demo|host|packages|sudo)_test\.ts)$/;
 
 /**
  * Runs tests, several at a time, and some more of those that mostly wait. A part in which something only took
@@ -133,9 +138,14 @@ const WAITING =
 async function runConcurrently(parts: readonly string[], lanes: number): Promise<Outcome> {
   const outcomes = new Map<string, Outcome>();
   const run = async (part: string) => void outcomes.set(part, await runBeside(part));
+  const { working = [], waiting = [], installing = [] } = Object.groupBy(parts, (part) => {
+    if (INSTALLING.test(part)) return "installing";
+    return WAITING.some((files) => files.test(part)) ? "waiting" : "working";
+  });
   await Promise.all([
-    forEachConcurrently(lanes, parts.filter((part) => !WAITING.test(part)), run),
-    forEachConcurrently(1 + navigator.hardwareConcurrency, parts.filter((part) => WAITING.test(part)), run),
+    forEachConcurrently(lanes, working, run),
+    forEachConcurrently(navigator.hardwareConcurrency, waiting, run),
+    forEachConcurrently(1, installing, run),
   ]);
   const again = parts.filter((part) => outcomes.get(part)?.onlyWaited);
   if (again.length > 0 && again.length <= AGAIN_MAX) {

@@ -34,9 +34,11 @@ const LAST_LINES = 15;
 /** Runs a shell script in the project's directory on a Debian that is new, and shows what it prints. */
 export async function inFreshRoot(options: FreshRootOptions, script: string): Promise<FreshRun> {
   const packages = ["nodejs", "npm", "ca-certificates", ...options.packages ?? []].join(" ");
+  await Deno.mkdir(CACHE, { recursive: true });
   const child = new Deno.Command("sh", {
     args: [
-      ...["-c", 'exec "$@" 2>&1', "sh", SCRIPT], // one stream, in which all lines keep their order
+      ...["-c", 'exec "$@" 2>&1', "sh"], // one stream, in which all lines keep their order
+      ...["flock", "--no-fork", CACHE, SCRIPT], // apt refuses a cache that another apt uses
       ...["--cache", CACHE, "--packages", packages],
       ...(options.as === undefined ? [] : ["--as", options.as]),
       ...(options.at === undefined ? [] : ["--at", options.at]),
