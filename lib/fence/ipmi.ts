@@ -1,11 +1,12 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { VirtxError } from "../model/error.ts";
 import { type FenceDevice, isSystem, type PowerState } from "../model/fence.ts";
+import { runTool, type Tool, type ToolEnd } from "../posix/run_tool.ts";
 import type { SocketAddress } from "../std/address.ts";
 import { otherMachine } from "./other_machine.ts";
 
 export const IPMITOOL = "/usr/bin/ipmitool";
-const TIMEOUT_MS = 15_000;
+const TOOL: Tool = { path: IPMITOOL, from: "ipmitool", timeoutMs: 15_000, answers: true };
 /** Network functions and commands of IPMI 2.0: §22.14, §28.2 and §28.3. */
 const GET_SYSTEM_GUID = [0x06, 0x37], GET_CHASSIS_STATUS = [0x00, 0x01], CHASSIS_CONTROL = [0x00, 0x02];
 /**
@@ -54,46 +55,25 @@ export class Ipmi {
   async #ask(request: readonly number[]): Promise<readonly string[]> {
     let why = "";
     for (const suite of this.#suites) {
-      const { success, stdout, stderr } = await this.#run(suite, request);
-      if (success) {
+      const { code, stdout, stderr } = await this.#run(suite, request);
+      if (code === 0) {
         this.#suites = [suite];
-        return new TextDecoder().decode(stdout).match(/\b[0-9a-f]{2}\b/g) ?? [];
+        return stdout.match(/\b[0-9a-f]{2}\b/g) ?? [];
       }
-      why = new TextDecoder().decode(stderr).trim().split("\n").at(-1)?.slice(0, 200) ?? "";
+      why = stderr.split("; ").at(-1)?.slice(0, 200) ?? "";
       if (!why.includes("Unable to establish")) throw new VirtxError("conflict", `it refuses: ${why}`);
     }
     throw new VirtxError("unreachable", "it does not answer, or does not accept the user and the password");
   }
 
-  async #run(suite: number, request: readonly number[]): Promise<Deno.CommandOutput> {
+  async #run(suite: number, request: readonly number[]): Promise<ToolEnd> {
     const { hostname, port } = this.#at;
     const session = { I: "lanplus", H: hostname, p: port, U: this.#device.user, L: "OPERATOR", C: suite };
-    const limit = new AbortController();
-    const timer = setTimeout(() => limit.abort(), TIMEOUT_MS);
-    try {
-      const output = await new Deno.Command(IPMITOOL, {
-        args: [
-          ...Object.entries({ ...session, N: 1, R: 2 }).flatMap(([flag, value]) => [`-${flag}`, `${value}`]),
-          "-E", // every user can read the arguments of a process, but not its environment
-          "raw",
-          ...request.map(String),
-        ],
-        cwd: "/",
-        clearEnv: true,
-        env: { LC_ALL: "C", IPMI_PASSWORD: this.#password },
-        stdin: "null",
-        stdout: "piped",
-        stderr: "piped",
-        signal: limit.signal,
-      }).spawn().output();
-      if (limit.signal.aborted) throw new VirtxError("timeout", "it has not answered in time");
-      return output;
-    } catch (error) {
-      // The runtime permits only programs that were there when it started.
-      if (!(error instanceof Deno.errors.NotFound || error instanceof Deno.errors.NotCapable)) throw error;
-      throw new VirtxError("conflict", `there is no ${IPMITOOL}; apt-get install ipmitool`);
-    } finally {
-      clearTimeout(timer);
-    }
+    return await runTool({ ...TOOL, env: { IPMI_PASSWORD: this.#password } }, [
+      ...Object.entries({ ...session, N: 1, R: 2 }).flatMap(([flag, value]) => [`-${flag}`, `${value}`]),
+      "-E", // the password is in the environment
+      "raw",
+      ...request.map(String),
+    ]);
   }
 }

@@ -3,9 +3,15 @@ import * as z from "zod";
 import { VirtxError } from "../model/error.ts";
 import { GROUP_PREFIX } from "../model/volume.ts";
 import { parseIfJson } from "../std/json.ts";
-import { runTool, type Tool } from "./run_tool.ts";
+import { runTool, type Tool } from "../posix/run_tool.ts";
 
-const LVM: Tool = { path: "/usr/sbin/lvm", from: "lvm2", timeoutMs: 120_000, answers: true };
+const LVM: Tool = {
+  path: "/usr/sbin/lvm",
+  from: "lvm2",
+  timeoutMs: 120_000,
+  answers: true,
+  env: { LVM_SUPPRESS_FD_WARNINGS: "1" },
+};
 
 /**
  * The owner that virtxd's volume groups name. No host has this system id, so its own LVM takes them for

@@ -4,7 +4,7 @@ import type { Logger } from "../diagnostics/log.ts";
 import { VirtxError } from "../model/error.ts";
 import { GROUP_PREFIX, type VolumeAddress } from "../model/volume.ts";
 import { KeyedMutex } from "../std/mutex.ts";
-import { runTool, type Tool } from "./run_tool.ts";
+import { runTool, type Tool } from "../posix/run_tool.ts";
 
 const DMSETUP: Tool = { path: "/usr/sbin/dmsetup", from: "lvm2", timeoutMs: 120_000 };
 

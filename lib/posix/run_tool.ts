@@ -13,11 +13,15 @@ export interface Tool {
   readonly timeoutMs: number;
   /** Whether its standard output is read. That of some programs can have passwords. */
   readonly answers?: boolean;
+  /** Its environment, beside LC_ALL and PATH. Other users can read the arguments of a process, but not this. */
+  readonly env?: Readonly<Record<string, string>>;
 }
 
 /** How a tool has ended. */
 export interface ToolEnd {
   readonly code: number;
+  /** The name of the signal that has ended it, if one has. */
+  readonly signal: string | null;
   readonly stdout: string;
   /** In one line. */
   readonly stderr: string;
@@ -29,7 +33,7 @@ export interface ToolEnd {
  * @throws VirtxError conflict: it is not installed; timeout
  */
 export async function runTool(
-  { path, from, timeoutMs, answers = false }: Tool,
+  { path, from, timeoutMs, answers = false, env }: Tool,
   args: readonly string[],
   onLate?: (ended: Promise<unknown>) => void,
 ): Promise<ToolEnd> {
@@ -39,13 +43,14 @@ export async function runTool(
       args: [...args],
       cwd: "/",
       clearEnv: true,
-      env: { LC_ALL: "C", PATH: "/usr/sbin:/usr/bin", LVM_SUPPRESS_FD_WARNINGS: "1" },
+      env: { LC_ALL: "C", PATH: "/usr/sbin:/usr/bin", ...env },
       stdin: "null",
       stdout: answers ? "piped" : "null",
       stderr: "piped",
     }).spawn();
   } catch (error) {
-    if (!(error instanceof Deno.errors.NotFound)) throw error;
+    // The runtime permits only programs that were there when it started.
+    if (!(error instanceof Deno.errors.NotFound || error instanceof Deno.errors.NotCapable)) throw error;
     throw new VirtxError("conflict", `there is no ${path}; apt-get install ${from}`);
   }
   const ended = awaitedLater(child.output());
@@ -62,6 +67,7 @@ export async function runTool(
   const decoder = new TextDecoder();
   return {
     code: output.code,
+    signal: output.signal,
     stdout: answers ? decoder.decode(output.stdout) : "",
     stderr: decoder.decode(output.stderr).trim().replaceAll(/\s*\n\s*/g, "; "),
   };
