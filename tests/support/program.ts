@@ -11,3 +11,8 @@ export const VIRTXD: readonly string[] = [
   ...[Deno.execPath(), "run", "--allow-all", "--no-check", "--quiet"],
   Deno.env.get("VIRTX_TEST_PROGRAM") ?? SOURCE,
 ];
+
+// Tests give the program a home of its own. It should still find the packages and code that Deno has cached.
+if (!Deno.env.has("DENO_DIR")) {
+  Deno.env.set("DENO_DIR", `${Deno.env.get("XDG_CACHE_HOME") ?? `${Deno.env.get("HOME")}/.cache`}/deno`);
+}

@@ -7,11 +7,11 @@ import type { LabHost } from "../../scripts/lab/host.ts";
 import { find } from "../../scripts/lab/images.ts";
 import { until, within } from "../../scripts/lab/until.ts";
 import { disk, SMALL_VMDEF } from "../support/vmdef_examples.ts";
-import { FuseStorage } from "./support/fuse_storage.ts";
-import { defineIdleGuest } from "./support/idle_guest.ts";
-import { settled } from "./support/invariants.ts";
-import { LabDaemon } from "./support/lab_daemon.ts";
-import { TestLab } from "./support/test_lab.ts";
+import { FuseStorage } from "../lab/support/fuse_storage.ts";
+import { defineIdleGuest } from "../lab/support/idle_guest.ts";
+import { settled } from "../lab/support/invariants.ts";
+import { LabDaemon } from "../lab/support/lab_daemon.ts";
+import { TestLab } from "../lab/support/test_lab.ts";
 
 /** The number of creations that are running when the storage hangs: more than are carried out at a time. */
 const CREATES = 60;

@@ -11,7 +11,7 @@ import type { LabHost } from "../../scripts/lab/host.ts";
 import { until } from "../../scripts/lab/until.ts";
 import { dependentSteps } from "../support/dependent_steps.ts";
 import { publicPem } from "../unit/pki/support/credentials.ts";
-import { TestLab } from "./support/test_lab.ts";
+import { TestLab } from "../lab/support/test_lab.ts";
 
 const PKI = "/var/lib/virtxd/pki";
 const DAY_MS = 86_400_000;

@@ -6,9 +6,9 @@ import type { Vm, Vmdef } from "../../lib/model/vm.ts";
 import { disk, SMALL_VMDEF } from "../support/vmdef_examples.ts";
 import { GuestConsole } from "../../scripts/lab/guest_console.ts";
 import { until } from "../../scripts/lab/until.ts";
-import { askGuest, GUEST_MS } from "./support/ask_guest.ts";
-import { installGuestImage, LabDaemon } from "./support/lab_daemon.ts";
-import { TestLab } from "./support/test_lab.ts";
+import { askGuest, GUEST_MS } from "../lab/support/ask_guest.ts";
+import { installGuestImage, LabDaemon } from "../lab/support/lab_daemon.ts";
+import { TestLab } from "../lab/support/test_lab.ts";
 
 const { managed } = DiskManagement;
 const { none, thin, thick } = DiskProvisioning;

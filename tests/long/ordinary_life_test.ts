@@ -6,8 +6,8 @@ import type { Disk } from "../../lib/model/vm.ts";
 import { powerFailure } from "../../scripts/lab/faults/power.ts";
 import { until } from "../../scripts/lab/until.ts";
 import { disk, SMALL_VMDEF } from "../support/vmdef_examples.ts";
-import type { LabCluster } from "./support/lab_cluster.ts";
-import { MigrationCluster, Traveller } from "./support/migration_cluster.ts";
+import type { LabCluster } from "../lab/support/lab_cluster.ts";
+import { MigrationCluster, Traveller } from "../lab/support/migration_cluster.ts";
 
 const COLD = { migration_type: MigrationType.cold };
 const NEW = { man: 1, prov: 1, size: 8 } as const;
