@@ -7,7 +7,7 @@ import type { SocketAddress } from "../std/address.ts";
 import { Auditing } from "../api/pipeline/auditing.ts";
 import type { PoolProbe } from "../storage/pool_probe.ts";
 import { OpenIscsi } from "../storage/open_iscsi.ts";
-import { StorageRoom } from "../storage/room.ts";
+import { StorageRoom } from "../storage/free_space.ts";
 import { VmConsoles } from "../vm/guest/consoles.ts";
 import { LocalPools } from "../vm/local_pools.ts";
 import { IscsiSessions } from "../vm/luns/iscsi_sessions.ts";

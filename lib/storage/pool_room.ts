@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { VirtxError } from "../model/error.ts";
 import { onStorage } from "../posix/storage_error.ts";
+import { diskFull, isFull } from "./disk_full.ts";
 import type { ImageFiles } from "./image_files.ts";
 import { nameBelowRoot, splitName } from "./location.ts";
 import type { NewImage } from "./qemu_img.ts";
-import { isFull } from "./room.ts";
 import type { Trash } from "./trash.ts";
 
 /** Dependencies of {@link PoolRoom}. */
@@ -65,7 +65,6 @@ export class PoolRoom {
   async explained(error: unknown, path: string): Promise<unknown> {
     if (!(error instanceof VirtxError) || !isFull(error)) return error;
     const free = await this.freeMiB(await this.poolOf(path));
-    if (free === undefined) return error;
-    return new VirtxError("no_space", `${error.message} (${free} MiB are free)`, { cause: error });
+    return free === undefined ? error : diskFull(error, free);
   }
 }

@@ -2,7 +2,7 @@
 import type { HostEntry, Inventory, VmEntry } from "../../cluster/inventory/inventory.ts";
 import { type HostQuery, searchHosts, searchVms, type VmQuery } from "../../cluster/inventory/search.ts";
 import type { Clock } from "../../std/clock.ts";
-import { VirtxError } from "../../model/error.ts";
+import { unknownHost, unknownVm } from "../../model/error_texts.ts";
 import { visibleHosts } from "../../model/principal.ts";
 import type { Endpoints } from "../pipeline/endpoints.ts";
 import { HOST_FILTER, VM_FILTER } from "../../wire/filter_body.ts";
@@ -91,10 +91,7 @@ export function addInventoryOperations(
   }, ({ uuid, exchange }) => {
     const vm = inventory.vm(uuid);
     if (vm === undefined) {
-      const gone = new VirtxError(
-        "no_such_vm",
-        `Cannot get the run state of VM ${uuid}: there is no such VM`,
-      );
+      const gone = unknownVm(uuid, "get the run state of");
       throw unlessUnsure(gone, o.unsure, exchange.principal);
     }
     const { runstate, host, lastrunstate, cstate } = vm;
@@ -136,10 +133,7 @@ export function addInventoryOperations(
     const storageavailable = await o.storageMiB?.();
     const host = inventory.host(uuid);
     if (host === undefined) {
-      throw new VirtxError(
-        "no_such_host",
-        `Cannot get host ${uuid}: there is no such host; GET /hosts has all`,
-      );
+      throw unknownHost(`get host ${uuid}`);
     }
     return respondJson(200, {
       ...host,

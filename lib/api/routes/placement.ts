@@ -7,7 +7,7 @@ import type { Vmdef } from "../../model/vm.ts";
 import { ALWAYS_RESPONSIVE, type Responsive } from "../../posix/files.ts";
 import type { HostSettingsRecords } from "../../registry/host_settings.ts";
 import type { Scheduler } from "../../scheduler/scheduler.ts";
-import { unknownVm } from "../../vm/local/local_vms.ts";
+import { unknownVm } from "../../model/error_texts.ts";
 import { SURVEY_PATH, SurveyQuestionSchema, SurveySchema } from "../../wire/surveys.ts";
 import * as z from "../../wire/zod.ts";
 import type { Endpoints } from "../pipeline/endpoints.ts";

@@ -7,6 +7,7 @@ import type { Console } from "../../libvirt/console.ts";
 import { DomainState, ErrorCode } from "../../libvirt/constants.ts";
 import type { Hypervisor } from "../../libvirt/hypervisor.ts";
 import { isNotFound, VirtxError } from "../../model/error.ts";
+import { unknownVm } from "../../model/error_texts.ts";
 
 /**
  * Why a console ended:
@@ -73,7 +74,7 @@ export class VmConsoles implements ConsoleUseCases {
   async open(uuid: string, { force }: { readonly force: boolean }): Promise<VmConsole> {
     const { hypervisor, monitor } = this.#o;
     if (monitor.domain(uuid) === undefined) {
-      throw new VirtxError("no_such_vm", `Cannot open the console of VM ${uuid}: there is no such VM`);
+      throw unknownVm(uuid, "open the console of");
     }
     const name = this.#nameOf(uuid);
     const terminal = await hypervisor.console(uuid, { force }).catch((error) =>

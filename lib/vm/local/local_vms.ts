@@ -9,6 +9,7 @@ import type { Hypervisor } from "../../libvirt/hypervisor.ts";
 import { type DesiredState, stepTowards } from "../../model/desired_state.ts";
 import { enumName, Runstate } from "../../model/enums.ts";
 import { VirtxError } from "../../model/error.ts";
+import { unknownVm } from "../../model/error_texts.ts";
 
 /** Dependencies of {@link LocalVms}. */
 export interface LocalVmsOptions {
@@ -138,11 +139,6 @@ export class LocalVms {
     const { state, reason } = await this.#o.hypervisor.state(uuid);
     return runstateOf(state, reason);
   }
-}
-
-/** The error for a VM that is neither in libvirt nor in the registry of this host. */
-export function unknownVm(uuid: string, verb: string): VirtxError {
-  return new VirtxError("no_such_vm", `Cannot ${verb} VM ${uuid}: there is no such VM`);
 }
 
 /** The step that brings the VM from its state to an allowed one, or an empty text. */

@@ -6,6 +6,7 @@ import { inBackground } from "../../std/background.ts";
 import { logFailure, logPeriodicFailure } from "../../diagnostics/defect.ts";
 import { HostState } from "../../model/enums.ts";
 import { VirtxError } from "../../model/error.ts";
+import { unknownHost, unknownVm } from "../../model/error_texts.ts";
 import type { Host } from "../../model/host.ts";
 import type { Logger } from "../../diagnostics/log.ts";
 import { isUuid } from "../../model/uuid.ts";
@@ -117,7 +118,7 @@ export class KnownHosts implements HostUseCases, Disposable {
 
   async getAway(vm: string): Promise<Vm> {
     const host = this.#o.inventory.vm(vm)?.host;
-    if (host === undefined) throw new VirtxError("no_such_vm", `Cannot get VM ${vm}: there is no such VM`);
+    if (host === undefined) throw unknownVm(vm, "get");
     return await this.#vms.get(host, vm, "host_away");
   }
 
@@ -131,7 +132,7 @@ export class KnownHosts implements HostUseCases, Disposable {
     const [now, vms] = await Promise.all([records.read(host), registry.of(host).list()]);
     const isKnown = cluster.member(host) !== undefined || inventory.host(host) !== undefined;
     if (now === undefined && vms.length === 0 && !isKnown) {
-      throw new VirtxError("no_such_host", `Cannot ${what}: there is no such host; GET /hosts has all`);
+      throw unknownHost(what);
     }
     const left = vms.filter((vm) => !this.#isElsewhere(vm, host));
     const isRemoved = now !== undefined && now.value === undefined;

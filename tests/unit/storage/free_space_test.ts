@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
-import { StorageRoom } from "../../../lib/storage/room.ts";
+import { StorageRoom } from "../../../lib/storage/free_space.ts";
 
 Deno.test("how much room there is is asked for once at a time, and again when it is old", async () => {
   let now = 1_000;

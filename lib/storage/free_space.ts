@@ -1,21 +1,10 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { VirtxError } from "../model/error.ts";
-import { errnoCode } from "../posix/errno.ts";
 import type { Clock } from "../std/clock.ts";
 import { settlesWithin } from "../std/timeout.ts";
 
 /** How long a figure is valid, and how long a caller waits for a new one. */
 const FRESH_MS = 5_000;
 const PATIENCE_MS = 500;
-
-/**
- * Whether an error reports a lack of space. Only its code and errno count. Its message does not, because a
- * file name in it could contain any words.
- */
-export function isFull(error: unknown): boolean {
-  return ["ENOSPC", "EDQUOT"].includes(errnoCode(error) ?? "") ||
-    (error instanceof VirtxError && error.code === "no_space");
-}
 
 /**
  * The free space on the storage. Only one query runs at a time, and callers wait briefly only, since storage

@@ -1,0 +1,16 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+/**
+ * The errors that many places throw. Every other text is in the module that finds the fault. error_codes.ts
+ * describes the codes for the API's documentation, and has no messages.
+ */
+import { VirtxError } from "./error.ts";
+
+/** @param verb what cannot be done to the VM: "start", "get the run state of" */
+export function unknownVm(uuid: string, verb: string): VirtxError {
+  return new VirtxError("no_such_vm", `Cannot ${verb} VM ${uuid}: there is no such VM`);
+}
+
+/** @param what cannot be done: "get host 1c9f…" */
+export function unknownHost(what: string): VirtxError {
+  return new VirtxError("no_such_host", `Cannot ${what}: there is no such host; GET /hosts has all`);
+}
