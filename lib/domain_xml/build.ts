@@ -10,6 +10,7 @@ import type { DomainContext } from "./context.ts";
 import { element, printXml, type XmlElement } from "./element.ts";
 import { policyElement } from "./error_policy.ts";
 import { type Asked, metadataElement } from "./metadata.ts";
+import { watchdogElement } from "./watchdog.ts";
 
 /** The machine type that a firmware implies (protocol.md §1). aarch64 has only one. */
 export function machineType(arch: string, firmware: Firmware): string {
@@ -61,6 +62,7 @@ export function buildDomainXml(
       layout.controllers,
       def.nets.map((net) => interfaceElement(net, def.vlanid)),
       fixedDevices(context),
+      watchdogElement(def.watchdog),
     ),
   ));
 }

@@ -13,6 +13,7 @@ import { child, element, namespaceOf } from "./element.ts";
 import { editErrorPolicy } from "./error_policy.ts";
 import { ASKED_NAMESPACE, metadataElement, VM_NAMESPACE } from "./metadata.ts";
 import { parseDomainXml } from "./parse.ts";
+import { editWatchdog } from "./watchdog.ts";
 
 /**
  * Changes a domain's inactive XML to match a new definition. Everything that the model cannot describe stays
@@ -39,6 +40,7 @@ export function editDomainXml(xml: string, to: Vmdef, context: DomainContext): s
   editDisks(edit);
   editErrorPolicy(edit);
   editNets(edit);
+  editWatchdog(edit);
   editMetadata(edit);
   keepDiskOrder(edit, parseDomainXml(document.print()).def);
   const edited = document.print();

@@ -12,6 +12,7 @@ import { parseDisks, parseInterface } from "./parse_devices.ts";
 import { readXml } from "./read.ts";
 import { type Parts, readParts } from "./read_parts.ts";
 import { summarise } from "./summary.ts";
+import { readWatchdog } from "./watchdog.ts";
 
 /** The content of a domain's XML. */
 export interface ParsedDomain {
@@ -35,7 +36,7 @@ export function parseDomainXml(xml: string): ParsedDomain {
   const devices = child(domain, "devices");
   const metadata = readMetadata(domain);
   const [osdisk, ...disks] = parseDisks(devices);
-  const policy = readPolicy(domain);
+  const policy = readPolicy(domain), watchdog = readWatchdog(devices);
   const { uuid, name, vlanid, custom, vcpus } = summarise(domain, metadata);
   return {
     uuid,
@@ -54,6 +55,7 @@ export function parseDomainXml(xml: string): ParsedDomain {
       firmware: parseFirmware(child(domain, "os")),
       genid: parseGenid(child(domain, "genid")) ?? attribute(metadata.asked, "genid") ?? "",
       ...(policy && { on_io_error: policy }),
+      ...(watchdog && { watchdog }),
       custom,
     },
     operations: metadata.operations,

@@ -360,6 +360,7 @@ export class HostMonitor implements AsyncDisposable {
     const { domains } = this.#here;
     if (event.kind === "metadata") this.#readSoon(event.uuid);
     if (event.kind === "device") this.#sampleSoon();
+    if (event.kind === "watchdog") this.#o.log.warn("the watchdog of a guest has fired", { vm: event.uuid });
     if (event.kind === "block_job") { // the guest may have other images now, in its definition too
       this.#readSoon(event.uuid);
       this.#sampleSoon();

@@ -35,8 +35,8 @@ const BLOCK_JOB = {
 } as const;
 // void (*)(virConnectPtr conn, virDomainPtr dom, int type, const char *nsuri, void *opaque)
 const METADATA = { parameters: ["pointer", "pointer", "i32", "pointer", "pointer"], result: "void" } as const;
-// void (*)(virConnectPtr conn, virDomainPtr dom, int iteration, void *opaque)
-const ITERATION = { parameters: ["pointer", "pointer", "i32", "pointer"], result: "void" } as const;
+// void (*)(virConnectPtr conn, virDomainPtr dom, int iteration_or_action, void *opaque)
+const NUMBERED = { parameters: ["pointer", "pointer", "i32", "pointer"], result: "void" } as const;
 // void (*)(virConnectPtr conn, virDomainPtr dom, virTypedParameterPtr params, int nparams, void *opaque)
 const JOB = { parameters: ["pointer", "pointer", "pointer", "i32", "pointer"], result: "void" } as const;
 // void (*)(virConnectPtr conn, int reason, void *opaque)
@@ -57,7 +57,8 @@ export class CallbackSet implements Disposable {
   readonly #device: Deno.UnsafeCallback<typeof DEVICE>;
   readonly #blockJob: Deno.UnsafeCallback<typeof BLOCK_JOB>;
   readonly #metadata: Deno.UnsafeCallback<typeof METADATA>;
-  readonly #iteration: Deno.UnsafeCallback<typeof ITERATION>;
+  readonly #iteration: Deno.UnsafeCallback<typeof NUMBERED>;
+  readonly #watchdog: Deno.UnsafeCallback<typeof NUMBERED>;
   readonly #job: Deno.UnsafeCallback<typeof JOB>;
   readonly #close: Deno.UnsafeCallback<typeof CLOSE>;
 
@@ -91,8 +92,11 @@ export class CallbackSet implements Disposable {
     this.#metadata = Deno.UnsafeCallback.threadSafe(METADATA, (_connection, domain, type, uri) => {
       sink.domainEvent({ kind: "metadata", uuid: uuidOf(domain), type, uri: borrowString(uri) });
     });
-    this.#iteration = Deno.UnsafeCallback.threadSafe(ITERATION, (_connection, domain, iteration) => {
+    this.#iteration = Deno.UnsafeCallback.threadSafe(NUMBERED, (_connection, domain, iteration) => {
       sink.domainEvent({ kind: "migration_iteration", uuid: uuidOf(domain), iteration });
+    });
+    this.#watchdog = Deno.UnsafeCallback.threadSafe(NUMBERED, (_connection, domain) => {
+      sink.domainEvent({ kind: "watchdog", uuid: uuidOf(domain) });
     });
     this.#job = Deno.UnsafeCallback.threadSafe(JOB, (_connection, domain, params, count) => {
       const figures = new TypedParameters();
@@ -126,6 +130,7 @@ export class CallbackSet implements Disposable {
       [EventId.migrationIteration, this.#iteration.pointer],
       [EventId.jobCompleted, this.#job.pointer],
       [EventId.metadataChange, this.#metadata.pointer],
+      [EventId.watchdog, this.#watchdog.pointer],
     ];
     for (const [event, callback] of events) {
       const id = await connection.int((c) =>
@@ -151,7 +156,14 @@ export class CallbackSet implements Disposable {
 
   /** All connections must be closed before, and libvirt's loop must have turned since. */
   [Symbol.dispose](): void {
-    const some = [this.#lifecycle, this.#reboot, this.#device, this.#blockJob, this.#metadata];
+    const some = [
+      this.#lifecycle,
+      this.#reboot,
+      this.#device,
+      this.#blockJob,
+      this.#metadata,
+      this.#watchdog,
+    ];
     for (const callback of [...some, this.#iteration, this.#job, this.#close]) callback.close();
   }
 }

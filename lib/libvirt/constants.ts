@@ -74,6 +74,7 @@ export const LifecycleEvent = {
 export const EventId = {
   lifecycle: 0,
   reboot: 1,
+  watchdog: 3,
   deviceRemoved: 15,
   /** Identifies the disk by its target (vda) instead of its path. */
   blockJob2: 16,

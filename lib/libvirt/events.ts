@@ -25,6 +25,8 @@ export type DomainEvent =
     readonly uri: string;
   }
   | { readonly kind: "reboot"; readonly uuid: string }
+  /** The guest has stopped feeding its watchdog. */
+  | { readonly kind: "watchdog"; readonly uuid: string }
   /** virtxd has ended the guest itself, at this time in UTC milliseconds. libvirt may not know it yet. */
   | { readonly kind: "ended"; readonly uuid: string; readonly at: number }
   /** A running domain has got a device, or has lost one. */

@@ -35,6 +35,7 @@ export function normaliseVmdef(loose: Loose<Vmdef>): Vmdef {
     firmware: loose?.firmware ?? 0,
     genid: (loose?.genid ?? "").toLowerCase(),
     ...(loose?.on_io_error && { on_io_error: loose.on_io_error }),
+    ...(loose?.watchdog && { watchdog: loose.watchdog }),
     custom: loose?.custom?.map(normaliseField) ?? [],
   };
 }

@@ -13,6 +13,7 @@ import {
   type Runstate,
 } from "./enums.ts";
 import type { FieldIssue } from "./error.ts";
+import type { WatchdogAction } from "./guest_watchdog.ts";
 import type { IoErrorPolicy } from "./io_error_policy.ts";
 import type { Operation } from "./operation.ts";
 import type { WipeMode } from "./wipe.ts";
@@ -80,6 +81,8 @@ export interface Vmdef {
    * without it keeps the one that the VM has, because earlier clients leave it out.
    */
   readonly on_io_error?: IoErrorPolicy | undefined;
+  /** The action of the guest's own watchdog. Missing if it has none. Otherwise as `on_io_error`. */
+  readonly watchdog?: WatchdogAction | undefined;
   readonly custom: readonly CustomField[];
 }
 

@@ -245,7 +245,7 @@ export class VmService implements VmUseCases, MigrationTargetUseCases, AsyncDisp
     this.#details = new VmDetails({ ...parts, registeredVms: new RegisteredVms(options) });
     this.#interrupted = new InterruptedOperations({ ...parts, operationLog, registrySync });
     this.#creations = new Creations({ ...parts, checker, imports });
-    this.#updates = new Updates({ ...parts, checker });
+    this.#updates = new Updates({ ...parts, checker, variables });
     this.#guests = new Guests({ ...parts, operationLog, registrySync, powerOffs });
     this.#rescans = new Rescans({ ...parts, registrySync });
     this.#registration = new Registration({ ...parts, migrations });
@@ -412,6 +412,7 @@ export class VmService implements VmUseCases, MigrationTargetUseCases, AsyncDisp
   readonly checkImport: VmUseCases["checkImport"] = (...args) => this.#creations.checkImport(...args);
   readonly update: VmUseCases["update"] = (...args) => this.#updates.update(...args);
   readonly checkUpdate: VmUseCases["checkUpdate"] = (...args) => this.#updates.checkUpdate(...args);
+  readonly modernize: VmUseCases["modernize"] = (...args) => this.#updates.modernize(...args);
   readonly delete: VmUseCases["delete"] = async (uuid, ...others) => {
     const outcome = await this.#updates.delete(uuid, ...others);
     await this.#desired.deleted(uuid);

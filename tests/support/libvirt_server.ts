@@ -46,6 +46,7 @@ export const Procedure = {
   getAllDomainStats: 344,
   lifecycle: 318,
   reboot: 319,
+  watchdog: 321,
   deviceRemoved: 333,
   blockJob2: 339,
   deviceAdded: 354,

@@ -168,6 +168,10 @@ export class MemoryVms implements VmUseCases {
     await this.#change(uuid, Runstate.running, Runstate.paused);
   }
 
+  modernize(): Promise<{ steps: never[]; obstacles: never[]; warnings: never[] }> {
+    return Promise.resolve({ steps: [], obstacles: [], warnings: [] });
+  }
+
   rescan(): Promise<never[]> {
     return Promise.resolve([]);
   }

@@ -13,7 +13,13 @@ import { HEADERS } from "../../http/headers.ts";
 import { respondEmpty, respondJson } from "../../http/respond.ts";
 import { addWarning } from "../../http/warning.ts";
 import { Uuid } from "../../wire/fields.ts";
-import { DefinitionQuerySchema, DomainNameQuery, permissionsOf } from "../schema/queries.ts";
+import { ModernizationSchema } from "../schema/modernization.ts";
+import {
+  DefinitionQuerySchema,
+  DomainNameQuery,
+  ModernizeQuerySchema,
+  permissionsOf,
+} from "../schema/queries.ts";
 import {
   DefinitionVerdictSchema,
   ImportVerdictSchema,
@@ -289,6 +295,34 @@ export function addVmOperations(
         answer: respondChanged,
       }),
   );
+
+  endpoints.add({
+    id: "VmModernize",
+    access: "operator",
+    method: "post",
+    path: "/vms/{uuid}/modernize",
+    tag: "VMs",
+    summary: "Modernize a VM",
+    description:
+      "Gives a VM of an earlier version or of another tool what a new one has: its UEFI variables move from " +
+      `its host to the shared storage. All steps take effect, or none. ${OFF}`,
+    query: ModernizeQuerySchema,
+    answers: {
+      200: { description: "What was done, or with dry_run what would be", schema: ModernizationSchema },
+    },
+    at: "vm",
+    tracked: true,
+    failures: ["conflict", "refused", "unavailable", "timeout", "storage"],
+  }, async (input) => {
+    if (input.query.dry_run === "true") {
+      return respondJson(200, await vms.modernize(input.uuid, { isDryRun: true }));
+    }
+    return await tracking.answer(input, {
+      run: (uuid) => vms.modernize(uuid, { isDryRun: false }),
+      needsStorage: true,
+      answer: (done) => respondJson(200, done),
+    });
+  });
 
   endpoints.add({
     id: "VmRegister",

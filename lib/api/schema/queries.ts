@@ -141,6 +141,11 @@ export const DomainNameQuery = z.strictObject({
 /** The query parameter of VmMigrate. */
 export const MigrateQuerySchema = dryRun("only say whether and where it would be possible");
 
+/** The query parameter of VmModernize. */
+export const ModernizeQuerySchema = dryRun(
+  "only list the steps and what is in their way, and change nothing",
+);
+
 /** The query parameters of VmCreate and VmUpdate. */
 export const DefinitionQuerySchema = dryRun("only list what would prevent it, and change nothing").extend({
   duplicate_name: z.enum(["allow"]).optional().openapi({

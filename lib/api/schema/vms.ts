@@ -26,6 +26,7 @@ import {
   VCPUS_MAX,
   VLAN_MAX,
 } from "../../model/limits.ts";
+import { WATCHDOG_ACTIONS } from "../../model/guest_watchdog.ts";
 import { IO_ERROR_POLICIES } from "../../model/io_error_policy.ts";
 import { normaliseVmdef } from "../../model/normalise.ts";
 import { RECORDED_OPERATIONS } from "../../model/operation.ts";
@@ -119,6 +120,12 @@ export const VmdefSchema = z.strictObject({
       "If a disk is full or fails, the guest is paused. When its storage is in order again: resume " +
       "(the default), leave it paused, or kill it. With report, it gets the error instead. An update without " +
       "this field keeps it",
+  }),
+  watchdog: z.enum(WATCHDOG_ACTIONS).optional().openapi({
+    description:
+      "Gives the guest a watchdog device, and says what happens if the guest stops feeding it. poweroff " +
+      "counts as a crash, so high availability restarts the VM within its limits. none removes the device. " +
+      "An update without this field keeps it",
   }),
   custom: list(CustomField, CUSTOM_FIELDS_MAX, "Custom fields"),
 }).transform(normaliseVmdef).openapi("Vmdef", { description: "The definition of a VM" }) satisfies z.ZodType<

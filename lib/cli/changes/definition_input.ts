@@ -23,6 +23,7 @@ export function definitionFlags(input: Input): DefinitionFlags {
     vlan: input.string("vlan"),
     genid: input.string("genid"),
     onIoError: input.string("on-io-error"),
+    watchdog: input.string("watchdog"),
     custom: input.strings("custom"),
     removeDisk: input.strings("remove-disk"),
     removeNet: input.strings("remove-net"),

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { WIPE_MODES } from "../../model/wipe.ts";
+import { WATCHDOG_ACTIONS } from "../../model/guest_watchdog.ts";
 import { IO_ERROR_POLICIES } from "../../model/io_error_policy.ts";
 import type { Command, Flag } from "../core/command.ts";
 import { SELECTOR_FLAG, VM, VMS, WAIT_FLAGS, YES_FLAG } from "./common.ts";
@@ -63,6 +64,13 @@ const DEFINITION_FLAGS: readonly Flag[] = [
     value: "<rule>",
     choices: IO_ERROR_POLICIES,
     summary: "Pause, and when the storage is back: resume (the default), leave, kill; or report to the guest",
+  },
+  {
+    name: "watchdog",
+    value: "<action>",
+    choices: WATCHDOG_ACTIONS,
+    summary:
+      "A watchdog device for a guest that hangs: reset, poweroff (a crash for ha enable), pause; or none",
   },
   { name: "custom", value: "<name=value>", repeat: true, summary: "A custom field" },
 ];
@@ -217,6 +225,21 @@ export const VM_DEFINITION_COMMANDS: readonly Command[] = [
     ],
     examples: [{ command: "EDITOR=nano virtx vm edit web2", summary: "Edit web2 with nano" }],
     load: () => import("../run/vm_edit.ts"),
+  },
+  {
+    path: ["vm", "modernize"],
+    summary: "Give old VMs what new ones have",
+    description:
+      "This is for VMs of earlier versions and of other tools. It moves their UEFI variables from their " +
+      "host to the shared storage, so that high availability can restart them elsewhere. The state of a " +
+      "TPM stays on its host. A VM must be off, unless it is up to date. All steps take effect, or none.",
+    arguments: [VMS],
+    flags: [DRY_RUN, SELECTOR_FLAG, ...WAIT_FLAGS],
+    examples: [
+      { command: "virtx vm modernize web1 --dry-run", summary: "What would be done?" },
+      { command: "virtx vm modernize web1", summary: "Do it" },
+    ],
+    load: () => import("../run/vm_modernize.ts"),
   },
   {
     path: ["vm", "export"],

@@ -25,6 +25,9 @@ export function diffDefinitions(before: Vmdef, after: Vmdef): readonly Differenc
   return [
     ...changed("", overall(before), overall(after)),
     ...diffPolicy(before, after),
+    ...changed("", { watchdog: before.watchdog ?? "none" }, {
+      watchdog: after.watchdog ?? before.watchdog ?? "none", // an update that names none keeps it
+    }),
     ...diffLists("disk", allDisks(before), allDisks(after), DISKS),
     ...diffLists("interface", before.nets, after.nets, NETS),
     ...diffLists("custom", before.custom, after.custom, CUSTOM),

@@ -5,6 +5,7 @@ import { MEMORY_MAX_MIB } from "../../model/limits.ts";
 import { Issues } from "../../model/rules.ts";
 import { didYouMean } from "../../model/suggest.ts";
 import { allDisks, type CustomField, type Net, type Vmdef } from "../../model/vm.ts";
+import { readChoices } from "./choices.ts";
 import { DEFAULT_CPUS, readCpus } from "./cpus.ts";
 import {
   completeDisk,
@@ -16,7 +17,6 @@ import {
 } from "./disks.ts";
 import { Field } from "./field.ts";
 import { diskPairs, numeric, pairs } from "./flag_values.ts";
-import { readIoErrorPolicy } from "./io_error_policy.ts";
 import { Names } from "./names.ts";
 import { readNet } from "./nets.ts";
 import { namedIssues } from "./read.ts";
@@ -40,6 +40,7 @@ export interface DefinitionFlags {
   /** `auto`, `none` or a UUID. */
   readonly genid?: string | undefined;
   readonly onIoError?: string | undefined;
+  readonly watchdog?: string | undefined;
   /** `owner=web team`. */
   readonly custom?: readonly string[] | undefined;
   /** Paths of disks to remove. */
@@ -97,7 +98,7 @@ class FlagReader {
 
   read(): Vmdef {
     const { name = this.#base?.name ?? this.#missing("--name") ?? "" } = this.#flags;
-    const policy = this.#flags.onIoError ?? this.#base?.on_io_error;
+    const { onIoError = this.#base?.on_io_error, watchdog = this.#base?.watchdog } = this.#flags;
     return {
       name,
       cpudef: this.#cpus(),
@@ -108,7 +109,10 @@ class FlagReader {
       vlanid: this.#vlan(),
       firmware: this.#firmware(),
       genid: this.#genid(),
-      ...readIoErrorPolicy(policy === undefined ? undefined : this.#field("--on-io-error", policy)),
+      ...readChoices({
+        on_io_error: onIoError === undefined ? undefined : this.#field("--on-io-error", onIoError),
+        watchdog: watchdog === undefined ? undefined : this.#field("--watchdog", watchdog),
+      }),
       custom: this.#custom(),
     };
   }

@@ -55,6 +55,7 @@ export function definitionTree(def: Vmdef): Record<string, unknown> {
     ...(numa.placement && { numa: { placement: true } }),
     ...(genid !== "" && { genid }),
     ...(def.on_io_error && { on_io_error: def.on_io_error }),
+    ...(def.watchdog && { watchdog: def.watchdog }),
     ...(custom.length > 0 && { custom: customTree(custom) }),
   };
 }

@@ -5,12 +5,12 @@ import { MEMORY_MAX_MIB } from "../../model/limits.ts";
 import { Issues } from "../../model/rules.ts";
 import { validateVmdef } from "../../model/validate.ts";
 import type { Vmdef } from "../../model/vm.ts";
+import { readChoices } from "./choices.ts";
 import { copyDefinition } from "./copy.ts";
 import { DEFAULT_CPUS, readCpus } from "./cpus.ts";
 import { readCustom } from "./custom.ts";
 import { completeDisk, completeDisks, osDiskFirst, readDisk } from "./disks.ts";
 import { Field, type Table } from "./field.ts";
-import { readIoErrorPolicy } from "./io_error_policy.ts";
 import { Names } from "./names.ts";
 import { readNet } from "./nets.ts";
 
@@ -27,6 +27,7 @@ const KEYS = {
   numa: [],
   genid: [],
   on_io_error: [],
+  watchdog: [],
   custom: [],
 } as const;
 type Key = keyof typeof KEYS;
@@ -128,7 +129,7 @@ class Reader {
       vlanid: table.get("vlan")?.count() ?? 0,
       firmware: table.get("firmware")?.word(Firmware) ?? Firmware.bios,
       genid: table.get("genid")?.text()?.toLowerCase() ?? "",
-      ...readIoErrorPolicy(table.get("on_io_error")),
+      ...readChoices({ on_io_error: table.get("on_io_error"), watchdog: table.get("watchdog") }),
       custom: this.#custom(),
     };
   }

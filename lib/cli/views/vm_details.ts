@@ -14,6 +14,7 @@ import {
 } from "../../model/enums.ts";
 import { isKeptDisk, isKeptNet, kindOfNet } from "../../model/kept.ts";
 import type { Operation } from "../../model/operation.ts";
+import { WATCHDOG_TEXTS } from "../../model/guest_watchdog.ts";
 import { IO_ERROR_POLICY_TEXTS } from "../../model/io_error_policy.ts";
 import { allDisks, type Cpudef, type Disk, type Net, vcpus } from "../../model/vm.ts";
 import { hyphenated } from "../../model/words.ts";
@@ -89,6 +90,7 @@ export async function vmText(
         ...def.vlanid === 0 ? [] : [["VLAN", String(def.vlanid)] as const],
         ...def.genid === "" ? [] : [["Generation id", def.genid] as const],
         ...def.on_io_error ? [["On I/O error", IO_ERROR_POLICY_TEXTS[def.on_io_error]] as const] : [],
+        ...def.watchdog ? [["Watchdog", WATCHDOG_TEXTS[def.watchdog]] as const] : [],
         ...def.numa.placement ? [["NUMA", "placed by numad"] as const] : [],
         ...def.custom.map(({ name, value }) => [name, value] as const),
       ],

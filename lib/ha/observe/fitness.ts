@@ -11,7 +11,7 @@ import { isIscsi } from "../../model/iscsi.ts";
 import { isKeptNet } from "../../model/kept.ts";
 import { allDisks } from "../../model/vm.ts";
 import { isSharedDisk } from "../../vm/leases/lease_plan.ts";
-import { type HaParts, hostName } from "./parts.ts";
+import { type HaParts, hostName, vmName } from "./parts.ts";
 
 /**
  * Why no other host may restart a VM of this host, each with what to do about it. Another host could not
@@ -37,9 +37,8 @@ export async function unfitness(
   for (const path of local) reasons.push(`its disk "${path}" is on ${here} only (move it to /vms/ds)`);
   const variables = localVariables(xml);
   if (variables !== undefined) {
-    reasons.push(
-      `its UEFI variables are on ${here} only (stop it and migrate it once, which moves them to /vms)`,
-    );
+    const command = `virtx vm modernize ${vmName(parts, uuid)}`;
+    reasons.push(`its UEFI variables are on ${here} only (stop it, and move them by ${command})`);
   }
   if (hasLocalTpm(xml)) reasons.push(`the state of its TPM is on ${here} only (give --class home)`);
   for (const what of parsePlatform(xml).bound) reasons.push(`it has ${what} (give --class home)`);

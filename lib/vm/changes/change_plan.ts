@@ -31,9 +31,12 @@ export interface ChangePlan {
   /** See {@link Change.keepsFirmware}. */
   readonly keepsFirmware?: boolean;
   /**
-   * Checks again whether another VM has one of the existing disks, after they have been recorded for this VM.
+   * Called before anything is created or defined, and after the existing disks have been recorded for this VM.
+   * It checks again whether another VM has one of them, or prepares what the new definition needs.
    */
   readonly confirm?: () => Promise<void>;
+  /** Called when libvirt has the new definition. If it throws, the change is undone. */
+  readonly verify?: () => Promise<void>;
 }
 
 /** The disks that the VM gets by a change. */

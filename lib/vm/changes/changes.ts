@@ -123,6 +123,7 @@ export class Changes {
       const defined = await this.#libvirt.define(plan, plan.secret?.newXml ?? plan.newXml);
       isDefined = defined !== undefined;
       if (defined === undefined) throw overtaken(plan, "other tools have changed its definition meanwhile");
+      await plan.verify?.();
       await this.#faultPoint(prepared, "defined");
       await this.#register(plan.vm);
       await this.#faultPoint(prepared, "registered");

@@ -92,8 +92,12 @@ export class LibvirtStep {
     return false;
   }
 
-  /** Whether libvirt has the new definition, but this host has lost the passwords of the old one. */
+  /**
+   * Whether libvirt has the new definition, and the old one is lost or outdated. This host may have lost its
+   * passwords, or a guest may have written to UEFI variables in their new place while virtxd was away.
+   */
   async cannotRevert(change: Change): Promise<boolean> {
+    if (await this.#hasMovedVariables(change)) return true;
     const { vm, oldXml, created, secret } = change;
     if (!secret || await this.#secretOf(change) !== undefined) return false;
     const now = await this.definition(vm);
@@ -142,11 +146,22 @@ export class LibvirtStep {
    * Whether a guest uses the result of an undecided change: started by other tools, or by libvirt at the
    * start of the host.
    */
-  async #hasStarted({ vm, op, created }: Change): Promise<boolean> {
+  async #hasStarted(change: Change): Promise<boolean> {
+    const { vm, op, created } = change;
     const { hypervisor } = this.#o;
     if (!await this.#defined(vm) || !await hypervisor.isActive(vm)) return false;
     const disks = disksOf(await hypervisor.liveXml(vm));
-    return op === "create" || disks === undefined || created.some(({ path }) => disks.includes(path));
+    return op === "create" || disks === undefined || created.some(({ path }) => disks.includes(path)) ||
+      await this.#hasMovedVariables(change);
+  }
+
+  /** Whether the change moves UEFI variables, and the guest, or else the definition, has the new file. */
+  async #hasMovedVariables({ vm, oldXml = "", newXml = "" }: Change): Promise<boolean> {
+    const { hypervisor } = this.#o;
+    if (!hasLocalVariables(oldXml) || newXml === "" || hasLocalVariables(newXml)) return false;
+    const now = await this.definition(vm);
+    if (now === undefined) return false;
+    return !hasLocalVariables(await hypervisor.isActive(vm) ? await hypervisor.liveXml(vm) : now);
   }
 
   /**

@@ -12,6 +12,7 @@ import type { Hypervisor } from "../../libvirt/hypervisor.ts";
 import { OFF } from "../../model/desired_state.ts";
 import { DiskDevice } from "../../model/enums.ts";
 import { errorMessage, isInvalid, VirtxError } from "../../model/error.ts";
+import type { Modernization } from "../../model/modernization.ts";
 import { variablesPath } from "../../model/paths.ts";
 import {
   allDisks,
@@ -43,8 +44,10 @@ import type { Changes } from "./changes.ts";
 import type { DefinitionChecker } from "./definition_check.ts";
 import { type Precondition, requireTag } from "../local/definition_tag.ts";
 import { unwiped } from "./disks.ts";
+import { leftAsItIs, stepsFor } from "./modernization.ts";
 import { requireNone } from "./obstacles.ts";
 import { requireValidChange } from "./valid_change.ts";
+import type { Variables } from "./variables.ts";
 
 /** Dependencies of {@link Updates}. */
 export interface UpdatesOptions {
@@ -58,6 +61,7 @@ export interface UpdatesOptions {
   readonly claims: DiskClaims;
   readonly owners: DiskOwners;
   readonly holders: VmHolders;
+  readonly variables: Pick<Variables, "putAway">;
   readonly wipes: Pick<LunWipes, "wipe">;
   /** Whether the `prov` of a new LUN is honoured. */
   readonly wipesLuns?: boolean | undefined;
@@ -146,6 +150,59 @@ export class Updates {
     }, { signal: control?.signal });
   }
 
+  /** See VmUseCases.modernize. */
+  async modernize(uuid: string, { isDryRun }: { readonly isDryRun: boolean }): Promise<Modernization> {
+    const { vms, work, holders, changes, log } = this.#o;
+    const verb = "modernize", cannot = `Cannot ${vms.what(uuid, verb)}`;
+    return await work.onStorage(uuid, verb, async () => {
+      vms.find(uuid, verb);
+      const { xml, secretXml } = await this.#editable(uuid, verb);
+      const steps = await stepsFor(this.#o, uuid, xml);
+      const obstacles = steps.flatMap(({ obstacle }) => obstacle ?? []);
+      const told = { steps: steps.map(({ name, what }) => ({ name, what })), warnings: leftAsItIs(xml) };
+      if (steps.length === 0) return { ...told, obstacles };
+      const requireIdle = async () => {
+        const domain = await vms.require(uuid, verb, OFF);
+        await this.#requireNoSavedMemory(uuid, verb);
+        await holders.requireIdle(uuid, verb);
+        return domain;
+      };
+      if (isDryRun) {
+        await requireIdle().catch((error) => {
+          if (!(error instanceof VirtxError) || error.kind !== "conflict") throw error;
+          obstacles.push(error.message.replace(`${cannot}: `, ""));
+        });
+        return { ...told, obstacles };
+      }
+      const domain = await requireIdle();
+      if (obstacles.length > 0) throw new VirtxError("conflict", `${cannot}: ${obstacles.join("; ")}`);
+      await vms.endCrashed(domain);
+      const edited = (before: string) => steps.reduce((xml, step) => step.edit(xml), before);
+      const each = (part: "prepare" | "verify" | "tidy") => async () => {
+        for (const step of steps) {
+          await step[part]?.().catch((error) => {
+            throw VirtxError.wrap(error, cannot);
+          });
+        }
+      };
+      const { warning } = await changes.apply({
+        op: "update",
+        vm: uuid,
+        oldXml: xml,
+        newXml: edited(xml),
+        ...(secretXml !== undefined && { secret: { oldXml: secretXml, newXml: edited(secretXml) } }),
+        provision: [],
+        remove: new Map(),
+        confirm: each("prepare"),
+        verify: each("verify"),
+      });
+      await each("tidy")();
+      await vms.refresh(uuid);
+      log.info("VM modernized", { vm: uuid, steps: steps.map(({ name }) => name).join(", ") });
+      return { ...told, obstacles, warnings: [...told.warnings, ...warning === undefined ? [] : [warning]] };
+    });
+  }
+
   async delete(
     uuid: string,
     { deletestorage, now, wipe, wiperate }: VmDeleteOptions,
@@ -230,11 +287,14 @@ export class Updates {
    * The present definition in libvirt, also if other tools have changed it. If it has passwords, also the
    * version with them, which never leaves this host.
    */
-  async #editable(uuid: string): Promise<{ readonly xml: string; readonly secretXml: string | undefined }> {
+  async #editable(
+    uuid: string,
+    verb = "update",
+  ): Promise<{ readonly xml: string; readonly secretXml: string | undefined }> {
     const full = await this.#o.hypervisor.definitionWithSecrets(uuid);
     const { flaw, summary } = readDefinition(full, uuid);
     const xml = withholdSecrets(full);
-    if (flaw !== undefined || xml === undefined) throw unreadable(summary.name, "update", flaw ?? "");
+    if (flaw !== undefined || xml === undefined) throw unreadable(summary.name, verb, flaw ?? "");
     return { xml, secretXml: xml === full ? undefined : full };
   }
 

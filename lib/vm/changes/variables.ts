@@ -35,7 +35,7 @@ export class Variables {
     await storage.variables.adopt(vm, file);
     await hypervisor.define(withVariablesFile(xml, variablesPath(vm)), xml);
     log.info("took UEFI variables to shared storage", { vm, from: file });
-    await this.#putAway(vm, file);
+    await this.putAway(vm, file);
   }
 
   /** Renames the variables that a VM left here when it migrated. */
@@ -43,10 +43,11 @@ export class Variables {
     const file = xml === undefined ? undefined : localVariables(xml);
     if (file === undefined) return;
     const isBack = (await this.#o.hypervisor.domains()).some(({ uuid }) => uuid === vm);
-    if (!isBack) await this.#putAway(vm, file);
+    if (!isBack) await this.putAway(vm, file);
   }
 
-  async #putAway(vm: string, file: string): Promise<void> {
+  /** Renames a file of variables that are elsewhere now. A failure is only logged. */
+  async putAway(vm: string, file: string): Promise<void> {
     const { storage, log } = this.#o;
     try {
       const away = await storage.variables.putAway(file, `${MIGRATED}-${crypto.randomUUID().slice(0, 8)}`);

@@ -15,6 +15,7 @@ import type {
   VmUpdateOptions,
 } from "../../model/vm.ts";
 import type { IoPause } from "../../host/io_errors.ts";
+import type { Modernization } from "../../model/modernization.ts";
 import type { PoolView } from "../../model/pool.ts";
 import type { WipeOptions } from "../../model/wipe.ts";
 import type { LunView } from "../../storage/luns.ts";
@@ -114,6 +115,11 @@ export interface VmUseCases {
     control?: OperationControl,
     precondition?: Precondition,
   ): Promise<ChangeOutcome>;
+  /**
+   * Gives an old VM what a new one has, see changes/modernization.ts. If there is something to do, it needs
+   * the same as {@link update}. A dry run changes nothing, and returns the obstacles instead of throwing them.
+   */
+  modernize(uuid: string, options: { readonly isDryRun: boolean }): Promise<Modernization>;
   /** Needs the same as {@link update}. If a wipe ends early, it throws although the VM is gone. */
   delete(
     uuid: string,

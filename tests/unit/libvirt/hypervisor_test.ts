@@ -126,7 +126,8 @@ Deno.test("every kind of event arrives with what it says", async () => {
   await server.emit(Procedure.metadataChange, 23, new XdrWriter().int(1).optionalString(undefined));
   await server.emit(Procedure.deviceAdded, 19, new XdrWriter().string("virtio-disk1"));
   await server.emit(Procedure.deviceRemoved, 15, new XdrWriter().string("virtio-disk1"));
-  const [lifecycle, ...others] = await take(hypervisor.events, 7);
+  await server.emit(Procedure.watchdog, 3, new XdrWriter().int(2));
+  const [lifecycle, ...others] = await take(hypervisor.events, 8);
   assert.ok(lifecycle?.kind === "lifecycle");
   const { moment, ...told } = lifecycle;
   assert.ok(moment > before && moment < performance.now());
@@ -145,6 +146,7 @@ Deno.test("every kind of event arrives with what it says", async () => {
     { kind: "metadata", uuid, type: MetadataType.title, uri: "" },
     { kind: "device", uuid },
     { kind: "device", uuid },
+    { kind: "watchdog", uuid },
   ]);
 });
 

@@ -1,0 +1,13 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import { text } from "../../wire/fields.ts";
+import * as z from "../../wire/zod.ts";
+
+/** The answer of VmModernize. */
+export const ModernizationSchema = z.object({
+  steps: z.array(z.object({
+    name: text("uefi_variables. Later versions have more"),
+    what: text("What it does, in words"),
+  })).openapi({ description: "None if the VM is up to date" }),
+  obstacles: z.array(text("Why the steps cannot be taken now")),
+  warnings: z.array(text("What no step can change")),
+}).openapi("Modernization");
