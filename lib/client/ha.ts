@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { VirtxError } from "../model/error.ts";
-import type { HaFreeze, HaRestart, HaState, HaStatus } from "../model/ha.ts";
+import type { EvictedVm, HaFreeze, HaRestart, HaState, HaStatus } from "../model/ha.ts";
 import type { Fields } from "../std/fields.ts";
 import type { Cluster } from "./cluster.ts";
 import { fieldsOf } from "./fields.ts";
@@ -52,6 +52,13 @@ export async function haOfHost(cluster: Cluster, uuid: string): Promise<HaState 
 export async function freezeHa({ server }: Cluster, seconds: number, reason: string): Promise<HaFreeze> {
   const { body } = await server.request("PUT", "/ha/freeze", { seconds, reason });
   return freezeIn(fieldsOf(body, "the freeze"));
+}
+
+/** Asks an isolated host to give its VMs up. @param seconds how long its guests have to shut down */
+export async function evict({ server }: Cluster, host: string, seconds: number): Promise<readonly EvictedVm[]> {
+  const { body } = await server.request("POST", `/hosts/${host}/ha/evict`, { seconds });
+  return fieldsOf(body, "the eviction").list("items")
+    .map((item) => ({ uuid: item.text("uuid"), name: item.text("name"), refusal: item.text("refusal") }));
 }
 
 /** Reads what hosts, VMs and events have in common. */

@@ -65,6 +65,13 @@ export class HaLoop implements Disposable {
     return { ...this.#report.status, objection };
   }
 
+  /** Takes a new look at all records. */
+  async look(): Promise<Sight | undefined> {
+    this.sweepSoon();
+    await this.#rounds.run("all");
+    return this.#sight;
+  }
+
   /** See HaService.wantsFence. */
   wantsFence(host: string): boolean {
     const { member, frozenUntil = -Infinity, vms = [] } = this.#sight?.observation ?? {};

@@ -1,11 +1,11 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { VirtxError } from "../model/error.ts";
-import type { HaEvent, HaFreeze, HaPolicyChange, HaStatus } from "../model/ha.ts";
+import type { EvictedVm, HaEvent, HaFreeze, HaPolicyChange, HaStatus } from "../model/ha.ts";
 import type { CheckDepth } from "../storage/mount.ts";
 import { lookRegularly } from "../vm/ownership/regular_look.ts";
 import type { HaLoop } from "./loop.ts";
 import { type HaParts, vmName } from "./observe/parts.ts";
-import type { HaUseCases } from "./use_cases.ts";
+import type { EvictionOrder, HaUseCases } from "./use_cases.ts";
 
 /** How often a host that uses leases looks whether some VM has got high availability. */
 const LOOK_MS = 5_000;
@@ -84,6 +84,12 @@ export class HaService implements HaUseCases, Disposable {
     if (await records.freeze() === undefined) return;
     await records.setFreeze(undefined);
     log.info("high availability is thawed");
+  }
+
+  async evict(order: EvictionOrder): Promise<readonly EvictedVm[]> {
+    const { evict } = await import("./evict.ts");
+    await this.#discover();
+    return await evict(this.#o, await this.#loop?.look(), order);
   }
 
   watch(watcher: (event: HaEvent) => void): Disposable {

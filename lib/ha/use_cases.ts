@@ -1,5 +1,12 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import type { HaEvent, HaFreeze, HaPolicyChange, HaStatus } from "../model/ha.ts";
+import type { EvictedVm, HaEvent, HaFreeze, HaPolicyChange, HaStatus } from "../model/ha.ts";
+
+/** An administrator's request to an isolated host. `seconds` is how long its guests have to shut down. */
+export interface EvictionOrder {
+  readonly host: string;
+  readonly seconds: number;
+  readonly by: string;
+}
 
 /** What the API needs of high availability. Changes throw the VirtxErrors of the shared storage. */
 export interface HaUseCases {
@@ -19,6 +26,12 @@ export interface HaUseCases {
     order: { readonly seconds: number; readonly by: string; readonly reason: string },
   ): Promise<HaFreeze>;
   thaw(): Promise<void>;
+  /**
+   * Asks an isolated host, through the storage, to shut down the guests that other hosts can restart.
+   * @returns its VMs that have high availability and should run, by name
+   * @throws VirtxError no_such_host; conflict: it is not isolated, or nothing would be restarted now
+   */
+  evict(order: EvictionOrder): Promise<readonly EvictedVm[]>;
   /** Calls the watcher whenever a host or a VM enters a state, until disposed. */
   watch(watcher: (event: HaEvent) => void): Disposable;
 }

@@ -13,6 +13,17 @@ export const HA_NUMBER_MAX = 1_000;
 /** How long a freeze may last. One that is forgotten must end by itself. */
 export const FREEZE_MAX_S = 7 * 86_400;
 
+/** How long the guests of an isolated host have to shut down: by default, and at most. */
+export const GRACE_S = 180, GRACE_MAX_S = 3_600;
+
+/** Whether an isolated host was asked to give a VM up. */
+export interface EvictedVm {
+  readonly uuid: string;
+  readonly name: string;
+  /** Why it was not asked, and the guest runs on. Empty if it was. */
+  readonly refusal: string;
+}
+
 /** What the owner of a VM has chosen with `virtx ha enable`. */
 export interface OwnerPolicy extends HaPolicy {
   readonly class: (typeof HA_CLASSES)[number];

@@ -37,6 +37,22 @@ export interface Incarnation {
   readonly hostGeneration: number;
 }
 
+/**
+ * An administrator's request that an isolated host shuts a guest down, and leaves the VM to other hosts. It
+ * only counts while the record says that this {@link Incarnation} runs the VM.
+ */
+export interface Eviction extends Incarnation {
+  /** Who has asked, and when in UTC milliseconds. */
+  readonly by: string;
+  readonly at: number;
+  /** How long the guest has to shut down, before it is powered off. */
+  readonly graceMs: number;
+  /** The hosts that the asking one could not give a VM. They come last. */
+  readonly avoid: readonly string[];
+  /** Whether the host has accepted it. From then on, the end of the guest is no wish that it stays off. */
+  readonly isBegun: boolean;
+}
+
 /** The record of a VM. Its {@link Incarnation} is responsible for the VM. */
 export interface HaRecord extends Incarnation {
   readonly policy: HaPolicy;
@@ -54,6 +70,7 @@ export interface HaRecord extends Incarnation {
   readonly crashes: number;
   /** The hosts that died under the VM since it last ran for a while, oldest first. One may appear twice. */
   readonly lostHosts: readonly string[];
+  readonly eviction?: Eviction | undefined;
 }
 
 /** The counters of a VM that has had no trouble. */

@@ -79,6 +79,15 @@ const RecordSchema = z.looseObject({
   rounds: Count,
   crashes: Count,
   lostHosts: z.array(Uuid),
+  eviction: z.looseObject({
+    host: Uuid,
+    hostGeneration: Count,
+    by: z.string(),
+    at: z.int(),
+    graceMs: Count,
+    avoid: z.array(Uuid),
+    isBegun: z.boolean(),
+  }).optional(),
   isDisabled: z.boolean().optional(),
   unfit: z.string().optional(),
   restarted: z.object({ at: z.int(), why: z.string() }).optional(),
@@ -207,7 +216,7 @@ export class HaRecords {
     await this.#files.sweep();
   }
 
-  async #current<T>(key: string, schema: z.ZodType<T>, known?: Found<T>): Promise<Found<T> | undefined> {
+  async #current<T extends object>(key: string, schema: z.ZodType<T>, known?: Found<T>): Promise<Found<T> | undefined> {
     const glanced = await this.#files.glance(key);
     if (glanced === 0) return undefined;
     if (glanced === known?.generation && known.flaw === undefined) return known;
@@ -230,11 +239,13 @@ export class HaRecords {
     const found = { generation, write, value: undefined, writtenAt: performance.now() - ageMs };
     if (file.value === undefined) return found;
     const { content, signature } = file.value;
-    const flaw = this.#seal?.judge(sealName(key), JSON.stringify(content), signature, latest)?.flaw;
-    if (flaw !== undefined) return { ...found, flaw: `its record ${flaw}` };
+    const verdict = this.#seal?.judge(sealName(key), JSON.stringify(content), signature, latest);
+    if (verdict?.flaw !== undefined) return { ...found, flaw: `its record ${verdict.flaw}` };
     const { data: value } = schema.safeParse(content);
     if (value === undefined) return { ...found, flaw: "its record is damaged, or of a later version" };
-    return { ...found, value, signature };
+    // An eviction ends a healthy guest. So it needs a signature even while other records do not.
+    const isForged = this.#seal !== undefined && verdict === undefined && "eviction" in value;
+    return { ...found, value: isForged ? { ...value, eviction: undefined } : value, signature };
   }
 
   async #write(key: string, seen: Found<unknown> | undefined, content: unknown): Promise<boolean> {

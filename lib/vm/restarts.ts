@@ -33,7 +33,7 @@ export interface RestartsOptions {
   readonly work: VmWork;
   readonly holders: VmHolders;
   readonly guestLeases: Pick<GuestLeases, "guardOf">;
-  readonly guests: Pick<Guests, "boot">;
+  readonly guests: Pick<Guests, "boot" | "shutdown">;
   readonly registration: Pick<Registration, "register">;
   readonly planner: Pick<MigrationPlanner, "verdicts">;
   readonly desired: DesiredStates;
@@ -114,6 +114,11 @@ export class Restarts {
       );
     }
     await guests.boot(vm, { cloud_init: [] }, control);
+  }
+
+  /** Asks a guest to shut down, or powers it off. Unlike a stop by a user, this leaves the VM wanted. */
+  async shutDown(vm: string, isForced: boolean): Promise<void> {
+    await this.#o.guests.shutdown(vm, { force: isForced ? 2 : 0 });
   }
 
   /** Ends a guest here that another host has replaced, unless it holds its lease and so is the true one. */

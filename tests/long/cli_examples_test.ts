@@ -66,6 +66,7 @@ const ELSEWHERE: ReadonlySet<string> = new Set([
   "host fence test",
   "host fence remove",
   "ha enable", // ha_test.ts
+  "ha evict", // ha_policies_test.ts
   "host remove",
   "cluster reboot", // drain_test.ts
   "host invite",

@@ -7,6 +7,8 @@ import { ALWAYS_RESPONSIVE, type Responsive } from "../../posix/files.ts";
 import type { Endpoints } from "../pipeline/endpoints.ts";
 import { onStorage } from "../pipeline/on_storage.ts";
 import {
+  HaEvictionSchema,
+  HaEvictOptionsSchema,
   HaFreezeOptionsSchema,
   HaFreezeSchema,
   HaHostSchema,
@@ -98,6 +100,25 @@ export function addHaOperations(
   }, async ({ uuid }) => {
     await onStorage(storage, "disable high availability", () => ha.disable(uuid));
     return respondEmpty(204);
+  });
+
+  endpoints.add({
+    id: "HaEvict",
+    access: "admin",
+    method: "post",
+    path: "/hosts/{uuid}/ha/evict",
+    tag,
+    summary: "Evict the VMs of an isolated host",
+    description:
+      "The host that answers asks it through the shared storage to shut down the guests that have high " +
+      "availability and fit elsewhere. Other hosts then start them. A request that the host has not accepted " +
+      "within a minute is withdrawn.",
+    body: { schema: HaEvictOptionsSchema, optional: true, example: { seconds: 60 } },
+    answers: { 200: { description: "The requests are written", schema: HaEvictionSchema } },
+    failures,
+  }, async ({ uuid: host, body: { seconds }, exchange: { principal } }) => {
+    const evict = () => ha.evict({ host, seconds, by: principal ? nameOf(principal) : "" });
+    return respondJson(200, { items: await onStorage(storage, "evict the VMs of a host", evict) });
   });
 
   endpoints.add({

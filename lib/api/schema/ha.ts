@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import {
   FREEZE_MAX_S,
+  GRACE_MAX_S,
+  GRACE_S,
   HA_CLASSES,
   HA_NUMBER_MAX,
   type HaPolicyChange,
@@ -81,6 +83,18 @@ export const HaFreezeOptionsSchema = z.strictObject({
   seconds: int32("How long it lasts", FREEZE_MAX_S, 1),
   reason: z.string().max(200).default("").openapi({ description: "What it is for" }),
 }).openapi("HaFreezeOptions");
+
+export const HaEvictOptionsSchema = z.strictObject({
+  seconds: int32("How long a guest has to shut down, before it is powered off", GRACE_MAX_S).default(GRACE_S),
+}).openapi("HaEvictOptions");
+
+export const HaEvictionSchema = z.object({
+  items: z.array(z.object({
+    uuid: Uuid,
+    name: text("Its name"),
+    refusal: text("Why its guest runs on. Empty if the host was asked to shut it down"),
+  })).openapi({ description: "The host's VMs that have high availability and should run, by name" }),
+}).openapi("HaEviction");
 
 export function toPolicyChange(body: z.output<typeof HaPolicyChangeSchema>): HaPolicyChange {
   const { maxrestarts, maxhostlosses, nowatchdog, ...same } = body;

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { HA_CLASSES } from "../../model/ha.ts";
 import type { Command } from "../core/command.ts";
-import { SELECTOR_FLAG, VMS } from "./common.ts";
+import { HOST, SELECTOR_FLAG, VMS, YES_FLAG } from "./common.ts";
 
 export const HA_COMMANDS: readonly Command[] = [
   {
@@ -61,6 +61,21 @@ export const HA_COMMANDS: readonly Command[] = [
     flags: [SELECTOR_FLAG],
     examples: [{ command: "virtx ha disable web1", summary: "Leave web1 off if its host is lost" }],
     load: () => import("../run/ha_disable.ts"),
+  },
+  {
+    path: ["ha", "evict"],
+    summary: "Have an isolated host shut its guests down, so that others start them",
+    description:
+      "A host that has only lost its network keeps its guests, although nobody may reach them. This asks it " +
+      "through the shared storage to give them up. It concerns VMs that have high availability and fit on " +
+      "another host, and exits with 1 if one does not fit. ha status shows how far it has got.",
+    arguments: [HOST],
+    flags: [
+      { name: "grace", value: "<time>", summary: "Power off guests that take longer to shut down (default 3m)" },
+      YES_FLAG,
+    ],
+    examples: [{ command: "virtx ha evict virt2 --grace 1m", summary: "After its network has failed" }],
+    load: () => import("../run/ha_evict.ts"),
   },
   {
     path: ["ha", "freeze"],

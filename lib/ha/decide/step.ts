@@ -2,6 +2,7 @@
 import type { HaHostStatus, HaVmStatus } from "../../model/ha_status.ts";
 import { compareIds } from "../../placement/ranking.ts";
 import { claim } from "./claims.ts";
+import { judgeEviction } from "./evictions.ts";
 import { Hosts } from "./hosts.ts";
 import { Timers } from "./timers.ts";
 import { type Decision, type Orphan, type Turn, waitForThaw, waitUntil } from "./turn.ts";
@@ -47,7 +48,7 @@ function decide(turn: Turn): Map<VmView, Decision> {
   const decisions = new Map<VmView, Decision>();
   const orphans: (readonly [VmView, Orphan])[] = [], due: VmView[] = [];
   for (const vm of turn.observation.vms) {
-    const judged = judgeVm(turn, vm);
+    const judged = judgeEviction(turn, vm) ?? judgeVm(turn, vm);
     if (judged.state === "orphan") orphans.push([vm, judged]);
     else if (judged.state === "due") due.push(vm);
     else decisions.set(vm, judged);
@@ -67,7 +68,8 @@ function decide(turn: Turn): Map<VmView, Decision> {
   return decisions;
 }
 
-function byPriority(a: VmView, b: VmView): number {
+/** Sorts VMs in the order in which they get room. */
+export function byPriority(a: VmView, b: VmView): number {
   return b.record.policy.priority - a.record.policy.priority || compareIds(a.uuid, b.uuid);
 }
 

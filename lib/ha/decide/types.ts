@@ -139,6 +139,8 @@ export type Change =
   | "shut-down"
   | "crashed"
   | "gave-up"
+  | "evicting"
+  | "withdrawn"
   | "tidied";
 
 /** Nothing reports back: the next observation shows what an action has done. */
@@ -156,7 +158,9 @@ export type Action =
    */
   | OfVm & { readonly kind: "start"; readonly record: HaRecord }
   /** Destroy the guest here, unless it holds its lease by now. */
-  | OfVm & { readonly kind: "stop" };
+  | OfVm & { readonly kind: "stop" }
+  /** Press the power button of the guest here, or power it off. The VM still should run. */
+  | OfVm & { readonly kind: "shutdown"; readonly isForced: boolean };
 
 /** What the core remembers between steps. Losing it only makes waits begin again. */
 export interface State {

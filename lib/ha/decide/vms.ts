@@ -156,6 +156,10 @@ function describe({ hosts }: Turn, { record, name }: VmView): Decision {
   if (!hosts.isLive(record.host)) {
     return { state: "uncertain", why: `${host} may be dead`, next: { what: "it is restarted on proof" } };
   }
+  if (record.phase === "running" && record.eviction !== undefined) {
+    const why = `${host} ${record.eviction.isBegun ? "is shutting" : "is asked to shut"} its guest down`;
+    return { state: "running", why, next: { what: "another host starts it afterwards" } };
+  }
   if (record.phase === "running") return { state: "running", why: `${host} has it` };
   if (record.phase !== "unguarded") return { state: "starting", why: `${host} has claimed it` };
   return { state: "unprotected", why: "its guest runs without its lease; stop it and start it again" };

@@ -14,7 +14,7 @@ import { type HaParts, hostName, vmName } from "../observe/parts.ts";
 const OPERATION = { op: "VmRestart", by: "high availability" } as const;
 
 /** The changes that mean trouble. */
-const WARNED: readonly Change[] = ["claimed", "released", "crashed", "gave-up"];
+const WARNED: readonly Change[] = ["claimed", "released", "crashed", "gave-up", "evicting", "withdrawn"];
 
 /** An action with the record from which it follows. */
 interface Task<Kind extends Action["kind"]> {
@@ -64,6 +64,7 @@ export class Executor {
     const task = { seen, before, sight };
     this.run(action.vm, () => {
       if (action.kind === "record") return this.#record({ ...task, action });
+      if (action.kind === "shutdown") return this.#shutDown({ ...task, action });
       return action.kind === "start" ? this.#start({ ...task, action }) : this.#stop({ ...task, action });
     });
   }
@@ -142,6 +143,16 @@ export class Executor {
       this.#failures.set(vm, errorMessage(error));
       logFailure(log, "warn", "high availability cannot start a VM", error, { vm, attempt: record.attempts });
     }
+    return true;
+  }
+
+  async #shutDown({ action: { vm, generation, isForced, why } }: Task<"shutdown">): Promise<boolean> {
+    const { self, records, restarts, operations } = this.#o;
+    if ((await records.read(vm))?.generation !== generation) return true;
+    await operations.run({ ...OPERATION, op: "VmShutdown", id: newIdOfHost(self), vm }, async () => {
+      await restarts.shutDown(vm, isForced);
+      return { why };
+    }).done;
     return true;
   }
 

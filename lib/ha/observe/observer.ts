@@ -24,6 +24,11 @@ import { Placers } from "./placer.ts";
 const SWEEP_MS = 10_000;
 /** How many VMs are looked at at a time. */
 const LOOKERS = 8;
+/**
+ * An eviction that is so old is not accepted. Whoever can write to the storage could bring back a signed one
+ * that was withdrawn while this host was away.
+ */
+const EVICTION_MS = 600_000;
 /** For a host that has never been in the lockspace. It acts on nothing, so only countdowns use it. */
 const NO_TIMING = { ioTimeoutS: 0, fireTimeoutS: 0 };
 
@@ -176,13 +181,16 @@ export class Observer {
     const wasBusy = this.#guests.isBusy(uuid);
     const guest = wasBusy ? "unknown" : await this.#guests.of(uuid, record);
     const isBusy = wasBusy || this.#guests.isBusy(uuid);
-    return { uuid, name: vmName(this.#o, uuid), record, generation, guest, isBusy };
+    const { eviction } = record;
+    const isOld = eviction?.isBegun === false && Math.abs(this.#o.clock() - eviction.at) > EVICTION_MS;
+    const shown = isOld ? { ...record, eviction: undefined } : record;
+    return { uuid, name: vmName(this.#o, uuid), record: shown, generation, guest, isBusy };
   }
 
   /** Whether the record, the leases of the last look and the guest here all agree. */
   #isInOrder({ record, guest }: VmView): boolean {
     const { self } = this.#o;
-    if (record.formerHosts.includes(self)) return false;
+    if (record.formerHosts.includes(self) || record.eviction !== undefined) return false;
     if (record.desired === "stopped") return guest === "off";
     return !this.#isAstray(record) && guest === (record.host === self ? "running" : "off");
   }

@@ -1,9 +1,10 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import { GRACE_S } from "../../model/ha.ts";
 import { movedTo, NO_TROUBLE } from "../../model/ha_record.ts";
 import type { Machines } from "./machines.ts";
 import { type EventKind, HOST_EVENTS, INSTANT_EVENTS, type ScenarioEvent, VM_EVENTS } from "./scenario.ts";
 import type { Virtxd } from "./virtxd.ts";
-import { ACTIVE, EXECUTING, type SimHost, type SimVm, type World } from "./world.ts";
+import { ACTIVE, demandOf, EXECUTING, type SimHost, type SimVm, type World } from "./world.ts";
 
 /** How long a live migration takes. */
 const MIGRATION_S = 10;
@@ -97,6 +98,7 @@ export class Events {
     else if (kind === "clock-jump") host.jumpS += byS;
     else if (kind === "sanlock-killed") host.isSanlockDead = host.sanlock.place !== "outside";
     else if (kind === "confirm-dead") this.#confirmDead(host);
+    else if (kind === "evict") this.#evict(host);
     world.refresh(host);
   }
 
@@ -115,6 +117,31 @@ export class Events {
     const hasGuests = world.vms.some(({ guests }) => EXECUTING.includes(guests.get(host) ?? "off"));
     if (hasGuests || host.sanlock.place !== "outside") world.wasLiedTo = true;
     this.#machines.declareDead(host, "administrator");
+  }
+
+  /** The first host for which this one is isolated writes the requests, as lib/ha/evict.ts does. */
+  #evict(host: SimHost): void {
+    const world = this.#world;
+    const asker = world.hosts.find((other) =>
+      other.works && this.#daemons.get(other)?.state.hosts.get(host.name)?.state === "isolated"
+    );
+    if (asker === undefined || world.nowS < world.frozenUntilS) {
+      return world.tell("fact", host.name, "is not asked: it is not isolated, or there is a freeze");
+    }
+    const isTaker = (other: SimHost) =>
+      other !== host && other.works && world.hears(asker, other) && !other.spec.isOld && !other.has("maintenance");
+    const avoid = world.hosts.filter((other) => !isTaker(other)).map(({ name }) => name);
+    const placement = world.placement((name) => !avoid.includes(name));
+    for (const vm of world.vms) {
+      const { record } = vm, { hostGeneration, phase, desired, eviction: earlier } = record;
+      if (record.host !== host.name || phase !== "running" || desired !== "running" || earlier?.isBegun) continue;
+      const target = placement.best(demandOf(vm));
+      if (target === undefined) continue;
+      placement.move(demandOf(vm), target);
+      vm.evictedFrom.add(host);
+      const eviction = { host: host.name, hostGeneration, by: "", at: world.nowS, graceMs: 1_000 * GRACE_S };
+      world.write(vm, { ...record, eviction: { ...eviction, avoid, isBegun: false } });
+    }
   }
 
   /** Returns false if the event cannot happen now. */

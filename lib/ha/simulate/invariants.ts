@@ -8,7 +8,7 @@ const INVARIANTS = {
   H1: "a VM executes on at most one host",
   H2: "a VM is only claimed after its host has lost or released it",
   H3: "a VM that should run is restarted in time, and one that should be off stays off",
-  H4: "a host without a fault of its own keeps its guests",
+  H4: "a host without a fault of its own keeps its guests, unless an administrator evicts them",
   H5: "a guest executes only under its lease",
   H6: "each generation of a record follows from the one before it",
   H7: "everything comes to rest",

@@ -6,7 +6,7 @@ import type { HaSettings } from "../decide/types.ts";
 
 /** A cluster, and what happens to it. Hosts and VMs are known by their names. Times are whole seconds. */
 
-/** What can happen to hosts, with its text in a timeline. All but the last three last for a time. */
+/** What can happen to hosts, with its text in a timeline. All but the last four last for a time. */
 export const HOST_EVENTS = {
   "power-cut": "loses its power",
   "network-cut": "is cut off from the other hosts",
@@ -28,9 +28,10 @@ export const HOST_EVENTS = {
   "sanlock-killed": "has its sanlock killed",
   "clock-jump": "has the clock of its virtxd jump",
   "confirm-dead": "is called dead by an administrator",
+  "evict": "is asked through the storage to give its VMs up",
 } as const;
 
-/** What can happen to a VM. Only the last three last for a time. */
+/** What can happen to a VM. Only the last four last for a time. */
 export const VM_EVENTS = {
   "guest-crash": "crashes",
   "guest-shutdown": "shuts down from within",
@@ -41,6 +42,7 @@ export const VM_EVENTS = {
   "virsh-start": "is started by virsh",
   "virsh-resume": "is resumed by virsh",
   "virsh-migrate": "is migrated by virsh",
+  "ignores-button": "does not shut down when it is asked to",
   "keeps-crashing": "crashes soon after each start",
   "kills-hosts": "resets each host soon after it starts there",
   "cannot-start": "fails to start on any host",
@@ -55,6 +57,7 @@ export const INSTANT_EVENTS: ReadonlySet<EventKind> = new Set([
   "sanlock-killed",
   "clock-jump",
   "confirm-dead",
+  "evict",
   "guest-crash",
   "guest-shutdown",
   "vm-start",

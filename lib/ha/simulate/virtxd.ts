@@ -224,6 +224,14 @@ export class Virtxd {
       this.#checker.harms(host, `lost its guest of ${vm.name}`);
       return world.setGuest(host, vm, "off");
     }
+    if (action.kind === "shutdown") {
+      const guest = vm.guests.get(host);
+      if (!host.hasLibvirt || !ACTIVE.includes(guest ?? "off")) return;
+      world.tell("action", host.name, `${action.isForced ? "powers off" : "shuts down"} ${vm.name}: ${action.why}`);
+      if (!vm.evictedFrom.has(host)) this.#checker.harms(host, `lost its guest of ${vm.name}`);
+      if (action.isForced || (guest !== "paused" && !vm.has("ignores-button"))) world.setGuest(host, vm, "shutdown");
+      return;
+    }
     if (action.kind === "record" && action.change === "claimed") this.#checker.claims(host, vm);
     if (action.kind === "start") world.tell("action", host.name, `starts ${vm.name}`);
     else if (action.change !== "tidied" && action.change !== "started") {
@@ -254,4 +262,6 @@ const VERBS = {
   "shut-down": "leaves % off",
   "crashed": "will restart %",
   "gave-up": "gives % up",
+  "evicting": "accepts the eviction of %",
+  "withdrawn": "withdraws the eviction of %",
 } as const;

@@ -80,6 +80,8 @@ export class SimVm extends Conditions {
   transfer: { readonly from: SimHost; readonly to: SimHost; readonly endsAtS: number } | undefined;
   /** The record of a migration by virtxd. It outlasts the job, until the source has settled it. */
   migration: { readonly from: SimHost; readonly to: SimHost } | undefined;
+  /** The hosts that an administrator has asked to give it up. */
+  readonly evictedFrom = new Set<SimHost>();
   /** What its users want. `either`: it has shut down, and its host may have died before it noticed. */
   intent: "run" | "off" | "either" = "run";
 

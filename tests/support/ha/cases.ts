@@ -42,6 +42,7 @@ const ONE_EACH = { vms: "[{name: a, host: virt1}, {name: b, host: virt2}, {name:
 const PAIR = { ...TWO, vms: "[{name: a, host: virt1}, {name: b, host: virt2}]" };
 const UNLEASED = { vms: "[{name: db1, host: virt1, leased: false}]" };
 const CUT = "10 power-cut virt1";
+const ISOLATED = "5 network-cut virt1", EVICT = "20 evict virt1";
 
 /** The cases of the documentation, and one for each rule of the decision core. */
 export const CASES: readonly Case[] = [
@@ -158,6 +159,37 @@ export const CASES: readonly Case[] = [
   named("a host that is cut off comes last", "virt3", ["5 network-cut virt2", CUT], {
     hosts: "[virt1, virt2, virt3, virt4]",
   }),
+  named("an isolated host is evicted", "virt2", [ISOLATED, EVICT], TWO),
+  named("an evicted guest ignores its power button", "virt2", ["1 ignores-button db1", ISOLATED, EVICT], TWO),
+  named("an evicted guest is paused", "virt2", ["1 vm-pause db1", ISOLATED, EVICT], TWO),
+  named("an evicted VM stays off the hosts that are cut off with its own", "virt3", [
+    "5 network-cut [virt1, virt2]",
+    EVICT,
+  ], { hosts: "[virt1, virt2, {name: virt3, memory: 2GiB}]" }),
+  named("an evicted VM goes back if no other host starts it", "virt1", [
+    ISOLATED,
+    EVICT,
+    "21 libvirtd-killed virt2",
+  ], TWO),
+  named("an eviction that is not accepted is withdrawn", "virt1", [
+    ISOLATED,
+    "15 virtxd-killed virt1, for: 5m",
+    EVICT,
+  ]),
+  named("an eviction does not begin during a freeze", "virt1", [ISOLATED, EVICT, "20 ha-freeze, for: 5m"]),
+  named("an eviction does not outlast a stop", "virt1", [
+    "1 ignores-button db1",
+    ISOLATED,
+    EVICT,
+    "40 vm-stop db1",
+    "60 vm-start db1",
+  ]),
+  named("a host dies during an eviction", "virt2", [
+    "1 ignores-button db1",
+    ISOLATED,
+    EVICT,
+    "40 power-cut virt1",
+  ], TWO),
   named("a freeze ends", "virt2 virt2", ["5 ha-freeze, for: 5m", CUT, "20 guest-crash b"], PAIR),
   named("room for the higher priority only", "- virt2", [CUT], {
     hosts: "[virt1, {name: virt2, memory: 6GiB}]",

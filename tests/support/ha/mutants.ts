@@ -132,6 +132,16 @@ export const MUTANTS: readonly Mutant[] = [
     "a.record.policy.priority - b.record.policy.priority",
   ],
   ["the order is ignored", "step", "first.record.policy.order < record.policy.order", "false"],
+  ["an eviction is ignored", "step", "judgeEviction(turn, vm) ?? ", ""],
+  ["an eviction waits for ever", "evictions", "!timers.isBefore(since + ACCEPT_MS)", "false"],
+  ["an outdated eviction counts", "evictions", "if (!isCurrent || (", "if (("],
+  ["any host carries an eviction out", "evictions", "!isHere || ", ""],
+  ["an eviction begins during a freeze", "evictions", " || timers.isBefore(frozenUntil)", ""],
+  ["a VM is released while it runs", "evictions", "  if (!hasGuest) {", "if (true) {"],
+  ["an evicted host takes its VM back at once", "evictions", "rounds: ROUNDS", "rounds: 0, avoid: []"],
+  ["an evicted guest gets no time", "evictions", "since + eviction.graceMs", "since"],
+  ["an evicted guest is never powered off", "evictions", "isForced = !timers.isBefore(at)", "isForced = false"],
+  ["the power button is pressed all the time", "evictions", "wasPressed || ", ""],
   ["all VMs start at once", "step", "free-- <= 0", "false"],
 ];
 

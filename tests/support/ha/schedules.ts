@@ -38,7 +38,7 @@ const LASTING: readonly EventKind[] = [
   "libvirtd-killed",
 ];
 
-/** A random scenario of 2 to 4 hosts, up to 5 VMs, and 1 to 7 events that often overlap. */
+/** A random scenario of 2 to 4 hosts, up to 5 VMs, and 1 to 7 events that often overlap, with evictions. */
 export function randomScenario(seed: number): Scenario {
   const random = seededRandom(seed);
   const between = (min: number, max: number) => min + Math.floor(random() * (max - min + 1));
@@ -82,6 +82,11 @@ export function randomScenario(seed: number): Scenario {
       : undefined;
     return { kind, atS, forS, hosts: some, byS };
   });
+  // An eviction needs an isolated host, which chance alone would rarely give it.
+  for (const { kind, atS, hosts } of [...events]) {
+    const isIsolating = kind === "network-cut" || kind === "network-one-way" || kind === "serf-killed";
+    if (isIsolating && random() < 0.5) events.push({ kind: "evict", atS: atS + between(6, 14), hosts });
+  }
   const settings = { ...DEFAULT_HA_SETTINGS, parallelStarts: between(1, 3) };
   const bootS = oneOf([5, 30, 90]);
   return { timing, settings, hasWatchdog: true, hasFenceDevices: random() < 0.2, bootS, hosts, vms, events };

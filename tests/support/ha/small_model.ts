@@ -199,6 +199,7 @@ function* progress(model: Model, name: Name, core: typeof step): Generator<Move>
 function carryOut(model: Model, name: Name, action: Action): Model | string {
   const { record } = model;
   if (action.generation !== GENERATION) return "H6: the action is not bound to the record that was read";
+  if (action.kind === "shutdown") return "H4: a guest is shut down that nobody has evicted";
   if (action.kind === "stop") {
     if (model[name].guest !== "paused") return model;
     if (record.host === name && !model[name].isOutdated) return "H4: a guest is ended that is not outdated";
