@@ -5,7 +5,7 @@ import { VirtxError } from "../model/error.ts";
 import type { HostLease } from "../model/lease.ts";
 import { delay } from "../std/delay.ts";
 import type { Presence } from "./ports.ts";
-import { isUnchanged, missedAfterMs, Renewals } from "./renewals.ts";
+import { isUnchanged, missedAfterMs, Renewals } from "../lease/renewals.ts";
 
 const LOOK_MS = 500;
 /** Serf notices within this time that a host is off. */

@@ -10,7 +10,7 @@ import type { Timers } from "../std/timers.ts";
 import type { FenceDevices } from "./devices.ts";
 import type { Presence } from "./ports.ts";
 import type { PowerSwitch } from "./power_switch.ts";
-import { isUnchanged, Renewals } from "./renewals.ts";
+import { isUnchanged, Renewals } from "../lease/renewals.ts";
 
 /** Controllers are slow, so hosts do not all ask at once: each begins this much after the one before. */
 const TURN_MS = 3_000;

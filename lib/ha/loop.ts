@@ -14,6 +14,8 @@ import type { HaParts } from "./observe/parts.ts";
 import { Report } from "./report.ts";
 
 const STEP_MS = 1_000;
+/** The pause between looks during the few seconds in which a proof is expected. */
+const QUICK_MS = 200;
 /** How long the status waits for a new look. */
 const STATUS_MS = 3_000;
 
@@ -115,7 +117,8 @@ export class HaLoop implements Disposable {
     this.#upkeep.follow(sight);
     this.#report.take(sight, state, (vm) => this.#executor.failure(vm));
     clearTimeout(this.#wake);
-    if (state.wakeAt - now < STEP_MS) this.#wake = setTimeout(() => this.#soon(), state.wakeAt - now + 1);
+    const waitMs = Math.min(state.wakeAt - now, this.#observer.isProofDue ? QUICK_MS : STEP_MS);
+    if (waitMs < STEP_MS) this.#wake = setTimeout(() => this.#soon(), waitMs + 1);
     if (![...this.#o.records.known.values()].some(({ value, flaw }) => value ?? flaw)) this.#rest();
   }
 }

@@ -255,10 +255,13 @@ export class Leases implements Disposable {
     }));
   }
 
-  /** The hosts whose leases were revoked, and which have not joined again since, by their UUIDs. */
-  async deaths(): Promise<ReadonlyMap<string, { readonly generation: number; readonly proof: DeathProof }>> {
+  /**
+   * The hosts whose leases were revoked, and which have not joined again since, by their UUIDs.
+   * @param seen the result of {@link hostLeases}, if the caller has just read it
+   */
+  async deaths(seen?: ReadonlyMap<string, HostLease>): Promise<ReadonlyMap<string, { readonly generation: number; readonly proof: DeathProof }>> {
     return new Map(
-      [...await this.hostLeases()].flatMap(([host, { generation, proof }]) =>
+      [...seen ?? await this.hostLeases()].flatMap(([host, { generation, proof }]) =>
         proof === undefined ? [] : [[host, { generation, proof }] as const]
       ),
     );

@@ -2,7 +2,7 @@
 import { HostIds } from "../lease/host_ids.ts";
 import { Sanlock } from "../lease/sanlock.ts";
 import { HOST_ID_MAX, type HostLease } from "../model/lease.ts";
-import { isUnchanged, missedAfterMs } from "../fence/renewals.ts";
+import { isUnchanged, missedAfterMs } from "../lease/renewals.ts";
 import { VirtxError } from "../model/error.ts";
 import type { Tree } from "../posix/tree.ts";
 import { LOCKSPACE_PATH } from "../setup/sanlock_daemon.ts";

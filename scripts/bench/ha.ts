@@ -57,6 +57,7 @@ async function powerCut({ goalS, ...timing }: Profile): Promise<readonly BenchRo
   // itself.
   const logged = (text: string) =>
     when(text, () => Promise.resolve(cluster.daemon(2).process.output.includes(text)));
+  const expired = await logged("sanlock calls the lease of a host dead");
   const dead = await logged("a host is dead");
   const started = await logged("high availability: restarted");
   await using terminal = await GuestConsole.open(lab.host(2), vm);
@@ -65,6 +66,7 @@ async function powerCut({ goalS, ...timing }: Profile): Promise<readonly BenchRo
   const name = `HA, dead after ${deadAfterS(timing)} s: power cut →`;
   const seconds = (at: number) => (at - began) / 1_000;
   return [
+    { name: `${name} sanlock says dead`, value: seconds(expired), unit: "s" },
     { name: `${name} proof`, value: seconds(dead), unit: "s" },
     { name: `${name} QEMU runs`, value: seconds(started), unit: "s" },
     atMost(`${name} the guest is up`, seconds(up), "s", goalS),

@@ -7,7 +7,8 @@ import type { HostView, Observation } from "./types.ts";
 
 /**
  * A dead lease counts when two steps have seen it, so far apart. The sanlock of a host that was frozen calls
- * all others dead, until it notices a moment later that its own lease has run out.
+ * all others dead, until it notices a moment later that its own lease has run out. Nothing has to be
+ * confirmed if this host has watched the lockspace itself, and has seen the same.
  */
 export const CONFIRM_MS = 1_000;
 
@@ -48,7 +49,7 @@ export class Hosts {
       }
       if (lease !== undefined && !mayHold(lease)) {
         const since = timers.since(`ended ${uuid} ${lease.generation}`);
-        if (!timers.isBefore(since + CONFIRM_MS)) this.#ended.add(uuid);
+        if (view.isSilent || !timers.isBefore(since + CONFIRM_MS)) this.#ended.add(uuid);
       }
       if (this.#refusal(host) === undefined) this.takers.push(uuid);
     }

@@ -1,11 +1,12 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { isDefect, logPeriodicFailure } from "../../diagnostics/defect.ts";
+import { Renewals } from "../../lease/renewals.ts";
 import { HostState } from "../../model/enums.ts";
 import { errorMessage } from "../../model/error.ts";
 import type { HaFreeze } from "../../model/ha.ts";
 import type { HaRecord, Incarnation } from "../../model/ha_record.ts";
 import type { HostSettings } from "../../model/host_settings.ts";
-import { type LeaseHost, mayHold } from "../../model/lease.ts";
+import { deadAfterS, type LeaseHost, mayHold } from "../../model/lease.ts";
 import { vmLeaseKey } from "../../model/lease_key.ts";
 import type { Found, FoundFreeze, StoredHaRecord } from "../../registry/ha_records.ts";
 import { forEachConcurrently } from "../../std/concurrently.ts";
@@ -47,6 +48,7 @@ export class Observer {
   readonly #o: HaParts;
   readonly #guests: LocalGuests;
   readonly #placers: Placers;
+  readonly #renewals: Renewals;
   #sweptAt = -Infinity;
   #leases: ReadonlyMap<string, LeaseHost> = new Map();
   #settings: ReadonlyMap<string, HostSettings> = new Map();
@@ -57,6 +59,18 @@ export class Observer {
     this.#o = parts;
     this.#guests = new LocalGuests(parts);
     this.#placers = new Placers(parts);
+    this.#renewals = new Renewals(parts.self);
+  }
+
+  /**
+   * Whether sanlock is about to call a host dead. It dates a renewal by its own next one, so it says that up to
+   * 2 × io_timeout + 2 s later than the lease has ended.
+   */
+  get isProofDue(): boolean {
+    const lateMs = 1_000 * (2 * (this.#o.storage.leases.member?.timing.ioTimeoutS ?? 0) + 2);
+    return this.#leases.entries().some(([host, { state }]) =>
+      state === "failing" && this.#overdueMs(host) > -1_000 && this.#overdueMs(host) < lateMs
+    );
   }
 
   /** Makes the next look read all records. */
@@ -118,9 +132,11 @@ export class Observer {
     const astray = () => vms.filter(({ record }) => this.#isAstray(record)).length;
     const wereAstray = astray();
     if (wereAstray > 0) this.#settings = await hostSettings.all();
+    const sectors = await leases.hostLeases();
+    this.#renewals.observe(sectors, performance.now());
     this.#testimonies = new Map(
       Array.from(
-        await leases.deaths(),
+        await leases.deaths(sectors),
         ([host, { proof, generation }]) => [host, { proof, hostGeneration: generation }],
       ),
     );
@@ -142,10 +158,21 @@ export class Observer {
     this.#leases = new Map(hosts.flatMap((host) => host.uuid === undefined ? [] : [[host.uuid, host]]));
     for (const [uuid, { state, generation }] of this.#leases) {
       if (before.get(uuid)?.state === state && before.get(uuid)?.generation === generation) continue;
+      if (state === "dead" && before.get(uuid)?.state === "failing") {
+        const silent_ms = Math.round(this.#renewals.silenceMs(uuid));
+        this.#o.log.info("sanlock calls the lease of a host dead", { host: uuid, silent_ms });
+      }
       // VMs may have gone to that host since the last sweep.
       this.sweepSoon();
       if (uuid === this.#o.self) this.#guests.doubt();
     }
+  }
+
+  /** For how long the lease of a host has been over, by this host's own looks. Negative if it is not. */
+  #overdueMs(host: string): number {
+    const timing = this.#o.storage.leases.member?.timing, lease = this.#renewals.leaseOf(host);
+    if (timing === undefined || lease === undefined) return -Infinity;
+    return this.#renewals.silenceMs(host) - 1_000 * deadAfterS({ ...timing, ioTimeoutS: lease.ioTimeoutS });
   }
 
   /** @param found gets the record on which the view is based */
@@ -240,6 +267,7 @@ export class Observer {
       name: hostName(this.#o, uuid),
       serf: uuid === self || member?.cstate === HostState.active ? "alive" : hasLeft ? "left" : "failed",
       lease: this.#leases.get(uuid),
+      isSilent: this.#overdueMs(uuid) > 0,
       unable: isOld ? "its version restarts no VMs" : entry?.conditions?.[0]?.reason,
       isInMaintenance: this.#settings.get(uuid)?.maintenance !== undefined,
       testimony: this.#testimonies.get(uuid),

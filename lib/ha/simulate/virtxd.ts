@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { HaRecord } from "../../model/ha_record.ts";
-import { LEASE_HOST_STATES } from "../../model/lease.ts";
+import { deadAfterS, LEASE_HOST_STATES } from "../../model/lease.ts";
 import type { step } from "../decide/step.ts";
 import {
   type Action,
@@ -32,6 +32,8 @@ interface Peer {
   readonly host: SimHost;
   heardAtS: number;
   ableAtS: number;
+  /** Its last renewal in the lockspace, and since when virtxd has read that one without a break. */
+  renewal?: { readonly stamp: number; readonly sinceS: number };
 }
 
 /** What was read from the storage, and when the answer arrives. */
@@ -59,6 +61,8 @@ export class Virtxd {
   #reading: Reading | undefined;
   #joinedAt: number | undefined;
   #wasOutside = false;
+  /** When it last read the lockspace. */
+  #readAtS = -Infinity;
   /** A digest of the last observation. */
   #seen = NaN;
 
@@ -134,21 +138,31 @@ export class Virtxd {
   #listen(): number {
     const world = this.#world, me = this.#host, { nowS } = world;
     let digest = world.version * 2 + Number(me.isMember);
+    const hasWatched = world.canLease(me) && this.#readAtS === nowS - 1;
+    this.#readAtS = nowS;
     for (const peer of this.#peers) {
       const { host } = peer, { sector } = host.sanlock;
+      const stamp = sector.generation * 1e6 + sector.stamp;
+      if (!hasWatched || peer.renewal?.stamp !== stamp) peer.renewal = { stamp, sinceS: nowS };
       if (world.hears(me, host)) peer.heardAtS = nowS;
       if (host.hasVirtxd && host.hasLibvirt) peer.ableAtS = nowS;
       const lease = me.sanlock.generationOf(sector) * 5 +
         LEASE_HOST_STATES.indexOf(me.sanlock.stateOf(sector, me.clock));
       const silence = Number(nowS - peer.heardAtS < NOTICE_S) * 2 + Number(nowS - peer.ableAtS < NOTICE_S);
-      digest = (digest * 1009 + lease * 4 + silence) % 4_294_967_291;
+      digest = (digest * 1009 + lease * 8 + Number(this.#isSilent(peer)) * 4 + silence) % 4_294_967_291;
     }
     return digest;
   }
 
+  #isSilent({ renewal }: Peer): boolean {
+    const { nowS, scenario } = this.#world;
+    return nowS - (renewal?.sinceS ?? nowS) >= deadAfterS(scenario.timing);
+  }
+
   #observe({ records }: Reading, now: number): Observation {
     const world = this.#world, me = this.#host, { nowS } = world;
-    const hosts = this.#peers.map(({ host, heardAtS, ableAtS }): HostView => {
+    const hosts = this.#peers.map((peer): HostView => {
+      const { host, heardAtS, ableAtS } = peer;
       const { sector } = host.sanlock;
       const generation = me.sanlock.generationOf(sector);
       const isAble = host === me ? me.hasLibvirt : nowS - ableAtS < NOTICE_S;
@@ -157,6 +171,7 @@ export class Virtxd {
         name: host.name,
         serf: nowS - heardAtS < NOTICE_S ? "alive" : host.has("shutdown") ? "left" : "failed",
         lease: generation === 0 ? undefined : { generation, state: me.sanlock.stateOf(sector, me.clock) },
+        isSilent: this.#isSilent(peer),
         unable: host.spec.isOld
           ? "its virtxd is too old"
           : isAble

@@ -25,6 +25,7 @@ export const MUTANTS: readonly Mutant[] = [
     `lease.generation < hostGeneration) return "lease"`,
   ],
   ["a dead lease counts at first sight", "hosts", "!timers.isBefore(since + CONFIRM_MS)", "true"],
+  ["a lease is confirmed that was seen to end", "hosts", "view.isSilent || ", ""],
   ["a dead lease is no proof", "hosts", "this.#ended.add(uuid)", "void 0"],
   ["a new generation is no proof", "hosts", `return "rejoined"`, "return undefined"],
   ["a testimony covers later generations", "hosts", " && testimony.hostGeneration >= hostGeneration", ""],

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { silentLogger } from "../../../lib/diagnostics/log.ts";
 import { Metrics } from "../../../lib/diagnostics/metrics.ts";
 import { Fencer } from "../../../lib/fence/fencer.ts";
-import { isUnchanged } from "../../../lib/fence/renewals.ts";
+import { isUnchanged } from "../../../lib/lease/renewals.ts";
 import { VirtxError } from "../../../lib/model/error.ts";
 import type { HostLease, LeaseHostState } from "../../../lib/model/lease.ts";
 import { seededRandom, VirtualTime } from "../../support/virtual_time.ts";
