@@ -73,9 +73,27 @@ Deno.test("at least 95 % of the memory is placed that could be placed, and all V
   );
 });
 
-/** The optimum ignores how to get there: VMs cannot change places between hosts that are full. */
-Deno.test("each move of a rebalancing fits, and in 19 of 20 cases the fullest host ends within 5 % of the optimum", () => {
-  let misses = 0;
+/**
+ * Whether any sequence of moves that fit brings all hosts below a load. {@link bruteForce} ignores how to get
+ * to its optimum, but VMs cannot change places between hosts that are full.
+ */
+function canReach(sizes: readonly number[], vms: readonly PlacementVm[], load: number): boolean {
+  // A state has a digit for the host of each VM. A Set also visits what is added during the loop.
+  const states = new Set([vms.map(({ host }) => host.slice(1)).join("")]);
+  for (const state of states) {
+    assert.ok(states.size < 500_000, "the VMs can move too freely to excuse a miss");
+    const on = sizes.map((_, n) => vms.filter((_, at) => state[at] === String(n)));
+    if (sizes.every((size, n) => memoryOf(on[n] ?? []) / size < load)) return true;
+    for (const [at, one] of vms.entries()) {
+      for (const [n, size] of sizes.entries()) {
+        if (fit([...on[n] ?? [], one], size)) states.add(state.slice(0, at) + n + state.slice(at + 1));
+      }
+    }
+  }
+  return false;
+}
+
+Deno.test("each move of a rebalancing fits, and the fullest host ends within 5 % of the best that moves can reach", () => {
   fc.assert(
     fc.property(CLUSTER, ({ sizes: small, vms: wishes }) => {
       const sizes = small.map((size) => 2 * size);
@@ -95,9 +113,9 @@ Deno.test("each move of a rebalancing fits, and in 19 of 20 cases the fullest ho
       }
       const optimum = bruteForce(sizes, vms).at(-1)?.peak ?? 0;
       assert.ok(after >= optimum - 0.001 && after <= before, `${after}, not ${optimum}`);
-      if (after > 1.05 * optimum + 0.001) misses++;
+      const better = (after - 0.001) / 1.05;
+      assert.ok(optimum >= better || !canReach(sizes, vms, better), `${after}, not ${optimum}`);
     }),
     { ...RUNS, endOnFailure: true },
   );
-  assert.ok(misses <= RUNS.numRuns / 20, `${misses} of ${RUNS.numRuns}`);
 });
