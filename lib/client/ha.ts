@@ -55,7 +55,11 @@ export async function freezeHa({ server }: Cluster, seconds: number, reason: str
 }
 
 /** Asks an isolated host to give its VMs up. @param seconds how long its guests have to shut down */
-export async function evict({ server }: Cluster, host: string, seconds: number): Promise<readonly EvictedVm[]> {
+export async function evict(
+  { server }: Cluster,
+  host: string,
+  seconds: number,
+): Promise<readonly EvictedVm[]> {
   const { body } = await server.request("POST", `/hosts/${host}/ha/evict`, { seconds });
   return fieldsOf(body, "the eviction").list("items")
     .map((item) => ({ uuid: item.text("uuid"), name: item.text("name"), refusal: item.text("refusal") }));

@@ -32,7 +32,9 @@ export async function evict(
   const hosts = new Hosts(observation, new Timers(new Map(), performance.now()));
   const { state } = hosts.verdict(host);
   if (state !== "isolated") {
-    const help = state === "active" ? `virtx host drain ${name} moves them while they run` : "see virtx ha status";
+    const help = state === "active"
+      ? `virtx host drain ${name} moves them while they run`
+      : "see virtx ha status";
     throw refusal(`its state is ${state}, not isolated; ${help}`);
   }
 

@@ -259,7 +259,9 @@ export class Leases implements Disposable {
    * The hosts whose leases were revoked, and which have not joined again since, by their UUIDs.
    * @param seen the result of {@link hostLeases}, if the caller has just read it
    */
-  async deaths(seen?: ReadonlyMap<string, HostLease>): Promise<ReadonlyMap<string, { readonly generation: number; readonly proof: DeathProof }>> {
+  async deaths(
+    seen?: ReadonlyMap<string, HostLease>,
+  ): Promise<ReadonlyMap<string, { readonly generation: number; readonly proof: DeathProof }>> {
     return new Map(
       [...seen ?? await this.hostLeases()].flatMap(([host, { generation, proof }]) =>
         proof === undefined ? [] : [[host, { generation, proof }] as const]

@@ -216,7 +216,11 @@ export class HaRecords {
     await this.#files.sweep();
   }
 
-  async #current<T extends object>(key: string, schema: z.ZodType<T>, known?: Found<T>): Promise<Found<T> | undefined> {
+  async #current<T extends object>(
+    key: string,
+    schema: z.ZodType<T>,
+    known?: Found<T>,
+  ): Promise<Found<T> | undefined> {
     const glanced = await this.#files.glance(key);
     if (glanced === 0) return undefined;
     if (glanced === known?.generation && known.flaw === undefined) return known;

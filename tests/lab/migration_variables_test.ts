@@ -7,21 +7,9 @@ import { dependentSteps } from "../support/dependent_steps.ts";
 import { installGuestImage } from "./support/lab_daemon.ts";
 import { MigrationCluster, Traveller } from "./support/migration_cluster.ts";
 import { startPlainGuest } from "./support/plain_guest.ts";
+import { mark, markOf } from "./support/variables_mark.ts";
 
 const COLD = { migration_type: MigrationType.cold };
-/** The last bytes of Debian's OVMF_VARS_4M.fd, in the spare area, which the firmware leaves alone. */
-const MARK_AT = 540_672 - 16;
-
-/** Makes variables tell-tale, while no QEMU has them. */
-async function mark(host: LabHost, file: string, text: string): Promise<void> {
-  const dd = ["dd", `of=${file}`, "bs=1", `seek=${MARK_AT}`, "conv=notrunc", "status=none"];
-  await host.exec(dd, { stdin: text });
-}
-
-async function markOf(host: LabHost, file: string): Promise<string> {
-  const { stdout } = await host.run(["dd", `if=${file}`, "bs=1", `skip=${MARK_AT}`, "status=none"]);
-  return stdout.replace(/[\0\xff\ufffd]/g, "");
-}
 
 async function names(host: LabHost, directory: string): Promise<string[]> {
   return (await host.exec(["ls", directory])).split("\n").filter((name) => name !== "");

@@ -71,7 +71,11 @@ export const HA_COMMANDS: readonly Command[] = [
       "another host, and exits with 1 if one does not fit. ha status shows how far it has got.",
     arguments: [HOST],
     flags: [
-      { name: "grace", value: "<time>", summary: "Power off guests that take longer to shut down (default 3m)" },
+      {
+        name: "grace",
+        value: "<time>",
+        summary: "Power off guests that take longer to shut down (default 3m)",
+      },
       YES_FLAG,
     ],
     examples: [{ command: "virtx ha evict virt2 --grace 1m", summary: "After its network has failed" }],

@@ -17,7 +17,9 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
   const cluster = await context.cluster();
   const isUnasked = input.flag("yes");
   const { uuid, name } = resolve(input.required("host"), await cluster.hosts(), "host", { isUnasked });
-  const question = `Shut down the guests of ${sanitize(name)}, and power off those that take over ${seconds} s?`;
+  const question = `Shut down the guests of ${
+    sanitize(name)
+  }, and power off those that take over ${seconds} s?`;
   if (!await confirm(context, question, isUnasked)) return ExitCode.refused;
   const vms = await evict(cluster, uuid, seconds);
   await context.printer.list({

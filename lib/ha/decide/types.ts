@@ -51,7 +51,10 @@ export interface HostView {
    * Why it restarts no VMs: its virtxd or libvirt does not answer, its version is too old. Else undefined.
    */
   readonly unable?: string | undefined;
-  /** Whether this host has itself read no renewal of it for as long as a lease lasts, while it renewed its own. */
+  /**
+   * Whether this host has itself read no renewal of it for as long as a lease lasts, while it renewed its
+   * own.
+   */
   readonly isSilent?: boolean | undefined;
   readonly isInMaintenance: boolean;
   readonly testimony?: Testimony | undefined;

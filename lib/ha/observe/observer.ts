@@ -63,8 +63,8 @@ export class Observer {
   }
 
   /**
-   * Whether sanlock is about to call a host dead. It dates a renewal by its own next one, so it says that up to
-   * 2 × io_timeout + 2 s later than the lease has ended.
+   * Whether sanlock is about to call a host dead. It dates a renewal by its own next one, so it says that up
+   * to 2 × io_timeout + 2 s later than the lease has ended.
    */
   get isProofDue(): boolean {
     const lateMs = 1_000 * (2 * (this.#o.storage.leases.member?.timing.ioTimeoutS ?? 0) + 2);

@@ -129,12 +129,15 @@ export class Events {
       return world.tell("fact", host.name, "is not asked: it is not isolated, or there is a freeze");
     }
     const isTaker = (other: SimHost) =>
-      other !== host && other.works && world.hears(asker, other) && !other.spec.isOld && !other.has("maintenance");
+      other !== host && other.works && world.hears(asker, other) && !other.spec.isOld &&
+      !other.has("maintenance");
     const avoid = world.hosts.filter((other) => !isTaker(other)).map(({ name }) => name);
     const placement = world.placement((name) => !avoid.includes(name));
     for (const vm of world.vms) {
       const { record } = vm, { hostGeneration, phase, desired, eviction: earlier } = record;
-      if (record.host !== host.name || phase !== "running" || desired !== "running" || earlier?.isBegun) continue;
+      if (record.host !== host.name || phase !== "running" || desired !== "running" || earlier?.isBegun) {
+        continue;
+      }
       const target = placement.best(demandOf(vm));
       if (target === undefined) continue;
       placement.move(demandOf(vm), target);

@@ -242,9 +242,15 @@ export class Virtxd {
     if (action.kind === "shutdown") {
       const guest = vm.guests.get(host);
       if (!host.hasLibvirt || !ACTIVE.includes(guest ?? "off")) return;
-      world.tell("action", host.name, `${action.isForced ? "powers off" : "shuts down"} ${vm.name}: ${action.why}`);
+      world.tell(
+        "action",
+        host.name,
+        `${action.isForced ? "powers off" : "shuts down"} ${vm.name}: ${action.why}`,
+      );
       if (!vm.evictedFrom.has(host)) this.#checker.harms(host, `lost its guest of ${vm.name}`);
-      if (action.isForced || (guest !== "paused" && !vm.has("ignores-button"))) world.setGuest(host, vm, "shutdown");
+      if (action.isForced || (guest !== "paused" && !vm.has("ignores-button"))) {
+        world.setGuest(host, vm, "shutdown");
+      }
       return;
     }
     if (action.kind === "record" && action.change === "claimed") this.#checker.claims(host, vm);

@@ -31,8 +31,8 @@ export interface ChangePlan {
   /** See {@link Change.keepsFirmware}. */
   readonly keepsFirmware?: boolean;
   /**
-   * Called before anything is created or defined, and after the existing disks have been recorded for this VM.
-   * It checks again whether another VM has one of them, or prepares what the new definition needs.
+   * Called before anything is created or defined, and after the existing disks have been recorded for this
+   * VM. It checks again whether another VM has one of them, or prepares what the new definition needs.
    */
   readonly confirm?: () => Promise<void>;
   /** Called when libvirt has the new definition. If it throws, the change is undone. */

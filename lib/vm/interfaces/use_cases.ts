@@ -117,7 +117,8 @@ export interface VmUseCases {
   ): Promise<ChangeOutcome>;
   /**
    * Gives an old VM what a new one has, see changes/modernization.ts. If there is something to do, it needs
-   * the same as {@link update}. A dry run changes nothing, and returns the obstacles instead of throwing them.
+   * the same as {@link update}. A dry run changes nothing, and returns the obstacles instead of throwing
+   * them.
    */
   modernize(uuid: string, options: { readonly isDryRun: boolean }): Promise<Modernization>;
   /** Needs the same as {@link update}. If a wipe ends early, it throws although the VM is gone. */

@@ -141,7 +141,12 @@ export const MUTANTS: readonly Mutant[] = [
   ["a VM is released while it runs", "evictions", "  if (!hasGuest) {", "if (true) {"],
   ["an evicted host takes its VM back at once", "evictions", "rounds: ROUNDS", "rounds: 0, avoid: []"],
   ["an evicted guest gets no time", "evictions", "since + eviction.graceMs", "since"],
-  ["an evicted guest is never powered off", "evictions", "isForced = !timers.isBefore(at)", "isForced = false"],
+  [
+    "an evicted guest is never powered off",
+    "evictions",
+    "isForced = !timers.isBefore(at)",
+    "isForced = false",
+  ],
   ["the power button is pressed all the time", "evictions", "wasPressed || ", ""],
   ["all VMs start at once", "step", "free-- <= 0", "false"],
 ];

@@ -62,8 +62,8 @@ Deno.test("a record that is not signed, is of another VM, or was put back is not
 Deno.test("an eviction needs a signature, also while records without one are still used", async () => {
   await using storage = await TempDir.create();
   await using hosts = await SealedHosts.create();
-  await using one = await hosts.start(ONE, { kind: "ha", isRequired: false });
-  await using two = await hosts.start(TWO, { kind: "ha", isRequired: false });
+  await using one = await hosts.start(ONE, { kind: "ha", isRequired: () => false });
+  await using two = await hosts.start(TWO, { kind: "ha", isRequired: () => false });
   const eviction = { host: ONE, hostGeneration: 1, by: "me", at: 1, graceMs: 0, avoid: [], isBegun: false };
   const read = async () => (await recordsOf(storage, one.seal).read(VM))?.value;
   await recordsOf(storage).put(VM, () => ({ ...RECORD, eviction }));

@@ -23,6 +23,15 @@ function problems(flags: DefinitionFlags, base?: Vmdef): readonly string[] {
 const LEAST: DefinitionFlags = { name: "web1", memory: "2GiB", disk: ["size=20GiB"] };
 const made = (path: string, size: number, but = {}) => disk(path, { man: 1, prov: 1, size, ...but });
 
+Deno.test("a watchdog stays unless its flag is given, and an unknown action is refused with the known ones", () => {
+  const base = definitionFromFlags({ ...LEAST, watchdog: "poweroff" });
+  assert.equal(definitionFromFlags({ memory: "1GiB" }, base).watchdog, "poweroff");
+  assert.equal(definitionFromFlags({ watchdog: "none" }, base).watchdog, "none");
+  assert.deepEqual(problems({ watchdog: "dump" }, base), [
+    "--watchdog: must be reset, poweroff, pause or none",
+  ]);
+});
+
 Deno.test("flags alone make a definition", () => {
   assert.deepEqual(definitionFromFlags(LEAST), {
     name: "web1",

@@ -98,6 +98,15 @@ const OBSERVATION: fc.Arbitrary<Observation> = fc.record({
         attempts: count,
         rounds: count,
         crashes: count,
+        eviction: maybe(fc.record({
+          host: name,
+          hostGeneration: generation,
+          by: name,
+          at: count,
+          graceMs: count,
+          avoid: fc.array(name, { maxLength: 2 }),
+          isBegun: fc.boolean(),
+        })),
       }),
     }),
     { selector: ({ uuid }) => uuid },
@@ -119,7 +128,9 @@ Deno.test("the core decides on any observation, even a contradictory one, and ke
           const vm = observation.vms.find(({ uuid }) => uuid === action.vm);
           assert.ok(observation.member && vm && !vm.isBusy && action.generation === vm.generation);
           if (action.kind === "stop") assert.ok(vm.guest === "paused" || vm.guest === "unleased");
-          else if (action.kind === "start" || action.change === "claimed") {
+          else if (action.kind === "shutdown") {
+            assert.ok(vm.record.eviction?.isBegun && vm.record.host === "a");
+          } else if (action.kind === "start" || action.change === "claimed") {
             assert.ok(vm.record.desired === "running" && now >= (observation.frozenUntil ?? 0));
           }
         }
