@@ -65,8 +65,6 @@ export class Leases implements Disposable {
   readonly #lockspace: Lockspace | undefined;
   /** The leases that this process holds for a change of a VM: that VM, by their keys. */
   readonly #heldFor = new Map<string, string | undefined>();
-  /** The ids and generations in the lockspace when {@link knownHosts} last read the hosts' ids. */
-  #joined = "";
   #knownIds: { readonly hosts: ReadonlyMap<number, string>; readonly at: number } | undefined;
 
   constructor(options: LeasesOptions) {
@@ -244,10 +242,7 @@ export class Leases implements Disposable {
   async hostLeases(): Promise<ReadonlyMap<string, HostLease>> {
     const engine = this.#lockspace?.member?.engine;
     if (engine === undefined) return new Map();
-    if (this.#knownIds === undefined || performance.now() - this.#knownIds.at > IDS_MS) {
-      this.#knownIds = { hosts: await this.#ids.hosts(), at: performance.now() };
-    }
-    const { hosts } = this.#knownIds;
+    const hosts = await this.#recentIds();
     const leases = await engine.hostLeases(this.#directory.lockspace, 1, Math.max(1, ...hosts.keys()));
     return new Map(leases.flatMap((lease) => {
       const host = hosts.get(lease.id);
@@ -285,19 +280,14 @@ export class Leases implements Disposable {
   }
 
   /**
-   * Like {@link hosts}, but with those that have left, and for frequent calls: it only reads the storage if a
-   * host has joined since the last call.
+   * Like {@link hosts}, but with those that have left, and for frequent calls. A host that is new in the
+   * cluster may lack its UUID for some seconds.
    */
   async knownHosts(): Promise<readonly LeaseHost[]> {
     const engine = this.#lockspace?.member?.engine;
     const hosts = [...await engine?.hosts() ?? []];
     if (engine === undefined || hosts.length === 0) return [];
-    const joined = hosts.map(({ id, generation }) => `${id}:${generation}`).join();
-    if (this.#knownIds === undefined || joined !== this.#joined) {
-      this.#knownIds = { hosts: await this.#ids.hosts(), at: performance.now() };
-      this.#joined = joined;
-    }
-    const uuids = this.#knownIds.hosts;
+    const uuids = await this.#recentIds();
     const listed = new Set(hosts.map(({ id }) => id));
     for (const id of uuids.keys()) if (!listed.has(id)) hosts.push(...await engine.hosts(id));
     return hosts.map((host) => ({ ...host, uuid: uuids.get(host.id) }));
@@ -347,6 +337,14 @@ export class Leases implements Disposable {
       if (!isRevoked) throw await this.#held(key, holder);
     }
     return await this.underLease([key], () => Promise.resolve(holder));
+  }
+
+  /** The hosts by their ids, as they were at most {@link IDS_MS} ago. */
+  async #recentIds(): Promise<ReadonlyMap<number, string>> {
+    if (this.#knownIds === undefined || performance.now() - this.#knownIds.at > IDS_MS) {
+      this.#knownIds = { hosts: await this.#ids.hosts(), at: performance.now() };
+    }
+    return this.#knownIds.hosts;
   }
 
   async #removeUnnamed(key: string): Promise<void> {
