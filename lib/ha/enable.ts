@@ -7,7 +7,7 @@ import { onStorage } from "../posix/storage_error.ts";
 import type { StoredHaRecord } from "../registry/ha_records.ts";
 import { planLeases } from "../vm/leases/lease_plan.ts";
 import { unfitness } from "./observe/fitness.ts";
-import { type HaParts, hostName, vmName } from "./observe/parts.ts";
+import { type HaParts, hostName, tooOld, vmName } from "./observe/parts.ts";
 
 /** Obstacles to a migration that a restart does not have: it needs no way between the two hosts. */
 const ONLY_FOR_MIGRATIONS: readonly string[] = ["libvirt", "disk_host"];
@@ -86,13 +86,15 @@ async function objections(
 
 /** Why no other host can take the VM, in one text. None if one can. */
 async function withoutTarget(
-  { restarts }: HaParts,
+  parts: HaParts,
   { uuid, xml }: { readonly uuid: string; readonly xml: string },
 ): Promise<readonly string[]> {
-  const refusals = (await restarts.targets(uuid, xml)).map(({ name, obstacles }) =>
-    obstacles.filter(({ code, soft }) => !soft && !ONLY_FOR_MIGRATIONS.includes(code))
-      .map(({ message }) => `${name}: ${message}`)
-  );
+  const refusals = (await parts.restarts.targets(uuid, xml)).map(({ host, name, obstacles }) => {
+    const hard = obstacles.filter(({ code, soft }) => !soft && !ONLY_FOR_MIGRATIONS.includes(code));
+    return [tooOld(parts, host) ?? [], hard.map(({ message }) => message)].flat().map((why) =>
+      `${name}: ${why}`
+    );
+  });
   if (refusals.some((reasons) => reasons.length === 0)) return [];
   const why = refusals.flat().join(", ") || "none is active, in order, and has memory enough";
   return [`no other host can take it (${why}); --class home restarts it on its own host only`];

@@ -7,6 +7,7 @@ import { regularly } from "../std/regularly.ts";
 import { settlesWithin } from "../std/timeout.ts";
 import { step } from "./decide/step.ts";
 import { INITIAL_STATE, type State } from "./decide/types.ts";
+import { BrokenMigrations } from "./execute/broken_migrations.ts";
 import { Executor } from "./execute/executor.ts";
 import { Upkeep } from "./execute/upkeep.ts";
 import { Observer, type Sight } from "./observe/observer.ts";
@@ -22,9 +23,11 @@ const STATUS_MS = 3_000;
 /** Looks, decides and acts once a second, as long as some VM has a record. */
 export class HaLoop implements Disposable {
   readonly #o: HaParts;
+  readonly #now: () => number;
   readonly #observer: Observer;
   readonly #executor: Executor;
   readonly #upkeep: Upkeep;
+  readonly #migrations: BrokenMigrations;
   readonly #report: Report;
   readonly #rounds = new Coalescer<"all">(() => this.#round());
   #state: State = INITIAL_STATE;
@@ -33,16 +36,29 @@ export class HaLoop implements Disposable {
   #wake: ReturnType<typeof setTimeout> | undefined;
   #isDisposed = false;
 
-  constructor(parts: HaParts, emit: (event: HaEvent) => void) {
+  /** @param now the monotonic clock of the decision core */
+  constructor(parts: HaParts, emit: (event: HaEvent) => void, now = () => performance.now()) {
     this.#o = parts;
+    this.#now = now;
     this.#observer = new Observer(parts);
     this.#executor = new Executor(parts, () => this.#soon());
     this.#upkeep = new Upkeep(parts, this.#executor);
+    this.#migrations = new BrokenMigrations(parts, this.#executor);
     this.#report = new Report(parts, emit);
   }
 
   get isRunning(): boolean {
     return this.#beat !== undefined;
+  }
+
+  /** Whether an action is under way. */
+  get isActing(): boolean {
+    return this.#executor.underWay.size > 0;
+  }
+
+  /** What the last step has found. */
+  get lastStatus(): HaStatus {
+    return this.#report.status;
   }
 
   run(): void {
@@ -62,9 +78,9 @@ export class HaLoop implements Disposable {
   }
 
   async status(): Promise<HaStatus> {
-    if (await settlesWithin(STATUS_MS, this.#rounds.run("all"))) return this.#report.status;
+    if (await settlesWithin(STATUS_MS, this.#rounds.run("all"))) return this.lastStatus;
     const objection = "the storage or sanlock is slow to answer; this is what was seen before";
-    return { ...this.#report.status, objection };
+    return { ...this.lastStatus, objection };
   }
 
   /** Takes a new look at all records. */
@@ -109,11 +125,12 @@ export class HaLoop implements Disposable {
 
   #step(sight: Sight, acting: ReadonlySet<string>): void {
     const vms = sight.observation.vms.map((vm) => acting.has(vm.uuid) ? { ...vm, isBusy: true } : vm);
-    const now = performance.now();
+    const now = this.#now();
     const { state, actions } = step(this.#state, { ...sight.observation, vms }, now);
     this.#state = state;
     this.#sight = sight;
     for (const action of actions) this.#executor.begin(action, sight);
+    this.#migrations.follow(sight, state, now);
     this.#upkeep.follow(sight);
     this.#report.take(sight, state, (vm) => this.#executor.failure(vm));
     clearTimeout(this.#wake);

@@ -11,7 +11,7 @@ import { HA_HOST_STATES, HA_VM_STATES, type Verdict } from "../model/ha_status.t
 import { deadAfterS } from "../model/lease.ts";
 import type { State } from "./decide/types.ts";
 import type { Sight } from "./observe/observer.ts";
-import { type HaParts, hostName, vmName } from "./observe/parts.ts";
+import { type HaParts, hostName, tooOld, vmName } from "./observe/parts.ts";
 import { byName } from "../std/by_name.ts";
 
 /** The states of VMs that need an administrator. */
@@ -74,7 +74,11 @@ export class Report {
     this.#reportFaults();
   }
 
-  *#vms({ found }: Sight, state: State, failure: (vm: string) => string | undefined): Generator<HaVmState> {
+  *#vms(
+    { found, unreadable }: Sight,
+    state: State,
+    failure: (vm: string) => string | undefined,
+  ): Generator<HaVmState> {
     const old = new Map(this.#status.vms.map((vm) => [vm.uuid, vm]));
     for (const [uuid, { value: record, flaw }] of found) {
       const name = vmName(this.#o, uuid), shownOn = this.#o.inventory.vm(uuid)?.host;
@@ -94,12 +98,26 @@ export class Report {
       const next = isStopping
         ? { what: `it stays off once it has ended; virtx ha enable ${name} takes that back` }
         : told.next;
-      const shown = told.state === "running" && unfit !== undefined
+      const damage = desired === "running" ? unreadable.get(uuid) : undefined;
+      const outdated = told.state === "running" ? tooOld(this.#o, record.host) : undefined;
+      const shown = damage !== undefined
+        ? this.#shown(uuid, name, {
+          ...told,
+          state: "blocked",
+          why: damage,
+          next: { what: "it is not restarted until that can be read" },
+        })
+        : told.state === "running" && unfit !== undefined
         ? unprotected(unfit, "no other host restarts it")
         : this.#shown(uuid, name, {
           ...told,
           ...next && { next },
-          why: [told.why, failed ?? [], reduced(told, policy)].flat().join("; "),
+          why: [
+            told.why,
+            failed ?? [],
+            outdated ? `${outdated}, and does not tell if this one has ended` : [],
+            reduced(told, policy),
+          ].flat().join("; "),
         });
       yield {
         ...shown,

@@ -27,10 +27,11 @@ import { hostResources, type HostSample, withReservations } from "./figures.ts";
 import { FlawedDefinitions } from "./flawed_definitions.ts";
 import { type LocalDomain, LocalDomains, type Moment } from "./local_domains.ts";
 import { type DomainTypeSetting, learnLocalHost, type LocalHost } from "./local_host.ts";
+import { GuestEnds } from "./guest_ends.ts";
 import { IoErrors, type IoPause } from "./io_errors.ts";
 import { parseCpuTimes, parseMeminfo } from "./proc.ts";
 import type { PauseTimes } from "./pause_times.ts";
-import { isPausedByIoError, runstateAfter, runstateOf, tellsIoError, tellsSignal } from "./runstate.ts";
+import { isPausedByIoError, runstateAfter, runstateOf, tellsIoError } from "./runstate.ts";
 import type { DiskSizes } from "./vm_figures.ts";
 
 export type { DefinedDomain, LocalDomain } from "./local_domains.ts";
@@ -55,9 +56,6 @@ const REDEFINING: readonly number[] = [
   LifecycleEvent.undefined,
   LifecycleEvent.stopped,
 ];
-
-/** Lifecycle events after which the end of an earlier guest does not matter any more. */
-const ANEW: readonly number[] = [LifecycleEvent.started, LifecycleEvent.undefined];
 
 /** The minimum pause after a comparison of all definitions, as a multiple of its duration. */
 const COMPARISON_REST = 10;
@@ -108,7 +106,7 @@ export class HostMonitor implements AsyncDisposable {
   readonly #samples = new Coalescer<"all">(() => this.sample());
   readonly #listeners = new Set<() => void>();
   readonly #ioErrors: IoErrors;
-  readonly #signalled = new Set<string>();
+  readonly #ends = new GuestEnds();
   #sampler: Promise<void> | undefined;
   #state: { host: LocalHost; readonly domains: LocalDomains } | undefined;
   #before: HostSample | undefined;
@@ -182,12 +180,9 @@ export class HostMonitor implements AsyncDisposable {
     return this.#ioErrors.pauses;
   }
 
-  /**
-   * Whether a signal has ended the VM's last QEMU while this was watching. Afterwards libvirt says the same
-   * as if the guest had shut down.
-   */
-  wasSignalled(uuid: string): boolean {
-    return this.#signalled.has(uuid);
+  /** How the guests have ended while this was watching. */
+  get ends(): Omit<GuestEnds, "hear"> {
+    return this.#ends;
   }
 
   /** See {@link IoErrors.watch}. */
@@ -372,8 +367,7 @@ export class HostMonitor implements AsyncDisposable {
     }
     if (event.kind !== "lifecycle") return;
     if (event.event === LifecycleEvent.started) this.#ioErrors.forget(event.uuid);
-    if (tellsSignal(event.event, event.detail)) this.#signalled.add(event.uuid);
-    else if (ANEW.includes(event.event)) this.#signalled.delete(event.uuid);
+    this.#ends.hear(event.uuid, event.event, event.detail);
     const runstate = runstateAfter(event.event, event.detail);
     if (runstate !== undefined) {
       this.#noteIoError(event.uuid, tellsIoError(event.event, event.detail));

@@ -46,10 +46,11 @@ export const ShutoffReason = {
   migrated: 4,
   saved: 5,
   failed: 6,
+  fromSnapshot: 7,
 } as const;
 
 /** virDomainEventStoppedDetailType */
-export const StoppedDetail = { destroyed: 1, crashed: 2 } as const;
+export const StoppedDetail = { shutdown: 0, destroyed: 1, crashed: 2, saved: 4 } as const;
 
 /**
  * virDomainControlState: while a job waits for QEMU the state is `occupied`, or `job` if that is part of a

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import * as z from "zod";
+import { VirtxError } from "../model/error.ts";
 import type { HostSettings } from "../model/host_settings.ts";
 import type { Tree } from "../posix/tree.ts";
 import { forEachConcurrently } from "../std/concurrently.ts";
@@ -48,11 +49,22 @@ export class HostSettingsRecords {
     return value;
   }
 
-  /** The current settings of all hosts that have or had some. */
-  async all(): Promise<ReadonlyMap<string, HostSettings>> {
+  /**
+   * The current settings of all hosts that have or had some.
+   * @param ifDamaged returns the settings of a host whose record cannot be understood. By default that fails
+   */
+  async all(
+    ifDamaged?: (host: string, error: VirtxError) => HostSettings,
+  ): Promise<ReadonlyMap<string, HostSettings>> {
     const found = new Map<string, HostSettings>();
     await forEachConcurrently(READERS, await this.#records.keys(), async (host) => {
-      found.set(host, await this.of(host));
+      const settings = await this.of(host).catch((error) => {
+        if (ifDamaged && error instanceof VirtxError && error.kind === "conflict") {
+          return ifDamaged(host, error);
+        }
+        throw error;
+      });
+      found.set(host, settings);
     });
     return found;
   }

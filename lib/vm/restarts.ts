@@ -2,9 +2,10 @@
 import type { Logger } from "../diagnostics/log.ts";
 import { libvirtName } from "../domain_xml/libvirt_name.ts";
 import type { HostMonitor } from "../host/monitor.ts";
+import { DomainState } from "../libvirt/constants.ts";
 import type { Hypervisor } from "../libvirt/hypervisor.ts";
 import { ignoreNotFound } from "../libvirt/ignore_not_found.ts";
-import { MigrationType, Runstate } from "../model/enums.ts";
+import { MigrationState, MigrationType, Runstate } from "../model/enums.ts";
 import { VirtxError } from "../model/error.ts";
 import type { Guard } from "../model/lease.ts";
 import type { MigrationVerdict } from "../model/vm.ts";
@@ -16,7 +17,9 @@ import type { VmWork } from "./changes/work.ts";
 import type { Guests } from "./guest/guests.ts";
 import type { GuestLeases } from "./leases/guest_leases.ts";
 import type { LocalVms } from "./local/local_vms.ts";
+import { presenceOf } from "./migration/domain_status.ts";
 import type { MigrationPlanner } from "./migration/migration_planner.ts";
+import type { Migrations } from "./migration/migrations.ts";
 import type { OperationControl } from "./operations/operation_handle.ts";
 import type { VmHolders } from "./ownership/vm_holders.ts";
 import type { Registration } from "./registration.ts";
@@ -29,6 +32,7 @@ export interface RestartsOptions {
   readonly registry: Registry;
   readonly vmRecords: Pick<VmRecords, "read">;
   readonly migrations: Pick<MigrationRecords, "leaving">;
+  readonly departures: Migrations;
   readonly vms: LocalVms;
   readonly work: VmWork;
   readonly holders: VmHolders;
@@ -67,9 +71,17 @@ export class Restarts {
     return (await this.#o.vmRecords.read(vm))?.value?.host;
   }
 
-  /** The host to which a VM is migrating away from this one, by the record of the migration. */
+  /** Whether no host has a VM any more. Earlier versions delete VMs without a look at high availability. */
+  async isGone(vm: string): Promise<boolean> {
+    return await this.holder(vm) === undefined && (await this.#o.registry.everywhere(vm)).length === 0;
+  }
+
+  /** The host to which a VM is migrating away from `source`, by the record of the migration. */
   async migrationTarget(vm: string, source: string): Promise<string | undefined> {
-    return (await this.#o.migrations.leaving(source, vm))?.target;
+    const { monitor, departures, migrations } = this.#o;
+    // The record of a migration that has failed stays until its target answers.
+    if (source === monitor.uuid && departures.hasStayed(vm)) return undefined;
+    return (await migrations.leaving(source, vm))?.target;
   }
 
   /** @throws VirtxError unless the VM is this host's; see {@link VmHolders.require} */
@@ -99,7 +111,7 @@ export class Restarts {
    * @throws VirtxError as `register` and `boot`; cancelled: it was stopped, or lost its high availability
    */
   async restart(vm: string, former: readonly string[], control: OperationControl): Promise<void> {
-    const { monitor, holders, registration, guests, fault } = this.#o;
+    const { monitor, holders, registration, guests, desired, vms, fault } = this.#o;
     await fault?.("restart.begun");
     using _superseded = holders.supersede(vm, former);
     if (monitor.domain(vm) === undefined || !await holders.holds(vm)) {
@@ -107,13 +119,57 @@ export class Restarts {
       await registration.register(vm, control);
     }
     await fault?.("restart.registered");
-    if (!await this.#o.desired.isWantedHere(vm)) {
-      throw new VirtxError(
-        "cancelled",
-        `Cannot ${this.#o.vms.what(vm, "restart")}: that was called off meanwhile`,
-      );
-    }
-    await guests.boot(vm, { cloud_init: [] }, control);
+    const calledOff = new VirtxError(
+      "cancelled",
+      `Cannot ${vms.what(vm, "restart")}: that was called off meanwhile`,
+    );
+    const requireWanted = async () => {
+      if (!await desired.isWantedHere(vm)) throw calledOff;
+    };
+    await requireWanted();
+    await guests.boot(vm, { cloud_init: [] }, control, requireWanted);
+    // A stop that came at the last moment has found no guest, and has answered that the VM is off.
+    if (!await desired.isStopped(vm)) return;
+    await guests.shutdown(vm, { force: 2 });
+    throw calledOff;
+  }
+
+  /**
+   * Keeps high availability away from a VM that is about to be shut down and started again, until disposed.
+   * It remains a VM that should run, so others restart it if this host is lost meanwhile.
+   */
+  interrupt(vm: string): Disposable {
+    return this.#o.desired.changing(vm);
+  }
+
+  /** See {@link Migrations.stalledTarget}. */
+  stalledTarget(vm: string): string | undefined {
+    return this.#o.departures.stalledTarget(vm);
+  }
+
+  /** See {@link Migrations.abandon}. */
+  abandonMigration(vm: string): void {
+    this.#o.departures.abandon(vm);
+  }
+
+  /**
+   * Which part of a guest in post-copy is here. `arriving`: it executes here, and fetches memory from another
+   * host. `left`: the rest of a migration from here that has failed for good. Undefined for any other guest.
+   */
+  async postCopyPart(vm: string): Promise<"arriving" | "left" | undefined> {
+    const { hypervisor, departures } = this.#o;
+    if (departures.isUnderWay(vm)) return undefined;
+    const { state, reason } = await hypervisor.state(vm);
+    if (presenceOf(state, reason, false) !== "halved") return undefined;
+    if (state === DomainState.running) return "arriving";
+    return departures.info(vm)?.state === MigrationState.failed ? "left" : undefined;
+  }
+
+  /** Ends a guest that cannot go on; see {@link DesiredStates.replaceGuest}. */
+  async endBroken(vm: string, why: string): Promise<void> {
+    const { desired, guests, log } = this.#o;
+    await desired.replaceGuest(vm, why, () => guests.shutdown(vm, { force: 2 }));
+    log.warn("ended a guest that cannot go on", { vm, why });
   }
 
   /** Asks a guest to shut down, or powers it off. Unlike a stop by a user, this leaves the VM wanted. */
@@ -147,8 +203,9 @@ export class Restarts {
       if (await monitor.refresh(vm) === undefined) return true;
       const record = await this.#o.vmRecords.read(vm);
       const holder = record?.value?.host;
-      if (record === undefined || holder === monitor.uuid) return false;
-      if (holder !== undefined && await registry.of(holder).read(vm) === undefined) return false;
+      // The record of a deleted VM is removed after a week. Its file here went when it was taken over.
+      if (record === undefined && await registry.read(vm) !== undefined) return false;
+      if (holder !== undefined && !await this.#hasTaken(holder, vm)) return false;
       await this.endStale(vm);
       // The file first: without a domain, it would be handed over, or shown as a VM that libvirt has lost.
       await registry.remove(vm);
@@ -160,5 +217,14 @@ export class Restarts {
       log.info("removed the old definition of a VM that another host has taken over", { vm, host: holder });
       return true;
     });
+  }
+
+  /** Whether the holder of a VM is another host that has registered it, and is not sending it here. */
+  async #hasTaken(holder: string, vm: string): Promise<boolean> {
+    const { monitor, holders, registry } = this.#o;
+    if (holder === monitor.uuid) return false;
+    const isArriving = !holders.isSuperseded(vm, holder) &&
+      await this.migrationTarget(vm, holder) === monitor.uuid;
+    return !isArriving && await registry.of(holder).read(vm) !== undefined;
   }
 }

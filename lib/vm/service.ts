@@ -256,6 +256,7 @@ export class VmService implements VmUseCases, MigrationTargetUseCases, AsyncDisp
       ...parts,
       guests: this.#guests,
       registration: this.#registration,
+      departures: migrations,
       planner,
       isInUse: (vm) =>
         locks.isLocked(vm) || powerOffs.isUnderWay(vm) || this.#migrationUseCases.isLeaving(vm),

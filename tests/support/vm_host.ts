@@ -4,6 +4,7 @@ import type { FaultHook } from "../../lib/std/fault.ts";
 import { type Logger, silentLogger } from "../../lib/diagnostics/log.ts";
 import { VirtxError } from "../../lib/model/error.ts";
 import { baseRecords } from "../../lib/registry/base_record.ts";
+import type { HaRecords } from "../../lib/registry/ha_records.ts";
 import { hostRecords } from "../../lib/registry/host_record.ts";
 import { HostSettingsRecords } from "../../lib/registry/host_settings.ts";
 import { Journal } from "../../lib/registry/journal.ts";
@@ -14,7 +15,7 @@ import { SecretDefinitions } from "../../lib/registry/secret_definitions.ts";
 import type { RecordSeal } from "../../lib/registry/record_seal.ts";
 import { Registry } from "../../lib/registry/registry.ts";
 import { SignsOfLife } from "../../lib/registry/signs_of_life.ts";
-import type { StorageOptions } from "../../lib/storage/storage.ts";
+import type { Storage, StorageOptions } from "../../lib/storage/storage.ts";
 import type { MigrationPeers } from "../../lib/vm/interfaces/migration_peers.ts";
 import { VmService } from "../../lib/vm/service.ts";
 import { MonitoredHost } from "./monitored_host.ts";
@@ -44,6 +45,7 @@ export class VmHost implements AsyncDisposable {
   private constructor(
     readonly host: MonitoredHost,
     readonly shared: SharedStorage,
+    readonly storage: Storage,
     readonly registry: Registry,
     readonly journal: Journal,
     readonly secrets: SecretDefinitions,
@@ -61,7 +63,11 @@ export class VmHost implements AsyncDisposable {
     peers: MigrationPeers = NO_PEERS,
     log: Logger = silentLogger,
     seal?: RecordSeal,
-    more: { readonly storage?: Partial<StorageOptions>; readonly wipesLuns?: boolean } = {},
+    more: {
+      readonly storage?: Partial<StorageOptions>;
+      readonly wipesLuns?: boolean;
+      readonly haRecords?: (shared: SharedStorage) => HaRecords;
+    } = {},
   ): Promise<VmHost> {
     await using resources = new AsyncDisposableStack();
     const libvirt = resources.use(await TestDriverHost.create([]));
@@ -94,6 +100,7 @@ export class VmHost implements AsyncDisposable {
         baseRecords: baseRecords(place),
         lunRecords: lunRecords(shared.tree),
         signs: new SignsOfLife(shared.tree),
+        haRecords: more.haRecords?.(shared),
         migrations,
         peers,
         wipesLuns: more.wipesLuns,
@@ -105,6 +112,7 @@ export class VmHost implements AsyncDisposable {
     return new VmHost(
       host,
       shared,
+      storage,
       registry,
       journal,
       secrets,

@@ -23,6 +23,8 @@ export const TAGS = {
    * access.
    */
   signer: "signer",
+  /** Set on hosts whose version restarts VMs with high availability. */
+  ha: "ha",
   /** The id of its storage. It shows whether two hosts have different ones. */
   storage: "storage",
   /** The version of virtxd, for people. */
@@ -232,6 +234,7 @@ export function ownTags(
     [TAGS.protocol]: String(CLUSTER_PROTOCOL),
     [TAGS.api]: String(apiPort),
     [TAGS.version]: version,
+    [TAGS.ha]: "1",
     ...(hostPort !== undefined && { [TAGS.hosts]: String(hostPort), [TAGS.signs]: "1" }),
     ...(isSigner && { [TAGS.signer]: "1" }),
     ...(storage !== undefined && { [TAGS.storage]: storage }),
@@ -269,6 +272,7 @@ function peerOf(uuid: string, { name, address, tags }: Member): Peer {
     ...(hostPort !== undefined && { hostPort }),
     ...(tags.has(TAGS.signs) && { signs: true }),
     ...(tags.has(TAGS.signer) && { isSigner: true }),
+    ...(tags.has(TAGS.ha) && { restarts: true }),
     prototype: !tags.has(TAGS.protocol),
     ...(tags.get(TAGS.api) === "0" && { closed: true }),
     ...(storage !== undefined && isUuid(storage) && { storage }),
@@ -289,6 +293,6 @@ function sameHost(a: HostMember | undefined, b: HostMember | undefined): boolean
     a.peer.port === b.peer.port && a.peer.hostPort === b.peer.hostPort &&
     a.peer.signs === b.peer.signs && a.peer.isSigner === b.peer.isSigner &&
     a.peer.prototype === b.peer.prototype &&
-    a.peer.earlier === b.peer.earlier &&
+    a.peer.earlier === b.peer.earlier && a.peer.restarts === b.peer.restarts &&
     a.peer.storage === b.peer.storage && a.peer.version === b.peer.version && a.peer.closed === b.peer.closed;
 }

@@ -42,6 +42,8 @@ export interface Peer {
    * not watch other hosts.
    */
   readonly earlier?: boolean | undefined;
+  /** Whether its version restarts VMs with high availability. */
+  readonly restarts?: boolean | undefined;
   /** Whether it listens on no address that others can reach. */
   readonly closed?: boolean | undefined;
   /** The id of its storage. Hosts of earlier versions do not send it. */

@@ -108,13 +108,13 @@ export class Executor {
   }
 
   async #start({ action: { vm, record }, seen, before, sight }: Task<"start">): Promise<boolean> {
-    const { self, records, restarts, registry, operations, log } = this.#o;
-    const holder = await restarts.holder(vm);
-    // Earlier versions delete and move VMs without a look at this record, and so does `vm register`.
-    if (holder === undefined && (await registry.everywhere(vm)).length === 0) {
+    const { self, records, restarts, operations, log } = this.#o;
+    if (await restarts.isGone(vm)) {
       log.info("high availability: the VM is gone", { vm });
       return await records.replace(vm, seen, { ...before, isDisabled: true });
     }
+    // Earlier versions move VMs without a look at this record, and so does `vm register`.
+    const holder = await restarts.holder(vm);
     const lease = sight.observation.hosts.find(({ uuid }) => uuid === holder)?.lease;
     if (
       holder !== undefined && holder !== self && lease !== undefined && !before.formerHosts.includes(holder)
@@ -134,7 +134,11 @@ export class Executor {
       // At once: otherwise a guest that shuts down before the next look would count as a failed start.
       await records.change(vm, (now) => {
         const isSame = now.host === self && now.phase === "starting";
-        return isSame ? { ...now, phase: "running", avoid: [], rounds: 0 } : undefined;
+        // The host that had it may have come back meanwhile, and kept its definition as the only one.
+        const formerHosts = [...new Set([...now.formerHosts, holder ?? self])].filter((host) =>
+          host !== self
+        );
+        return isSame ? { ...now, phase: "running", avoid: [], rounds: 0, formerHosts } : undefined;
       });
       this.#failures.delete(vm);
       log.warn("high availability: restarted", { vm, name: vmName(this.#o, vm), why: before.restarted?.why });
@@ -156,9 +160,16 @@ export class Executor {
     return true;
   }
 
-  async #stop({ action: { vm, generation } }: Task<"stop">): Promise<boolean> {
-    const { records, restarts } = this.#o;
-    if ((await records.read(vm))?.generation === generation) await restarts.endStale(vm);
+  async #stop({ action: { vm, generation }, seen, before, sight }: Task<"stop">): Promise<boolean> {
+    const { self, records, restarts } = this.#o;
+    if ((await records.read(vm))?.generation !== generation) return true;
+    const isHeld = sight.observation.vms.find(({ uuid }) => uuid === vm)?.holder !== undefined;
+    const isComing = before.phase === "claimed" || before.phase === "starting";
+    // A paused guest has migrated back before this host had struck itself off. It is the only one.
+    if (!isHeld && !isComing && await restarts.holder(vm) === self) {
+      const formerHosts = before.formerHosts.filter((host) => host !== self);
+      await records.replace(vm, seen, { ...before, formerHosts });
+    } else await restarts.endStale(vm);
     return true;
   }
 }

@@ -10,7 +10,7 @@ import type { Executor } from "./executor.ts";
 const CHECK_MS = 60_000;
 
 /**
- * Keeps the parts of records true about which the decision core knows nothing: whether a VM is still fit, the
+ * Keeps the parts of records true about which the decision core knows nothing: whether a VM still exists and is fit, the
  * signature, and the records of VMs without high availability that only wait for former hosts.
  */
 export class Upkeep {
@@ -30,12 +30,13 @@ export class Upkeep {
 
   /** Begins what is due. */
   follow({ found, observation: { member } }: Sight): void {
-    const { self, monitor } = this.#o;
+    const { self, monitor, inventory } = this.#o;
     if (member === undefined) return;
     for (const vm of this.#checked.keys()) if (!found.has(vm)) this.#checked.delete(vm);
     for (const [vm, seen] of found) {
       const { value: record, generation } = seen;
-      if (record === undefined || (!record.isDisabled && record.host !== self)) continue;
+      const isUnknown = inventory.vm(vm) === undefined;
+      if (record === undefined || (!record.isDisabled && !isUnknown && record.host !== self)) continue;
       const xml = monitor.domain(vm)?.xml ?? "", last = this.#checked.get(vm);
       if (last?.generation === generation && last.xml === xml && performance.now() - last.at < CHECK_MS) {
         continue;
@@ -43,6 +44,8 @@ export class Upkeep {
       this.#executor.run(vm, async () => {
         const hasChanged = record.isDisabled
           ? await this.#leave(vm, seen, record)
+          : isUnknown
+          ? await this.#forgetIfGone(vm, seen, record)
           : await this.#check({ uuid: vm, xml }, seen, record, member.generation);
         this.#checked.set(vm, { generation, xml, at: performance.now() });
         return hasChanged;
@@ -57,6 +60,13 @@ export class Upkeep {
     const formerHosts = record.formerHosts.filter((host) => host !== self && !isRemoved(host));
     if (formerHosts.length === record.formerHosts.length) return false;
     return await records.replace(vm, seen, { ...record, formerHosts });
+  }
+
+  async #forgetIfGone(vm: string, seen: Found<unknown>, record: StoredHaRecord): Promise<boolean> {
+    const { records, restarts, log } = this.#o;
+    if (!await restarts.isGone(vm)) return false;
+    log.info("high availability: the VM is gone", { vm });
+    return await records.replace(vm, seen, { ...record, isDisabled: true });
   }
 
   async #check(

@@ -17,7 +17,11 @@ const PASSING: readonly (Runstate | undefined)[] = [
 ];
 
 /** The reasons of libvirt for a guest that is off because somebody wanted that. */
-const ON_PURPOSE: readonly number[] = [ShutoffReason.destroyed, ShutoffReason.saved];
+const ON_PURPOSE: readonly number[] = [
+  ShutoffReason.destroyed,
+  ShutoffReason.saved,
+  ShutoffReason.fromSnapshot,
+];
 
 /** Tells what this host's libvirt has of VMs, in the words of the decision core. */
 export class LocalGuests {
@@ -51,8 +55,10 @@ export class LocalGuests {
     const isExpected = record.host === self && record.desired === "running" &&
       (record.phase === "running" || record.phase === "unguarded");
     if (!isExpected || runstate === Runstate.crashed) return "off";
-    if (runstate === undefined) return await restarts.holder(vm) === self ? "off" : "migrated";
-    return await this.#ended(vm);
+    if (runstate !== undefined) return await this.#ended(vm);
+    // It was stopped, and at once undefined or migrated.
+    if (monitor.ends.wasJustStopped(vm)) return "shutdown";
+    return await restarts.holder(vm) === self ? "off" : "migrated";
   }
 
   async #executing(vm: string): Promise<Guest> {
@@ -70,7 +76,8 @@ export class LocalGuests {
     const told = await hypervisor.state(vm).catch(unlessDefect(log, "cannot read a domain's state", { vm }));
     if (told?.state !== DomainState.shutoff) return "unknown";
     if (told.reason === ShutoffReason.migrated) return "migrated";
-    if (told.reason === ShutoffReason.shutdown) return monitor.wasSignalled(vm) ? "off" : "shutdown";
+    if (told.reason === ShutoffReason.shutdown) return monitor.ends.wasSignalled(vm) ? "off" : "shutdown";
+    if (told.reason === ShutoffReason.unknown && monitor.ends.wasJustStopped(vm)) return "shutdown";
     return ON_PURPOSE.includes(told.reason) ? "shutdown" : "off";
   }
 }

@@ -18,7 +18,7 @@ import {
   type VmView,
 } from "../decide/types.ts";
 import { LocalGuests } from "./guests.ts";
-import { type HaParts, hostName, vmName } from "./parts.ts";
+import { type HaParts, hostName, tooOld, vmName } from "./parts.ts";
 import { Placers } from "./placer.ts";
 
 /** How often all records are looked at. Those of VMs in trouble are looked at each time. */
@@ -38,6 +38,8 @@ export interface Sight {
   readonly observation: Observation;
   /** The records from which it was made, by VM. */
   readonly found: ReadonlyMap<string, Found<StoredHaRecord>>;
+  /** Why nothing is done about a VM: one of its files cannot be read. By VM. */
+  readonly unreadable: ReadonlyMap<string, string>;
   readonly freeze: HaFreeze | undefined;
   /** Why this host does nothing. Undefined if it is a member. */
   readonly objection: string | undefined;
@@ -92,16 +94,13 @@ export class Observer {
   /** What is known without the storage and sanlock. */
   blind(objection: string): Sight {
     const found = new Map(this.#o.records.known);
-    const vms = [...found].flatMap(([uuid, { value: record, generation }]): VmView[] =>
-      record === undefined || record.isDisabled
-        ? []
-        : [{ uuid, name: vmName(this.#o, uuid), record, generation, guest: "unknown", isBusy: false }]
-    );
+    const vms = [...found].flatMap(([uuid, file]) => this.#unseen(uuid, file) ?? []);
     this.#guests.doubt();
     this.sweepSoon();
     return {
       observation: this.#observation(found, vms, undefined),
       found,
+      unreadable: new Map(),
       freeze: this.#freeze?.order,
       objection,
     };
@@ -109,7 +108,7 @@ export class Observer {
 
   /** @param mayRepeat whether to look once more if a VM turns out to need a host, so that it is prepared */
   async #look(mayRepeat = true): Promise<Sight> {
-    const { self, records, storage, hostSettings, restarts } = this.#o;
+    const { self, records, storage, restarts } = this.#o;
     const { leases } = storage;
     const refusal = await storage.refusal({ atGlance: true });
     if (refusal !== undefined) return this.blind(refusal.message);
@@ -118,20 +117,26 @@ export class Observer {
     if (performance.now() - this.#sweptAt >= SWEEP_MS) {
       this.#sweptAt = performance.now();
       await records.all();
-      this.#settings = await hostSettings.all();
+      await this.#readSettings();
     }
     if (leases.member === undefined) {
       return this.blind(leases.fault ?? await leases.objection() ?? "this host is not in the lockspace");
     }
     const found = new Map<string, Found<StoredHaRecord>>();
-    const vms: VmView[] = [];
+    const vms: VmView[] = [], unreadable = new Map<string, string>();
     await forEachConcurrently(LOOKERS, [...records.known.keys()], async (vm) => {
-      const view = await this.#vm(vm, found);
+      // One damaged file must not keep all other VMs from being restarted.
+      const view = await this.#vm(vm, found).catch(async (error) => {
+        if (isDefect(error) || await storage.refusal({ atGlance: true })) throw error;
+        unreadable.set(vm, errorMessage(error));
+        const view = this.#unseen(vm, found.get(vm));
+        return view && { ...view, isBusy: true };
+      });
       if (view !== undefined) vms.push(view);
     });
     const astray = () => vms.filter(({ record }) => this.#isAstray(record)).length;
     const wereAstray = astray();
-    if (wereAstray > 0) this.#settings = await hostSettings.all();
+    if (wereAstray > 0) await this.#readSettings();
     const sectors = await leases.hostLeases();
     this.#renewals.observe(sectors, performance.now());
     this.#testimonies = new Map(
@@ -150,7 +155,23 @@ export class Observer {
       generation: own.generation,
       joinedAt: member.joinedAt,
     });
-    return { observation, found, freeze: this.#freeze?.order, objection: undefined };
+    return { observation, found, unreadable, freeze: this.#freeze?.order, objection: undefined };
+  }
+
+  /** A host whose settings are damaged keeps those that were last read. */
+  async #readSettings(): Promise<void> {
+    const { hostSettings, log } = this.#o;
+    this.#settings = await hostSettings.all((host, error) => {
+      logPeriodicFailure(log, "high availability cannot read the settings of a host", error, { host });
+      return this.#settings.get(host) ?? {};
+    });
+  }
+
+  /** The view of a VM of which only the record is known. */
+  #unseen(uuid: string, file: Found<StoredHaRecord> | undefined): VmView | undefined {
+    if (file?.value === undefined || file.value.isDisabled) return undefined;
+    const { value: record, generation } = file;
+    return { uuid, name: vmName(this.#o, uuid), record, generation, guest: "unknown", isBusy: false };
   }
 
   #takeLeases(hosts: readonly LeaseHost[]): void {
@@ -241,9 +262,11 @@ export class Observer {
     vms: readonly VmView[],
     member: Observation["member"],
   ): Observation {
-    const { self, inventory, storage, settings } = this.#o;
+    const { self, inventory, storage, settings, restarts } = this.#o;
     const uuids = new Set([self, ...vms.map(({ record }) => record.host)]);
     for (const { uuid } of inventory.hosts()) uuids.add(uuid);
+    // Somebody may have removed the dead target of a migration from the cluster.
+    for (const { uuid } of vms) uuids.add(restarts.stalledTarget(uuid) ?? self);
     const records = () => new Map([...found].flatMap(([vm, { value }]) => value ? [[vm, value]] : []));
     return {
       self,
@@ -261,14 +284,13 @@ export class Observer {
     const { self, cluster, inventory } = this.#o;
     const member = cluster.member(uuid), entry = inventory.host(uuid);
     const hasLeft = member === undefined ? entry === undefined : member.cstate === HostState.left;
-    const isOld = uuid !== self && (member?.peer.prototype || member?.peer.earlier);
     return {
       uuid,
       name: hostName(this.#o, uuid),
       serf: uuid === self || member?.cstate === HostState.active ? "alive" : hasLeft ? "left" : "failed",
       lease: this.#leases.get(uuid),
       isSilent: this.#overdueMs(uuid) > 0,
-      unable: isOld ? "its version restarts no VMs" : entry?.conditions?.[0]?.reason,
+      unable: tooOld(this.#o, uuid) ?? entry?.conditions?.[0]?.reason,
       isInMaintenance: this.#settings.get(uuid)?.maintenance !== undefined,
       testimony: this.#testimonies.get(uuid),
     };

@@ -45,6 +45,15 @@ export function hostName(
   return inventory.host(uuid)?.def.name ?? cluster.member(uuid)?.peer.name ?? uuid;
 }
 
+/** Why a host takes no part in high availability, whatever its state. Undefined if it does. */
+export function tooOld(
+  { self, cluster }: Pick<HaParts, "self" | "cluster">,
+  uuid: string,
+): string | undefined {
+  const peer = uuid === self ? undefined : cluster.member(uuid)?.peer;
+  return peer === undefined || peer.restarts ? undefined : "its version restarts no VMs";
+}
+
 /** The name of a VM, or its UUID if that is not known. */
 export function vmName({ inventory }: Pick<HaParts, "inventory">, uuid: string): string {
   return inventory.vm(uuid)?.name ?? uuid;

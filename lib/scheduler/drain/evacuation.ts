@@ -57,7 +57,11 @@ export class Evacuation {
   }
 
   async #evacuate(entry: DrainedVm): Promise<void> {
-    while (!isOutcome(entry.state)) entry = await this.#job.update(entry.vm, await this.#step(entry));
+    using held = new DisposableStack();
+    while (!isOutcome(entry.state)) {
+      if (entry.interrupted) held.use(this.#host.interrupt(entry.vm));
+      entry = await this.#job.update(entry.vm, await this.#step(entry));
+    }
     const { vm, name, state, reason } = entry;
     this.#host.log.info("a drain is done with a VM", { vm, name, state, reason: reason || undefined });
   }

@@ -51,7 +51,9 @@ export class Homecoming {
     const at = host.find(vm)?.host;
     if (at === undefined) return { state: "gone", reason: "", interrupted: false };
     const notMoved = at === host.uuid ? undefined : await this.#fetch(entry, at);
-    const notStarted = entry.interrupted ? await job.start(vm, this.#attempts) : undefined;
+    // Whoever has moved it since has also decided whether it runs.
+    const isOurs = at === host.uuid || at === entry.host;
+    const notStarted = entry.interrupted && isOurs ? await job.start(vm, this.#attempts) : undefined;
     const reason = [notMoved, notStarted && `it did not start: ${notStarted}`].filter(Boolean).join("; ");
     const state = notMoved !== undefined ? "away" : notStarted !== undefined ? "stopped" : "back";
     return { state, host: host.find(vm)?.host ?? at, reason, interrupted: notStarted !== undefined };

@@ -44,6 +44,8 @@ export interface DrainedHost {
   targets(vm: string, isLive: boolean): Promise<readonly MigrationVerdict[]>;
   /** Resolves when the migration has begun. */
   migrate(vm: string, options: VmMigrateOptions, by: string): Promise<{ readonly ended: Promise<unknown> }>;
+  /** Until this is disposed, high availability does not take the end of the guest for its owner's wish. */
+  interrupt(vm: string): Disposable;
   shutDown(vm: string, force: 0 | 2, by: string): Promise<void>;
   start(vm: string, by: string): Promise<void>;
 }

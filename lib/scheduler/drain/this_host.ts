@@ -67,7 +67,9 @@ export function thisHost(
       await Promise.race([done, goesOn]);
       return { ended: done };
     },
-    shutDown: (vm, force, by) => operate("VmShutdown", vm, by, () => vms.shutdown(vm, { force })).done,
+    interrupt: (vm) => vms.restarts.interrupt(vm),
+    shutDown: (vm, force, by) =>
+      operate("VmShutdown", vm, by, () => vms.restarts.shutDown(vm, force !== 0)).done,
     start: (vm, by) => operate("VmBoot", vm, by, (control) => vms.boot(vm, { cloud_init: [] }, control)).done,
   };
 }

@@ -5,8 +5,9 @@ import type { HostMonitor } from "../../host/monitor.ts";
 import { OFF } from "../../model/desired_state.ts";
 import { VirtxError } from "../../model/error.ts";
 import { movedTo, NO_TROUBLE } from "../../model/ha_record.ts";
-import type { HaRecords } from "../../registry/ha_records.ts";
+import type { HaRecords, StoredHaRecord } from "../../registry/ha_records.ts";
 import type { VmRecords } from "../../registry/ownership.ts";
+import type { Clock } from "../../std/clock.ts";
 import { settlesWithin } from "../../std/timeout.ts";
 import type { Storage } from "../../storage/storage.ts";
 import type { LocalVms } from "../local/local_vms.ts";
@@ -22,6 +23,7 @@ export interface DesiredStatesOptions {
   readonly monitor: Pick<HostMonitor, "uuid" | "domain">;
   readonly storage: Pick<Storage, "leases">;
   readonly vms: Pick<LocalVms, "what">;
+  readonly clock: Clock;
   readonly log: Logger;
 }
 
@@ -59,12 +61,33 @@ export class DesiredStates {
   /** Whether this host is to run a VM by its record. @throws VirtxError of the storage */
   async isWantedHere(vm: string): Promise<boolean> {
     const record = (await (await this.#records())?.read(vm))?.value;
-    return record?.host === this.#o.monitor.uuid && record.desired === "running" && !record.isDisabled;
+    return record !== undefined && this.#wantsHere(record);
+  }
+
+  /** Whether somebody has stopped a VM with high availability. @throws VirtxError of the storage */
+  async isStopped(vm: string): Promise<boolean> {
+    return (await (await this.#records())?.read(vm))?.value?.desired === "stopped";
+  }
+
+  /**
+   * Ends a guest that cannot go on. Nobody wants it off, so high availability starts the VM again.
+   * @param why for people who ask why it was restarted
+   */
+  async replaceGuest(vm: string, why: string, end: () => Promise<void>): Promise<void> {
+    using _changing = this.changing(vm);
+    const restarted = { at: this.#o.clock(), why };
+    // First: if virtxd is killed in between, the guest is only adopted again.
+    await this.#logged(vm, (records) =>
+      records.change(vm, (record) => {
+        const phase = record.phase === "running" && this.#wantsHere(record) ? "claimed" : undefined;
+        return phase && { ...record, phase, attempts: 0, restarted };
+      }));
+    await end();
   }
 
   /** Starts a VM on request. From then on it should run, and its earlier troubles are forgotten. */
   async start(vm: string, start: () => Promise<void>): Promise<void> {
-    using _changing = this.#changing(vm);
+    using _changing = this.changing(vm);
     await start();
     this.#unrecorded.delete(vm);
     await this.#logged(vm, async (records) => {
@@ -95,7 +118,7 @@ export class DesiredStates {
    */
   async stop(vm: string, stop: () => Promise<void>): Promise<void> {
     if (await this.#records() === undefined) return await stop();
-    using _changing = this.#changing(vm);
+    using _changing = this.changing(vm);
     const recording = this.#recordStop(vm);
     const wasWanted = await settlesWithin(RECORD_MS, recording) && await recording;
     try {
@@ -139,7 +162,12 @@ export class DesiredStates {
     return wasWanted;
   }
 
-  #changing(vm: string): Disposable {
+  #wantsHere({ host, desired, isDisabled }: StoredHaRecord): boolean {
+    return host === this.#o.monitor.uuid && desired === "running" && !isDisabled;
+  }
+
+  /** Until this is disposed, high availability concludes nothing from the state of the VM on this host. */
+  changing(vm: string): Disposable {
     this.#underWay.set(vm, (this.#underWay.get(vm) ?? 0) + 1);
     return {
       [Symbol.dispose]: () => {

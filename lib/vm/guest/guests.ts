@@ -62,7 +62,7 @@ export interface GuestsOptions {
   readonly fences: Pick<LunFences, "seize">;
   readonly cloneBases: Pick<CloneBases, "requireNone">;
   readonly guestLeases: GuestLeases;
-  readonly desired: Pick<DesiredStates, "requireCurrent">;
+  readonly desired: Pick<DesiredStates, "requireCurrent" | "replaceGuest">;
   readonly operationLog: OperationLog;
   readonly registrySync: RegistrySync;
   readonly powerOffs: PowerOffs;
@@ -83,7 +83,13 @@ export class Guests {
     this.#locks = new ImageLocks(options);
   }
 
-  async boot(uuid: string, options: VmBootOptions, control?: OperationControl): Promise<void> {
+  /** @param lastCheck may throw to call the start off. It comes after all waits for leases and locks */
+  async boot(
+    uuid: string,
+    options: VmBootOptions,
+    control?: OperationControl,
+    lastCheck?: () => Promise<void>,
+  ): Promise<void> {
     const { hypervisor, storage, vms, holders, cloneBases, owners, knownDevices, lunGuests } = this.#o;
     await this.#requireStorageToBoot(uuid, options);
     await this.#operate("VmBoot", uuid, "start", OFF, async (domain) => {
@@ -104,6 +110,7 @@ export class Guests {
           this.#locks.around(uuid, async () => {
             const { reach } = storage;
             await requireContainedFiles({ hypervisor, reach }, domain, `Cannot ${vms.what(uuid, "start")}`);
+            await lastCheck?.();
             await this.#o.fences.seize(domain.xml, vms.what(uuid, "start"));
             await this.#o.guestVolumes.around(domain, vms.what(uuid, "start"), () => hypervisor.start(uuid));
           }, control));
@@ -158,7 +165,8 @@ export class Guests {
     };
     if (rule === "kill") {
       await check(await vms.require(uuid, "kill", [Runstate.paused]));
-      return await this.#powerOff(uuid, false);
+      const why = "its guest was ended after an error of its storage";
+      return await this.#o.desired.replaceGuest(uuid, why, () => this.#powerOff(uuid, false));
     }
     await this.#operate("VmResume", uuid, "resume", [Runstate.paused], async (domain) => {
       await check(domain);

@@ -41,7 +41,8 @@ export async function domainStatus(
   }
 }
 
-function presenceOf(state: number, reason: number, leaving: boolean): DomainStatus["presence"] {
+/** What a state of libvirt and its reason (virDomainGetState) mean. See {@link domainStatus}. */
+export function presenceOf(state: number, reason: number, leaving: boolean): DomainStatus["presence"] {
   switch (state) {
     case DomainState.shutoff:
       return "off";

@@ -27,6 +27,10 @@ export class MigrationRun {
   doubt = "";
   /** Whether an administrator has confirmed that the VM is not on the target, which does not answer. */
   takenBack = false;
+  /** Whether no guest runs, and only the target, which does not answer, could tell what has become of it. */
+  isStalled = false;
+  /** Whether high availability has proof that the target is dead, and restarts the VM. */
+  isAbandoned = false;
   /**
    * Whether the VM has stayed here and other operations may go on. The target is still asked until nothing of
    * the VM is left there.

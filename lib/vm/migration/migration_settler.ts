@@ -12,6 +12,7 @@ import type { Clock } from "../../std/clock.ts";
 import type { FaultHook } from "../../std/fault.ts";
 import type { DomainStatus } from "../../wire/migrations.ts";
 import type { Variables } from "../changes/variables.ts";
+import type { DesiredStates } from "../guest/desired_states.ts";
 import type { OperationLog } from "../operations/operation_log.ts";
 import type { VmHolders } from "../ownership/vm_holders.ts";
 import { domainStatus } from "./domain_status.ts";
@@ -26,6 +27,7 @@ export interface MigrationSettlerOptions {
   readonly registry: Registry;
   readonly records: Pick<MigrationRecords, "remove">;
   readonly holders: Pick<VmHolders, "migrated">;
+  readonly desired: Pick<DesiredStates, "isLeftOver">;
   readonly peers: MigrationPeers;
   readonly operationLog: OperationLog;
   readonly variables: Pick<Variables, "leave">;
@@ -40,6 +42,8 @@ const PEER_TIMEOUT_MS = 5_000;
 
 /** Why a migration failed that left a running guest on both hosts. */
 const SPLIT_BRAIN = "it runs on both hosts";
+/** The same for one that was abandoned. */
+const TARGET_DIED = "its target has died, and high availability restarts the VM";
 
 /**
  * Settles migrations that have ended or were interrupted: looks at the VM in the libvirts of both hosts, and
@@ -68,7 +72,13 @@ export class MigrationSettler {
     } catch (error) {
       logFailure(log, "debug", "the target of a migration does not tell", error, { vm: record.vm });
     }
-    return settlementOf(record, here, there, facts);
+    const settlement = settlementOf(record, here, there, facts);
+    // A guest that its owner has paused loses nothing by waiting.
+    run.isStalled = settlement.kind === "wait" && !!settlement.silent && here.presence !== "paused";
+    if (run.isStalled && run.isAbandoned) return { kind: here.presence === "absent" ? "moved" : "release" };
+    // A third host may have restarted the VM while this one was away, and stopped it again.
+    const isResumed = settlement.kind === "stayed" && settlement.resume;
+    return isResumed && await this.#o.desired.isLeftOver(record.vm) ? { kind: "release" } : settlement;
   }
 
   /**
@@ -119,6 +129,7 @@ export class MigrationSettler {
     await variables.leave(vm, await registry.read(vm));
     await registry.handOver(vm, target);
     await this.#faultPoint("handed");
+    if (run.isAbandoned) return await this.#close(run, MigrationState.failed, TARGET_DIED);
     await this.#seeArrival(vm, target);
     await this.#close(run, MigrationState.completed, "");
     this.#runs.forgetLast(vm); // from now on the target answers questions about it

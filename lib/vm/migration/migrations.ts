@@ -206,6 +206,26 @@ export class Migrations implements AsyncDisposable {
     return { ended: run.ended };
   }
 
+  /** The target of a migration whose guest stands still or is lost until that host answers. */
+  stalledTarget(vm: string): string | undefined {
+    const run = this.#runs.underWay(vm);
+    return run?.isStalled && !run.isAbandoned ? run.record.target : undefined;
+  }
+
+  /**
+   * Leaves a VM to the {@link stalledTarget}, which is proven to be dead. The guest may have run there, so
+   * what is left of it here is ended. The VM can then be taken over like any other one of that host.
+   */
+  abandon(vm: string): void {
+    const run = this.#runs.underWay(vm);
+    if (run !== undefined) run.isAbandoned = true;
+  }
+
+  /** Whether a migration has failed, and only its target remains to be tidied. */
+  hasStayed(vm: string): boolean {
+    return this.#runs.of(vm)?.hasStayed ?? false;
+  }
+
   /** Leaves running migrations to libvirt, and their settlement to the next process. */
   async [Symbol.asyncDispose](): Promise<void> {
     this.#stopped.abort();

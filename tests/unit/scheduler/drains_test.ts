@@ -31,6 +31,8 @@ class Scene {
   /** The most migrations at a time: in all, and to one host. */
   readonly most = { all: 0, toOne: 0 };
   readonly guests: Map<string, Guest>;
+  /** What keeps high availability away from VMs. */
+  readonly interrupted = new Set<{ readonly vm: string }>();
   inMaintenance = false;
   reboots = 0;
   isMarked = false;
@@ -62,6 +64,7 @@ class Scene {
     await this.time.until(() => this.drains.report().phase === phase, 3_600_000, 1_000);
     const report = this.drains.report();
     assert.equal(report.phase, phase);
+    assert.deepEqual([...this.interrupted], []);
     return Object.fromEntries(
       report.vms.map(({ name, state, reason }) => [name, state + (reason && `: ${reason}`)]),
     );
@@ -136,7 +139,16 @@ class Scene {
         return Promise.resolve(["b", "c"].map((host) => ({ host, name: host, fits, obstacles, load: 0 })));
       },
       migrate: (vm, options) => Promise.resolve({ ended: this.#migrate(vm, options) }),
+      interrupt: (vm) => {
+        const hold = { vm };
+        this.interrupted.add(hold);
+        return { [Symbol.dispose]: () => this.interrupted.delete(hold) };
+      },
       shutDown: (vm, force) => {
+        assert.ok(
+          [...this.interrupted].some((hold) => hold.vm === vm),
+          "high availability would record a stop",
+        );
         const guest = this.#guest(vm);
         if (force !== 0) guest.runstate = Runstate.poweroff;
         else if (!guest.deaf) this.time.after(3_000, () => guest.runstate = Runstate.poweroff);
@@ -317,4 +329,14 @@ Deno.test("a host only reboots without guests, and only resumes by itself after 
   await scene.restart(300_000);
   await scene.reaches("resumed");
   assert.deepEqual([scene.state, scene.inMaintenance], ["a here on, tied here on", false]);
+});
+
+Deno.test("the resume does not start a VM that somebody has moved since the drain shut it down", async () => {
+  const scene = new Scene({ web: { tied: "always", policy: "shutdown" } });
+  await scene.drain();
+  assert.deepEqual(await scene.reaches("drained"), { web: `stopped: ${TIED}` });
+  scene.guests.set("web", { host: "b", runstate: Runstate.poweroff });
+  await scene.drains.resume(true, "anna");
+  await scene.reaches("resumed");
+  assert.equal(scene.state, "web away off");
 });
