@@ -9,6 +9,11 @@ import { delay } from "../std/delay.ts";
 const IOCTLS: Readonly<Record<WipeMode, number>> = { discard: 0x1277, zero: 0x127f };
 /** The most MiB in one call. A call cannot be cancelled, and zeros may have to be written one by one. */
 const STEP_MIB: Readonly<Record<WipeMode, number>> = { discard: 256, zero: 64 };
+/**
+ * A call tells no progress, and slow storage takes minutes for the most. So zeros begin with 1 MiB in a call.
+ * That is doubled after a call that was quicker than this, and else halved.
+ */
+const QUICK_MS = 1_000;
 /** With a limit, this many calls share a second. */
 const STEPS_PER_SECOND = 4;
 const MIB = 2 ** 20;
@@ -39,26 +44,36 @@ export async function isDivided(device: Pick<OpenDevice, "start">): Promise<bool
  */
 export async function wipeDevice(
   device: Pick<OpenDevice, "ioctl" | "sync">,
-  { bytes, mode, rate, signal, beforeStep }: Pick<WipeOptions, "mode" | "rate"> & {
-    readonly bytes: number;
-    readonly signal: AbortSignal;
-    readonly beforeStep: (done: number) => Promise<void>;
-  },
+  { bytes, mode, rate, signal, beforeStep, now = () => performance.now() }:
+    & Pick<WipeOptions, "mode" | "rate">
+    & {
+      readonly bytes: number;
+      readonly signal: AbortSignal;
+      readonly beforeStep: (done: number) => Promise<void>;
+      /** The monotonic clock, for tests. */
+      readonly now?: () => number;
+    },
 ): Promise<void> {
-  const step = MIB * Math.min(STEP_MIB[mode], rate === 0 ? Infinity : Math.ceil(rate / STEPS_PER_SECOND));
-  for (let done = 0; done < bytes; done += step) {
+  const most = MIB * Math.min(STEP_MIB[mode], rate === 0 ? Infinity : Math.ceil(rate / STEPS_PER_SECOND));
+  let step = mode === "zero" ? MIB : most;
+  for (let done = 0; done < bytes;) {
     await beforeStep(done);
     signal.throwIfAborted();
     const length = Math.min(step, bytes - done);
     // Each step is paced by itself, so that no burst follows a time in which the device was slow.
-    const due = performance.now() + (rate === 0 ? 0 : 1_000 * length / MIB / rate);
+    const began = now();
+    const due = began + (rate === 0 ? 0 : 1_000 * length / MIB / rate);
     try {
       await device.ioctl(IOCTLS[mode], BigUint64Array.of(BigInt(done), BigInt(length)).buffer);
     } catch (error) {
       if (mode !== "discard" || errnoCode(error) !== "EOPNOTSUPP") throw error;
       throw new VirtxError("conflict", "it cannot discard blocks; use the mode zero", { cause: error });
     }
-    if (done + length < bytes) await delay(Math.max(0, due - performance.now()), signal);
+    done += length;
+    if (mode === "zero") {
+      step = now() - began < QUICK_MS ? Math.min(most, 2 * step) : MIB * Math.ceil(step / MIB / 2);
+    }
+    if (done < bytes) await delay(Math.max(0, due - now()), signal);
   }
   await device.sync();
 }

@@ -22,11 +22,33 @@ Deno.test("a wipe covers every byte once, in steps that follow from its rate, an
     beforeStep: () => Promise.resolve(),
   } as const;
   const began = performance.now();
-  await wipeDevice(device, { ...how, bytes: 4 * MIB + 512, rate: 8 });
-  assert.ok(performance.now() - began >= 490);
-  assert.deepEqual(ranges.splice(0), [[0, 2 * MIB], [2 * MIB, 2 * MIB], [4 * MIB, 512]]);
+  await wipeDevice(device, { ...how, bytes: 4 * MIB + 512, rate: 8, now: () => 0 });
+  assert.ok(performance.now() - began >= 365);
+  assert.deepEqual(ranges.splice(0), [[0, MIB], [MIB, 2 * MIB], [3 * MIB, MIB + 512]]);
   await wipeDevice(device, { ...how, mode: "discard", bytes: 300 * MIB, rate: 0 });
   assert.deepEqual(ranges, [[0, 256 * MIB], [256 * MIB, 44 * MIB]]);
+});
+
+Deno.test("a slow device gets no more zeros in one call than it writes within seconds", async () => {
+  let [now, msPerMiB] = [0, 1];
+  const calls: number[] = [];
+  const device = {
+    ioctl(_op: number, range: ArrayBuffer) {
+      const mib = Number(new BigUint64Array(range)[1]) / MIB;
+      now += mib * msPerMiB;
+      return Promise.resolve(calls.push(mib));
+    },
+    sync: () => Promise.resolve(),
+  };
+  const { signal } = new AbortController();
+  const wipe = async (mib: number, beforeStep = (_done: number) => Promise.resolve()) => {
+    await wipeDevice(device, { bytes: mib * MIB, mode: "zero", rate: 0, signal, beforeStep, now: () => now });
+    return calls.splice(0);
+  };
+  assert.deepEqual(await wipe(191), [1, 2, 4, 8, 16, 32, 64, 64]);
+  const slowsDown = (done: number) => Promise.resolve(void (msPerMiB = done < 7 * MIB ? 1 : 4_000));
+  assert.deepEqual(await wipe(23, slowsDown), [1, 2, 4, 8, 4, 2, 1, 1]);
+  assert.deepEqual(await wipe(3), [1, 1, 1]);
 });
 
 Deno.test("a device is only opened if it is the expected one, and by one writer", async () => {
