@@ -100,6 +100,7 @@ export async function openVms(
       }),
       clock,
       log,
+      health,
       fault,
     }),
   );

@@ -182,6 +182,24 @@ export class Leases implements Disposable {
    * @param vm the VM whose change may {@link end} these leases meanwhile
    */
   async hold(keys: readonly string[], vm?: string): Promise<AsyncDisposable> {
+    return await this.#hold(keys, vm, { removesNew: true });
+  }
+
+  /**
+   * Holds a lease for which hosts compete, until the result is disposed. It is created if needed, and stays:
+   * hosts that remove and make a lease by turns could each hold one.
+   * @throws as {@link underLease}, also if this host does not use leases
+   */
+  async holdLasting(key: string): Promise<AsyncDisposable> {
+    if (!await this.areUsed()) throw this.#unready(this.#whyUnused);
+    return await this.#hold([key], undefined, { removesNew: false });
+  }
+
+  async #hold(
+    keys: readonly string[],
+    vm: string | undefined,
+    { removesNew }: { readonly removesNew: boolean },
+  ): Promise<AsyncDisposable> {
     await using held = new AsyncDisposableStack();
     if (!await this.areUsed()) {
       await this.requireFree(keys);
@@ -198,7 +216,7 @@ export class Leases implements Disposable {
     for (const key of sorted) this.#heldFor.set(key, vm);
     held.defer(() => sorted.forEach((key) => this.#heldFor.delete(key)));
     // A lease that stays bars its disk for the prototype. If it cannot be removed, the work is still done.
-    for (const key of made) held.defer(() => this.#removeUnnamed(key).catch(() => {}));
+    for (const key of removesNew ? made : []) held.defer(() => this.#removeUnnamed(key).catch(() => {}));
     return held.move();
   }
 
@@ -275,8 +293,8 @@ export class Leases implements Disposable {
    * @throws as {@link underLease}
    */
   async exclusively<T>(work: () => Promise<T>): Promise<T> {
-    await this.create([FENCE_KEY]); // so that it stays: a lease that is removed and made anew has two holders
-    return await this.underLease([FENCE_KEY], work);
+    await using _held = await this.holdLasting(FENCE_KEY);
+    return await work();
   }
 
   /**

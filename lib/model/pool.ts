@@ -59,6 +59,14 @@ export interface PoolFigures {
   readonly ts: number;
 }
 
+/** How often a host looks at each pool, and after how long without an answer the pool counts as silent. */
+export const POOL_LOOK_MS = 10_000, POOL_SILENT_MS = 7_000;
+
+/** A pool counts as full with less than 2 % of its capacity, and less than 1 GiB. */
+export function isFull({ capacity, free }: Pick<PoolFigures, "capacity" | "free">): boolean {
+  return free < Math.min(1_024, 0.02 * capacity);
+}
+
 /** A pool of files as a host sees it. */
 export interface PoolView {
   /** Where it is mounted: "/vms", or a directory below /vms/ds. */

@@ -61,7 +61,7 @@ export class OwnSurvey {
   async #reaches(path: string): Promise<boolean> {
     if (isIscsi(path)) return false; // nobody asks for these, and a question must not open connections
     try {
-      await this.#o.storage.identify(path);
+      await this.#o.storage.identify(path, { atGlance: true });
       return true;
     } catch (error) {
       if (error instanceof VirtxError) return false;

@@ -103,6 +103,12 @@ export class BlockDevices implements DiskSource {
     return ifThere(path, () => overlappingDevices(this.#libc, this.#libc.blockDeviceNumber(path))) ?? [];
   }
 
+  /** The devices to which a device of device-mapper writes: "/dev/sdb". */
+  beneath(path: string): readonly string[] {
+    const slaves = () => `/sys/dev/block/${this.#libc.blockDeviceNumber(path)}/slaves`;
+    return ifThere(path, () => this.#libc.kernelNames(slaves()))?.map((name) => `/dev/${name}`) ?? [];
+  }
+
   /** The volumes of virtxd's pools that are active on this host, by their names in /dev/mapper. */
   mappedVolumes(): readonly string[] {
     return this.#libc.kernelNames("/sys/class/block").filter((device) => device.startsWith("dm-"))

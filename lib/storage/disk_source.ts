@@ -2,6 +2,7 @@
 import type { Disk } from "../model/vm.ts";
 import type { CreatedDisk } from "./created_disk.ts";
 import type { DiskFacts, DiskSizes } from "./image.ts";
+import type { CheckDepth } from "./mount.ts";
 
 /** Identifies a disk on every host that shares it. */
 export interface DiskIdentity {
@@ -29,7 +30,7 @@ export interface DiskSource {
   /** The sizes of an existing disk, whatever else is wrong with it. */
   measure(path: string): Promise<DiskSizes>;
   /** Identifies an existing disk on every host that shares it. Throws as {@link inspect}. */
-  identify(path: string): Promise<DiskIdentity>;
+  identify(path: string, depth?: CheckDepth): Promise<DiskIdentity>;
   /** Creates disks of this kind. Undefined if only an administrator can do that. */
   readonly creator?: DiskCreator;
 }

@@ -58,7 +58,11 @@ export function lunAt(devices: BlockDevices, path: string): LunView | undefined 
     `dm-uuid-${name}`,
   ]
     .map((link) => `/dev/disk/by-id/${link}`)
-    .filter((link) => devices.worldWideName(link) === name);
+    .filter((link) => devices.worldWideName(link) === name)
+    // udev may have given a link of a multipath device to one of its paths.
+    .filter((link) =>
+      !found.identity.startsWith("mpath-") || devices.find(link)?.identity === found.identity
+    );
   const paths = [...common, path];
   const allowed = paths.find((each) => devices.allows(each));
   return { name, path: paths[0] ?? path, sizeMiB: found.sizeMiB, refusal: devices.refusal(allowed ?? path) };

@@ -22,7 +22,7 @@ const SYSTEM_ID = "virtxd";
 /** What must not depend on the host's lvm.conf. Hints are a cache, which other hosts would not renew. */
 const SETTINGS = [
   `global/system_id_source="lvmlocal" local/system_id="${SYSTEM_ID}" global/use_lvmlockd=0`,
-  'devices/hints="none" devices/scan_lvs=0 devices/issue_discards=0',
+  'devices/hints="none" devices/scan_lvs=0 devices/issue_discards=0 devices/external_device_info_source="none"',
   `activation/monitoring=0 activation/volume_list=["@${SYSTEM_ID}"] activation/read_only_volume_list=["-"]`,
 ].join(" ");
 
@@ -89,9 +89,12 @@ export class Lvm {
   /** Makes the group. lvm refuses a LUN that has partitions, or anything else that blkid(8) knows. */
   async createGroup(): Promise<void> {
     // With extents of 1 MiB each disk has exactly its size. The metadata has room for some 10,000 volumes.
+    // Its second copy keeps volumes from the end of the LUN. A guest could write the mark of a RAID there, and
+    // udev and lvm on all hosts would take the whole LUN for a member of that.
     await this.#run("vgcreate", (device) => [
       ...["--systemid", SYSTEM_ID, "--addtag", SYSTEM_ID, "--setautoactivation", "n"],
-      ...["--physicalextentsize", "1m", "--metadatasize", "15m", this.#group, device],
+      ...["--physicalextentsize", "1m", "--metadatasize", "15m", "--pvmetadatacopies", "2"],
+      ...[this.#group, device],
     ]);
   }
 
@@ -101,12 +104,13 @@ export class Lvm {
     await this.#run("pvremove", (device) => [device]);
   }
 
-  async report(): Promise<GroupReport> {
+  /** @param device the path to read, instead of the one by which this host finds the LUN now */
+  async report(device?: string): Promise<GroupReport> {
     const columns = Object.entries(COLUMNS).flatMap((
       [of, names],
     ) => ["--configreport", of, "--options", names]);
     const format = ["--reportformat", "json", "--units", "b", "--nosuffix"];
-    const said = await this.#read("fullreport", [...format, ...columns, this.#group]);
+    const said = await this.#read("fullreport", [...format, ...columns, this.#group], device);
     const { success, data } = ReportSchema.safeParse(parseIfJson(said));
     if (!success) throw new VirtxError("storage", `lvm does not describe the volume group ${this.#group}`);
     const [{ vg: [group], lv }] = data.report;
@@ -150,17 +154,22 @@ export class Lvm {
   }
 
   /** Runs a command that must not write metadata. It is tried twice, as another host may just be writing. */
-  async #read(command: string, args: readonly string[]): Promise<string> {
-    const attempt = () => this.#run(command, () => args, "global/metadata_read_only=1");
+  async #read(command: string, args: readonly string[], device?: string): Promise<string> {
+    const attempt = () => this.#run(command, () => args, { setting: "global/metadata_read_only=1", device });
     return await attempt().catch((error) => {
       if (error instanceof VirtxError && error.kind === "storage") return attempt();
       throw error;
     });
   }
 
-  async #run(command: string, args: (device: string) => readonly string[], setting = ""): Promise<string> {
+  async #run(
+    command: string,
+    args: (device: string) => readonly string[],
+    { setting = "", device: chosen }: { readonly setting?: string; readonly device?: string | undefined } =
+      {},
+  ): Promise<string> {
     this.requireAnswers();
-    const device = await this.#device();
+    const device = chosen ?? await this.#device();
     const { code, stdout, stderr } = await runTool(
       LVM,
       [command, "--devices", device, "--config", `${SETTINGS} ${setting}`, ...args(device)],

@@ -4,7 +4,15 @@ import type { Health } from "../diagnostics/health.ts";
 import type { Logger } from "../diagnostics/log.ts";
 import { errorMessage, isAway } from "../model/error.ts";
 import { IMAGES_ROOT, SHARED_ROOT } from "../model/paths.ts";
-import type { PoolFault, PoolFigures, PoolView, PoolWarning } from "../model/pool.ts";
+import {
+  isFull,
+  POOL_LOOK_MS,
+  POOL_SILENT_MS,
+  type PoolFault,
+  type PoolFigures,
+  type PoolView,
+  type PoolWarning,
+} from "../model/pool.ts";
 import type { Libc } from "../posix/libc.ts";
 import {
   isForSeveralHosts,
@@ -25,15 +33,10 @@ import { mountFlaws } from "./mount_flaws.ts";
 import { leaseWarnings, nfsClientName } from "./nfs_client.ts";
 import type { Pools } from "./pools.ts";
 
-const LOOK_MS = 10_000;
-/** A pool that has not answered for this long counts as silent. */
-const SILENT_MS = 7_000;
 /** A pool counts as slow once each answer has taken this long, for eight times as long. */
 const SLOW_MS = 1_000;
 const SLOW_TIMES = 8;
 const MIB = 1 << 20;
-/** A pool counts as full with less than this share of its capacity, and less than this many MiB. */
-const FULL = { share: 0.02, mib: 1_024 };
 
 /** Dependencies of {@link PoolWatch}. */
 export interface PoolWatchOptions {
@@ -46,7 +49,7 @@ export interface PoolWatchOptions {
   readonly clock: Clock;
   readonly health: Health;
   readonly log: Logger;
-  /** Replaces {@link SILENT_MS}, for tests. */
+  /** Replaces {@link POOL_SILENT_MS}, for tests. */
   readonly silentMs?: number;
   /** Replaces {@link SLOW_MS}, for tests. */
   readonly slowMs?: number;
@@ -87,7 +90,7 @@ export class PoolWatch implements Disposable {
     const failed = (error: unknown) =>
       logPeriodicFailure(options.log, "cannot look at the pools of files", error);
     const look = () => inBackground(this.look().catch(failed));
-    this.#looking = regularly(LOOK_MS, look);
+    this.#looking = regularly(POOL_LOOK_MS, look);
     look();
   }
 
@@ -224,7 +227,7 @@ export class PoolWatch implements Disposable {
   }
 
   #faultOf(path: string, pool: Pool): PoolFault | undefined {
-    const { tree, fault, silentMs = SILENT_MS } = this.#o;
+    const { tree, fault, silentMs = POOL_SILENT_MS } = this.#o;
     if (!pool.isMounted) {
       return {
         health: "not_mounted",
@@ -252,12 +255,12 @@ export class PoolWatch implements Disposable {
   /** Whether a pool that can be used is full or slow. */
   #strainOf(path: string, pool: Pool): readonly PoolWarning[] {
     if (pool.figures === undefined) return [];
-    const { free, capacity, latency } = pool.figures;
+    const { free, latency } = pool.figures;
     const full = `${path} is full: ${free} MiB are free, and guests that need more are paused; make room, ` +
       "for example with virtx trash empty --all";
     const slow = `${path} is slow: it takes ${(latency / 1_000).toFixed(1)} s to answer`;
     return [
-      ...free < Math.min(FULL.mib, FULL.share * capacity) ? [{ code: "full", message: full } as const] : [],
+      ...isFull(pool.figures) ? [{ code: "full", message: full } as const] : [],
       ...this.#isSlow(pool) ? [{ code: "slow", message: slow } as const] : [],
     ];
   }

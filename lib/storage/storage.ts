@@ -243,12 +243,13 @@ export class Storage {
   /**
    * Identifies a disk on every host that shares it: a file by its inode number and time of creation, and a
    * device by its world-wide name. Also works for seeds. Throws as {@link inspect}.
+   * @param depth at a glance, a volume is looked up in recent metadata, and a LUN that hangs is given up soon
    */
-  async identify(path: string): Promise<DiskIdentity> {
+  async identify(path: string, depth?: CheckDepth): Promise<DiskIdentity> {
     return await onStorage(`Cannot use disk "${path}"`, async () => {
       await this.pools.requireRight(path);
       const source = isBelow(path, SEEDS_ROOT) ? this.#sources.file : await this.#source(path);
-      return await source.identify(path);
+      return await source.identify(path, depth);
     });
   }
 

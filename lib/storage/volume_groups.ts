@@ -9,6 +9,7 @@ import { inBackground } from "../std/background.ts";
 import { delay } from "../std/delay.ts";
 import type { FaultHook } from "../std/fault.ts";
 import { Mutex } from "../std/mutex.ts";
+import { GroupReports } from "./group_reports.ts";
 import type { LunView } from "./luns.ts";
 import { type GroupReport, Lvm } from "./lvm.ts";
 import type { VolumePoolRecord, VolumePoolRecords } from "./volume_pool_records.ts";
@@ -16,8 +17,8 @@ import type { VolumePoolRecord, VolumePoolRecords } from "./volume_pool_records.
 /** How long a change waits for the lease while other hosts make theirs, and the longest pause meanwhile. */
 const TURN_MS = 120_000, TURN_PAUSE_MS = 500;
 /**
- * If virtxd is killed, its lease is free at once, but the lvm that it has started lives until systemd ends it
- * or it is done. The next host gives it this long.
+ * If virtxd is killed, its lease is free at once, but the lvm that it has started may still write until systemd
+ * has killed it, too. The next host gives it this long.
  */
 const ORPHAN_MS = 10_000;
 
@@ -25,26 +26,19 @@ const ORPHAN_MS = 10_000;
 export interface VolumeGroupsOptions {
   readonly hostUuid: string;
   readonly records: VolumePoolRecords;
-  readonly leases: Pick<Leases, "requireReady" | "create" | "hold">;
+  readonly leases: Pick<Leases, "requireReady" | "holdLasting">;
   /** The LUNs of this host. */
   readonly luns: () => Promise<readonly LunView[]>;
   readonly log: Logger;
   readonly fault: FaultHook;
 }
 
-/** The report of a group, and when it was asked for in UTC milliseconds. */
-export interface DatedReport extends GroupReport {
-  readonly ts: number;
-  /** How long it took, in milliseconds. */
-  readonly latency: number;
-}
-
 /** What this process keeps of a pool. */
 interface Group {
   readonly lvm: Lvm;
   readonly turns: Mutex;
-  /** The latest report that was asked for, with the time on the monotonic clock. */
-  asked?: { readonly at: number; readonly report: Promise<DatedReport>; isOpen: boolean } | undefined;
+  /** Each change replaces them, so that nobody gets a report from before it. */
+  reports: GroupReports;
 }
 
 /**
@@ -70,27 +64,14 @@ export class VolumeGroups {
     throw new VirtxError("conflict", `pool ${name} is not completely added or forgotten; ${how}`);
   }
 
-  /**
-   * Reads the metadata of a pool.
-   * @param maxAgeMs how old an earlier report may be. One that is under way counts as new, unless this is 0
-   */
-  async report(pool: VolumePoolRecord, maxAgeMs = 0): Promise<DatedReport> {
-    const group = this.#groupOf(pool);
-    const { asked } = group;
-    const at = performance.now();
-    if (asked && maxAgeMs > 0 && (asked.isOpen || at - asked.at < maxAgeMs)) return await asked.report;
-    const ts = Date.now();
-    const report = group.lvm.report().then((found) => ({
-      ...found,
-      ts,
-      latency: Math.round(performance.now() - at),
-    }));
-    const mine = group.asked = { at, report, isOpen: true as boolean };
-    try {
-      return await report;
-    } finally {
-      mine.isOpen = false;
-    }
+  /** Reads the metadata of a pool now. See {@link Lvm.report}. */
+  async report(pool: VolumePoolRecord, device?: string): Promise<GroupReport> {
+    return await this.#groupOf(pool).lvm.report(device);
+  }
+
+  /** For callers that can do with recent metadata. */
+  reports(pool: VolumePoolRecord): GroupReports {
+    return this.#groupOf(pool).reports;
   }
 
   /** See {@link Lvm.activate}. */
@@ -129,7 +110,7 @@ export class VolumeGroups {
       await fault("volume.leased");
       return await work(group.lvm, before);
     } finally {
-      group.asked = undefined;
+      group.reports = reportsOf(group.lvm);
       // A command that hangs may still write, so the lease stays until it has ended.
       const { late } = group.lvm;
       if (late === undefined) await release();
@@ -139,12 +120,10 @@ export class VolumeGroups {
 
   async #lease({ lun }: VolumePoolRecord, signal: AbortSignal | undefined): Promise<AsyncDisposable> {
     const { leases } = this.#o;
-    const keys = [lunLeaseKey(lun)];
     await leases.requireReady(() => signal?.throwIfAborted());
-    await leases.create(keys); // so that it stays: hosts that remove and make it by turns could both hold one
     for (const began = performance.now();;) {
       try {
-        return await leases.hold(keys);
+        return await leases.holdLasting(lunLeaseKey(lun));
       } catch (error) {
         const isHeld = error instanceof VirtxError && error.code === "lease_held";
         if (!isHeld || performance.now() - began > TURN_MS) throw error;
@@ -160,8 +139,13 @@ export class VolumeGroups {
       if (found !== undefined) return found.path;
       throw new VirtxError("conflict", `this host does not reach LUN ${lun} of pool ${name}`);
     };
-    const group = this.#groups.get(key) ?? { lvm: new Lvm(name, device), turns: new Mutex() };
-    this.#groups.set(key, group);
-    return group;
+    return this.#groups.getOrInsertComputed(key, () => {
+      const lvm = new Lvm(name, device);
+      return { lvm, turns: new Mutex(), reports: reportsOf(lvm) };
+    });
   }
+}
+
+function reportsOf(lvm: Lvm): GroupReports {
+  return new GroupReports(() => lvm.report());
 }

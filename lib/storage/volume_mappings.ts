@@ -3,8 +3,11 @@ import { logFailure } from "../diagnostics/defect.ts";
 import type { Logger } from "../diagnostics/log.ts";
 import { VirtxError } from "../model/error.ts";
 import { GROUP_PREFIX, type VolumeAddress } from "../model/volume.ts";
-import { KeyedMutex } from "../std/mutex.ts";
 import { runTool, type Tool } from "../posix/run_tool.ts";
+import { delay } from "../std/delay.ts";
+import { KeyedMutex } from "../std/mutex.ts";
+import { SingleFlight } from "../std/single_flight.ts";
+import { hideVolumesFromUdev } from "./udev_rule.ts";
 
 const DMSETUP: Tool = { path: "/usr/sbin/dmsetup", from: "lvm2", timeoutMs: 120_000 };
 
@@ -25,23 +28,17 @@ export class VolumeMappings {
   readonly #turns = new KeyedMutex();
   /** Who has made each mapping, until that one has let it go. */
   readonly #makers = new Map<string, symbol>();
-  #isUsable = false;
+  readonly #preparation = new SingleFlight(() => this.#prepare());
+  /** From when on udev leaves volumes alone, on the monotonic clock. Undefined until this host is prepared. */
+  #hiddenAt: number | undefined;
 
   constructor(options: VolumeMappingsOptions) {
     this.#o = options;
   }
 
-  /** @throws VirtxError conflict: this process cannot use device-mapper */
+  /** @throws VirtxError conflict: this process cannot use device-mapper, or cannot keep udev from volumes */
   async requireUsable(): Promise<void> {
-    if (this.#isUsable) return;
-    const { code, stderr } = await runTool(DMSETUP, ["version"]);
-    this.#isUsable = code === 0;
-    if (this.#isUsable) return;
-    throw new VirtxError(
-      "conflict",
-      "virtxd cannot use device-mapper; its service needs CapabilityBoundingSet=CAP_SYS_ADMIN and " +
-        `DeviceAllow=/dev/mapper/control rw (systemctl edit virtxd). dmsetup says: ${stderr}`,
-    );
+    if (this.#hiddenAt === undefined) await this.#preparation.run();
   }
 
   /**
@@ -59,6 +56,7 @@ export class VolumeMappings {
         await this.#release(name);
       });
     await this.requireUsable();
+    await delay(Math.max(0, (this.#hiddenAt ?? 0) - performance.now()));
     try {
       await this.#turns.run(name, async () => {
         await this.#remove(name);
@@ -77,6 +75,18 @@ export class VolumeMappings {
     for (const name of this.#o.mapped()) {
       await this.#turns.run(name, async () => void (this.#makers.has(name) || await this.#release(name)));
     }
+  }
+
+  async #prepare(): Promise<void> {
+    const { code, stderr } = await runTool(DMSETUP, ["version"]);
+    if (code !== 0) {
+      throw new VirtxError(
+        "conflict",
+        "virtxd cannot use device-mapper; its service needs CapabilityBoundingSet=CAP_SYS_ADMIN and " +
+          `DeviceAllow=/dev/mapper/control rw (systemctl edit virtxd). dmsetup says: ${stderr}`,
+      );
+    }
+    this.#hiddenAt = await hideVolumesFromUdev() + performance.now();
   }
 
   async #remove(name: string): Promise<void> {

@@ -11,6 +11,7 @@ import type { DiskCreator, DiskIdentity, DiskSource } from "./disk_source.ts";
 import type { FileMark } from "./file_mark.ts";
 import { type DiskFacts, type DiskSizes, toMiB } from "./image.ts";
 import type { LogicalVolume } from "./lvm.ts";
+import type { CheckDepth } from "./mount.ts";
 import { VolumeGroups, type VolumeGroupsOptions } from "./volume_groups.ts";
 import { VolumeMappings } from "./volume_mappings.ts";
 import { wipeDevice } from "./wipe.ts";
@@ -20,10 +21,13 @@ const SHOWN_MS = 5_000;
 /** The name of a volume until all of it is zeros. No VM can have such a name. */
 const UNFINISHED = /^_new\.[0-9a-f]{32}$/;
 
+/** How the metadata is read: from the LUN now, or by that method of GroupReports. */
+type Reading = "fresh" | "recent" | "prompt";
+
 /** Dependencies of {@link Volumes}. Fault points: `volume.` and `created`, `zeroed`, `named`, `removed`. */
 export interface VolumesOptions extends VolumeGroupsOptions {
-  readonly leases: VolumeGroupsOptions["leases"] & Pick<Leases, "underLease" | "end">;
-  readonly devices: Pick<BlockDevices, "open" | "find" | "mappedVolumes">;
+  readonly leases: VolumeGroupsOptions["leases"] & Pick<Leases, "underLease" | "hold" | "end">;
+  readonly devices: Pick<BlockDevices, "open" | "find" | "beneath" | "mappedVolumes">;
 }
 
 /**
@@ -45,25 +49,47 @@ export class Volumes implements DiskSource, DiskCreator {
   }
 
   async inspect(path: string): Promise<DiskFacts> {
-    const sizeMiB = toMiB((await this.#require(path, SHOWN_MS)).bytes);
+    const sizeMiB = toMiB((await this.#require(path, "recent")).bytes);
     return { sizeMiB, prov: DiskProvisioning.thick, format: "raw", physicalMiB: sizeMiB, dirty: false };
   }
 
   async measure(path: string): Promise<DiskSizes> {
-    const { bytes } = await this.#require(path, SHOWN_MS);
+    const { bytes } = await this.#require(path, "prompt");
     return { capacity: bytes, allocation: bytes, physical: bytes };
   }
 
   /** Also makes sure that this host could map it. */
-  async identify(path: string): Promise<DiskIdentity> {
+  async identify(path: string, { atGlance = false }: CheckDepth = {}): Promise<DiskIdentity> {
     await this.mappings.requireUsable();
-    const { identity, bytes } = await this.#require(path);
+    const { identity, bytes } = await this.#require(path, atGlance ? "prompt" : "fresh");
     return { identity, sizeMiB: toMiB(bytes) };
+  }
+
+  /**
+   * Makes sure that the device to which an active volume writes still has that volume. The kernel keeps the
+   * device if the storage system maps another LUN in its place, so the device itself is read.
+   * @throws VirtxError conflict; storage_unavailable; timeout
+   */
+  async requireSameLun(path: string): Promise<void> {
+    const { devices } = this.#o;
+    const mapped = devices.find(validated(path));
+    if (mapped === undefined) return;
+    const pool = await this.groups.require(volumeAt(path).pool);
+    const [device] = devices.beneath(path);
+    if (device === undefined) {
+      throw new VirtxError("conflict", "the device of its LUN was removed; kill the VM and start it again");
+    }
+    const lost = `${device} does not have it any more; map LUN ${pool.lun} there again, or kill the VM`;
+    const { volumes } = await this.groups.report(pool, device).catch((error) => {
+      if (!(error instanceof VirtxError) || error.kind !== "storage") throw error;
+      throw new VirtxError("conflict", `${lost}; ${error.message}`, { cause: error });
+    });
+    if (volumes.every(({ identity }) => identity !== mapped.identity)) throw new VirtxError("conflict", lost);
   }
 
   /** The free space of a pool in MiB. */
   async freeMiB(pool: string): Promise<number> {
-    return toMiB((await this.groups.report(await this.groups.require(pool), SHOWN_MS)).freeBytes);
+    return toMiB((await this.groups.reports(await this.groups.require(pool)).recent(SHOWN_MS)).freeBytes);
   }
 
   /** Makes a volume a device of this host, see {@link VolumeMappings.map}. */
@@ -148,13 +174,17 @@ export class Volumes implements DiskSource, DiskCreator {
     if (!pool?.ready) return false;
     // An lvm of a virtxd that was killed may still be creating it. Then only a change sees the result.
     if (pool.changing === undefined && !isThere(await this.groups.report(pool))) return false;
-    return await leases.underLease([lunLeaseKey(path)], () =>
-      this.groups.change(pool, async (lvm) => {
-        if (!isThere(await lvm.report())) return false;
-        await lvm.remove(address.name);
-        await fault("volume.removed");
-        return true;
-      }));
+    const key = lunLeaseKey(path);
+    await using _lease = await leases.hold([key], path);
+    return await this.groups.change(pool, async (lvm) => {
+      if (!isThere(await lvm.report())) return false;
+      await lvm.remove(address.name);
+      // A paused guest of a lost host may still have it mapped. Without this lease it cannot be resumed, and
+      // the lease has to go before another host can give the blocks away.
+      await leases.end(key, path);
+      await fault("volume.removed");
+      return true;
+    });
   }
 
   async #zero(path: string, signal = new AbortController().signal): Promise<void> {
@@ -168,17 +198,18 @@ export class Volumes implements DiskSource, DiskCreator {
     this.#zeroed.set(path, bytes);
   }
 
-  async #require(path: string, maxAgeMs = 0): Promise<LogicalVolume> {
+  async #require(path: string, how: Reading): Promise<LogicalVolume> {
     // Another host may have created it since the last report.
-    const found = await this.#find(validated(path), maxAgeMs) ?? (maxAgeMs > 0 && await this.#find(path));
+    const found = await this.#find(validated(path), how) ?? (how !== "fresh" && await this.#find(path));
     if (found) return found;
     throw new VirtxError("invalid", "it does not exist");
   }
 
-  async #find(path: string, maxAgeMs = 0): Promise<LogicalVolume | undefined> {
-    const { pool, name } = volumeAt(path);
-    const { volumes } = await this.groups.report(await this.groups.require(pool), maxAgeMs);
-    return volumes.find((volume) => volume.name === name);
+  async #find(path: string, how: Reading = "fresh"): Promise<LogicalVolume | undefined> {
+    const address = volumeAt(path);
+    const pool = await this.groups.require(address.pool);
+    const report = how === "fresh" ? this.groups.report(pool) : this.groups.reports(pool)[how](SHOWN_MS);
+    return (await report).volumes.find(({ name }) => name === address.name);
   }
 }
 

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { Inventory } from "../cluster/inventory/inventory.ts";
+import type { Health } from "../diagnostics/health.ts";
 import type { Logger } from "../diagnostics/log.ts";
 import type { HostMonitor } from "../host/monitor.ts";
 import type { Hypervisor } from "../libvirt/hypervisor.ts";
@@ -96,6 +97,7 @@ export interface VmServiceOptions {
   readonly peers: MigrationPeers;
   readonly clock: Clock;
   readonly log: Logger;
+  readonly health?: Health | undefined;
   readonly fault?: FaultHook | undefined;
 }
 
@@ -280,7 +282,7 @@ export class VmService implements VmUseCases, MigrationTargetUseCases, AsyncDisp
     await this.#settlement.settleAll();
     await secrets.sweep(new Set(await this.openChanges()));
     await this.#wipes.recover();
-    await this.volumePools.recover();
+    await this.volumePools.watch.start();
     await this.#migrations.recover();
     await this.#interrupted.close();
     await this.#liveDisks.start();
@@ -322,6 +324,7 @@ export class VmService implements VmUseCases, MigrationTargetUseCases, AsyncDisp
   async [Symbol.asyncDispose](): Promise<void> {
     const ended = this.#work[Symbol.asyncDispose]();
     this.#wipes[Symbol.dispose]();
+    this.volumePools.watch[Symbol.dispose]();
     this.#settlement[Symbol.dispose]();
     this.#interrupted[Symbol.dispose]();
     await ended;

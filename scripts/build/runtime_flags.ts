@@ -11,9 +11,10 @@ export const RUNTIME_FLAGS: readonly string[] = [
   "--allow-net", // listens where the configuration says
   "--allow-read", // disks by path, the configuration wherever it is; /proc, /sys and /dev stay closed
   // nvram: UEFI variables that move to /vms; the sockets: libvirt is told to read its certificates again;
-  // nodes: CHAP secrets for open-iscsi; sanlock is asked whether it has a watchdog
+  // nodes: CHAP secrets for open-iscsi; sanlock is asked whether it has a watchdog; rules.d: udev is kept
+  // from the volumes of guests
   "--allow-write=/vms,/run/virtxd,/var/lib/virtxd,/var/lib/libvirt/qemu/nvram," +
-  "/etc/iscsi/nodes,/var/lib/iscsi/nodes,/run/sanlock/sanlock.sock," +
+  "/etc/iscsi/nodes,/var/lib/iscsi/nodes,/run/sanlock/sanlock.sock,/run/udev/rules.d," +
   "/run/libvirt/libvirt-admin-sock,/run/libvirt/virtproxyd-admin-sock",
   // systemctl: reboots a host that is drained; itself: lib/iscsi/probe_command.ts
   "--allow-run=/usr/bin/ipmitool,/usr/bin/qemu-img,/usr/sbin/dmsetup,/usr/sbin/iscsiadm,/usr/sbin/lvm," +

@@ -136,7 +136,7 @@ function toJson(pool: UsedPool, host: string): PoolJson {
 
 /** @param users see PoolUseCases.volumeUsers */
 function volumePoolJson(
-  { name, lun, report, fault }: VolumePoolView,
+  { name, lun, report, fault, warnings = [] }: VolumePoolView,
   host: string,
   users: ReadonlyMap<string, string>,
 ): PoolJson {
@@ -157,7 +157,14 @@ function volumePoolJson(
     ...look,
     guard: "lease",
     volumes: volumes?.sort(byName),
-    hosts: [{ host, reason: fault?.reason ?? "", flaws: [], source: lun, ...look }],
+    hosts: [{
+      host,
+      reason: fault?.reason ?? "",
+      flaws: [],
+      source: lun,
+      ...look,
+      ...(warnings.length > 0 && { warnings: [...warnings] }),
+    }],
     vms: [...new Set([...users].flatMap(([volume, vm]) => isBelow(volume, path) ? [vm] : []))].sort(),
   };
 }

@@ -54,6 +54,7 @@ export function addVolumePoolOperations(endpoints: Endpoints, o: VolumePooling):
     }
     const hosts = verdicts(o, lun, list, name);
     await o.volumePools.add(name, lun.hosts.find(({ host }) => host === o.hostUuid)?.source ?? lun.path);
+    await collect(o, exchange); // a host begins to watch a pool when it lists it
     const path = volumePoolPath(name);
     return respondJson(200, { uuid: poolId(path), path, hosts });
   });

@@ -60,7 +60,7 @@ export async function lacking(
     for (const object of objects) await hypervisor.requireObject(object);
     // A login to an iSCSI target is left to the start: repeated every few seconds, it would flood the target.
     const isSeen = (path: string) => !isIscsi(path) && !networkDisks.includes(path) && !volumes.has(path);
-    for (const path of diskPaths(uuid, xml).filter(isSeen)) await storage.identify(path);
+    for (const path of diskPaths(uuid, xml).filter(isSeen)) await storage.identify(path, { atGlance: true });
     return undefined;
   } catch (error) {
     if (error instanceof VirtxError) return errorMessage(error);

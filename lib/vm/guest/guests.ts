@@ -58,7 +58,7 @@ export interface GuestsOptions {
   readonly iscsiLogins: IscsiLogins;
   readonly lunGuests: Pick<LunGuests, "expect">;
   readonly lunHosts: Pick<LunHosts, "admit">;
-  readonly guestVolumes: Pick<GuestVolumes, "around">;
+  readonly guestVolumes: Pick<GuestVolumes, "around" | "requireSame">;
   readonly fences: Pick<LunFences, "seize">;
   readonly cloneBases: Pick<CloneBases, "requireNone">;
   readonly guestLeases: GuestLeases;
@@ -189,6 +189,7 @@ export class Guests {
     // A LUN that was taken away causes such a pause, and another one may be in its place by now.
     await this.#o.iscsiLogins.preflight(domain, "resume");
     this.#o.knownDevices.requireSame(domain, "resume");
+    await this.#o.guestVolumes.requireSame(domain, vms.what(uuid, "resume"));
     await resumeAfterIoError(hypervisor, uuid, { resume, what: vms.what(uuid, "resume") });
   }
 

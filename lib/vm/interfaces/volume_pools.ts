@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import type { PoolFault } from "../../model/pool.ts";
-import type { DatedReport } from "../../storage/volume_groups.ts";
+import type { PoolFault, PoolWarning } from "../../model/pool.ts";
+import type { DatedReport } from "../../storage/group_reports.ts";
 
 /** A pool of volumes as this host sees it. */
 export interface VolumePoolView {
@@ -11,6 +11,7 @@ export interface VolumePoolView {
   readonly report?: DatedReport | undefined;
   /** Undefined if it is in order. */
   readonly fault?: PoolFault | undefined;
+  readonly warnings?: readonly PoolWarning[];
 }
 
 /** What administrators do with pools of volumes, which are named by their names. */

@@ -71,6 +71,18 @@ export class GuestVolumes {
     });
   }
 
+  /**
+   * Makes sure that the volumes of a guest are still on the devices to which it writes.
+   * @param what the operation, for messages
+   * @throws VirtxError see Volumes.requireSameLun
+   */
+  async requireSame({ xml }: DefinedDomain, what: string): Promise<void> {
+    for (const path of (disksOf(xml) ?? []).filter(isValidVolume)) {
+      const volumes = await this.#o.storage.volumes();
+      await onStorage(`Cannot ${what} with disk "${path}"`, () => volumes.requireSameLun(path));
+    }
+  }
+
   /** Which of these LUNs have a volume of a VM of this host: a description of the VM, by path. */
   async users(luns: readonly string[]): Promise<ReadonlyMap<string, string>> {
     const { monitor, storage: { devices, volumePools } } = this.#o;

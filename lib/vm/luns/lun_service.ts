@@ -9,6 +9,7 @@ import { lunId } from "../../model/pool.ts";
 import type { WipeOptions } from "../../model/wipe.ts";
 import type { LunRecord, LunRecords } from "../../registry/lun_record.ts";
 import type { Registry } from "../../registry/registry.ts";
+import { SingleFlight } from "../../std/single_flight.ts";
 import { settlesWithin } from "../../std/timeout.ts";
 import type { Storage } from "../../storage/storage.ts";
 import type { LunState, LunUseCases, UsedLun } from "../interfaces/use_cases.ts";
@@ -43,18 +44,18 @@ interface Recorded {
 /** What administrators do with LUNs, whichever VM has them. */
 export class LunService implements LunUseCases {
   readonly #o: LunServiceOptions;
-  /** The reading that is under way. Lists share it, so that none pile up if the storage hangs. */
-  #reading: Promise<Recorded | undefined | void> | undefined;
+  /** Lists share a reading, so that none pile up if the storage hangs. */
+  readonly #reading = new SingleFlight(() =>
+    this.#readAll().catch(unlessDefect(this.#o.log, "cannot read the records of LUNs"))
+  );
 
   constructor(options: LunServiceOptions) {
     this.#o = options;
   }
 
   async states(): Promise<(lun: Pick<UsedLun, "name" | "vms">) => LunState | undefined> {
-    const { monitor, log } = this.#o;
-    const reading = this.#reading ??= this.#readAll()
-      .catch(unlessDefect(log, "cannot read the records of LUNs"))
-      .finally(() => this.#reading = undefined);
+    const { monitor } = this.#o;
+    const reading = this.#reading.run();
     const recorded = await settlesWithin(LIST_MS, reading) ? await reading : undefined;
     return ({ name, vms }) => {
       if (!recorded) return undefined;

@@ -84,3 +84,17 @@ Deno.test("the first list after a start has the pools, also if the storage does 
   all = () => Promise.reject(new VirtxError("storage_unavailable", "it hangs"));
   assert.deepEqual((await host.vms.volumePools.list()).map(({ name }) => name), ["san"]);
 });
+
+Deno.test("a LUN with a multipath device is not found by a link that leads to a single path", async () => {
+  await using shared = await SharedStorage.create();
+  const { libc } = shared;
+  const [single, mapped] = [`/dev/disk/by-id/wwn-0x${LUN}`, `/dev/disk/by-id/dm-uuid-mpath-3${LUN}`];
+  const names = new Map([[single, `naa.${LUN}`], [mapped, `mpath-3${LUN}`], ["/dev/dm-2", `mpath-3${LUN}`]]);
+  fakeDevices(libc);
+  libc.blockDeviceName = (path) => names.get(path);
+  libc.blockDeviceBytes = () => 1 << 20;
+  const storage = shared.storage();
+  assert.equal(storage.lunAt("/dev/dm-2")?.path, mapped);
+  names.set(single, `mpath-3${LUN}`);
+  assert.equal(storage.lunAt("/dev/dm-2")?.path, single);
+});
