@@ -1,14 +1,14 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
-import { serviceUnit } from "../../../lib/setup/service_unit.ts";
 import { type CommandOutput, must, run } from "../../../scripts/command.ts";
 import { EXECUTABLE } from "../../../scripts/executable.ts";
 import { KernelGuest } from "../../../scripts/kernel_guest/guest.ts";
 import { PLUGIN_CONF } from "../../../scripts/lab/sanlock.ts";
-import { QEMU_CONF, startDaemon } from "../../../scripts/lab/services.ts";
+import { QEMU_CONF } from "../../../scripts/lab/services.ts";
 import { until } from "../../../scripts/lab/until.ts";
 import { ROOT } from "../../../scripts/paths.ts";
 import { freePort } from "../../support/free_port.ts";
+import { installService, SYSTEMCTL } from "./kernel_service.ts";
 
 /** An emulated processor is slow, more so on a busy machine. */
 export const PATIENCE_MS = 15 * 60_000;
@@ -23,6 +23,9 @@ const CACHE = "/var/cache/virtxd";
 /** How the world-wide names of the kernel's target begin. The rest is the serial number. */
 const LINUX_NAA = "6001405";
 
+/** Where the target has the files behind its LUNs. */
+const STORES = "/sys/kernel/config/target/core/fileio_0";
+
 /** A LUN of the iSCSI target. */
 interface TargetLun {
   readonly number: number;
@@ -32,13 +35,14 @@ interface TargetLun {
 }
 
 export const POOL_LUN: TargetLun = { number: 1, mib: 64, name: LINUX_NAA + "1".repeat(25) };
+/** It takes the place of {@link POOL_LUN} for a while. */
+export const SPARE_LUN: TargetLun = { number: 3, mib: 64, name: LINUX_NAA + "3".repeat(25) };
 export const FENCED_LUN: TargetLun = { number: 2, mib: 8, name: LINUX_NAA + "2".repeat(25) };
 /** Flags of `vm create` for a guest that fits into an emulated host. */
 export const SMALL_VM = "--cpus 1 --memory 64MiB --cpu-model maximum";
 
-/** The capabilities of virtxd's unit, and the one that LVM and reservations need besides. */
-const CAPABILITIES = `${/^CapabilityBoundingSet=(.*)$/m.exec(serviceUnit(""))?.[1]} CAP_SYS_ADMIN`
-  .split(" ").map((name) => `+${name.slice("CAP_".length).toLowerCase()}`).join();
+const VIRTXD = "/san/bin/virtxd --insecure --listen 0.0.0.0:8080 --domain-type qemu " +
+  "--block-devices /dev/disk/by-id/*";
 
 /** Starts what a host runs beside virtxd. The shared directory of the machine is /san, and has /vms. */
 const services = (n: number, uuid: string) => `
@@ -75,7 +79,8 @@ PATH=/usr/local/bin:$PATH libvirtd --daemon --listen
 echo '{"user_event_size_limit": 1024}' > /tmp/serf.json
 serf agent -config-file=/tmp/serf.json -node=virt${n} -bind=192.0.2.${n} -profile=wan \\
   -retry-join=192.0.2.${3 - n} -retry-interval=2s >/share/serf.log 2>&1 &
-virsh --connect=qemu:///system domcapabilities --virttype qemu >/dev/null`;
+# The first answers take longer than virtxd waits.
+virsh --connect=qemu:///system "capabilities; domcapabilities --virttype qemu" >/dev/null`;
 
 /** The kernel's own iSCSI target, since tgt keeps no reservations over a loss of power. */
 const ISCSI_TARGET = `
@@ -90,6 +95,8 @@ echo 1 > $group/enable`;
 
 /** A host with Debian's kernel, udev, LVM, open-iscsi, sanlock, libvirt, Serf and the built executable. */
 export class KernelHost {
+  #service: Promise<void> | undefined;
+
   constructor(
     readonly name: string,
     readonly guest: KernelGuest,
@@ -103,24 +110,10 @@ export class KernelHost {
     return await Deno.readTextFile(`${this.guest.share}/virtxd.log`);
   }
 
-  /** Starts virtxd with the capabilities of its unit, and waits until it is ready. */
+  /** Starts virtxd by its unit, and waits until it is ready. */
   async startDaemon(): Promise<void> {
-    const argv = [
-      ...["/usr/bin/setpriv", `--bounding-set=-all,${CAPABILITIES}`, "/san/bin/virtxd"],
-      ...[
-        "--insecure",
-        "--listen",
-        "0.0.0.0:8080",
-        "--domain-type",
-        "qemu",
-        "--block-devices",
-        "'/dev/disk/by-id/*'",
-      ],
-    ];
-    const start = startDaemon("virtxd", argv).join(" ").replace("/var/log/", "/share/");
-    await this.guest.must(
-      `rm -f /share/virtxd.log /share/stop_at; VIRTX_TEST_STOP_AT=@/share/stop_at ${start}`,
-    );
+    await (this.#service ??= installService(this.guest, VIRTXD));
+    await this.guest.must(`rm -f /share/virtxd.log /share/stop_at; ${SYSTEMCTL} start virtxd`);
     await until(
       `virtxd on ${this.name} to be ready`,
       async () => {
@@ -134,11 +127,24 @@ export class KernelHost {
     );
   }
 
-  /** Ends virtxd by SIGKILL. */
+  /** Ends virtxd by SIGKILL, and waits until systemd has ended the programs that it had started. */
   async killDaemon(): Promise<void> {
-    await this.guest.must(
-      "start-stop-daemon --stop --pidfile /run/virtxd.pid --retry KILL/300 --remove-pidfile",
-    );
+    await this.signalDaemon("KILL");
+    await this.guest.must(`until ${SYSTEMCTL} is-failed virtxd; do sleep 1; done`);
+  }
+
+  /** Sends a signal to virtxd alone. */
+  async signalDaemon(signal: "KILL" | "CONT"): Promise<void> {
+    await this.guest.must(`${SYSTEMCTL} kill --kill-who=main --signal=${signal} virtxd`);
+  }
+
+  /** Waits until what /readyz tells of this host matches. */
+  async tells(pattern: RegExp): Promise<void> {
+    let said = "";
+    const isTold = async () =>
+      pattern.test(said = await (await fetch(`${this.url}/readyz`)).text()) || undefined;
+    await until(`/readyz of ${this.name} to tell ${pattern}`, isTold, PATIENCE_MS, 2_000)
+      .catch((cause) => assert.fail(`${cause}, but: ${said}`));
   }
 
   /** Runs a command of the client that makes virtxd halt at a fault point, and does something meanwhile. */
@@ -195,7 +201,7 @@ export class KernelHost {
 
 /**
  * Two {@link KernelHost}s in one cluster with leases. They share /vms, an NVMe drive, and the LUNs of an
- * iSCSI target, which the first one runs. They have no systemd.
+ * iSCSI target, which the first one runs. Only virtxd runs under systemd.
  */
 export class KernelHosts implements AsyncDisposable {
   private constructor(
@@ -267,17 +273,25 @@ export class KernelHosts implements AsyncDisposable {
   }
 
   /** Adds a LUN to the target. It is full of old data, and its file is lun<number> in {@link directory}. */
-  async addLun({ number: lun, mib, name }: TargetLun): Promise<void> {
+  async addLun({ number: lun, mib, name }: TargetLun, { isMapped = true } = {}): Promise<void> {
     await Deno.writeFile(`${this.directory}/lun${lun}`, new Uint8Array(mib << 20).fill(1));
     const serial = name.slice(LINUX_NAA.length);
     await this.one.guest.must(`
-      store=/sys/kernel/config/target/core/fileio_0/lun${lun}
-      mapped=/sys/kernel/config/target/iscsi/${TARGET}/tpgt_1/lun/lun_${lun}
-      mkdir -p $store $mapped
+      store=${STORES}/lun${lun}
+      mkdir -p $store
       echo fd_dev_name=/san/lun${lun},fd_dev_size=${mib << 20} > $store/control
       echo 1 > $store/enable
-      echo ${serial} > $store/wwn/vpd_unit_serial
-      ln -s $store $mapped/lun`);
+      echo ${serial} > $store/wwn/vpd_unit_serial`);
+    if (isMapped) await this.mapLun(lun, lun);
+  }
+
+  /** Has the target show another LUN under a number, or none. The hosts are not told. */
+  async mapLun(at: number, lun: number | undefined): Promise<void> {
+    await this.one.guest.must(`
+      mapped=/sys/kernel/config/target/iscsi/${TARGET}/tpgt_1/lun/lun_${at}
+      mkdir -p $mapped
+      rm -f $mapped/lun
+      ${lun === undefined ? "" : `ln -s ${STORES}/lun${lun} $mapped/lun`}`);
   }
 
   /**

@@ -5,11 +5,13 @@ import type { LabHost } from "../../../scripts/lab/host.ts";
 import { HostProcess } from "../../../scripts/lab/host_process.ts";
 import { until } from "../../../scripts/lab/until.ts";
 
-const PROGRAM = "/usr/local/bin/virtxd", UNITS = "/run/systemd/user", LOG = "/var/log/virtxd.log";
+const PROGRAM = "/usr/local/bin/virtxd", LOG = "/var/log/virtxd.log";
+/** Where the manager finds its units. */
+export const UNITS = "/run/systemd/user";
 /** There is no journal. Newer managers for users would also put the service into a user namespace. */
 const DROP_IN = `[Service]\nStandardOutput=append:${LOG}\nPrivateUsers=no\n`;
 /** Runs systemd in a control group of its own, $0, which is removed afterwards. */
-const MANAGE = `mount -t cgroup2 none /sys/fs/cgroup
+export const MANAGE = `mount -t cgroup2 none /sys/fs/cgroup
 group=/sys/fs/cgroup/$0
 mkdir -p $group /run/systemd/system
 trap 'find $group -depth -type d -exec rmdir {} +' EXIT

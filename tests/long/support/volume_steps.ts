@@ -10,14 +10,20 @@ import {
   POOL_LUN,
   PORTAL,
   SMALL_VM,
+  SPARE_LUN,
   TARGET,
 } from "./kernel_hosts.ts";
 import { delay } from "../../../lib/std/delay.ts";
+import { lunLeaseKey } from "../../../lib/model/lease_key.ts";
 
 const MIB = 2 ** 20;
-/** The metadata comes first on the LUN. */
-const FIRST_VOLUME_AT = 16 * MIB;
-const CAPACITY = POOL_LUN.mib - FIRST_VOLUME_AT / MIB;
+/** The metadata comes first on the LUN, and its copy last. */
+const FIRST_VOLUME_AT = 16 * MIB, COPY_MIB = 16;
+const CAPACITY = POOL_LUN.mib - FIRST_VOLUME_AT / MIB - COPY_MIB;
+const LUN_PATH = `/dev/disk/by-id/wwn-0x${POOL_LUN.name}`;
+const WEB = "/dev/virtxd.san/web.disk0";
+/** An answer of /readyz that does not name the pool. */
+const IN_ORDER = /^(?!.*pool san)/s;
 
 /** The volumes that are active on a host, as device-mapper lists them. */
 async function active({ guest }: KernelHost): Promise<string> {
@@ -47,6 +53,21 @@ async function killAt(host: KernelHost, point: string, line: string): Promise<vo
   });
 }
 
+/** Writes what a guest has at the end of a disk that is a member of a RAID, in the format 0.90. */
+async function markAsRaid(file: string, diskEnd: number): Promise<void> {
+  const words = new Uint32Array(1_024);
+  words.set([0xa92b4efc, 0, 90, 0, 0, 1_234, 0, 1, 1_024]); // magic, version, UUID, level and size
+  words[38] = words.reduce((sum, word) => sum + word);
+  using opened = await Deno.open(file, { write: true });
+  await opened.seek(diskEnd - 65_536, Deno.SeekMode.Start);
+  await opened.write(new Uint8Array(words.buffer));
+}
+
+/** What is on a device, as blkid tells. */
+async function contentOf({ guest }: KernelHost, path: string): Promise<string> {
+  return (await guest.must(`blockdev --flushbufs ${path}; blkid --probe -o value -s TYPE ${path}`)).trim();
+}
+
 function create(name: string, mib: number, host: KernelHost): string {
   return `vm create --name ${name} ${SMALL_VM} --disk size=${mib}MiB,pool=san --host ${host.name}`;
 }
@@ -54,18 +75,20 @@ function create(name: string, mib: number, host: KernelHost): string {
 export const VOLUME_STEPS: Readonly<Record<string, (hosts: KernelHosts) => Promise<void>>> = {
   async "only an empty LUN becomes a pool"({ one, two }) {
     const add = `storage add ${POOL_LUN.name} --name san`;
-    await one.guest.must(`mkswap /dev/disk/by-id/wwn-0x${POOL_LUN.name}`);
+    await one.guest.must(`mkswap ${LUN_PATH}`);
     await one.refuses(add, /it has to be empty.*swap signature/);
     assert.doesNotMatch(await one.virtx("storage list"), /virtxd\.san/);
-    await one.guest.must(`wipefs --all /dev/disk/by-id/wwn-0x${POOL_LUN.name}`);
+    await one.guest.must(`wipefs --all ${LUN_PATH}`);
     await one.virtx(add);
     await two.virtx(add);
     await two.shows("storage list", new RegExp(`/dev/virtxd.san +ok +lvm +${CAPACITY} MiB +${CAPACITY} MiB`));
   },
 
   async "the LUN of a pool is for nothing else"({ one, two }) {
-    const path = `/dev/disk/by-id/wwn-0x${POOL_LUN.name}`;
-    await two.refuses(`vm create --name raw ${SMALL_VM} --disk ${path} --host virt2`, /belongs to pool san/);
+    await two.refuses(
+      `vm create --name raw ${SMALL_VM} --disk ${LUN_PATH} --host virt2`,
+      /belongs to pool san/,
+    );
     await two.refuses(`storage wipe ${POOL_LUN.name} --partitioned --yes`, /it is the pool/);
     await one.refuses(`storage add ${POOL_LUN.name} --name other`, /it is pool san already/);
   },
@@ -81,11 +104,24 @@ export const VOLUME_STEPS: Readonly<Record<string, (hosts: KernelHosts) => Promi
     assert.deepEqual([await active(one), await active(two)], ["", ""]);
   },
 
+  async "a full pool is told, and its last volume cannot disguise the LUN"({ one, two, directory }) {
+    await lvm(one, "lvcreate --name rest --extents 100%FREE --activate n --zero n virtxd.san");
+    await markAsRaid(`${directory}/lun${POOL_LUN.number}`, FIRST_VOLUME_AT + CAPACITY * MIB);
+    assert.equal(await contentOf(two, LUN_PATH), "LVM2_member");
+    await two.tells(/pool san is full/);
+    await two.virtx("storage delete san/rest --yes");
+    await two.tells(IN_ORDER);
+  },
+
   async "a volume is active where its guest runs, also after a live migration"({ one, two, directory }) {
     const disk = await WriterDisk.install(`${directory}/lun${POOL_LUN.number}`, FIRST_VOLUME_AT);
+    await markAsRaid(disk.file, FIRST_VOLUME_AT + 9 * MIB);
     const before = await disk.marker();
     await one.virtx("vm start web");
     await disk.writtenSince(before, PATIENCE_MS);
+    // The host would assemble the RAID of the guest if udev knew of it.
+    assert.equal(await contentOf(one, WEB), "linux_raid_member");
+    assert.doesNotMatch(await one.guest.must(`udevadm info ${WEB}`), /ID_FS_|by-uuid/);
     await one.shows("vm migrate web --dry-run", /virt2/);
     assert.deepEqual([await active(one), await active(two)], ["virtxd.san-web.disk0", ""]);
     await two.shows("storage get san", /web\.disk0 +9 MiB +web/);
@@ -98,8 +134,39 @@ export const VOLUME_STEPS: Readonly<Record<string, (hosts: KernelHosts) => Promi
     assert.equal(await disk.secondWriter(), undefined);
   },
 
+  async "a guest is not resumed on another LUN in the place of its pool"(hosts) {
+    const { one, two, directory } = hosts;
+    await hosts.addLun(SPARE_LUN, { isMapped: false });
+    await hosts.mapLun(POOL_LUN.number, undefined);
+    await two.shows("vm list", /web .*paused/);
+    await one.tells(/pool san cannot be used/);
+    await hosts.mapLun(POOL_LUN.number, SPARE_LUN.number);
+    await two.refuses("vm resume web", /does not have it any more/);
+    await hosts.mapLun(POOL_LUN.number, undefined);
+    assert.ok((await Deno.readFile(`${directory}/lun${SPARE_LUN.number}`)).every((byte) => byte === 1));
+    await hosts.mapLun(POOL_LUN.number, POOL_LUN.number);
+    await two.shows("vm list", /web .*running/);
+    await one.tells(IN_ORDER);
+  },
+
+  async "a drain moves a guest with its volume"({ one, two }) {
+    const isDrained = async () => (await two.run("host drain virt2 --yes")).code === 0 || undefined;
+    await until("virt2 to be drained", isDrained, PATIENCE_MS); // see KernelHost.migrate
+    await untilActive(two, "");
+    assert.equal(await active(one), "virtxd.san-web.disk0");
+    await two.virtx("host resume virt2 --stay");
+    await one.migrate("web", two);
+  },
+
   async "the kernel removes the mapping when the guest ends, also without virtxd"(hosts) {
     const { two } = hosts;
+    // Like an lvm that is writing, this holds SIGTERM back. It must not outlive virtxd.
+    await two.guest.must(`
+      trap "" TERM
+      sleep 3600 >/dev/null 2>&1 &
+      export OTHER=$!
+      unshare --mount sh -ec 'mount -t cgroup2 none /mnt
+        echo $OTHER > "$(find /mnt/manager -name virtxd.service)/cgroup.procs"'`);
     await two.killDaemon();
     await two.guest.must('virsh destroy "$(virsh list --uuid)"');
     await untilActive(two, "");
@@ -112,13 +179,13 @@ export const VOLUME_STEPS: Readonly<Record<string, (hosts: KernelHosts) => Promi
     await one.shows("vm list", /web .*virt1/);
     const file = `${directory}/lun${POOL_LUN.number}`;
     const disk = await WriterDisk.install(file, FIRST_VOLUME_AT);
-    const decoy = await WriterDisk.install(file, FIRST_VOLUME_AT + 32 * MIB);
+    const decoy = await WriterDisk.install(file, FIRST_VOLUME_AT + 16 * MIB);
     const before = await disk.marker();
     // The right volume, with the blocks of another one.
     await lvm(one, "lvchange --activate y --ignoreactivationskip virtxd.san/web.disk0");
-    const sector = (FIRST_VOLUME_AT + 32 * MIB) / 512;
+    const sector = (FIRST_VOLUME_AT + 16 * MIB) / 512;
     await one.guest.must(`
-      dmsetup load virtxd.san-web.disk0 --table "0 18432 linear /dev/disk/by-id/wwn-0x${POOL_LUN.name} ${sector}"
+      dmsetup load virtxd.san-web.disk0 --table "0 18432 linear ${LUN_PATH} ${sector}"
       dmsetup resume virtxd.san-web.disk0
       sleep 3600 </dev/mapper/virtxd.san-web.disk0 >/dev/null 2>&1 & echo $! > /tmp/holder`);
     await one.refuses("vm start web", /has \/dev\/mapper\/virtxd.san-web.disk0 open/);
@@ -130,6 +197,26 @@ export const VOLUME_STEPS: Readonly<Record<string, (hosts: KernelHosts) => Promi
     await untilActive(one, "");
   },
 
+  async "a host with multipath uses that device, and a volume that is deleted takes its lease along"(
+    { two },
+  ) {
+    // No multipathd runs, so the link with the LUN's name still leads to the single path.
+    await two.guest.must(`
+      modprobe -a dm_multipath dm_round_robin
+      dmsetup create mpatha --uuid mpath-3${POOL_LUN.name} \\
+        --table "0 ${POOL_LUN.mib * 2_048} multipath 0 0 1 1 round-robin 0 1 1 ${LUN_PATH} 1"`);
+    await two.virtx(`${create("pair", 1, two)} --disk size=1MiB,pool=san`);
+    await two.virtx("vm start pair");
+    assert.match(await two.guest.must("dmsetup deps -o devname virtxd.san-pair.disk1"), /\(mpatha\)/);
+    await two.virtx("vm kill pair --yes");
+    const lease = new RegExp(lunLeaseKey("/dev/virtxd.san/pair.disk1"));
+    assert.match(await two.guest.must("ls /vms/lock"), lease);
+    await two.virtx("vm update pair --remove-disk /dev/virtxd.san/pair.disk1 --storage");
+    assert.doesNotMatch(await two.guest.must("ls /vms/lock"), lease);
+    await two.virtx("vm delete pair --storage --yes");
+    await two.guest.must("dmsetup remove --retry mpatha");
+  },
+
   async "one host at a time changes a pool"({ one, two }) {
     let second: Promise<string> | undefined;
     const first = await one.haltedAt("volume.leased", create("a", 2, one), async () => {
@@ -138,7 +225,7 @@ export const VOLUME_STEPS: Readonly<Record<string, (hosts: KernelHosts) => Promi
       await delay(30_000); // far longer than lvcreate takes
       await two.shows("lease list", new RegExp(`held +virt1 +3${POOL_LUN.name}`));
       assert.equal(await volumes(two), "web.disk0");
-      await one.guest.must('kill -CONT "$(cat /run/virtxd.pid)"');
+      await one.signalDaemon("CONT");
     });
     assert.equal(first.code, 0, first.stderr);
     await second;
@@ -168,7 +255,7 @@ export const VOLUME_STEPS: Readonly<Record<string, (hosts: KernelHosts) => Promi
     await hosts.agreed();
   },
 
-  async "after a power cut the other host takes the VM over, and goes on with its data"(
+  async "after a power cut the other host restarts the VM, which goes on with its data"(
     { one, two, directory },
   ) {
     await two.virtx(create("last", 8, two));
@@ -177,22 +264,23 @@ export const VOLUME_STEPS: Readonly<Record<string, (hosts: KernelHosts) => Promi
     await two.virtx("vm start last");
     await disk.writtenSince(empty, PATIENCE_MS);
     await one.refuses(`storage iscsi logout ${PORTAL} ${TARGET} --host virt2`, /belongs to VM "last"/);
+    await two.virtx("ha enable last --accept-no-watchdog");
+    await one.shows("ha status", /last .*running/);
     await two.guest.cutPower();
     const before = await disk.marker();
-    const isTaken = async () =>
-      (await one.run("vm register last --host virt1 --yes")).code === 0 || undefined;
-    await until("the leases of virt2 to expire", isTaken, PATIENCE_MS, 10_000);
-    await one.virtx("vm start last");
     assert.equal((await disk.writtenSince(before, PATIENCE_MS)).starts, 2);
+    await one.shows("vm list", /last .*running.*virt1|last .*virt1.*running/);
     await one.virtx("vm kill last --yes");
     await one.virtx("vm delete last --storage --yes");
   },
 
-  async "a pool that is forgotten is an ordinary LUN again"({ one }) {
+  async "a pool that is forgotten is an ordinary LUN again"({ one, directory }) {
     await killAt(one, "pool.closed", "storage forget san");
     await one.refuses(create("late", 1, one), /not completely added or forgotten/);
     await one.virtx("storage forget san");
     await one.shows("storage list", new RegExp(`${POOL_LUN.name} +ok +lun`));
+    await one.virtx(`storage wipe ${POOL_LUN.name} --yes`);
+    assert.ok((await Deno.readFile(`${directory}/lun${POOL_LUN.number}`)).every((byte) => byte === 0));
     assert.doesNotMatch(await one.virtx("lease list"), new RegExp(POOL_LUN.name));
   },
 
