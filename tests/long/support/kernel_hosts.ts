@@ -60,7 +60,8 @@ ip address add 10.0.3.15/24 dev eth2; ip link set eth2 up
 /lib/systemd/systemd-udevd --daemon
 SYSTEMD_IGNORE_CHROOT=1 udevadm trigger --action=add --subsystem-match=block
 echo InitiatorName=iqn.2026-01.test.lab:virt${n} > /etc/iscsi/initiatorname.iscsi
-echo 'node.conn[0].timeo.noop_out_interval = 0' > /etc/iscsi/iscsid.conf # a busy machine misses the pings
+# A busy machine misses the pings. They are only off if both values are 0.
+for of in interval timeout; do echo "node.conn[0].timeo.noop_out_$of = 0"; done > /etc/iscsi/iscsid.conf
 iscsid
 for group in kvm libvirt-qemu sanlock; do groupadd -f $group; done
 id libvirt-qemu || useradd -g kvm libvirt-qemu
@@ -281,6 +282,7 @@ export class KernelHosts implements AsyncDisposable {
       mkdir -p $store
       echo fd_dev_name=/san/lun${lun},fd_dev_size=${mib << 20} > $store/control
       echo 1 > $store/enable
+      echo 0 > $store/attrib/max_write_same_len # it would write each sector by itself, for minutes
       echo ${serial} > $store/wwn/vpd_unit_serial`);
     if (isMapped) await this.mapLun(lun, lun);
   }
