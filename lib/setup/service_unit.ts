@@ -17,8 +17,8 @@ export const UNIT_MARK = "# Written by virtxd init, which replaces this file.";
 /**
  * The systemd unit of virtxd. The sandbox leaves out what virtxd needs: code made at run time (V8), disks
  * anywhere, and mounts that come and go below /vms. virtxd sets the umask itself for what others read.
- * CAP_KILL is for QEMUs that libvirt does not end. KillMode=mixed kills the programs that virtxd has started as
- * soon as it has ended: lvm would hold SIGTERM back, and go on writing without the lease of its pool.
+ * CAP_KILL is for QEMUs that libvirt does not end. KillMode=mixed kills the programs that virtxd has started
+ * as soon as it has ended: lvm would hold SIGTERM back, and go on writing without the lease of its pool.
  *
  * A start may take long, as the first one unpacks the runtime. It is repeated for ever, since what it fails
  * for, such as libvirt, may come back after hours. Memory dumps are left out, because they would have keys.

@@ -12,7 +12,9 @@ export interface DatedReport extends GroupReport {
   readonly latency: number;
 }
 
-/** The reports of one volume group for callers that can do with a recent one. Each report starts a program. */
+/**
+ * The reports of one volume group for callers that can do with a recent one. Each report starts a program.
+ */
 export class GroupReports {
   readonly #flight: SingleFlight<DatedReport>;
   readonly #silentMs: number;

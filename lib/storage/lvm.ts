@@ -89,8 +89,8 @@ export class Lvm {
   /** Makes the group. lvm refuses a LUN that has partitions, or anything else that blkid(8) knows. */
   async createGroup(): Promise<void> {
     // With extents of 1 MiB each disk has exactly its size. The metadata has room for some 10,000 volumes.
-    // Its second copy keeps volumes from the end of the LUN. A guest could write the mark of a RAID there, and
-    // udev and lvm on all hosts would take the whole LUN for a member of that.
+    // Its second copy keeps volumes from the end of the LUN. A guest could write the mark of a RAID there,
+    // and udev and lvm on all hosts would take the whole LUN for a member of that.
     await this.#run("vgcreate", (device) => [
       ...["--systemid", SYSTEM_ID, "--addtag", SYSTEM_ID, "--setautoactivation", "n"],
       ...["--physicalextentsize", "1m", "--metadatasize", "15m", "--pvmetadatacopies", "2"],

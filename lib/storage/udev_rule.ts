@@ -14,8 +14,8 @@ SUBSYSTEM=="block", ENV{DM_NAME}=="${GROUP_PREFIX}*", ENV{DM_UDEV_DISABLE_DISK_R
 const NOTICE_MS = 3_100;
 
 /**
- * Keeps udev from reading volumes. Otherwise the host would assemble the RAID of a guest and keep it open, and
- * a guest could take the host's links in /dev/disk/by-uuid and by-label.
+ * Keeps udev from reading volumes. Otherwise the host would assemble the RAID of a guest and keep it open,
+ * and a guest could take the host's links in /dev/disk/by-uuid and by-label.
  * @returns after how many milliseconds the rule is in force
  * @throws VirtxError conflict
  */

@@ -17,8 +17,8 @@ import type { VolumePoolRecord, VolumePoolRecords } from "./volume_pool_records.
 /** How long a change waits for the lease while other hosts make theirs, and the longest pause meanwhile. */
 const TURN_MS = 120_000, TURN_PAUSE_MS = 500;
 /**
- * If virtxd is killed, its lease is free at once, but the lvm that it has started may still write until systemd
- * has killed it, too. The next host gives it this long.
+ * If virtxd is killed, its lease is free at once, but the lvm that it has started may still write until
+ * systemd has killed it, too. The next host gives it this long.
  */
 const ORPHAN_MS = 10_000;
 

@@ -29,7 +29,9 @@ export class VolumeMappings {
   /** Who has made each mapping, until that one has let it go. */
   readonly #makers = new Map<string, symbol>();
   readonly #preparation = new SingleFlight(() => this.#prepare());
-  /** From when on udev leaves volumes alone, on the monotonic clock. Undefined until this host is prepared. */
+  /**
+   * From when on udev leaves volumes alone, on the monotonic clock. Undefined until this host is prepared.
+   */
   #hiddenAt: number | undefined;
 
   constructor(options: VolumeMappingsOptions) {

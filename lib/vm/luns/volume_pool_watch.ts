@@ -36,8 +36,9 @@ interface Pool {
 }
 
 /**
- * Knows the state of the pools of volumes, and tells /readyz and the log of one that needs attention. It looks
- * every ten seconds, but only while it knows of such a pool. It learns of the first one by a start or a list.
+ * Knows the state of the pools of volumes, and tells /readyz and the log of one that needs attention. It
+ * looks every ten seconds, but only while it knows of such a pool. It learns of the first one by a start or a
+ * list.
  */
 export class VolumePoolWatch implements Disposable {
   readonly #o: VolumePoolWatchOptions;
@@ -57,7 +58,9 @@ export class VolumePoolWatch implements Disposable {
     this.#looking?.[Symbol.dispose]();
   }
 
-  /** Learns which pools exist. Else a first list that cannot wait for the storage would say there are none. */
+  /**
+   * Learns which pools exist. Else a first list that cannot wait for the storage would say there are none.
+   */
   async start(): Promise<void> {
     await this.#learn().catch((error) => this.#failed(error));
   }
