@@ -33,24 +33,21 @@ async function scene(held: AsyncDisposableStack) {
   const written = await WriterDisk.install(lun.device.backing);
   const vm = await startWriter(cluster, 1, { name: "db", osdisk: disk("/dev/mapper/data"), written });
   const xml = await definitionOf(one, vm);
+  // Not counted later: once the first host has stopped renewing, sanlock may wait instead of refusing.
+  assert.notEqual(await createByVirsh(two, xml), undefined, "the leases are held");
 
   /** The second host tries by virsh until it gets the leases. The first guest must have ended by then. */
   const grab = async () => {
     const before = await written.marker();
-    let refusals = 0;
     await until(
       "virt2 to get the leases",
-      async () => {
-        if (await createByVirsh(two, xml) === undefined) return true;
-        refusals++;
-      },
+      async () => await createByVirsh(two, xml) === undefined || undefined,
       PATIENCE_MS,
       RETRY_MS,
     );
     assert.equal((await one.status()).guests, 0, "the first guest still runs");
     await written.writtenSince(before);
     assert.equal(await written.secondWriter(), undefined);
-    return refusals;
   };
   return { lab, one, two, storage, cluster, written, vm, grab };
 }
@@ -59,7 +56,7 @@ Deno.test("if the storage of a host hangs, its guest is ended before another hos
   await using held = new AsyncDisposableStack();
   const { one, storage, grab } = await scene(held);
   using _hang = storage.hang();
-  assert.ok(await grab() > 0);
+  await grab();
   assert.deepEqual([await one.isUp(), await resets(one)], [true, 0], "sanlock has ended it, without a reset");
 });
 
@@ -67,7 +64,7 @@ Deno.test("if sanlock is killed, the watchdog resets its host before another one
   await using held = new AsyncDisposableStack();
   const { one, grab } = await scene(held);
   await kill(one, "sanlock");
-  assert.ok(await grab() > 0);
+  await grab();
   assert.deepEqual([await one.isUp(), await resets(one)], [false, 1]);
 });
 
