@@ -2,6 +2,7 @@
 import { IMAGES_ROOT, isBelow, LOCAL_VARIABLES_ROOT, SHARED_ROOT, VARIABLES_ROOT } from "../model/paths.ts";
 import { pathProblem } from "../model/rules.ts";
 import { attribute, trimmedText, type XmlElement } from "./element.ts";
+import { isKeptOwner } from "./image_owners.ts";
 import { isMisplacedSecret } from "./iscsi.ts";
 import { readXml } from "./read.ts";
 
@@ -85,7 +86,10 @@ function* reachesOf(of: XmlElement, ancestors: readonly XmlElement[], reach: Rea
   if (name === "smartcard" && attribute(of, "mode") !== "passthrough") {
     yield `<smartcard> belongs to the host`;
   }
-  if (name === "seclabel" && (type !== "dynamic" || of.children.some(({ name }) => name === "baselabel"))) {
+  if (
+    name === "seclabel" && !isKeptOwner(of, ancestors.at(-1)) &&
+    (type !== "dynamic" || of.children.some(({ name }) => name === "baselabel"))
+  ) {
     yield "<seclabel> can only be set by the host";
   }
   for (const [key, value] of of.attributes) {

@@ -149,6 +149,21 @@ export function pathOfDisk(xml: string, target: string): string | undefined {
   return disk && [...sourcesWithin(disk)].find(isPath);
 }
 
+/**
+ * The image file of a `<disk>` that only its VM writes to, and then the backing files that the element names.
+ * Undefined stands for a source that is no plain file. Empty for any other disk.
+ */
+export function ownImageFiles(disk: XmlElement): readonly (string | undefined)[] {
+  if (useOf(disk) !== "own") return [];
+  const files: (string | undefined)[] = [];
+  for (let at: XmlElement | undefined = disk; child(at, "source"); at = child(at, "backingStore")) {
+    const source = child(at, "source");
+    const file = child(source, "dataStore") ? undefined : attribute(source, "file");
+    files.push(file && normalize(file));
+  }
+  return files;
+}
+
 function isPath(source: string | PoolVolume): source is string {
   return typeof source === "string";
 }

@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { VirtxError } from "../model/error.ts";
 import { openLibc } from "./open_libc.ts";
-import { cString, O_CLOEXEC, O_RDONLY, O_RDWR } from "./symbols.ts";
+import { cString, O_CLOEXEC, O_DIRECT, O_RDONLY, O_RDWR } from "./symbols.ts";
 
-/** From <fcntl.h>. The first two differ between architectures. */
-const [O_DIRECT, O_NOFOLLOW] = Deno.build.arch === "aarch64" ? [0o200000, 0o100000] : [0o40000, 0o400000];
+/** From <fcntl.h>. The first one differs between architectures. */
+const O_NOFOLLOW = Deno.build.arch === "aarch64" ? 0o100000 : 0o400000;
 const O_DSYNC = 0o10000;
 /** O_DIRECT needs memory that begins at such a boundary. */
 const ALIGNMENT = 4_096;

@@ -25,6 +25,15 @@ export interface FileFacts {
   readonly modifiedAt: number;
 }
 
+/** What a user wants to do with a file. Writing includes reading. */
+export type FileUse = "read" | "write";
+
+/**
+ * The result of {@link Files.takeFromRoot}. `usable`: the user could use the file already. `foreign`: it is
+ * somebody else's, no regular file, or the storage does not let root give it away.
+ */
+export type Taken = "taken" | "usable" | "foreign";
+
 /**
  * File operations on shared storage. A missing file is a value, not an error, and durability is explicit.
  * Paths are absolute and on one file system. Errors carry the name of an errno, see errnoCode. If the storage
@@ -82,8 +91,8 @@ export interface Files {
   writeAt(path: string, offset: number, content: Uint8Array<ArrayBuffer>): Promise<void>;
   /** chmod(2), and chown(2) to a group if one is given. */
   setAccess(path: string, mode: number, group: number | undefined): Promise<void>;
-  /** lchown(2) of a regular file that only root may write to. Returns false and leaves any other alone. */
-  takeFromRoot(path: string, uid: number, gid: number): Promise<boolean>;
+  /** lchown(2) of a regular file that belongs to root, unless everybody may use it that way. */
+  takeFromRoot(path: string, uid: number, gid: number, use: FileUse): Promise<Taken>;
   /** rename(2) */
   rename(path: string, to: string): Promise<void>;
   /** link(2). Unlike rename(2), it never replaces a file. */

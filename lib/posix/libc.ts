@@ -14,6 +14,7 @@ import {
   LINKS_MAX,
   MADV_DONTNEED,
   O_CLOEXEC,
+  O_DIRECT,
   O_NONBLOCK,
   O_RDONLY,
   O_RDWR,
@@ -264,13 +265,32 @@ export class Libc implements Disposable {
    * size. Unlike Deno's own functions, this does not close the file on the thread of the caller.
    */
   async readWhole(path: string, bytes: number): Promise<Uint8Array<ArrayBuffer> | undefined> {
+    const content = await this.readUndelegated(path, bytes + 1) ?? await this.#readOnPool(path, bytes + 1, 0);
+    return content?.length === bytes ? content : undefined;
+  }
+
+  /**
+   * Reads up to this many bytes of a file without a delegation of NFS (RFC 8881 §10.4). A server grants one to
+   * an ordinary reader. If that host then dies, nobody can replace or remove the file for a whole lease time.
+   * Linux declines delegations for O_DIRECT, which needs no alignment on NFS.
+   * @returns undefined if this host has no NFS, or if the read fails, as it does on most other file systems
+   */
+  async readUndelegated(path: string, bytes: number): Promise<Uint8Array<ArrayBuffer> | undefined> {
+    return this.hasNfsClient() ? await this.#readOnPool(path, bytes, O_DIRECT) : undefined;
+  }
+
+  async #readOnPool(
+    path: string,
+    bytes: number,
+    flags: number,
+  ): Promise<Uint8Array<ArrayBuffer> | undefined> {
     const { openOnPool, readOnPool, closeOnPool } = this.#library.symbols;
-    const fd = await openOnPool(cString(path), O_RDONLY | O_CLOEXEC | O_NONBLOCK); // a FIFO would block
+    const fd = await openOnPool(cString(path), O_RDONLY | O_CLOEXEC | O_NONBLOCK | flags); // a FIFO would block
     if (fd < 0) return undefined;
     try {
-      const buffer = new Uint8Array(bytes + 1);
-      const count = Number(await readOnPool(fd, buffer, BigInt(buffer.length)));
-      return count === bytes ? buffer.subarray(0, bytes) : undefined;
+      const buffer = new Uint8Array(bytes);
+      const count = Number(await readOnPool(fd, buffer, BigInt(bytes)));
+      return count < 0 ? undefined : buffer.subarray(0, count);
     } finally {
       await closeOnPool(fd);
     }

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { errnoCode, PosixError } from "./errno.ts";
 import { type FileProgram, FilePrograms, type ProgramEnd } from "./file_programs.ts";
-import { type FileFacts, type Files, parentOf } from "./files.ts";
+import { type FileFacts, type Files, type FileUse, parentOf, type Taken } from "./files.ts";
 import type { FileIdentity, Libc, MountedFile } from "./libc.ts";
 import type { FileSystemFacts } from "./structs.ts";
 import { writeAll } from "../std/bytes.ts";
@@ -9,7 +9,7 @@ import { writeAll } from "../std/bytes.ts";
 /** The functions that Deno itself lacks. */
 type Told =
   & Pick<Libc, "identity" | "mountedFile" | "fileSystem">
-  & Partial<Pick<Libc, "hasNfsClient" | "revalidate" | "lock" | "isLocked" | "close">>;
+  & Partial<Pick<Libc, "hasNfsClient" | "revalidate" | "readUndelegated" | "lock" | "isLocked" | "close">>;
 
 const UNTOLD: Told = {
   identity: () => Promise.resolve(undefined),
@@ -62,6 +62,8 @@ export class LocalFiles implements Files {
     if (!info) return undefined;
     // Opening a FIFO, for example, would block.
     if (!info.isFile) throw new PosixError("EINVAL", `"${path}" is not a regular file`, "storage");
+    const whole = info.size <= limitBytes && await this.#libc.readUndelegated?.(path, info.size + 1);
+    if (whole && whole.length === info.size) return whole.slice();
     using file = await absentAs(undefined, Deno.open(path, { read: true }));
     if (!file) return undefined;
     // On a network file system the size may be out of date, so request one byte more than allowed.
@@ -74,6 +76,8 @@ export class LocalFiles implements Files {
 
   async readStart(path: string, bytes: number): Promise<Uint8Array<ArrayBuffer>> {
     await this.#revalidate(path);
+    const start = await this.#libc.readUndelegated?.(path, bytes);
+    if (start !== undefined) return start.slice();
     using file = await Deno.open(path, { read: true });
     return await readUpTo(file, bytes, bytes);
   }
@@ -155,13 +159,22 @@ export class LocalFiles implements Files {
     await Deno.chmod(path, mode);
   }
 
-  async takeFromRoot(path: string, uid: number, gid: number): Promise<boolean> {
+  async takeFromRoot(path: string, uid: number, gid: number, use: FileUse): Promise<Taken> {
     await this.#revalidate(path);
     const info = await Deno.lstat(path);
-    if (!info.isFile || info.uid !== 0 || info.gid !== 0 || ((info.mode ?? 0) & 0o002) !== 0) return false;
+    if (!info.isFile) return "foreign";
+    const forAll = use === "write" ? 0o006 : 0o004;
+    if (info.uid === uid || ((info.mode ?? 0) & forAll) === forAll) return "usable";
+    if (info.uid !== 0 || info.gid !== 0) return "foreign";
     const { lchown } = await import("node:fs/promises"); // Deno.chown follows links
-    await lchown(path, uid, gid);
-    return true;
+    try {
+      await lchown(path, uid, gid);
+    } catch (error) {
+      // The server squashes root, does not know the user, or exports a backing file for reading only.
+      if (["EPERM", "EINVAL", "EROFS"].includes(errnoCode(error) ?? "")) return "foreign";
+      throw error;
+    }
+    return "taken";
   }
 
   async rename(path: string, to: string): Promise<void> {

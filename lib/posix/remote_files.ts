@@ -10,7 +10,9 @@ import {
   type FileCall,
   type FileFacts,
   type Files,
+  type FileUse,
   type Responsive,
+  type Taken,
 } from "./files.ts";
 import type { FileProgram, ProgramEnd } from "./file_programs.ts";
 import {
@@ -229,8 +231,8 @@ export class RemoteFiles implements Files, Responsive, Disposable {
     return this.#call("setAccess", path, mode, group);
   }
 
-  takeFromRoot(path: string, uid: number, gid: number): Promise<boolean> {
-    return this.#call("takeFromRoot", path, uid, gid);
+  takeFromRoot(path: string, uid: number, gid: number, use: FileUse): Promise<Taken> {
+    return this.#call("takeFromRoot", path, uid, gid, use);
   }
 
   rename(path: string, to: string): Promise<void> {

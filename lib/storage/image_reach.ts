@@ -2,6 +2,7 @@
 import { basename, dirname, normalize } from "node:path/posix";
 import { VirtxError } from "../model/error.ts";
 import { IMAGES_ROOT, isBelow } from "../model/paths.ts";
+import type { FileUse, Taken } from "../posix/files.ts";
 import type { Tree } from "../posix/tree.ts";
 import { backingFormats, backingReference, hasDataFile, hasRawBase, QCOW2_START_BYTES } from "./qcow2.ts";
 
@@ -37,35 +38,43 @@ export class ImageReach {
   /**
    * Makes sure that a path below /vms/ds only leads to files there and to block devices that are allowed.
    * @param readsHeader whether libvirt finds the backing file by the header of the image
+   * @returns the path, and then the backing files that headers name. The last one may be a block device
    * @throws VirtxError conflict; invalid: a header is forged
    */
-  async requireContained(path: string, readsHeader: boolean): Promise<void> {
+  async requireContained(path: string, readsHeader: boolean): Promise<readonly string[]> {
+    const chain: string[] = [];
     const seen = new Set<string>();
     let next: ReachedFile | undefined = { path, readsHeader };
     while (next !== undefined) {
       const { path: at, readsHeader }: ReachedFile = next;
+      chain.push(at);
+      if (!isBelow(at, IMAGES_ROOT)) break;
       // After a symbolic link, ".." leads elsewhere than the path says.
       const directory = await this.#realPath(dirname(at), at);
-      if (directory === undefined) return;
+      if (directory === undefined) break;
       const image: string = `${directory}/${basename(at)}`;
-      if (seen.has(image)) return;
+      if (seen.has(image)) break;
       seen.add(image);
       const file = await this.#realPath(image);
       next = readsHeader && file !== undefined ? await this.#baseOf(image, file) : undefined;
     }
+    return chain;
   }
 
   /**
-   * Gives an image to a guest's user if only root may write to it. Returns whether it has.
+   * Gives an image of root to a guest's user, see Files.takeFromRoot. A missing one counts as usable: libvirt
+   * creates UEFI variables for that user.
    * @throws VirtxError conflict: the path leads out of /vms/ds
    */
   async takeFromRoot(
     path: string,
     { uid, gid }: { readonly uid: number; readonly gid: number },
-  ): Promise<boolean> {
+    use: FileUse,
+  ): Promise<Taken> {
     const image = await this.#realPath(path);
-    if (image === undefined || !isBelow(image, IMAGES_ROOT)) return false;
-    return await this.#tree.files.takeFromRoot(this.#at(image), uid, gid);
+    if (image === undefined) return "usable";
+    if (!isBelow(image, IMAGES_ROOT)) return "foreign";
+    return await this.#tree.files.takeFromRoot(this.#at(image), uid, gid, use);
   }
 
   /**
@@ -88,7 +97,7 @@ export class ImageReach {
 
   /**
    * The backing file that the header of an image names, with the path that libvirt builds. Undefined if there
-   * is none below /vms/ds.
+   * is none.
    * @param file the image, without symbolic links
    */
   async #baseOf(path: string, file: string): Promise<ReachedFile | undefined> {
@@ -115,7 +124,7 @@ export class ImageReach {
     if (isPath && isBelow(base, IMAGES_ROOT) && isBelow(normalize(base), IMAGES_ROOT)) {
       return { path: base, readsHeader: !hasRawBase(start) };
     }
-    if (isPath && this.#allowsDevice(name)) return undefined;
+    if (isPath && this.#allowsDevice(name)) return { path: name, readsHeader: false };
     throw new VirtxError(
       "conflict",
       `"${path}" has the backing file "${reference}", which is not for guests; if it is meant to be, name it ` +

@@ -17,6 +17,7 @@ import type { Files } from "../posix/files.ts";
 import type { Libc } from "../posix/libc.ts";
 import {
   isForSeveralHosts,
+  isNfs,
   MOUNT_STATS_FILE,
   mountOf,
   MOUNTS_FILE,
@@ -262,7 +263,13 @@ export class Storage {
     return mount !== undefined && isForSeveralHosts(mount);
   }
 
-  /** Does the same for the file to which symbolic links lead from a path, if there is one. */
+  /** Does the same for NFS alone. */
+  isOnNfs(path: string): boolean {
+    const mount = mountOf(path, this.#libc.readKernelFile(MOUNTS_FILE));
+    return mount !== undefined && isNfs(mount);
+  }
+
+  /** Like {@link isOnSharedMount}, for the file to which symbolic links lead from a path, if there is one. */
   async leadsToSharedMount(path: string): Promise<boolean> {
     return this.isOnSharedMount(path) || await onStorage(`Cannot tell where "${path}" leads`, async () => {
       const place = await this.#files.realPath(this.#at(path));

@@ -13,6 +13,9 @@ export interface ContainedFilesOptions {
   readonly reach: Pick<ImageReach, "requireContained">;
 }
 
+/** For each file of a VM on the shared storage: the result of {@link ImageReach.requireContained}. */
+export type ImageChains = ReadonlyMap<string, readonly string[]>;
+
 /**
  * Makes sure that the files of a VM on the shared storage do not lead to files of this host. Others can
  * change that at any time.
@@ -23,13 +26,16 @@ export async function requireContainedFiles(
   { hypervisor, reach }: ContainedFilesOptions,
   { uuid, xml }: Pick<DefinedDomain, "uuid" | "xml">,
   what: string,
-): Promise<void> {
+): Promise<ImageChains> {
+  const chains = new Map<string, readonly string[]>();
   const diskPaths = new DiskPaths(hypervisor);
   const probed = await diskPaths.ofAll(probedImages(xml));
   const disks = await diskPaths.ofAll(usedDisks(xml).disks.map(({ source }) => source));
   const variables = variablesPath(uuid);
   for (const path of new Set([...disks, ...xml.includes(variables) ? [variables] : []])) {
     if (!isBelow(path, IMAGES_ROOT)) continue;
-    await onStorage(`${what} with "${path}"`, () => reach.requireContained(path, probed.includes(path)));
+    const check = () => reach.requireContained(path, probed.includes(path));
+    chains.set(path, await onStorage(`${what} with "${path}"`, check));
   }
+  return chains;
 }

@@ -2,6 +2,7 @@
 import { requireContainedFiles } from "./contained_files.ts";
 import { ImageLocks } from "./image_locks.ts";
 import type { IscsiLogins } from "./iscsi_logins.ts";
+import { startKeepingOwners } from "./kept_owners.ts";
 import type { PowerOffs } from "./power_off.ts";
 import { type PauseRule, ruleFor } from "./io_pause_rule.ts";
 import { regainImages } from "./regain_images.ts";
@@ -12,6 +13,7 @@ import type { Logger } from "../../diagnostics/log.ts";
 import { isGuarded } from "../../domain_xml/leases.ts";
 import { libvirtName } from "../../domain_xml/libvirt_name.ts";
 import { showDomain } from "../../domain_xml/show.ts";
+import { heldDisks } from "../../domain_xml/writable_disks.ts";
 import type { DefinedDomain, HostMonitor } from "../../host/monitor.ts";
 import { isPausedByIoError } from "../../host/runstate.ts";
 import type { Hypervisor } from "../../libvirt/hypervisor.ts";
@@ -108,11 +110,15 @@ export class Guests {
       const start = () =>
         this.#seed.around(domain, options, () =>
           this.#locks.around(uuid, async () => {
-            const { reach } = storage;
-            await requireContainedFiles({ hypervisor, reach }, domain, `Cannot ${vms.what(uuid, "start")}`);
+            const [{ reach }, what] = [storage, vms.what(uuid, "start")];
+            const chains = await requireContainedFiles({ hypervisor, reach }, domain, `Cannot ${what}`);
             await lastCheck?.();
-            await this.#o.fences.seize(domain.xml, vms.what(uuid, "start"));
-            await this.#o.guestVolumes.around(domain, vms.what(uuid, "start"), () => hypervisor.start(uuid));
+            await this.#o.fences.seize(domain.xml, what);
+            await this.#o.guestVolumes.around(
+              domain,
+              what,
+              () => startKeepingOwners(this.#o, uuid, chains, what),
+            );
           }, control));
       await this.#o.guestLeases.start(domain, start, control);
     });
@@ -190,7 +196,8 @@ export class Guests {
     await this.#o.iscsiLogins.preflight(domain, "resume");
     this.#o.knownDevices.requireSame(domain, "resume");
     await this.#o.guestVolumes.requireSame(domain, vms.what(uuid, "resume"));
-    await resumeAfterIoError(hypervisor, uuid, { resume, what: vms.what(uuid, "resume") });
+    const hasNfs = heldDisks(xml).some((path) => this.#o.storage.isOnNfs(path));
+    await resumeAfterIoError(hypervisor, uuid, { resume, what: vms.what(uuid, "resume"), hasNfs });
   }
 
   /**

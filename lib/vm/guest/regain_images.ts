@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { Logger } from "../../diagnostics/log.ts";
-import { imageOwner } from "../../domain_xml/image_owner.ts";
+import { imageOwner } from "../../domain_xml/image_owners.ts";
 import { heldDisks } from "../../domain_xml/writable_disks.ts";
 import type { Hypervisor } from "../../libvirt/hypervisor.ts";
 import { IMAGES_ROOT, isBelow, variablesPath } from "../../model/paths.ts";
@@ -15,9 +15,8 @@ export interface RegainImagesOptions {
 }
 
 /**
- * Gives a guest back the images that the libvirt of another host has taken from it. libvirt gives them to
- * root whenever a QEMU of the VM ends there: after a start that was refused, or when a host that was cut off
- * reaches the storage again. An NFS server checks the owner at each request, so the guest gets I/O errors.
+ * Gives a guest back the images that the libvirt of another host has taken from it. That libvirt gives them
+ * to root when a QEMU of the VM ends which virsh or an earlier version has started. See startKeepingOwners.
  * @param what for messages: `resume VM "web1"`
  * @throws VirtxError of libvirt and of the storage
  */
@@ -29,7 +28,8 @@ export async function regainImages(o: RegainImagesOptions, vm: string, what: str
   for (
     const path of [...heldDisks(xml, "write"), ...variables].filter((path) => isBelow(path, IMAGES_ROOT))
   ) {
-    if (!await onStorage(`Cannot ${what}`, () => o.storage.reach.takeFromRoot(path, owner))) continue;
+    const take = () => o.storage.reach.takeFromRoot(path, owner, "write");
+    if (await onStorage(`Cannot ${what}`, take) !== "taken") continue;
     o.log.warn("gave a guest its image back, which another host had given to root", { vm, path });
   }
 }

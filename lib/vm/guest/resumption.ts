@@ -9,6 +9,10 @@ const LOOK_MS = 200;
 /** How many looks a guest has to stay running, and how many its disks have to answer. */
 const STAYS_LOOKS = 5, ANSWER_LOOKS = 100;
 
+/** Linux fails each request to a file whose lock the server has dropped, until the file is opened anew. */
+const LOST_LOCKS = ' If dmesg on its host says that NFS has "lost" locks, the guest can never go on: ' +
+  "kill it and start it again";
+
 /**
  * Resumes a guest that an I/O error has paused, and finds out whether that has helped. libvirt reports
  * success as soon as QEMU has begun to repeat the requests that failed. On slow storage they can fail much
@@ -16,14 +20,16 @@ const STAYS_LOOKS = 5, ANSWER_LOOKS = 100;
  *
  * @param resume asks libvirt
  * @param what for messages: `resume VM "web1"`
+ * @param hasNfs whether the guest has an image on NFS
  * @throws VirtxError conflict: it is paused again; timeout: a disk does not answer; the errors of `resume`
  */
 export async function resumeAfterIoError(
   hypervisor: Pick<Hypervisor, "state" | "diskErrors" | "completedRequests">,
   uuid: string,
-  { resume, what, lookMs = LOOK_MS }: {
+  { resume, what, hasNfs, lookMs = LOOK_MS }: {
     readonly resume: () => Promise<void>;
     readonly what: string;
+    readonly hasNfs: boolean;
     readonly lookMs?: number;
   },
 ): Promise<void> {
@@ -40,7 +46,7 @@ export async function resumeAfterIoError(
     const { state, reason } = await hypervisor.state(uuid);
     if (isPausedByIoError(state, reason)) {
       const why = "it was paused again by an I/O error: is its storage full, or away?";
-      throw new VirtxError("conflict", `Cannot ${what}: ${why}`);
+      throw new VirtxError("conflict", `Cannot ${what}: ${why}${hasNfs ? LOST_LOCKS : ""}`);
     }
     if (silent.size === 0 && looks >= STAYS_LOOKS) return;
   }

@@ -88,6 +88,8 @@ const REFUSED: readonly (readonly [what: RegExp, top: string, devices: string])[
   [/^<kernel> "etc\/shadow"/, "<os><kernel>etc/shadow</kernel></os>", ""],
   [/^<log file="etc\/cron\.d\/x">/, "", "<serial type='pty'><log file='etc/cron.d/x'/></serial>"],
   [/^<script path="vms\/ds\/up">/, "", "<interface type='bridge'><script path='vms/ds/up'/></interface>"],
+  [/^<seclabel>/, "<seclabel model='dac' relabel='no'/>", ""],
+  [/^<seclabel>/, "", "<disk><source><seclabel model='dac'><label>+0:+0</label></seclabel></source></disk>"],
   [/^<seclabel>/, "<seclabel type='static' model='dac'><label>+0:+0</label></seclabel>", ""],
   [
     /^<source dev="\/dev\/input\/event0">/,

@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { Libc } from "../../../lib/posix/libc.ts";
 import { LocalFiles } from "../../../lib/posix/local_files.ts";
+import { LookingFiles } from "../../../lib/posix/thrifty_worker.ts";
 import { TempDir } from "../../support/temp_dir.ts";
 
 // tests/long/nfs_test.ts shows that this has the wanted effect on a real NFS client.
@@ -30,4 +31,22 @@ Deno.test("with NFS, the nearest directory that exists and the file are revalida
     assert.ok(!await look.call(files, file));
     assert.deepEqual(asked.splice(0), [directory.at("new/."), directory.at("."), file]);
   }
+});
+
+// tests/long/nfs_hosts_test.ts looks at the delegations of a real server.
+Deno.test("with NFS, files are read without a delegation, or as usual where that fails", async () => {
+  using libc = Libc.open();
+  await using directory = await TempDir.create();
+  const file = directory.at("record");
+  await Deno.writeTextFile(file, "usual");
+  const [files, looking] = [new LocalFiles(libc), new LookingFiles(libc)];
+  const texts = async () =>
+    [await files.read(file, 9), await looking.read(file, 9), await files.readStart(file, 7)]
+      .map((bytes) => new TextDecoder().decode(bytes));
+
+  libc.hasNfsClient = () => true;
+  assert.deepEqual(await texts(), ["usual", "usual", "usual"]);
+  await assert.rejects(files.read(file, 4), { errno: "EFBIG" });
+  libc.readUndelegated = () => Promise.resolve(new TextEncoder().encode("fresh"));
+  assert.deepEqual(await texts(), ["fresh", "fresh", "fresh"]);
 });

@@ -1,0 +1,89 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import { logFailure } from "../../diagnostics/defect.ts";
+import type { Logger } from "../../diagnostics/log.ts";
+import {
+  guestUser,
+  type ImageOwner,
+  relabelledImages,
+  withKeptOwners,
+} from "../../domain_xml/image_owners.ts";
+import type { Hypervisor } from "../../libvirt/hypervisor.ts";
+import { VirtxError } from "../../model/error.ts";
+import { IMAGES_ROOT, isBelow } from "../../model/paths.ts";
+import { onStorage } from "../../posix/storage_error.ts";
+import type { ImageReach } from "../../storage/image_reach.ts";
+import type { ImageChains } from "./contained_files.ts";
+
+/** Dependencies of {@link startKeepingOwners}. */
+export interface KeptOwnersOptions {
+  readonly hypervisor: Pick<
+    Hypervisor,
+    "capabilities" | "definitionWithSecrets" | "replaceDefinition" | "start"
+  >;
+  readonly storage: { isOnNfs(path: string): boolean; readonly reach: Pick<ImageReach, "takeFromRoot"> };
+  readonly log: Logger;
+}
+
+/**
+ * Starts a guest whose end does not give its images on NFS to root. libvirt would do that also when the VM
+ * runs elsewhere by then: after a start that was refused, or when a host that was cut off reaches the storage
+ * again. An NFS server checks the owner at each request, so the other guest would get I/O errors.
+ *
+ * So virtxd gives the images to QEMU's user itself, and tells libvirt to leave them alone. Only the guest has
+ * that label, and takes it along when it migrates. The definition has it just during the start, because
+ * earlier versions do not take a VM with a label over.
+ *
+ * @param chains those of the VM's files on the shared storage
+ * @param what for messages: `start VM "web1"`
+ * @throws VirtxError of libvirt and of the storage; conflict: other tools have changed the definition
+ */
+export async function startKeepingOwners(
+  o: KeptOwnersOptions,
+  uuid: string,
+  chains: ImageChains,
+  what: string,
+): Promise<void> {
+  const { hypervisor, storage, log } = o;
+  const hasNfs = [...chains.keys()].some((path) => storage.isOnNfs(path));
+  const user = hasNfs ? guestUser(await hypervisor.capabilities()) : undefined;
+  if (user === undefined) return await hypervisor.start(uuid);
+  const before = await hypervisor.definitionWithSecrets(uuid);
+  const kept = await onStorage(`Cannot ${what}`, () => usableImages(o, before, chains, user));
+  const wanted = withKeptOwners(before, kept);
+  if (wanted === before) return await hypervisor.start(uuid);
+  if (await hypervisor.replaceDefinition(uuid, before, wanted) === undefined) {
+    const why = "other tools have changed its definition meanwhile; try again";
+    throw new VirtxError("conflict", `Cannot ${what}: ${why}`);
+  }
+  const labelled = await hypervisor.definitionWithSecrets(uuid);
+  try {
+    await hypervisor.start(uuid);
+  } finally {
+    // A label that stays does no harm here, and the result of the start is the one to report.
+    await hypervisor.replaceDefinition(uuid, labelled, before).catch((error) =>
+      logFailure(log, "warn", "the definition of a VM keeps the labels of its start", error, { vm: uuid })
+    );
+  }
+}
+
+/** Gives the images on NFS to QEMU's user. Returns those for which libvirt has nothing left to do. */
+async function usableImages(
+  { storage }: KeptOwnersOptions,
+  xml: string,
+  chains: ImageChains,
+  user: ImageOwner,
+): Promise<readonly string[]> {
+  const usable: string[] = [];
+  for (const { path, bases } of relabelledImages(xml)) {
+    if (!storage.isOnNfs(path)) continue;
+    // A file without a chain was not checked: it is a device, or outside the shared storage.
+    const files = [path, ...bases].flatMap((file) => chains.get(file ?? "") ?? "");
+    if (!files.every((file) => isBelow(file, IMAGES_ROOT))) continue;
+    let isUsable = true;
+    for (const [at, file] of files.entries()) {
+      isUsable &&= await storage.reach.takeFromRoot(file, user, at === 0 ? "write" : "read") !== "foreign";
+    }
+    if (isUsable) usable.push(path);
+  }
+  return usable;
+}

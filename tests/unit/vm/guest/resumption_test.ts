@@ -1,0 +1,18 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import assert from "node:assert/strict";
+import { DomainState } from "../../../../lib/libvirt/constants.ts";
+import { resumeAfterIoError } from "../../../../lib/vm/guest/resumption.ts";
+
+const IO_ERROR = 5;
+
+Deno.test("a guest on NFS that is paused again is told of locks that its server may have dropped", async () => {
+  const hypervisor = {
+    state: () => Promise.resolve({ state: DomainState.paused, reason: IO_ERROR }),
+    diskErrors: () => Promise.resolve([{ disk: "vda", isFull: false }]),
+    completedRequests: () => Promise.resolve(0),
+  };
+  const resume = (hasNfs: boolean) =>
+    resumeAfterIoError(hypervisor, "vm", { resume: async () => {}, what: "resume", hasNfs, lookMs: 1 });
+  await assert.rejects(resume(false), { kind: "conflict", message: /paused again .* or away\?$/ });
+  await assert.rejects(resume(true), { kind: "conflict", message: /"lost" locks.*kill it and start it/ });
+});
