@@ -270,8 +270,8 @@ export class Libc implements Disposable {
   }
 
   /**
-   * Reads up to this many bytes of a file without a delegation of NFS (RFC 8881 §10.4). A server grants one to
-   * an ordinary reader. If that host then dies, nobody can replace or remove the file for a whole lease time.
+   * Reads up to this many bytes of a file without a delegation of NFS (RFC 8881 §10.4). A server grants one
+   * to an ordinary reader. If that host then dies, nobody can replace or remove the file for a lease time.
    * Linux declines delegations for O_DIRECT, which needs no alignment on NFS.
    * @returns undefined if this host has no NFS, or if the read fails, as it does on most other file systems
    */

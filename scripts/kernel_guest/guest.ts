@@ -12,6 +12,20 @@ const PATIENCE_MS = 20 * 60_000;
 const PARAMETERS = "console=ttyS0 quiet panic=-1 mitigations=off no_timer_check cryptomgr.notests nokaslr " +
   "clearcpuid=erms,fsrm noreplace-smp nosoftlockup";
 
+/** Read once, so that the clocks of all guests have the same rate. */
+let machineMhz: number | undefined;
+
+/**
+ * The kernel parameters for a slow clock. The guest counts the cycles of the machine, is told too high a
+ * frequency for them, and has no other timer to correct that by.
+ */
+async function slowClock(slowdown: number): Promise<readonly string[]> {
+  if (slowdown === 1) return [];
+  const [, mhz = "2500"] = /^cpu MHz\s*: (\d+)/m.exec(await Deno.readTextFile("/proc/cpuinfo")) ?? [];
+  machineMhz ??= Number(mhz);
+  return [`tsc_early_khz=${slowdown * machineMhz * 1_000}`, "tsc=reliable", "nohpet", "pmtmr=0"];
+}
+
 export interface KernelGuestOptions {
   /** Its host name. */
   readonly name: string;
@@ -21,6 +35,11 @@ export interface KernelGuestOptions {
   readonly network?: Realm;
   /** Default: 768. */
   readonly memoryMiB?: number;
+  /**
+   * Its clocks run about this many times slower than the machine's. Its processor then seems faster: periodic
+   * work leaves time for the rest, and programs keep their time limits. Default: 1.
+   */
+  readonly clockSlowdown?: number;
   /** More arguments for QEMU, such as disks. */
   readonly qemu?: readonly string[];
 }
@@ -51,7 +70,8 @@ export class KernelGuest implements AsyncDisposable {
 
   /** Boots a guest, and waits until it takes commands. It ends with this process at the latest. */
   static async boot(options: KernelGuestOptions): Promise<KernelGuest> {
-    const { name, packages = [], network, memoryMiB = 768, qemu = [] } = options;
+    const { name, packages = [], network, memoryMiB = 768, clockSlowdown = 1, qemu = [] } = options;
+    const parameters = [PARAMETERS, ...await slowClock(clockSlowdown), `guest_name=${name}`].join(" ");
     const image = await kernelImage();
     const layers = { machine: "/", kernel: image.tree, packages: await unpackedPackages(packages) };
     const share = await Deno.makeTempDir({ prefix: `virtxd-${name}-` });
@@ -63,7 +83,7 @@ export class KernelGuest implements AsyncDisposable {
       ...["-no-user-config", "-nodefaults", "-no-reboot", "-display", "none", "-name", name],
       ...["-serial", `file:${share}/console.log`, "-serial", "stdio"],
       ...["-machine", "q35,accel=tcg", "-cpu", "Nehalem", "-m", String(memoryMiB)],
-      ...["-kernel", image.kernel, "-initrd", image.initramfs, "-append", `${PARAMETERS} guest_name=${name}`],
+      ...["-kernel", image.kernel, "-initrd", image.initramfs, "-append", parameters],
       ...Object.entries(layers).flatMap(([tag, path]) => ["-virtfs", `${exported(tag, path)},readonly=on`]),
       ...["-virtfs", exported("share", share)],
       ...["-netdev", `user,id=lan,restrict=${network ? "off" : "on"}`],

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { type CommandOutput, must, run } from "../../../scripts/command.ts";
 import { EXECUTABLE } from "../../../scripts/executable.ts";
-import { KernelGuest } from "../../../scripts/kernel_guest/guest.ts";
+import { KernelGuest, type KernelGuestOptions } from "../../../scripts/kernel_guest/guest.ts";
 import { PLUGIN_CONF } from "../../../scripts/lab/sanlock.ts";
 import { QEMU_CONF } from "../../../scripts/lab/services.ts";
 import { until } from "../../../scripts/lab/until.ts";
@@ -45,7 +45,7 @@ const VIRTXD = "/san/bin/virtxd --insecure --listen 0.0.0.0:8080 --domain-type q
   "--block-devices /dev/disk/by-id/*";
 
 /** Starts what a host runs beside virtxd. The shared directory of the machine is /san, and has /vms. */
-const services = (n: number, uuid: string) => `
+const services = (n: number, uuid: string, qemuConf: string) => `
 exec >/share/setup.log 2>&1
 modprobe -a iscsi_tcp sd_mod crc32c_generic dm_mod
 mkdir -p /san /vms /dev/pts /dev/shm /var/log/libvirt/qemu /etc/libvirt /run/sanlock
@@ -67,7 +67,7 @@ for group in kvm libvirt-qemu sanlock; do groupadd -f $group; done
 id libvirt-qemu || useradd -g kvm libvirt-qemu
 sanlock daemon -w 0 -l 0 -U root -G root -e ${uuid}
 cat > /etc/libvirt/qemu.conf <<'END'
-${QEMU_CONF.replace(/^keepalive.*$/gm, "")}
+${qemuConf.replace(/^keepalive.*$/gm, "")}
 keepalive_interval = -1
 lock_manager = "sanlock"
 END
@@ -213,8 +213,10 @@ export class KernelHosts implements AsyncDisposable {
     private readonly held: AsyncDisposableStack,
   ) {}
 
-  /** Boots the hosts. virtxd does not run yet. */
-  static async boot(): Promise<KernelHosts> {
+  /** Boots the hosts. virtxd does not run yet. They always have the packages open-iscsi and lvm2. */
+  static async boot(
+    { packages = [], clockSlowdown = 1 }: Pick<KernelGuestOptions, "packages" | "clockSlowdown"> = {},
+  ): Promise<KernelHosts> {
     await using held = new AsyncDisposableStack();
     const directory = await Deno.makeTempDir({ prefix: "virtxd-san-" });
     held.defer(() => Deno.remove(directory, { recursive: true }));
@@ -226,7 +228,8 @@ export class KernelHosts implements AsyncDisposable {
       const end = (side: string, of: number) => `${side}.type=unix,${side}.path=${directory}/cable${of}`;
       const guest = await KernelGuest.boot({
         name,
-        packages: ["open-iscsi", "lvm2"],
+        packages: ["open-iscsi", "lvm2", ...packages],
+        clockSlowdown,
         memoryMiB: 2_048,
         qemu: [
           ...["-virtfs", `local,mount_tag=san,path=${directory},security_model=none,multidevs=remap`],
@@ -245,12 +248,20 @@ export class KernelHosts implements AsyncDisposable {
   /** Starts the services of both hosts, the iSCSI target, and virtxd. */
   async start(): Promise<void> {
     const { one, two } = this;
-    await Promise.all([one, two].map(({ guest }, at) => guest.must(services(at + 1, crypto.randomUUID()))));
+    await this.startServices();
     await one.guest.must(ISCSI_TARGET);
     await this.install();
     await one.startDaemon();
     await two.startDaemon();
     await this.agreed();
+  }
+
+  /** Starts what the hosts run beside virtxd. */
+  async startServices(qemuConf = QEMU_CONF): Promise<void> {
+    const hosts = [this.one, this.two];
+    await Promise.all(
+      hosts.map(({ guest }, at) => guest.must(services(at + 1, crypto.randomUUID(), qemuConf))),
+    );
   }
 
   /** Gives the hosts the executable. The machine unpacks it for them, since that takes minutes in a guest. */

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /**
  * Runs in a kernel guest that has NFS mounted at /vms, and calls virtxd's own modules there for
- * nfs_test.ts. The whole daemon with libvirt would take minutes to start on an emulated processor.
+ * nfs_test.ts. nfs_hosts_test.ts runs the whole daemon, which takes much longer.
  */
 import type { HostEntry } from "../../../lib/cluster/inventory/inventory.ts";
 import { Health } from "../../../lib/diagnostics/health.ts";

@@ -1,0 +1,12 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import { dependentSteps } from "../support/dependent_steps.ts";
+import { KernelHosts } from "./support/kernel_hosts.ts";
+import { NFS_HOSTS, startOnNfs } from "./support/nfs_hosts.ts";
+import { NFS_STEPS } from "./support/nfs_steps.ts";
+
+Deno.test("two hosts with Debian's kernel run virtxd, sanlock and libvirt on the kernel's NFS", async (t) => {
+  await using hosts = await KernelHosts.boot(NFS_HOSTS);
+  await startOnNfs(hosts);
+  const step = dependentSteps(t);
+  for (const [name, run] of Object.entries(NFS_STEPS)) await step(name, () => run(hosts));
+});
