@@ -184,6 +184,13 @@ export class KernelHost {
     }, PATIENCE_MS);
   }
 
+  /** Repeats a command until it succeeds. It asks the other host, which may miss the time for its answer. */
+  async insists(line: string): Promise<void> {
+    let last: CommandOutput | undefined;
+    await until(line, async () => (last = await this.run(line)).code === 0 || undefined, PATIENCE_MS)
+      .catch((cause) => assert.fail(`${cause}: ${last?.stderr}${last?.stdout}`));
+  }
+
   /** Runs a command that must fail for this reason. */
   async refuses(line: string, reason: RegExp): Promise<void> {
     const { code, stdout, stderr } = await this.run(line);

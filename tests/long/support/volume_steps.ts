@@ -150,8 +150,7 @@ export const VOLUME_STEPS: Readonly<Record<string, (hosts: KernelHosts) => Promi
   },
 
   async "a drain moves a guest with its volume"({ one, two }) {
-    const isDrained = async () => (await two.run("host drain virt2 --yes")).code === 0 || undefined;
-    await until("virt2 to be drained", isDrained, PATIENCE_MS); // see KernelHost.migrate
+    await two.insists("host drain virt2 --yes");
     await untilActive(two, "");
     assert.equal(await active(one), "virtxd.san-web.disk0");
     await two.virtx("host resume virt2 --stay");
@@ -264,7 +263,7 @@ export const VOLUME_STEPS: Readonly<Record<string, (hosts: KernelHosts) => Promi
     await two.virtx("vm start last");
     await disk.writtenSince(empty, PATIENCE_MS);
     await one.refuses(`storage iscsi logout ${PORTAL} ${TARGET} --host virt2`, /belongs to VM "last"/);
-    await two.virtx("ha enable last --accept-no-watchdog");
+    await two.insists("ha enable last --accept-no-watchdog");
     await one.shows("ha status", /last .*running/);
     await two.guest.cutPower();
     const before = await disk.marker();
