@@ -127,7 +127,9 @@ const WAITING = [
   /\/long\/(fencing|ha_faults|ha_mishaps|iscsi)_test\.ts$/,
 ];
 
-/** Files that install a new Debian. They share a cache of packages, which only one of them can use at a time. */
+/**
+ * Files that install a new Debian. They share a cache of packages, which only one of them can use at a time.
+ */
 const INSTALLING = /\/(fresh\/.*|long\/(demo|host|packages|sudo)_test\.ts)$/;
 
 /**

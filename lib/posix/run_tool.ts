@@ -13,7 +13,9 @@ export interface Tool {
   readonly timeoutMs: number;
   /** Whether its standard output is read. That of some programs can have passwords. */
   readonly answers?: boolean;
-  /** Its environment, beside LC_ALL and PATH. Other users can read the arguments of a process, but not this. */
+  /**
+   * Its environment, beside LC_ALL and PATH. Other users can read the arguments of a process, but not this.
+   */
   readonly env?: Readonly<Record<string, string>>;
 }
 

@@ -10,8 +10,8 @@ import type { Executor } from "./executor.ts";
 const CHECK_MS = 60_000;
 
 /**
- * Keeps the parts of records true about which the decision core knows nothing: whether a VM still exists and is fit, the
- * signature, and the records of VMs without high availability that only wait for former hosts.
+ * Keeps the parts of records true about which the decision core knows nothing: whether a VM still exists and
+ * is fit, the signature, and the records of VMs without high availability that only wait for former hosts.
  */
 export class Upkeep {
   readonly #o: HaParts;
