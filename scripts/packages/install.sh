@@ -46,7 +46,10 @@ disable_services() {
       [ ! -d /etc/systemd/system ] || find /etc/systemd/system -type l -lname "*/$unit" -delete
     done
   files_of_recorded | sed -n 's#^/etc/init\.d/\([^/]*\)$#\1#p' |
-    while read -r script; do update-rc.d "$script" disable; done
+    while read -r script; do
+      # update-rc.d fails for a script without links, such as that of ipmitool on Debian 13.
+      [ -z "$(find /etc/rc?.d -name "S??$script")" ] || update-rc.d "$script" disable
+    done
   [ ! -d /run/systemd/system ] || systemctl daemon-reload
 }
 

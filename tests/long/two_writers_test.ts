@@ -59,7 +59,9 @@ class Rivals {
 
   /** Removes the records by which the last winner would keep the disk. */
   async forgetOwner(): Promise<void> {
-    await this.cluster.host(1).exec(["rm", "-rf", "/vms/.virtxd/disks"]);
+    const remove = () => this.cluster.host(1).run(["rm", "-rf", "/vms/.virtxd/disks"]);
+    // A daemon may be writing one just now.
+    await until("the records to be removed", async () => (await remove()).code === 0 || undefined, 60_000);
   }
 
   /** Starts the VM of a host. Returns the reason if that is refused. */
