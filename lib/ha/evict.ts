@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { VirtxError } from "../model/error.ts";
+import { unknownHost } from "../model/error_texts.ts";
 import type { EvictedVm } from "../model/ha.ts";
 import { byName } from "../std/by_name.ts";
 import { Hosts } from "./decide/hosts.ts";
@@ -27,7 +28,7 @@ export async function evict(
   if (objection !== undefined) throw refusal(objection);
   if (freeze !== undefined) throw refusal("high availability is frozen; virtx ha thaw ends that");
   if (!observation.hosts.some(({ uuid }) => uuid === host)) {
-    throw new VirtxError("no_such_host", `Cannot evict the VMs of host ${host}: there is no such host`);
+    throw unknownHost(`evict the VMs of host ${host}`);
   }
   const hosts = new Hosts(observation, new Timers(new Map(), performance.now()));
   const { state } = hosts.verdict(host);

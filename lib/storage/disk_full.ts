@@ -10,7 +10,7 @@ import { errnoCode } from "../posix/errno.ts";
  * Whether an error reports a lack of space. Only its code and errno count. Its message does not, because a
  * file name in it could contain any words.
  */
-export function isFull(error: unknown): boolean {
+export function isDiskFull(error: unknown): boolean {
   return ["ENOSPC", "EDQUOT"].includes(errnoCode(error) ?? "") ||
     (error instanceof VirtxError && error.code === "no_space");
 }

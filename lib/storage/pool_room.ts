@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { VirtxError } from "../model/error.ts";
 import { onStorage } from "../posix/storage_error.ts";
-import { diskFull, isFull } from "./disk_full.ts";
+import { diskFull, isDiskFull } from "./disk_full.ts";
 import type { ImageFiles } from "./image_files.ts";
 import { nameBelowRoot, splitName } from "./location.ts";
 import type { NewImage } from "./qemu_img.ts";
@@ -53,7 +53,7 @@ export class PoolRoom {
       try {
         return await create();
       } catch (error) {
-        if (!isFull(error)) throw error;
+        if (!isDiskFull(error)) throw error;
         const pool = await this.poolOf(path);
         const enough = async () => !thick || (await this.freeMiB(pool) ?? Infinity) >= sizeMiB;
         if (!await this.#o.trash.makeRoom(pool, enough)) throw error;
@@ -63,7 +63,7 @@ export class PoolRoom {
 
   /** Adds the free space to the message of an error that reports a lack of it. */
   async explained(error: unknown, path: string): Promise<unknown> {
-    if (!(error instanceof VirtxError) || !isFull(error)) return error;
+    if (!(error instanceof VirtxError) || !isDiskFull(error)) return error;
     const free = await this.freeMiB(await this.poolOf(path));
     return free === undefined ? error : diskFull(error, free);
   }

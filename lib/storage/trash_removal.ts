@@ -11,7 +11,7 @@ import type { Tree } from "../posix/tree.ts";
 import { type FileMark, isSameFile } from "./file_mark.ts";
 import { IMAGE_DIRECTORY_MODE, imageAt, ImageFiles } from "./image_files.ts";
 import { nameBelowRoot, splitName } from "./location.ts";
-import { isFull } from "./disk_full.ts";
+import { isDiskFull } from "./disk_full.ts";
 import { entryName } from "./trash_claims.ts";
 import { trashedName, type TrashEntries } from "./trash_entries.ts";
 import type { TrashedFile, TrashInfo } from "./trash_info.ts";
@@ -147,7 +147,7 @@ export class TrashRemoval {
       await this.#o.fault("recorded");
       return info;
     } catch (error) {
-      if (!isFull(error)) throw error;
+      if (!isDiskFull(error)) throw error;
       if (await this.#o.makeRoom(["", ...files.map(({ pool }) => pool)])) {
         return await this.#record({ id, vm, name, host, xml, files, now: false }, files, graceMs);
       }

@@ -15,8 +15,8 @@ import type { Registry } from "../../registry/registry.ts";
 import { namesOverlap } from "../../storage/block_devices.ts";
 import type { Storage } from "../../storage/storage.ts";
 import { idsElsewhere } from "../ownership/claims.ts";
-import type { DiskOwners } from "../ownership/disk_owners.ts";
-import { type DiskUsers, sharingHint } from "../ownership/disk_users.ts";
+import { belongsTo, type DiskOwners } from "../ownership/disk_owners.ts";
+import type { DiskUsers } from "../ownership/disk_users.ts";
 import { baseOfClone } from "../ownership/linked_clones.ts";
 import { type DiskPlan, planDisks, unwiped } from "./disks.ts";
 import type { DefinitionObstacle } from "./obstacles.ts";
@@ -204,9 +204,10 @@ export class DefinitionChecker {
       // A request cannot declare a device as shared. So no other VM may write to it, even if that one shares
       // it.
       const users = isLunPath(path) ? found.write : found.own;
-      const user = users.get(path) ?? await owners.recorded(path, vm);
+      const description = users.get(path);
+      const owner = description === undefined ? await owners.recorded(path, vm) : { description, isVm: true };
       const clone = found.base.get(path);
-      if (user !== undefined) refuse(field, `disk "${path}" belongs to ${user}${sharingHint(path, user)}`);
+      if (owner !== undefined) refuse(field, belongsTo(path, owner));
       else if (clone !== undefined && !mayBeBases?.includes(path)) refuse(field, baseOfClone(path, clone));
     }
     return obstacles;

@@ -166,7 +166,7 @@ export class TargetChecker {
     const paths = disks.map(({ path }) => path).filter((path) => !live || !isLunPath(path));
     const users = await localDisks.users(paths, vm);
     for (const path of paths) {
-      const user = users.get(path) ?? await owners.recorded(path, vm);
+      const user = users.get(path) ?? (await owners.recorded(path, vm))?.description;
       obstacles.require(user === undefined, "disk_taken", `disk "${path}" belongs to ${user}`);
     }
   }

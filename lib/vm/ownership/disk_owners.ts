@@ -22,6 +22,14 @@ import { disksOf, mayHold, sharedDevices } from "./registered_disks.ts";
  */
 export const YOUNG_MS = 120_000;
 
+/** Who has a disk according to a valid record. */
+export interface DiskOwner {
+  /** Who it is, and why the record is valid. */
+  readonly description: string;
+  /** False for a pool of volumes, and for a wipe. */
+  readonly isVm: boolean;
+}
+
 /** Dependencies of {@link DiskOwners}. */
 export interface DiskOwnersOptions {
   readonly records: DiskRecords;
@@ -126,7 +134,7 @@ export class DiskOwners {
   ): Promise<DiskRecord | undefined> {
     const before = (await this.#o.records.read(this.#keyOf(path) ?? ""))?.value;
     const user = await this.#take(subject, path, { change: id, keepsOwn: false, wipe: lun });
-    if (user !== undefined) throw new VirtxError("disk_in_use", `it belongs to ${user}`);
+    if (user !== undefined) throw new VirtxError("disk_in_use", `it belongs to ${user.description}`);
     return before?.vm === subject && before.wipe === undefined ? before : undefined;
   }
 
@@ -150,7 +158,7 @@ export class DiskOwners {
   async hold(vm: string, paths: readonly string[]): Promise<ReadonlyMap<string, string>> {
     const users = new Map<string, string>();
     for (const path of paths) {
-      const user = await unlessUnreadable(this.#take(vm, path, { keepsOwn: false }));
+      const user = await describe(this.#take(vm, path, { keepsOwn: false }));
       if (user !== undefined) users.set(path, user);
     }
     return users;
@@ -205,7 +213,7 @@ export class DiskOwners {
     for (const path of paths) {
       const here = claims.userOf(path, except);
       const user = here === undefined
-        ? await unlessUnreadable(this.recorded(path, except))
+        ? await describe(this.recorded(path, except))
         : `VM "${vmName(here)}" (${here}) of this host`;
       if (user !== undefined) users.set(path, user);
     }
@@ -214,17 +222,16 @@ export class DiskOwners {
   }
 
   /**
-   * The VM that has a disk according to a valid record, described in words, or undefined if there is none, or
-   * if it is `except`.
+   * Who has a disk according to a valid record, or undefined if there is none, or if it is the VM `except`.
    */
-  async recorded(path: string, except: string): Promise<string | undefined> {
+  async recorded(path: string, except: string): Promise<DiskOwner | undefined> {
     const key = this.#keyOf(path);
     const now = key && await this.#o.records.read(key);
     if (!now || now.value === undefined || now.value.vm === except) return undefined;
     return await this.#inForce(now.value, now.ageMs);
   }
 
-  /** Returns a description of the VM that has the disk, if it cannot be taken. */
+  /** Returns who has the disk, if it cannot be taken. */
   async #take(
     vm: string,
     path: string,
@@ -234,7 +241,7 @@ export class DiskOwners {
       readonly keepsOwn: boolean;
       readonly isBack?: boolean;
     },
-  ): Promise<string | undefined> {
+  ): Promise<DiskOwner | undefined> {
     const { records, monitor } = this.#o;
     const key = this.#keyOf(path);
     if (key === undefined) return undefined;
@@ -261,11 +268,11 @@ export class DiskOwners {
    * The VM whose valid record is for an overlapping block device: a part of this one, or one that contains
    * it.
    */
-  async #userOfOverlap(path: string, key: string, except: string): Promise<string | undefined> {
+  async #userOfOverlap(path: string, key: string, except: string): Promise<DiskOwner | undefined> {
     for (const other of this.#o.storage.overlappingDevices(path)) {
       const isSame = this.#keyOf(other) === key; // one of the ways to a LUN, or its multipath device
       const user = isSame ? undefined : await this.recorded(other, except);
-      if (user !== undefined) return `${user}, which has "${other}"`;
+      if (user !== undefined) return { ...user, description: `${user.description}, which has "${other}"` };
     }
     return undefined;
   }
@@ -296,13 +303,19 @@ export class DiskOwners {
   }
 
   /**
-   * A description of the disk's VM and of why the record is valid, or undefined if it is not.
+   * The owner that a record names, or undefined if the record is not valid.
    * @param options isBack: see {@link reclaim}
    */
-  async #inForce(
+  async #inForce(record: DiskRecord, ageMs: number, { isBack = false } = {}): Promise<DiskOwner | undefined> {
+    const description = await this.#whyValid(record, ageMs, isBack);
+    const isVm = record.wipe === undefined && owningPool(record.vm) === undefined;
+    return description === undefined ? undefined : { description, isVm };
+  }
+
+  async #whyValid(
     { path, vm, host, change, wipe }: DiskRecord,
     ageMs: number,
-    { isBack = false } = {},
+    isBack: boolean,
   ): Promise<string | undefined> {
     const { registry, journal, monitor, vmName, hostName } = this.#o;
     const on = (uuid: string) => `VM "${vmName(vm)}" (${vm}) of host ${hostName(uuid)}`;
@@ -339,14 +352,19 @@ export class DiskOwners {
   }
 }
 
-function inUse(path: string, user: string): VirtxError {
-  return new VirtxError("disk_in_use", `disk "${path}" belongs to ${user}${sharingHint(path, user)}`);
+/** The refusal of a disk that somebody else has. Only VMs can share one. */
+export function belongsTo(path: string, { description, isVm }: DiskOwner): string {
+  return `disk "${path}" belongs to ${description}${isVm ? sharingHint(path) : ""}`;
 }
 
-/** A record that cannot be read counts as valid. */
-async function unlessUnreadable(user: Promise<string | undefined>): Promise<string | undefined> {
+function inUse(path: string, owner: DiskOwner): VirtxError {
+  return new VirtxError("disk_in_use", belongsTo(path, owner));
+}
+
+/** The description of an owner. A record that cannot be read counts as valid. */
+async function describe(owner: Promise<DiskOwner | undefined>): Promise<string | undefined> {
   try {
-    return await user;
+    return (await owner)?.description;
   } catch (error) {
     if (error instanceof VirtxError && error.kind === "conflict") return `somebody: ${error.message}`;
     throw error;

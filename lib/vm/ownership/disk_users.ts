@@ -132,10 +132,9 @@ export function disksIn(
 /**
  * What to add to the message that another VM has a disk: how VMs can share a block device, as clusters of
  * guests do. Empty for files.
- * @param user describes who has it. A wipe shares nothing
  */
-export function sharingHint(path: string, user = "VM"): string {
-  return isLunPath(path) && user.startsWith("VM")
+export function sharingHint(path: string): string {
+  return isLunPath(path)
     ? "; VMs can only share it if each of them declares it <shareable/> in libvirt's definition (virsh edit)"
     : "";
 }
