@@ -22,6 +22,11 @@ import type { Peer } from "./members/ports.ts";
 
 /** How long clients have to learn a new authority before hosts show certificates of it. */
 const CLIENTS_MS = 7 * 86_400_000;
+/**
+ * The pause between two phases. The target of a migration reads its certificates some moments before the
+ * source does. If both were two phases apart, they would refuse each other.
+ */
+const MIGRATION_SETUP_MS = 10_000;
 /** How many hosts renew at a time. One host makes all certificates, one after the other. */
 const CONCURRENCY = 4;
 
@@ -60,6 +65,8 @@ export interface RecertificationOptions {
   readonly signAccess: () => Promise<void>;
   /** Whether the authority with this certificate has signed that list. */
   readonly hasSignedAccess: (authority: string) => boolean;
+  /** Waits. Returns false if virtxd is stopping. */
+  readonly pause: (ms: number) => Promise<boolean>;
   readonly clock: Clock;
   readonly log: Logger;
 }
@@ -159,6 +166,8 @@ export class Recertification {
         return false;
       }
       if (!await this.#proceed(phase)) return true;
+      const hasMigrations = phase !== "forget" && this.#o.others().length > 0;
+      if (hasMigrations && !await this.#o.pause(MIGRATION_SETUP_MS)) return false;
     }
   }
 

@@ -9,6 +9,7 @@ import { VirtxError } from "../model/error.ts";
 import { requestAdoption } from "../peers/http_renewal.ts";
 import { AuthorityFile } from "../pki/authority_file.ts";
 import type { CurrentCredentials } from "../pki/current_credentials.ts";
+import { delay } from "../std/delay.ts";
 import { openSigner } from "./admission.ts";
 import type { OtherHosts } from "./cluster.ts";
 import type { LocalHost } from "./local_host.ts";
@@ -50,6 +51,7 @@ export function openRecertification(
     adopt: (peer, authorities) => requestAdoption(peers, peer, authorities),
     signAccess: async () => await access?.signAgain(),
     hasSignedAccess: (authority) => access?.isSignedBy(authority) === true,
+    pause: (ms) => delay(ms, context.signal).then(() => true, () => false),
     clock,
     log,
   });

@@ -61,6 +61,8 @@ class Scene implements AsyncDisposable {
   /** Settles when no host is renewing its certificate. */
   #renewals: Promise<unknown> = Promise.resolve();
   #recertification: Recertification;
+  /** The phases that began after a pause. */
+  readonly pausedBefore: string[] = [];
 
   private constructor(
     readonly dir: TempDir,
@@ -172,6 +174,10 @@ class Scene implements AsyncDisposable {
           this.signedBy = (await this.file.read())?.certificate;
         }),
       hasSignedAccess: (authority) => authority === this.signedBy,
+      pause: async () => {
+        this.pausedBefore.push(await this.state());
+        return true;
+      },
       clock: () => this.now,
       log: silentLogger,
     });
@@ -233,6 +239,7 @@ Deno.test("all hosts get certificates of a new authority, and at no time one ref
   const after = await scene.file.read();
   assert.notEqual(after?.certificate, before?.certificate);
   assert.equal(scene.signedBy, after?.certificate);
+  assert.deepEqual(scene.pausedBefore, ["renew", "forget"], "a migration could begin two phases before its end");
 });
 
 Deno.test("clients get a week to learn the new authority, unless it is urgent", async () => {
