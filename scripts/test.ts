@@ -124,7 +124,7 @@ const AGAIN_MAX = 3;
  */
 const WAITING = [
   /\/lab\/(cli_interrupt|cli_terminal|gone_hosts|ha|hang|mount|owners|picture)_test\.ts$/,
-  /\/long\/(fencing|ha_faults|ha_mishaps|iscsi)_test\.ts$/,
+  /\/long\/(fencing|ha|ha_faults|ha_fencing|ha_mishaps|iscsi)_test\.ts$/,
 ];
 
 /**
@@ -169,7 +169,7 @@ async function runBeside(part: string): Promise<Outcome> {
 
 /** Files that run for longer than their size suggests. */
 const LONG_RUNNING =
-  /\/(lab\/(campaign|migration|migration_faults|setup)|long\/(abuse|all_cases|demo|kernel_hosts))_test\.ts$/;
+  /\/(lab\/(campaign|migration|migration_faults|setup)|long\/(abuse|all_cases|demo|ha|kernel_\w+|kill|nfs_hosts))_test\.ts$/;
 
 /**
  * The test files in a directory, and the directories in it that are not support for others. The largest come
