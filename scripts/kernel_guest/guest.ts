@@ -79,7 +79,7 @@ export class KernelGuest implements AsyncDisposable {
     const exported = (tag: string, path: string) =>
       `local,mount_tag=${tag},path=${path.replaceAll(",", ",,")},security_model=none,multidevs=remap`;
     const argv = [
-      ...["setpriv", "--pdeathsig", "KILL", "nice", "qemu-system-x86_64"],
+      ...["setpriv", "--pdeathsig", "KILL", "qemu-system-x86_64"],
       ...["-no-user-config", "-nodefaults", "-no-reboot", "-display", "none", "-name", name],
       ...["-serial", `file:${share}/console.log`, "-serial", "stdio"],
       ...["-machine", "q35,accel=tcg", "-cpu", "Nehalem", "-m", String(memoryMiB)],
