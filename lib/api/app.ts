@@ -56,6 +56,7 @@ import type { OtherHosts } from "./pipeline/forward_target.ts";
 import { RequestPipeline } from "./pipeline/request_pipeline.ts";
 import { Routing } from "./pipeline/routing.ts";
 import { addRecertificationOperations, type RecertificationUseCases } from "./routes/recertifying.ts";
+import { addGuestOperations } from "./routes/guests.ts";
 import { addRunstateOperations } from "./routes/runstates.ts";
 import { addSecretOperations, type SecretUseCases } from "./routes/secrets.ts";
 import { addSecuringOperations, type SecuringUseCases } from "./routes/securing.ts";
@@ -203,6 +204,7 @@ export function createApp(o: ApiOptions): Api {
   });
   addVmOperations(endpoints, { vms, tracking, hosts: o.hosts, vmHosts });
   addRunstateOperations(endpoints, { vms, tracking });
+  addGuestOperations(endpoints, { vms, clock: o.clock });
   const isPrototype = (host: string) => cluster?.member(host)?.peer.prototype ?? false;
   addInventoryOperations(endpoints, { ...o, memberOf, isPrototype, unsure });
   addEventOperations(endpoints, feed);

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { HostState, Runstate } from "../model/enums.ts";
+import type { PendingChange } from "../model/live_edit.ts";
 import { normaliseVmdef } from "../model/normalise.ts";
 import type { CustomField, Vmdef, Vmstats } from "../model/vm.ts";
 import type { Fields } from "../std/fields.ts";
@@ -61,6 +62,8 @@ export interface VmDetails {
   readonly guard: string;
   /** Why `def` is only a part of the definition, or empty if it is complete. */
   readonly flaw: string;
+  /** What its next start changes, or undefined if its host does not tell. */
+  readonly pending: readonly PendingChange[] | undefined;
   readonly runstate: Runstate;
   /** The reason for the state, or empty. */
   readonly reason: string;
@@ -89,6 +92,9 @@ export function readVm(body: unknown): Omit<VmDetails, "tag"> {
     libvirtName: vm.textOr("libvirtname", ""),
     guard: vm.textOr("guard", ""),
     flaw: vm.textOr("flaw", ""),
+    pending: vm.raw("pending") === undefined
+      ? undefined
+      : vm.list("pending").map((change) => ({ field: change.text("field"), what: change.text("what") })),
     runstate: oneOf(Runstate, runinfo.number("runstate")),
     reason: runinfo.textOr("reason", ""),
     why: runinfo.textOr("why", ""),

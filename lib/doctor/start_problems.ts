@@ -11,7 +11,7 @@ import { Tree } from "../posix/tree.ts";
 import type { Problem } from "../setup/problems.ts";
 import { BlockDevices } from "../storage/block_devices.ts";
 import { ImageReach } from "../storage/image_reach.ts";
-import { type ContainedFilesOptions, requireContainedFiles } from "../vm/guest/contained_files.ts";
+import { type ContainedFilesOptions, requireContainedFiles } from "../vm/ownership/contained_files.ts";
 
 /**
  * The VMs of this host that virtxd will not start. That libvirt is away is reported elsewhere.

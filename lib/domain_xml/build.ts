@@ -1,15 +1,20 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { Firmware, NetModel, NetType } from "../model/enums.ts";
+import { DiskBus, Firmware, NetModel, NetType } from "../model/enums.ts";
 import { VirtxError } from "../model/error.ts";
 import type { Operation } from "../model/operation.ts";
 import { variablesPath } from "../model/paths.ts";
-import { type Net, vcpus, type Vmdef } from "../model/vm.ts";
+import { withKeptSettings } from "../model/settings.ts";
+import { allDisks, type Net, vcpus, type Vmdef } from "../model/vm.ts";
 import { cpuElement, effectiveCpuModel } from "./build_cpu.ts";
 import { layOutDisks } from "./build_disks.ts";
 import type { DomainContext } from "./context.ts";
+import { XmlDocument } from "./document.ts";
 import { element, printXml, type XmlElement } from "./element.ts";
 import { policyElement } from "./error_policy.ts";
 import { type Asked, metadataElement } from "./metadata.ts";
+import { rootPorts, SPARE_PORTS } from "./pci.ts";
+import { writeSettings } from "./settings.ts";
+import { STANDARD_DEVICES } from "./standard_devices.ts";
 import { watchdogElement } from "./watchdog.ts";
 
 /** The machine type that a firmware implies (protocol.md §1). aarch64 has only one. */
@@ -29,12 +34,24 @@ export function machineType(arch: string, firmware: Firmware): string {
  */
 export function buildDomainXml(
   uuid: string,
-  def: Vmdef,
+  request: Vmdef,
   context: DomainContext,
   operations: readonly Operation[] = [],
 ): string {
+  const def = withKeptSettings(request);
+  const document = XmlDocument.parse(printXml(domainElement(uuid, def, context, operations)), "domain");
+  writeSettings(document.root, def, context);
+  return document.print();
+}
+
+function domainElement(
+  uuid: string,
+  def: Vmdef,
+  context: DomainContext,
+  operations: readonly Operation[],
+): XmlElement {
   const layout = layOutDisks(def, context.capabilities?.iothreads ?? true);
-  return printXml(element(
+  return element(
     "domain",
     { type: context.domainType },
     element("name", {}, uuid),
@@ -60,11 +77,25 @@ export function buildDomainXml(
       emulatorElement(context),
       layout.disks,
       layout.controllers,
+      pciControllers(def, context),
       def.nets.map((net) => interfaceElement(net, def.vlanid)),
       fixedDevices(context),
       watchdogElement(def.watchdog),
     ),
-  ));
+  );
+}
+
+/** The controllers of SCSI, USB and the consoles, the balloon, the tablet, the RNG, and a bridge or the video card. */
+const OTHER_PCI_DEVICES = 7;
+
+/** libvirt would only add the root ports that the devices need, and one more. */
+function pciControllers(def: Vmdef, context: DomainContext): readonly XmlElement[] {
+  if (machineName(def, context) === undefined || def.firmware !== Firmware.uefi) return [];
+  const disks = allDisks(def).filter(({ bus }) => bus !== DiskBus.sata);
+  return [
+    element("controller", { type: "pci", index: 0, model: "pcie-root" }),
+    ...rootPorts(disks.length + def.nets.length + OTHER_PCI_DEVICES + SPARE_PORTS),
+  ];
 }
 
 /** libvirt's test driver reports no emulator, and libvirt 11 and later refuse an empty one. */
@@ -211,9 +242,9 @@ function fixedDevices(context: DomainContext): readonly XmlElement[] {
     has(capabilities?.videoModels, "virtio")
       ? element("video", {}, element("model", { type: "virtio", heads: 1, primary: "yes" }))
       : undefined,
-    element("memballoon", { model: "none" }),
-    has(capabilities?.rngBackends, "random")
-      ? element("rng", { model: "virtio" }, element("backend", { model: "random" }, "/dev/urandom"))
-      : undefined,
+    STANDARD_DEVICES.agent_channel.element,
+    STANDARD_DEVICES.tablet.element,
+    STANDARD_DEVICES.balloon.element,
+    has(capabilities?.rngBackends, "random") ? STANDARD_DEVICES.rng.element : undefined,
   ].filter((device) => device !== undefined);
 }

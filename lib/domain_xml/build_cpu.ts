@@ -2,6 +2,7 @@
 import { type Cpudef, vcpus, type Vmdef } from "../model/vm.ts";
 import { type DomainContext, libvirtAtLeast } from "./context.ts";
 import { element, type XmlElement } from "./element.ts";
+import { MEMORY_SLOTS } from "./max_memory.ts";
 
 /** The CPU models of a definition that are libvirt's modes. Any other is a named model. */
 export const CPU_MODES: readonly string[] = ["host-model", "host-passthrough", "maximum"];
@@ -28,7 +29,8 @@ export function cpuElement(def: Vmdef, context: DomainContext): XmlElement {
   const { cpudef, memory } = def;
   const model = effectiveCpuModel(cpudef.model, context);
   const inner = [
-    ...maxPhysicalAddress(memory.total, context),
+    // QEMU leaves 1 GiB for the alignment of each slot.
+    ...maxPhysicalAddress(memory.max ? memory.max + 1024 * MEMORY_SLOTS : memory.total, context),
     element("topology", {
       sockets: cpudef.nodes * cpudef.sockets,
       cores: cpudef.cores,

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { Firmware } from "../model/enums.ts";
 import { VirtxError } from "../model/error.ts";
+import { withKeptSettings } from "../model/settings.ts";
 import { allDisks, type Vmdef } from "../model/vm.ts";
 import { askedOf } from "./build.ts";
 import type { DomainContext } from "./context.ts";
@@ -13,6 +14,7 @@ import { child, element, namespaceOf } from "./element.ts";
 import { editErrorPolicy } from "./error_policy.ts";
 import { ASKED_NAMESPACE, metadataElement, VM_NAMESPACE } from "./metadata.ts";
 import { parseDomainXml } from "./parse.ts";
+import { writeSettings } from "./settings.ts";
 import { editWatchdog } from "./watchdog.ts";
 
 /**
@@ -22,8 +24,9 @@ import { editWatchdog } from "./watchdog.ts";
  * @throws VirtxError `conflict`, with the fields, if a change would remove settings of other tools;
  * `internal` if the document is not well-formed or not a `<domain>`
  */
-export function editDomainXml(xml: string, to: Vmdef, context: DomainContext): string {
+export function editDomainXml(xml: string, request: Vmdef, context: DomainContext): string {
   const { def: from } = parseDomainXml(xml);
+  const to = withKeptSettings(request, from);
   const document = XmlDocument.parse(xml, "domain");
   const domain = document.root;
   const devices = domain.child("devices") ?? domain.append(element("devices"));
@@ -42,6 +45,7 @@ export function editDomainXml(xml: string, to: Vmdef, context: DomainContext): s
   editNets(edit);
   editWatchdog(edit);
   editMetadata(edit);
+  writeSettings(domain, to, context);
   keepDiskOrder(edit, parseDomainXml(document.print()).def);
   const edited = document.print();
   requireTold(parseDomainXml(edited).def, to);

@@ -5,7 +5,8 @@ import { memoryBackingElement, numatuneElement } from "./build.ts";
 import type { XmlNode } from "./document.ts";
 import { type Edit, refusal } from "./editing.ts";
 import { attribute, child, element, printXml, type XmlElement } from "./element.ts";
-import { memoryMiB } from "./parse.ts";
+import { memoryMiB } from "./memory_size.ts";
+import { hasForeignCpuList, writeOnlineCpus } from "./online_cpus.ts";
 
 /** Changes the number, model and topology of the processors. */
 export function editCpu({ domain, from, to, context }: Edit): void {
@@ -35,12 +36,13 @@ export function editCpu({ domain, from, to, context }: Edit): void {
 
 function editCount(domain: XmlNode, before: number, after: number, listed: () => Error): void {
   if (before === after) return;
-  if (domain.child("vcpus")) throw listed();
+  if (hasForeignCpuList(domain)) throw listed();
   const vcpu = domain.child("vcpu") ?? domain.append(element("vcpu"));
   vcpu.setText(after);
   // Only some of the processors may be plugged in.
   const current = Number(attribute(vcpu, "current") ?? before);
-  if (current !== before) vcpu.set("current", Math.min(current, after));
+  if (domain.child("vcpus")) writeOnlineCpus(domain, Math.min(current, after));
+  else if (current !== before) vcpu.set("current", Math.min(current, after));
   const allocation = domain.child("memoryBacking")?.child("allocation");
   if (attribute(allocation, "threads") === String(before)) allocation?.set("threads", after);
 }
@@ -95,9 +97,8 @@ export function editMemory({ domain, devices, from, to }: Edit): void {
     if (devices.child("memory")) {
       throw refusal(to, "memory.total", "cannot be changed: the VM has memory modules");
     }
-    const most = domain.child("maxMemory");
-    if (most && to.memory.total > memoryMiB(most)) {
-      throw refusal(to, "memory.total", `must be at most ${memoryMiB(most)} MiB, the VM's <maxMemory>`);
+    if (to.memory.total > (to.memory.max ?? Infinity)) {
+      throw refusal(to, "memory.total", `must be at most ${to.memory.max} MiB, the VM's <maxMemory>`);
     }
     const current = domain.child("currentMemory");
     const given = current && memoryMiB(current);

@@ -56,7 +56,7 @@ export function editNets(edit: Edit): void {
  */
 function matchNets(old: readonly Net[], wanted: readonly Net[]): number[] {
   return matchDevices(old, wanted, [
-    isDeepStrictEqual,
+    (before, after) => isDeepStrictEqual({ ...before, link: "up" }, { ...after, link: "up" }),
     (before, after) => !isKeptNet(before) && after.mac !== "" && before.mac === after.mac,
     (before, after) =>
       after.mac === "" && before.name === after.name && before.nettype === after.nettype &&

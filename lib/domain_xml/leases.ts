@@ -29,7 +29,7 @@ export function leasesIn(xml: string | undefined): DomainLeases {
   const domain = xml?.includes("<lease>") ? ifReadable(() => readParts(xml, "domain", PARTS)) : undefined;
   if (domain === undefined) return NONE;
   const leases = children(child(domain, "devices"), "lease");
-  const keys = leases.flatMap((lease) => keyOf(lease) ?? []);
+  const keys = leases.flatMap((lease) => keyOfLease(lease) ?? []);
   const isGuarded = keys.includes(vmLeaseKey(trimmedText(child(domain, "uuid"))));
   return { keys, foreign: leases.length - keys.length, isGuarded };
 }
@@ -73,13 +73,13 @@ export function withoutLeases(xml: string): string {
 
 function removeLeases(devices: XmlNode, isGone: (key: string) => boolean): void {
   for (const node of devices.children) {
-    const key = node.name === "lease" ? keyOf(node) : undefined;
+    const key = node.name === "lease" ? keyOfLease(node) : undefined;
     if (key !== undefined && isGone(key)) devices.remove(node);
   }
 }
 
 /** Undefined unless the element names a lease of the cluster at its usual place. */
-function keyOf(lease: XmlElement): string | undefined {
+export function keyOfLease(lease: XmlElement): string | undefined {
   const [key, target] = [trimmedText(child(lease, "key")), child(lease, "target")];
   const isOurs = trimmedText(child(lease, "lockspace")) === LOCKSPACE && isLeaseKey(key) &&
     attribute(target, "path") === leasePath(key) && Number(attribute(target, "offset") ?? 0) === 0;

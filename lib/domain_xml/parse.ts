@@ -3,14 +3,20 @@ import { Firmware } from "../model/enums.ts";
 import { VirtxError } from "../model/error.ts";
 import type { Operation } from "../model/operation.ts";
 import { type Cpudef, type Disk, vcpus, type Vmdef } from "../model/vm.ts";
+import { given } from "../std/given.ts";
 import { CPU_MODES, FALLBACK_CPU_MODE } from "./build_cpu.ts";
 import { attribute, child, children, descend, integer, trimmedText, type XmlElement } from "./element.ts";
 import { readPolicy } from "./error_policy.ts";
+import { readGuestSystem } from "./guest_system.ts";
 import { ifReadable } from "./if_readable.ts";
+import { readMaxMemory } from "./max_memory.ts";
+import { memoryMiB } from "./memory_size.ts";
 import { DEVICES_NAMESPACE, type KnownDevice, readMetadata } from "./metadata.ts";
+import { readOnlineCpus } from "./online_cpus.ts";
 import { parseDisks, parseInterface } from "./parse_devices.ts";
 import { readXml } from "./read.ts";
 import { type Parts, readParts } from "./read_parts.ts";
+import { readDescription } from "./settings.ts";
 import { summarise } from "./summary.ts";
 import { readWatchdog } from "./watchdog.ts";
 
@@ -32,7 +38,11 @@ export interface ParsedDomain {
  * @throws VirtxError `internal` if the document is not well-formed or not a `<domain>`
  */
 export function parseDomainXml(xml: string): ParsedDomain {
-  const domain = readXml(xml, "domain", "kept");
+  return parseDomain(readXml(xml, "domain", "kept"));
+}
+
+/** The same for a `<domain>` that has been read. */
+export function parseDomain(domain: XmlElement): ParsedDomain {
   const devices = child(domain, "devices");
   const metadata = readMetadata(domain);
   const [osdisk, ...disks] = parseDisks(devices);
@@ -42,10 +52,14 @@ export function parseDomainXml(xml: string): ParsedDomain {
     uuid,
     def: {
       name,
-      cpudef: parseCpu(child(domain, "cpu"), vcpus, attribute(metadata.asked, "cpu")),
+      cpudef: {
+        ...parseCpu(child(domain, "cpu"), vcpus, attribute(metadata.asked, "cpu")),
+        ...given({ online: readOnlineCpus(domain) }),
+      },
       memory: {
         total: memoryMiB(child(domain, "memory")),
         hp: descend(domain, "memoryBacking", "hugepages") !== undefined,
+        ...given({ max: readMaxMemory(domain) }),
       },
       numa: { placement: attribute(descend(domain, "numatune", "memory"), "placement") === "auto" },
       osdisk,
@@ -56,6 +70,7 @@ export function parseDomainXml(xml: string): ParsedDomain {
       genid: parseGenid(child(domain, "genid")) ?? attribute(metadata.asked, "genid") ?? "",
       ...(policy && { on_io_error: policy }),
       ...(watchdog && { watchdog }),
+      ...given({ os: readGuestSystem(domain), description: readDescription(domain) }),
       custom,
     },
     operations: metadata.operations,
@@ -124,31 +139,4 @@ function parseFirmware(os: XmlElement | undefined): Firmware {
   if (attribute(child(os, "loader"), "type") === "pflash" || child(os, "nvram")) return Firmware.uefi;
   if (child(os, "bios")) return Firmware.bios;
   return attribute(child(os, "type"), "arch") === "aarch64" ? Firmware.uefi : Firmware.bios;
-}
-
-/**
- * Bytes per unit of libvirt's scaled integers (formatdomain, "memory"). The XML that libvirt prints only uses
- * KiB.
- */
-const UNITS: ReadonlyMap<string, number> = new Map([
-  ["b", 1],
-  ["bytes", 1],
-  ["KB", 1e3],
-  ["k", 2 ** 10],
-  ["KiB", 2 ** 10],
-  ["MB", 1e6],
-  ["M", 2 ** 20],
-  ["MiB", 2 ** 20],
-  ["GB", 1e9],
-  ["G", 2 ** 30],
-  ["GiB", 2 ** 30],
-  ["TB", 1e12],
-  ["T", 2 ** 40],
-  ["TiB", 2 ** 40],
-]);
-
-/** Memory in MiB, rounded up. */
-export function memoryMiB(memory: XmlElement | undefined): number {
-  const unit = UNITS.get(attribute(memory, "unit") ?? "KiB") ?? 2 ** 10;
-  return Math.ceil((integer(trimmedText(memory)) ?? 0) * unit / 2 ** 20);
 }

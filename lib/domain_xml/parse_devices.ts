@@ -1,8 +1,9 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { DiskBus, DiskDevice, DiskManagement, DiskProvisioning, NetModel, NetType } from "../model/enums.ts";
 import type { Disk, Net } from "../model/vm.ts";
+import { given } from "../std/given.ts";
 import { CONTROLLERS, parseDiskAlias } from "./alias.ts";
-import { attribute, child, children, integer, type XmlElement } from "./element.ts";
+import { attribute, child, children, descend, integer, trimmedText, type XmlElement } from "./element.ts";
 import { iscsiPathOf, isOwnIscsiDisk } from "./iscsi.ts";
 import { isSeed } from "./seed.ts";
 
@@ -70,7 +71,18 @@ function parseDisk(disk: XmlElement, scsiModels: ReadonlyMap<string, string>): D
     bus: parseBus(bus, scsiModels.get(controller)),
     ...parseDiskAlias(attribute(child(disk, "alias"), "name")),
     size: 0,
+    ...parseLimits(disk),
   };
+}
+
+/** Bytes. */
+export const MIB = 2 ** 20;
+
+/** The limits of a `<disk>` for reading and writing together. */
+export function parseLimits(disk: XmlElement): Pick<Disk, "iops" | "bandwidth"> {
+  const limit = (name: string) => integer(trimmedText(descend(disk, "iotune", name))) || undefined;
+  const bytes = limit("total_bytes_sec");
+  return given({ iops: limit("total_iops_sec"), bandwidth: bytes && Math.ceil(bytes / MIB) });
 }
 
 /**
@@ -119,6 +131,7 @@ export function parseInterface(entry: XmlElement): Net {
     nettype: network === undefined ? NetType.bridge : NetType.network,
     model: parseNetModel(model),
     mac: (attribute(child(entry, "mac"), "address") ?? "").toLowerCase(),
+    ...(attribute(child(entry, "link"), "state") === "down" && { link: "down" }),
   };
 }
 

@@ -17,8 +17,12 @@ export const ErrorCode = {
   argumentUnsupported: 74,
   operationAborted: 78,
   noDomainMetadata: 80,
+  agentUnresponsive: 86,
   cpuIncompatible: 91,
   invalidSchema: 92,
+  agentUnsynced: 97,
+  /** Since libvirt 11.2. */
+  agentCommandTimeout: 112,
 } as const;
 
 /** virDomainState */
@@ -93,6 +97,15 @@ export const MetadataType = { description: 0, title: 1, element: 2 } as const;
 
 /** virDomainModificationImpact */
 export const Affect = { live: 1 << 0, config: 1 << 1 } as const;
+
+/** virDomainInterfaceAddressesSource */
+export const AddressSource = { dhcp: 0, arp: 2 } as const;
+
+/** virDomainAuthorizedSSHKeysSetFlags */
+export const SshKeysFlag = { append: 1 << 0, remove: 1 << 1 } as const;
+
+/** VIR_DOMAIN_AGENT_RESPONSE_TIMEOUT_BLOCK, which is libvirt's default. */
+export const AGENT_WAITS_FOREVER = -2;
 
 /** VIR_DOMAIN_BLOCK_RESIZE_BYTES */
 export const RESIZE_IN_BYTES = 1 << 0;

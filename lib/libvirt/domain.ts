@@ -113,6 +113,15 @@ export class Domain implements Disposable {
     return domainUuid(this.#libvirt, this.#pointer);
   }
 
+  get libvirt(): Libvirt {
+    return this.#libvirt;
+  }
+
+  /** Calls a function of libvirt on the domain whose result is negative on failure. */
+  call(call: (libvirt: Libvirt, domain: Deno.PointerObject) => Promise<number>): Promise<number> {
+    return this.#int((domain) => call(this.#libvirt, domain));
+  }
+
   /** virDomainGetName */
   get name(): string {
     return borrowString(this.#libvirt.virDomainGetName(this.#pointer));

@@ -252,6 +252,61 @@ const SYMBOLS = {
     nonblocking: true,
   },
 
+  // int virDomainUpdateDeviceFlags(virDomainPtr domain, const char *xml, unsigned int flags);
+  virDomainUpdateDeviceFlags: { parameters: ["pointer", "buffer", "u32"], result: "i32", nonblocking: true },
+  // int virDomainAddIOThread(virDomainPtr domain, unsigned int iothread_id, unsigned int flags);
+  virDomainAddIOThread: { parameters: ["pointer", "u32", "u32"], result: "i32", nonblocking: true },
+  // int virDomainSetVcpusFlags(virDomainPtr domain, unsigned int nvcpus, unsigned int flags);
+  virDomainSetVcpusFlags: { parameters: ["pointer", "u32", "u32"], result: "i32", nonblocking: true },
+  // int virDomainSetMemoryFlags(virDomainPtr domain, unsigned long memory, unsigned int flags);
+  virDomainSetMemoryFlags: { parameters: ["pointer", "u64", "u32"], result: "i32", nonblocking: true },
+  // int virDomainSetBlockIoTune(virDomainPtr dom, const char *disk, virTypedParameterPtr params,
+  //     int nparams, unsigned int flags);
+  virDomainSetBlockIoTune: {
+    parameters: ["pointer", "buffer", "buffer", "i32", "u32"],
+    result: "i32",
+    nonblocking: true,
+  },
+
+  // int virDomainAgentSetResponseTimeout(virDomainPtr domain, int timeout, unsigned int flags);
+  virDomainAgentSetResponseTimeout: {
+    parameters: ["pointer", "i32", "u32"],
+    result: "i32",
+    nonblocking: true,
+  },
+  // int virDomainGetGuestInfo(virDomainPtr domain, unsigned int types, virTypedParameterPtr *params,
+  //     int *nparams, unsigned int flags);
+  virDomainGetGuestInfo: {
+    parameters: ["pointer", "u32", "buffer", "buffer", "u32"],
+    result: "i32",
+    nonblocking: true,
+  },
+  // int virDomainInterfaceAddresses(virDomainPtr dom, virDomainInterfacePtr **ifaces, unsigned int source,
+  //     unsigned int flags);
+  virDomainInterfaceAddresses: {
+    parameters: ["pointer", "buffer", "u32", "u32"],
+    result: "i32",
+    nonblocking: true,
+  },
+  // void virDomainInterfaceFree(virDomainInterfacePtr iface);
+  virDomainInterfaceFree: { parameters: ["pointer"], result: "void" },
+  // int virDomainSetUserPassword(virDomainPtr dom, const char *user, const char *password,
+  //     unsigned int flags);
+  virDomainSetUserPassword: {
+    parameters: ["pointer", "buffer", "buffer", "u32"],
+    result: "i32",
+    nonblocking: true,
+  },
+  // int virDomainAuthorizedSSHKeysSet(virDomainPtr domain, const char *user, const char **keys,
+  //     unsigned int nkeys, unsigned int flags);
+  virDomainAuthorizedSSHKeysSet: {
+    parameters: ["pointer", "buffer", "buffer", "u32", "u32"],
+    result: "i32",
+    nonblocking: true,
+  },
+  // int virDomainSetTime(virDomainPtr dom, long long seconds, unsigned int nseconds, unsigned int flags);
+  virDomainSetTime: { parameters: ["pointer", "i64", "u32", "u32"], result: "i32", nonblocking: true },
+
   // int virDomainMigrateToURI3(virDomainPtr domain, const char *dconnuri, virTypedParameterPtr params,
   //     unsigned int nparams, unsigned int flags);
   virDomainMigrateToURI3: {

@@ -2,6 +2,7 @@
 import { awaitedLater, inBackground } from "../std/background.ts";
 import { type Clock, systemClock } from "../std/clock.ts";
 import type { HostObject } from "../domain_xml/host_objects.ts";
+import type { LiveAction } from "../domain_xml/live/difference.ts";
 import { VirtxError } from "../model/error.ts";
 import type { Health } from "../diagnostics/health.ts";
 import type { Logger } from "../diagnostics/log.ts";
@@ -29,9 +30,11 @@ import { libvirtAway } from "./error.ts";
 import type { HypervisorEvent } from "./events.ts";
 import { Figures } from "./figures.ts";
 import { ForcedEnds } from "./forced_ends.ts";
+import { GuestAgents } from "./guest_agents.ts";
 import { requireObject } from "./host_objects.ts";
 import type { DomainJob } from "./job.ts";
 import { Link } from "./link.ts";
+import { carryOut } from "./live_actions.ts";
 import { MigrationJobs } from "./migration_jobs.ts";
 import { activeNetworks } from "./network.ts";
 import * as node from "./node.ts";
@@ -105,6 +108,7 @@ export class Hypervisor implements AsyncDisposable {
   /** The libvirts of other hosts. */
   readonly remotes: Remotes;
   readonly secrets: LibvirtSecrets;
+  readonly agents: GuestAgents;
   readonly #uri: string;
   readonly #log: Logger;
   readonly #clock: Clock;
@@ -156,6 +160,7 @@ export class Hypervisor implements AsyncDisposable {
     this.#consoles = new Consoles({ runtime, open: () => link.open(), timeoutMs: timeoutsMs.change });
     this.#pools = new PoolDirectories(scheduler);
     this.secrets = new LibvirtSecrets(scheduler);
+    this.agents = new GuestAgents(scheduler, nameOf);
     const areSecured = () => identity() !== undefined;
     this.migrations = new MigrationJobs({ scheduler, nameOf, areSecured });
     this.remotes = new Remotes({ runtime, link, scheduler, identity });
@@ -442,6 +447,11 @@ export class Hypervisor implements AsyncDisposable {
 
   resume(uuid: string): Promise<void> {
     return this.#scheduler.change("resume", uuid, (domain) => domain.resume());
+  }
+
+  /** See {@link carryOut}. */
+  async changeGuest(uuid: string, action: LiveAction): Promise<void> {
+    await this.#scheduler.change("change the guest of", uuid, (domain) => carryOut(domain, action));
   }
 
   /** Adds a device to the definition. */

@@ -14,6 +14,23 @@ export function cString(text: string): Uint8Array<ArrayBuffer> {
   return encoder.encode(`${text}\0`);
 }
 
+/**
+ * Converts texts to an array of C strings. The texts follow the pointers in one buffer, so that they live as
+ * long as the call.
+ */
+export function cStrings(texts: readonly string[]): Uint8Array<ArrayBuffer> {
+  const strings = texts.map(cString);
+  let end = 8 * strings.length;
+  const bytes = new Uint8Array(new ArrayBuffer(strings.reduce((size, { length }) => size + length, end)));
+  const address = Deno.UnsafePointer.value(Deno.UnsafePointer.of(bytes));
+  for (const [at, string] of strings.entries()) {
+    new DataView(bytes.buffer).setBigUint64(8 * at, address + BigInt(end), true);
+    bytes.set(string, end);
+    end += string.length;
+  }
+  return bytes;
+}
+
 /** {@link cString} for parameters that may be NULL. */
 export function optionalCString(text: string | undefined): Uint8Array<ArrayBuffer> | null {
   return text === undefined ? null : cString(text);

@@ -27,6 +27,8 @@ const LANES = {
   starts: { size: 4, most: 8 },
   /** They last long, so they leave a place for changes, and for the calls that control migrations. */
   migrations: { size: 4, spare: 1 },
+  /** A guest can keep them waiting, so they leave half of the budget to others. */
+  agents: { size: 4, spare: 7 },
   powerOff: { size: 3 },
 } as const;
 type LaneName = keyof typeof LANES;
@@ -234,6 +236,7 @@ export class Scheduler implements AsyncDisposable {
       changes: only,
       starts: only,
       migrations: only,
+      agents: only,
       powerOff: only,
     };
   }
@@ -250,6 +253,7 @@ export class Scheduler implements AsyncDisposable {
       changes: new Lane({ ...patient, ...LANES.changes, budget, timeoutMs: operation }),
       starts: new Lane({ ...patient, ...LANES.starts, budget, timeoutMs: operation }),
       migrations: new Lane({ ...common, ...LANES.migrations, budget }),
+      agents: new Lane({ connections: this.#connections, ...LANES.agents, budget, timeoutMs: query }),
       powerOff: new Lane({ // no `unanswered`: that would advise to do the same
         connections: this.#connections,
         ...LANES.powerOff,

@@ -54,6 +54,8 @@ export const SPECIFIC_CODES = {
     kind: "conflict",
     meaning: "The host is in maintenance, or the VM's placement rules forbid it; another host may do",
   },
+  needs_restart: { kind: "conflict", meaning: "The running guest cannot get the change" },
+  no_guest_agent: { kind: "conflict", meaning: "No agent answers in the guest" },
   not_migrating: { kind: "conflict", meaning: "The VM is not being migrated" },
   host_active: { kind: "conflict", meaning: "The host is active, so it cannot be removed" },
   host_alive: { kind: "conflict", meaning: "The host shows signs of life, so it cannot be confirmed dead" },

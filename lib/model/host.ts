@@ -12,7 +12,7 @@ export interface Cpuarch {
 export interface Hostdef {
   readonly name: string;
   readonly cpuarch: Cpuarch;
-  readonly cpudef: Cpudef;
+  readonly cpudef: Omit<Cpudef, "online">;
   /** Hz, or 0 if unknown. */
   readonly tscfreq: number;
   /** Firmware version and its date, mm/dd/yyyy. */

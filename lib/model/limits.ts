@@ -30,8 +30,17 @@ export const MEMORY_MAX_MIB = 16 * 1024 * 1024;
 /** The usual size of a hugepage, in MiB. Memory on hugepages must be a multiple of it. */
 export const HUGEPAGE_MIB = 2;
 
+/** Memory is plugged into a running guest in blocks of this size, in MiB: a section of Linux on x86. */
+export const MEMORY_BLOCK_MIB = 128;
+
+/** Characters in the description of a VM. */
+export const DESCRIPTION_MAX = 4096;
+
 /** Virtual size of a disk, in MiB: 64 TiB. */
 export const DISK_MAX_MIB = 64 * 1024 * 1024;
+
+/** The highest limit of a disk, in requests or in MiB a second. */
+export const DISK_RATE_MAX = 100_000_000;
 
 /** Bytes in a path, and in one component of it (Linux: PATH_MAX less its terminator, NAME_MAX). */
 export const PATH_MAX_BYTES = 4095;

@@ -3,7 +3,7 @@
 export interface Modernization {
   /** In their order. None if the VM is up to date. */
   readonly steps: readonly {
-    /** Stays the same between versions: `uefi_variables`. Later versions have more. */
+    /** Stays the same between versions: `uefi_variables`, `balloon`. Later versions have more. */
     readonly name: string;
     /** What it does, in words. */
     readonly what: string;

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import { given } from "../std/given.ts";
 import { normaliseIscsi } from "./iscsi.ts";
 import type { CustomField, Disk, Net, Vmdef } from "./vm.ts";
 
@@ -16,7 +17,7 @@ export type Loose<T> = T extends readonly (infer E)[] ? readonly Loose<E>[] | nu
  * addresses and genid become lower case. Validity is not checked.
  */
 export function normaliseVmdef(loose: Loose<Vmdef>): Vmdef {
-  const { cpudef } = loose ?? {};
+  const { cpudef, memory } = loose ?? {};
   return {
     name: loose?.name ?? "",
     cpudef: {
@@ -25,8 +26,9 @@ export function normaliseVmdef(loose: Loose<Vmdef>): Vmdef {
       sockets: cpudef?.sockets || 1,
       cores: cpudef?.cores || 1,
       threads: cpudef?.threads || 1,
+      ...given({ online: cpudef?.online }),
     },
-    memory: { total: loose?.memory?.total ?? 0, hp: loose?.memory?.hp ?? false },
+    memory: { total: memory?.total ?? 0, hp: memory?.hp ?? false, ...given({ max: memory?.max }) },
     numa: { placement: loose?.numa?.placement ?? false },
     osdisk: normaliseDisk(loose?.osdisk),
     disks: loose?.disks?.map(normaliseDisk) ?? [],
@@ -36,6 +38,7 @@ export function normaliseVmdef(loose: Loose<Vmdef>): Vmdef {
     genid: (loose?.genid ?? "").toLowerCase(),
     ...(loose?.on_io_error && { on_io_error: loose.on_io_error }),
     ...(loose?.watchdog && { watchdog: loose.watchdog }),
+    ...given({ os: loose?.os, description: loose?.description }),
     custom: loose?.custom?.map(normaliseField) ?? [],
   };
 }
@@ -48,6 +51,7 @@ function normaliseDisk(loose: Loose<Disk>): Disk {
     man: loose?.man ?? 0,
     prov: loose?.prov ?? 0,
     size: loose?.size ?? 0,
+    ...given({ iops: loose?.iops, bandwidth: loose?.bandwidth }),
   };
 }
 
@@ -57,6 +61,7 @@ function normaliseNet(loose: Loose<Net>): Net {
     nettype: loose?.nettype ?? 0,
     model: loose?.model ?? 0,
     mac: (loose?.mac ?? "").toLowerCase(),
+    ...given({ link: loose?.link }),
   };
 }
 

@@ -8,6 +8,7 @@ import {
   CUSTOM_FIELDS_MAX,
   CUSTOM_NAME_MAX,
   CUSTOM_VALUE_MAX,
+  DESCRIPTION_MAX,
   EXTRA_DISKS_MAX,
   HUGEPAGE_MIB,
   INT16_MAX,
@@ -37,7 +38,7 @@ export function validateVmdef(def: Vmdef, old?: Vmdef): readonly FieldIssue[] {
   const disks = stayingItems(allDisks(def).map(unsized), allDisks(old).map(unsized));
   const lists: Readonly<Record<string, ReadonlySet<number>>> = {
     disks: new Set([...disks].map((position) => position - 1)), // the OS disk is the first
-    nets: stayingItems(def.nets, old.nets),
+    nets: stayingItems(def.nets.map(unlinked), old.nets.map(unlinked)),
     custom: stayingItems(def.custom, old.custom),
   };
   return issues.filter(({ field }) => {
@@ -60,9 +61,14 @@ function stayingItems<T>(items: readonly T[], old: readonly T[]): ReadonlySet<nu
   }));
 }
 
-/** The XML of a VM does not contain the sizes of its disks. */
+/** The XML of a VM does not contain the sizes of its disks. Limits suit every disk. */
 function unsized(disk: Disk): Disk {
-  return { ...disk, size: 0 };
+  return { ...disk, size: 0, iops: 0, bandwidth: 0 };
+}
+
+/** The link of every interface can be pulled. */
+function unlinked(net: Net): Net {
+  return { ...net, link: "up" };
 }
 
 /** The part of a definition that the rule for a field depends on, for fields that are not lists. */
@@ -76,7 +82,10 @@ function partOf(def: Vmdef, field: string): unknown {
     case "cpudef.threads":
       return cpudef.threads;
     case "memory.total":
+    case "memory.max":
       return [memory, cpudef.nodes];
+    case "description":
+      return def.description;
     case "vlanid":
       return def.vlanid;
     case "genid":
@@ -99,6 +108,8 @@ function issuesOf(def: Vmdef): readonly FieldIssue[] {
     "genid",
     'must be empty, "auto" or a UUID in lower case',
   );
+  // A description may have several lines.
+  issues.report("description", textProblem(def.description?.replace(/[\n\t]/g, " ") ?? "", DESCRIPTION_MAX));
   validateCustom(issues, def.custom);
   return issues.found;
 }
@@ -134,10 +145,12 @@ function validateCpu(issues: Issues, { cpudef }: Vmdef): void {
     "cpudef",
     `must not give more than ${VCPUS_MAX} virtual CPUs: nodes × sockets × cores is ${vcpus(cpudef)}`,
   );
+  issues.range("cpudef.online", cpudef.online ?? 0, 0, vcpus(cpudef));
 }
 
 function validateMemory(issues: Issues, { memory, cpudef }: Vmdef): void {
   if (!issues.range("memory.total", memory.total, 1, MEMORY_MAX_MIB)) return;
+  if (memory.max) issues.range("memory.max", memory.max, memory.total, MEMORY_MAX_MIB);
   const page = memory.hp ? HUGEPAGE_MIB : 1;
   const nodes = Math.max(1, cpudef.nodes);
   const share = nodes > 1 ? " for each node" : "";

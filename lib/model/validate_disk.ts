@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { DiskBus, DiskDevice, DiskManagement, DiskProvisioning } from "./enums.ts";
 import { iscsiProblem, isIscsi } from "./iscsi.ts";
-import { DISK_MAX_MIB } from "./limits.ts";
+import { DISK_MAX_MIB, DISK_RATE_MAX } from "./limits.ts";
 import { DEVICES_ROOT, IMAGES_ROOT, isBelow, isOwn, OWN_DIRECTORY, SEEDS_ROOT } from "./paths.ts";
 import { type Issues, pathProblem } from "./rules.ts";
 import type { Disk } from "./vm.ts";
@@ -10,6 +10,9 @@ import { isValidVolume, isVolume, VOLUME_RULE } from "./volume.ts";
 /** Checks one disk. `at` is its path in the definition, such as `disks[2]`. */
 export function validateDisk(issues: Issues, at: string, disk: Disk): void {
   issues.range(`${at}.size`, disk.size, 0, DISK_MAX_MIB);
+  for (const limit of ["iops", "bandwidth"] as const) {
+    issues.range(`${at}.${limit}`, disk[limit] ?? 0, 0, DISK_RATE_MAX);
+  }
   validateDevice(issues, at, disk);
   // without a medium
   if (disk.path === "" && disk.device === DiskDevice.cdrom) return validateProvisioning(issues, at, disk);

@@ -15,6 +15,7 @@ import {
 import type { FieldIssue } from "./error.ts";
 import type { WatchdogAction } from "./guest_watchdog.ts";
 import type { IoErrorPolicy } from "./io_error_policy.ts";
+import type { ApplyMode, EditStep, PendingChange } from "./live_edit.ts";
 import type { Operation } from "./operation.ts";
 import type { WipeMode } from "./wipe.ts";
 
@@ -32,6 +33,11 @@ export interface Cpudef {
   readonly cores: number;
   /** Must be 1 for a VM. */
   readonly threads: number;
+  /**
+   * How many of a VM's CPUs are plugged in. If it is set, the others can be plugged while the guest runs. A
+   * setting, see settings.ts.
+   */
+  readonly online?: number | undefined;
 }
 
 export interface Disk {
@@ -43,6 +49,9 @@ export interface Disk {
   readonly prov: DiskProvisioning;
   /** Virtual size in MiB, or 0 to take it from the existing image. */
   readonly size: number;
+  /** The most requests, and the most MiB, that the guest may read and write in a second. Settings. */
+  readonly iops?: number | undefined;
+  readonly bandwidth?: number | undefined;
 }
 
 export interface Net {
@@ -52,7 +61,16 @@ export interface Net {
   readonly model: NetModel;
   /** Lower case, separated by colons. If empty, libvirt chooses one. */
   readonly mac: string;
+  /** `down` is like a cable that is pulled. A setting. */
+  readonly link?: LinkState | undefined;
 }
+
+export const LINK_STATES = ["up", "down"] as const;
+export type LinkState = (typeof LINK_STATES)[number];
+
+/** Windows gets a clock in local time, the interfaces of Hyper-V, and a tablet that needs no driver. */
+export const GUEST_SYSTEMS = ["linux", "windows", "other"] as const;
+export type GuestSystem = (typeof GUEST_SYSTEMS)[number];
 
 /** A name and a value that a user has given to a VM. */
 export interface CustomField {
@@ -64,8 +82,11 @@ export interface CustomField {
 export interface Vmdef {
   readonly name: string;
   readonly cpudef: Cpudef;
-  /** `total` is in MiB. `hp` means that hugepages back the memory. */
-  readonly memory: { readonly total: number; readonly hp: boolean };
+  /**
+   * `total` is in MiB. `hp` means that hugepages back the memory. `max`, a setting, is how far `total` can
+   * grow while the guest runs.
+   */
+  readonly memory: { readonly total: number; readonly hp: boolean; readonly max?: number | undefined };
   /** `placement` means that numad places the guest. */
   readonly numa: { readonly placement: boolean };
   readonly osdisk: Disk;
@@ -83,6 +104,9 @@ export interface Vmdef {
   readonly on_io_error?: IoErrorPolicy | undefined;
   /** The action of the guest's own watchdog. Missing if it has none. Otherwise as `on_io_error`. */
   readonly watchdog?: WatchdogAction | undefined;
+  /** What runs in the guest, and a note for people. Settings. */
+  readonly os?: GuestSystem | undefined;
+  readonly description?: string | undefined;
   readonly custom: readonly CustomField[];
 }
 
@@ -134,6 +158,8 @@ export interface Vm {
   readonly flaw?: string | undefined;
   /** Undefined if it is not known. */
   readonly guard?: Guard | undefined;
+  /** What its next start changes. Undefined if it has no guest, or if libvirt does not tell now. */
+  readonly pending?: readonly PendingChange[] | undefined;
   readonly runinfo: Vmruninfo;
   readonly stats: Vmstats;
   readonly ts: number;
@@ -164,6 +190,8 @@ export interface VmUpdateOptions {
   readonly vmdef: Vmdef;
   /** Also delete the storage of managed disks that the new definition no longer contains. */
   readonly deletestorage: boolean;
+  /** Without it, the VM must be off. */
+  readonly apply?: ApplyMode | undefined;
 }
 
 /** What a request to create or update a VM may permit, in addition to its body. */
@@ -272,6 +300,8 @@ export interface DefinitionVerdict {
   readonly obstacles: readonly FieldIssue[];
   /** What does not prevent the change but may surprise, such as a VM that could not start there. */
   readonly warnings: readonly FieldIssue[];
+  /** For an update of a VM that has a guest: when each change would reach it. */
+  readonly steps?: readonly EditStep[] | undefined;
 }
 
 /** Options for the import of a VM that other tools have made. */

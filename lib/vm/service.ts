@@ -27,7 +27,9 @@ import { Settlement } from "./changes/settlement.ts";
 import { SharedDefinitions } from "./changes/shared_definitions.ts";
 import { Updates } from "./changes/updates.ts";
 import { Variables } from "./changes/variables.ts";
+import { Agents } from "./guest/agents.ts";
 import { Guests } from "./guest/guests.ts";
+import { PendingChanges } from "./local/pending_changes.ts";
 import { IscsiLogins } from "./guest/iscsi_logins.ts";
 import { PowerOffs } from "./guest/power_off.ts";
 import { Rescans } from "./guest/rescans.ts";
@@ -135,6 +137,7 @@ export class VmService implements VmUseCases, MigrationTargetUseCases, AsyncDisp
   readonly #updates: Updates;
   readonly #guests: Guests;
   readonly #rescans: Rescans;
+  readonly #agents: Agents;
   readonly #registration: Registration;
   readonly #migrations: Migrations;
   readonly #migrationUseCases: MigrationUseCases;
@@ -207,6 +210,7 @@ export class VmService implements VmUseCases, MigrationTargetUseCases, AsyncDisp
       lunGuests,
       cloneBases,
       guestLeases: new GuestLeases({ ...options, vms, work }),
+      pending: new PendingChanges(options),
       locks,
       locked,
     };
@@ -250,6 +254,7 @@ export class VmService implements VmUseCases, MigrationTargetUseCases, AsyncDisp
     this.#updates = new Updates({ ...parts, checker, variables });
     this.#guests = new Guests({ ...parts, operationLog, registrySync, powerOffs });
     this.#rescans = new Rescans({ ...parts, registrySync });
+    this.#agents = new Agents(parts);
     this.#registration = new Registration({ ...parts, migrations });
     const ranking = new TargetRanking({ ...options, departures: () => migrations.departures() });
     const planner = new MigrationPlanner({ ...parts, ranking });
@@ -434,6 +439,8 @@ export class VmService implements VmUseCases, MigrationTargetUseCases, AsyncDisp
   readonly pause: VmUseCases["pause"] = (...args) => this.#guests.pause(...args);
   readonly resume: VmUseCases["resume"] = (...args) => this.#guests.resume(...args);
   readonly rescan: VmUseCases["rescan"] = (...args) => this.#rescans.rescan(...args);
+  readonly guest: VmUseCases["guest"] = (...args) => this.#agents.info(...args);
+  readonly askAgent: VmUseCases["askAgent"] = (...args) => this.#agents.run(...args);
 
   readonly migrate: VmUseCases["migrate"] = (...args) => this.#migrationUseCases.migrate(...args);
   readonly migrationTargets: VmUseCases["migrationTargets"] = (...args) =>

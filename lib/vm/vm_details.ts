@@ -11,6 +11,7 @@ import { allDisks, type Disk, type Vm, type Vmdef } from "../model/vm.ts";
 import { settlesWithin } from "../std/timeout.ts";
 import type { Storage } from "../storage/storage.ts";
 import { ruleFor } from "./guest/io_pause_rule.ts";
+import type { PendingChanges } from "./local/pending_changes.ts";
 import type { GuestLeases } from "./leases/guest_leases.ts";
 import type { LocalVms } from "./local/local_vms.ts";
 import type { RegisteredVms } from "./ownership/registered_vms.ts";
@@ -22,6 +23,7 @@ export interface VmDetailsOptions {
   readonly storage: Storage;
   readonly vms: LocalVms;
   readonly guestLeases: Pick<GuestLeases, "guardOf">;
+  readonly pending: Pick<PendingChanges, "of">;
   readonly registeredVms: RegisteredVms;
   readonly log: Logger;
 }
@@ -47,13 +49,18 @@ export class VmDetails {
     const flaw = domain.xml === undefined ? this.#whyUntold(uuid) : domain.flaw;
     const name = domain.xml === undefined ? undefined : libvirtName(domain.xml);
     const pause = monitor.ioPauses.get(uuid);
-    const guard = await this.#o.guestLeases.guardOf(domain);
+    const [guard, pending, sized] = await Promise.all([
+      this.#o.guestLeases.guardOf(domain),
+      this.#o.pending.of(domain),
+      this.#sized(def),
+    ]);
     return {
       uuid,
-      def: await this.#sized(def),
+      def: sized,
       ...(name !== undefined && ![uuid, def.name].includes(name) && { libvirtname: name }),
       ...(flaw !== undefined && { flaw }),
       ...(guard && { guard }),
+      ...(pending && { pending }),
       runinfo: {
         runstate: domain.runstate,
         host: monitor.uuid,

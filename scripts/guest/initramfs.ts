@@ -5,7 +5,7 @@ import { must } from "../command.ts";
  * What the guest needs of its kernel, as modules or built in: its disks, network, consoles, the seed, the
  * power button.
  */
-const FEATURES = [
+export const FEATURES = [
   "virtio_pci",
   "virtio_blk",
   "virtio_net",

@@ -85,6 +85,10 @@ const ELSEWHERE: ReadonlySet<string> = new Set([
   "secret list",
   "secret delete",
   "vm rescan",
+  "vm ssh", // this and the next three: guest_agent_test.ts
+  "vm guest password",
+  "vm guest ssh-key",
+  "vm guest set-time",
   "storage iscsi discover",
   "storage add",
   "storage forget",

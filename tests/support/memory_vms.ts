@@ -22,6 +22,7 @@ import { type Precondition, requireTag } from "../../lib/vm/local/definition_tag
 import { NO_MIGRATION } from "../../lib/vm/migration/migration_progress.ts";
 import { type OperationControl, unlessCancelled } from "../../lib/vm/operations/operation_handle.ts";
 import type { BegunMigration, ChangeOutcome, VmUseCases } from "../../lib/vm/interfaces/use_cases.ts";
+import type { AgentTask, GuestInfo } from "../../lib/model/guest.ts";
 import { unwiped } from "../../lib/vm/changes/disks.ts";
 import { requireValidChange } from "../../lib/vm/changes/valid_change.ts";
 
@@ -52,6 +53,17 @@ export class MemoryVms implements VmUseCases {
   /** The host that the shared storage names for all VMs. */
   recorded: string | undefined;
   outcome: ChangeOutcome = {};
+  /** What all guests tell of themselves, and what their agents were asked to do. */
+  guestInfo: GuestInfo = {
+    hostname: "",
+    os: "",
+    kernel: "",
+    users: [],
+    filesystems: [],
+    interfaces: [],
+    source: "none",
+  };
+  readonly agentTasks: AgentTask[] = [];
   /** The reason why the list of definitions is incomplete. */
   flaw: string | undefined;
   obstacle: Error | undefined;
@@ -170,6 +182,15 @@ export class MemoryVms implements VmUseCases {
 
   modernize(): Promise<{ steps: never[]; obstacles: never[]; warnings: never[] }> {
     return Promise.resolve({ steps: [], obstacles: [], warnings: [] });
+  }
+
+  guest(): Promise<GuestInfo> {
+    return Promise.resolve(this.guestInfo);
+  }
+
+  askAgent(_uuid: string, task: AgentTask): Promise<void> {
+    this.agentTasks.push(task);
+    return Promise.resolve();
   }
 
   rescan(): Promise<never[]> {

@@ -1,9 +1,10 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type * as z from "zod";
 import type { VmEntry } from "../../cluster/inventory/inventory.ts";
+import { OFF } from "../../model/desired_state.ts";
 import { DiskManagement } from "../../model/enums.ts";
 import { isNotFound, VirtxError } from "../../model/error.ts";
-import { allDisks, vcpus, type Vmdef } from "../../model/vm.ts";
+import { allDisks, vcpus, type Vmdef, type VmUpdateOptions } from "../../model/vm.ts";
 import { isInScope, LIMITED, type VmAmounts, type VmScope } from "../../model/vm_scope.ts";
 import { forEachConcurrently } from "../../std/concurrently.ts";
 import { KeyedMutex } from "../../std/mutex.ts";
@@ -69,7 +70,8 @@ export class TokenLimits {
     const definition = definitionIn(body);
     if (definition === undefined) return handler(input);
     return this.#turns.run(name, async () => {
-      const after = await this.#require(id, scope, { user: name, uuid, definition });
+      const isLive = (body as Partial<VmUpdateOptions>).apply !== undefined;
+      const after = await this.#require(id, scope, { user: name, uuid, definition, isLive });
       const change = { user: name, uuid, name: definition.name, after };
       this.#open.add(change);
       return change;
@@ -90,7 +92,9 @@ export class TokenLimits {
   async #require(
     id: string,
     scope: VmScope,
-    { user, uuid, definition }: {
+    { user, uuid, definition, isLive = false }: {
+      /** Whether the VM may have a guest while it is changed. */
+      readonly isLive?: boolean;
       readonly user: string;
       readonly uuid: string;
       readonly definition?: Vmdef;
@@ -107,6 +111,14 @@ export class TokenLimits {
     const changed = vms.find((vm) => vm.uuid === uuid);
     const before = changed ? has(changed) : NOTHING;
     const after = definition ? amountsOf(definition, changed && definitions.get(changed)) : before;
+    // A guest can keep what it has, and the definition would no longer count that.
+    const kept = (["vcpus", "memory"] as const).find((what) =>
+      limits[what] !== undefined && after[what] < before[what]
+    );
+    if (isLive && kept !== undefined && changed !== undefined && !OFF.includes(changed.runstate)) {
+      const why = `your token has a limit of ${LIMITED[kept]}, so a VM only gets less while it is off`;
+      throw new VirtxError("limit_exceeded", `${id} is not allowed: ${why}`);
+    }
     const others = new Map(vms.map((vm) => [vm.uuid, has(vm)]));
     for (const open of this.#open) {
       if (open.user !== user) continue;

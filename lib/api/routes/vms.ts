@@ -221,7 +221,9 @@ export function addVmOperations(
       path: "/vms/{uuid}",
       tag: "VMs",
       summary: "Replace the definition of a VM",
-      description: `${OFF} What the VM has already may stay, even where no other VM could get it: see VmGet.`,
+      description:
+        "The VM must be off, unless the request has apply. If a guest fails to take a change, nothing changes. " +
+        "What the VM has already may stay, even where no other VM could get it: see VmGet.",
       headers: IF_MATCH,
       query: DefinitionQuerySchema,
       body: {
@@ -232,7 +234,9 @@ export function addVmOperations(
         ...CHANGED,
         200: {
           ...CHANGED[200],
-          description: `${CHANGED[200].description}; or with dry_run what would be in the way`,
+          description: `${
+            CHANGED[200].description
+          }, or something waits for the next start; or with dry_run what would be in the way`,
           schema: DefinitionVerdictSchema.optional(),
         },
       },
@@ -304,8 +308,9 @@ export function addVmOperations(
     tag: "VMs",
     summary: "Modernize a VM",
     description:
-      "Gives a VM of an earlier version or of another tool what a new one has: its UEFI variables move from " +
-      `its host to the shared storage. All steps take effect, or none. ${OFF}`,
+      "Gives a VM of an earlier version or of another tool what a new one has: a balloon, a channel to its " +
+      "agent, a tablet, random numbers and spare PCI slots, all from its next start. Its UEFI variables move " +
+      "from its host to the shared storage, for which it must be off. All steps take effect, or none.",
     query: ModernizeQuerySchema,
     answers: {
       200: { description: "What was done, or with dry_run what would be", schema: ModernizationSchema },

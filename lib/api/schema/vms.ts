@@ -18,6 +18,7 @@ import {
   CUSTOM_FIELDS_MAX,
   CUSTOM_NAME_MAX,
   CUSTOM_VALUE_MAX,
+  DESCRIPTION_MAX,
   DISK_MAX_MIB,
   EXTRA_DISKS_MAX,
   MEMORY_MAX_MIB,
@@ -28,6 +29,7 @@ import {
 } from "../../model/limits.ts";
 import { WATCHDOG_ACTIONS } from "../../model/guest_watchdog.ts";
 import { IO_ERROR_POLICIES } from "../../model/io_error_policy.ts";
+import { APPLY_MODES } from "../../model/live_edit.ts";
 import { normaliseVmdef } from "../../model/normalise.ts";
 import { RECORDED_OPERATIONS } from "../../model/operation.ts";
 import * as model from "../../model/vm.ts";
@@ -53,6 +55,9 @@ import {
 
 const RunstateSchema = enumeration("Runstate", "State of a VM", Runstate);
 
+/** See model/settings.ts. */
+const KEPT = "An update without this field keeps it";
+
 const Cpudef = z.strictObject({
   model: text("A CPU model of libvirt, or host-model, host-passthrough, maximum").openapi({
     example: "maximum",
@@ -61,6 +66,11 @@ const Cpudef = z.strictObject({
   sockets: int16("Sockets in each node; 0: 1", VCPUS_MAX).optional(),
   cores: int16("Cores in each socket; 0: 1", VCPUS_MAX).optional(),
   threads: int16("Threads of each core: 1, but for a VM that has more already; 0: 1", VCPUS_MAX).optional(),
+  online: int16(
+    `How many of these CPUs are plugged in, which can change while the guest runs; 0: all, for good. ${KEPT}`,
+    VCPUS_MAX,
+  )
+    .optional(),
 }).openapi("Cpudef", { description: "CPU model and topology" });
 
 /**
@@ -85,6 +95,8 @@ const Disk = z.strictObject({
   )
     .optional(),
   size: int32("Virtual size, MiB; 0: that of the existing storage", DISK_MAX_MIB).optional(),
+  iops: int32(`The most requests in a second; 0: no limit. ${KEPT}`).optional(),
+  bandwidth: int32(`The most MiB in a second; 0: no limit. ${KEPT}`).optional(),
 }).openapi("Disk", { description: "A disk, CD-ROM or LUN" });
 
 const Net = z.strictObject({
@@ -93,6 +105,7 @@ const Net = z.strictObject({
   model: enumeration("NetModel", "The network card that the guest sees", NetModel).optional(),
   mac: text("MAC address with colons; empty: one is chosen").optional()
     .openapi({ pattern: "^$|^[0-9a-fA-F]{2}(:[0-9a-fA-F]{2}){5}$", example: "52:54:00:12:34:56" }),
+  link: z.enum(model.LINK_STATES).optional().openapi({ description: `down is like a pulled cable. ${KEPT}` }),
 }).openapi("Net", { description: "A network interface" });
 
 const CustomField = z.strictObject({
@@ -107,6 +120,7 @@ export const VmdefSchema = z.strictObject({
   memory: z.strictObject({
     total: int32("MiB", MEMORY_MAX_MIB, 1),
     hp: flag("Backed by hugepages").optional(),
+    max: int32(`How far it can grow while the guest runs, MiB; 0: not at all. ${KEPT}`).optional(),
   }),
   numa: z.strictObject({ placement: flag("Let numad place the guest").optional() }).optional(),
   osdisk: Disk,
@@ -126,6 +140,13 @@ export const VmdefSchema = z.strictObject({
       "Gives the guest a watchdog device, and says what happens if the guest stops feeding it. poweroff " +
       "counts as a crash, so high availability restarts the VM within its limits. none removes the device. " +
       "An update without this field keeps it",
+  }),
+  os: z.enum(model.GUEST_SYSTEMS).optional().openapi({
+    description:
+      `What runs in the guest. windows gets local time, Hyper-V's interfaces and a USB tablet. ${KEPT}`,
+  }),
+  description: text(`A note for people; empty: none. ${KEPT}`).optional().openapi({
+    maxLength: DESCRIPTION_MAX,
   }),
   custom: list(CustomField, CUSTOM_FIELDS_MAX, "Custom fields"),
 }).transform(normaliseVmdef).openapi("Vmdef", { description: "The definition of a VM" }) satisfies z.ZodType<
@@ -180,6 +201,11 @@ const Vmstats = z.object({
   oplog: z.object({ items: z.array(OperationSchema) }),
 }).openapi("Vmstats") satisfies z.ZodType<model.Vmstats>;
 
+const PendingChange = z.object({
+  field: text("The field of the definition, such as memory.total"),
+  what: text("The change, in words"),
+}).openapi("PendingChange");
+
 export const VmSchema = z.object({
   uuid: Uuid,
   def: VmdefSchema,
@@ -192,6 +218,10 @@ export const VmSchema = z.object({
     description:
       "What keeps it from running twice. lease: sanlock; records: only the records on the shared " +
       "storage, and QEMU's locks on files; lost: the same, because its guest runs without its leases. Missing if unknown",
+  }),
+  pending: z.array(PendingChange).optional().openapi({
+    description:
+      "What the next start changes, because the guest differs from the definition. Missing if there is no guest, or if that is not known now",
   }),
   runinfo: VmruninfoSchema,
   stats: Vmstats,
@@ -231,6 +261,11 @@ export const VmUpdateOptionsSchema = z.strictObject({
   vmdef: VmdefSchema,
   deletestorage: flag("Also delete the storage of managed disks that the new definition no longer has")
     .default(false),
+  apply: z.enum(APPLY_MODES).optional().openapi({
+    description:
+      "When the change reaches a guest that runs. now: as far as possible, and the rest at its next start. next: " +
+      "at its next start. now-or-refuse: all of it now, or nothing changes. Without this field the VM must be off",
+  }),
 }).openapi("VmUpdateOptions") satisfies z.ZodType<model.VmUpdateOptions>;
 
 export const VmDeleteOptionsSchema = z.strictObject({
@@ -330,6 +365,14 @@ export const DefinitionVerdictSchema = z.object({
   }),
   warnings: z.array(DefinitionIssue).openapi({
     description: "What does not prevent it but may surprise you, such as a VM that could not start there",
+  }),
+  steps: z.array(
+    PendingChange.extend({
+      when: z.enum(["now", "next"]).openapi({ description: "At once, or at the next start" }),
+      why: text("Why it has to wait").optional(),
+    }).openapi("EditStep"),
+  ).optional().openapi({
+    description: "For an update of a VM that has a guest: when each change reaches it",
   }),
 }).openapi("DefinitionVerdict") satisfies z.ZodType<model.DefinitionVerdict>;
 

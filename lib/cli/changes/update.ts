@@ -3,7 +3,9 @@ import type { Cluster } from "../../client/cluster.ts";
 import { fieldsOf } from "../../client/fields.ts";
 import type { Named } from "../../client/resolve.ts";
 import type { VmDetails } from "../../client/vms.ts";
+import { OFF } from "../../model/desired_state.ts";
 import { VirtxError } from "../../model/error.ts";
+import { withRemovedSettings } from "../../model/settings.ts";
 import type { Vmdef } from "../../model/vm.ts";
 import type { Fields } from "../../std/fields.ts";
 import type { Context } from "../core/command.ts";
@@ -19,13 +21,21 @@ export function definitionPath(path: string, input: Input): string {
 }
 
 /** Replaces the definition of a VM, unless it has changed since it was read. */
-export function updating(vm: Named, read: Pick<VmDetails, "tag">, vmdef: Vmdef, input: Input): Change {
+export function updating(
+  vm: Named,
+  read: Pick<VmDetails, "tag" | "def" | "runstate">,
+  def: Vmdef,
+  input: Input,
+): Change {
+  // Hosts of earlier versions refuse a request with `apply`, and can only change a VM that is off anyway.
+  const apply = OFF.includes(read.runstate) ? undefined : input.string("apply") ?? "now";
+  const vmdef = withRemovedSettings(def, read.def);
   return {
     vm,
     title: `Changing ${vm.name}`,
     method: "PUT",
     path: definitionPath(`/vms/${vm.uuid}`, input),
-    body: { vmdef, deletestorage: input.flag("storage") },
+    body: { vmdef, deletestorage: input.flag("storage"), ...(apply && { apply }) },
     ifMatch: read.tag,
     done: (result) => `changed${warningOf(result)}`,
     begun: "changing",
@@ -66,12 +76,14 @@ export function showDifferences({ out, options }: Context, before: Vmdef, after:
 
 /**
  * Asks the host whether it could create or change a VM, and prints the answer on standard error.
+ * @param options goesOn: the change may follow, so it is not said that nothing was done
  * @returns ok if it could, otherwise refused
  */
 export async function dryRun(
   { err, options }: Context,
   cluster: Cluster,
   change: Pick<Change, "method" | "path" | "body">,
+  { goesOn = false } = {},
 ): Promise<ExitCode> {
   const separator = change.path.includes("?") ? "&" : "?";
   const path = `${change.path}${separator}dry_run=true`;
@@ -83,6 +95,13 @@ export async function dryRun(
     const field = issue.text("field").replace(/^vmdef\./, "");
     err.line(`${mark} ${sanitize(field)}: ${sanitize(issue.text("message"))}`);
   };
+  for (const step of verdict.raw("steps") === undefined ? [] : verdict.list("steps")) {
+    const isNow = step.text("when") === "now";
+    const mark = isNow ? colours.paint("now:", "green") : colours.paint("at the next start:", "yellow");
+    err.line(
+      `${mark} ${sanitize(step.text("what"))}${isNow ? "" : ` (${sanitize(step.textOr("why", ""))})`}`,
+    );
+  }
   const obstacles = verdict.list("obstacles");
   for (const obstacle of obstacles) show(obstacle, colours.paint("refused:", "red"));
   for (const warning of verdict.list("warnings")) show(warning, colours.paint("warning:", "yellow"));
@@ -90,6 +109,6 @@ export async function dryRun(
     err.line(`Host ${host} would refuse this.`);
     return ExitCode.refused;
   }
-  if (!options.quiet) err.line(`Host ${host} can do this; nothing was done.`);
+  if (!options.quiet && !goesOn) err.line(`Host ${host} can do this; nothing was done.`);
   return ExitCode.ok;
 }

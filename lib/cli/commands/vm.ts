@@ -3,6 +3,7 @@ import type { Command } from "../core/command.ts";
 import { RUNSTATE_SYNONYMS, RUNSTATES } from "../core/runstates.ts";
 import { VM } from "./common.ts";
 import { VM_DEFINITION_COMMANDS } from "./vm_definition.ts";
+import { VM_GUEST_COMMANDS } from "./vm_guest.ts";
 import { VM_RUN_COMMANDS } from "./vm_run.ts";
 
 /** Commands that show VMs. Those that change them are in vm_definition.ts and vm_run.ts. */
@@ -130,14 +131,19 @@ const ORDER: readonly string[] = [
   "resume",
   "migrate",
   "console",
+  "ssh",
+  "guest",
   "watch",
   "wait",
   "log",
   "register",
+  "modernize",
+  "rescan",
 ];
 
 export const VM_COMMANDS: readonly Command[] = [
   ...VM_VIEW_COMMANDS,
   ...VM_DEFINITION_COMMANDS,
   ...VM_RUN_COMMANDS,
+  ...VM_GUEST_COMMANDS,
 ].sort((a, b) => ORDER.indexOf(a.path[1] ?? "") - ORDER.indexOf(b.path[1] ?? ""));

@@ -2,6 +2,7 @@
 import { WIPE_MODES } from "../../model/wipe.ts";
 import { WATCHDOG_ACTIONS } from "../../model/guest_watchdog.ts";
 import { IO_ERROR_POLICIES } from "../../model/io_error_policy.ts";
+import { APPLY_MODES } from "../../model/live_edit.ts";
 import type { Command, Flag } from "../core/command.ts";
 import { SELECTOR_FLAG, VM, VMS, WAIT_FLAGS, YES_FLAG } from "./common.ts";
 
@@ -35,11 +36,21 @@ const DEFINITION_FLAGS: readonly Flag[] = [
   { name: "name", value: "<name>", summary: "Its name, at most 32 characters" },
   { name: "cpus", value: "<number>", summary: "Virtual CPUs: 4, or sockets=2,cores=4" },
   {
+    name: "max-cpus",
+    value: "<number>",
+    summary: "Lets --cpus change up to this number while it runs; or none",
+  },
+  {
     name: "cpu-model",
     value: "<model>",
     summary: "host-model, host-passthrough, maximum, or one of libvirt's",
   },
   { name: "memory", short: "m", value: "<size>", summary: "Its memory: 2GiB, 512MiB" },
+  {
+    name: "max-memory",
+    value: "<size>",
+    summary: "Lets --memory grow up to this size while it runs; or none",
+  },
   { name: "hugepages", summary: "Use hugepages for the memory" },
   { name: "numa-placement", summary: "Let numad place it on the host's NUMA nodes" },
   { name: "firmware", value: "<kind>", choices: ["bios", "uefi"], summary: "bios (the default) or uefi" },
@@ -49,13 +60,18 @@ const DEFINITION_FLAGS: readonly Flag[] = [
     repeat: true,
     summary:
       "size=20GiB creates a disk, path=/vms/ds/x.qcow2 uses an existing one; also: pool=fast, bus=, device=cdrom, " +
-      "prov=thick",
+      "prov=thick, iops=500, bandwidth=100MiB",
+  },
+  {
+    name: "cdrom",
+    value: "<path>",
+    summary: "The .iso image in its CD-ROM drive, or none for an empty drive",
   },
   {
     name: "net",
     value: "<net>",
     repeat: true,
-    summary: "bridge=br0 or network=default; also: model=e1000, mac=52:54:00:…",
+    summary: "bridge=br0 or network=default; also: model=e1000, mac=52:54:00:…, link=down",
   },
   { name: "vlan", value: "<id>", summary: "VLAN id, or none" },
   { name: "genid", value: "<id>", summary: "Generation id: auto, none, or a UUID" },
@@ -72,8 +88,22 @@ const DEFINITION_FLAGS: readonly Flag[] = [
     summary:
       "A watchdog device for a guest that hangs: reset, poweroff (a crash for ha enable), pause; or none",
   },
+  {
+    name: "os",
+    value: "<system>",
+    choices: ["linux", "windows", "other"],
+    summary: "What runs in it: windows gets local time and Hyper-V's interfaces",
+  },
+  { name: "description", value: "<text>", summary: "A note for people" },
   { name: "custom", value: "<name=value>", repeat: true, summary: "A custom field" },
 ];
+
+const APPLY: Flag = {
+  name: "apply",
+  value: "<when>",
+  choices: APPLY_MODES,
+  summary: "If it runs: now, as far as possible (the default); next, at its next start; or now-or-refuse",
+};
 
 /** Commands that create, change and print definitions. */
 export const VM_DEFINITION_COMMANDS: readonly Command[] = [
@@ -175,9 +205,15 @@ export const VM_DEFINITION_COMMANDS: readonly Command[] = [
   },
   {
     path: ["vm", "update"],
-    summary: "Change the definition of a VM that is off",
+    summary: "Change a VM, also while it runs",
     description:
-      "Changes what the flags say, or replaces the definition by the one in a file. Shows what changes.",
+      "Changes what the flags say, or replaces the definition by the one in a file. Shows what changes. " +
+      "--disk with the path of a disk that the VM has changes that disk, and --net with a MAC address that " +
+      "interface.\n\n" +
+      "A running guest gets these at once: disk files on virtio, their size and their limits; another CD; " +
+      "interfaces, their network, VLAN and link; less memory; and within --max-cpus and --max-memory other " +
+      "CPUs and more memory. All else follows at its next start, and vm get shows it until then. If the " +
+      "guest fails to take a change, nothing changes.",
     arguments: [VM, { name: "file", summary: "The same as --file", kind: "file", optional: true }],
     flags: [
       FILE_FLAG,
@@ -191,6 +227,7 @@ export const VM_DEFINITION_COMMANDS: readonly Command[] = [
       },
       { name: "remove-custom", value: "<name>", repeat: true, summary: "Remove this custom field" },
       { ...DELETE_STORAGE, summary: "Also delete the managed disks that are removed" },
+      APPLY,
       DUPLICATE_NAME,
       DRY_RUN,
       ...WAIT_FLAGS,
@@ -209,7 +246,8 @@ export const VM_DEFINITION_COMMANDS: readonly Command[] = [
     summary: "Change the definition of a VM in an editor",
     description:
       "Opens the definition in $VISUAL or $EDITOR, or else in vi. Then shows your changes, and asks " +
-      "before it applies them. After a mistake you can correct it in the editor. The VM must be off.",
+      "before it applies them. After a mistake you can correct it in the editor. If the VM runs, you see " +
+      "which changes its guest gets now, and which at its next start.",
     arguments: [VM],
     flags: [
       {
@@ -219,6 +257,7 @@ export const VM_DEFINITION_COMMANDS: readonly Command[] = [
         summary: "The format to edit (default: YAML)",
       },
       { ...DELETE_STORAGE, summary: "Also delete the managed disks that are removed" },
+      APPLY,
       DUPLICATE_NAME,
       DRY_RUN,
       YES_FLAG,
@@ -230,9 +269,10 @@ export const VM_DEFINITION_COMMANDS: readonly Command[] = [
     path: ["vm", "modernize"],
     summary: "Give old VMs what new ones have",
     description:
-      "This is for VMs of earlier versions and of other tools. It moves their UEFI variables from their " +
-      "host to the shared storage, so that high availability can restart them elsewhere. The state of a " +
-      "TPM stays on its host. A VM must be off, unless it is up to date. All steps take effect, or none.",
+      "This is for VMs of earlier versions and of other tools. From their next start they have a balloon, " +
+      "a channel to their agent, a tablet, random numbers, and spare PCI slots. Their UEFI variables move " +
+      "from their host to the shared storage, so that high availability can restart them elsewhere; for that " +
+      "a VM must be off. The state of a TPM stays on its host. All steps take effect, or none.",
     arguments: [VMS],
     flags: [DRY_RUN, SELECTOR_FLAG, ...WAIT_FLAGS],
     examples: [

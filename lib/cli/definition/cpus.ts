@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { Cpudef } from "../../model/vm.ts";
+import { given } from "../../std/given.ts";
 import type { Field, Table } from "./field.ts";
 import type { Naming } from "./names.ts";
 
@@ -9,7 +10,7 @@ const DEFAULT_CPU_MODEL = "host-model";
 /** The default is one CPU. */
 export const DEFAULT_CPUS: Cpudef = { model: DEFAULT_CPU_MODEL, nodes: 1, sockets: 1, cores: 1, threads: 1 };
 
-const KEYS = { model: [], nodes: [], sockets: [], cores: [], threads: [] } as const;
+const KEYS = { model: [], nodes: [], sockets: [], cores: [], threads: [], online: [] } as const;
 
 /**
  * Reads CPUs: `4` is one socket with four cores, or a table of model and topology. `base` has the default
@@ -18,7 +19,7 @@ const KEYS = { model: [], nodes: [], sockets: [], cores: [], threads: [] } as co
 export function readCpus(field: Field, base: Cpudef = DEFAULT_CPUS): { cpudef: Cpudef; naming: Naming } {
   if (!field.isTable) {
     const cores = field.count();
-    const cpudef = { ...base, nodes: 1, sockets: 1, threads: 1, cores: cores ?? 1 };
+    const cpudef = { ...DEFAULT_CPUS, model: base.model, cores: cores ?? 1 };
     return { cpudef, naming: field.naming };
   }
   const table = field.table(KEYS, "a number or a table");
@@ -28,6 +29,7 @@ export function readCpus(field: Field, base: Cpudef = DEFAULT_CPUS): { cpudef: C
     sockets: count(table, "sockets"),
     cores: count(table, "cores"),
     threads: count(table, "threads"),
+    ...given({ online: table?.get("online")?.count() || undefined }),
   };
   return { cpudef, naming: table?.naming ?? field.naming };
 }

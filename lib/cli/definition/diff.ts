@@ -47,12 +47,17 @@ function diffPolicy(
 /** Properties and their values as texts, none of them empty. */
 type Words = Readonly<Record<string, string>>;
 
-function overall({ name, cpudef, memory, numa, osdisk, vlanid, firmware, genid }: Vmdef): Words {
+function overall(
+  { name, cpudef, memory, numa, osdisk, vlanid, firmware, genid, os, description }: Vmdef,
+): Words {
   return {
     "name": name,
-    "cpus": topology(cpudef),
+    "description": description ? JSON.stringify(description) : "none",
+    "os": os ?? "other",
+    "cpus": cpudef.online ? `${cpudef.online} of ${topology(cpudef)}` : topology(cpudef),
     "cpu model": cpudef.model,
     "memory": formatSize(memory.total),
+    "max memory": memory.max ? formatSize(memory.max) : "none",
     "hugepages": onOff(memory.hp),
     "numa placement": onOff(numa.placement),
     "os disk": osdisk.path,
@@ -76,8 +81,10 @@ function topology(cpu: Cpudef): string {
 }
 
 function changed(prefix: string, before: Words, after: Words): readonly Difference[] {
-  return Object.keys(before).filter((key) => before[key] !== after[key])
-    .map((key) => ({ field: prefix + key, before: before[key] ?? "", after: after[key] ?? "" }));
+  return Object.keys({ ...before, ...after }).filter((key) => before[key] !== after[key]).map((key) => {
+    const usual = key === "link" ? "up" : "no limit"; // only these are left out
+    return { field: prefix + key, before: before[key] ?? usual, after: after[key] ?? usual };
+  });
 }
 
 /** How to compare and describe the items of a list. */
@@ -91,12 +98,14 @@ interface Kind<T> {
 const DISKS: Kind<Disk> = {
   same: [(a, b) => a.path === b.path],
   label: ({ path }) => path,
-  words: ({ size, device, bus, man, prov }) => ({
+  words: ({ size, device, bus, man, prov, iops, bandwidth }) => ({
     "size": size === 0 ? "size of the image" : formatSize(size),
     "device": wordOf(DiskDevice, device),
     "bus": wordOf(DiskBus, bus),
     "management": wordOf(DiskManagement, man),
     "provisioning": wordOf(DiskProvisioning, prov),
+    ...(iops && { "iops": `${iops} IOPS` }),
+    ...(bandwidth && { "bandwidth": `${formatSize(bandwidth)}/s` }),
   }),
 };
 
@@ -107,10 +116,11 @@ const NETS: Kind<Net> = {
     (a, b) => a.name === b.name && a.nettype === b.nettype,
   ],
   label: ({ mac, name }) => mac || name,
-  words: ({ name, nettype, model, mac }) => ({
+  words: ({ name, nettype, model, mac, link }) => ({
     "connection": `${wordOf(NetType, nettype)} ${name}`,
     "model": wordOf(NetModel, model),
     "mac": mac || "chosen by libvirt",
+    ...(link === "down" && { "link": "down" }),
   }),
 };
 

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { DiskBus, DiskDevice, DiskManagement, DiskProvisioning } from "../../model/enums.ts";
 import { isLunPath, normaliseIscsi } from "../../model/iscsi.ts";
-import { DISK_MAX_MIB } from "../../model/limits.ts";
+import { DISK_MAX_MIB, DISK_RATE_MAX } from "../../model/limits.ts";
 import { IMAGES_ROOT, isBelow, SEEDS_ROOT, SHARED_ROOT } from "../../model/paths.ts";
 import type { Disk } from "../../model/vm.ts";
 import { isVolume, volumeName } from "../../model/volume.ts";
@@ -26,6 +26,8 @@ const DISK_KEYS = {
   bus: [],
   management: ["man"],
   provisioning: ["prov"],
+  iops: [],
+  bandwidth: [],
 } as const;
 
 /** Reads a disk: its path, or a table. */
@@ -40,6 +42,8 @@ export function readDisk(field: Field): DiskDraft {
   const bus = table?.get("bus")?.word(DiskBus);
   const man = table?.get("management")?.word(DiskManagement);
   const prov = table?.get("provisioning")?.word(DiskProvisioning);
+  const iops = readLimit(table?.get("iops"), (limit) => limit.count());
+  const bandwidth = readLimit(table?.get("bandwidth"), (limit) => limit.size(0, DISK_RATE_MAX));
   return {
     pool: readPool(table?.get("pool"), path),
     given: {
@@ -49,10 +53,17 @@ export function readDisk(field: Field): DiskDraft {
       ...(bus !== undefined && { bus }),
       ...(man !== undefined && { man }),
       ...(prov !== undefined && { prov }),
+      ...(iops !== undefined && { iops }),
+      ...(bandwidth !== undefined && { bandwidth }),
     },
     naming: table?.naming ?? field.naming,
     field,
   };
+}
+
+/** 0 stands for none. */
+function readLimit(field: Field | undefined, read: (field: Field) => number | undefined): number | undefined {
+  return field?.value === "none" ? 0 : field && read(field);
 }
 
 function readPool(field: Field | undefined, path: string | undefined): string | undefined {
@@ -99,6 +110,8 @@ export function completeDisk(given: Partial<Disk> & { readonly path: string }): 
     man: man ?? (prov === DiskProvisioning.none ? DiskManagement.unmanaged : DiskManagement.managed),
     prov,
     size,
+    ...(given.iops && { iops: given.iops }),
+    ...(given.bandwidth && { bandwidth: given.bandwidth }),
   };
 }
 

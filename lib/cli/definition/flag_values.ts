@@ -22,9 +22,10 @@ export function pairs(issues: Issues, flag: string, text: string): Readonly<Reco
 /**
  * The same for a disk. Its path or size can come first without a key: `20GiB`, `/vms/ds/x.qcow2,bus=sata`.
  */
-export function diskPairs(issues: Issues, flag: string, text: string): Readonly<Record<string, string>> {
-  if (text.startsWith("/") || isIscsi(text)) return pairs(issues, flag, `path=${text}`);
-  return pairs(issues, flag, /^\d/.test(text) ? `size=${text}` : text);
+export function diskPairs(issues: Issues, flag: string, text: string): Readonly<Record<string, unknown>> {
+  const key = text.startsWith("/") || isIscsi(text) ? "path=" : /^\d/.test(text) ? "size=" : "";
+  const table = pairs(issues, flag, key + text);
+  return table.iops === undefined ? table : { ...table, iops: numeric(table.iops) };
 }
 
 /** Converts texts that are numbers, but not a `model`: there is a processor called 486. */

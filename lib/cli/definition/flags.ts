@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { Firmware } from "../../model/enums.ts";
+import { DiskDevice, Firmware } from "../../model/enums.ts";
 import { VirtxError } from "../../model/error.ts";
 import { MEMORY_MAX_MIB } from "../../model/limits.ts";
 import { Issues } from "../../model/rules.ts";
 import { didYouMean } from "../../model/suggest.ts";
-import { allDisks, type CustomField, type Net, type Vmdef } from "../../model/vm.ts";
+import { allDisks, type CustomField, type Net, vcpus, type Vmdef } from "../../model/vm.ts";
 import { readChoices } from "./choices.ts";
 import { DEFAULT_CPUS, readCpus } from "./cpus.ts";
 import {
@@ -26,13 +26,19 @@ export interface DefinitionFlags {
   readonly name?: string | undefined;
   /** `4`, or `sockets=2,cores=4`. */
   readonly cpus?: string | undefined;
+  /** A number, or `none`. */
+  readonly maxCpus?: string | undefined;
   readonly cpuModel?: string | undefined;
   readonly memory?: string | undefined;
+  /** A size, or `none`. */
+  readonly maxMemory?: string | undefined;
   readonly hugepages?: boolean | undefined;
   readonly numaPlacement?: boolean | undefined;
   readonly firmware?: string | undefined;
   /** `size=20GiB`, `path=/vms/ds/x.qcow2,bus=sata`, a path or a size alone. */
   readonly disk?: readonly string[] | undefined;
+  /** The medium of the first CD-ROM drive: a path, or `none`. */
+  readonly cdrom?: string | undefined;
   /** `bridge=br0,model=e1000`, `network=default`. */
   readonly net?: readonly string[] | undefined;
   /** A number, or `none`. */
@@ -41,6 +47,8 @@ export interface DefinitionFlags {
   readonly genid?: string | undefined;
   readonly onIoError?: string | undefined;
   readonly watchdog?: string | undefined;
+  readonly os?: string | undefined;
+  readonly description?: string | undefined;
   /** `owner=web team`. */
   readonly custom?: readonly string[] | undefined;
   /** Paths of disks to remove. */
@@ -74,6 +82,8 @@ const FLAG_OF: Readonly<Record<string, string>> = {
   "cpudef": "--cpus",
   "cpudef.model": "--cpu-model",
   "memory": "--memory",
+  "memory.max": "--max-memory",
+  "description": "--description",
   "vlanid": "--vlan",
   "genid": "--genid",
   "osdisk": "--disk",
@@ -99,9 +109,10 @@ class FlagReader {
   read(): Vmdef {
     const { name = this.#base?.name ?? this.#missing("--name") ?? "" } = this.#flags;
     const { onIoError = this.#base?.on_io_error, watchdog = this.#base?.watchdog } = this.#flags;
+    const { os = this.#base?.os, description = this.#base?.description } = this.#flags;
     return {
       name,
-      cpudef: this.#cpus(),
+      cpudef: this.#withRoom(this.#cpus()),
       memory: this.#memory(),
       numa: { placement: this.#flags.numaPlacement ?? this.#base?.numa.placement ?? false },
       ...this.#disks(name),
@@ -112,7 +123,9 @@ class FlagReader {
       ...readChoices({
         on_io_error: onIoError === undefined ? undefined : this.#field("--on-io-error", onIoError),
         watchdog: watchdog === undefined ? undefined : this.#field("--watchdog", watchdog),
+        os: os === undefined ? undefined : this.#field("--os", os),
       }),
+      ...(description && { description }),
       custom: this.#custom(),
     };
   }
@@ -122,7 +135,7 @@ class FlagReader {
   }
 
   /** A field for each value of a repeated flag. */
-  #fields(flag: string, texts: readonly string[] | undefined, values: typeof pairs): readonly Field[] {
+  #fields(flag: string, texts: readonly string[] | undefined, values: typeof diskPairs): readonly Field[] {
     return (texts ?? []).map((text, index) => {
       const name = texts?.length === 1 ? flag : `${flag} #${index + 1}`;
       return this.#field(name, values(this.#issues, name, text));
@@ -144,13 +157,32 @@ class FlagReader {
     return readCpus(this.#field("--cpus", numeric(value)), base).cpudef;
   }
 
+  /** If a VM has room for more CPUs, or is to get it, --cpus says how many are plugged in. */
+  #withRoom(wanted: Vmdef["cpudef"]): Vmdef["cpudef"] {
+    const { cpus, maxCpus } = this.#flags;
+    const online = wanted.online ?? vcpus(wanted);
+    const simple = (cores: number) => ({ ...DEFAULT_CPUS, model: wanted.model, cores });
+    if (maxCpus === "none") return wanted.online === undefined ? wanted : simple(online);
+    if (maxCpus !== undefined) {
+      const most = this.#field("--max-cpus", numeric(maxCpus)).count() ?? online;
+      this.#issues.check(most >= online, "--max-cpus", `must be at least the ${online} CPUs of the VM`);
+      return { ...most === vcpus(wanted) ? wanted : simple(most), online };
+    }
+    const base = this.#base?.cpudef;
+    if (base?.online === undefined || cpus === undefined || cpus.includes("=")) return wanted;
+    return { ...online <= vcpus(base) ? { ...base, model: wanted.model } : wanted, online };
+  }
+
   #memory(): Vmdef["memory"] {
-    const { memory, hugepages } = this.#flags;
+    const { memory, maxMemory, hugepages } = this.#flags;
     const base = this.#base?.memory;
     const total = memory === undefined
       ? base?.total ?? this.#missing("--memory")
       : this.#field("--memory", memory).size(1, MEMORY_MAX_MIB);
-    return { total: total ?? 0, hp: hugepages ?? base?.hp ?? false };
+    const max = maxMemory === undefined
+      ? base?.max
+      : maxMemory !== "none" && this.#field("--max-memory", maxMemory).size(1, MEMORY_MAX_MIB);
+    return { total: total ?? 0, hp: hugepages ?? base?.hp ?? false, ...(max && { max }) };
   }
 
   #vlan(): number {
@@ -195,13 +227,28 @@ class FlagReader {
       base.map(({ path }) => path),
     );
     const keepsOsDisk = this.#base !== undefined && !removeDisk?.includes(this.#base.osdisk.path);
-    const all = keepsOsDisk ? [...kept, ...added] : osDiskFirst([...kept, ...added]);
+    const listed = this.#withMedium([...kept, ...added]);
+    const all = keepsOsDisk ? listed : osDiskFirst(listed);
     for (const [position, { naming }] of all.entries()) {
       this.#names.add(position === 0 ? "osdisk" : `disks[${position - 1}]`, naming);
     }
     const [osdisk, ...disks] = all.map(({ disk }) => disk);
     if (osdisk === undefined) this.#missing("--disk");
     return { osdisk: osdisk ?? completeDisk({ path: "" }), disks };
+  }
+
+  /** Puts the medium into the first drive. A VM without a drive gets one. */
+  #withMedium(disks: readonly NamedDisk[]): readonly NamedDisk[] {
+    const { cdrom } = this.#flags;
+    if (cdrom === undefined) return disks;
+    const path = cdrom === "none" ? "" : cdrom;
+    const at = disks.findIndex(({ disk }) => disk.device === DiskDevice.cdrom);
+    const drive = disks[at]?.disk ?? completeDisk({ path, device: DiskDevice.cdrom });
+    const named = {
+      disk: { ...drive, path, size: drive.path === path ? drive.size : 0 },
+      naming: () => "--cdrom",
+    };
+    return at < 0 ? [...disks, named] : disks.with(at, named);
   }
 
   #nets(): readonly Net[] {

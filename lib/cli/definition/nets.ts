@@ -1,11 +1,20 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { NetModel, NetType } from "../../model/enums.ts";
-import type { Net } from "../../model/vm.ts";
+import { LINK_STATES, type Net } from "../../model/vm.ts";
+import { readChoice } from "./choices.ts";
 import type { Field } from "./field.ts";
 import type { Naming } from "./names.ts";
 
 /** The keys of a network interface, with their names in the API. */
-const NET_KEYS = { bridge: [], network: [], name: [], type: ["nettype"], model: [], mac: [] } as const;
+const NET_KEYS = {
+  bridge: [],
+  network: [],
+  name: [],
+  type: ["nettype"],
+  model: [],
+  mac: [],
+  link: [],
+} as const;
 
 /**
  * Reads an interface: `{bridge: br0}`, `{network: default}`, or the API's name and type.
@@ -30,6 +39,7 @@ export function readNet(field: Field, sparse: boolean, known: readonly Net[]): {
       field.refuse("must say whether the name is that of a bridge or of a network");
     } else if (key !== "name" && typed) field.refuse("must have a type only beside a name");
   }
+  const link = readChoice(table?.get("link"), LINK_STATES) ?? meant?.link;
   const naming = table?.naming ?? field.naming;
   return {
     net: {
@@ -37,6 +47,7 @@ export function readNet(field: Field, sparse: boolean, known: readonly Net[]): {
       nettype: key === undefined && meant ? meant.nettype : type ?? TYPES[key ?? "name"],
       model: model ?? meant?.model ?? NetModel.virtio,
       mac,
+      ...(link === "down" && { link }),
     },
     naming: (wanted) => naming(wanted === "name" ? key : wanted),
   };

@@ -45,8 +45,10 @@ export function definitionTree(def: Vmdef): Record<string, unknown> {
   const list = (named ? disks : [osdisk, ...disks]).map(diskTree);
   return {
     name,
+    ...(def.description && { description: def.description }),
+    ...(def.os && { os: def.os }),
     cpus: cpuTree(def.cpudef),
-    memory: memory.hp ? { size: sizeText(memory.total), hugepages: true } : sizeText(memory.total),
+    memory: memoryTree(memory),
     firmware: wordOf(Firmware, def.firmware),
     ...(named && { osdisk: diskTree(osdisk) }),
     ...(list.length > 0 && { disks: list }),
@@ -64,13 +66,19 @@ function sizeText(mib: number): string {
   return formatSize(mib, "");
 }
 
-function cpuTree({ model, nodes, sockets, cores, threads }: Cpudef): unknown {
+function memoryTree({ total, hp, max }: Vmdef["memory"]): unknown {
+  const size = sizeText(total);
+  return hp || max ? { size, ...(hp && { hugepages: true }), ...(max && { max: sizeText(max) }) } : size;
+}
+
+function cpuTree({ model, nodes, sockets, cores, threads, online }: Cpudef): unknown {
   return {
     model,
     ...(nodes !== 1 && { nodes }),
     ...(sockets !== 1 && { sockets }),
     cores,
     ...(threads !== 1 && { threads }),
+    ...(online && { online }),
   };
 }
 
@@ -88,14 +96,17 @@ function diskTree(disk: Disk): unknown {
     ...(prov !== DiskProvisioning.none || implied.prov !== prov
       ? { provisioning: wordOf(DiskProvisioning, prov) }
       : {}),
+    ...(disk.iops && { iops: disk.iops }),
+    ...(disk.bandwidth && { bandwidth: sizeText(disk.bandwidth) }),
   };
 }
 
-function netTree({ name, nettype, model, mac }: Net): unknown {
+function netTree({ name, nettype, model, mac, link }: Net): unknown {
   return {
     ...(nettype === NetType.bridge ? { bridge: name } : { network: name }),
     model: wordOf(NetModel, model),
     ...(mac !== "" && { mac }),
+    ...(link && { link }),
   };
 }
 

@@ -28,11 +28,13 @@ const KEYS = {
   genid: [],
   on_io_error: [],
   watchdog: [],
+  os: [],
+  description: [],
   custom: [],
 } as const;
 type Key = keyof typeof KEYS;
 
-const MEMORY_KEYS = { size: ["total"], hugepages: ["hp"] } as const;
+const MEMORY_KEYS = { size: ["total"], hugepages: ["hp"], max: [] } as const;
 const REQUEST_KEYS = { vmdef: [], host: [] } as const;
 /** The least memory without a unit that is accepted as MiB. */
 const BARE_MEMORY_MIN_MIB = 64;
@@ -119,6 +121,7 @@ class Reader {
     const { name: given, copied } = this.#options;
     const own = given === undefined ? this.#required("name") : copied && this.#table.get("name");
     const name = own?.text() ?? given ?? "";
+    const description = table.get("description")?.text();
     return {
       name,
       cpudef: this.#cpus(),
@@ -129,7 +132,12 @@ class Reader {
       vlanid: table.get("vlan")?.count() ?? 0,
       firmware: table.get("firmware")?.word(Firmware) ?? Firmware.bios,
       genid: table.get("genid")?.text()?.toLowerCase() ?? "",
-      ...readChoices({ on_io_error: table.get("on_io_error"), watchdog: table.get("watchdog") }),
+      ...readChoices({
+        on_io_error: table.get("on_io_error"),
+        watchdog: table.get("watchdog"),
+        os: table.get("os"),
+      }),
+      ...(description && { description }),
       custom: this.#custom(),
     };
   }
@@ -157,7 +165,12 @@ class Reader {
     this.#names.add("memory", table?.naming ?? field.naming);
     const size = table?.get("size") ?? table?.missing("size");
     this.#requireUnit(size, BARE_MEMORY_MIN_MIB);
-    return { total: size?.size(1, MEMORY_MAX_MIB) ?? 0, hp: table?.get("hugepages")?.flag() ?? false };
+    const max = table?.get("max")?.size(0, MEMORY_MAX_MIB);
+    return {
+      total: size?.size(1, MEMORY_MAX_MIB) ?? 0,
+      hp: table?.get("hugepages")?.flag() ?? false,
+      ...(max && { max }),
+    };
   }
 
   /**

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { findVm } from "../../client/directory.ts";
+import { OFF } from "../../model/desired_state.ts";
 import { errorMessage, VirtxError } from "../../model/error.ts";
 import { allDisks, type Vmdef } from "../../model/vm.ts";
-import { runInForeground } from "../../posix/foreground.ts";
 import { reasonOf } from "../../posix/reason.ts";
 import { UserFiles } from "../../posix/user_files.ts";
 import { carryOut } from "../changes/change.ts";
@@ -10,7 +10,7 @@ import { outcomeLine } from "../changes/outcome.ts";
 import { canAsk, confirm } from "../changes/prompt.ts";
 import { Tracker } from "../changes/tracker.ts";
 import { dryRun, showDifferences, showOtherChanges, updating } from "../changes/update.ts";
-import { homeOf } from "../config/paths.ts";
+import { handOver } from "../console/hand_over.ts";
 import type { Context } from "../core/command.ts";
 import { ExitCode } from "../core/exit_code.ts";
 import { reportFailure } from "../core/failure.ts";
@@ -19,16 +19,6 @@ import type { Format } from "../definition/format.ts";
 import { parseDefinition } from "../definition/parse.ts";
 import { printDefinition } from "../definition/print.ts";
 import { formatFlag } from "./vm_export.ts";
-
-/** Variables of our launcher and runtime, which the editor must not inherit. */
-const INTERNAL_VARIABLES = [
-  "VIRTX_ARGV0",
-  "VIRTX_HOME",
-  "VIRTX_STDOUT",
-  "DENO_DIR",
-  "DENO_NO_UPDATE_CHECK",
-  "MALLOC_ARENA_MAX",
-];
 
 /** `vm edit`. */
 export async function run(context: Context, input: Input): Promise<ExitCode> {
@@ -44,7 +34,12 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
     }
     const change = updating(vm, read, after, input);
     if (input.flag("dry-run")) return await dryRun(context, cluster, change);
-    if (!await confirm(context, `Change ${vm.name} so?`, input.flag("yes"))) return ExitCode.refused;
+    // For a guest, the host tells what it gets now and what at its next start.
+    const isRefused = !OFF.includes(read.runstate) &&
+      await dryRun(context, cluster, change, { goesOn: true }) !== ExitCode.ok;
+    if (isRefused || !await confirm(context, `Change ${vm.name} so?`, input.flag("yes"))) {
+      return ExitCode.refused;
+    }
     try {
       await using tracker = await Tracker.start(context, cluster, [vm.name]);
       const outcome = await carryOut(change, { context, cluster, tracker, noWait: false });
@@ -119,11 +114,7 @@ async function openEditor(context: Context, path: string): Promise<void> {
   const editor = context.env("VISUAL") || context.env("EDITOR") || "vi";
   // The editor can have arguments ("code --wait"), but quotes have no meaning, because there is no shell.
   const argv = [...editor.trim().split(/\s+/), path];
-  const home = homeOf(context.env);
-  const env = { ...without(Deno.env.toObject(), ["HOME"]), ...(home !== undefined && { HOME: home }) };
-  // Ctrl-C in the editor is meant for the editor.
-  using _ = context.interrupts.divert((signal) => signal === "SIGTERM" && context.interrupts.abort());
-  const code = await runInForeground({ argv, env: without(env, INTERNAL_VARIABLES) }).catch((error) => {
+  const code = await handOver(context, argv).catch((error) => {
     throw new VirtxError(
       "unavailable",
       `${errorMessage(error)}. $VISUAL or $EDITOR sets the editor`,
@@ -133,8 +124,4 @@ async function openEditor(context: Context, path: string): Promise<void> {
     );
   });
   if (code !== 0) throw new VirtxError("refused", `The editor exited with code ${code}; nothing has changed`);
-}
-
-function without(env: Readonly<Record<string, string>>, names: readonly string[]): Record<string, string> {
-  return Object.fromEntries(Object.entries(env).filter(([name]) => !names.includes(name)));
 }

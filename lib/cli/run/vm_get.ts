@@ -1,7 +1,10 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { findVm } from "../../client/directory.ts";
+import { guestIfKnown } from "../../client/guest.ts";
 import { haOfVm } from "../../client/ha.ts";
 import { pauseReasons } from "../../client/pause_reasons.ts";
+import { Runstate } from "../../model/enums.ts";
+import { reachableAddresses } from "../../model/guest.ts";
 import type { Context } from "../core/command.ts";
 import { ExitCode } from "../core/exit_code.ts";
 import type { Input } from "../core/input.ts";
@@ -22,14 +25,23 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
   } else if (input.flag("migration")) {
     await printMigration(context, item, await cluster.migration(item.uuid), hostName);
   } else {
-    const [details, ha] = await Promise.all([cluster.vm(item.uuid), haOfVm(cluster, item.uuid)]);
+    const [details, ha, guest] = await Promise.all([
+      cluster.vm(item.uuid),
+      haOfVm(cluster, item.uuid),
+      item.runstate === Runstate.running ? guestIfKnown(cluster.server, item.uuid) : undefined,
+    ]);
+    const addresses = guest && reachableAddresses(guest.interfaces, details.def.nets.map(({ mac }) => mac));
     await printer.one(
       {
         name: ({ def }) => def.name,
-        record: (vm) => ({ ...vmRecord(vm, hostName), ha: ha ? haVmRecord(ha) : null }),
+        record: (vm) => ({
+          ...vmRecord(vm, hostName),
+          addresses: addresses ?? null,
+          ha: ha ? haVmRecord(ha) : null,
+        }),
       },
       details,
-      (vm) => vmText(vm, { hostName, now, printer, ha }),
+      (vm) => vmText(vm, { hostName, now, printer, ha, addresses }),
     );
   }
   return ExitCode.ok;

@@ -16,7 +16,7 @@ import { isKeptDisk, isKeptNet, kindOfNet } from "../../model/kept.ts";
 import type { Operation } from "../../model/operation.ts";
 import { WATCHDOG_TEXTS } from "../../model/guest_watchdog.ts";
 import { IO_ERROR_POLICY_TEXTS } from "../../model/io_error_policy.ts";
-import { allDisks, type Cpudef, type Disk, type Net, vcpus } from "../../model/vm.ts";
+import { allDisks, type Cpudef, type Disk, type Net, vcpus, type Vmdef } from "../../model/vm.ts";
 import { hyphenated } from "../../model/words.ts";
 import { definitionTree } from "../definition/print.ts";
 import { type DetailSection, INDENT, renderDetails } from "../output/details.ts";
@@ -57,6 +57,7 @@ export async function vmText(
     readonly now: number;
     readonly printer: Printer;
     readonly ha?: HaVmItem | undefined;
+    readonly addresses?: readonly string[] | undefined;
   },
 ): Promise<string> {
   const { def, stats } = vm;
@@ -76,6 +77,11 @@ export async function vmText(
         ...vm.next === "" ? [] : [["Next", NEXT_WORDS.get(vm.next) ?? vm.next] as const],
         ...vm.flaw === "" ? [] : [["Definition", `only a part of it: ${vm.flaw}`, "red"] as const],
         ["Host", o.hostName(vm.host)],
+        ...o.addresses?.length ? [["Addresses", o.addresses.join(", ")] as const] : [],
+        ...(def.description?.split("\n") ?? []).map((line, at) =>
+          [at === 0 ? "Description" : "", line] as const
+        ),
+        ...def.os ? [["System", def.os] as const] : [],
         ...vm.guard === "" ? [] : [
           [
             "Guarded by",
@@ -85,7 +91,7 @@ export async function vmText(
         ],
         ...o.ha ? haLines(o.ha, now) : [],
         ["CPUs", cpuText(def.cpudef)],
-        ["Memory", `${formatSize(def.memory.total)}${def.memory.hp ? " of hugepages" : ""}`],
+        ["Memory", memoryText(def.memory)],
         ["Firmware", enumName(Firmware, def.firmware)],
         ...def.vlanid === 0 ? [] : [["VLAN", String(def.vlanid)] as const],
         ...def.genid === "" ? [] : [["Generation id", def.genid] as const],
@@ -95,7 +101,16 @@ export async function vmText(
         ...def.custom.map(({ name, value }) => [name, value] as const),
       ],
     },
-    { heading: "Disks", table: await printer.table({ columns: DISK_COLUMNS }, allDisks(def), INDENT) },
+    ...vm.pending?.length
+      ? [{
+        heading: "At its next start",
+        lines: vm.pending.map(({ field, what }) => [field, what, "yellow"] as const),
+      }]
+      : [],
+    {
+      heading: "Disks",
+      table: await printer.table({ columns: diskColumns(allDisks(def)) }, allDisks(def), INDENT),
+    },
   ];
   if (def.nets.length > 0) {
     parts.push({
@@ -143,6 +158,7 @@ export function vmRecord(
     hostuuid: vm.host,
     guard: vm.guard || null,
     def: definitionTree(vm.def),
+    pending: vm.pending ?? null,
     stats,
     operations: oplog.items.map(({ op, ts, te, status, msg }) => ({
       op,
@@ -162,7 +178,11 @@ export function cpuText(cpu: Cpudef): string {
       .filter(([field]) => cpu[field] > 1)
       .map(([field, word]) => `${cpu[field]} ${word}s`);
   const topology = parts.length > 0 ? ` (${parts.join(" × ")})` : "";
-  return `${vcpus(cpu)}${topology}, model ${cpu.model || "-"}`;
+  return `${cpu.online ? `${cpu.online} of ` : ""}${vcpus(cpu)}${topology}, model ${cpu.model || "-"}`;
+}
+
+function memoryText({ total, hp, max }: Vmdef["memory"]): string {
+  return `${formatSize(total)}${hp ? " of hugepages" : ""}${max ? `, with room for ${formatSize(max)}` : ""}`;
 }
 
 /** Marks devices that virtxd can keep or remove, but not change. */
@@ -182,11 +202,20 @@ const DISK_COLUMNS = [
   { heading: "STORAGE", text: ({ man }: Disk) => enumName(DiskManagement, man), spare: 3 },
 ];
 
+/** The limits only have a column if a disk has one. */
+function diskColumns(disks: readonly Disk[]) {
+  const limits = ({ iops, bandwidth }: Disk) =>
+    [iops && `${iops} IOPS`, bandwidth && `${formatSize(bandwidth)}/s`].filter(Boolean).join(", ");
+  return disks.some(limits)
+    ? [...DISK_COLUMNS, { heading: "LIMITS", text: (disk: Disk) => limits(disk) || "-" }]
+    : DISK_COLUMNS;
+}
+
 const NET_COLUMNS = [
   { heading: "NAME", text: (net: Net) => isKeptNet(net) ? `${net.name} (${KEPT})` : net.name },
   { heading: "TYPE", text: (net: Net) => isKeptNet(net) ? kindOfNet(net) : enumName(NetType, net.nettype) },
   { heading: "MODEL", text: ({ model }: Net) => enumName(NetModel, model), spare: 1 },
-  { heading: "MAC", text: ({ mac }: Net) => mac },
+  { heading: "MAC", text: ({ mac, link }: Net) => link === "down" ? `${mac} (link down)` : mac },
 ];
 
 function operationColumns(now: number) {

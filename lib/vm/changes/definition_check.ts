@@ -64,10 +64,12 @@ export class DefinitionChecker {
    * @param duplicateName whether the VM may have the name of another one
    * @param mayBeBases disks that may be backing files of other VMs' images, because the VM only reads them or
    * had them before
+   * @param guestMiB the memory that this host has given to the VM's guest
    * @throws VirtxError unavailable, timeout: it could not be checked
    */
   async check(
-    { vm, def, old, tag, taken, duplicateName = false, mayBeBases = [], isRestored = false }: {
+    { vm, def, old, tag, taken, duplicateName = false, mayBeBases = [], isRestored = false, guestMiB = 0 }: {
+      readonly guestMiB?: number | undefined;
       readonly isRestored?: boolean | undefined;
       readonly vm: string;
       readonly def: Vmdef;
@@ -106,7 +108,7 @@ export class DefinitionChecker {
         ...this.#platform(def, old),
       ],
       warnings: [
-        ...this.#capacity(def),
+        ...this.#capacity(def, guestMiB),
         ...networks,
         ...rooms.flatMap(({ warnings }) => warnings),
         ...this.#o.wipesLuns ? [] : unwipedLuns(def, old),
@@ -265,7 +267,7 @@ export class DefinitionChecker {
   }
 
   /** Why the VM cannot start on this host, now or ever. It may start on others. */
-  *#capacity(def: Vmdef): Generator<FieldIssue> {
+  *#capacity(def: Vmdef, guestMiB: number): Generator<FieldIssue> {
     const { monitor, inventory } = this.#o;
     const { capabilities } = monitor.context(def.firmware);
     const { model } = def.cpudef;
@@ -293,7 +295,7 @@ export class DefinitionChecker {
     if (def.memory.total > total) {
       const message = `it can never start here: this host has ${total} MiB of ${what} in all`;
       yield { field: "vmdef.memory.total", message };
-    } else if (def.memory.total > availablevms) {
+    } else if (def.memory.total - guestMiB > Math.max(0, availablevms)) {
       const message = `this host has only ${Math.max(0, availablevms)} MiB of ${what} left for VMs now`;
       yield { field: "vmdef.memory.total", message };
     }

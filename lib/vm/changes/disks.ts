@@ -3,6 +3,7 @@ import { isDeepStrictEqual } from "node:util";
 import { DiskDevice, DiskManagement, DiskProvisioning } from "../../model/enums.ts";
 import { type ErrorKind, VirtxError } from "../../model/error.ts";
 import { isIscsi } from "../../model/iscsi.ts";
+import { IMAGES_ROOT, isBelow } from "../../model/paths.ts";
 import { allDisks, type Disk, namedDisks, ownsStorage, type Vmdef } from "../../model/vm.ts";
 import type { CreatedDisk } from "../../storage/created_disk.ts";
 import type { Storage } from "../../storage/storage.ts";
@@ -64,7 +65,11 @@ export async function planDisks(
       const isLun = disk.device === DiskDevice.lun; // prov does not describe a LUN, and is kept as requested
       const prov = isLun ? disk.prov : ownsStorage(disk) ? kept?.prov || facts.prov : DiskProvisioning.none;
       if (disk.size !== 0 && disk.size !== facts.sizeMiB) {
-        const message = `is ${facts.sizeMiB} MiB and cannot be changed`;
+        const canGrow = kept !== undefined && disk.size > facts.sizeMiB && ownsStorage(disk) &&
+          isBelow(disk.path, IMAGES_ROOT);
+        const message = `is ${facts.sizeMiB} MiB and ${
+          canGrow ? "can only grow while its guest runs" : "cannot be changed"
+        }`;
         obstacles.push({ code: "invalid", field: `${field}.size`, message });
       }
       if (kept !== undefined && disk.prov !== DiskProvisioning.none && disk.prov !== prov) {
@@ -98,7 +103,8 @@ export async function planDisks(
  * file can confirm that size.
  */
 function staysAsItIs(disk: Disk, old: Disk): boolean {
-  return disk.size === 0 && isDeepStrictEqual({ ...disk, size: 0 }, { ...old, size: 0 });
+  const unlimited = { size: 0, iops: 0, bandwidth: 0 };
+  return disk.size === 0 && isDeepStrictEqual({ ...disk, ...unlimited }, { ...old, ...unlimited });
 }
 
 /** Failures that are about the disk, rather than about the storage or virtxd. */

@@ -1,5 +1,11 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { hasLocalTpm } from "../../domain_xml/left_behind.ts";
+import {
+  shortcomings,
+  STANDARD_DEVICES,
+  withDevice,
+  withRootPorts,
+} from "../../domain_xml/standard_devices.ts";
 import { localVariables, withVariablesFile } from "../../domain_xml/variables.ts";
 import type { Hypervisor } from "../../libvirt/hypervisor.ts";
 import { VirtxError } from "../../model/error.ts";
@@ -23,6 +29,8 @@ export interface Step {
   readonly what: string;
   /** Why it cannot be taken, with what to do. */
   readonly obstacle?: string | undefined;
+  /** Whether the VM must be off. Otherwise a guest gets it at its next start. */
+  readonly needsOff?: boolean;
   /** Returns the new definition. It may be called several times, and changes nothing. */
   edit(xml: string): string;
   /** Makes what the new definition needs. The old one must stay valid, because the change may be undone. */
@@ -33,14 +41,17 @@ export interface Step {
   tidy?(): Promise<void>;
 }
 
-/** Each returns its step if the VM needs it. A new step is one more entry. */
-const STEPS: readonly ((parts: StepParts, vm: string, xml: string) => Promise<Step | undefined>)[] = [
+type Steps = readonly Step[];
+
+/** Each returns the steps that the VM needs. A new kind of step is one more entry. */
+const STEPS: readonly ((parts: StepParts, vm: string, xml: string) => Promise<Steps> | Steps)[] = [
   shareVariables,
+  addDevices,
 ];
 
 /** The steps that a VM of this host needs. */
 export async function stepsFor(parts: StepParts, vm: string, xml: string): Promise<readonly Step[]> {
-  return (await Promise.all(STEPS.map((find) => find(parts, vm, xml)))).filter((step) => step !== undefined);
+  return (await Promise.all(STEPS.map((find) => find(parts, vm, xml)))).flat();
 }
 
 /** What stays on the VM's host, whatever steps are taken. */
@@ -54,13 +65,14 @@ async function shareVariables(
   { hypervisor, storage, variables }: StepParts,
   vm: string,
   xml: string,
-): Promise<Step | undefined> {
+): Promise<Steps> {
   const file = localVariables(xml);
-  if (file === undefined) return undefined;
+  if (file === undefined) return [];
   const objection = await storage.variables.objection(file);
   const hasSnapshots = (await hypervisor.kept(vm)).snapshots > 0;
-  return {
+  return [{
     name: "uefi_variables",
+    needsOff: true,
     what: `move its UEFI variables from ${file} to ${variablesPath(vm)}`,
     obstacle: objection !== undefined
       ? `it has ${objection}`
@@ -76,5 +88,16 @@ async function shareVariables(
       }
     },
     tidy: () => variables.putAway(vm, file),
-  };
+  }];
+}
+
+function addDevices(_parts: StepParts, _vm: string, xml: string): Steps {
+  const { devices, ports } = shortcomings(xml);
+  const slots = { name: "pci_slots", what: "add PCI slots, for devices that are plugged in while it runs" };
+  return [
+    ...devices.map((name): Step => {
+      return { name, what: `add ${STANDARD_DEVICES[name].what}`, edit: (xml) => withDevice(xml, name) };
+    }),
+    ...ports > 0 ? [{ ...slots, edit: (xml: string) => withRootPorts(xml, ports) }] : [],
+  ];
 }

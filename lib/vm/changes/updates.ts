@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { logFailure } from "../../diagnostics/defect.ts";
-import type { Logger } from "../../diagnostics/log.ts";
 import { editDomainXml } from "../../domain_xml/edit.ts";
 import { parseDomainXml } from "../../domain_xml/parse.ts";
 import { withholdSecrets } from "../../domain_xml/secrets.ts";
@@ -8,10 +7,10 @@ import { showDomain } from "../../domain_xml/show.ts";
 import { variablesFile } from "../../domain_xml/variables.ts";
 import { readDefinition } from "../../host/definition.ts";
 import type { DefinedDomain, HostMonitor } from "../../host/monitor.ts";
-import type { Hypervisor } from "../../libvirt/hypervisor.ts";
 import { OFF } from "../../model/desired_state.ts";
-import { DiskDevice } from "../../model/enums.ts";
+import { DiskDevice, Runstate } from "../../model/enums.ts";
 import { errorMessage, isInvalid, VirtxError } from "../../model/error.ts";
+import type { ApplyMode } from "../../model/live_edit.ts";
 import type { Modernization } from "../../model/modernization.ts";
 import { variablesPath } from "../../model/paths.ts";
 import {
@@ -20,13 +19,14 @@ import {
   type DefinitionVerdict,
   type Disk,
   ownsStorage,
+  type Vmdef,
   type VmDeleteOptions,
   type VmUpdateOptions,
 } from "../../model/vm.ts";
 import { isWipedWithVm } from "../../model/wipe.ts";
 import type { Clock } from "../../std/clock.ts";
 import type { FileMark } from "../../storage/file_mark.ts";
-import type { Storage } from "../../storage/storage.ts";
+import type { PendingChanges } from "../local/pending_changes.ts";
 import { holdEndingLeases } from "../leases/ended_leases.ts";
 import type { LocalVms } from "../local/local_vms.ts";
 import type { LunWipes } from "../luns/lun_wipes.ts";
@@ -44,16 +44,16 @@ import type { Changes } from "./changes.ts";
 import type { DefinitionChecker } from "./definition_check.ts";
 import { type Precondition, requireTag } from "../local/definition_tag.ts";
 import { unwiped } from "./disks.ts";
+import { type DefinitionChange, GuestEdit, type GuestEditOptions } from "./guest_edit.ts";
 import { leftAsItIs, stepsFor } from "./modernization.ts";
 import { requireNone } from "./obstacles.ts";
 import { requireValidChange } from "./valid_change.ts";
 import type { Variables } from "./variables.ts";
 
 /** Dependencies of {@link Updates}. */
-export interface UpdatesOptions {
-  readonly hypervisor: Hypervisor;
+export interface UpdatesOptions extends GuestEditOptions {
   readonly monitor: HostMonitor;
-  readonly storage: Storage;
+  readonly pending: Pick<PendingChanges, "forget">;
   readonly vms: LocalVms;
   readonly work: VmWork;
   readonly changes: Changes;
@@ -66,13 +66,15 @@ export interface UpdatesOptions {
   /** Whether the `prov` of a new LUN is honoured. */
   readonly wipesLuns?: boolean | undefined;
   readonly clock: Clock;
-  readonly log: Logger;
 }
 
 /** The files that a change deletes: path → what identifies the file now, or undefined if there is none. */
 type Removal = ReadonlyMap<string, FileMark | undefined>;
 
-/** Changes and deletes VMs of this host that are off, and deletes the disks that they lose. */
+/** The states in which a definition can be changed, if the request says what becomes of a guest. */
+const CHANGEABLE: readonly Runstate[] = [...OFF, Runstate.running, Runstate.paused];
+
+/** Changes VMs of this host, deletes those that are off, and deletes the disks that they lose. */
 export class Updates {
   readonly #o: UpdatesOptions;
 
@@ -82,34 +84,46 @@ export class Updates {
 
   async checkUpdate(
     uuid: string,
-    { vmdef, duplicateName }: VmUpdateOptions & DefinitionPermissions,
+    { vmdef, apply, duplicateName }: VmUpdateOptions & DefinitionPermissions,
     precondition?: Precondition,
   ): Promise<DefinitionVerdict> {
-    const { vms, work, claims, checker } = this.#o;
+    const { monitor, vms, work, claims, checker } = this.#o;
     return await work.onStorage(uuid, "update", async () => {
-      const domain = await vms.require(uuid, "update", OFF);
+      const domain = await vms.require(uuid, "update", apply ? CHANGEABLE : OFF);
       await this.#requireTag(uuid, precondition, "update");
       await this.#requireNoSavedMemory(uuid, "update");
       const { def: old } = readable(domain, "update");
       requireValidChange(vmdef, old);
+      const guest = await this.#guestEdit(domain, vmdef, apply);
       const taken = claims.issues(uuid, vmdef, old);
-      return checker.verdict(
-        await checker.check({ vm: uuid, def: vmdef, old, tag: uuid, taken, duplicateName }),
-      );
+      const def = guest?.def ?? vmdef;
+      const checked = await checker.check({
+        vm: uuid,
+        def,
+        old,
+        tag: uuid,
+        taken,
+        duplicateName,
+        guestMiB: guestMiB(domain),
+      });
+      if (guest === undefined) return checker.verdict(checked);
+      const newXml = editDomainXml(domain.xml, checked.plan.def, monitor.context(def.firmware));
+      const { steps, obstacles } = await guest.preview(domain.xml, newXml);
+      return { ...checker.verdict({ ...checked, obstacles: [...checked.obstacles, ...obstacles] }), steps };
     });
   }
 
   async update(
     uuid: string,
-    { vmdef, deletestorage, duplicateName }: VmUpdateOptions & DefinitionPermissions,
+    { vmdef, deletestorage, apply, duplicateName }: VmUpdateOptions & DefinitionPermissions,
     control?: OperationControl,
     precondition?: Precondition,
   ): Promise<ChangeOutcome> {
     const { monitor, vms, work, holders, claims, checker, changes, log, clock } = this.#o;
     return await work.onStorage(uuid, "update", async () => {
       const started = clock();
-      await vms.require(uuid, "update", OFF);
-      await holders.requireIdle(uuid, "update");
+      const domain = await vms.require(uuid, "update", apply ? CHANGEABLE : OFF);
+      await this.#requireHeld(domain, "update");
       await this.#requireTag(uuid, precondition, "update");
       await this.#requireNoSavedMemory(uuid, "update");
       const { xml, secretXml } = await this.#editable(uuid);
@@ -118,7 +132,15 @@ export class Updates {
       using claim = claims.take(uuid, vmdef, old);
       const tag = `${uuid}.${started}`;
       const taken = claim.issues;
-      const checked = await checker.check({ vm: uuid, def: vmdef, old, tag, taken, duplicateName });
+      const guest = await this.#guestEdit(domain, vmdef, apply);
+      const checked = await checker.check({
+        vm: uuid,
+        def: guest?.def ?? vmdef,
+        old,
+        tag,
+        taken,
+        duplicateName,
+      });
       requireNone(checked.obstacles, `change VM "${old.name}"`);
       const { plan } = checked;
       if (deletestorage && plan.dropped.length > 0) await holders.requireSole(uuid);
@@ -126,23 +148,31 @@ export class Updates {
       if (this.#o.wipesLuns) {
         await this.#o.wipes.wipe(updateWipes(uuid, vmdef, { def: old, xml }, this.#o.storage), control);
       }
-      const loss = { vm: uuid, old, def: plan.def, removed: [...remove.keys()] };
-      await using _leases = await holdEndingLeases(this.#o.storage, loss);
+      const loss = {
+        vm: uuid,
+        old,
+        def: plan.def,
+        removed: [...remove.keys()],
+        hasGuest: guest !== undefined,
+      };
       const context = monitor.context(plan.def.firmware);
       const edited = (before: string) =>
         withNewDevices(this.#o.storage, editDomainXml(before, plan.def, context), before);
-      const outcome = await changes.apply({
-        op: "update",
-        vm: uuid,
-        oldXml: xml,
-        newXml: edited(xml),
-        ...(secretXml !== undefined && { secret: { oldXml: secretXml, newXml: edited(secretXml) } }),
-        provision: plan.provision,
-        remove,
-        confirm: async () =>
-          requireNone(await checker.taken(uuid, vmdef, old, plan), `change VM "${old.name}"`),
-      }, control);
-      await vms.refresh(uuid);
+      const outcome = await this.#carryOut(guest, {
+        plan: {
+          op: "update",
+          vm: uuid,
+          oldXml: xml,
+          newXml: edited(xml),
+          ...(secretXml !== undefined && { secret: { oldXml: secretXml, newXml: edited(secretXml) } }),
+          provision: plan.provision,
+          remove,
+          confirm: async () =>
+            requireNone(await checker.taken(uuid, vmdef, old, plan), `change VM "${old.name}"`),
+        },
+        holdLeases: () => holdEndingLeases(this.#o.storage, loss),
+        apply: (change) => changes.apply(change, control),
+      });
       log.info("VM updated", { vm: uuid, name: vmdef.name, ms: clock() - started });
       const kept = new Set(allDisks(vmdef).map(({ path }) => path));
       const dropped = allDisks(old).filter(({ path }) => !kept.has(path));
@@ -150,9 +180,38 @@ export class Updates {
     }, { signal: control?.signal });
   }
 
+  /** Undefined if the VM is off. */
+  async #guestEdit(
+    domain: DefinedDomain,
+    def: Vmdef,
+    apply: ApplyMode | undefined,
+  ): Promise<GuestEdit | undefined> {
+    if (apply === undefined || OFF.includes(domain.runstate)) return undefined;
+    return await GuestEdit.begin(this.#o, domain, def, apply);
+  }
+
+  async #carryOut(guest: GuestEdit | undefined, change: DefinitionChange): Promise<ChangeOutcome> {
+    const { vms, pending } = this.#o;
+    if (guest !== undefined) {
+      return await guest.carryOut(change).finally(async () =>
+        pending.forget(await vms.refresh(change.plan.vm))
+      );
+    }
+    await using _leases = await change.holdLeases();
+    const outcome = await change.apply(change.plan);
+    await vms.refresh(change.plan.vm);
+    return outcome;
+  }
+
+  /** Makes sure that no other host has taken the VM. */
+  async #requireHeld({ uuid, runstate }: DefinedDomain, verb: string): Promise<void> {
+    const { holders } = this.#o;
+    await (OFF.includes(runstate) ? holders.requireIdle(uuid, verb) : holders.requireLeasedGuest(uuid, verb));
+  }
+
   /** See VmUseCases.modernize. */
   async modernize(uuid: string, { isDryRun }: { readonly isDryRun: boolean }): Promise<Modernization> {
-    const { vms, work, holders, changes, log } = this.#o;
+    const { vms, work, changes, log } = this.#o;
     const verb = "modernize", cannot = `Cannot ${vms.what(uuid, verb)}`;
     return await work.onStorage(uuid, verb, async () => {
       vms.find(uuid, verb);
@@ -162,9 +221,13 @@ export class Updates {
       const told = { steps: steps.map(({ name, what }) => ({ name, what })), warnings: leftAsItIs(xml) };
       if (steps.length === 0) return { ...told, obstacles };
       const requireIdle = async () => {
-        const domain = await vms.require(uuid, verb, OFF);
+        const domain = await vms.require(
+          uuid,
+          verb,
+          steps.some(({ needsOff }) => needsOff) ? OFF : CHANGEABLE,
+        );
         await this.#requireNoSavedMemory(uuid, verb);
-        await holders.requireIdle(uuid, verb);
+        await this.#requireHeld(domain, verb);
         return domain;
       };
       if (isDryRun) {
@@ -199,7 +262,12 @@ export class Updates {
       await each("tidy")();
       await vms.refresh(uuid);
       log.info("VM modernized", { vm: uuid, steps: steps.map(({ name }) => name).join(", ") });
-      return { ...told, obstacles, warnings: [...told.warnings, ...warning === undefined ? [] : [warning]] };
+      const later = OFF.includes(domain.runstate) ? undefined : "its guest gets that at its next start";
+      return {
+        ...told,
+        obstacles,
+        warnings: [...told.warnings, warning, later].filter((text) => text !== undefined),
+      };
     });
   }
 
@@ -334,6 +402,11 @@ export class Updates {
     const path = variablesPath(uuid);
     return new Map(variablesFile(xml) === path ? [[path, await this.#o.storage.mark(path)]] : []);
   }
+}
+
+/** The memory that the VM has on this host already. */
+function guestMiB({ runstate, stats }: DefinedDomain): number {
+  return OFF.includes(runstate) ? 0 : stats.memory_capacity;
 }
 
 /** Whether a deletion with storage keeps this disk, although the guest can write to it. */

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { requireContainedFiles } from "./contained_files.ts";
+import { requireContainedFiles } from "../ownership/contained_files.ts";
 import { ImageLocks } from "./image_locks.ts";
 import type { IscsiLogins } from "./iscsi_logins.ts";
-import { startKeepingOwners } from "./kept_owners.ts";
+import { startKeepingOwners } from "../ownership/kept_owners.ts";
 import type { PowerOffs } from "./power_off.ts";
 import { type PauseRule, ruleFor } from "./io_pause_rule.ts";
 import { regainImages } from "./regain_images.ts";

@@ -15,6 +15,7 @@ import type {
   VmUpdateOptions,
 } from "../../model/vm.ts";
 import type { IoPause } from "../../host/io_errors.ts";
+import type { AgentTask, GuestInfo } from "../../model/guest.ts";
 import type { Modernization } from "../../model/modernization.ts";
 import type { PoolView } from "../../model/pool.ts";
 import type { WipeOptions } from "../../model/wipe.ts";
@@ -108,7 +109,10 @@ export interface VmUseCases {
   recordedHost(uuid: string, claimants: readonly string[]): Promise<string | undefined>;
   /** The UUIDs of this host's VMs that have this name in libvirt. Does not ask libvirt. */
   named(libvirtName: string): readonly string[];
-  /** Needs POWEROFF or CRASHED, and a definition that meets the precondition, or else throws `stale`. */
+  /**
+   * Needs POWEROFF or CRASHED, or with `apply` also RUNNING or PAUSED. It needs a definition that meets the
+   * precondition, or else throws `stale`. The warning tells what waits for the next start.
+   */
   update(
     uuid: string,
     options: VmUpdateOptions & DefinitionPermissions,
@@ -117,11 +121,11 @@ export interface VmUseCases {
   ): Promise<ChangeOutcome>;
   /**
    * Gives an old VM what a new one has, see changes/modernization.ts. If there is something to do, it needs
-   * the same as {@link update}. A dry run changes nothing, and returns the obstacles instead of throwing
+   * the same as {@link update}, and some steps a VM that is off. A dry run changes nothing, and returns the obstacles instead of throwing
    * them.
    */
   modernize(uuid: string, options: { readonly isDryRun: boolean }): Promise<Modernization>;
-  /** Needs the same as {@link update}. If a wipe ends early, it throws although the VM is gone. */
+  /** Needs POWEROFF or CRASHED, and the precondition. If a wipe ends early, it throws although the VM is gone. */
   delete(
     uuid: string,
     options: VmDeleteOptions,
@@ -135,6 +139,10 @@ export interface VmUseCases {
   resume(uuid: string): Promise<void>;
   /** Shows a running guest the present sizes of its LUNs, if they have grown. */
   rescan(uuid: string): Promise<readonly RescannedDisk[]>;
+  /** What a running guest tells of itself. Without an agent, only the addresses that its host has seen. */
+  guest(uuid: string): Promise<GuestInfo>;
+  /** Has the agent of a running guest do something, or throws `no_guest_agent`. */
+  askAgent(uuid: string, task: AgentTask): Promise<void>;
   /**
    * Refreshes the registry from libvirt, or defines a VM in libvirt that only the registry has. "locked"
    * means that it was defined without the passwords of its screens, which the registry does not hold: nobody

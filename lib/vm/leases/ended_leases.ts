@@ -8,7 +8,7 @@ import type { Vmdef } from "../../model/vm.ts";
 import { onStorage } from "../../posix/storage_error.ts";
 import type { Storage } from "../../storage/storage.ts";
 
-/** The leases that end with a change of a VM that is off, or with its deletion. */
+/** The leases that end with a change of a VM, or with its deletion. */
 
 /** What a change takes from a VM. */
 export interface LeaseLoss {
@@ -18,6 +18,8 @@ export interface LeaseLoss {
   readonly def?: Vmdef;
   /** The disks that are deleted. */
   readonly removed: readonly string[];
+  /** Whether its guest runs here. That has given the disks up, and holds the VM's own lease. */
+  readonly hasGuest?: boolean;
 }
 
 /**
@@ -27,10 +29,10 @@ export interface LeaseLoss {
  */
 export async function holdEndingLeases(
   { leases }: Pick<Storage, "leases">,
-  { vm, old, def, removed }: LeaseLoss,
+  { vm, old, def, removed, hasGuest }: LeaseLoss,
 ): Promise<AsyncDisposable> {
   return await onStorage(`Cannot ${def === undefined ? "delete" : "change"} VM "${old.name}"`, async () => {
-    const keys = def === undefined || removed.length > 0 ? [vmLeaseKey(vm)] : [];
+    const keys = def === undefined || (removed.length > 0 && !hasGuest) ? [vmLeaseKey(vm)] : [];
     keys.push(...removed.flatMap((path) => leaseKey(path) ?? []));
     for (const key of lostLeases(old, def).keys()) if (!await leases.isOfOther(key, vm)) keys.push(key);
     return keys.length === 0 ? new AsyncDisposableStack() : await leases.hold(keys, vm);

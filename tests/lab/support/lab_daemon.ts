@@ -152,6 +152,11 @@ function urlOf(host: LabHost): string {
   return `http://${host.address}:${PORT}`;
 }
 
+/** Puts a copy of the guest that has qemu-guest-agent and an SSH server at a path of the host. */
+export async function installServingGuest(host: LabHost, path: string): Promise<void> {
+  await host.install(await guestImage(IMAGE_CACHE, silentProgress, { hasServices: true }), path);
+}
+
 /** Puts a copy of the lab's guest image at a path of the host. */
 export async function installGuestImage(host: LabHost, path: string): Promise<void> {
   await host.install(await guestImage(IMAGE_CACHE, silentProgress), path);

@@ -239,7 +239,11 @@ Deno.test("all hosts get certificates of a new authority, and at no time one ref
   const after = await scene.file.read();
   assert.notEqual(after?.certificate, before?.certificate);
   assert.equal(scene.signedBy, after?.certificate);
-  assert.deepEqual(scene.pausedBefore, ["renew", "forget"], "a migration could begin two phases before its end");
+  assert.deepEqual(
+    scene.pausedBefore,
+    ["renew", "forget"],
+    "a migration could begin two phases before its end",
+  );
 });
 
 Deno.test("clients get a week to learn the new authority, unless it is urgent", async () => {

@@ -340,7 +340,8 @@ const REFUSED: readonly {
   },
   {
     what: "processors that are listed one by one",
-    xml: (built) => built.replace("<devices>", "<vcpus><vcpu id='0' enabled='yes'/></vcpus>\n  <devices>"),
+    xml: (built) =>
+      built.replace("<devices>", "<vcpus><vcpu id='0' enabled='yes' order='1'/></vcpus>\n  <devices>"),
     change: (def) => ({ ...def, cpudef: { ...def.cpudef, cores: 2 } }),
     field: "vmdef.cpudef",
   },

@@ -69,7 +69,7 @@ Deno.test("a domain that virtxd did not define is described as well as the model
     uuid: "0c3e3a4e-55d0-4f4e-8a55-0f8f2f6f3a11",
     def: {
       name: "legacy",
-      cpudef: { model: "Westmere", nodes: 1, sockets: 6, cores: 1, threads: 1 },
+      cpudef: { model: "Westmere", nodes: 1, sockets: 6, cores: 1, threads: 1, online: 2 },
       memory: { total: 513, hp: false },
       numa: { placement: false },
       osdisk: disk("/srv/legacy.qcow2", { bus: DiskBus.sata }),

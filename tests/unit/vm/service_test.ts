@@ -433,7 +433,7 @@ Deno.test("an update cannot resize a disk, and says which one", async () => {
   const before = await host.state();
   await assert.rejects(
     host.vms.update(uuid, { vmdef: { ...WEB, osdisk: { ...OS_DISK, size: 16 } }, deletestorage: false }),
-    failsWith("invalid", /vmdef\.osdisk\.size: is 8 MiB and cannot be changed/),
+    failsWith("invalid", /vmdef\.osdisk\.size: is 8 MiB and can only grow while its guest runs/),
   );
   assert.deepEqual(await host.state(), before);
 });

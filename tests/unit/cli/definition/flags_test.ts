@@ -32,6 +32,33 @@ Deno.test("a watchdog stays unless its flag is given, and an unknown action is r
   ]);
 });
 
+Deno.test("with room for more CPUs, --cpus says how many are plugged in", () => {
+  const base = definitionFromFlags({ ...LEAST, cpus: "2", maxCpus: "8" });
+  const after = (flags: DefinitionFlags) => {
+    const { cores, online } = definitionFromFlags(flags, base).cpudef;
+    return [online, cores];
+  };
+  assert.deepEqual(after({}), [2, 8]);
+  assert.deepEqual(after({ cpus: "4" }), [4, 8]);
+  assert.deepEqual(after({ cpus: "12" }), [12, 12]);
+  assert.deepEqual(after({ maxCpus: "16" }), [2, 16]);
+  assert.deepEqual(after({ maxCpus: "none" }), [undefined, 2]);
+  assert.deepEqual(problems({ maxCpus: "1" }, base), ["--max-cpus: must be at least the 2 CPUs of the VM"]);
+});
+
+Deno.test("--cdrom makes a drive, changes its medium, and empties it", () => {
+  let def = definitionFromFlags(LEAST);
+  for (
+    const [cdrom, path] of [["/vms/ds/a.iso", "/vms/ds/a.iso"], ["/vms/ds/b.iso", "/vms/ds/b.iso"], [
+      "none",
+      "",
+    ]]
+  ) {
+    def = definitionFromFlags({ cdrom }, def);
+    assert.deepEqual(def.disks.map((disk) => [disk.path, disk.device]), [[path, 1]]);
+  }
+});
+
 Deno.test("flags alone make a definition", () => {
   assert.deepEqual(definitionFromFlags(LEAST), {
     name: "web1",

@@ -95,7 +95,9 @@ class Target implements AsyncDisposable {
         users: (paths) =>
           Promise.resolve(new Map(user === undefined ? [] : paths.map((path) => [path, user]))),
       },
-      owners: { recorded: () => Promise.resolve(owner === undefined ? undefined : { description: owner, isVm: true }) },
+      owners: {
+        recorded: () => Promise.resolve(owner === undefined ? undefined : { description: owner, isVm: true }),
+      },
     });
     const verdict = await checker.check(parseTargetCheck(JSON.parse(JSON.stringify(request))));
     assert.equal(verdict.host, HERE);

@@ -43,13 +43,10 @@ export async function startKeepingOwners(
   chains: ImageChains,
   what: string,
 ): Promise<void> {
-  const { hypervisor, storage, log } = o;
-  const hasNfs = [...chains.keys()].some((path) => storage.isOnNfs(path));
-  const user = hasNfs ? guestUser(await hypervisor.capabilities()) : undefined;
-  if (user === undefined) return await hypervisor.start(uuid);
+  const { hypervisor, log } = o;
+  if (!hasNfs(o, chains)) return await hypervisor.start(uuid);
   const before = await hypervisor.definitionWithSecrets(uuid);
-  const kept = await onStorage(`Cannot ${what}`, () => usableImages(o, before, chains, user));
-  const wanted = withKeptOwners(before, kept);
+  const wanted = await onStorage(`Cannot ${what}`, () => keepingOwners(o, before, chains));
   if (wanted === before) return await hypervisor.start(uuid);
   if (await hypervisor.replaceDefinition(uuid, before, wanted) === undefined) {
     const why = "other tools have changed its definition meanwhile; try again";
@@ -64,6 +61,16 @@ export async function startKeepingOwners(
       logFailure(log, "warn", "the definition of a VM keeps the labels of its start", error, { vm: uuid })
     );
   }
+}
+
+/** Gives the images of a definition on NFS to QEMU's user, and returns it with the labels that say so. */
+export async function keepingOwners(o: KeptOwnersOptions, xml: string, chains: ImageChains): Promise<string> {
+  const user = hasNfs(o, chains) ? guestUser(await o.hypervisor.capabilities()) : undefined;
+  return user === undefined ? xml : withKeptOwners(xml, await usableImages(o, xml, chains, user));
+}
+
+function hasNfs({ storage }: KeptOwnersOptions, chains: ImageChains): boolean {
+  return [...chains.keys()].some((path) => storage.isOnNfs(path));
 }
 
 /** Gives the images on NFS to QEMU's user. Returns those for which libvirt has nothing left to do. */

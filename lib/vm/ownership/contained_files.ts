@@ -5,7 +5,7 @@ import type { Hypervisor } from "../../libvirt/hypervisor.ts";
 import { IMAGES_ROOT, isBelow, variablesPath } from "../../model/paths.ts";
 import { onStorage } from "../../posix/storage_error.ts";
 import type { ImageReach } from "../../storage/image_reach.ts";
-import { DiskPaths } from "../ownership/disk_paths.ts";
+import { DiskPaths } from "./disk_paths.ts";
 
 /** What is needed to check the files of VMs. */
 export interface ContainedFilesOptions {

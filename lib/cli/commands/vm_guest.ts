@@ -1,0 +1,82 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import type { Command, Flag } from "../core/command.ts";
+import { VM } from "./common.ts";
+
+const USER: Flag = {
+  name: "user",
+  short: "u",
+  value: "<name>",
+  summary: "The account in the guest (default: root)",
+};
+const NEEDS_AGENT = "qemu-guest-agent must run in the guest.";
+
+/** Commands that reach into running guests. */
+export const VM_GUEST_COMMANDS: readonly Command[] = [
+  {
+    path: ["vm", "ssh"],
+    summary: "Log in to a guest with ssh",
+    description:
+      "Finds the guest's address, and runs ssh. Its host key is remembered for the VM, so the VM may get " +
+      "another address, and another VM this one. Words after -- are a command for the guest. The exit code " +
+      "is that of ssh.",
+    arguments: [VM, {
+      name: "command",
+      summary: "What to run instead of a shell",
+      kind: "word",
+      many: true,
+      optional: true,
+    }],
+    flags: [
+      { ...USER, summary: "The account in the guest (default: as for ssh)" },
+      { name: "identity", short: "i", value: "<file>", kind: "file", summary: "The private key" },
+    ],
+    examples: [{ command: "virtx vm ssh web1 --user root -- uptime", summary: "Run one command in web1" }],
+    load: () => import("../run/vm_ssh.ts"),
+  },
+  {
+    path: ["vm", "guest", "get"],
+    summary: "Show the addresses, system, users and file systems of a guest",
+    description:
+      "qemu-guest-agent in the guest tells them. Without it, you see the addresses that the host has seen. " +
+      "Whoever controls the guest decides what it tells.",
+    arguments: [VM],
+    examples: [{ command: "virtx vm guest get web1", summary: "What does web1 say of itself?" }],
+    load: () => import("../run/vm_guest_get.ts"),
+  },
+  {
+    path: ["vm", "guest", "password"],
+    summary: "Set a password in a guest",
+    description:
+      `Reads it from the terminal, or from standard input. It is neither stored nor logged. ${NEEDS_AGENT}`,
+    arguments: [VM],
+    flags: [USER, {
+      name: "file",
+      short: "f",
+      value: "<file>",
+      kind: "file",
+      summary: "Read it from this file",
+    }],
+    examples: [{ command: "virtx vm guest password web1 --user root", summary: "Get back into web1" }],
+    load: () => import("../run/vm_guest_password.ts"),
+  },
+  {
+    path: ["vm", "guest", "ssh-key"],
+    summary: "Add public SSH keys to an account in a guest, or remove them",
+    description: NEEDS_AGENT,
+    arguments: [VM, { name: "file", summary: "The keys, one in each line; -: standard input", kind: "file" }],
+    flags: [USER, { name: "remove", summary: "Remove them" }],
+    examples: [{
+      command: "virtx vm guest ssh-key web1 ~/.ssh/id_ed25519.pub",
+      summary: "Let yourself in as root",
+    }],
+    load: () => import("../run/vm_guest_ssh_key.ts"),
+  },
+  {
+    path: ["vm", "guest", "set-time"],
+    summary: "Set the clock of a guest to that of its host",
+    description: `A guest's clock is behind after a long pause. ${NEEDS_AGENT}`,
+    arguments: [VM],
+    examples: [{ command: "virtx vm guest set-time web1", summary: "After web1 was paused" }],
+    load: () => import("../run/vm_guest_set_time.ts"),
+  },
+];

@@ -1,0 +1,21 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import { findVm } from "../../client/directory.ts";
+import { askAgent } from "../../client/guest.ts";
+import { readPassword } from "../changes/password_input.ts";
+import type { Context } from "../core/command.ts";
+import { ExitCode } from "../core/exit_code.ts";
+import type { Input } from "../core/input.ts";
+import { sanitize } from "../output/sanitize.ts";
+
+/** `vm guest password`. */
+export async function run(context: Context, input: Input): Promise<ExitCode> {
+  const cluster = await context.cluster();
+  const vm = await findVm(cluster, input.required("vm"));
+  const user = input.string("user") ?? "root";
+  await askAgent(cluster.server, vm.uuid, "password", {
+    user,
+    password: await readPassword(context, input.string("file")),
+  });
+  if (!context.options.quiet) context.out.line(sanitize(`${vm.name}: the password of ${user} is set`));
+  return ExitCode.ok;
+}

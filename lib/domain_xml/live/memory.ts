@@ -1,0 +1,97 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+/** Memory is taken from a guest by its balloon, and added by devices of virtio-mem (libvirt's kbase "Memory devices"). */
+import { MEMORY_BLOCK_MIB } from "../../model/limits.ts";
+import { attribute, child, children, descend, element, printXml, type XmlElement } from "../element.ts";
+import { MEMORY_SLOTS } from "../max_memory.ts";
+import { memoryMiB } from "../memory_size.ts";
+import { STANDARD_DEVICES } from "../standard_devices.ts";
+import { type Difference, type LiveAction, type Machine, replacing } from "./difference.ts";
+import type { Slots } from "./slots.ts";
+
+/** The key of the difference. */
+export const MEMORY = "memory.total";
+
+/** The unit in which a guest takes the memory of a device, in MiB: a transparent hugepage. */
+const UNIT_MIB = 2;
+
+/** The memory that a guest has now, or that a definition gives it at its start, in MiB. */
+export function currentMiB({ domain, def }: Machine): number {
+  return memoryMiB(child(domain, "currentMemory")) || def.memory.total;
+}
+
+/** Whether the guest has another amount of memory than the definition says. */
+export function hasOtherMemory(live: Machine, wanted: Machine): boolean {
+  const { total } = wanted.def.memory;
+  // If other tools let the guest start with an inflated balloon, its size is up to them.
+  return (currentMiB(wanted) === total ? currentMiB(live) : live.def.memory.total) !== total;
+}
+
+/** Plans how a guest gets the memory of the definition. */
+export function otherMemory(
+  live: Machine,
+  { def: { memory: { total } } }: Machine,
+  slots: Slots,
+): Difference {
+  const what = `change the memory from ${currentMiB(live)} to ${total} MiB`;
+  return { key: MEMORY, field: MEMORY, what, remedy: remedy(live, total, slots) };
+}
+
+function remedy(live: Machine, total: number, slots: Slots): Difference["remedy"] {
+  const { memory, cpudef } = live.def;
+  if (memory.hp) return "hugepages cannot be changed while the guest runs";
+  const plugged = children(live.devices, "memory").filter((device) =>
+    attribute(device, "model") === "virtio-mem"
+  );
+  const base = plugged.reduce((rest, device) => rest - partMiB(device, "size"), memory.total);
+  const hasBalloon = STANDARD_DEVICES.balloon.isIn(live.devices);
+  if (total < base && !hasBalloon) {
+    return "the guest has no balloon; virtx vm modernize adds one for the future";
+  }
+  if (total > Math.max(memory.total, memory.max ?? 0)) {
+    const most = memory.max === undefined
+      ? "without a maximum (--max-memory)"
+      : `with a maximum of ${memory.max} MiB`;
+    return `the guest has started with ${base} MiB, and ${most}`;
+  }
+  let rest = Math.max(0, total - base);
+  if (rest % MEMORY_BLOCK_MIB !== 0) {
+    return `memory beyond the ${base} MiB of its start comes in blocks of ${MEMORY_BLOCK_MIB} MiB`;
+  }
+  const actions: LiveAction[] = hasBalloon ? [{ kind: "balloon", mib: Math.min(total, base) }] : [];
+  for (const device of plugged) {
+    const share = Math.min(rest, partMiB(device, "size"));
+    rest -= share;
+    if (share !== partMiB(device, "requested")) {
+      actions.push({ kind: "update", xml: printXml(requesting(device, share)) });
+    }
+  }
+  if (rest === 0) return actions;
+  if (cpudef.nodes > 1) return "memory is not plugged into a guest with several NUMA nodes";
+  if (plugged.length >= MEMORY_SLOTS) return `memory has been plugged in ${MEMORY_SLOTS} times`;
+  const added = slots.plug(newDevice(rest));
+  return typeof added === "string" ? added : [...actions, ...added];
+}
+
+/** A device is no larger than needed, because hosts reserve all of it, and so does a migration. */
+function newDevice(mib: number): XmlElement {
+  const parts = [
+    sized("size", mib),
+    element("node", {}, 0),
+    sized("block", UNIT_MIB),
+    sized("requested", mib),
+  ];
+  return element("memory", { model: "virtio-mem" }, element("target", {}, parts));
+}
+
+function requesting(device: XmlElement, mib: number): XmlElement {
+  const target = child(device, "target") ?? element("target");
+  return replacing(device, ["target"], replacing(target, ["requested", "current"], sized("requested", mib)));
+}
+
+function sized(name: string, mib: number): XmlElement {
+  return element(name, { unit: "MiB" }, mib);
+}
+
+function partMiB(device: XmlElement, name: string): number {
+  return memoryMiB(descend(device, "target", name));
+}

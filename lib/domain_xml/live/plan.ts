@@ -1,0 +1,105 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+/** Compares a running guest with a definition, and plans how it gets a change. Pure: text in, data out. */
+import { isDeepStrictEqual } from "node:util";
+import type { PendingChange } from "../../model/live_edit.ts";
+import { children, printXml, type XmlElement } from "../element.ts";
+import { keyOfLease } from "../leases.ts";
+import { type Difference, type LiveAction, type Machine, readMachine } from "./difference.ts";
+import { changedDisk, controllersOf, DiskPlugs, disksOf, targetOf } from "./disks.ts";
+import { fieldDifferences, onlineCount } from "./fields.ts";
+import { changedInterface, interfacesOf, lostInterface, newInterface } from "./interfaces.ts";
+import { currentMiB, hasOtherMemory, MEMORY, otherMemory } from "./memory.ts";
+import { Slots } from "./slots.ts";
+
+/**
+ * The steps by which a guest follows a change of its definition, in their order: removals come first. Other
+ * differences are left alone, such as devices that virsh has given to the guest. With `before` and `after`
+ * swapped, the steps take back as much of the change as the guest has got.
+ *
+ * @param live the XML of the guest
+ * @throws VirtxError `internal` if a document is not well-formed or not a `<domain>`
+ */
+export function planEdit(live: string, before: string, after: string): readonly Difference[] {
+  const [old, wanted] = [readMachine(before), readMachine(after)];
+  const touched = new Set(Array.from(differences(old, wanted), ({ key }) => key));
+  const steps = [...differences(readMachine(live), wanted, touched)];
+  // Only the definition has them.
+  if (isDeepStrictEqual(old.def.custom, wanted.def.custom)) return steps;
+  return [...steps, { key: "custom", field: "custom", what: "change the custom fields", remedy: [] }];
+}
+
+/** What the next start of a guest changes. Throws as {@link planEdit}. */
+export function pendingChanges(live: string, definition: string): readonly PendingChange[] {
+  return [...differences(readMachine(live), readMachine(definition))].filter(({ isInternal }) => !isInternal)
+    .map(({ field, what }) => ({ field, what }));
+}
+
+/** Whether a guest has given up what an action has asked for. Other actions end with their call. */
+export function hasEnded(action: LiveAction, live: string): boolean {
+  const machine = readMachine(live);
+  if (action.kind === "vcpus") return onlineCount(machine) <= action.count;
+  return action.kind !== "detach" ||
+    [disksOf, controllersOf, interfacesOf, leasesOf].every((of) => !of(machine).has(action.key));
+}
+
+/** The memory that a guest has now, in MiB. */
+export function guestMemory(live: string): number {
+  return currentMiB(readMachine(live));
+}
+
+/** libvirt's name for a disk of a guest, or undefined if the guest does not have it. */
+export function guestTarget(live: string, path: string): string | undefined {
+  const found = disksOf(readMachine(live)).get(`disk ${path}`);
+  return found && targetOf(found.node);
+}
+
+/** @param only the keys that matter. By default all do */
+function* differences(live: Machine, wanted: Machine, only?: ReadonlySet<string>): Generator<Difference> {
+  const matters = (key: string) => only?.has(key) ?? true;
+  function lacking<T>(these: ReadonlyMap<string, T>, among: ReadonlyMap<string, T>) {
+    return [...these].filter(([key]) => !among.has(key) && matters(key));
+  }
+  const slots = new Slots(live, wanted);
+  const plugs = new DiskPlugs(live, wanted, slots);
+  const [disks, wantedDisks] = [disksOf(live), disksOf(wanted)];
+  const [nets, wantedNets] = [interfacesOf(live), interfacesOf(wanted)];
+  const [leases, wantedLeases] = [leasesOf(live), leasesOf(wanted)];
+
+  for (const [key, node] of lacking(nets, wantedNets)) yield lostInterface(key, node, slots);
+  for (const [key, disk] of lacking(disks, wantedDisks)) yield plugs.remove(key, disk);
+  // A guest has the lease of a disk for longer than the disk.
+  for (const [key, node] of lacking(leases, wantedLeases)) yield lease(key, node, "detach");
+  for (const [key, node] of lacking(wantedLeases, leases)) yield lease(key, node, "attach");
+  for (const [key, disk] of lacking(wantedDisks, disks)) yield plugs.add(key, disk);
+  for (const [key, node] of lacking(wantedNets, nets)) yield newInterface(key, node, slots);
+
+  const changes = [
+    ...[...disks].flatMap(([key, disk]) => [...changedDisk(key, disk, wantedDisks.get(key) ?? disk)]),
+    ...[...nets].flatMap(([key, node]) => changedInterface(key, node, wantedNets.get(key) ?? node) ?? []),
+    ...fieldDifferences(live, wanted),
+  ];
+  yield* changes.filter(({ key }) => matters(key));
+  // A guest that has ignored its balloon seems to have the right memory, but is still asked for less.
+  if (only?.has(MEMORY) ?? hasOtherMemory(live, wanted)) yield otherMemory(live, wanted, slots);
+}
+
+function leasesOf({ devices }: Machine): ReadonlyMap<string, XmlElement> {
+  return new Map(
+    children(devices, "lease").flatMap((node) => {
+      const key = keyOfLease(node);
+      return key === undefined ? [] : [[`lease ${key}`, node] as const];
+    }),
+  );
+}
+
+function lease(key: string, node: XmlElement, kind: "attach" | "detach"): Difference {
+  const remedy = [{ kind, xml: printXml(node), key }];
+  return {
+    key,
+    field: "disks",
+    what: `${kind} ${key}`,
+    remedy,
+    isRemoval: kind === "detach",
+    isInternal: true,
+  };
+}

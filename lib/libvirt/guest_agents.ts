@@ -1,0 +1,149 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import { VirtxError } from "../model/error.ts";
+import type { AgentReport, AgentTask, GuestInterface } from "../model/guest.ts";
+import { KeyedMutex } from "../std/mutex.ts";
+import { AddressSource, AGENT_WAITS_FOREVER, ErrorCode, SshKeysFlag } from "./constants.ts";
+import { type Domain, withDomain } from "./domain.ts";
+import type { Libvirt } from "./ffi.ts";
+import { checkedInterfaces, readAgentReport } from "./guest_report.ts";
+import { borrowString, cString, cStrings, OutPointer, readPointers } from "./memory.ts";
+import type { Scheduler } from "./scheduler.ts";
+import { TypedParameters } from "./typed_params.ts";
+
+/** How long an agent may take for one command, in seconds. */
+const COMMAND_S = 5;
+/** libvirt sends several commands for one call, and the call may have to wait for its turn. */
+const CALL_MS = 30_000;
+
+// struct _virDomainInterface { char *name, *hwaddr; unsigned int naddrs; virDomainIPAddressPtr addrs; }
+const MAC_OFFSET = 8, COUNT_OFFSET = 16, ADDRESSES_OFFSET = 24;
+// struct _virDomainInterfaceIPAddress { int type; char *addr; unsigned int prefix; }
+const ADDRESS_SIZE = 24, TEXT_OFFSET = 8;
+
+/**
+ * Calls to qemu-guest-agent. A guest decides whether and when its agent answers. So these calls have a lane
+ * of their own, each has a time limit, and one that hangs does not make its VM count as stuck.
+ *
+ * Errors are those of Hypervisor, and `no_guest_agent`.
+ */
+export class GuestAgents {
+  readonly #scheduler: Scheduler;
+  readonly #nameOf: (uuid: string) => string;
+  /** So a guest takes only one place of the lane. */
+  readonly #turns = new KeyedMutex();
+
+  constructor(scheduler: Scheduler, nameOf: (uuid: string) => string) {
+    this.#scheduler = scheduler;
+    this.#nameOf = nameOf;
+  }
+
+  /** virDomainGetGuestInfo: all that the agent supports. */
+  report(uuid: string): Promise<AgentReport> {
+    return this.#ask("ask the agent of", uuid, async (domain) => {
+      const array = new OutPointer(), count = new Int32Array(1);
+      await domain.call((libvirt, d) => libvirt.virDomainGetGuestInfo(d, 0, array.buffer, count, 0));
+      try {
+        const told = new TypedParameters();
+        told.load(array.value, count[0] ?? 0);
+        return readAgentReport(told);
+      } finally {
+        domain.libvirt.virTypedParamsFree(array.value, count[0] ?? 0);
+      }
+    });
+  }
+
+  /** @param what for messages: "set a password in" */
+  run(what: string, uuid: string, task: AgentTask): Promise<unknown> {
+    return this.#ask(what, uuid, (domain) => domain.call((libvirt, d) => send(libvirt, d, task)));
+  }
+
+  /** virDomainInterfaceAddresses: what the host knows without asking the guest. */
+  addresses(uuid: string, source: keyof typeof AddressSource): Promise<readonly GuestInterface[]> {
+    const what = `find the addresses of ${this.#nameOf(uuid)}`;
+    const find = (domain: Domain) => interfaceAddresses(domain, AddressSource[source]);
+    return this.#scheduler.use("agents", what, (connection) => withDomain(connection, uuid, find));
+  }
+
+  async #ask<T>(what: string, uuid: string, task: (domain: Domain) => Promise<T>): Promise<T> {
+    const whole = `${what} ${this.#nameOf(uuid)}`;
+    const limited = async (domain: Domain) => {
+      await domain.call((libvirt, d) => libvirt.virDomainAgentSetResponseTimeout(d, COMMAND_S, 0));
+      try {
+        return await task(domain);
+      } catch (error) {
+        if (!(error instanceof VirtxError) || !SILENT.includes(error.libvirt?.code ?? 0)) throw error;
+        throw new VirtxError("no_guest_agent", error.message, { cause: error });
+      } finally {
+        // The limit holds for all clients, and a backup tool may need longer to freeze a guest.
+        await domain.call((libvirt, d) => libvirt.virDomainAgentSetResponseTimeout(d, AGENT_WAITS_FOREVER, 0))
+          .catch(() => {}); // the guest or libvirt has gone
+      }
+    };
+    const expired = new AbortController();
+    const timer = setTimeout(() => {
+      expired.abort(
+        new VirtxError("no_guest_agent", `Cannot ${whole}: its agent is busy with other requests`),
+      );
+    }, CALL_MS);
+    try {
+      const use = () =>
+        this.#scheduler.use("agents", whole, (c) => withDomain(c, uuid, limited), { timeoutMs: CALL_MS });
+      return await this.#turns.run(uuid, use, { signal: expired.signal });
+    } finally {
+      clearTimeout(timer);
+    }
+  }
+}
+
+/** libvirt's errors if the agent is not connected or does not answer, and if the guest has no channel for it. */
+const SILENT: readonly number[] = [
+  ErrorCode.agentUnresponsive,
+  ErrorCode.agentUnsynced,
+  ErrorCode.agentCommandTimeout,
+  ErrorCode.argumentUnsupported,
+];
+
+function send(libvirt: Libvirt, domain: Deno.PointerObject, task: AgentTask): Promise<number> {
+  switch (task.kind) {
+    case "password":
+      return libvirt.virDomainSetUserPassword(domain, cString(task.user), cString(task.password), 0);
+    case "sshkeys": {
+      const flag = task.remove ? SshKeysFlag.remove : SshKeysFlag.append;
+      return libvirt.virDomainAuthorizedSSHKeysSet(
+        domain,
+        cString(task.user),
+        cStrings(task.keys),
+        task.keys.length,
+        flag,
+      );
+    }
+    case "time":
+      return libvirt.virDomainSetTime(
+        domain,
+        BigInt(Math.floor(task.now / 1_000)),
+        task.now % 1_000 * 1e6,
+        0,
+      );
+  }
+}
+
+async function interfaceAddresses(domain: Domain, source: number): Promise<readonly GuestInterface[]> {
+  const list = new OutPointer();
+  const count = await domain.call((libvirt, d) =>
+    libvirt.virDomainInterfaceAddresses(d, list.buffer, source, 0)
+  );
+  if (list.value === null) return [];
+  const found = readPointers(list.value, count).map((pointer) => {
+    const card = new Deno.UnsafePointerView(pointer);
+    const array = card.getPointer(ADDRESSES_OFFSET);
+    const addresses = array === null ? [] : Array.from(
+      { length: card.getUint32(COUNT_OFFSET) },
+      (_, at) => borrowString(new Deno.UnsafePointerView(array).getPointer(at * ADDRESS_SIZE + TEXT_OFFSET)),
+    );
+    const mac = borrowString(card.getPointer(MAC_OFFSET));
+    domain.libvirt.virDomainInterfaceFree(pointer);
+    return { name: "", mac, addresses };
+  });
+  domain.libvirt.free(list.value);
+  return checkedInterfaces(found);
+}

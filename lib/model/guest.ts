@@ -1,0 +1,63 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+/** What a guest tells of itself. None of it can be trusted: its owner decides what the agent says. */
+
+/** A network interface inside a guest. */
+export interface GuestInterface {
+  /** Its name in the guest. Empty if the host has found the addresses. */
+  readonly name: string;
+  /** In lower case. Empty if it has none. */
+  readonly mac: string;
+  /** Without loopback and link-local addresses. */
+  readonly addresses: readonly string[];
+}
+
+export interface GuestFileSystem {
+  readonly mountpoint: string;
+  readonly type: string;
+  /** MiB, or 0 if the agent does not tell. */
+  readonly total: number;
+  readonly used: number;
+}
+
+/** The answer of a guest's agent. Texts that it does not tell are empty. */
+export interface AgentReport {
+  readonly hostname: string;
+  readonly os: string;
+  readonly kernel: string;
+  /** Those who are logged in. */
+  readonly users: readonly string[];
+  readonly filesystems: readonly GuestFileSystem[];
+  readonly interfaces: readonly GuestInterface[];
+}
+
+/** Who knows the addresses: the agent, or else the host's table of neighbours, or libvirt's DHCP server. */
+export const ADDRESS_SOURCES = ["agent", "arp", "dhcp", "none"] as const;
+
+/** All that is known of the inside of a guest. */
+export interface GuestInfo extends AgentReport {
+  /** Why no agent answers, with what to do. Missing if one does. */
+  readonly noagent?: string | undefined;
+  readonly source: (typeof ADDRESS_SOURCES)[number];
+}
+
+/** What an agent can be asked to do. */
+export type AgentTask =
+  | { readonly kind: "password"; readonly user: string; readonly password: string }
+  /** Adds lines to the user's authorized_keys, or removes them. */
+  | {
+    readonly kind: "sshkeys";
+    readonly user: string;
+    readonly keys: readonly string[];
+    readonly remove: boolean;
+  }
+  /** Sets its clock, in UTC milliseconds. */
+  | { readonly kind: "time"; readonly now: number };
+
+/** The addresses at which others can probably reach a guest: those of the VM's own cards, IPv4 first. */
+export function reachableAddresses(
+  interfaces: readonly GuestInterface[],
+  macs: readonly string[],
+): readonly string[] {
+  const all = interfaces.filter(({ mac }) => macs.includes(mac)).flatMap(({ addresses }) => addresses);
+  return [...new Set(all)].toSorted((a, b) => Number(a.includes(":")) - Number(b.includes(":")));
+}

@@ -1,0 +1,265 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import { logFailure } from "../../diagnostics/defect.ts";
+import type { Logger } from "../../diagnostics/log.ts";
+import { leasesIn, withLeases } from "../../domain_xml/leases.ts";
+import type { Difference } from "../../domain_xml/live/difference.ts";
+import { MEMORY } from "../../domain_xml/live/memory.ts";
+import { readHardware } from "../../host/definition.ts";
+import type { DefinedDomain } from "../../host/monitor.ts";
+import type { Hypervisor } from "../../libvirt/hypervisor.ts";
+import { Runstate } from "../../model/enums.ts";
+import { VirtxError } from "../../model/error.ts";
+import { GUEST_LEASES_MAX } from "../../model/lease.ts";
+import { leaseKey } from "../../model/lease_key.ts";
+import type { ApplyMode, EditStep } from "../../model/live_edit.ts";
+import { allDisks, ownsStorage, type Vmdef } from "../../model/vm.ts";
+import { onStorage } from "../../posix/storage_error.ts";
+import type { Storage } from "../../storage/storage.ts";
+import { requireContainedFiles } from "../ownership/contained_files.ts";
+import { keepingOwners } from "../ownership/kept_owners.ts";
+import { type ChangeOutcome, withWarning } from "../interfaces/use_cases.ts";
+import { endUnusedLeases } from "../leases/ended_leases.ts";
+import type { CloneBases } from "../ownership/clone_bases.ts";
+import type { ChangePlan } from "./change_plan.ts";
+import { beforeGrowth, grow, growingDisks, type Growth } from "./disk_growth.ts";
+import { GuestSteps, type GuestStepsOptions } from "./guest_steps.ts";
+import { type DefinitionObstacle, requireNone } from "./obstacles.ts";
+
+/** Dependencies of {@link GuestEdit}. */
+export interface GuestEditOptions extends GuestStepsOptions {
+  readonly hypervisor: Hypervisor;
+  readonly storage: Storage;
+  readonly cloneBases: Pick<CloneBases, "requireNone">;
+  readonly log: Logger;
+}
+
+/** The change of the definition in which a guest takes part. */
+export interface DefinitionChange {
+  readonly plan: ChangePlan & { readonly oldXml: string; readonly newXml: string };
+  /** Holds the leases that the VM loses. */
+  readonly holdLeases: () => Promise<AsyncDisposable>;
+  readonly apply: (plan: ChangePlan) => Promise<ChangeOutcome>;
+}
+
+/**
+ * What one update does to a guest that runs. The definition is changed as for a VM that is off, in the
+ * journal. The guest gives devices up before that, and gets everything else after it. So the definition, which
+ * other hosts read, has all disks of the guest at every moment.
+ *
+ * If a step fails, the guest follows the old definition again. After a crash the journal settles the
+ * definition alone, and what the guest has beyond it or lacks is pending.
+ */
+export class GuestEdit {
+  /** The wanted definition, with the sizes that the disks have so far. */
+  readonly def: Vmdef;
+  readonly #o: GuestEditOptions;
+  readonly #domain: DefinedDomain;
+  readonly #mode: ApplyMode;
+  readonly #live: string;
+  readonly #growing: readonly Growth[];
+  readonly #steps: GuestSteps;
+
+  private constructor(
+    o: GuestEditOptions,
+    domain: DefinedDomain,
+    { mode, live, def, growing }: { mode: ApplyMode; live: string; def: Vmdef; growing: readonly Growth[] },
+  ) {
+    this.def = beforeGrowth(def, growing);
+    this.#o = o;
+    this.#domain = domain;
+    this.#mode = mode;
+    this.#live = live;
+    this.#growing = growing;
+    this.#steps = new GuestSteps(o, domain.uuid, whyUntouched(domain, mode));
+  }
+
+  /** Needs the VM's lock. */
+  static async begin(
+    o: GuestEditOptions,
+    domain: DefinedDomain,
+    def: Vmdef,
+    mode: ApplyMode,
+  ): Promise<GuestEdit> {
+    if (!await o.hypervisor.isPersistent(domain.uuid)) {
+      throw new VirtxError(
+        "conflict",
+        `Cannot change VM "${domain.summary.name}": it has a guest, but no definition`,
+      );
+    }
+    const live = await o.hypervisor.liveXml(domain.uuid);
+    const growing = whyUntouched(domain, mode) === undefined ? await growingDisks(o.storage, live, def) : [];
+    return new GuestEdit(o, domain, { mode, live, def, growing });
+  }
+
+  /** When each change would reach the guest, and what prevents the update. Changes nothing. */
+  async preview(
+    oldXml: string,
+    newXml: string,
+  ): Promise<{ readonly steps: readonly EditStep[]; readonly obstacles: readonly DefinitionObstacle[] }> {
+    const steps = await this.#steps.plan(oldXml, newXml);
+    const growths = this.#growing.map(({ path, sizeMiB }): EditStep => {
+      return { field: "disks", what: `enlarge disk "${path}" to ${sizeMiB} MiB, for good`, when: "now" };
+    });
+    const all = [...told(steps), ...growths];
+    const inOrder = ["now", "next"].flatMap((time) => all.filter(({ when }) => when === time));
+    return { steps: inOrder, obstacles: this.#obstacles(steps) };
+  }
+
+  /**
+   * Carries the change out.
+   * @throws VirtxError needs_restart; what the change throws; why the guest cannot follow
+   */
+  async carryOut({ plan, holdLeases, apply }: DefinitionChange): Promise<ChangeOutcome> {
+    const { hypervisor } = this.#o;
+    const { uuid } = this.#domain;
+    const planned = await this.#steps.plan(plan.oldXml, plan.newXml);
+    requireNone(this.#obstacles(planned), this.#what);
+    const keys = this.#newLeases(planned, plan.newXml);
+    const leased = (xml: string) =>
+      keys.length === 0 ? xml : withLeases(xml, [...leasesIn(xml).keys, ...keys]);
+    let [defined, steps] = [leased(plan.newXml), planned];
+    let outcome: ChangeOutcome;
+    try {
+      await using held = new AsyncDisposableStack();
+      outcome = await apply({
+        ...plan,
+        newXml: defined,
+        secret: plan.secret && { ...plan.secret, newXml: leased(plan.secret.newXml) },
+        confirm: async () => {
+          await plan.confirm?.();
+          await this.#take(planned.filter(({ isRemoval }) => isRemoval));
+          held.use(await holdLeases());
+        },
+        verify: async () => {
+          defined = await hypervisor.definition(uuid); // with the addresses that libvirt has chosen
+          steps = await this.#steps.plan(plan.oldXml, await this.#pluggable(defined, planned, keys));
+          requireNone(this.#obstacles(steps), this.#what);
+          await this.#take(steps).catch(async (error) => {
+            // A new disk can only be deleted again if the guest does not have it.
+            await this.#follow(defined, plan.oldXml, ({ isRemoval }) => isRemoval === true);
+            throw error;
+          });
+        },
+      });
+    } catch (error) {
+      if (await hypervisor.definition(uuid).catch(() => "") === plan.oldXml) {
+        await this.#follow(defined, plan.oldXml, () => true);
+        await endUnusedLeases(this.#o, uuid, keys);
+      }
+      throw error;
+    }
+    return (await this.#finish(steps, defined)).reduce(withWarning, outcome);
+  }
+
+  get #what(): string {
+    return `change VM "${this.#domain.summary.name}"`;
+  }
+
+  #obstacles(steps: readonly Difference[]): readonly DefinitionObstacle[] {
+    return steps.flatMap(({ field, what, remedy, isRemoval, isInternal, path }) => {
+      if (typeof remedy !== "string" || isInternal) return [];
+      // Another VM could get a disk that is in no definition, or somebody could delete it.
+      const isNeeded = this.#mode === "now-or-refuse" || (isRemoval && path !== undefined);
+      const message = `cannot ${what} now: ${remedy}; stop the VM first`;
+      return isNeeded ? [{ code: "needs_restart", field: `vmdef.${field}`, message }] : [];
+    });
+  }
+
+  /** The leases of the managed disks that the guest gets, if it runs under leases and has room for them. */
+  #newLeases(steps: readonly Difference[], newXml: string): readonly string[] {
+    const present = leasesIn(this.#live);
+    if (!present.isGuarded || !leasesIn(newXml).isGuarded) return [];
+    const paths = gainedFiles(steps);
+    const keys = allDisks(this.def).filter((disk) => ownsStorage(disk) && paths.includes(disk.path))
+      .flatMap(({ path }) => leaseKey(path) ?? []).filter((key) => !leasesIn(newXml).keys.includes(key));
+    return keys.slice(0, Math.max(0, GUEST_LEASES_MAX - present.keys.length - present.foreign));
+  }
+
+  /**
+   * Does for the files that the guest gets what a start would do.
+   * @returns the definition from which they are plugged in
+   */
+  async #pluggable(xml: string, steps: readonly Difference[], keys: readonly string[]): Promise<string> {
+    const { hypervisor, storage, cloneBases } = this.#o;
+    const paths = gainedFiles(steps);
+    if (paths.length === 0) return xml;
+    const domain = { ...this.#domain, xml }, cannot = `Cannot ${this.#what}`;
+    await cloneBases.requireNone(domain);
+    const chains = await requireContainedFiles({ hypervisor, reach: storage.reach }, domain, cannot);
+    return await onStorage(cannot, async () => {
+      for (const path of paths) await storage.pools.requireRight(path);
+      if (keys.length > 0) {
+        await storage.leases.create(keys, domain.uuid);
+        await storage.leases.requireFree(keys);
+      }
+      return await keepingOwners(this.#o, xml, chains);
+    });
+  }
+
+  async #take(steps: readonly Difference[]): Promise<void> {
+    await this.#steps.take(steps).catch((error) => {
+      throw VirtxError.wrap(error, `Cannot ${this.#what}`);
+    });
+  }
+
+  /** Takes back as much of a change as the guest allows. The rest is pending. */
+  async #follow(changed: string, old: string, isWanted: (step: Difference) => boolean): Promise<void> {
+    const { hypervisor, storage, log } = this.#o;
+    const { uuid } = this.#domain;
+    const note = (error: unknown) =>
+      logFailure(log, "warn", "a guest keeps a part of a failed change", error, { vm: uuid });
+    try {
+      if (!await hypervisor.isActive(uuid)) return;
+      const hasFiles = gainedFiles(await this.#steps.plan(changed, old)).length > 0;
+      const check = () =>
+        requireContainedFiles({ hypervisor, reach: storage.reach }, { uuid, xml: old }, "Cannot go on");
+      const wanted = hasFiles ? await keepingOwners(this.#o, old, await check()) : old;
+      const steps = await this.#steps.plan(changed, wanted);
+      for (const step of steps.filter(isWanted)) {
+        const isDone = await this.#steps.take([step]).then(() => true, note);
+        // A disk must not stay or come back without its lease.
+        if (!isDone && step.field === "disks") return;
+      }
+    } catch (error) {
+      note(error);
+    }
+  }
+
+  /** What follows when the change is in force. Returns the warnings. */
+  async #finish(steps: readonly Difference[], defined: string): Promise<readonly (string | undefined)[]> {
+    for (const disk of this.#growing) {
+      await grow(this.#o.hypervisor, this.#domain.uuid, disk).catch((error) => {
+        throw VirtxError.wrap(error, `All else is changed, but disk "${disk.path}" is not enlarged`);
+      });
+    }
+    const isResized = steps.some(({ key, remedy }) => key === MEMORY && typeof remedy !== "string");
+    const later = told(steps).filter(({ when }) => when === "next")
+      .map(({ what, why }) => this.#mode === "next" ? what : `${what} (${why})`);
+    return [
+      // The guest may end at any time, which does not undo the change.
+      isResized
+        ? await this.#steps.awaitMemory(readHardware(defined).memoryMiB).catch(() => undefined)
+        : undefined,
+      later.length > 0 ? `at its next start: ${later.join(", ")}` : undefined,
+    ];
+  }
+}
+
+/** A guest that is paused holds no leases, and gives no device up. */
+function whyUntouched({ runstate }: DefinedDomain, mode: ApplyMode): string | undefined {
+  if (mode === "next") return "the request is for the next start";
+  return runstate === Runstate.running ? undefined : "the guest is paused";
+}
+
+/** The files that the guest opens by these steps. */
+function gainedFiles(steps: readonly Difference[]): readonly string[] {
+  return steps.flatMap(({ path, remedy, isRemoval }) =>
+    isRemoval || typeof remedy === "string" ? [] : path ?? []
+  );
+}
+
+function told(steps: readonly Difference[]): readonly EditStep[] {
+  return steps.filter(({ isInternal }) => !isInternal).map(({ field, what, remedy }) =>
+    typeof remedy === "string" ? { field, what, when: "next", why: remedy } : { field, what, when: "now" }
+  );
+}

@@ -1,0 +1,99 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import type { Inventory } from "../../cluster/inventory/inventory.ts";
+import type { Difference, LiveAction } from "../../domain_xml/live/difference.ts";
+import { MEMORY } from "../../domain_xml/live/memory.ts";
+import { guestMemory, hasEnded, planEdit } from "../../domain_xml/live/plan.ts";
+import { readHardware } from "../../host/definition.ts";
+import type { HostMonitor } from "../../host/monitor.ts";
+import type { Hypervisor } from "../../libvirt/hypervisor.ts";
+import { VirtxError } from "../../model/error.ts";
+import { delay } from "../../std/delay.ts";
+import type { FaultHook } from "../../std/fault.ts";
+
+/** How long a guest has to give a device up, and to reach another amount of memory. */
+const REMOVAL_MS = 30_000, MEMORY_MS = 10_000;
+const LOOK_MS = 250;
+
+/** Dependencies of {@link GuestSteps}. Fault point: `update.guest_changed`, after each step. */
+export interface GuestStepsOptions {
+  readonly hypervisor: Pick<Hypervisor, "liveXml" | "changeGuest">;
+  readonly monitor: Pick<HostMonitor, "uuid">;
+  readonly inventory: Pick<Inventory, "host">;
+  readonly fault?: FaultHook | undefined;
+}
+
+/** Plans and carries out the steps by which one guest follows its definition. */
+export class GuestSteps {
+  readonly #o: GuestStepsOptions;
+  readonly #uuid: string;
+  readonly #why: string | undefined;
+
+  /** @param why if the guest is not to be changed, the reason */
+  constructor(options: GuestStepsOptions, uuid: string, why?: string) {
+    this.#o = options;
+    this.#uuid = uuid;
+    this.#why = why;
+  }
+
+  /** See {@link planEdit}. The steps are for the guest as it is now. */
+  async plan(before: string, after: string): Promise<readonly Difference[]> {
+    const live = await this.#o.hypervisor.liveXml(this.#uuid);
+    return planEdit(live, before, after).map((step) => {
+      if (typeof step.remedy === "string" || step.remedy.length === 0) return step;
+      const why = this.#why ?? (step.key === MEMORY ? this.#lackOfMemory(live, after) : undefined);
+      return why === undefined ? step : { ...step, remedy: why };
+    });
+  }
+
+  /**
+   * Takes those of the steps that are possible now.
+   * @throws VirtxError which begins with the step that has failed
+   */
+  async take(steps: readonly Difference[]): Promise<void> {
+    for (const { what, remedy } of steps) {
+      if (typeof remedy === "string") continue;
+      try {
+        for (const action of remedy) await this.#act(action);
+      } catch (error) {
+        // The step says more than the hypervisor's own preface.
+        const isOfLibvirt = error instanceof VirtxError && error.libvirt !== undefined;
+        throw VirtxError.wrap(isOfLibvirt ? error.cause ?? error : error, `cannot ${what}`);
+      }
+      await this.#o.fault?.("update.guest_changed");
+    }
+  }
+
+  /**
+   * Waits a little until the guest has this much memory. A guest without the drivers never does.
+   * @returns a warning, if it has not
+   */
+  async awaitMemory(mib: number): Promise<string | undefined> {
+    if (await this.#until(MEMORY_MS, (live) => guestMemory(live) === mib)) return undefined;
+    return `the guest was asked to go to ${mib} MiB, and has not yet; it needs the drivers of the balloon and of virtio-mem`;
+  }
+
+  async #act(action: LiveAction): Promise<void> {
+    await this.#o.hypervisor.changeGuest(this.#uuid, action);
+    if (await this.#until(REMOVAL_MS, (live) => hasEnded(action, live))) return;
+    throw new VirtxError(
+      "needs_restart",
+      `the guest has not given it up within ${REMOVAL_MS / 1_000} s, and may still do so; stop the VM first`,
+    );
+  }
+
+  async #until(ms: number, holds: (live: string) => boolean): Promise<boolean> {
+    const deadline = performance.now() + ms;
+    while (!holds(await this.#o.hypervisor.liveXml(this.#uuid))) {
+      if (performance.now() > deadline) return false;
+      await delay(LOOK_MS);
+    }
+    return true;
+  }
+
+  #lackOfMemory(live: string, definition: string): string | undefined {
+    const { inventory, monitor } = this.#o;
+    const more = readHardware(definition).memoryMiB - readHardware(live).memoryMiB;
+    const left = inventory.host(monitor.uuid)?.resources.memory.availablevms ?? Infinity;
+    return more > Math.max(0, left) ? `this host has only ${Math.max(0, left)} MiB left for VMs` : undefined;
+  }
+}

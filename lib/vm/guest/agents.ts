@@ -1,0 +1,105 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import { unlessDefect } from "../../diagnostics/defect.ts";
+import type { Logger } from "../../diagnostics/log.ts";
+import { shortcomings } from "../../domain_xml/standard_devices.ts";
+import type { Hypervisor } from "../../libvirt/hypervisor.ts";
+import { Runstate } from "../../model/enums.ts";
+import { VirtxError } from "../../model/error.ts";
+import type { AgentReport, AgentTask, GuestInfo } from "../../model/guest.ts";
+import { SingleFlight } from "../../std/single_flight.ts";
+import type { LocalVms } from "../local/local_vms.ts";
+
+/** Dependencies of {@link Agents}. */
+export interface AgentsOptions {
+  readonly hypervisor: Pick<Hypervisor, "agents" | "liveXml">;
+  readonly vms: Pick<LocalVms, "require" | "what">;
+  readonly log: Logger;
+}
+
+const VERBS: Readonly<Record<AgentTask["kind"], string>> = {
+  password: "set a password in",
+  sshkeys: "change the SSH keys in",
+  time: "set the clock of",
+};
+
+const NO_REPORT: AgentReport = {
+  hostname: "",
+  os: "",
+  kernel: "",
+  users: [],
+  filesystems: [],
+  interfaces: [],
+};
+
+/**
+ * Asks the agents in this host's guests. That does not take the VM's lock: a guest must not be able to delay
+ * its own stop or migration.
+ */
+export class Agents {
+  readonly #o: AgentsOptions;
+  /** Viewers who ask at the same time share one question. */
+  readonly #questions = new Map<string, SingleFlight<GuestInfo>>();
+
+  constructor(options: AgentsOptions) {
+    this.#o = options;
+  }
+
+  /** See VmUseCases.guest. */
+  info(uuid: string): Promise<GuestInfo> {
+    const question = this.#questions.get(uuid) ??
+      new SingleFlight(() => this.#info(uuid).finally(() => this.#questions.delete(uuid)));
+    this.#questions.set(uuid, question);
+    return question.run();
+  }
+
+  /** See VmUseCases.askAgent. */
+  async run(uuid: string, task: AgentTask): Promise<void> {
+    const { hypervisor, vms, log } = this.#o;
+    const verb = VERBS[task.kind];
+    await vms.require(uuid, verb, [Runstate.running]);
+    try {
+      await hypervisor.agents.run(verb, uuid, task);
+    } catch (error) {
+      if (!isSilence(error)) throw error;
+      const message = `Cannot ${vms.what(uuid, verb)}: ${await this.#whySilent(uuid)}`;
+      throw new VirtxError("no_guest_agent", message, { cause: error });
+    }
+    log.info("a guest's agent has done a task", {
+      vm: uuid,
+      task: task.kind,
+      ..."user" in task && { user: task.user },
+    });
+  }
+
+  async #info(uuid: string): Promise<GuestInfo> {
+    const { hypervisor: { agents }, vms, log } = this.#o;
+    await vms.require(uuid, "look into", [Runstate.running]);
+    const told = await agents.report(uuid).catch(
+      async (error): Promise<AgentReport & { noagent?: string }> => {
+        if (isSilence(error)) return { ...NO_REPORT, noagent: await this.#whySilent(uuid) };
+        // An agent may answer nonsense, or be forbidden to answer.
+        if (error instanceof VirtxError && error.kind === "refused") {
+          return { ...NO_REPORT, noagent: "its agent gives no valid answer" };
+        }
+        throw error;
+      },
+    );
+    if (told.interfaces.length > 0) return { ...told, source: "agent" };
+    for (const source of ["arp", "dhcp"] as const) {
+      const interfaces = await agents.addresses(uuid, source)
+        .catch(unlessDefect(log, "cannot find the addresses of a guest", { vm: uuid }));
+      if (interfaces?.length) return { ...told, interfaces, source };
+    }
+    return { ...told, source: "none" };
+  }
+
+  async #whySilent(uuid: string): Promise<string> {
+    return shortcomings(await this.#o.hypervisor.liveXml(uuid)).devices.includes("agent_channel")
+      ? "the guest has no channel for an agent; virtx vm modernize adds one for its next start"
+      : "no agent answers in the guest; install and start qemu-guest-agent there";
+  }
+}
+
+function isSilence(error: unknown): boolean {
+  return error instanceof VirtxError && error.code === "no_guest_agent";
+}

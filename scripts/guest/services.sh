@@ -1,0 +1,18 @@
+# SPDX-License-Identifier: GPL-2.0-or-later
+# Read by the guest's init if its image has services: an account, qemu-guest-agent and an SSH server.
+
+mkdir -p /root /etc/dropbear /var/run
+chmod 755 / && chmod 700 /root
+echo 'root:x:0:0::/root:/bin/sh' > /etc/passwd
+echo 'root:x:0:' > /etc/group
+echo 'root:*:1::::::' > /etc/shadow
+echo 'PRETTY_NAME="Guest of the lab"' > /etc/os-release
+echo online > /sys/devices/system/memory/auto_online_blocks
+/usr/sbin/dropbear -R
+
+# The name of a port arrives a moment after the port.
+while :; do
+  port=$(grep -ls org.qemu.guest_agent.0 /sys/class/virtio-ports/*/name | cut -d / -f 5)
+  if [ -n "$port" ]; then exec /usr/sbin/qemu-ga --path "/dev/$port" --statedir /run; fi
+  sleep 1
+done > /dev/null 2>&1 &

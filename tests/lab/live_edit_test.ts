@@ -1,0 +1,15 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+/** A real guest is changed while it runs. tests/long/live_edit_test.ts has UEFI, leases, migration and crashes. */
+import { dependentSteps } from "../support/dependent_steps.ts";
+import { CliHost } from "./support/cli_host.ts";
+import { LabCluster } from "./support/lab_cluster.ts";
+import { EDITABLE, editGuest } from "./support/live_edit_steps.ts";
+import { ServingGuest } from "./support/serving_guest.ts";
+import { TestLab } from "./support/test_lab.ts";
+
+Deno.test("a guest with BIOS is changed while it runs", async (t) => {
+  await using lab = await TestLab.up({ hosts: 1 });
+  await using cluster = await LabCluster.start(lab);
+  await using guest = await ServingGuest.start(await CliHost.set(cluster), EDITABLE);
+  await editGuest(dependentSteps(t), guest);
+});

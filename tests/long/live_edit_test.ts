@@ -1,0 +1,81 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+/** A running guest is changed under leases, moves with what it has got, and outlives kills of virtxd. */
+import assert from "node:assert/strict";
+import { leaseKey } from "../../lib/model/lease_key.ts";
+import { CliHost } from "../lab/support/cli_host.ts";
+import { LabCluster } from "../lab/support/lab_cluster.ts";
+import { heldLeases, untilJoined } from "../lab/support/leased_lab.ts";
+import { DATA, EDITABLE, editGuest } from "../lab/support/live_edit_steps.ts";
+import { ServingGuest } from "../lab/support/serving_guest.ts";
+import { TestLab } from "../lab/support/test_lab.ts";
+import { dependentSteps } from "../support/dependent_steps.ts";
+
+/** The fault points of an update that gives a guest one disk and takes another. */
+const POINTS = ["taken", "guest_changed", "provisioned", "defined", "registered", "committed", "deleted"];
+
+Deno.test("a guest with UEFI and leases is changed while it runs", async (t) => {
+  const step = dependentSteps(t);
+  await using lab = await TestLab.up({ hosts: 2, sanlock: true });
+  await using cluster = await LabCluster.start(lab);
+  await untilJoined(cluster);
+  const [one, two] = [await CliHost.set(cluster, 1), await CliHost.set(cluster, 2)];
+  await using guest = await ServingGuest.start(one, `${EDITABLE} --firmware uefi`);
+  const { uuid } = guest;
+  const leases = [uuid, leaseKey("/vms/ds/web1.qcow2"), leaseKey(DATA)].sort();
+  await editGuest(step, guest);
+
+  await step("it holds the leases of the disks that it has, also after a pause and a migration", async () => {
+    assert.deepEqual(await heldLeases(one.host), leases);
+    await one.must("virtx vm pause web1");
+    assert.match(await one.must("virtx vm update web1 --memory 768MiB"), /at its next start.*paused/);
+    await one.must(
+      "virtx vm resume web1 && virtx vm update web1 --memory 640MiB && virtx vm migrate web1 --host virt2",
+    );
+    await guest.follow(two.host);
+    await guest.shows("head -n 1 /dev/vdb", /^precious$/);
+    assert.deepEqual(await heldLeases(two.host), leases);
+    assert.deepEqual(await guest.pending(), []);
+  });
+
+  const disksOf = async (flags: string) =>
+    (await two.must(`virsh domblklist ${uuid} ${flags}`)).match(/\/vms\/ds\/web1\/swap\S+/g) ?? [];
+  await step(
+    "a further disk is added",
+    async () => void await two.must("virtx vm update web1 --disk /vms/ds/web1/swap.raw,size=4MiB"),
+  );
+  for (const point of POINTS) {
+    await step(`after a kill at ${point} no disk of the guest is lost, and pending is true`, async () => {
+      const [old] = await disksOf("--inactive");
+      await cluster.startDaemon(2, { env: { VIRTX_TEST_STOP_AT: `update.${point}` } });
+      await untilJoined(cluster);
+      await two.must(
+        `virtx vm update web1 --remove-disk ${old} --storage --disk /vms/ds/web1/swap-${point}.raw,size=4MiB --no-wait`,
+      );
+      await cluster.daemon(2).says("halted at a fault point");
+      await cluster.killDaemon(2);
+      await cluster.startDaemon(2);
+      await untilJoined(cluster);
+      const [live, defined] = [await disksOf(""), await disksOf("--inactive")];
+      assert.equal(defined.length, 1);
+      assert.deepEqual(live.filter((path) => !defined.includes(path)), []);
+      assert.deepEqual((await two.must("ls /vms/ds/web1/swap*")).trim().split("\n"), defined);
+      assert.deepEqual(await guest.pending(), live.length === 0 ? [`add disk "${defined[0]}"`] : []);
+      if (live.length > 0) return;
+      await two.must(
+        `virtx vm update web1 --remove-disk ${
+          defined[0]
+        } --storage --disk /vms/ds/web1/swap-after-${point}.raw,size=4MiB`,
+      );
+    });
+  }
+
+  await step("after its next start it is the same machine", async () => {
+    const devices = "cat /sys/class/net/*/address; ls -d /sys/bus/pci/drivers/virtio-pci/*/virtio*/net/*";
+    const before = await guest.run(devices);
+    await two.must("virtx vm update web1 --memory 1GiB && virtx vm kill web1 --yes && virtx vm start web1");
+    await guest.follow(two.host);
+    const places = (text: string) => text.replace(/virtio\d+\/net\/\w+/g, "").split(" ").sort();
+    assert.deepEqual(places(await guest.run(devices)), places(before));
+    assert.deepEqual(await guest.pending(), []);
+  });
+});
