@@ -85,7 +85,7 @@ function domainElement(
   );
 }
 
-/** The controllers of SCSI, USB and the consoles, the balloon, the tablet, the RNG, and a bridge or the video card. */
+/** The controllers of SCSI, USB and consoles; balloon, tablet and RNG; and a bridge or the video card. */
 const OTHER_PCI_DEVICES = 7;
 
 /** libvirt would only add the root ports that the devices need, and one more. */

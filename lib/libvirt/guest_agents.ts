@@ -95,7 +95,7 @@ export class GuestAgents {
   }
 }
 
-/** libvirt's errors if the agent is not connected or does not answer, and if the guest has no channel for it. */
+/** libvirt's errors if the agent is not connected, does not answer, or has no channel. */
 const SILENT: readonly number[] = [
   ErrorCode.agentUnresponsive,
   ErrorCode.agentUnsynced,

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-/** What a second image of the lab's guest has in addition: Debian's qemu-guest-agent, and dropbear for SSH. */
+/** What a second image of the lab's guest has in addition: qemu-guest-agent, and dropbear for SSH. */
 import { fileURLToPath } from "node:url";
 import { must } from "../command.ts";
 import { packagesToAdd } from "../packages.ts";

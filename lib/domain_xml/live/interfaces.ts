@@ -50,5 +50,5 @@ export function changedInterface(key: string, live: XmlElement, wanted: XmlEleme
   const remedy = before.model === after.model
     ? [{ kind: "update", xml: printXml(replacing(wanted, ["boot", "address"])) }] as const
     : "a card cannot change its model while the guest runs";
-  return { key, field, what: `interface ${after.mac}: ${changes.join(", ")}`, remedy };
+  return { key, field, what: `change interface ${after.mac}: ${changes.join(", ")}`, remedy };
 }

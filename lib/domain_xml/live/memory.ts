@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-/** Memory is taken from a guest by its balloon, and added by devices of virtio-mem (libvirt's kbase "Memory devices"). */
+/** The balloon takes memory from a guest, and virtio-mem adds it (libvirt's kbase "Memory devices"). */
 import { MEMORY_BLOCK_MIB } from "../../model/limits.ts";
 import { attribute, child, children, descend, element, printXml, type XmlElement } from "../element.ts";
 import { MEMORY_SLOTS } from "../max_memory.ts";

@@ -43,8 +43,8 @@ export interface DefinitionChange {
 
 /**
  * What one update does to a guest that runs. The definition is changed as for a VM that is off, in the
- * journal. The guest gives devices up before that, and gets everything else after it. So the definition, which
- * other hosts read, has all disks of the guest at every moment.
+ * journal. The guest gives devices up before that, and gets everything else after it. So the definition,
+ * which other hosts read, has all disks of the guest at every moment.
  *
  * If a step fails, the guest follows the old definition again. After a crash the journal settles the
  * definition alone, and what the guest has beyond it or lacks is pending.

@@ -193,9 +193,11 @@ export class Updates {
   async #carryOut(guest: GuestEdit | undefined, change: DefinitionChange): Promise<ChangeOutcome> {
     const { vms, pending } = this.#o;
     if (guest !== undefined) {
-      return await guest.carryOut(change).finally(async () =>
-        pending.forget(await vms.refresh(change.plan.vm))
-      );
+      try {
+        return await guest.carryOut(change);
+      } finally {
+        pending.forget(await vms.refresh(change.plan.vm));
+      }
     }
     await using _leases = await change.holdLeases();
     const outcome = await change.apply(change.plan);

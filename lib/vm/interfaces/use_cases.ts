@@ -121,11 +121,11 @@ export interface VmUseCases {
   ): Promise<ChangeOutcome>;
   /**
    * Gives an old VM what a new one has, see changes/modernization.ts. If there is something to do, it needs
-   * the same as {@link update}, and some steps a VM that is off. A dry run changes nothing, and returns the obstacles instead of throwing
-   * them.
+   * the same as {@link update}, and some steps a VM that is off. A dry run changes nothing, and returns the
+   * obstacles instead of throwing them.
    */
   modernize(uuid: string, options: { readonly isDryRun: boolean }): Promise<Modernization>;
-  /** Needs POWEROFF or CRASHED, and the precondition. If a wipe ends early, it throws although the VM is gone. */
+  /** Needs POWEROFF or CRASHED, and the precondition. After a failed wipe it throws, but the VM is gone. */
   delete(
     uuid: string,
     options: VmDeleteOptions,

@@ -9,7 +9,7 @@ import { Runstate } from "../../model/enums.ts";
 import type { PendingChange } from "../../model/live_edit.ts";
 import { settlesWithin } from "../../std/timeout.ts";
 
-/** How long an answer waits for libvirt, and how long a comparison is used. virsh may change a guest unseen. */
+/** How long an answer waits for libvirt, and how long a comparison is used: virsh may change a guest. */
 const WAIT_MS = 500, FRESH_MS = 2_000;
 
 /** Dependencies of {@link PendingChanges}. */

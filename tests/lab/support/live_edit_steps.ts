@@ -111,7 +111,7 @@ export async function editGuest(step: ReturnType<typeof dependentSteps>, guest: 
 
   await step("if a step fails, the guest and the definition are as before", async () => {
     const before = await cli.must("virtx vm export web1");
-    const flags = `--remove-net ${MAC} --disk /vms/ds/web1/lost.qcow2,size=4MiB --net bridge=missing0`;
+    const flags = `--remove-net ${MAC} --disk /vms/ds/web1/lost.qcow2,size=4MiB --net bridge=missing0,mac=52:54:00:00:13:03`;
     assert.match(
       (await cli.sh(`virtx vm update web1 ${flags}`)).stderr,
       /cannot add an interface on missing0/,
