@@ -8,8 +8,8 @@ import type { TypedParameters } from "./typed_params.ts";
 const TEXT_MAX = 255, ITEMS_MAX = 64, ADDRESSES_MAX = 16;
 
 const MAC = /^[0-9a-f]{2}(:[0-9a-f]{2}){5}$/;
-/** Loopback, link-local and unspecified addresses (RFC 6890). */
-const UNREACHABLE = /^(127\.|169\.254\.|0\.|::1?$|fe[89ab][0-9a-f]:)/;
+/** Loopback, link-local, unspecified and IPv4-mapped addresses (RFC 6890), however they are written. */
+const UNREACHABLE = /^(127\.|169\.254\.|0\.|0*:|fe[89ab][0-9a-f]:)/;
 
 /** The parameters of virDomainGetGuestInfo. */
 export function readAgentReport(told: Pick<TypedParameters, "string" | "number">): AgentReport {

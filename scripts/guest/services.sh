@@ -1,7 +1,8 @@
 # SPDX-License-Identifier: GPL-2.0-or-later
 # Read by the guest's init if its image has services: an account, qemu-guest-agent and an SSH server.
 
-mkdir -p /root /etc/dropbear /var/run
+mkdir -p /root /etc/dropbear /var/run /sbin
+ln -s /bin/busybox /sbin/hwclock # the agent sets no clock without it
 chmod 755 / && chmod 700 /root
 echo 'root:x:0:0::/root:/bin/sh' > /etc/passwd
 echo 'root:x:0:' > /etc/group
@@ -9,6 +10,9 @@ echo 'root:*:1::::::' > /etc/shadow
 echo 'PRETTY_NAME="Guest of the lab"' > /etc/os-release
 echo online > /sys/devices/system/memory/auto_online_blocks
 /usr/sbin/dropbear -R
+
+# The agent hands passwords to chpasswd, which Debian's busybox lacks. Tests read here what has arrived.
+printf '#!/bin/sh\ncat > /run/chpasswd\n' > /bin/chpasswd && chmod +x /bin/chpasswd
 
 # The name of a port arrives a moment after the port.
 while :; do

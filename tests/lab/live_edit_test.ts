@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-/** A real guest is changed while it runs. The long test of this name has UEFI, leases, migration and kills. */
+/** A real guest is changed while it runs. The long test of this name adds UEFI, leases and kills. */
 import { dependentSteps } from "../support/dependent_steps.ts";
 import { CliHost } from "./support/cli_host.ts";
 import { LabCluster } from "./support/lab_cluster.ts";

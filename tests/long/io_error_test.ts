@@ -26,13 +26,16 @@ Deno.test("guests outlive errors of their storage, each by its rule", async (t) 
   await lun.map(host, DEVICE);
   await host.exec(["mkdir", "-p", POOL, "/srv/small"]);
   await host.exec(["mount", "-t", "tmpfs", "-o", "size=3m", "tmpfs", "/srv/small"]);
-  await using server = await HostProcess.spawn(host, ["bindfs", "-f", "--multithreaded", "/srv/small", POOL]);
+  const bindfs = ["bindfs", "-f", "--multithreaded", "-o", "attr_timeout=600"];
+  await using server = await HostProcess.spawn(host, [...bindfs, "/srv/small", POOL]);
   await until("the pool", async () => (await host.run(["mountpoint", POOL])).code === 0 || undefined, 60_000);
   await using cluster = await LabCluster.start(lab, OPTIONS);
   const desk = await CliHost.set(cluster);
   const get = (vm: string) => cluster.daemon(1).json<Vm>("GET", `/vms/${vm}`);
   const state = async (vm: string) => (await host.exec(["virsh", "domstate", "--reason", vm])).trim();
-  const hang = () => {
+  const hang = async () => {
+    // QEMU takes no command while it waits for the size of an image. So that comes from the cache, as on NFS.
+    await host.exec(["stat", `${POOL}/left.raw`]);
     server.kill("SIGSTOP");
     return { [Symbol.dispose]: () => server.kill("SIGCONT") };
   };
@@ -63,7 +66,7 @@ Deno.test("guests outlive errors of their storage, each by its rule", async (t) 
   await step("a resume is not called done if slow storage fails later", async () => {
     const { since } = (await get(left)).runinfo;
     using hanging = new DisposableStack();
-    hanging.use(hang());
+    hanging.use(await hang());
     const resuming = desk.sh("virtx vm resume left");
     await until("QEMU to try", async () => /^running/.test(await state(left)) || undefined, 60_000);
     await delay(4_000);
@@ -75,7 +78,7 @@ Deno.test("guests outlive errors of their storage, each by its rule", async (t) 
 
   await step("nor if the storage hangs", async () => {
     {
-      using _hanging = hang();
+      using _hanging = await hang();
       const { stderr } = await desk.sh("virtx vm resume left");
       assert.match(stderr, /Cannot resume VM "left": .* its disk vda has not answered for 20 s/);
     }

@@ -69,6 +69,27 @@ Deno.test("a guest with UEFI and leases is changed while it runs", async (t) => 
     });
   }
 
+  await step("after a kill, an image that the guest has got stays in the definition", async () => {
+    const image = "/vms/ds/web1/found.raw";
+    await cluster.startDaemon(2, { env: { VIRTX_TEST_STOP_AT: "update.guest_changed" } });
+    await untilJoined(cluster);
+    await two.must(`truncate -s 1M ${image} && virtx vm update web1 --disk path=${image} --no-wait`);
+    await cluster.daemon(2).says("halted at a fault point");
+    assert.match(await two.must(`grep -rl ${image} /vms/xml`), new RegExp(uuid), "other hosts know it");
+    await cluster.killDaemon(2);
+    await cluster.startDaemon(2);
+    await untilJoined(cluster);
+    await two.shows("virtx vm export web1", /found\.raw/);
+    assert.deepEqual(await guest.pending(), []);
+  });
+
+  await step("a VM does not move to a host that lacks what is pending", async () => {
+    await two.must("ip link add br7 type bridge && virtx vm update web1 --net bridge=br7 --apply next");
+    const { stdout, stderr } = await two.sh("virtx vm migrate web1 --host virt1 --dry-run");
+    assert.match(stdout + stderr, /br7/);
+    await two.must("virtx vm update web1 --remove-net br7");
+  });
+
   await step("after its next start it is the same machine", async () => {
     const devices = "cat /sys/class/net/*/address; ls -d /sys/bus/pci/drivers/virtio-pci/*/virtio*/net/*";
     const before = await guest.run(devices);

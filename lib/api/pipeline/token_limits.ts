@@ -115,8 +115,11 @@ export class TokenLimits {
     const kept = (["vcpus", "memory"] as const).find((what) =>
       limits[what] !== undefined && after[what] < before[what]
     );
-    if (isLive && kept !== undefined && changed !== undefined && !OFF.includes(changed.runstate)) {
-      const why = `your token has a limit of ${LIMITED[kept]}, so a VM only gets less while it is off`;
+    // A VM that is off now may be starting, so only a request that needs it to be off is safe.
+    if (isLive && kept !== undefined) {
+      const why = `your token has a limit of ${
+        LIMITED[kept]
+      }, so a VM only gets less while it is off, and without "apply"`;
       throw new VirtxError("limit_exceeded", `${id} is not allowed: ${why}`);
     }
     const others = new Map(vms.map((vm) => [vm.uuid, has(vm)]));
@@ -145,8 +148,9 @@ export class TokenLimits {
       try {
         const definition = this.#definitions.get(vm) ?? await this.#o.definitionOf(vm);
         found.set(vm, definition);
-        // A size is 0 if it cannot be read now.
-        if (managedDisks(definition).every(({ size }) => size > 0)) this.#definitions.set(vm, definition);
+        // A size is 0 if it cannot be read now. The disks of a guest can grow without a new definition.
+        const isSettled = OFF.includes(vm.runstate) && managedDisks(definition).every(({ size }) => size > 0);
+        if (isSettled) this.#definitions.set(vm, definition);
       } catch (error) {
         if (isNotFound(error)) return; // it was deleted in the meantime
         throw VirtxError.wrap(

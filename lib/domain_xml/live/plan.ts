@@ -34,6 +34,11 @@ export function pendingChanges(live: string, definition: string): readonly Pendi
     .map(({ field, what }) => ({ field, what }));
 }
 
+/** The keys of what a guest has in another way than a definition says. Throws as {@link planEdit}. */
+export function differingKeys(live: string, definition: string): ReadonlySet<string> {
+  return new Set(Array.from(differences(readMachine(live), readMachine(definition)), ({ key }) => key));
+}
+
 /** Whether a guest has given up what an action has asked for. Other actions end with their call. */
 export function hasEnded(action: LiveAction, live: string): boolean {
   const machine = readMachine(live);

@@ -35,7 +35,7 @@ export interface ChangePlan {
    * VM. It checks again whether another VM has one of them, or prepares what the new definition needs.
    */
   readonly confirm?: () => Promise<void>;
-  /** Called when libvirt has the new definition. If it throws, the change is undone. */
+  /** Called when libvirt and the registry have the new definition. If it throws, the change is undone. */
   readonly verify?: () => Promise<void>;
 }
 

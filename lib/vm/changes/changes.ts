@@ -123,10 +123,10 @@ export class Changes {
       const defined = await this.#libvirt.define(plan, plan.secret?.newXml ?? plan.newXml);
       isDefined = defined !== undefined;
       if (defined === undefined) throw overtaken(plan, "other tools have changed its definition meanwhile");
-      await plan.verify?.();
       await this.#faultPoint(prepared, "defined");
       await this.#register(plan.vm);
       await this.#faultPoint(prepared, "registered");
+      await plan.verify?.();
       doubt = await this.#libvirt.doubtOf(plan, prepared, defined);
     } catch (error) {
       // What another host has just created at these paths must stay, also empty directories.

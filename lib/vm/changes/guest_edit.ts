@@ -4,6 +4,7 @@ import type { Logger } from "../../diagnostics/log.ts";
 import { leasesIn, withLeases } from "../../domain_xml/leases.ts";
 import type { Difference } from "../../domain_xml/live/difference.ts";
 import { MEMORY } from "../../domain_xml/live/memory.ts";
+import { differingKeys } from "../../domain_xml/live/plan.ts";
 import { readHardware } from "../../host/definition.ts";
 import type { DefinedDomain } from "../../host/monitor.ts";
 import type { Hypervisor } from "../../libvirt/hypervisor.ts";
@@ -118,7 +119,7 @@ export class GuestEdit {
     const leased = (xml: string) =>
       keys.length === 0 ? xml : withLeases(xml, [...leasesIn(xml).keys, ...keys]);
     let [defined, steps] = [leased(plan.newXml), planned];
-    let outcome: ChangeOutcome;
+    let outcome: ChangeOutcome, failure: unknown;
     try {
       await using held = new AsyncDisposableStack();
       outcome = await apply({
@@ -135,6 +136,7 @@ export class GuestEdit {
           steps = await this.#steps.plan(plan.oldXml, await this.#pluggable(defined, planned, keys));
           requireNone(this.#obstacles(steps), this.#what);
           await this.#take(steps).catch(async (error) => {
+            failure = error;
             // A new disk can only be deleted again if the guest does not have it.
             await this.#follow(defined, plan.oldXml, ({ isRemoval }) => isRemoval === true);
             throw error;
@@ -147,6 +149,11 @@ export class GuestEdit {
         await endUnusedLeases(this.#o, uuid, keys);
       }
       throw error;
+    }
+    if (failure !== undefined) {
+      const kept =
+        "The new definition stays, because the guest keeps a new disk; vm get shows what is pending";
+      throw VirtxError.wrap(failure, kept);
     }
     return (await this.#finish(steps, defined)).reduce(withWarning, outcome);
   }
@@ -202,7 +209,10 @@ export class GuestEdit {
     });
   }
 
-  /** Takes back as much of a change as the guest allows. The rest is pending. */
+  /**
+   * Takes back as much of a change as the guest allows. The rest is pending. Where the guest differed from
+   * the old definition before, it is left alone: it never had what that says.
+   */
   async #follow(changed: string, old: string, isWanted: (step: Difference) => boolean): Promise<void> {
     const { hypervisor, storage, log } = this.#o;
     const { uuid } = this.#domain;
@@ -210,12 +220,14 @@ export class GuestEdit {
       logFailure(log, "warn", "a guest keeps a part of a failed change", error, { vm: uuid });
     try {
       if (!await hypervisor.isActive(uuid)) return;
-      const hasFiles = gainedFiles(await this.#steps.plan(changed, old)).length > 0;
+      const pending = differingKeys(this.#live, old);
+      const planTo = async (xml: string) =>
+        (await this.#steps.plan(changed, xml)).filter((step) => !pending.has(step.key) && isWanted(step));
+      const hasFiles = gainedFiles(await planTo(old)).length > 0;
       const check = () =>
         requireContainedFiles({ hypervisor, reach: storage.reach }, { uuid, xml: old }, "Cannot go on");
       const wanted = hasFiles ? await keepingOwners(this.#o, old, await check()) : old;
-      const steps = await this.#steps.plan(changed, wanted);
-      for (const step of steps.filter(isWanted)) {
+      for (const step of await planTo(wanted)) {
         const isDone = await this.#steps.take([step]).then(() => true, note);
         // A disk must not stay or come back without its lease.
         if (!isDone && step.field === "disks") return;

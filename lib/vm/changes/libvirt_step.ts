@@ -143,15 +143,16 @@ export class LibvirtStep {
   }
 
   /**
-   * Whether a guest uses the result of an undecided change: started by other tools, or by libvirt at the
-   * start of the host.
+   * Whether a guest uses the result of an undecided change: a disk was plugged into it, or it was started by
+   * other tools, or by libvirt at the start of the host.
    */
   async #hasStarted(change: Change): Promise<boolean> {
     const { vm, op, created } = change;
     const { hypervisor } = this.#o;
+    const fresh = [...created.map(({ path }) => path), ...op === "update" ? gained(change) : []];
     if (!await this.#defined(vm) || !await hypervisor.isActive(vm)) return false;
     const disks = disksOf(await hypervisor.liveXml(vm));
-    return op === "create" || disks === undefined || created.some(({ path }) => disks.includes(path)) ||
+    return op === "create" || disks === undefined || fresh.some((path) => disks.includes(path)) ||
       await this.#hasMovedVariables(change);
   }
 

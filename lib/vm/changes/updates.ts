@@ -47,6 +47,7 @@ import { unwiped } from "./disks.ts";
 import { type DefinitionChange, GuestEdit, type GuestEditOptions } from "./guest_edit.ts";
 import { leftAsItIs, stepsFor } from "./modernization.ts";
 import { requireNone } from "./obstacles.ts";
+import { onlyWhileOff } from "./only_while_off.ts";
 import { requireValidChange } from "./valid_change.ts";
 import type { Variables } from "./variables.ts";
 
@@ -107,9 +108,13 @@ export class Updates {
         guestMiB: guestMiB(domain),
       });
       if (guest === undefined) return checker.verdict(checked);
+      const barred = onlyWhileOff(old, vmdef);
       const newXml = editDomainXml(domain.xml, checked.plan.def, monitor.context(def.firmware));
       const { steps, obstacles } = await guest.preview(domain.xml, newXml);
-      return { ...checker.verdict({ ...checked, obstacles: [...checked.obstacles, ...obstacles] }), steps };
+      return {
+        ...checker.verdict({ ...checked, obstacles: [...checked.obstacles, ...barred, ...obstacles] }),
+        steps,
+      };
     });
   }
 
@@ -141,7 +146,10 @@ export class Updates {
         taken,
         duplicateName,
       });
-      requireNone(checked.obstacles, `change VM "${old.name}"`);
+      requireNone(
+        [...checked.obstacles, ...guest ? onlyWhileOff(old, vmdef) : []],
+        `change VM "${old.name}"`,
+      );
       const { plan } = checked;
       if (deletestorage && plan.dropped.length > 0) await holders.requireSole(uuid);
       const { remove, kept: keptDisks } = await this.#deletable(uuid, deletestorage ? plan.dropped : []);

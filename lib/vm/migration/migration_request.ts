@@ -47,7 +47,14 @@ export async function describeForTarget(
   const { def } = parseDomainXml(xml);
   const platform = parsePlatform(xml);
   const disks = allDisks(def).filter(({ path }) => path !== "");
-  const { comparable, unseen } = await diskPlaces(o, disks.map(({ path }) => path), platform);
+  // What a guest only gets at its next start has to be on the target as well.
+  const next = live ? parseDomainXml(definition).def : def;
+  const files = allDisks(next).filter(({ path, device }) =>
+    device === DiskDevice.disk && isBelow(path, IMAGES_ROOT)
+  );
+  const nets = [...def.nets, ...next.nets.filter(({ name }) => def.nets.every((net) => net.name !== name))];
+  const named = new Set([...disks, ...files].map(({ path }) => path));
+  const { comparable, unseen } = await diskPlaces(o, [...named], platform);
   const paths = [...comparable, ...(Seed.isAttached(uuid, xml) ? [seedPath(uuid)] : [])];
   const [version, cpu, kept, variables, identified] = await Promise.all([
     qemuVersion(hypervisor),
@@ -74,7 +81,7 @@ export async function describeForTarget(
       disks: identified,
       devices: platform.devices,
       objects: platform.objects,
-      nets: def.nets.filter((net) => !isKeptNet(net)).map(({ name, nettype }) => ({ name, nettype })),
+      nets: nets.filter((net) => !isKeptNet(net)).map(({ name, nettype }) => ({ name, nettype })),
       ...(isGuarded(xml) && { leases: true }),
       storage: paths.some((path) => isBelow(path, IMAGES_ROOT)) ? storage.id : undefined,
     },

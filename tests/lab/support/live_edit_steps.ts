@@ -2,6 +2,7 @@
 /** Changes of a running guest, each checked from inside it. They work with both kinds of firmware. */
 import assert from "node:assert/strict";
 import { ExitCode } from "../../../lib/cli/core/exit_code.ts";
+import { delay } from "../../../lib/std/delay.ts";
 import type { dependentSteps } from "../../support/dependent_steps.ts";
 import type { ServingGuest } from "./serving_guest.ts";
 
@@ -111,7 +112,8 @@ export async function editGuest(step: ReturnType<typeof dependentSteps>, guest: 
 
   await step("if a step fails, the guest and the definition are as before", async () => {
     const before = await cli.must("virtx vm export web1");
-    const flags = `--remove-net ${MAC} --disk /vms/ds/web1/lost.qcow2,size=4MiB --net bridge=missing0,mac=52:54:00:00:13:03`;
+    const flags =
+      `--remove-net ${MAC} --disk /vms/ds/web1/lost.qcow2,size=4MiB --net bridge=missing0,mac=52:54:00:00:13:03`;
     assert.match(
       (await cli.sh(`virtx vm update web1 ${flags}`)).stderr,
       /cannot add an interface on missing0/,
@@ -120,6 +122,15 @@ export async function editGuest(step: ReturnType<typeof dependentSteps>, guest: 
     assert.deepEqual(await guest.pending(), []);
     assert.equal((await cli.sh("test -e /vms/ds/web1/lost.qcow2")).code, 1);
     await guest.shows("cat /sys/class/net/*/address", new RegExp(MAC));
+  });
+
+  await step("a failed update does not give the guest what was pending before", async () => {
+    await cli.must("virtx vm update web1 --memory 256MiB --apply next");
+    const flags = "--memory 640MiB --net bridge=missing0,mac=52:54:00:00:13:03";
+    assert.match((await cli.sh(`virtx vm update web1 ${flags}`)).stderr, /missing0/);
+    await delay(2_000); // a balloon would have begun by now
+    assert.deepEqual(await guest.pending(), ["change the memory from 640 to 256 MiB"]);
+    await update("--memory 640MiB");
   });
 
   await step("a disk that virsh has given to the guest stays", async () => {

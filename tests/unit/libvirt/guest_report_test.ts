@@ -9,7 +9,7 @@ function report(told: Readonly<Record<string, string | number>>) {
 Deno.test("only addresses that others can use are taken from a guest", () => {
   const addresses = [
     "127.0.0.1",
-    "::1",
+    ...["::1", "0::1", "0000:0:0:0:0:0:0:1", "::0", "::ffff:127.0.0.1"],
     "fe80::1",
     "169.254.0.1",
     "-oProxyCommand=x",

@@ -274,6 +274,8 @@ Deno.test("the VMs of a token have no more together than it allows, also if seve
     await ask(a, "PUT", `/vms/${created}`, { vmdef, deletestorage: false });
   const { def } = await (await ask(a, "GET", `/vms/${created}`)).json();
   assert.match(await refusal(await update({ ...def, cpudef: { ...def.cpudef, cores: 2 } })), /vCPUs/);
+  const racing = { vmdef: { ...def, memory: { ...def.memory, total: 1 } }, apply: "next" };
+  assert.match(await refusal(await ask(a, "PUT", `/vms/${created}`, racing)), /without "apply"/);
   assert.equal((await update({ ...def, memory: { ...def.memory, total: 256 } })).status, 204);
   assert.equal((await ask(a, "POST", `/vms/${first}/runstate/boot`)).status, 204);
   const running = (await (await ask(a, "GET", `/vms/${first}`)).json()).def;

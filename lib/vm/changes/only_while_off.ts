@@ -1,0 +1,29 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import { lostLeases } from "../../model/lease_key.ts";
+import { IMAGES_ROOT, isBelow } from "../../model/paths.ts";
+import { allDisks, type Vmdef } from "../../model/vm.ts";
+import type { DefinitionObstacle } from "./obstacles.ts";
+
+/**
+ * The changes that cannot wait in the definition for the next start of a guest. Other hosts take the
+ * definition for the truth about its LUNs, its leases and its kind of memory.
+ */
+export function onlyWhileOff(old: Vmdef, def: Vmdef): readonly DefinitionObstacle[] {
+  const [before, after] = [pathsOf(old), pathsOf(def)];
+  const added = after.filter((path) => !before.includes(path) && !isBelow(path, IMAGES_ROOT));
+  const unleased = [...lostLeases(old, def).values()].filter((path) => after.includes(path));
+  return [
+    ...added.map((path) => obstacle("disks", `add disk "${path}", which is no file below ${IMAGES_ROOT},`)),
+    ...unleased.map((path) => obstacle("disks", `make disk "${path}" unmanaged`)),
+    ...old.memory.hp === def.memory.hp ? [] : [obstacle("memory.hp", "change the use of hugepages")],
+  ];
+}
+
+function pathsOf(def: Vmdef): readonly string[] {
+  return allDisks(def).map(({ path }) => path).filter((path) => path !== "");
+}
+
+function obstacle(field: string, what: string): DefinitionObstacle {
+  const message = `cannot ${what} while the VM has a guest; stop it first`;
+  return { code: "needs_restart", field: `vmdef.${field}`, message };
+}
