@@ -57,7 +57,7 @@ start_libvirt() {
 # sanlock and wdmd are started by the last command line of their unit and its drop-in, but stay in the foreground.
 start_sanlock() {
   find_unit
-  . "/etc/default/$unit"
+  [ ! -e "/etc/default/$unit" ] || . "/etc/default/$unit" # Debian unstable has none
   eval "set -- $(cat "$file" "/etc/systemd/system/$unit.service.d/"*.conf 2>/dev/null | sed -n 's/^ExecStart=//p' | tail -n 1)"
   program=$1
   shift
