@@ -58,6 +58,7 @@ start_libvirt() {
 start_sanlock() {
   find_unit
   [ ! -e "/etc/default/$unit" ] || . "/etc/default/$unit" # Debian unstable has none
+  set +u # systemd leaves a variable out that is not set
   eval "set -- $(cat "$file" "/etc/systemd/system/$unit.service.d/"*.conf 2>/dev/null | sed -n 's/^ExecStart=//p' | tail -n 1)"
   program=$1
   shift
