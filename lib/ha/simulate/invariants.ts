@@ -86,9 +86,10 @@ export class Checker {
     const owner = this.#world.host(name), { sanlock } = owner;
     if (phase === "released" || phase === "claimed" || phase === "starting") return;
     const guest = vm.guests.get(owner);
-    // A suspended host counts: its sanlock ends its guests as soon as it runs again.
+    // A suspended host counts: its sanlock ends its guests as soon as it runs again, or else its watchdog.
+    const isReset = this.#world.scenario.hasWatchdog && sanlock.isOverdue(owner.clock);
     const hasStopped = sanlock.place === "outside" ||
-      (sanlock.hasExpired(owner.clock) && (owner.hasSanlock || owner.has("host-suspended")));
+      (sanlock.hasExpired(owner.clock) && (owner.hasSanlock || isReset || owner.has("host-suspended")));
     if ((hasStopped || sanlock.sector.generation > hostGeneration) && guest !== "unleased") return;
     this.violate("H2", host.name, `has claimed ${vm.name}, although ${name} has not lost it`);
   }

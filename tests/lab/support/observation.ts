@@ -145,7 +145,8 @@ async function registered(host: LabHost): Promise<{ host: string; vm: string }[]
 
 async function findLeftovers(host: LabHost): Promise<string[]> {
   const underWay = [".journal", ".migrations"].flatMap((name) => ["-o", "-path", `/vms/xml/*/${name}/*`]);
-  return await find(host, ["(", "-name", "*.tmp", ...underWay, ")"]);
+  // A kill may leave one temporary sign of life for each host, which its next sign replaces.
+  return await find(host, ["!", "-path", "/vms/.virtxd/alive/*", "(", "-name", "*.tmp", ...underWay, ")"]);
 }
 
 /** Files below /vms, without that prefix. */

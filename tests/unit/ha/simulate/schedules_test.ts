@@ -21,6 +21,10 @@ Deno.test(`${SCHEDULES} random schedules of faults keep the invariants`, () => {
   assert.ok(excused < SCHEDULES / 100, `${excused} schedules are not checked`);
 });
 
+Deno.test("a host without sanlock has lost its VMs when it wakes up, since its watchdog is overdue", () => {
+  assert.equal(brokenIn(simulate(randomScenario(42_613))), undefined);
+});
+
 Deno.test("the steps that the simulator leaves out would have decided nothing", () => {
   // With slow storage, the moment at which a look begins matters.
   const scenarios = Array.from({ length: 100 }, (_, seed) => randomScenario(seed))
