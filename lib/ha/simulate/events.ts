@@ -160,7 +160,7 @@ export class Events {
       if (!isPossible || vm.hostsWith(["unleased"]).length > 0) return false;
       // With a paused guest on another host, nobody could tell which of the two is wanted.
       if (vm.hostsWith(["paused"]).some((other) => other !== host) || !world.run(host, vm)) return false;
-      vm.intent = "run";
+      vm.intent = vm.record.desired === "stopped" ? "either" : "run";
       return true;
     }
     if (at === undefined) return false;

@@ -36,7 +36,7 @@ const TOLERATED: ReadonlySet<EventKind> = new Set([
   "clock-fast",
   "clock-slow",
 ]);
-/** A host that works for so long after a guest has shut down must have noticed that. */
+/** A host that works for so long after a guest has shut down or started must have noticed that. */
 const NOTICE_S = 10;
 /** The time for turns, claims and starts, and for a failed start or two. */
 const WORK_S = 45;
@@ -47,8 +47,9 @@ const BACK_OFF_MAX_S = 300, LOSSES_MAX = 10;
 interface History {
   /** Since when it should have been restarted. */
   dueSinceS: number;
-  /** For how long its host could have noticed a shutdown. */
+  /** For how long its host could have noticed that the guest is in this state. */
   noticedS: number;
+  guest?: string | undefined;
   starts: number;
 }
 
@@ -155,11 +156,14 @@ export class Checker {
 
   #awaitNotice(vm: SimVm, history: History): void {
     const owner = this.#world.host(vm.record.host);
+    const guest = vm.guests.get(owner);
     const canNotice = owner.works && owner.delayS === 0 && !owner.spec.isOld && vm.migration === undefined &&
-      vm.guests.get(owner) === "shutdown" && owner.incarnation.hostGeneration === vm.record.hostGeneration &&
+      (guest === "shutdown" || guest === "running") && guest === history.guest &&
+      owner.incarnation.hostGeneration === vm.record.hostGeneration &&
       (vm.record.phase === "running" || vm.record.desired === "stopped");
     history.noticedS = canNotice ? history.noticedS + 1 : 0;
-    if (history.noticedS > NOTICE_S) [vm.intent, history.noticedS] = ["off", 0];
+    history.guest = guest;
+    if (history.noticedS > NOTICE_S) [vm.intent, history.noticedS] = [guest === "running" ? "run" : "off", 0];
   }
 
   /** Whether a VM is down, and none of the exceptions applies that lib/ha.md names. */

@@ -82,7 +82,7 @@ export class SimVm extends Conditions {
   migration: { readonly from: SimHost; readonly to: SimHost } | undefined;
   /** The hosts that an administrator has asked to give it up. */
   readonly evictedFrom = new Set<SimHost>();
-  /** What its users want. `either`: it has shut down, and its host may have died before it noticed. */
+  /** What its users want. `either`: its host may have died before it saw a shutdown, or a start by virsh. */
   intent: "run" | "off" | "either" = "run";
 
   constructor(readonly spec: ScenarioVm, public record: HaRecord) {

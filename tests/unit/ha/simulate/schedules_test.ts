@@ -25,6 +25,10 @@ Deno.test("a host without sanlock has lost its VMs when it wakes up, since its w
   assert.equal(brokenIn(simulate(randomScenario(42_613))), undefined);
 });
 
+Deno.test("a start by virsh is not owed if its host loses the storage before it can record it", () => {
+  assert.equal(brokenIn(simulate(randomScenario(48_759))), undefined);
+});
+
 Deno.test("the steps that the simulator leaves out would have decided nothing", () => {
   // With slow storage, the moment at which a look begins matters.
   const scenarios = Array.from({ length: 100 }, (_, seed) => randomScenario(seed))
