@@ -38,6 +38,11 @@ function tamer(): (request: DrawnRequest) => DrawnRequest | undefined {
     });
     if (operationId === "VmCreate" && body !== undefined && ++creations % 2 === 0) {
       body = creatable(body, creations);
+    } else if (operationId === "VmCreate" && creations % 10 === 1) {
+      // Chance alone may never get all fields of a definition right.
+      const valid = JSON.stringify({ vmdef: { ...SMALL_VMDEF, name: `fuzz${creations}` } });
+      const headers = { "content-type": "application/json" };
+      return { ...request, path: "/vms", headers, body: creatable(valid, ++creations) };
     }
     return { ...request, body };
   };
