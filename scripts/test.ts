@@ -132,6 +132,9 @@ const WAITING = [
  */
 const INSTALLING = /\/(fresh\/.*|long\/(demo|host|packages|sudo)_test\.ts)$/;
 
+/** Files with emulated hosts that emulate guests. Beside other work, a start there takes too long. */
+const EMULATING = /\/long\/(kernel|nfs)_hosts_test\.ts$/;
+
 /**
  * Runs tests, several at a time, and some more of those that mostly wait. A part in which something only took
  * too long is run once more, alone: the others may have kept the machine busy. A wrong answer is never asked
@@ -140,7 +143,8 @@ const INSTALLING = /\/(fresh\/.*|long\/(demo|host|packages|sudo)_test\.ts)$/;
 async function runConcurrently(parts: readonly string[], lanes: number): Promise<Outcome> {
   const outcomes = new Map<string, Outcome>();
   const run = async (part: string) => void outcomes.set(part, await runBeside(part));
-  const { working = [], waiting = [], installing = [] } = Object.groupBy(parts, (part) => {
+  const { working = [], waiting = [], installing = [], emulating = [] } = Object.groupBy(parts, (part) => {
+    if (EMULATING.test(part)) return "emulating";
     if (INSTALLING.test(part)) return "installing";
     return WAITING.some((files) => files.test(part)) ? "waiting" : "working";
   });
@@ -149,6 +153,7 @@ async function runConcurrently(parts: readonly string[], lanes: number): Promise
     forEachConcurrently(navigator.hardwareConcurrency, waiting, run),
     forEachConcurrently(1, installing, run),
   ]);
+  for (const part of emulating) await run(part);
   const again = parts.filter((part) => outcomes.get(part)?.onlyWaited);
   if (again.length > 0 && again.length <= AGAIN_MAX) {
     print("\n  Something took too long. Once more, with the machine to itself:\n");
@@ -169,7 +174,7 @@ async function runBeside(part: string): Promise<Outcome> {
 
 /** Files that run for longer than their size suggests. */
 const LONG_RUNNING =
-  /\/(lab\/(campaign|migration|migration_faults|setup)|long\/(abuse|all_cases|demo|ha|kernel_\w+|kill|nfs_hosts))_test\.ts$/;
+  /\/(lab\/(campaign|migration|migration_faults|setup)|long\/(abuse|all_cases|demo|ha|kernel_\w+|kill))_test\.ts$/;
 
 /**
  * The test files in a directory, and the directories in it that are not support for others. The largest come
