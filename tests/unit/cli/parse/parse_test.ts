@@ -166,7 +166,7 @@ Deno.test("words and flags of other tools are answered by what they are here", (
   const flags: [line: string, meant: string][] = [
     ["vm create --ram 2G", "--memory"],
     ["vm create --vcpus 2", "--cpus"],
-    ["vm create --cdrom x.iso", "--disk path=/vms/ds/<image>.iso"],
+    ["vm create --iso x.iso", "--cdrom <path>"],
     ["vm create --network br0", "--net bridge=<bridge>"],
     ["vm migrate web1 --to virt2", "--host"],
     ["vm migrate web1 --offline", "--cold"],
