@@ -265,12 +265,12 @@ async function runStep(...args: readonly string[]): Promise<Outcome> {
   return { passed: 0, failed: 1, failures: [`== deno ${args.join(" ")}\n${failuresIn(said)}\n`] };
 }
 
-/** The executable, and the guest that the tests in the lab start. */
+/** The executable, and the guests that the tests in the lab start. Those tests have no network for downloads. */
 async function build(): Promise<Outcome> {
   const outcome = await runStep("run", "--allow-all", "scripts/build.ts");
   if (outcome.failed > 0) return outcome;
   Deno.env.set("VIRTX_TEST_PROGRAM", `${ROOT}/dist/bundle/main.js`); // see tests/support/program.ts
-  await guestImage(`${ROOT}/.lab/cache`, progress);
+  for (const hasServices of [false, true]) await guestImage(`${ROOT}/.lab/cache`, progress, { hasServices });
   return outcome;
 }
 

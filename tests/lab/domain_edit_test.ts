@@ -17,7 +17,7 @@ const DEF: Vmdef = {
 
 /** What administrators and other tools add to a VM that virtxd made. */
 const DEVICES = [
-  "<channel type='unix'><target type='virtio' name='org.qemu.guest_agent.0'/></channel>",
+  "<channel type='unix'><target type='virtio' name='org.example.backup.0'/></channel>",
   "<hostdev mode='subsystem' type='usb' managed='yes'><source><vendor id='0x1234'/><product id='0xbeef'/></source></hostdev>",
   "<watchdog model='i6300esb' action='reset'/>",
   "<input type='tablet' bus='usb'/>",
