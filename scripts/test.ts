@@ -265,7 +265,7 @@ async function runStep(...args: readonly string[]): Promise<Outcome> {
   return { passed: 0, failed: 1, failures: [`== deno ${args.join(" ")}\n${failuresIn(said)}\n`] };
 }
 
-/** The executable, and the guests that the tests in the lab start. Those tests have no network for downloads. */
+/** The executable, and the guests that the tests in the lab start. Those tests cannot download. */
 async function build(): Promise<Outcome> {
   const outcome = await runStep("run", "--allow-all", "scripts/build.ts");
   if (outcome.failed > 0) return outcome;
