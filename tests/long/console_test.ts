@@ -42,6 +42,7 @@ Deno.test("a client that does not read is disconnected; memory does not grow, an
   const user = await until("a console", () => User.at(scene, 2).catch(() => undefined), 30_000);
   await user.send("");
   await user.send("say all along");
-  await user.expect(/guest says: all along/);
+  // A search through all of the guest's lines would make this client too slow as well.
+  while (!(await user.expect(/^[^]*\n/)).includes("guest says: all along"));
   user.line.close();
 });
