@@ -267,7 +267,7 @@ class Places {
  * The ids of this number of I/O threads, as libvirt assigns them: first the listed ones, then the lowest free
  * ones.
  */
-function threadIds(listed: XmlNode | undefined, count: number): readonly number[] {
+export function threadIds(listed: XmlElement | undefined, count: number): readonly number[] {
   const ids = children(listed, "iothread").map((thread) => integer(attribute(thread, "id")) ?? 0);
   for (let id = 1; ids.length < count; id++) if (!ids.includes(id)) ids.push(id);
   return ids;

@@ -61,3 +61,13 @@ export function reachableAddresses(
   const all = interfaces.filter(({ mac }) => macs.includes(mac)).flatMap(({ addresses }) => addresses);
   return [...new Set(all)].toSorted((a, b) => Number(a.includes(":")) - Number(b.includes(":")));
 }
+
+/** The report of a guest whose agent tells nothing. */
+export const NO_REPORT: AgentReport = {
+  hostname: "",
+  os: "",
+  kernel: "",
+  users: [],
+  filesystems: [],
+  interfaces: [],
+};

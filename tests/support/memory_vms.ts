@@ -22,7 +22,7 @@ import { type Precondition, requireTag } from "../../lib/vm/local/definition_tag
 import { NO_MIGRATION } from "../../lib/vm/migration/migration_progress.ts";
 import { type OperationControl, unlessCancelled } from "../../lib/vm/operations/operation_handle.ts";
 import type { BegunMigration, ChangeOutcome, VmUseCases } from "../../lib/vm/interfaces/use_cases.ts";
-import type { AgentTask, GuestInfo } from "../../lib/model/guest.ts";
+import { type AgentTask, type GuestInfo, NO_REPORT } from "../../lib/model/guest.ts";
 import { unwiped } from "../../lib/vm/changes/disks.ts";
 import { requireValidChange } from "../../lib/vm/changes/valid_change.ts";
 
@@ -54,15 +54,7 @@ export class MemoryVms implements VmUseCases {
   recorded: string | undefined;
   outcome: ChangeOutcome = {};
   /** What all guests tell of themselves, and what their agents were asked to do. */
-  guestInfo: GuestInfo = {
-    hostname: "",
-    os: "",
-    kernel: "",
-    users: [],
-    filesystems: [],
-    interfaces: [],
-    source: "none",
-  };
+  guestInfo: GuestInfo = { ...NO_REPORT, source: "none" };
   readonly agentTasks: AgentTask[] = [];
   /** The reason why the list of definitions is incomplete. */
   flaw: string | undefined;

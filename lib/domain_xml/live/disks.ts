@@ -3,11 +3,11 @@ import { isDeepStrictEqual } from "node:util";
 import { DiskBus, DiskDevice } from "../../model/enums.ts";
 import { IMAGES_ROOT, isBelow } from "../../model/paths.ts";
 import { allDisks, type Disk } from "../../model/vm.ts";
+import { threadIds } from "../edit_disks.ts";
 import {
   attribute,
   child,
   children,
-  descend,
   element,
   integer,
   printXml,
@@ -183,10 +183,5 @@ function controllerOf(device: XmlElement): string {
 
 /** libvirt only lists the threads if their ids are not 1, 2, 3 and so on. */
 function threadsOf({ domain }: Machine): readonly number[] {
-  const ids = children(descend(domain, "iothreadids"), "iothread").map((thread) =>
-    Number(attribute(thread, "id"))
-  );
-  const count = integer(trimmedText(child(domain, "iothreads"))) ?? 0;
-  for (let id = 1; ids.length < count; id++) if (!ids.includes(id)) ids.push(id);
-  return ids;
+  return threadIds(child(domain, "iothreadids"), integer(trimmedText(child(domain, "iothreads"))) ?? 0);
 }

@@ -5,7 +5,7 @@ import { shortcomings } from "../../domain_xml/standard_devices.ts";
 import type { Hypervisor } from "../../libvirt/hypervisor.ts";
 import { Runstate } from "../../model/enums.ts";
 import { VirtxError } from "../../model/error.ts";
-import type { AgentReport, AgentTask, GuestInfo } from "../../model/guest.ts";
+import { type AgentReport, type AgentTask, type GuestInfo, NO_REPORT } from "../../model/guest.ts";
 import { SingleFlight } from "../../std/single_flight.ts";
 import type { LocalVms } from "../local/local_vms.ts";
 
@@ -20,15 +20,6 @@ const VERBS: Readonly<Record<AgentTask["kind"], string>> = {
   password: "set a password in",
   sshkeys: "change the SSH keys in",
   time: "set the clock of",
-};
-
-const NO_REPORT: AgentReport = {
-  hostname: "",
-  os: "",
-  kernel: "",
-  users: [],
-  filesystems: [],
-  interfaces: [],
 };
 
 /**
