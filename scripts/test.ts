@@ -132,8 +132,8 @@ const WAITING = [
  */
 const INSTALLING = /\/(fresh\/.*|long\/(demo|host|packages|sudo)_test\.ts)$/;
 
-/** Files with emulated hosts that emulate guests. Beside other work, a start there takes too long. */
-const EMULATING = /\/long\/(kernel|nfs)_hosts_test\.ts$/;
+/** Files that fail beside other work: emulated hosts that emulate guests, and a limit for answer times. */
+const ALONE = /\/long\/(kernel_hosts|nfs_hosts|crowd)_test\.ts$/;
 
 /**
  * Runs tests, several at a time, and some more of those that mostly wait. A part in which something only took
@@ -143,8 +143,8 @@ const EMULATING = /\/long\/(kernel|nfs)_hosts_test\.ts$/;
 async function runConcurrently(parts: readonly string[], lanes: number): Promise<Outcome> {
   const outcomes = new Map<string, Outcome>();
   const run = async (part: string) => void outcomes.set(part, await runBeside(part));
-  const { working = [], waiting = [], installing = [], emulating = [] } = Object.groupBy(parts, (part) => {
-    if (EMULATING.test(part)) return "emulating";
+  const { working = [], waiting = [], installing = [], alone = [] } = Object.groupBy(parts, (part) => {
+    if (ALONE.test(part)) return "alone";
     if (INSTALLING.test(part)) return "installing";
     return WAITING.some((files) => files.test(part)) ? "waiting" : "working";
   });
@@ -153,7 +153,7 @@ async function runConcurrently(parts: readonly string[], lanes: number): Promise
     forEachConcurrently(navigator.hardwareConcurrency, waiting, run),
     forEachConcurrently(1, installing, run),
   ]);
-  for (const part of emulating) await run(part);
+  for (const part of alone) await run(part);
   const again = parts.filter((part) => outcomes.get(part)?.onlyWaited);
   if (again.length > 0 && again.length <= AGAIN_MAX) {
     print("\n  Something took too long. Once more, with the machine to itself:\n");

@@ -146,7 +146,9 @@ async function registered(host: LabHost): Promise<{ host: string; vm: string }[]
 async function findLeftovers(host: LabHost): Promise<string[]> {
   const underWay = [".journal", ".migrations"].flatMap((name) => ["-o", "-path", `/vms/xml/*/${name}/*`]);
   // A kill may leave one temporary sign of life for each host, which its next sign replaces.
-  return await find(host, ["!", "-path", "/vms/.virtxd/alive/*", "(", "-name", "*.tmp", ...underWay, ")"]);
+  // Those beside the records of owners are removed after an hour (registry/generations.ts).
+  const harmless = ["alive", "vms", "disks"].flatMap((name) => ["!", "-path", `/vms/.virtxd/${name}/*`]);
+  return await find(host, [...harmless, "(", "-name", "*.tmp", ...underWay, ")"]);
 }
 
 /** Files below /vms, without that prefix. */

@@ -50,6 +50,7 @@ export class Victim implements AsyncDisposable {
 
   /**
    * Starts a task of the daemon, and kills the daemon at the n-th fault point that it passes, from 1.
+   * It is also killed if the task succeeds before, because work in the background may have halted meanwhile.
    * @returns the name of that point, or undefined if the task has succeeded before
    */
   async killAtStep(n: number, act: (daemon: LabDaemon) => Promise<unknown>): Promise<string | undefined> {
@@ -61,7 +62,7 @@ export class Victim implements AsyncDisposable {
     await until(`the daemon to halt at its step ${n}`, isOver, 120_000);
     await haltAt(this.host, "");
     const point = halt();
-    if (point === undefined) return void await request;
+    if (point === undefined) await request;
     process.kill("SIGKILL");
     await Promise.allSettled([process.status, request]);
     return point;

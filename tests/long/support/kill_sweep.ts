@@ -39,10 +39,8 @@ export async function sweep(victim: Victim, change: SweptChange): Promise<void> 
   for (let isDone = true;;) {
     if (isDone) await change.prepare(victim.daemon);
     const point = await victim.killAtStep(course.length + 1, change.act);
-    if (point !== undefined) {
-      await victim.start();
-      await change.finish?.(victim.daemon);
-    }
+    await victim.start();
+    if (point !== undefined) await change.finish?.(victim.daemon);
     const allowed = point === undefined || change.finish ? [after] : [after, before];
     let found: unknown;
     const settled = async () => {
