@@ -26,9 +26,15 @@ const DEFAULT_RUNS = 3;
 async function main(args: readonly string[]): Promise<number> {
   const { values, positionals: filters } = parseArgs({
     args: [...args],
-    options: { runs: { type: "string" }, against: { type: "string" } },
+    options: { runs: { type: "string" }, against: { type: "string" }, help: { type: "boolean" } },
     allowPositionals: true,
   });
+  if (values.help) {
+    print(
+      `deno task bench [filter…] [--runs=N] [--against=COMMIT]\n${moduleNames(MODULES, []).join("\n")}\n`,
+    );
+    return 0;
+  }
   const runs = Number(values.runs ?? DEFAULT_RUNS);
   if (!Number.isInteger(runs) || runs < 1) throw new Error("--runs must be a whole number from 1 on");
   const [skipped, failures] = [new Set<string>(), new Set<string>()];
