@@ -16,9 +16,9 @@ export async function untilHeld(host: LabHost, keys: readonly string[]): Promise
   await until(`${host.name} to hold the leases [${wanted}]`, isSo, 60_000);
 }
 
-/** Waits until all hosts with a daemon are in the lockspace, and returns their ids. */
-export async function untilJoined(cluster: LabCluster): Promise<readonly number[]> {
-  return await Promise.all(cluster.served.map((n) =>
+/** Waits until hosts are in the lockspace, by default all with a daemon. Returns their ids. */
+export async function untilJoined(cluster: LabCluster, hosts = cluster.served): Promise<readonly number[]> {
+  return await Promise.all(hosts.map((n) =>
     until(
       `host ${n} to join the lockspace`,
       async () => {
