@@ -68,6 +68,8 @@ import { Tracking } from "./pipeline/tracking.ts";
 import { discreet } from "./pipeline/unsure.ts";
 import { addLeaseOperations, type LeaseUseCases } from "./routes/leases.ts";
 import { addFencingOperations, type FencingUseCases } from "./routes/fencing.ts";
+import { addImageOperations, type ImageUseCases } from "./routes/images.ts";
+import { addOvaOperations } from "./routes/ova.ts";
 import { addTrashOperations } from "./routes/trash.ts";
 import { VmHosts } from "./pipeline/vm_hosts.ts";
 import { addVmOperations } from "./routes/vms.ts";
@@ -91,6 +93,8 @@ export interface ApiOptions extends ServiceOptions {
   readonly fencing?: FencingUseCases;
   /** Without it, no VM can get high availability. */
   readonly ha?: HaUseCases;
+  /** Without it, there are no images to make VMs from. */
+  readonly images?: ImageUseCases;
   /** Without it, deleted VMs cannot be restored. */
   readonly trash?: TrashUseCases;
   /** Without it, no VM of an inactive host can be shown, and no host be removed. */
@@ -248,6 +252,8 @@ export function createApp(o: ApiOptions): Api {
   addDeviceOperations(endpoints, { access: o.access, signer });
   if (o.leases) addLeaseOperations(endpoints, { leases: o.leases, storage });
   if (o.ha) addHaOperations(endpoints, { ha: o.ha, storage });
+  addOvaOperations(endpoints, { vms, tracking, storage });
+  if (o.images) addImageOperations(endpoints, { images: o.images, tracking, storage });
   if (trash) addTrashOperations(endpoints, { trash, storage });
   addServiceOperations(endpoints, { ...o, metrics });
   if (o.audit) addAuditOperations(endpoints, { trail: o.audit.trail, hostUuid });

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import { fieldBeyondPrototype } from "../model/beyond_prototype.ts";
 import { AnswerError } from "../http/answer_error.ts";
 import { HostState, Runstate } from "../model/enums.ts";
 import { VirtxError } from "../model/error.ts";
@@ -45,16 +46,15 @@ export function forPrototype(
   endpoint: string,
 ): { readonly path: string; readonly body: unknown } {
   const [pathname = "", query] = path.split("?");
+  const unknown = (name: string) =>
+    new VirtxError("unimplemented", `${atPrototype(endpoint)}, which does not know "${name}" of ${pathname}`);
+  const beyond = fieldBeyondPrototype(body);
+  if (beyond !== undefined) throw unknown(beyond);
   const fields = method === "GET" ? LISTS.get(pathname) : undefined;
   const filter: Record<string, unknown> = {};
   for (const [name, value] of new URLSearchParams(query)) {
     const field = Object.entries(fields ?? {}).find(([, parameter]) => parameter === name)?.[0];
-    if (field === undefined) {
-      throw new VirtxError(
-        "unimplemented",
-        `${atPrototype(endpoint)}, which does not know "${name}" of ${pathname}`,
-      );
-    }
+    if (field === undefined) throw unknown(name);
     set(
       filter,
       field.split("."),

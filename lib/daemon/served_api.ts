@@ -69,6 +69,7 @@ export async function serveApi(
     secrets: parts.secrets.service,
     ha: parts.ha,
     trash: landing.guardTrash(deleted),
+    images: storage.images,
     leases: storage.leases,
     fencing: parts.fencing,
     pools: new LocalPools({ watch: parts.poolWatch, monitor, storage: parts.storage }),

@@ -12,6 +12,8 @@ import { XmlDocument } from "./document.ts";
 import { element, printXml, type XmlElement } from "./element.ts";
 import { policyElement } from "./error_policy.ts";
 import { type Asked, metadataElement } from "./metadata.ts";
+import { vlanElement } from "./net_settings.ts";
+import { firmwareElement } from "./trusted_boot.ts";
 import { rootPorts, SPARE_PORTS } from "./pci.ts";
 import { writeSettings } from "./settings.ts";
 import { STANDARD_DEVICES } from "./standard_devices.ts";
@@ -119,6 +121,7 @@ export function askedOf(def: Vmdef, context: DomainContext): Asked {
     ...(effectiveCpuModel(def.cpudef.model, context) !== def.cpudef.model && { cpuModel: def.cpudef.model }),
     ...(def.genid !== "" && !hasGenid(context) && { genid: def.genid }),
     ...(def.vlanid !== 0 && def.nets.length === 0 && { vlanid: def.vlanid }),
+    ...(def.nets.some(({ vlan, trunk }) => vlan !== undefined || trunk) && { defaultVlan: def.vlanid }),
   };
 }
 
@@ -139,9 +142,7 @@ export function numatuneElement(): XmlElement {
 
 /**
  * Lets libvirt choose the firmware. `bios` is the default of a machine, so it is only named where libvirt
- * knows that name; `<bios>` marks it in any case. Secure Boot is declined, because libvirt might prefer a
- * firmware that has it, and guests without signatures could not boot. The UEFI variables are on shared
- * storage.
+ * knows that name; `<bios>` marks it in any case. The UEFI variables are on shared storage.
  */
 function osElement(uuid: string, def: Vmdef, context: DomainContext): XmlElement {
   const { arch } = context;
@@ -152,9 +153,14 @@ function osElement(uuid: string, def: Vmdef, context: DomainContext): XmlElement
   }
   const type = element("type", { arch, machine: machineName(def, context) }, "hvm");
   if (def.firmware === Firmware.uefi) {
-    const declined = element("firmware", {}, element("feature", { enabled: "no", name: "secure-boot" }));
     const variables = context.domainType === "test" ? undefined : element("nvram", {}, variablesPath(uuid));
-    return element("os", { firmware: "efi" }, type, arch === "aarch64" ? undefined : declined, variables);
+    return element(
+      "os",
+      { firmware: "efi" },
+      type,
+      firmwareElement(def.secure_boot ?? false, context),
+      variables,
+    );
   }
   const firmware = context.capabilities?.firmware.has("bios") ? "bios" : undefined;
   return element("os", { firmware }, type, element("bios", { useserial: "no", rebootTimeout: -1 }));
@@ -208,10 +214,7 @@ const NET_MODELS: Readonly<Record<NetModel, string>> = {
   [NetModel.e1000]: "e1000",
 };
 
-/**
- * Every interface gets the VLAN. If the network does not support tags, libvirt refuses to start the guest.
- * Without the tag, the guest would be on a network that its owner did not choose.
- */
+/** A new `<interface>` in the VLAN of its VM. Its settings are written later. */
 export function interfaceElement(net: Net, vlanid: number): XmlElement {
   const bridge = net.nettype === NetType.bridge;
   return element(
@@ -219,7 +222,7 @@ export function interfaceElement(net: Net, vlanid: number): XmlElement {
     { type: bridge ? "bridge" : "network" },
     net.mac === "" ? undefined : element("mac", { address: net.mac }),
     element("source", bridge ? { bridge: net.name } : { network: net.name }),
-    vlanid === 0 ? undefined : element("vlan", {}, element("tag", { id: vlanid })),
+    vlanElement(vlanid),
     element("model", { type: NET_MODELS[net.model] }),
   );
 }

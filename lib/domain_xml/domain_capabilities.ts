@@ -32,6 +32,8 @@ export interface DomainCapabilities {
   readonly videoModels: ReadonlySet<string> | undefined;
   readonly rngBackends: ReadonlySet<string> | undefined;
   readonly genid: boolean;
+  /** Whether swtpm is installed. True if this libvirt does not tell. */
+  readonly tpm: boolean;
 }
 
 /** Reads the result of virConnectGetDomainCapabilities (libvirt's formatdomaincaps). */
@@ -61,6 +63,7 @@ export function parseDomainCapabilities(xml: string): DomainCapabilities {
     videoModels: enumValues(child(devices, "video"), "modelType"),
     rngBackends: enumValues(child(devices, "rng"), "backendModel"),
     genid: isSupported(descend(root, "features", "genid")),
+    tpm: enumValues(child(devices, "tpm"), "backendModel")?.has("emulator") ?? true,
   };
 }
 

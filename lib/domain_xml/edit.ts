@@ -10,9 +10,9 @@ import { editCells, editCpu, editMemory, editPlacement } from "./edit_cpu.ts";
 import { editDisks, isNoDisk, keepDiskOrder } from "./edit_disks.ts";
 import { editNets } from "./edit_nets.ts";
 import { type Edit, refusal } from "./editing.ts";
-import { child, element, namespaceOf } from "./element.ts";
+import { child, element } from "./element.ts";
 import { editErrorPolicy } from "./error_policy.ts";
-import { ASKED_NAMESPACE, metadataElement, VM_NAMESPACE } from "./metadata.ts";
+import { ASKED_NAMESPACE, metadataElement, putMetadata, VM_NAMESPACE } from "./metadata.ts";
 import { parseDomainXml } from "./parse.ts";
 import { writeSettings } from "./settings.ts";
 import { editWatchdog } from "./watchdog.ts";
@@ -33,6 +33,9 @@ export function editDomainXml(xml: string, request: Vmdef, context: DomainContex
   const edit: Edit = { domain, devices, from, to, context };
   if (from.firmware !== to.firmware) {
     throw refusal(to, "firmware", `is ${firmwareName(from)}, and cannot be changed without a new machine`);
+  }
+  if (from.secure_boot !== to.secure_boot) {
+    throw refusal(to, "secure_boot", "cannot be changed: the keys are in the UEFI variables of the VM");
   }
   editName(edit);
   editGenid(edit);
@@ -81,15 +84,10 @@ function editGenid({ domain, from, to, context }: Edit): void {
 /** Changes only virtxd's own metadata. Records of operations and the metadata of other tools stay. */
 function editMetadata({ domain, from, to, context }: Edit): void {
   const wanted = metadataElement(to.custom, askedOf(to, context), []);
-  const replace = (namespace: string, name: string) => {
-    const fresh = child(wanted, name);
-    const metadata = domain.child("metadata");
-    const old = metadata?.children.find((entry) => namespaceOf(entry, [domain, metadata]).uri === namespace);
-    if (fresh) (metadata ?? domain.append(element("metadata"))).put(old, fresh);
-    else metadata?.remove(old);
-  };
+  const replace = (namespace: string, name: string) => putMetadata(domain, namespace, child(wanted, name));
   if (JSON.stringify(from.custom) !== JSON.stringify(to.custom)) replace(VM_NAMESPACE, "data-vm");
-  const asks = (def: Vmdef) => JSON.stringify([def.cpudef.model, def.genid, def.vlanid, def.nets.length]);
+  const asks = ({ cpudef, genid, vlanid, nets }: Vmdef) =>
+    JSON.stringify([cpudef.model, genid, vlanid, nets.map(({ vlan, trunk }) => [vlan, trunk])]);
   if (asks(from) !== asks(to)) replace(ASKED_NAMESPACE, "data-asked");
 }
 

@@ -1,10 +1,12 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { DiskBus, DiskDevice } from "../model/enums.ts";
+import { matchDisks } from "../model/same_devices.ts";
 import { allDisks, type Disk, type Vmdef } from "../model/vm.ts";
 import { CONTROLLERS, diskAlias, isOwnAlias } from "./alias.ts";
+import { orderOf, setOrder } from "./boot_order.ts";
 import { diskElement, driveAddress, SATA_PORTS, scsiController, sourceElement } from "./build_disks.ts";
 import type { XmlNode } from "./document.ts";
-import { type Edit, matchDevices, refusal, textNumber } from "./editing.ts";
+import { type Edit, refusal, textNumber } from "./editing.ts";
 import { attribute, child, children, descend, element, integer, type XmlElement } from "./element.ts";
 import { dropLeases } from "./leases.ts";
 import { diskElements } from "./parse_devices.ts";
@@ -69,23 +71,12 @@ export function keepDiskOrder({ devices, to }: Edit, told: Vmdef): void {
 }
 
 /**
- * Finds the old disk for each new one; -1 if there is none. A CD-ROM drive stays, whatever medium is in it.
- */
-function matchDisks(old: readonly Disk[], wanted: readonly Disk[]): number[] {
-  const isDrive = (disk: Disk) => disk.device === DiskDevice.cdrom;
-  return matchDevices(old, wanted, [
-    (before, after) => before.path === after.path,
-    (before, after) => isDrive(before) && isDrive(after) && before.bus === after.bus,
-  ]);
-}
-
-/**
  * Changes the properties of a disk. If another bus requires another place, its other settings move with it.
  */
 function change({ node, before, after }: Kept, places: Places): XmlNode {
   if (before.device !== after.device) return places.replace(node, after);
-  if (before.bus !== after.bus) return places.move(node, after);
-  if (before.man !== after.man || before.prov !== after.prov) {
+  if (before.bus !== after.bus) places.move(node, after);
+  else if (before.man !== after.man || before.prov !== after.prov) {
     node.put(node.child("alias"), element("alias", { name: places.alias(after, node) }));
   }
   if (before.path !== after.path) {
@@ -140,10 +131,10 @@ class Places {
    * Puts a disk on another bus. All that does not depend on the bus stays, above all the format of the image,
    * which need not be the one that its name suggests.
    */
-  move(node: XmlNode, disk: Disk): XmlNode {
+  move(node: XmlNode, disk: Disk): void {
     const fresh = this.#renew(node, disk);
     takePlace(node, fresh, disk.bus);
-    return this.#edit.devices.put(fresh, node);
+    this.#edit.devices.put(fresh, node);
   }
 
   /** Turns a disk into another kind of device. Only the elements of other tools are kept. */
@@ -338,15 +329,4 @@ class Boots {
   #last(): number {
     return Math.max(0, ...this.#edit.devices.children.map((device) => orderOf(device) ?? 0)) + 1;
   }
-}
-
-function orderOf(device: XmlNode | undefined): number | undefined {
-  return integer(attribute(child(device, "boot"), "order"));
-}
-
-function setOrder(disk: XmlNode, order: number | undefined): void {
-  const boot = disk.child("boot");
-  if (order === undefined) disk.remove(boot);
-  else if (boot) boot.set("order", order);
-  else disk.append(element("boot", { order }));
 }

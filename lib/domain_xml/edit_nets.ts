@@ -1,11 +1,10 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { isDeepStrictEqual } from "node:util";
-import { isKeptNet } from "../model/kept.ts";
+import { matchNets } from "../model/same_devices.ts";
 import type { Net } from "../model/vm.ts";
 import { interfaceElement } from "./build.ts";
 import type { XmlNode } from "./document.ts";
-import { type Edit, matchDevices, refusal } from "./editing.ts";
-import { attribute, child, children, element } from "./element.ts";
+import type { Edit } from "./editing.ts";
+import { attribute, child, element } from "./element.ts";
 
 /** An interface that stays, and its new properties. */
 interface Kept {
@@ -18,8 +17,7 @@ interface Kept {
  * Changes the interfaces. Those that stay keep their place on the bus, even if others before them are
  * removed.
  */
-export function editNets(edit: Edit): void {
-  const { devices, from, to } = edit;
+export function editNets({ devices, from, to }: Edit): void {
   const nodes = devices.children.filter(({ name }) => name === "interface");
   const slots = matchNets(from.nets, to.nets).map((at, index): Kept | Net => {
     const [node, before, after] = [nodes[at], from.nets[at], to.nets[index]];
@@ -32,7 +30,6 @@ export function editNets(edit: Edit): void {
     at === 0 || nodes.indexOf(kept[at - 1]?.node as XmlNode) < nodes.indexOf(node)
   );
   let last = anchor(devices, kept[0]?.node);
-  const all: XmlNode[] = [];
   for (const slot of slots) {
     if (!("node" in slot)) {
       last = devices.insertAfter(last, interfaceElement(slot, to.vlanid));
@@ -41,28 +38,7 @@ export function editNets(edit: Edit): void {
       devices.remove(slot.node);
       last = devices.insertAfter(last, slot.node);
     }
-    all.push(last);
   }
-  if (from.vlanid === to.vlanid) return;
-  for (const [index, node] of all.entries()) {
-    if (!isKeptNet(to.nets[index] as Net)) setVlan(edit, node);
-  }
-}
-
-/**
- * Finds the old interface for each new one; -1 if there is none. They match by address, otherwise by all
- * their properties, otherwise by position; then the interface gets another address or network. An interface
- * that the model cannot describe only matches itself.
- */
-function matchNets(old: readonly Net[], wanted: readonly Net[]): number[] {
-  return matchDevices(old, wanted, [
-    (before, after) => isDeepStrictEqual({ ...before, link: "up" }, { ...after, link: "up" }),
-    (before, after) => !isKeptNet(before) && after.mac !== "" && before.mac === after.mac,
-    (before, after) =>
-      after.mac === "" && before.name === after.name && before.nettype === after.nettype &&
-      before.model === after.model,
-    (before, _after, at, index) => !isKeptNet(before) && at === index,
-  ]);
 }
 
 function change({ node, before, after }: Kept): void {
@@ -79,16 +55,6 @@ function change({ node, before, after }: Kept): void {
     if (mac) mac.set("address", after.mac);
     else node.append(element("mac", { address: after.mac }));
   }
-}
-
-function setVlan({ to }: Edit, node: XmlNode): void {
-  const vlan = node.child("vlan");
-  if (attribute(vlan, "trunk") !== undefined || children(vlan, "tag").length > 1) {
-    throw refusal(to, "vlanid", "cannot be changed: an interface is in several VLANs");
-  }
-  if (to.vlanid === 0) node.remove(vlan);
-  else if (vlan?.child("tag")) vlan.child("tag")?.set("id", to.vlanid);
-  else node.put(vlan, element("vlan", {}, element("tag", { id: to.vlanid })));
 }
 
 /**

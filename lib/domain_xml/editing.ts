@@ -26,33 +26,3 @@ export function refusal(def: Vmdef, field: string, message: string): VirtxError 
 export function textNumber(of: XmlNode | undefined): number | undefined {
   return integer(trimmedText(of));
 }
-
-/**
- * Whether an old device is the same one as a new device. `at` is the position among the old ones, `index`
- * among the new ones.
- */
-export type Match<T> = (before: T, after: T, at: number, index: number) => boolean;
-
-/**
- * Finds the old device for each new one. The result has the position of the old device, or -1 if there is
- * none. Each rule is tried on all devices that are left before the next rule is. An old device is matched at
- * most once.
- */
-export function matchDevices<T>(
-  old: readonly T[],
-  wanted: readonly T[],
-  rules: readonly Match<T>[],
-): number[] {
-  const taken = new Set<number>();
-  const found = wanted.map(() => -1);
-  for (const same of rules) {
-    for (const [index, after] of wanted.entries()) {
-      if (found[index] !== -1) continue;
-      const at = old.findIndex((before, at) => !taken.has(at) && same(before, after, at, index));
-      if (at < 0) continue;
-      found[index] = at;
-      taken.add(at);
-    }
-  }
-  return found;
-}

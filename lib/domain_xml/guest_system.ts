@@ -3,7 +3,8 @@
 import { GUEST_SYSTEMS, type GuestSystem } from "../model/vm.ts";
 import type { DomainContext } from "./context.ts";
 import type { XmlNode } from "./document.ts";
-import { attribute, child, element, namespaceOf, type XmlElement } from "./element.ts";
+import { attribute, element, type XmlElement } from "./element.ts";
+import { metadataEntry, putMetadata } from "./metadata.ts";
 import { tabletElement } from "./standard_devices.ts";
 
 /** Namespace of `data-os`, which only virtxd uses. */
@@ -18,18 +19,15 @@ const SPINLOCK_RETRIES = 0x1fff;
 
 /** Undefined if none was chosen, or one of a later version. */
 export function readGuestSystem(domain: XmlElement): GuestSystem | undefined {
-  const metadata = child(domain, "metadata");
-  const entry = metadata?.children.find((entry) => isOwn(entry, domain, metadata));
-  return GUEST_SYSTEMS.find((known) => known === attribute(entry, "name"));
+  const name = attribute(metadataEntry(domain, NAMESPACE), "name");
+  return GUEST_SYSTEMS.find((known) => known === name);
 }
 
 /** Changes nothing if the domain has this system already. */
 export function writeGuestSystem(domain: XmlNode, os: GuestSystem | undefined, context: DomainContext): void {
   const before = readGuestSystem(domain);
   if (before === os) return;
-  const metadata = domain.child("metadata") ?? domain.append(element("metadata"));
-  metadata.remove(metadata.children.find((entry) => isOwn(entry, domain, metadata)));
-  if (os !== undefined) metadata.append(element("data-os", { xmlns: NAMESPACE, name: os }));
+  putMetadata(domain, NAMESPACE, os && element("data-os", { xmlns: NAMESPACE, name: os }));
   if (os === "windows" || before === "windows") suitWindows(domain, os === "windows", context);
 }
 
@@ -54,8 +52,4 @@ function suitWindows(domain: XmlNode, isWindows: boolean, { domainType, arch }: 
     features.append(element("hyperv", {}, enabled));
     clock.put(timer, element("timer", { name: "hypervclock", present: "yes" }));
   }
-}
-
-function isOwn(entry: XmlElement, domain: XmlElement, metadata: XmlElement): boolean {
-  return namespaceOf(entry, [domain, metadata]).uri === NAMESPACE;
 }

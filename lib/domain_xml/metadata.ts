@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { type Operation, type OperationStatus, RECORDED_OPERATIONS } from "../model/operation.ts";
 import type { CustomField } from "../model/vm.ts";
+import type { XmlNode } from "./document.ts";
 import { attribute, child, element, namespaceOf, printXml, trimmedText } from "./element.ts";
 import type { XmlElement } from "./element.ts";
 
@@ -38,6 +39,27 @@ export interface Asked {
   readonly cpuModel?: string;
   readonly genid?: string;
   readonly vlanid?: number;
+  /** The `vlanid` of a VM whose interfaces have VLANs of their own. This one always counts. */
+  readonly defaultVlan?: number;
+}
+
+/** The element in `<metadata>` with this namespace. libvirt keeps at most one. */
+export function metadataEntry(domain: XmlElement, namespace: string): XmlElement | undefined {
+  const metadata = child(domain, "metadata");
+  return metadata?.children.find((entry) => namespaceOf(entry, [domain, metadata]).uri === namespace);
+}
+
+/** Replaces that element, adds it, or removes it if there is no new one. */
+export function putMetadata(domain: XmlNode, namespace: string, fresh: XmlElement | undefined): void {
+  const metadata = domain.child("metadata");
+  const old = metadata?.children.find((entry) => entry === metadataEntry(domain, namespace));
+  if (fresh) (metadata ?? domain.append(element("metadata"))).put(old, fresh);
+  else metadata?.remove(old);
+}
+
+/** Whether a namespace is for what has happened to a VM, rather than for what its owner wants. */
+export function isAboutPast(namespace: string): boolean {
+  return namespace.startsWith(OPERATION_NAMESPACE_PREFIX) || namespace === DEVICES_NAMESPACE;
 }
 
 /** The `<metadata>` of a definition, with the records of earlier operations on the VM. */
@@ -65,9 +87,10 @@ function customElement(custom: readonly CustomField[]): XmlElement {
   );
 }
 
-function askedElement({ cpuModel, genid, vlanid }: Asked): XmlElement | undefined {
-  if (cpuModel === undefined && genid === undefined && vlanid === undefined) return undefined;
-  return element("data-asked", { xmlns: ASKED_NAMESPACE, cpu: cpuModel, genid, vlanid });
+function askedElement({ cpuModel, genid, vlanid, defaultVlan }: Asked): XmlElement | undefined {
+  const asked = { cpu: cpuModel, genid, vlanid, defaultvlan: defaultVlan };
+  if (Object.values(asked).every((value) => value === undefined)) return undefined;
+  return element("data-asked", { xmlns: ASKED_NAMESPACE, ...asked });
 }
 
 /**
@@ -173,6 +196,6 @@ function readOperation(entry: XmlElement): readonly Operation[] {
  * The children with that name, ignoring prefixes. libvirt adds a prefix to the elements that
  * virDomainSetMetadata stores.
  */
-function localChildren(of: XmlElement, local: string): readonly XmlElement[] {
+export function localChildren(of: XmlElement, local: string): readonly XmlElement[] {
   return of.children.filter(({ name }) => name.slice(name.indexOf(":") + 1) === local);
 }

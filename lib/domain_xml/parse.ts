@@ -4,7 +4,9 @@ import { VirtxError } from "../model/error.ts";
 import type { Operation } from "../model/operation.ts";
 import { type Cpudef, type Disk, vcpus, type Vmdef } from "../model/vm.ts";
 import { given } from "../std/given.ts";
+import { readNetworkBoot } from "./boot_order.ts";
 import { CPU_MODES, FALLBACK_CPU_MODE } from "./build_cpu.ts";
+import { readCloudInit } from "./cloud_init.ts";
 import { attribute, child, children, descend, integer, trimmedText, type XmlElement } from "./element.ts";
 import { readPolicy } from "./error_policy.ts";
 import { readGuestSystem } from "./guest_system.ts";
@@ -18,6 +20,7 @@ import { readXml } from "./read.ts";
 import { type Parts, readParts } from "./read_parts.ts";
 import { readDescription } from "./settings.ts";
 import { summarise } from "./summary.ts";
+import { hasSecureBoot, hasTpm } from "./trusted_boot.ts";
 import { readWatchdog } from "./watchdog.ts";
 
 /** The content of a domain's XML. */
@@ -64,13 +67,20 @@ export function parseDomain(domain: XmlElement): ParsedDomain {
       numa: { placement: attribute(descend(domain, "numatune", "memory"), "placement") === "auto" },
       osdisk,
       disks,
-      nets: children(devices, "interface").map(parseInterface),
+      nets: children(devices, "interface").map((entry) => parseInterface(entry, vlanid)),
       vlanid,
       firmware: parseFirmware(child(domain, "os")),
       genid: parseGenid(child(domain, "genid")) ?? attribute(metadata.asked, "genid") ?? "",
       ...(policy && { on_io_error: policy }),
       ...(watchdog && { watchdog }),
-      ...given({ os: readGuestSystem(domain), description: readDescription(domain) }),
+      ...given({
+        os: readGuestSystem(domain),
+        description: readDescription(domain),
+        tpm: hasTpm(devices) || undefined,
+        secure_boot: hasSecureBoot(child(domain, "os")) || undefined,
+        network_boot: readNetworkBoot(devices),
+        cloud_init: readCloudInit(domain),
+      }),
       custom,
     },
     operations: metadata.operations,

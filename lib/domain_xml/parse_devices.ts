@@ -1,10 +1,12 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { DiskBus, DiskDevice, DiskManagement, DiskProvisioning, NetModel, NetType } from "../model/enums.ts";
+import { isKeptNet } from "../model/kept.ts";
 import type { Disk, Net } from "../model/vm.ts";
 import { given } from "../std/given.ts";
 import { CONTROLLERS, parseDiskAlias } from "./alias.ts";
 import { attribute, child, children, descend, integer, trimmedText, type XmlElement } from "./element.ts";
 import { iscsiPathOf, isOwnIscsiDisk } from "./iscsi.ts";
+import { readNetSettings } from "./net_settings.ts";
 import { isSeed } from "./seed.ts";
 
 /** The OS disk of a domain that has none. A definition must have one. */
@@ -72,6 +74,10 @@ function parseDisk(disk: XmlElement, scsiModels: ReadonlyMap<string, string>): D
     ...parseDiskAlias(attribute(child(disk, "alias"), "name")),
     size: 0,
     ...parseLimits(disk),
+    ...given({
+      discard: attribute(child(disk, "driver"), "discard") === "unmap" || undefined,
+      serial: trimmedText(child(disk, "serial")) || undefined,
+    }),
   };
 }
 
@@ -120,19 +126,23 @@ function parseBus(bus: string, scsiModel: string | undefined): DiskBus {
  * Reads one interface. Kinds other than network and bridge appear as the model represents them (see
  * isKeptNet), with what they use. In live XML, an interface on a network has the type of the network's
  * connection, but still names the network.
+ * @param vlanid that of the VM
  */
-export function parseInterface(entry: XmlElement): Net {
+export function parseInterface(entry: XmlElement, vlanid = 0): Net {
+  const { vlan, ...settings } = readNetSettings(entry);
   const source = child(entry, "source");
   const network = attribute(source, "network");
   const type = attribute(entry, "type") ?? "";
   const model = attribute(child(entry, "model"), "type") ?? "virtio";
-  return {
+  const net = {
     name: network ?? (type === "bridge" ? attribute(source, "bridge") ?? "" : `${type}:${usedBy(source)}`),
     nettype: network === undefined ? NetType.bridge : NetType.network,
     model: parseNetModel(model),
     mac: (attribute(child(entry, "mac"), "address") ?? "").toLowerCase(),
-    ...(attribute(child(entry, "link"), "state") === "down" && { link: "down" }),
+    ...settings,
   };
+  // The VLAN of the VM does not concern interfaces that only other tools can make.
+  return vlan === vlanid || isKeptNet(net) ? net : { ...net, vlan };
 }
 
 /** What the interface uses on the host: a device, a socket or a PCI address. Empty if it has no name. */

@@ -1,15 +1,20 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /** Writes the settings of a definition (model/settings.ts), for new VMs and for updates alike. */
-import { allDisks, type Disk, type Net, type Vmdef } from "../model/vm.ts";
+import { isKeptNet } from "../model/kept.ts";
+import { allDisks, type Disk, type Vmdef } from "../model/vm.ts";
+import { writeNetworkBoot } from "./boot_order.ts";
+import { writeCloudInit } from "./cloud_init.ts";
 import type { DomainContext } from "./context.ts";
 import type { XmlNode } from "./document.ts";
 import { refusal } from "./editing.ts";
-import { child, element, type XmlElement } from "./element.ts";
+import { attribute, child, element, trimmedText, type XmlElement } from "./element.ts";
 import { writeGuestSystem } from "./guest_system.ts";
 import { writeMaxMemory } from "./max_memory.ts";
+import { readNetSettings, writeNetSettings } from "./net_settings.ts";
 import { hasForeignCpuList, readOnlineCpus, writeOnlineCpus } from "./online_cpus.ts";
-import { diskElements, MIB, parseInterface, parseLimits, sourcePath } from "./parse_devices.ts";
+import { diskElements, MIB, parseLimits, sourcePath } from "./parse_devices.ts";
 import { shownName } from "./summary.ts";
+import { writeTpm } from "./trusted_boot.ts";
 
 /**
  * Whatever has the wanted value already stays as it is.
@@ -29,13 +34,21 @@ export function writeSettings(domain: XmlNode, def: Vmdef, context: DomainContex
     writeOnlineCpus(domain, def.cpudef.online);
   }
   writeMaxMemory(domain, def);
-  const devices = domain.child("devices")?.children ?? [];
-  for (const node of diskElements(devices)) {
+  writeCloudInit(domain, def.cloud_init);
+  writeNetworkBoot(domain, def);
+  const devices = domain.child("devices") ?? domain.append(element("devices"));
+  writeTpm(devices, def.tpm ?? false, context);
+  for (const node of diskElements(devices.children)) {
     const disk = allDisks(def).find(({ path }) => path !== "" && path === sourcePath(node));
-    if (disk !== undefined) writeLimits(node, disk);
+    if (disk !== undefined) writeDiskSettings(node, disk);
   }
-  for (const [at, node] of devices.filter(({ name }) => name === "interface").entries()) {
-    writeLink(node, def.nets[at]);
+  for (const [at, node] of devices.children.filter(({ name }) => name === "interface").entries()) {
+    const net = def.nets[at];
+    if (net === undefined) continue;
+    writeNetSettings(node, {
+      ...net,
+      vlan: isKeptNet(net) ? readNetSettings(node).vlan : net.vlan ?? def.vlanid,
+    });
   }
 }
 
@@ -43,6 +56,18 @@ export function writeSettings(domain: XmlNode, def: Vmdef, context: DomainContex
 export function readDescription(domain: XmlElement): string | undefined {
   const text = child(domain, "description")?.text;
   return text && text !== shownName(domain) ? text : undefined;
+}
+
+function writeDiskSettings(node: XmlNode, disk: Disk): void {
+  const { discard = false, serial = "" } = disk;
+  if ((attribute(node.child("driver"), "discard") === "unmap") !== discard) {
+    (node.child("driver") ?? node.append(element("driver"))).set("discard", discard ? "unmap" : undefined);
+  }
+  if (serial === "") node.remove(node.child("serial"));
+  else if (trimmedText(node.child("serial")) !== serial) {
+    node.put(node.child("serial"), element("serial", {}, serial));
+  }
+  writeLimits(node, disk);
 }
 
 function writeLimits(node: XmlNode, { iops, bandwidth }: Disk): void {
@@ -56,10 +81,4 @@ function writeLimits(node: XmlNode, { iops, bandwidth }: Disk): void {
   if (before.iops !== iops) write("total_iops_sec", iops);
   if (before.bandwidth !== bandwidth) write("total_bytes_sec", bandwidth && bandwidth * MIB);
   if (tune.children.length === 0) node.remove(tune);
-}
-
-function writeLink(node: XmlNode, net: Net | undefined): void {
-  if (parseInterface(node).link === net?.link) return;
-  if (net?.link === undefined) node.remove(node.child("link"));
-  else node.put(node.child("link"), element("link", { state: net.link }));
 }

@@ -46,6 +46,16 @@ export const STANDARD_DEVICES = {
 
 export type StandardDeviceName = keyof typeof STANDARD_DEVICES;
 
+/** Whether a program in a guest has the agent's channel open. That does not prove that it answers. */
+export function hasConnectedAgent(live: string): boolean {
+  return children(child(readXml(live, "domain", "kept"), "devices"), "channel").map((one) =>
+    child(one, "target")
+  )
+    .some((target) =>
+      attribute(target, "name") === AGENT_CHANNEL && attribute(target, "state") === "connected"
+    );
+}
+
 /** A tablet on USB needs no driver, but QEMU has to poll it. */
 export function tabletElement(bus: "usb" | "virtio"): XmlElement {
   return element("input", { type: "tablet", bus });

@@ -58,7 +58,8 @@ const SHOWN_NAME_MAX = 255;
  * whoever defined the domain.
  */
 export function summarise(domain: XmlElement, metadata: Metadata): DomainSummary {
-  const vlanid = vlanId(domain) ?? integer(attribute(metadata.asked, "vlanid")) ?? 0;
+  const asked = (name: string) => integer(attribute(metadata.asked, name));
+  const vlanid = asked("defaultvlan") ?? vlanId(domain) ?? asked("vlanid") ?? 0;
   return {
     uuid: trimmedText(child(domain, "uuid")),
     name: shownName(domain),
@@ -86,10 +87,7 @@ function cut(text: string, max: number): string {
   return text.length <= max ? text : [...text.slice(0, 2 * max)].slice(0, max).join("");
 }
 
-/**
- * The first VLAN tag of the first interface that has one. The interfaces of VMs that virtxd created all have
- * the same.
- */
+/** The first VLAN tag of the first interface that has one. */
 function vlanId(domain: XmlElement): number | undefined {
   const tags = children(child(domain, "devices"), "interface").map((entry) => descend(entry, "vlan", "tag"));
   return integer(attribute(tags.find((tag) => tag !== undefined), "id"));

@@ -38,7 +38,7 @@ export const DomainState = {
 } as const;
 
 /** virDomainPausedReason and virDomainRunningReason, for domains that are still starting or arriving. */
-export const PausedReason = { migration: 2, startingUp: 11 } as const;
+export const PausedReason = { user: 1, migration: 2, startingUp: 11 } as const;
 export const RunningReason = { postcopy: 10, postcopyFailed: 11 } as const;
 
 /** virDomainShutoffReason */
@@ -129,7 +129,16 @@ export const UndefineFlag = {
 } as const;
 
 /** virDomainShutdownFlagValues */
-export const ShutdownFlag = { acpiPowerButton: 1 << 0 } as const;
+export const ShutdownFlag = { acpiPowerButton: 1 << 0, guestAgent: 1 << 1 } as const;
+
+/** virDomainBlockCopyFlags */
+export const BlockCopyFlag = { reuse: 1 << 1, transientJob: 1 << 2, synchronousWrites: 1 << 3 } as const;
+
+/** VIR_DOMAIN_BLOCK_JOB_ABORT_PIVOT */
+export const PIVOT = 1 << 1;
+
+/** VIR_KEYCODE_SET_LINUX */
+export const LINUX_KEYS = 0;
 
 /** virDomainDestroyFlagsValues: with `graceful`, libvirt only sends SIGTERM to QEMU. */
 export const DestroyFlag = { graceful: 1 << 0 } as const;

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { withholdSecrets } from "../domain_xml/secrets.ts";
 import { VirtxError } from "../model/error.ts";
+import { type GuestSignal, KEY_CODES } from "../model/keys.ts";
 import { formatUuid, isUuid } from "../model/uuid.ts";
 import type { Connection } from "./connection.ts";
 import {
@@ -11,6 +12,7 @@ import {
   ErrorCode,
   JobStatsFlag,
   JobType,
+  LINUX_KEYS,
   ListFlag,
   MetadataType,
   RESIZE_IN_BYTES,
@@ -267,6 +269,23 @@ export class Domain implements Disposable {
   /** virDomainCreateWithFlags */
   start(): Promise<void> {
     return this.#do((domain) => this.#libvirt.virDomainCreateWithFlags(domain, 0));
+  }
+
+  /** virDomainCreateXML: starts the guest with this XML. The definition stays as it is. */
+  async startWith(xml: string): Promise<void> {
+    const text = cString(xml);
+    const pointer = await this.#connection.pointer((c) => this.#libvirt.virDomainCreateXML(c, text, 0));
+    this.#libvirt.virDomainFree(pointer);
+  }
+
+  /** virDomainReset, virDomainInjectNMI, virDomainSendKey */
+  signal(signal: GuestSignal): Promise<void> {
+    const { virDomainReset, virDomainInjectNMI, virDomainSendKey } = this.#libvirt;
+    if (signal.kind !== "keys") {
+      return this.#do((domain) => (signal.kind === "reset" ? virDomainReset : virDomainInjectNMI)(domain, 0));
+    }
+    const codes = Uint32Array.from(signal.keys, (key) => KEY_CODES.get(key) ?? 0);
+    return this.#do((domain) => virDomainSendKey(domain, LINUX_KEYS, 0, codes, codes.length, 0));
   }
 
   /** virDomainShutdownFlags, with {@link ShutdownFlag}s: asks the guest to shut down. It may ignore that. */

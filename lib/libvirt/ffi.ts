@@ -197,6 +197,38 @@ const SYMBOLS = {
   virDomainIsPersistent: { parameters: ["pointer"], result: "i32", nonblocking: true },
   // int virDomainCreateWithFlags(virDomainPtr domain, unsigned int flags);
   virDomainCreateWithFlags: { parameters: ["pointer", "u32"], result: "i32", nonblocking: true },
+  // virDomainPtr virDomainCreateXML(virConnectPtr conn, const char *xmlDesc, unsigned int flags);
+  virDomainCreateXML: { parameters: ["pointer", "buffer", "u32"], result: "pointer", nonblocking: true },
+  // int virDomainReset(virDomainPtr domain, unsigned int flags);
+  virDomainReset: { parameters: ["pointer", "u32"], result: "i32", nonblocking: true },
+  // int virDomainInjectNMI(virDomainPtr domain, unsigned int flags);
+  virDomainInjectNMI: { parameters: ["pointer", "u32"], result: "i32", nonblocking: true },
+  // int virDomainSendKey(virDomainPtr domain, unsigned int codeset, unsigned int holdtime,
+  //     unsigned int *keycodes, int nkeycodes, unsigned int flags);
+  virDomainSendKey: {
+    parameters: ["pointer", "u32", "u32", "buffer", "i32", "u32"],
+    result: "i32",
+    nonblocking: true,
+  },
+  // int virDomainFSTrim(virDomainPtr dom, const char *mountPoint, unsigned long long minimum,
+  //     unsigned int flags);
+  virDomainFSTrim: { parameters: ["pointer", "buffer", "u64", "u32"], result: "i32", nonblocking: true },
+  // int virDomainBlockCopy(virDomainPtr dom, const char *disk, const char *destxml,
+  //     virTypedParameterPtr params, int nparams, unsigned int flags);
+  virDomainBlockCopy: {
+    parameters: ["pointer", "buffer", "buffer", "buffer", "i32", "u32"],
+    result: "i32",
+    nonblocking: true,
+  },
+  // int virDomainGetBlockJobInfo(virDomainPtr dom, const char *disk, virDomainBlockJobInfoPtr info,
+  //     unsigned int flags);
+  virDomainGetBlockJobInfo: {
+    parameters: ["pointer", "buffer", "buffer", "u32"],
+    result: "i32",
+    nonblocking: true,
+  },
+  // int virDomainBlockJobAbort(virDomainPtr dom, const char *disk, unsigned int flags);
+  virDomainBlockJobAbort: { parameters: ["pointer", "buffer", "u32"], result: "i32", nonblocking: true },
   // int virDomainShutdownFlags(virDomainPtr domain, unsigned int flags);
   virDomainShutdownFlags: { parameters: ["pointer", "u32"], result: "i32", nonblocking: true },
   // int virDomainDestroyFlags(virDomainPtr domain, unsigned int flags);

@@ -2,7 +2,7 @@
 import { VirtxError } from "../model/error.ts";
 import type { AgentReport, AgentTask, GuestInterface } from "../model/guest.ts";
 import { KeyedMutex } from "../std/mutex.ts";
-import { AddressSource, AGENT_WAITS_FOREVER, ErrorCode, SshKeysFlag } from "./constants.ts";
+import { AddressSource, AGENT_WAITS_FOREVER, ErrorCode, ShutdownFlag, SshKeysFlag } from "./constants.ts";
 import { type Domain, withDomain } from "./domain.ts";
 import type { Libvirt } from "./ffi.ts";
 import { checkedInterfaces, readAgentReport } from "./guest_report.ts";
@@ -11,7 +11,7 @@ import type { Scheduler } from "./scheduler.ts";
 import { TypedParameters } from "./typed_params.ts";
 
 /** How long an agent may take for one command, in seconds. */
-const COMMAND_S = 5;
+const COMMAND_S = 5, TRIM_S = 20;
 /** libvirt sends several commands for one call, and the call may have to wait for its turn. */
 const CALL_MS = 30_000;
 
@@ -54,7 +54,8 @@ export class GuestAgents {
 
   /** @param what for messages: "set a password in" */
   run(what: string, uuid: string, task: AgentTask): Promise<unknown> {
-    return this.#ask(what, uuid, (domain) => domain.call((libvirt, d) => send(libvirt, d, task)));
+    const limitS = task.kind === "trim" ? TRIM_S : COMMAND_S;
+    return this.#ask(what, uuid, (domain) => domain.call((libvirt, d) => send(libvirt, d, task)), limitS);
   }
 
   /** virDomainInterfaceAddresses: what the host knows without asking the guest. */
@@ -64,10 +65,15 @@ export class GuestAgents {
     return this.#scheduler.use("agents", what, (connection) => withDomain(connection, uuid, find));
   }
 
-  async #ask<T>(what: string, uuid: string, task: (domain: Domain) => Promise<T>): Promise<T> {
+  async #ask<T>(
+    what: string,
+    uuid: string,
+    task: (domain: Domain) => Promise<T>,
+    limitS = COMMAND_S,
+  ): Promise<T> {
     const whole = `${what} ${this.#nameOf(uuid)}`;
     const limited = async (domain: Domain) => {
-      await domain.call((libvirt, d) => libvirt.virDomainAgentSetResponseTimeout(d, COMMAND_S, 0));
+      await domain.call((libvirt, d) => libvirt.virDomainAgentSetResponseTimeout(d, limitS, 0));
       try {
         return await task(domain);
       } catch (error) {
@@ -117,6 +123,10 @@ function send(libvirt: Libvirt, domain: Deno.PointerObject, task: AgentTask): Pr
         flag,
       );
     }
+    case "trim":
+      return libvirt.virDomainFSTrim(domain, null, 0n, 0);
+    case "shutdown":
+      return libvirt.virDomainShutdownFlags(domain, ShutdownFlag.guestAgent);
     case "time":
       return libvirt.virDomainSetTime(
         domain,

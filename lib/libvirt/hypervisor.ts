@@ -4,6 +4,7 @@ import { type Clock, systemClock } from "../std/clock.ts";
 import type { HostObject } from "../domain_xml/host_objects.ts";
 import type { LiveAction } from "../domain_xml/live/difference.ts";
 import { VirtxError } from "../model/error.ts";
+import type { GuestSignal } from "../model/keys.ts";
 import type { Health } from "../diagnostics/health.ts";
 import type { Logger } from "../diagnostics/log.ts";
 import { Queue } from "../std/queue.ts";
@@ -36,6 +37,7 @@ import type { DomainJob } from "./job.ts";
 import { Link } from "./link.ts";
 import { carryOut } from "./live_actions.ts";
 import { MigrationJobs } from "./migration_jobs.ts";
+import { Mirrors } from "./mirrors.ts";
 import { activeNetworks } from "./network.ts";
 import * as node from "./node.ts";
 import { Remotes } from "./remotes.ts";
@@ -109,6 +111,7 @@ export class Hypervisor implements AsyncDisposable {
   readonly remotes: Remotes;
   readonly secrets: LibvirtSecrets;
   readonly agents: GuestAgents;
+  readonly mirrors: Mirrors;
   readonly #uri: string;
   readonly #log: Logger;
   readonly #clock: Clock;
@@ -161,6 +164,7 @@ export class Hypervisor implements AsyncDisposable {
     this.#pools = new PoolDirectories(scheduler);
     this.secrets = new LibvirtSecrets(scheduler);
     this.agents = new GuestAgents(scheduler, nameOf);
+    this.mirrors = new Mirrors(scheduler);
     const areSecured = () => identity() !== undefined;
     this.migrations = new MigrationJobs({ scheduler, nameOf, areSecured });
     this.remotes = new Remotes({ runtime, link, scheduler, identity });
@@ -391,8 +395,18 @@ export class Hypervisor implements AsyncDisposable {
     this.#calls.require(uuid, "job");
   }
 
-  start(uuid: string): Promise<void> {
-    return this.#scheduler.start(uuid, (domain) => domain.start());
+  /** @param adapt returns the XML for this run from the definition, which stays as it is */
+  start(uuid: string, adapt?: (definition: string) => string): Promise<void> {
+    return this.#scheduler.start(
+      uuid,
+      async (domain) =>
+        await (adapt ? domain.startWith(adapt(await domain.definitionWithSecrets())) : domain.start()),
+    );
+  }
+
+  /** See {@link Domain.signal}. */
+  signal(uuid: string, signal: GuestSignal): Promise<void> {
+    return this.#scheduler.change("signal", uuid, (domain) => domain.signal(signal));
   }
 
   /** Asks the guest to shut down by ACPI. Resolves when the request is sent, not when the guest is off. */

@@ -40,6 +40,7 @@ export const SPECIFIC_CODES = {
   no_such_operation: { kind: "not_found", meaning: "No host knows this operation; they are kept for a day" },
   no_such_trash_entry: { kind: "not_found", meaning: "The trash has no such entry" },
   no_such_pool: { kind: "not_found", meaning: "No host that answers has this pool of files" },
+  no_such_image: { kind: "not_found", meaning: "No image has this name" },
   no_such_lease: { kind: "not_found", meaning: "No lease has this key" },
   no_such_token: { kind: "not_found", meaning: "No valid token has this id or name" },
   wrong_state: { kind: "conflict", meaning: "The VM's run state does not allow this" },

@@ -50,6 +50,8 @@ export type AgentTask =
     readonly keys: readonly string[];
     readonly remove: boolean;
   }
+  /** Discards the free blocks of its file systems, or shuts it down. */
+  | { readonly kind: "trim" | "shutdown" }
   /** Sets its clock, in UTC milliseconds. */
   | { readonly kind: "time"; readonly now: number };
 
@@ -60,6 +62,12 @@ export function reachableAddresses(
 ): readonly string[] {
   const all = interfaces.filter(({ mac }) => macs.includes(mac)).flatMap(({ addresses }) => addresses);
   return [...new Set(all)].toSorted((a, b) => Number(a.includes(":")) - Number(b.includes(":")));
+}
+
+/** The addresses of a VM's guest, see {@link reachableAddresses}. */
+export interface VmAddresses {
+  readonly uuid: string;
+  readonly addresses: readonly string[];
 }
 
 /** The report of a guest whose agent tells nothing. */

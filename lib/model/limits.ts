@@ -18,6 +18,15 @@ export const EXTRA_DISKS_MAX = 20;
 
 export const NETS_MAX = 8;
 
+/** The least that IPv4 needs (RFC 791), and the most that Linux allows. */
+export const MTU_MIN = 68, MTU_MAX = 65_535;
+
+/** The most queues of a tap device of Linux. */
+export const QUEUES_MAX = 256;
+
+/** The highest limit of an interface, in MiB a second. tc(8) counts in 32 bits. */
+export const NET_RATE_MAX = 4_000;
+
 /** The highest VLAN id that IEEE 802.1Q leaves to users. */
 export const VLAN_MAX = 4094;
 

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { given } from "../std/given.ts";
 import { normaliseIscsi } from "./iscsi.ts";
-import type { CustomField, Disk, Net, Vmdef } from "./vm.ts";
+import type { CloudInit, CustomField, Disk, Net, Vmdef } from "./vm.ts";
 
 /**
  * A shape as it may arrive in JSON: fields may be missing or null at any depth. (Go writes an empty slice as
@@ -38,7 +38,14 @@ export function normaliseVmdef(loose: Loose<Vmdef>): Vmdef {
     genid: (loose?.genid ?? "").toLowerCase(),
     ...(loose?.on_io_error && { on_io_error: loose.on_io_error }),
     ...(loose?.watchdog && { watchdog: loose.watchdog }),
-    ...given({ os: loose?.os, description: loose?.description }),
+    ...given({
+      os: loose?.os,
+      description: loose?.description,
+      tpm: loose?.tpm,
+      secure_boot: loose?.secure_boot,
+      network_boot: loose?.network_boot,
+      cloud_init: loose?.cloud_init && normaliseCloudInit(loose.cloud_init),
+    }),
     custom: loose?.custom?.map(normaliseField) ?? [],
   };
 }
@@ -51,7 +58,13 @@ function normaliseDisk(loose: Loose<Disk>): Disk {
     man: loose?.man ?? 0,
     prov: loose?.prov ?? 0,
     size: loose?.size ?? 0,
-    ...given({ iops: loose?.iops, bandwidth: loose?.bandwidth }),
+    ...given({
+      iops: loose?.iops,
+      bandwidth: loose?.bandwidth,
+      discard: loose?.discard,
+      serial: loose?.serial,
+    }),
+    ...given({ image: loose?.image || undefined, source: loose?.source || undefined }),
   };
 }
 
@@ -61,8 +74,23 @@ function normaliseNet(loose: Loose<Net>): Net {
     nettype: loose?.nettype ?? 0,
     model: loose?.model ?? 0,
     mac: (loose?.mac ?? "").toLowerCase(),
-    ...given({ link: loose?.link }),
+    ...given({ link: loose?.link, vlan: loose?.vlan, trunk: loose?.trunk?.map((id) => id ?? 0) }),
+    ...given({ mtu: loose?.mtu, bandwidth: loose?.bandwidth, queues: loose?.queues }),
   };
+}
+
+/** Leaves out what is empty. */
+export function normaliseCloudInit(loose: Loose<CloudInit>): CloudInit {
+  const list = (items: Loose<readonly string[]>) =>
+    items?.length ? items.map((item) => item ?? "") : undefined;
+  return given({
+    user: loose?.user || undefined,
+    ssh_keys: list(loose?.ssh_keys),
+    packages: list(loose?.packages),
+    address: loose?.address || undefined,
+    gateway: loose?.gateway || undefined,
+    dns: list(loose?.dns),
+  });
 }
 
 function normaliseField(loose: Loose<CustomField>): CustomField {

@@ -1,24 +1,27 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /**
- * The settings are the fields of a definition that earlier versions do not know: `os`, `description`,
- * `cpudef.online`, `memory.max`, `iops` and `bandwidth` of disks, and `link` of interfaces.
+ * The settings are the fields of a definition that earlier versions do not know.
  *
  * Earlier hosts refuse a request that has one, so a definition only has those that somebody has chosen.
  * Earlier clients leave them out, so an update without one keeps it. Its neutral value removes it.
  */
-import { allDisks, vcpus, type Vmdef } from "./vm.ts";
+import { isDeepStrictEqual } from "node:util";
+import { matchDisks, surelySameNets } from "./same_devices.ts";
+import { allDisks, type Disk, type Net, vcpus, type Vmdef } from "./vm.ts";
 
-const NEUTRAL = {
+/** The settings of each part of a definition, with their neutral values. */
+type Neutral<Part> = { readonly [Name in keyof Part]?: Part[Name] };
+const OF_VM: Neutral<Vmdef> = {
   os: "other",
   description: "",
-  online: 0,
-  max: 0,
-  iops: 0,
-  bandwidth: 0,
-  link: "up",
-} as const;
-type Setting = keyof typeof NEUTRAL;
-type Settings = { readonly [Name in Setting]?: unknown };
+  tpm: false,
+  secure_boot: false,
+  network_boot: "none",
+  cloud_init: {},
+};
+const OF_DISK: Neutral<Disk> = { iops: 0, bandwidth: 0, discard: false, serial: "" };
+/** The neutral `vlan` is the `vlanid` of the VM. */
+const OF_NET: Neutral<Net> = { link: "up", vlan: 0, trunk: [], mtu: 0, bandwidth: 0, queues: 0 };
 
 /** Chooses the value of a setting, or undefined to leave it out. */
 type Choice = (wanted: unknown, before: unknown, neutral: unknown) => unknown;
@@ -31,7 +34,7 @@ export function withKeptSettings(request: Vmdef, old?: Vmdef): Vmdef {
   const def = merged(
     request,
     old,
-    (wanted, before, neutral) => wanted === neutral ? undefined : wanted ?? before,
+    (wanted, before, neutral) => isDeepStrictEqual(wanted ?? before, neutral) ? undefined : wanted ?? before,
   );
   const { cpudef } = def;
   return cpudef.online
@@ -48,25 +51,38 @@ export function withRemovedSettings(def: Vmdef, old: Vmdef): Vmdef {
   );
 }
 
+/** A disk or an interface with only the fields that all versions know. */
+export function withoutSettings<Device extends Disk | Net>(device: Device): Device {
+  return Object.fromEntries(Object.entries(device).filter(([name]) => !isDeviceSetting(name))) as Device;
+}
+
+/** Whether a field of a disk or of an interface is a setting. */
+export function isDeviceSetting(name: string): boolean {
+  return Object.hasOwn(OF_DISK, name) || Object.hasOwn(OF_NET, name);
+}
+
 function merged(def: Vmdef, old: Vmdef | undefined, choose: Choice): Vmdef {
-  function merge<Part extends Settings>(part: Part, before: Settings | undefined, ...names: Setting[]): Part {
-    const result: { -readonly [Name in Setting]?: unknown } = { ...part };
-    for (const name of names) {
-      result[name] = choose(part[name], before?.[name], NEUTRAL[name]);
+  function merge<Part extends object>(part: Part, before: Part | undefined, neutral: Neutral<Part>): Part {
+    const result: Partial<Record<keyof Part, unknown>> = { ...part };
+    for (const name of Object.keys(neutral) as (keyof Part)[]) {
+      result[name] = choose(part[name], before?.[name], neutral[name]);
       if (result[name] === undefined) delete result[name];
     }
     return result as Part;
   }
-  const oldDisks = old === undefined ? [] : allDisks(old);
-  const [osdisk = def.osdisk, ...disks] = allDisks(def).map((disk) =>
-    merge(disk, oldDisks.find(({ path }) => path === disk.path), "iops", "bandwidth")
+  const [oldDisks, oldNets] = old === undefined ? [[], []] : [allDisks(old), old.nets];
+  const [diskAt, netAt] = [matchDisks(oldDisks, allDisks(def)), surelySameNets(oldNets, def.nets)];
+  const [osdisk = def.osdisk, ...disks] = allDisks(def).map((disk, index) =>
+    merge(disk, oldDisks[diskAt[index] ?? -1], OF_DISK)
   );
   return {
-    ...merge(def, old, "os", "description"),
-    cpudef: merge(def.cpudef, old?.cpudef, "online"),
-    memory: merge(def.memory, old?.memory, "max"),
+    ...merge(def, old, OF_VM),
+    cpudef: merge(def.cpudef, old?.cpudef, { online: 0 }),
+    memory: merge(def.memory, old?.memory, { max: 0 }),
     osdisk,
     disks,
-    nets: def.nets.map((net) => merge(net, old?.nets.find(({ mac }) => mac === net.mac), "link")),
+    nets: def.nets.map((net, index) =>
+      merge(net, oldNets[netAt[index] ?? -1], { ...OF_NET, vlan: def.vlanid })
+    ),
   };
 }

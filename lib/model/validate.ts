@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { isDeepStrictEqual } from "node:util";
-import { DiskDevice, NetType } from "./enums.ts";
+import { validateCloudInit } from "./cloud_init.ts";
+import { DiskDevice, Firmware, NetModel, NetType } from "./enums.ts";
 import type { FieldIssue } from "./error.ts";
 import { isKeptNet, kindOfNet } from "./kept.ts";
 import {
@@ -13,12 +14,18 @@ import {
   HUGEPAGE_MIB,
   INT16_MAX,
   MEMORY_MAX_MIB,
+  MTU_MAX,
+  MTU_MIN,
   NAME_MAX,
+  NET_RATE_MAX,
   NETS_MAX,
+  QUEUES_MAX,
   VCPUS_MAX,
   VLAN_MAX,
 } from "./limits.ts";
 import { duplicates, Issues, nameProblem, textProblem, UNPRINTABLE } from "./rules.ts";
+import { isDeviceSetting, withoutSettings } from "./settings.ts";
+import { startRuleProblem } from "./start_order.ts";
 import { isUuid } from "./uuid.ts";
 import { validateDisk } from "./validate_disk.ts";
 import { ruleProblem } from "./placement_rules.ts";
@@ -38,11 +45,16 @@ export function validateVmdef(def: Vmdef, old?: Vmdef): readonly FieldIssue[] {
   const disks = stayingItems(allDisks(def).map(unsized), allDisks(old).map(unsized));
   const lists: Readonly<Record<string, ReadonlySet<number>>> = {
     disks: new Set([...disks].map((position) => position - 1)), // the OS disk is the first
-    nets: stayingItems(def.nets.map(unlinked), old.nets.map(unlinked)),
+    nets: stayingItems(def.nets.map(withoutSettings), old.nets.map(withoutSettings)),
     custom: stayingItems(def.custom, old.custom),
   };
   return issues.filter(({ field }) => {
-    const [, name = "", index] = /^(\w+)(?:\[(\d+)\])?/.exec(field) ?? [];
+    const [, name = "", index, part = ""] = /^(\w+)(?:\[(\d+)\])?(?:\.(\w+))?/.exec(field) ?? [];
+    if (isDeviceSetting(part)) {
+      const device = name === "nets" ? def.nets[Number(index)] : allDisks(def)[Number(index ?? -1) + 1];
+      const valueIn = (device: object | undefined) => Object(device)[part];
+      return ![...allDisks(old), ...old.nets].some((one) => isDeepStrictEqual(valueIn(one), valueIn(device)));
+    }
     if (name === "osdisk") return !disks.has(0);
     if (index !== undefined) return !lists[name]?.has(Number(index));
     if (name === "disks" || name === "nets" || name === "custom") return def[name].length > old[name].length;
@@ -61,20 +73,20 @@ function stayingItems<T>(items: readonly T[], old: readonly T[]): ReadonlySet<nu
   }));
 }
 
-/** The XML of a VM does not contain the sizes of its disks. Limits suit every disk. */
+/** The XML of a VM does not contain the sizes of its disks. */
 function unsized(disk: Disk): Disk {
-  return { ...disk, size: 0, iops: 0, bandwidth: 0 };
-}
-
-/** The link of every interface can be pulled. */
-function unlinked(net: Net): Net {
-  return { ...net, link: "up" };
+  return { ...withoutSettings(disk), size: 0 };
 }
 
 /** The part of a definition that the rule for a field depends on, for fields that are not lists. */
 function partOf(def: Vmdef, field: string): unknown {
   const { cpudef, memory } = def;
+  if (field.startsWith("cloud_init")) return [def.cloud_init, def.nets.length];
   switch (field) {
+    case "secure_boot":
+      return def.secure_boot;
+    case "network_boot":
+      return [def.network_boot, def.nets.length];
     case "name":
       return def.name;
     case "cpudef.model":
@@ -101,7 +113,7 @@ function issuesOf(def: Vmdef): readonly FieldIssue[] {
   validateCpu(issues, def);
   validateMemory(issues, def);
   validateDisks(issues, def);
-  validateNets(issues, def.nets);
+  validateNets(issues, def);
   issues.range("vlanid", def.vlanid, 0, VLAN_MAX);
   issues.check(
     def.genid === "" || def.genid === "auto" || isUuid(def.genid),
@@ -110,6 +122,10 @@ function issuesOf(def: Vmdef): readonly FieldIssue[] {
   );
   // A description may have several lines.
   issues.report("description", textProblem(def.description?.replace(/[\n\t]/g, " ") ?? "", DESCRIPTION_MAX));
+  issues.check(!def.secure_boot || def.firmware === Firmware.uefi, "secure_boot", "needs the firmware uefi");
+  const isFromNetwork = (def.network_boot ?? "none") !== "none";
+  issues.check(!isFromNetwork || def.nets.length > 0, "network_boot", "needs a network interface");
+  validateCloudInit(issues, def);
   validateCustom(issues, def.custom);
   return issues.found;
 }
@@ -181,7 +197,7 @@ function validateDisks(issues: Issues, def: Vmdef): void {
 /** Lower case, unicast (IEEE 802: the lowest bit of the first byte is 0), not all zero. */
 const MAC = /^(?!00(:00){5}$)[0-9a-f][02468ace](:[0-9a-f]{2}){5}$/;
 
-function validateNets(issues: Issues, nets: readonly Net[]): void {
+function validateNets(issues: Issues, { nets, vlanid }: Vmdef): void {
   issues.check(nets.length <= NETS_MAX, "nets", `must be at most ${NETS_MAX}`);
   for (const [position, net] of nets.entries()) {
     const field = `nets[${position}].name`;
@@ -191,12 +207,29 @@ function validateNets(issues: Issues, nets: readonly Net[]): void {
       `nets[${position}].mac`,
       "must be empty or a unicast MAC address in lower case, such as 52:54:00:12:34:56",
     );
+    validateNetSettings(issues, `nets[${position}]`, net, vlanid);
   }
   // Empty addresses do not count: libvirt chooses them.
   const macs = nets.map((net, position) => net.mac === "" ? `chosen ${position}` : net.mac);
   for (const position of duplicates(macs)) {
     issues.add(`nets[${position}].mac`, "must not be that of another network interface of this VM");
   }
+}
+
+function validateNetSettings(issues: Issues, at: string, net: Net, vlanid: number): void {
+  const { vlan, trunk = [], mtu, bandwidth = 0, queues = 0 } = net;
+  issues.range(`${at}.vlan`, vlan ?? 0, 0, VLAN_MAX);
+  const ids = [vlan ?? vlanid, ...trunk];
+  issues.check(
+    trunk.every((id) => Number.isInteger(id) && id >= 1 && id <= VLAN_MAX) &&
+      new Set(ids).size === ids.length,
+    `${at}.trunk`,
+    `must be different ids from 1 to ${VLAN_MAX}, without the VLAN of the interface itself`,
+  );
+  if (mtu) issues.range(`${at}.mtu`, mtu, MTU_MIN, MTU_MAX);
+  issues.range(`${at}.bandwidth`, bandwidth, 0, NET_RATE_MAX);
+  issues.range(`${at}.queues`, queues, 0, QUEUES_MAX) &&
+    issues.check(queues === 0 || net.model === NetModel.virtio, `${at}.queues`, "needs the model virtio");
 }
 
 /** The names that both Linux accepts for a network device and libvirt's schema for a bridge. */
@@ -227,7 +260,7 @@ function validateCustom(issues: Issues, custom: readonly CustomField[]): void {
     issues.report(`custom[${position}].name`, nameProblem(field.name, CUSTOM_NAME_MAX));
     issues.report(
       `custom[${position}].value`,
-      textProblem(field.value, CUSTOM_VALUE_MAX) ?? ruleProblem(field),
+      textProblem(field.value, CUSTOM_VALUE_MAX) ?? ruleProblem(field) ?? startRuleProblem(field),
     );
   }
   for (const position of duplicates(custom.map((field) => field.name))) {

@@ -1,10 +1,11 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { DiskBus, DiskDevice, DiskManagement, DiskProvisioning } from "./enums.ts";
+import { imageNameProblem } from "./image.ts";
 import { iscsiProblem, isIscsi } from "./iscsi.ts";
 import { DISK_MAX_MIB, DISK_RATE_MAX } from "./limits.ts";
 import { DEVICES_ROOT, IMAGES_ROOT, isBelow, isOwn, OWN_DIRECTORY, SEEDS_ROOT } from "./paths.ts";
 import { type Issues, pathProblem } from "./rules.ts";
-import type { Disk } from "./vm.ts";
+import { type Disk, isCopy, ownsStorage } from "./vm.ts";
 import { isValidVolume, isVolume, VOLUME_RULE } from "./volume.ts";
 
 /** Checks one disk. `at` is its path in the definition, such as `disks[2]`. */
@@ -13,7 +14,15 @@ export function validateDisk(issues: Issues, at: string, disk: Disk): void {
   for (const limit of ["iops", "bandwidth"] as const) {
     issues.range(`${at}.${limit}`, disk[limit] ?? 0, 0, DISK_RATE_MAX);
   }
+  const rule = "must be at most 20 of A-Z a-z 0-9 _ . + -"; // virtio-blk shows no more
+  issues.check(/^[\w.+-]{0,20}$/.test(disk.serial ?? ""), `${at}.serial`, rule);
+  issues.check(
+    !disk.serial || disk.device !== DiskDevice.lun,
+    `${at}.serial`,
+    "must be empty: a LUN has its own",
+  );
   validateDevice(issues, at, disk);
+  if (isCopy(disk)) validateCopy(issues, at, disk);
   // without a medium
   if (disk.path === "" && disk.device === DiskDevice.cdrom) return validateProvisioning(issues, at, disk);
   if (isIscsi(disk.path)) return validateIscsi(issues, at, disk);
@@ -23,6 +32,24 @@ export function validateDisk(issues: Issues, at: string, disk: Disk): void {
     validateKind(issues, at, disk);
     validateProvisioning(issues, at, disk);
   }
+}
+
+/** Only image files are copied, into files that virtxd creates. */
+function validateCopy(issues: Issues, at: string, disk: Disk): void {
+  const { image, source, path, prov, size } = disk;
+  issues.check(size > 0, `${at}.size`, "must be given for a copy: at least that of what is copied");
+  const field = `${at}.${image === undefined ? "source" : "image"}`;
+  issues.check(image === undefined || source === undefined, field, "must not be given beside a source");
+  if (image !== undefined) issues.report(field, imageNameProblem(image));
+  else if (issues.report(field, pathProblem(source ?? ""))) {
+    const isImage = isBelow(source ?? "", IMAGES_ROOT) && /\.(qcow2|raw|ova\/[^/]+)$/.test(source ?? "");
+    issues.check(isImage, field, `must be a .qcow2 or .raw file below ${IMAGES_ROOT}`);
+  }
+  issues.check(
+    ownsStorage(disk) && prov !== DiskProvisioning.none && isBelow(path, IMAGES_ROOT),
+    field,
+    `is only for a managed disk that is provisioned as a file below ${IMAGES_ROOT}`,
+  );
 }
 
 /** An iSCSI disk exists already, and virtxd never writes to it. */

@@ -23,8 +23,8 @@ export const RECORD_FORMATS = {
   storage: 1,
   /** The owners of VMs and disks, and removed hosts. */
   owners: 1,
-  /** Unfinished changes and migrations. */
-  journal: 1,
+  /** Unfinished changes and migrations. Only changes that copy disks are written as 2. */
+  journal: 2,
   trash: 1,
   /** Tokens and revoked hosts. */
   access: 1,

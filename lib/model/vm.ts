@@ -52,6 +52,16 @@ export interface Disk {
   /** The most requests, and the most MiB, that the guest may read and write in a second. Settings. */
   readonly iops?: number | undefined;
   readonly bandwidth?: number | undefined;
+  /** Whether blocks that the guest discards are freed on the storage. A setting. */
+  readonly discard?: boolean | undefined;
+  /** The serial number that the guest sees. A setting. */
+  readonly serial?: string | undefined;
+  /**
+   * Only in requests, for a file that is created: its content is a copy of the image with this name, or of
+   * the disk at this path. That is a disk of the same VM, or of the VM that is cloned.
+   */
+  readonly image?: string | undefined;
+  readonly source?: string | undefined;
 }
 
 export interface Net {
@@ -63,6 +73,32 @@ export interface Net {
   readonly mac: string;
   /** `down` is like a cable that is pulled. A setting. */
   readonly link?: LinkState | undefined;
+  /** Its VLAN, if that is not the `vlanid` of the VM. 0 means none. This and all below are settings. */
+  readonly vlan?: number | undefined;
+  /** Further VLANs, whose frames the guest gets and sends with their tags. */
+  readonly trunk?: readonly number[] | undefined;
+  /** The largest packet in bytes, which the guest is told. */
+  readonly mtu?: number | undefined;
+  /** The most MiB in a second, in each direction. */
+  readonly bandwidth?: number | undefined;
+  /** How many CPUs of the guest can work on its packets. */
+  readonly queues?: number | undefined;
+}
+
+/** Whether a guest tries to boot from its first interface, before or after its disks. */
+export const NETWORK_BOOTS = ["first", "last", "none"] as const;
+export type NetworkBoot = (typeof NETWORK_BOOTS)[number];
+
+/** What cloud-init in a guest is told at each start. Every viewer can read it, so it has no password. */
+export interface CloudInit {
+  /** The account that gets the keys, instead of the default one of the image. */
+  readonly user?: string | undefined;
+  readonly ssh_keys?: readonly string[] | undefined;
+  readonly packages?: readonly string[] | undefined;
+  /** Of the first interface, with its prefix: 192.0.2.10/24. Without it, the guest uses DHCP. */
+  readonly address?: string | undefined;
+  readonly gateway?: string | undefined;
+  readonly dns?: readonly string[] | undefined;
 }
 
 export const LINK_STATES = ["up", "down"] as const;
@@ -104,9 +140,15 @@ export interface Vmdef {
   readonly on_io_error?: IoErrorPolicy | undefined;
   /** The action of the guest's own watchdog. Missing if it has none. Otherwise as `on_io_error`. */
   readonly watchdog?: WatchdogAction | undefined;
-  /** What runs in the guest, and a note for people. Settings. */
+  /** What runs in the guest, and a note for people. These and the next four are settings. */
   readonly os?: GuestSystem | undefined;
   readonly description?: string | undefined;
+  /** Whether it has an emulated TPM 2.0. */
+  readonly tpm?: boolean | undefined;
+  /** Whether its UEFI firmware only starts signed systems. That is decided when the VM is created. */
+  readonly secure_boot?: boolean | undefined;
+  readonly network_boot?: NetworkBoot | undefined;
+  readonly cloud_init?: CloudInit | undefined;
   readonly custom: readonly CustomField[];
 }
 
@@ -182,8 +224,12 @@ export interface VmInfo {
 
 export interface VmCreateOptions {
   readonly vmdef: Vmdef;
-  /** UUID of the host. If empty, the host that receives the request. */
+  /** UUID of the host. If empty, the host that receives the request, or that of the VM that is cloned. */
   readonly host: string;
+  /** UUID of a VM that is off. The new one gets its hardware, and disks may have its disks as `source`. */
+  readonly clone_of?: string | undefined;
+  /** The path of an OVA. Disks may have its files as `source`. Only the request for an import has it. */
+  readonly ova?: string | undefined;
 }
 
 export interface VmUpdateOptions {
@@ -215,10 +261,15 @@ export type CloudInitName = (typeof CLOUD_INIT_NAMES)[number];
 
 export interface VmBootOptions {
   readonly cloud_init: readonly { readonly name: CloudInitName; readonly value: string }[];
+  /** What the guest boots from this time. It is powered off when it reboots. */
+  readonly once?: BootDevice | undefined;
 }
 
+export const BOOT_DEVICES = ["cdrom", "network"] as const;
+export type BootDevice = (typeof BOOT_DEVICES)[number];
+
 export interface VmShutdownOptions {
-  /** 0 presses the ACPI power button, 1 sends SIGTERM to QEMU, 2 sends SIGKILL. */
+  /** 0 asks the agent, or else presses the ACPI power button, 1 sends SIGTERM to QEMU, 2 sends SIGKILL. */
   readonly force: 0 | 1 | 2;
 }
 
@@ -384,6 +435,11 @@ export function namedDisks(def: Vmdef): readonly (readonly [field: string, disk:
 /** Whether deleting the VM with its storage deletes this disk's: it is managed and not a CD-ROM. */
 export function ownsStorage(disk: Disk): boolean {
   return disk.man === DiskManagement.managed && disk.device === DiskDevice.disk;
+}
+
+/** Whether a request asks for a disk with the content of an image or of another disk. */
+export function isCopy({ image, source }: Partial<Disk>): boolean {
+  return image !== undefined || source !== undefined;
 }
 
 /** The number of virtual CPUs in a topology. */

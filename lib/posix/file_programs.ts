@@ -2,8 +2,8 @@
 import { Confinement, type ProgramLimits } from "./confinement.ts";
 import { PosixError } from "./errno.ts";
 
-/** Stands for the file in the arguments of a {@link FileProgram}. */
-export const THE_FILE = "{file}";
+/** These stand for the file and for its input, anywhere in the arguments of a {@link FileProgram}. */
+export const THE_FILE = "{file}", THE_INPUT = "{input}";
 
 /** A program that works on one file. */
 export interface FileProgram {
@@ -11,6 +11,8 @@ export interface FileProgram {
   readonly program: string;
   readonly args: readonly string[];
   readonly limits: ProgramLimits;
+  /** The path of a second file, which it reads. */
+  readonly input?: string | undefined;
 }
 
 /** How a program ended. */
@@ -25,18 +27,19 @@ export interface ProgramEnd {
 export class FilePrograms {
   readonly #running = new Map<string, AbortController>();
 
-  async run(path: string, id: string, { program, args, limits }: FileProgram): Promise<ProgramEnd> {
+  async run(path: string, id: string, { program, args, limits, input }: FileProgram): Promise<ProgramEnd> {
     const stop = new AbortController();
     this.#running.set(id, stop);
     try {
       using confinement = new Confinement();
       using file = await confinement.hold(path);
-      if (!file) {
+      using read = input === undefined ? undefined : await confinement.hold(input);
+      if (!file || (input !== undefined && !read)) {
         throw new PosixError("ENOENT", "its file is missing: is the storage still mounted?", "unavailable");
       }
       stop.signal.throwIfAborted();
       const child = new Deno.Command(program, {
-        args: args.map((arg) => arg === THE_FILE ? file.path : arg),
+        args: args.map((arg) => arg.replace(THE_FILE, file.path).replace(THE_INPUT, read?.path ?? "")),
         cwd: "/", // the current directory may be on storage that hangs
         clearEnv: true,
         env: { LC_ALL: "C" },
@@ -60,7 +63,12 @@ export class FilePrograms {
         throw error;
       }
       const { code, signal, stderr } = await ended;
-      return { code, signal, stderr: new TextDecoder().decode(stderr).replaceAll(file.path, path) };
+      const named = (held: string) => held === file.path ? path : input ?? held;
+      return {
+        code,
+        signal,
+        stderr: new TextDecoder().decode(stderr).replace(/\/proc\/\d+\/fd\/\d+/g, named),
+      };
     } finally {
       this.#running.delete(id);
     }

@@ -59,8 +59,8 @@ export interface Files {
    * there is no file.
    */
   read(path: string, limitBytes: number): Promise<Uint8Array<ArrayBuffer> | undefined>;
-  /** The first bytes of a file, or all if it is shorter. */
-  readStart(path: string, bytes: number): Promise<Uint8Array<ArrayBuffer>>;
+  /** The first bytes of a file, or those from an offset on. Fewer if it ends before. */
+  readStart(path: string, bytes: number, offset?: number): Promise<Uint8Array<ArrayBuffer>>;
   /** The names of the regular files in a directory. */
   names(directory: string): Promise<string[]>;
   /** The names of the directories in a directory. */

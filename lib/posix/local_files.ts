@@ -74,11 +74,12 @@ export class LocalFiles implements Files {
     return content;
   }
 
-  async readStart(path: string, bytes: number): Promise<Uint8Array<ArrayBuffer>> {
+  async readStart(path: string, bytes: number, offset = 0): Promise<Uint8Array<ArrayBuffer>> {
     await this.#revalidate(path);
-    const start = await this.#libc.readUndelegated?.(path, bytes);
+    const start = offset === 0 ? await this.#libc.readUndelegated?.(path, bytes) : undefined;
     if (start !== undefined) return start.slice();
     using file = await Deno.open(path, { read: true });
+    if (offset > 0) await file.seek(offset, Deno.SeekMode.Start);
     return await readUpTo(file, bytes, bytes);
   }
 

@@ -183,8 +183,8 @@ export class RemoteFiles implements Files, Responsive, Disposable {
     return this.#call("read", path, limitBytes);
   }
 
-  readStart(path: string, bytes: number): Promise<Uint8Array<ArrayBuffer>> {
-    return this.#call("readStart", path, bytes);
+  readStart(path: string, bytes: number, offset?: number): Promise<Uint8Array<ArrayBuffer>> {
+    return this.#call("readStart", path, bytes, offset);
   }
 
   names(directory: string): Promise<string[]> {

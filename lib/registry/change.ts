@@ -40,4 +40,9 @@ export interface Change {
   readonly marks?: Readonly<Record<string, FileMark>> | undefined;
   /** Set if the disks are to be deleted immediately. */
   readonly now?: true | undefined;
+  /**
+   * Set if created disks are copies of others: by qemu-img, or as the `mirror` of a running guest's disk.
+   * A copy that a guest may have used has the only current data, so it is never undone.
+   */
+  readonly copies?: "files" | "mirror" | undefined;
 }

@@ -27,6 +27,7 @@ const StoredChange: z.ZodType<Change> = z.object({
   keepsFirmware: z.literal(true).optional(),
   marks: z.record(z.string(), FileMark).optional(),
   now: z.literal(true).optional(),
+  copies: z.enum(["files", "mirror"]).optional(),
 }).transform(({ oldXml, newXml, ...rest }) => ({ ...rest, oldXml, newXml }));
 
 export interface JournalOptions {
@@ -58,6 +59,8 @@ export class Journal {
       directory: directoryOf(hostUuid),
       schema: StoredChange,
       id: (change) => change.id,
+      // An earlier version would undo a copy that has the only current data.
+      formatOf: (change) => change.copies ? 2 : 1,
       called: "the journal",
       log,
       seal,

@@ -15,8 +15,6 @@ import type { RecordSeal } from "./record_seal.ts";
 /** Room for the largest definition twice, with every character escaped. */
 const RECORD_LIMIT_BYTES = 32 << 20;
 
-const VERSION = RECORD_FORMATS.journal;
-
 const FILE_MODE = 0o600;
 const SUFFIX = ".json";
 /** The end of a signed record, whose last field is the signature of everything before it. */
@@ -33,6 +31,8 @@ export interface RecordDirectoryOptions<T> {
   readonly schema: z.ZodType<T>;
   /** Returns the UUID that names the record's file. */
   readonly id: (record: T) => string;
+  /** The lowest format whose readers handle the record rightly. Default: 1. */
+  readonly formatOf?: (record: T) => number;
   /** The name of the records in messages: "the journal". */
   readonly called: string;
   readonly log: Logger;
@@ -72,7 +72,7 @@ export class RecordDirectory<T> {
     let signature: string | undefined;
     await onStorage(`Cannot write to ${called}`, () =>
       this.#files.write(fileName(name), () => {
-        const text = textOf(record);
+        const text = this.#textOf(record);
         signature = seal?.sign(name, text);
         return new TextEncoder().encode(signature === undefined ? text : withSignature(text, signature));
       }, FILE_MODE));
@@ -86,7 +86,12 @@ export class RecordDirectory<T> {
     const { called, id, tree } = this.#o;
     await onStorage(
       `Cannot write to ${called}`,
-      () => tree.files.writeOnce(this.path(id(record)), new TextEncoder().encode(textOf(record)), FILE_MODE),
+      () =>
+        tree.files.writeOnce(
+          this.path(id(record)),
+          new TextEncoder().encode(this.#textOf(record)),
+          FILE_MODE,
+        ),
     );
   }
 
@@ -203,8 +208,8 @@ export class RecordDirectory<T> {
   #parse(content: Uint8Array<ArrayBuffer>, id: string, latest: number | undefined): T {
     const text = new TextDecoder("utf-8", { fatal: true }).decode(content);
     const { version, ...rest } = JSON.parse(text);
-    if (Number.isInteger(version) && version > VERSION) throw new LaterRecord(`it is of version ${version}`);
-    if (version !== VERSION) throw new Error(`it is of version ${version}`);
+    if (!Number.isInteger(version) || version < 1) throw new Error(`it is of version ${version}`);
+    if (version > RECORD_FORMATS.journal) throw new LaterRecord(`it is of version ${version}`);
     const [, signature] = SIGNED_END.exec(text) ?? [];
     const flaw = this.#o.seal?.judge(id, text.replace(SIGNED_END, "}"), signature, latest)?.flaw;
     if (flaw !== undefined) throw new Error(`it ${flaw}`);
@@ -212,10 +217,10 @@ export class RecordDirectory<T> {
     if (this.#o.id(record) !== id) throw new Error(`it is about ${this.#o.id(record)}`);
     return record;
   }
-}
 
-function textOf(record: unknown): string {
-  return JSON.stringify({ version: VERSION, ...record as object });
+  #textOf(record: T): string {
+    return JSON.stringify({ version: this.#o.formatOf?.(record) ?? 1, ...record as object });
+  }
 }
 
 /** Adds the last field to the text of a record. */

@@ -35,6 +35,9 @@ export interface DiskSource {
   readonly creator?: DiskCreator;
 }
 
+/** A disk to be created. With `isMirror`, it only gets the size of its source: QEMU copies the content. */
+export type NewDisk = Disk & { readonly isMirror?: boolean };
+
 /**
  * Creates disks in steps that the journal records, so that another process can finish or undo them after a
  * crash: first {@link plan}, which creates nothing, then {@link create}, and then {@link commit} or
@@ -43,7 +46,7 @@ export interface DiskSource {
 export interface DiskCreator {
   /** @param tag letters, digits, "-" and "."; must be unique */
   plan(disk: Disk, tag: string): Promise<CreatedDisk>;
-  create(created: CreatedDisk, disk: Disk, signal?: AbortSignal): Promise<void>;
+  create(created: CreatedDisk, disk: NewDisk, signal?: AbortSignal): Promise<void>;
   /** How much of a disk that is being created has been written so far, in MiB. */
   writtenMiB(created: CreatedDisk): Promise<number>;
   commit(created: CreatedDisk): Promise<void>;

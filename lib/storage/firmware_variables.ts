@@ -83,6 +83,27 @@ export class FirmwareVariables {
     });
   }
 
+  /** Gives a clone a copy of the variables in a file of this host or of the storage, if there is one. */
+  async copy(vm: string, path: string): Promise<void> {
+    if (!isBelow(path, VARIABLES_ROOT)) return await this.adopt(vm, path);
+    await onStorage(`Cannot copy UEFI variables ${path}`, async () => {
+      await this.#tree.make(DIRECTORY, DIRECTORY_MODE);
+      const content = await this.#shared.read(path.slice(VARIABLES_ROOT.length + 1), LIMIT_BYTES);
+      if (content === undefined) return;
+      if (!isVariables(content.subarray(0, HEAD_BYTES))) {
+        throw new VirtxError("conflict", "the file is not a firmware volume");
+      }
+      await this.#shared.write(fileName(vm), () => content, FILE_MODE);
+    });
+  }
+
+  /** Removes what {@link copy} has made for a clone that was given up. May be repeated. */
+  async removeCopy(vm: string): Promise<void> {
+    await onStorage(`Cannot remove ${variablesPath(vm)}`, async () => {
+      for (const name of [fileName(vm), `.${fileName(vm)}.tmp`]) await this.#shared.remove(name);
+    });
+  }
+
   /**
    * Renames a file of this host, so that it is not used again when the VM comes back. Does nothing if there
    * is none.

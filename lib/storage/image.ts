@@ -9,6 +9,8 @@ import { parseQcow2Header, QCOW2_HEADER_BYTES, qcow2Capacity } from "./qcow2.ts"
 export interface DiskFacts {
   /** Virtual size, rounded up. */
   readonly sizeMiB: number;
+  /** The same in bytes, for image files. */
+  readonly bytes?: number;
   /**
    * Thick if all blocks are allocated that the guest can write; none for a block device, where it is unknown.
    */
@@ -28,7 +30,11 @@ export interface DiskFacts {
  * after {@link parseQcow2Header} has found it harmless.
  * @throws VirtxError invalid; errors of the file operations
  */
-export async function inspectImage(files: Files, path: string, format: ImageFormat): Promise<DiskFacts> {
+export async function inspectImage(
+  files: Files,
+  path: string,
+  format: ImageFormat,
+): Promise<Required<DiskFacts>> {
   const info = await files.lstat(path);
   if (!info) throw new VirtxError("invalid", "it does not exist");
   if (!info.isFile) throw new VirtxError("invalid", "it is not a regular file");
@@ -39,6 +45,7 @@ export async function inspectImage(files: Files, path: string, format: ImageForm
   const physicalBytes = info.blocks * 512;
   return {
     sizeMiB: toMiB(virtualBytes),
+    bytes: virtualBytes,
     prov: physicalBytes >= virtualBytes ? DiskProvisioning.thick : DiskProvisioning.thin,
     format,
     physicalMiB: toMiB(physicalBytes),

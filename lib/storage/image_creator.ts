@@ -6,7 +6,9 @@ import type { Tree } from "../posix/tree.ts";
 import type { FaultHook } from "../std/fault.ts";
 import type { CreatedDisk } from "./created_disk.ts";
 import { Creation } from "./creation.ts";
-import type { DiskCreator } from "./disk_source.ts";
+import type { MeasuredContent } from "./content.ts";
+import type { DiskCreator, NewDisk } from "./disk_source.ts";
+import { toMiB } from "./image.ts";
 import { locateImage } from "./location.ts";
 import type { PoolRoom } from "./pool_room.ts";
 import type { Pools } from "./pools.ts";
@@ -22,6 +24,8 @@ export interface ImageCreatorOptions {
   readonly pools: Pools;
   readonly room: PoolRoom;
   readonly qemuImg: QemuImg;
+  /** See Storage.contentFor. */
+  readonly contentFor: (disk: Disk) => Promise<MeasuredContent | undefined>;
   /** See {@link Creation}. */
   readonly fault: FaultHook;
 }
@@ -44,14 +48,27 @@ export class ImageCreator implements DiskCreator {
     return await this.#creation.plan(disk.path, tag);
   }
 
-  async create(created: CreatedDisk, disk: Disk, signal?: AbortSignal): Promise<void> {
-    const { pools, room, qemuImg } = this.#o;
-    const image = newImage(disk);
+  async create(created: CreatedDisk, disk: NewDisk, signal?: AbortSignal): Promise<void> {
+    const { pools, room, qemuImg, contentFor } = this.#o;
+    const content = await contentFor(disk);
+    if (content !== undefined && toMiB(content.bytes) > disk.size) {
+      throw new VirtxError("conflict", "what it is copied from has grown meanwhile; try again");
+    }
+    // A partition table has a part at the very end of its disk.
+    const isAsLarge = content !== undefined && toMiB(content.bytes) === disk.size;
+    const image = { ...newImage(disk), ...isAsLarge && { sizeMiB: content.bytes / 2 ** 20 } };
     await pools.requireMounted(disk.path);
-    await room.making(
-      image,
-      () => this.#creation.create(created, (path) => qemuImg.create({ ...image, path }, signal)),
+    // A disk in an archive may be compressed, so nobody knows how much space it needs.
+    const isBounded = content?.part !== undefined && image.format === "qcow2" && !image.thick;
+    const maxMiB = Math.min(
+      disk.size,
+      isBounded ? await room.spareMiB(await room.poolOf(disk.path)) : Infinity,
     );
+    const fill = async (path: string) => {
+      await qemuImg.create({ ...image, path }, signal);
+      if (content && !disk.isMirror) await qemuImg.fill(content, { ...image, path, maxMiB }, signal);
+    };
+    await room.making(image, () => this.#creation.create(created, fill));
   }
 
   async writtenMiB(created: CreatedDisk): Promise<number> {

@@ -1,11 +1,15 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { VirtxError } from "../model/error.ts";
+import { DISK_MAX_MIB } from "../model/limits.ts";
 import { onStorage } from "../posix/storage_error.ts";
 import { diskFull, isDiskFull } from "./disk_full.ts";
 import type { ImageFiles } from "./image_files.ts";
 import { nameBelowRoot, splitName } from "./location.ts";
 import type { NewImage } from "./qemu_img.ts";
 import type { Trash } from "./trash.ts";
+
+/** Of the free space. */
+const SPARE_SHARE = 0.8;
 
 /** Dependencies of {@link PoolRoom}. */
 export interface PoolRoomOptions {
@@ -36,6 +40,11 @@ export class PoolRoom {
   async freeMiB(pool = ""): Promise<number | undefined> {
     const bytes = await this.#o.images.availableBytes(pool);
     return bytes === undefined ? undefined : Math.floor(bytes / (1 << 20));
+  }
+
+  /** How much one file of unknown size may take, in MiB. Guests are paused if their pool runs full. */
+  async spareMiB(pool = ""): Promise<number> {
+    return Math.floor(SPARE_SHARE * (await this.freeMiB(pool) ?? DISK_MAX_MIB));
   }
 
   /**

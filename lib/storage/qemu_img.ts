@@ -1,12 +1,14 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { VirtxError } from "../model/error.ts";
+import { DISK_MAX_MIB } from "../model/limits.ts";
 import { inBackground } from "../std/background.ts";
 import type { Logger } from "../diagnostics/log.ts";
 import { Semaphore } from "../std/semaphore.ts";
 import { settlesWithin } from "../std/timeout.ts";
-import { type ProgramEnd, THE_FILE } from "../posix/file_programs.ts";
+import { type ProgramEnd, THE_FILE, THE_INPUT } from "../posix/file_programs.ts";
 import type { Files } from "../posix/files.ts";
 import type { ProgramLimits } from "../posix/confinement.ts";
+import type { Content } from "./content.ts";
 import type { ImageFormat } from "./location.ts";
 
 export interface QemuImgOptions {
@@ -43,10 +45,26 @@ const NO_SPACE = /No space left on device|Disk quota exceeded/;
 /** ENOMEM in the words of libc, GLib and QEMU. */
 const NO_MEMORY = /memory|failed to allocate|Could not allocate metadata caches/;
 
+/** What qemu-img says if a guest or another program has an image open. */
+const LOCKED = /Failed to get (?:shared )?"[a-z ]+" lock/;
+
+/** One run of qemu-img, which writes to the file at `path`. */
+interface Job {
+  readonly path: string;
+  readonly args: readonly string[];
+  /** The most that the file holds afterwards, without the tables of its format. */
+  readonly maxMiB: number;
+  readonly input?: string;
+}
+
+/** The file into which content is written. */
+type Target = Pick<Job, "path" | "maxMiB"> & { readonly format: ImageFormat | "vmdk" };
+
 /** An image to be created. */
 export interface NewImage {
   readonly path: string;
   readonly format: ImageFormat;
+  /** It has a fraction if a copy has to be exactly as large as its source. */
   readonly sizeMiB: number;
   /** Whether to allocate all of its blocks at once. */
   readonly thick: boolean;
@@ -58,7 +76,8 @@ export interface NewImage {
  * that never ends does not block others.
  *
  * Each process has limits for memory, CPU time and the size of files, and no network (see serveFiles). It
- * only writes new images, and never reads one that others have made.
+ * is told the format of each image, and opens no backing file. It locks images as QEMU does, so it refuses
+ * those that a guest writes to.
  */
 export class QemuImg {
   readonly #program: string;
@@ -87,6 +106,33 @@ export class QemuImg {
    * timeout, cancelled (the signal aborted)
    */
   async create(image: NewImage, signal?: AbortSignal): Promise<void> {
+    const { path, format, sizeMiB } = image;
+    const args = ["create", "-q", "-f", format, "-o", preallocation(image), THE_FILE, sizeOf(image)];
+    await this.#run({ path, args, maxMiB: sizeMiB }, signal);
+  }
+
+  /** Writes content into an image that {@link create} has just made. Throws as that, and `disk_in_use`. */
+  async fill(content: Content, { path, format, maxMiB }: Target, signal?: AbortSignal): Promise<void> {
+    const args = ["convert", "-n", "--target-is-zero", "-O", format, opened(content, THE_INPUT), THE_FILE];
+    await this.#run({ path, args, maxMiB, input: content.file }, signal);
+  }
+
+  /** Writes content in another format to an existing file of ours. Throws as {@link fill}. */
+  async convert(content: Content, { path, format, maxMiB }: Target, signal?: AbortSignal): Promise<void> {
+    const options = format === "vmdk" ? ["-o", "subformat=streamOptimized"] : []; // as in an OVA
+    const args = ["convert", "-O", format, ...options, opened(content, THE_INPUT), THE_FILE];
+    await this.#run({ path, args, maxMiB, input: content.file }, signal);
+  }
+
+  /** Enlarges an image. qemu-img refuses to make it smaller. Throws as {@link fill}. */
+  async grow(image: NewImage): Promise<void> {
+    const { path, format } = image;
+    const args = ["resize", "-q", `--${preallocation(image)}`, opened({ format }, THE_FILE), sizeOf(image)];
+    // Internal snapshots can make a file larger than its disk.
+    await this.#run({ path, args, maxMiB: DISK_MAX_MIB });
+  }
+
+  async #run(job: Job, signal?: AbortSignal): Promise<void> {
     const stop = new AbortController();
     const timer = setTimeout(
       () => stop.abort(new VirtxError("timeout", `qemu-img took longer than ${this.#timeoutMs} ms`)),
@@ -99,8 +145,8 @@ export class QemuImg {
       if (signal?.aborted) cancel();
       const { ended } = await this.#places.run(async () => {
         stop.signal.throwIfAborted();
-        const ended = this.#start(image, stop.signal);
-        await this.#endedOrStuck(ended, image.path, stop.signal);
+        const ended = this.#start(job, stop.signal);
+        await this.#endedOrStuck(ended, job.path, stop.signal);
         return { ended };
       }, stop.signal);
       await ended;
@@ -125,16 +171,14 @@ export class QemuImg {
   }
 
   /** Resolves when the process has ended, also if it was killed. */
-  async #start({ path, format, sizeMiB, thick }: NewImage, killed: AbortSignal): Promise<void> {
+  async #start({ path, args, maxMiB, input }: Job, killed: AbortSignal): Promise<void> {
     const id = crypto.randomUUID();
-    const preallocation = `preallocation=${thick ? "falloc" : "off"}`;
-    const args = ["create", "-q", "-f", format, "-o", preallocation, THE_FILE, `${sizeMiB}M`];
     const limits = {
       memoryBytes: MEMORY_MIB << 20,
       cpuSeconds: Math.ceil(this.#timeoutMs / 1_000), // the kernel enforces it even after virtxd has ended
-      fileBytes: (Math.ceil(sizeMiB * 1.001) + METADATA_MIB) * (1 << 20),
+      fileBytes: (Math.ceil(maxMiB * 1.001) + METADATA_MIB) * (1 << 20),
     };
-    const ended = this.#files.run(path, id, { program: this.#program, args, limits });
+    const ended = this.#files.run(path, id, { program: this.#program, args, limits, input });
     const kill = () => inBackground(this.#kill(id, ended));
     killed.addEventListener("abort", kill);
     try {
@@ -152,10 +196,29 @@ export class QemuImg {
   }
 }
 
+function preallocation({ thick }: NewImage): string {
+  return `preallocation=${thick ? "falloc" : "off"}`;
+}
+
+function sizeOf({ sizeMiB }: NewImage): string {
+  return Number.isInteger(sizeMiB) ? `${sizeMiB}M` : String(sizeMiB * 2 ** 20);
+}
+
+/** Names an image with all that QEMU would otherwise take from its content (qemu-img(1), "json:"). */
+function opened({ format, part }: Pick<Content, "format" | "part">, filename: string): string {
+  const whole = { driver: "file", filename };
+  const file = part ? { driver: "raw", offset: part.offset, size: part.size, file: whole } : whole;
+  const backing = format === "qcow2" || format === "vmdk" ? null : undefined;
+  return `json:${JSON.stringify({ driver: format, backing, file })}`;
+}
+
 /** Why qemu-img failed: its own message, without the name of the program and of the temporary file. */
 function failureOf({ code, signal, stderr }: ProgramEnd, path: string, limits: ProgramLimits): VirtxError {
   const [last = ""] = stderr.trim().split(/^qemu-img: /m).slice(-1); // the messages before it are consequences
-  const words = last.replaceAll(path, "image").replace(/^image: /, "");
+  const words = last.replaceAll(path, "image").replace(/^image: |^Could not open 'json:.*}': /, "");
+  if (LOCKED.test(words)) {
+    return new VirtxError("disk_in_use", "a guest or another program has the image open");
+  }
   if (NO_SPACE.test(words)) return new VirtxError("no_space", words);
   const limit = signal === "SIGXCPU"
     ? `${limits.cpuSeconds} s of CPU time`

@@ -10,6 +10,7 @@ import { type FaultHook, noFault } from "../std/fault.ts";
 import type { Health } from "../diagnostics/health.ts";
 import type { Logger } from "../diagnostics/log.ts";
 import { Leases } from "../lease/leases.ts";
+import { inOva } from "../model/ova.ts";
 import { DEVICES_ROOT, IMAGES_ROOT, isBelow, SEEDS_ROOT } from "../model/paths.ts";
 import type { Disk } from "../model/vm.ts";
 import { isValidVolume, isVolume } from "../model/volume.ts";
@@ -26,19 +27,22 @@ import {
 } from "../posix/mounts.ts";
 import { onStorage } from "../posix/storage_error.ts";
 import { Tree } from "../posix/tree.ts";
+import { Appliances } from "./appliances.ts";
 import { BlockDevices } from "./block_devices.ts";
 import { nameWithin } from "./common_path.ts";
 import type { CreatedDisk } from "./created_disk.ts";
-import type { DiskCreator, DiskIdentity, DiskSource } from "./disk_source.ts";
+import { contentOf, type MeasuredContent } from "./content.ts";
+import type { DiskCreator, DiskIdentity, DiskSource, NewDisk } from "./disk_source.ts";
 import { FirmwareVariables } from "./firmware_variables.ts";
 import type { FileMark } from "./file_mark.ts";
-import type { DiskFacts, DiskSizes } from "./image.ts";
+import { type DiskFacts, type DiskSizes, toMiB } from "./image.ts";
+import { ImageCatalogue } from "./image_catalogue.ts";
 import { ImageCreator } from "./image_creator.ts";
 import { ImageDisks } from "./image_disks.ts";
 import { imageAt, ImageFiles } from "./image_files.ts";
 import { ImageReach } from "./image_reach.ts";
 import { IscsiDisks, type IscsiDisksOptions } from "./iscsi_disks.ts";
-import { type DiskLocation, locateDisk, nameBelowRoot, splitName } from "./location.ts";
+import { type DiskLocation, locateDisk, locateImage, nameBelowRoot, splitName } from "./location.ts";
 import { ALWAYS_MOUNTED, type CheckDepth, type Mounted } from "./mount.ts";
 import { backingName, hasRawBase, QCOW2_START_BYTES } from "./qcow2.ts";
 import { QemuImg } from "./qemu_img.ts";
@@ -50,6 +54,7 @@ import { Trash } from "./trash.ts";
 import type { Removal, RemovalOutcome } from "./trash_removal.ts";
 import { NO_VOLUME_POOLS, type VolumePoolRecords } from "./volume_pool_records.ts";
 import type { Volumes } from "./volumes.ts";
+import { Workshop } from "./workshop.ts";
 
 /** How many files are looked at at a time. */
 const LOOKS = 8;
@@ -86,7 +91,8 @@ export interface StorageOptions {
   readonly health?: Health | undefined;
   /**
    * Fault points: `storage.` and those of {@link Creation}, `trash.` and those of {@link Trash}, `seed.` and
-   * those of a seed, `variables.` and those of {@link FirmwareVariables}.
+   * those of a seed, `image.` and those of {@link ImageCatalogue},
+   * `variables.` and those of {@link FirmwareVariables}.
    */
   readonly fault?: FaultHook | undefined;
 }
@@ -121,6 +127,11 @@ export class Storage {
   readonly volumePools: VolumePoolRecords;
   /** The volumes of those pools. Their code is loaded by the first call. */
   readonly volumes: () => Promise<Volumes>;
+  /** The images from which VMs are made. */
+  readonly images: ImageCatalogue;
+  readonly appliances: Appliances;
+  readonly workshop: Workshop;
+  readonly #qemuImg: QemuImg;
   readonly #libc: Libc;
   readonly #tree: Tree;
   readonly #mount: Mounted;
@@ -156,17 +167,21 @@ export class Storage {
       fault: (point) => fault(`trash.${point}`),
     });
     this.room = new PoolRoom({ images: this.#images, trash: this.trash });
+    this.#qemuImg = new QemuImg({
+      program: qemuImg,
+      concurrency,
+      timeoutMs,
+      files: tree.files,
+      log: options.log,
+    });
+    this.workshop = new Workshop(this.#tree, options.hostUuid);
+    const tools = { tree: this.#tree, room: this.room, qemuImg: this.#qemuImg, workshop: this.workshop };
+    this.images = new ImageCatalogue({ ...tools, fault: (point) => fault(`image.${point}`) });
+    this.appliances = new Appliances(tools);
     const creator = new ImageCreator({
-      tree: this.#tree,
+      ...tools,
       pools: this.pools,
-      room: this.room,
-      qemuImg: new QemuImg({
-        program: qemuImg,
-        concurrency,
-        timeoutMs,
-        files: tree.files,
-        log: options.log,
-      }),
+      contentFor: (disk) => this.contentFor(disk),
       fault: (point) => fault(`storage.${point}`),
     });
     this.#sources = {
@@ -435,6 +450,49 @@ export class Storage {
   }
 
   /**
+   * What a new disk is a copy of, or undefined if it is empty. The caller decides whether the request may
+   * read that.
+   * @throws VirtxError no_such_image, and as {@link inspect}
+   */
+  async contentFor({ image, source }: Disk): Promise<MeasuredContent | undefined> {
+    if (image !== undefined) {
+      return await onStorage(`Cannot use image "${image}"`, () => this.images.content(image));
+    }
+    if (source === undefined) return undefined;
+    const part = inOva(source);
+    const find = () => part ? this.appliances.disk(part.ova, part.name) : this.imageFile(source);
+    return await onStorage(`Cannot copy disk "${source}"`, find);
+  }
+
+  /** A thick disk takes its new blocks at once. @throws VirtxError no_space */
+  async requireRoomToGrow({ path, size, prov }: Pick<Disk, "path" | "size" | "prov">): Promise<void> {
+    if (prov !== DiskProvisioning.thick) return;
+    await onStorage(`Cannot enlarge disk "${path}"`, async () => {
+      const needed = size - toMiB((await this.imageFile(path)).bytes);
+      const free = await this.room.freeMiB(await this.room.poolOf(path)) ?? Infinity;
+      if (needed > free) throw new VirtxError("no_space", `it needs ${needed} MiB, but ${free} MiB are free`);
+    });
+  }
+
+  /** Enlarges an image file that no guest has open. That cannot be undone. */
+  async grow({ path, size, prov }: Disk): Promise<void> {
+    await this.requireRoomToGrow({ path, size, prov });
+    await onStorage(`Cannot enlarge disk "${path}"`, async () => {
+      const { file } = await this.imageFile(path);
+      const { format } = locateImage(path);
+      await this.#qemuImg.grow({ path: file, format, sizeMiB: size, thick: prov === DiskProvisioning.thick });
+    });
+  }
+
+  /** Checks and measures the file of a disk. Its errors only give the reason. */
+  async imageFile(path: string): Promise<MeasuredContent> {
+    const { name, directory, format } = locateImage(path);
+    await this.pools.requireRight(path);
+    await this.#tree.missing(directory); // it refuses symbolic links
+    return await contentOf(this.#files, this.#tree.at(name), format);
+  }
+
+  /**
    * Plans the names of a disk for the journal, without creating anything. Plan all disks of a change before
    * provisioning the first one.
    * @param tag letters, digits, "-" and "."; must be unique
@@ -450,7 +508,7 @@ export class Storage {
    * Creates a disk as planned. Afterwards call {@link commit} to keep it or {@link undo} to remove it. If it
    * throws, it has undone what it could; call undo() to make sure.
    */
-  async provision(created: CreatedDisk, disk: Disk, signal?: AbortSignal): Promise<void> {
+  async provision(created: CreatedDisk, disk: NewDisk, signal?: AbortSignal): Promise<void> {
     const began = performance.now();
     const what = `disk "${disk.path}" (${disk.size} MiB, ${enumName(DiskProvisioning, disk.prov)})`;
     try {

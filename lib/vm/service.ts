@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { Inventory } from "../cluster/inventory/inventory.ts";
+import { logFailure } from "../diagnostics/defect.ts";
 import type { Health } from "../diagnostics/health.ts";
 import type { Logger } from "../diagnostics/log.ts";
 import type { HostMonitor } from "../host/monitor.ts";
@@ -27,6 +28,7 @@ import { Settlement } from "./changes/settlement.ts";
 import { SharedDefinitions } from "./changes/shared_definitions.ts";
 import { Updates } from "./changes/updates.ts";
 import { Variables } from "./changes/variables.ts";
+import { GuestAddresses } from "./guest/addresses.ts";
 import { Agents } from "./guest/agents.ts";
 import { Guests } from "./guest/guests.ts";
 import { PendingChanges } from "./local/pending_changes.ts";
@@ -138,6 +140,7 @@ export class VmService implements VmUseCases, MigrationTargetUseCases, AsyncDisp
   readonly #guests: Guests;
   readonly #rescans: Rescans;
   readonly #agents: Agents;
+  readonly #addresses: GuestAddresses;
   readonly #registration: Registration;
   readonly #migrations: Migrations;
   readonly #migrationUseCases: MigrationUseCases;
@@ -255,6 +258,7 @@ export class VmService implements VmUseCases, MigrationTargetUseCases, AsyncDisp
     this.#guests = new Guests({ ...parts, operationLog, registrySync, powerOffs });
     this.#rescans = new Rescans({ ...parts, registrySync });
     this.#agents = new Agents(parts);
+    this.#addresses = new GuestAddresses({ ...options, agents: this.#agents });
     this.#registration = new Registration({ ...parts, migrations });
     const ranking = new TargetRanking({ ...options, departures: () => migrations.departures() });
     const planner = new MigrationPlanner({ ...parts, ranking });
@@ -280,10 +284,13 @@ export class VmService implements VmUseCases, MigrationTargetUseCases, AsyncDisp
    * it fails.
    */
   async recover(): Promise<void> {
-    const { registry, journal, secrets } = this.#o;
+    const { registry, journal, secrets, storage, log } = this.#o;
     await this.#guestVolumes.recover();
     await registry.sweep();
     await journal.sweep();
+    await storage.workshop.sweep().catch((error) =>
+      logFailure(log, "warn", "cannot remove unfinished files", error)
+    );
     await this.#settlement.settleAll();
     await secrets.sweep(new Set(await this.openChanges()));
     await this.#wipes.recover();
@@ -417,6 +424,9 @@ export class VmService implements VmUseCases, MigrationTargetUseCases, AsyncDisp
   readonly create: VmUseCases["create"] = (options, uuid = crypto.randomUUID(), ...others) =>
     this.#creations.create(options, uuid, ...others);
   readonly checkCreate: VmUseCases["checkCreate"] = (...args) => this.#creations.checkCreate(...args);
+  readonly readOva: VmUseCases["readOva"] = async (path) =>
+    await (await import("./changes/ova.ts")).readOva(this.#o.storage, path);
+  readonly exportOva: VmUseCases["exportOva"] = (...args) => this.#creations.exportOva(...args);
   readonly import: VmUseCases["import"] = (...args) => this.#creations.import(...args);
   readonly checkImport: VmUseCases["checkImport"] = (...args) => this.#creations.checkImport(...args);
   readonly update: VmUseCases["update"] = (...args) => this.#updates.update(...args);
@@ -438,6 +448,8 @@ export class VmService implements VmUseCases, MigrationTargetUseCases, AsyncDisp
     this.#desired.stop(uuid, () => this.#guests.shutdown(uuid, options));
   readonly pause: VmUseCases["pause"] = (...args) => this.#guests.pause(...args);
   readonly resume: VmUseCases["resume"] = (...args) => this.#guests.resume(...args);
+  readonly signal: VmUseCases["signal"] = (...args) => this.#guests.signal(...args);
+  readonly addresses: VmUseCases["addresses"] = () => this.#addresses.list();
   readonly rescan: VmUseCases["rescan"] = (...args) => this.#rescans.rescan(...args);
   readonly guest: VmUseCases["guest"] = (...args) => this.#agents.info(...args);
   readonly askAgent: VmUseCases["askAgent"] = (...args) => this.#agents.run(...args);

@@ -33,6 +33,9 @@ const ETC = [
   "nsswitch.conf",
   "os-release",
   "services",
+  "swtpm-localca.conf",
+  "swtpm-localca.options",
+  "swtpm_setup.conf",
 ];
 
 /** A host's users. QEMU runs as root there, but libvirtd does not start without its usual user and group. */
@@ -93,6 +96,7 @@ const DIRECTORIES = [
   "tmp",
   "usr",
   "var/lib/libvirt",
+  "var/lib/swtpm-localca",
   "var/log/libvirt/qemu",
   "var/tmp",
   "vms",

@@ -29,6 +29,7 @@ const LAB_PACKAGES = [
   "seabios",
   "serf",
   "strace",
+  "swtpm-tools",
   "syslinux",
   "syslinux-common",
   "systemd",

@@ -21,6 +21,12 @@ const PREPARATIONS: Readonly<Record<string, readonly string[]>> = {
   "vm import": [
     `echo "<domain type='qemu'><name>old1</name><memory>65536</memory><os><type>hvm</type></os></domain>" > old1.xml`,
   ],
+  "vm clone": ["virtx vm kill -y web2"],
+  "vm move-disk": ["virtx vm move-disk web2 web2.qcow2 /vms/ds/web2/disk0.qcow2"],
+  "vm import-ova": ["virtx vm delete -y -s web6"],
+  "vm reset": ["virtx vm start web1"],
+  "vm send-key": ["virtx vm start web1"],
+  "image add": ["qemu-img create -f qcow2 /vms/ds/base.qcow2 1M"],
   "vm update": ["virtx vm kill -y web2"],
   "vm edit": ["virtx vm kill -y web2"],
   "vm delete": ["virtx vm kill -y web2"],
@@ -85,10 +91,11 @@ const ELSEWHERE: ReadonlySet<string> = new Set([
   "secret list",
   "secret delete",
   "vm rescan",
-  "vm ssh", // this and the next three: guest_agent_test.ts
+  "vm ssh", // this and the next four: guest_agent_test.ts
   "vm guest password",
   "vm guest ssh-key",
   "vm guest set-time",
+  "vm guest trim",
   "storage iscsi discover",
   "storage add",
   "storage forget",

@@ -67,6 +67,10 @@ Deno.test("the agent of a guest tells and does what it is asked, and cannot hold
     assert.ok(Math.abs(Number(await guest.run("date +%s")) - Date.now() / 1_000) < 120);
   });
 
+  await step("it is asked to trim", async () => {
+    assert.match(await two.must("virtx vm guest trim web1"), /are trimmed/);
+  });
+
   await step("an agent that hangs is named, and the VM can be changed meanwhile", async () => {
     await guest.run("kill -STOP $(pidof qemu-ga)");
     const asked = Array.from(

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import type { ImageUseCases } from "../../lib/api/routes/images.ts";
 import type { AuditTrail } from "../../lib/access/audit_trail.ts";
 import type { ApiOptions } from "../../lib/api/app.ts";
 import type { FencingUseCases } from "../../lib/api/routes/fencing.ts";
@@ -27,6 +28,7 @@ export const ALL_PARTS = {
   ha: { watch: () => new DisposableStack() } as unknown as HaUseCases,
   scheduling: { hostSettings: { all: () => Promise.resolve(new Map()) } } as unknown as SchedulingUseCases,
   trash: {} as TrashUseCases,
+  images: {} as ImageUseCases,
   pools: {} as PoolUseCases,
   iscsiSessions: {} as IscsiSessionUseCases,
   luns: {} as LunUseCases,

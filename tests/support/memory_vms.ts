@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import type { GuestSignal } from "../../lib/model/keys.ts";
 import type { Inventory } from "../../lib/cluster/inventory/inventory.ts";
 import { Runstate } from "../../lib/model/enums.ts";
 import { VirtxError } from "../../lib/model/error.ts";
@@ -22,7 +23,7 @@ import { type Precondition, requireTag } from "../../lib/vm/local/definition_tag
 import { NO_MIGRATION } from "../../lib/vm/migration/migration_progress.ts";
 import { type OperationControl, unlessCancelled } from "../../lib/vm/operations/operation_handle.ts";
 import type { BegunMigration, ChangeOutcome, VmUseCases } from "../../lib/vm/interfaces/use_cases.ts";
-import { type AgentTask, type GuestInfo, NO_REPORT } from "../../lib/model/guest.ts";
+import { type AgentTask, type GuestInfo, NO_REPORT, type VmAddresses } from "../../lib/model/guest.ts";
 import { unwiped } from "../../lib/vm/changes/disks.ts";
 import { requireValidChange } from "../../lib/vm/changes/valid_change.ts";
 
@@ -56,6 +57,8 @@ export class MemoryVms implements VmUseCases {
   /** What all guests tell of themselves, and what their agents were asked to do. */
   guestInfo: GuestInfo = { ...NO_REPORT, source: "none" };
   readonly agentTasks: AgentTask[] = [];
+  readonly signals: GuestSignal[] = [];
+  guestAddresses: readonly VmAddresses[] = [];
   /** The reason why the list of definitions is incomplete. */
   flaw: string | undefined;
   obstacle: Error | undefined;
@@ -178,6 +181,23 @@ export class MemoryVms implements VmUseCases {
 
   guest(): Promise<GuestInfo> {
     return Promise.resolve(this.guestInfo);
+  }
+
+  readOva(): Promise<never> {
+    return Promise.reject(new VirtxError("invalid", "there is no storage"));
+  }
+
+  exportOva(): Promise<never> {
+    return this.readOva();
+  }
+
+  signal(_uuid: string, signal: GuestSignal): Promise<void> {
+    this.signals.push(signal);
+    return Promise.resolve();
+  }
+
+  addresses(): Promise<readonly VmAddresses[]> {
+    return Promise.resolve(this.guestAddresses);
   }
 
   askAgent(_uuid: string, task: AgentTask): Promise<void> {

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { VirtxError } from "../../model/error.ts";
-import { readIfAny } from "../../posix/read_if_any.ts";
+import { outsideClient } from "../../posix/outside_client.ts";
 import { reasonOf } from "../../posix/reason.ts";
 import { ByteBuffer } from "../../std/bytes.ts";
 import { type Fields, looseFields } from "../../std/fields.ts";
@@ -10,13 +10,6 @@ import { parseIfJson } from "../../std/json.ts";
 const TIMEOUT_MS = 5_000;
 /** More than any answer has. */
 const MAX_BYTES = 512 * 1024;
-
-/** The files of Debian, SUSE and Red Hat with all authorities that the machine trusts, also local ones. */
-const TRUSTED = [
-  "/etc/ssl/certs/ca-certificates.crt",
-  "/etc/ssl/ca-bundle.pem",
-  "/etc/pki/tls/certs/ca-bundle.crt",
-];
 
 /** What an issuer answers. */
 export interface IssuerAnswer {
@@ -44,11 +37,7 @@ export async function askIssuer(
   const what = `Cannot ask the issuer at ${url}`;
   const limit = AbortSignal.timeout(timeoutMs);
   try {
-    const trusted = url.startsWith("https:") ? await trustedAuthorities() : undefined;
-    using client = Deno.createHttpClient({
-      poolMaxIdlePerHost: 0,
-      ...(trusted !== undefined && { caCerts: [trusted] }),
-    });
+    using client = await outsideClient();
     const response = await fetch(url, {
       headers: { accept: "application/json" },
       redirect: "manual",
@@ -68,18 +57,6 @@ export async function askIssuer(
     }
     throw new VirtxError("unreachable", `${what}: ${reasonOf(cause)}`, { cause });
   }
-}
-
-/**
- * The authorities that this machine trusts, as PEM. By itself, the runtime only knows public ones, and none
- * if it was told to trust only the authorities of the cluster.
- */
-async function trustedAuthorities(): Promise<string | undefined> {
-  for (const path of TRUSTED) {
-    const text = await readIfAny(path);
-    if (text !== undefined) return text;
-  }
-  return undefined;
 }
 
 async function readText({ body }: Response, what: string): Promise<string> {

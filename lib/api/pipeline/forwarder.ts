@@ -9,6 +9,8 @@ import { newIdOfHost } from "../../model/host_id.ts";
 import { maySee } from "../../model/principal.ts";
 import { inBackground } from "../../std/background.ts";
 import type { Exchange } from "./exchange.ts";
+import { fieldBeyondPrototype } from "../../model/beyond_prototype.ts";
+import { parseIfJson } from "../../std/json.ts";
 import { ForwardTargets, type ForwardTargetsOptions } from "./forward_target.ts";
 import { type ForwardedAnswer, forwardedHeaders, readForwardedAnswer } from "./forwarded_messages.ts";
 import { purposeOf, UUID_IN_PATH } from "./purpose.ts";
@@ -65,7 +67,7 @@ export class Forwarder {
     requireVisible(exchange, uuid);
     const what = purposeOf(exchange, this.#o.inventory);
     const { peer, client } = this.#targets.require(uuid, what, exchange.principal);
-    if (peer.prototype) requireKnownToPrototype(exchange.request, peer, what);
+    if (peer.prototype) requireKnownToPrototype(request, peer, what);
     const { pathname, search } = new URL(exchange.request.url);
     // the prototype knows no other spelling
     const path = pathname.replace(UUID_IN_PATH, (uuid) => uuid.toLowerCase());
@@ -173,7 +175,13 @@ function requireVisible({ principal }: Pick<Exchange, "principal">, host: string
  * The prototype would ignore what it does not know, and carry the request out.
  * @throws VirtxError prototype_host
  */
-function requireKnownToPrototype({ url, headers }: Request, { name }: Peer, what: string): void {
+function requireKnownToPrototype({ exchange, bytes }: ForwardedRequest, { name }: Peer, what: string): void {
+  const { url, headers } = exchange.request;
+  const field = fieldBeyondPrototype(parseIfJson(new TextDecoder().decode(bytes)));
+  if (field !== undefined) {
+    const why = `host "${name}" runs the prototype, which does not know "${field}"`;
+    throw new VirtxError("prototype_host", `Cannot ${what}: ${why}`);
+  }
   if (new URL(url).searchParams.get("dry_run") === "true") {
     const why = `Cannot ask host "${name}" what it would do: it runs the prototype`;
     throw new VirtxError("prototype_host", why);

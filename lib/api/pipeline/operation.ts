@@ -29,6 +29,7 @@ export interface Operation<Query extends z.ZodObject, Body extends z.ZodType> {
     | "Hosts"
     | "Operations"
     | "Tokens"
+    | "Images"
     | "Trash"
     | "Storage"
     | "High availability"

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type * as z from "zod";
 import type { VmEntry } from "../../cluster/inventory/inventory.ts";
-import { OFF } from "../../model/desired_state.ts";
 import { DiskManagement } from "../../model/enums.ts";
 import { isNotFound, VirtxError } from "../../model/error.ts";
 import { allDisks, vcpus, type Vmdef, type VmUpdateOptions } from "../../model/vm.ts";
@@ -103,7 +102,9 @@ export class TokenLimits {
     const { limits = {} } = scope;
     const vms = [...this.#o.vms()].filter((vm) => isInScope(vm, scope));
     const needsDefinitions = limits.memory !== undefined || limits.disk !== undefined;
-    const definitions = needsDefinitions ? await this.#read(vms) : new Map<VmEntry, Vmdef>();
+    // Disks can grow without a new definition.
+    const mayBeOld = definition === undefined || limits.disk === undefined;
+    const definitions = needsDefinitions ? await this.#read(vms, mayBeOld) : new Map<VmEntry, Vmdef>();
     const has = (vm: VmEntry): Amounts => {
       const known = definitions.get(vm);
       return { ...NOTHING, ...known && amountsOf(known), vms: 1, vcpus: vm.vcpus };
@@ -142,15 +143,15 @@ export class TokenLimits {
     return after;
   }
 
-  async #read(vms: readonly VmEntry[]): Promise<ReadonlyMap<VmEntry, Vmdef>> {
+  async #read(vms: readonly VmEntry[], mayBeOld: boolean): Promise<ReadonlyMap<VmEntry, Vmdef>> {
     const found = new Map<VmEntry, Vmdef>();
     await forEachConcurrently(CONCURRENCY, vms, async (vm) => {
       try {
-        const definition = this.#definitions.get(vm) ?? await this.#o.definitionOf(vm);
+        const definition = (mayBeOld ? this.#definitions.get(vm) : undefined) ??
+          await this.#o.definitionOf(vm);
         found.set(vm, definition);
-        // A size is 0 if it cannot be read now. The disks of a guest can grow without a new definition.
-        const isSettled = OFF.includes(vm.runstate) && managedDisks(definition).every(({ size }) => size > 0);
-        if (isSettled) this.#definitions.set(vm, definition);
+        // A size is 0 if it cannot be read now.
+        if (managedDisks(definition).every(({ size }) => size > 0)) this.#definitions.set(vm, definition);
       } catch (error) {
         if (isNotFound(error)) return; // it was deleted in the meantime
         throw VirtxError.wrap(

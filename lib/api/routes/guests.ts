@@ -5,7 +5,7 @@ import { ADDRESS_SOURCES, type AgentTask, type GuestInfo } from "../../model/gue
 import { textProblem } from "../../model/rules.ts";
 import type { Clock } from "../../std/clock.ts";
 import type { VmUseCases } from "../../vm/interfaces/use_cases.ts";
-import { flag, int64, text } from "../../wire/fields.ts";
+import { flag, int64, text, Uuid } from "../../wire/fields.ts";
 import * as z from "../../wire/zod.ts";
 import type { Endpoints } from "../pipeline/endpoints.ts";
 
@@ -48,6 +48,10 @@ const GuestInfoSchema = z.object({
       "Who knows the addresses: the agent, the host's table of neighbours, or libvirt's DHCP server",
   }),
 }).openapi("GuestInfo") satisfies z.ZodType<GuestInfo>;
+
+const AddressesSchema = z.object({
+  items: z.array(z.object({ uuid: Uuid, addresses: z.array(text("An IP address")) })),
+}).openapi("GuestAddresses");
 
 const PasswordSchema = z.strictObject({
   user: User,
@@ -106,6 +110,30 @@ export function addGuestOperations(
     body: { schema: KeysSchema, example: { user: "root", keys: ["ssh-ed25519 AAAAC3Nza… me@example.org"] } },
     answers,
   }, ({ uuid, body }) => run(uuid, { kind: "sshkeys", ...body }));
+
+  endpoints.add({
+    ...task,
+    id: "VmGuestTrim",
+    path: "/vms/{uuid}/guest/trim",
+    summary: "Trim the file systems of a VM",
+    description: `Disks with discard then give their free blocks back to the storage. ${NEEDS_AGENT}`,
+    answers,
+  }, ({ uuid }) => run(uuid, { kind: "trim" }));
+
+  endpoints.add({
+    id: "HostAddresses",
+    access: "viewer",
+    method: "get",
+    path: "/hosts/{uuid}/addresses",
+    tag: "Hosts",
+    summary: "List the addresses of the guests of a host",
+    description:
+      "They are up to a minute old, and as trustworthy as in VmGuestGet. A guest that takes more than two " +
+      "seconds is only in a later answer.",
+    answers: { 200: { description: "The guests that have an address", schema: AddressesSchema } },
+    at: ({ uuid }) => uuid,
+    failures: ["unavailable", "timeout"],
+  }, async () => respondJson(200, { items: await vms.addresses() }));
 
   endpoints.add({
     ...task,

@@ -13,7 +13,8 @@ import {
   VmShutdownOptionsSchema,
 } from "../schema/vms.ts";
 import { MigrationVerdictSchema } from "../../wire/migrations.ts";
-import type { Tracking } from "../pipeline/tracking.ts";
+import type { TrackedRequest, Tracking } from "../pipeline/tracking.ts";
+import { type GuestSignal, KEY_CODES, KEYS_AT_ONCE_MAX } from "../../model/keys.ts";
 import type { ErrorKind } from "../../model/error.ts";
 
 /** Possible failures of run state changes. */
@@ -26,6 +27,12 @@ const RescanSchema = z.object({
     size: int64("MiB that it sees now"),
   })),
 }).openapi("Rescan");
+
+const KeyPressSchema = z.strictObject({
+  keys: z.array(z.enum([...KEY_CODES.keys()])).min(1).max(KEYS_AT_ONCE_MAX).openapi({
+    description: "Keys that are held down together, by their names on a US keyboard",
+  }),
+}).openapi("KeyPress");
 
 /** Operations on running VMs (protocol.md §1): boot, shutdown, pause, resume, migration. */
 export function addRunstateOperations(
@@ -41,7 +48,7 @@ export function addRunstateOperations(
     path: "/vms/{uuid}/runstate/boot",
     tag: "VMs",
     summary: "Start a VM",
-    description: "Without a body, the VM starts without cloud-init documents.",
+    description: "Without a body, the VM starts as its definition says.",
     body: {
       schema: VmBootOptionsSchema,
       optional: true,
@@ -66,7 +73,7 @@ export function addRunstateOperations(
     path: "/vms/{uuid}/runstate/boot",
     tag: "VMs",
     summary: "Shut down a VM",
-    description: "Without a body, the guest is asked by ACPI (force 0).",
+    description: "Without a body, the guest is asked by its agent and by ACPI (force 0).",
     body: { schema: VmShutdownOptionsSchema, optional: true, example: { force: 0 } },
     answers: {
       202: { description: "The guest was asked (force 0)" },
@@ -106,6 +113,44 @@ export function addRunstateOperations(
     tracked: true,
     failures: FAILURES,
   }, (input) => tracking.answer(input, { run: (uuid) => vms.resume(uuid), answer: respondDone }));
+
+  const signalling = {
+    access: "operator",
+    method: "post",
+    tag: "VMs",
+    answers: { 204: { description: "The guest has got it" } },
+    at: "vm",
+    failures: FAILURES,
+  } as const;
+  const signal = (input: TrackedRequest, signal: GuestSignal) =>
+    tracking.answer(input, { run: (uuid) => vms.signal(uuid, signal), answer: respondDone });
+
+  endpoints.add({
+    ...signalling,
+    id: "VmReset",
+    path: "/vms/{uuid}/runstate/reset",
+    summary: "Reset a VM",
+    description:
+      "The guest boots again at once, in the same QEMU. What it has not written to its disks is lost.",
+    tracked: true,
+  }, (input) => signal(input, { kind: "reset" }));
+
+  endpoints.add({
+    ...signalling,
+    id: "VmInterrupt",
+    path: "/vms/{uuid}/runstate/nmi",
+    summary: "Interrupt a VM",
+    description: "A non-maskable interrupt. A guest that is set up for it crashes, and writes a dump.",
+    tracked: true,
+  }, (input) => signal(input, { kind: "nmi" }));
+
+  endpoints.add({
+    ...signalling,
+    id: "VmKeys",
+    path: "/vms/{uuid}/runstate/keys",
+    summary: "Press keys in a VM",
+    body: { schema: KeyPressSchema, example: { keys: ["ctrl", "alt", "delete"] } },
+  }, ({ uuid, body }) => vms.signal(uuid, { kind: "keys", ...body }).then(respondDone));
 
   endpoints.add({
     id: "VmRescan",

@@ -89,7 +89,7 @@ export function addVmOperations(
     description:
       "Creates the disks, defines the VM and registers it on the shared storage. The answer comes when " +
       "all of this is done. Unlike with the prototype, the name of another VM is refused unless " +
-      "duplicate_name allows it.",
+      "duplicate_name allows it. A disk with an image or a source gets that content.",
     query: DefinitionQuerySchema,
     body: {
       schema: VmCreateOptionsSchema,
@@ -107,7 +107,8 @@ export function addVmOperations(
         },
       },
     },
-    at: ({ body }) => body.host,
+    at: ({ body: { host, clone_of }, exchange }) =>
+      host || (clone_of && vmHosts.find(clone_of, exchange)) || "",
     namedHost: ({ body }) => body.host,
     tracked: true,
     timeoutClass: "storage",
@@ -363,7 +364,8 @@ export function addVmOperations(
     }));
 }
 
-function checkNewVmdef({ vmdef }: { readonly vmdef: Vmdef }): readonly FieldIssue[] {
+/** The rules for the definition of a new VM. */
+export function checkNewVmdef({ vmdef }: { readonly vmdef: Vmdef }): readonly FieldIssue[] {
   const issues = validateVmdef(vmdef).map(({ field, message }) => ({ field: `vmdef.${field}`, message }));
   const message = newNameProblem(vmdef.name);
   return [...issues, ...message === undefined ? [] : [{ field: "vmdef.name", message }]];
@@ -385,7 +387,8 @@ function checkImport({ vm, xml, newids }: z.output<typeof VmImportOptionsSchema>
   return issues;
 }
 
-function respondCreated(uuid: string): Response {
+/** The answer that names a new VM. */
+export function respondCreated(uuid: string): Response {
   const response = respondJson(201, uuid);
   response.headers.set("location", `/vms/${uuid}`);
   return response;

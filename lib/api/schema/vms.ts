@@ -27,6 +27,7 @@ import {
   VCPUS_MAX,
   VLAN_MAX,
 } from "../../model/limits.ts";
+import { CLOUD_INIT_ITEMS_MAX } from "../../model/cloud_init.ts";
 import { WATCHDOG_ACTIONS } from "../../model/guest_watchdog.ts";
 import { IO_ERROR_POLICIES } from "../../model/io_error_policy.ts";
 import { APPLY_MODES } from "../../model/live_edit.ts";
@@ -97,6 +98,14 @@ const Disk = z.strictObject({
   size: int32("Virtual size, MiB; 0: that of the existing storage", DISK_MAX_MIB).optional(),
   iops: int32(`The most requests in a second; 0: no limit. ${KEPT}`).optional(),
   bandwidth: int32(`The most MiB in a second; 0: no limit. ${KEPT}`).optional(),
+  discard: flag(`Free the blocks on the storage that the guest discards. ${KEPT}`).optional(),
+  serial: text(`The serial number that the guest sees; empty: none. ${KEPT}`).optional(),
+  image: text("Only in requests: a new file gets the content of the image with this name (GET /images)")
+    .optional(),
+  source: text(
+    "Only in requests: a new file gets the content of the disk with this path, which the VM has, or the one " +
+      "of clone_of. If the VM loses that disk, the copy takes its place",
+  ).optional(),
 }).openapi("Disk", { description: "A disk, CD-ROM or LUN" });
 
 const Net = z.strictObject({
@@ -106,7 +115,27 @@ const Net = z.strictObject({
   mac: text("MAC address with colons; empty: one is chosen").optional()
     .openapi({ pattern: "^$|^[0-9a-fA-F]{2}(:[0-9a-fA-F]{2}){5}$", example: "52:54:00:12:34:56" }),
   link: z.enum(model.LINK_STATES).optional().openapi({ description: `down is like a pulled cable. ${KEPT}` }),
+  vlan: int16(`Its own VLAN; 0: none; the vlanid of the VM: whatever that is. ${KEPT}`).optional(),
+  trunk: z.array(int16("VLAN id")).max(VLAN_MAX).optional().openapi({
+    description: `Further VLANs, which the guest sees with their tags. ${KEPT}`,
+  }),
+  mtu: int32(`The largest packet in bytes; 0: the usual one. ${KEPT}`).optional(),
+  bandwidth: int32(`The most MiB in a second, in each direction; 0: no limit. ${KEPT}`).optional(),
+  queues: int32(`How many CPUs can work on its packets; 0: one. ${KEPT}`).optional(),
 }).openapi("Net", { description: "A network interface" });
+
+const CloudInit = z.strictObject({
+  user: text("The account that gets the keys; empty: the default one of the image").optional(),
+  ssh_keys: z.array(text("A public key")).max(CLOUD_INIT_ITEMS_MAX).optional(),
+  packages: z.array(text("A package to install")).max(CLOUD_INIT_ITEMS_MAX).optional(),
+  address: text("Of the first interface, such as 192.0.2.10/24; empty: DHCP").optional(),
+  gateway: text("IP address").optional(),
+  dns: z.array(text("IP address")).max(CLOUD_INIT_ITEMS_MAX).optional(),
+}).openapi("CloudInit", {
+  description:
+    "What cloud-init is told at each start, with the VM's name. After a change, it takes the guest " +
+    `for a new one, and makes new SSH host keys. An empty object removes it. ${KEPT}`,
+});
 
 const CustomField = z.strictObject({
   name: text("Name").openapi({ minLength: 1, maxLength: CUSTOM_NAME_MAX }),
@@ -148,6 +177,12 @@ export const VmdefSchema = z.strictObject({
   description: text(`A note for people; empty: none. ${KEPT}`).optional().openapi({
     maxLength: DESCRIPTION_MAX,
   }),
+  tpm: flag(`An emulated TPM 2.0. Its state is on the VM's host, and only moves live. ${KEPT}`).optional(),
+  secure_boot: flag(`With uefi: only signed systems boot. It cannot be changed later. ${KEPT}`).optional(),
+  network_boot: z.enum(model.NETWORK_BOOTS).optional().openapi({
+    description: `Boot from the first interface, before or after the disks. ${KEPT}`,
+  }),
+  cloud_init: CloudInit.optional(),
   custom: list(CustomField, CUSTOM_FIELDS_MAX, "Custom fields"),
 }).transform(normaliseVmdef).openapi("Vmdef", { description: "The definition of a VM" }) satisfies z.ZodType<
   model.Vmdef
@@ -255,6 +290,11 @@ export const VmListSchema = z.object({
 export const VmCreateOptionsSchema = z.strictObject({
   vmdef: VmdefSchema,
   host: hostWish("Host to create it on, or empty for the host that receives the request"),
+  clone_of: Uuid.optional().openapi({
+    description:
+      "A VM that is off. The new one is made on its host, with its hardware and its UEFI variables. " +
+      "Disks whose source is one of its disks get their content",
+  }),
 }).openapi("VmCreateOptions") satisfies z.ZodType<model.VmCreateOptions>;
 
 export const VmUpdateOptionsSchema = z.strictObject({
@@ -279,8 +319,11 @@ export const VmBootOptionsSchema = z.strictObject({
   cloud_init: list(
     z.strictObject({ name: z.enum(model.CLOUD_INIT_NAMES), value: text("The document, as it is") }),
     model.CLOUD_INIT_NAMES.length,
-    "NoCloud documents for cloud-init, which the guest gets for this boot",
+    "NoCloud documents for cloud-init, which the guest gets for this boot instead of those of its definition",
   ),
+  once: z.enum(model.BOOT_DEVICES).optional().openapi({
+    description: "Boot from this instead of the disk. The guest is powered off when it reboots",
+  }),
 }).openapi("VmBootOptions") satisfies z.ZodType<model.VmBootOptions>;
 
 export const VmShutdownOptionsSchema = z.strictObject({
@@ -288,7 +331,8 @@ export const VmShutdownOptionsSchema = z.strictObject({
     type: "integer",
     format: "int16",
     enum: [0, 1, 2],
-    description: "0: press the ACPI power button; 1: SIGTERM to QEMU; 2: SIGKILL to QEMU",
+    description:
+      "0: ask the guest's agent, or else press the ACPI power button; 1: SIGTERM to QEMU; 2: SIGKILL to QEMU",
   }),
 }).openapi("VmShutdownOptions") satisfies z.ZodType<model.VmShutdownOptions>;
 

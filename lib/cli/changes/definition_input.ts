@@ -1,15 +1,66 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import { listImages } from "../../client/images.ts";
 import { VirtxError } from "../../model/error.ts";
-import type { Vmdef } from "../../model/vm.ts";
+import { START_FIELDS } from "../../model/start_order.ts";
+import type { CloudInit, Vmdef } from "../../model/vm.ts";
 import { reasonOf } from "../../posix/reason.ts";
+import { given } from "../../std/given.ts";
+import type { Context } from "../core/command.ts";
 import type { Input } from "../core/input.ts";
+import { unlessEmpty } from "../definition/cloud_init.ts";
 import type { DefinitionFlags } from "../definition/flags.ts";
 import { formatOf } from "../definition/format.ts";
 import { parseDefinition } from "../definition/parse.ts";
 import type { ReadOptions } from "../definition/read.ts";
+import { durationOf } from "../output/units.ts";
+import { withPoolPaths } from "./disk_pools.ts";
 
-/** The flags that describe a definition. */
-export function definitionFlags(input: Input): DefinitionFlags {
+/**
+ * The flags that describe a definition. The cluster is only asked if they name a pool or an image.
+ * @throws VirtxError invalid, no_such_pool
+ */
+export async function definitionFlags(
+  input: Input,
+  context: Pick<Context, "cluster">,
+): Promise<DefinitionFlags> {
+  const flags = await withPoolPaths(
+    { ...plainFlags(input), cloudInit: await cloudInitFlags(input) },
+    context.cluster,
+  );
+  if (flags.image === undefined && !flags.disk?.some((text) => /\bimage\s*=/.test(text))) return flags;
+  const images = await listImages((await context.cluster()).server);
+  return { ...flags, imageSizes: new Map(images.map(({ name, size }) => [name, size])) };
+}
+
+/** Each flag replaces its field. `none` removes it. */
+async function cloudInitFlags(input: Input): Promise<CloudInit | undefined> {
+  const list = (flag: string) =>
+    input.flag(flag) ? input.strings(flag).filter((one) => one !== "none") : undefined;
+  const text = (flag: string) => list(flag) && (list(flag)?.at(-1) ?? "");
+  const files = list("ssh-key");
+  const keys = files && (await Promise.all(files.map((path) => readText(path)))).join("\n");
+  return unlessEmpty(given({
+    user: text("user"),
+    ssh_keys: keys?.split("\n").map((line) => line.trim()).filter((line) => !/^(#|$)/.test(line)),
+    packages: list("package"),
+    address: text("address"),
+    gateway: text("gateway"),
+    dns: list("dns"),
+  }));
+}
+
+/** The custom fields that the flags for starts stand for. */
+function startFields(input: Input): readonly string[] {
+  const delayMs = durationOf(input.string("start-delay"), "--start-delay");
+  const fields = given({
+    [START_FIELDS.autostart]: input.string("autostart"),
+    [START_FIELDS.order]: input.string("start-order"),
+    [START_FIELDS.delay]: delayMs && Math.ceil(delayMs / 1_000),
+  });
+  return Object.entries(fields).map(([name, value]) => `${name}=${value}`);
+}
+
+function plainFlags(input: Input): DefinitionFlags {
   return {
     name: input.string("name"),
     cpus: input.string("cpus"),
@@ -29,7 +80,11 @@ export function definitionFlags(input: Input): DefinitionFlags {
     genid: input.string("genid"),
     onIoError: input.string("on-io-error"),
     watchdog: input.string("watchdog"),
-    custom: input.strings("custom"),
+    tpm: input.flag("no-tpm") ? false : input.flag("tpm") || undefined,
+    secureBoot: input.flag("secure-boot") || undefined,
+    networkBoot: input.string("network-boot"),
+    image: input.string("image"),
+    custom: [...input.strings("custom"), ...startFields(input)],
     removeDisk: input.strings("remove-disk"),
     removeNet: input.strings("remove-net"),
     removeCustom: input.strings("remove-custom"),

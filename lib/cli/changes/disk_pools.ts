@@ -18,16 +18,29 @@ export async function withPoolPaths(
   connect: () => Promise<Pick<Cluster, "storage">>,
 ): Promise<DefinitionFlags> {
   if (!flags.disk?.some((text) => POOL.test(text))) return flags;
-  const pools = (await (await connect()).storage()).items.filter(isPool);
-  const pathOf = (text: string) => {
-    const name = text.replaceAll(",,", ",");
+  const pathOf = await poolPaths(await connect(), "--disk pool");
+  const replace = (text: string) => pathOf(text.replaceAll(",,", ",")).replaceAll(",", ",,");
+  return { ...flags, disk: flags.disk.map((text) => text.replace(POOL, replace)) };
+}
+
+/** The path of a pool. @param what begins the message @throws VirtxError no_such_pool */
+export async function pathOfPool(
+  name: string,
+  cluster: Pick<Cluster, "storage">,
+  what: string,
+): Promise<string> {
+  return (await poolPaths(cluster, what))(name);
+}
+
+async function poolPaths(cluster: Pick<Cluster, "storage">, what: string): Promise<(name: string) => string> {
+  const pools = (await cluster.storage()).items.filter(isPool);
+  return (name) => {
     const pool = namedPool(name, pools);
-    if (pool !== undefined) return pool.name.replaceAll(",", ",,");
+    if (pool !== undefined) return pool.name;
     const known = pools.map(({ name }) => name).join(", ");
     throw new VirtxError(
       "no_such_pool",
-      `--disk pool: there is no pool ${poolPath(name)}; these exist: ${known}`,
+      `${what}: there is no pool ${poolPath(name)}; these exist: ${known}`,
     );
   };
-  return { ...flags, disk: flags.disk.map((text) => text.replace(POOL, pathOf)) };
 }

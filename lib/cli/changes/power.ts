@@ -3,19 +3,21 @@ import type { Cluster } from "../../client/cluster.ts";
 import type { Named } from "../../client/resolve.ts";
 import { waitForState } from "../../client/wait_for_state.ts";
 import { OFF } from "../../model/desired_state.ts";
+import { VirtxError } from "../../model/error.ts";
 import type { VmBootOptions, VmShutdownOptions } from "../../model/vm.ts";
 import type { Input } from "../core/input.ts";
-import type { Change } from "./change.ts";
+import { carryOut, type Change, type ChangeOptions } from "./change.ts";
+import type { Outcome } from "./outcome.ts";
 
 /** Starts a VM. */
-export function starting(vm: Named, documents: VmBootOptions["cloud_init"] = []): Change {
+export function starting(vm: Named, documents: VmBootOptions["cloud_init"] = [], once?: string): Change {
   return {
     vm,
     title: `Starting ${vm.name}`,
     method: "POST",
     path: `/vms/${vm.uuid}/runstate/boot`,
-    body: documents.length > 0 ? { cloud_init: documents } : null,
-    done: () => "started",
+    body: documents.length > 0 || once ? { cloud_init: documents, ...(once && { once }) } : null,
+    done: () => once ? `started from ${once}; it is powered off when it reboots` : "started",
     begun: "starting",
   };
 }
@@ -54,6 +56,27 @@ export function stopping(
         : undefined,
     },
   };
+}
+
+/** Shuts a VM down, and ends its guest if that is not off in time. */
+export async function stopWithin(ms: number, vm: Named, options: ChangeOptions): Promise<Outcome> {
+  const asking = stopping(vm, 0, options.cluster);
+  const late = AbortSignal.timeout(ms);
+  let isOff = true;
+  const until = (signal: AbortSignal) =>
+    Promise.resolve(asking.after?.until(AbortSignal.any([signal, late]))).catch((error) => {
+      if (error !== late.reason) throw error;
+      isOff = false;
+    });
+  const waiting = { ...options, noWait: false };
+  const asked = await carryOut({ ...asking, after: { until, followUp: asking.after?.followUp } }, waiting)
+    .catch((error) => {
+      // A guest that is paused cannot be asked.
+      if (!(error instanceof VirtxError) || error.code !== "wrong_state") throw error;
+    });
+  if (asked && isOff) return asked;
+  const ended = await carryOut(stopping(vm, 1, options.cluster), waiting);
+  return { ...ended, said: "did not shut down, and was stopped by force" };
 }
 
 /** The force of a shutdown: how many times --force was given, at most twice. */

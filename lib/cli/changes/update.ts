@@ -26,6 +26,7 @@ export function updating(
   read: Pick<VmDetails, "tag" | "def" | "runstate">,
   def: Vmdef,
   input: Input,
+  deletestorage = input.flag("storage"),
 ): Change {
   // Hosts of earlier versions refuse a request with `apply`, and can only change a VM that is off anyway.
   const apply = OFF.includes(read.runstate) ? undefined : input.string("apply") ?? "now";
@@ -35,7 +36,7 @@ export function updating(
     title: `Changing ${vm.name}`,
     method: "PUT",
     path: definitionPath(`/vms/${vm.uuid}`, input),
-    body: { vmdef, deletestorage: input.flag("storage"), ...(apply && { apply }) },
+    body: { vmdef, deletestorage, ...(apply && { apply }) },
     ifMatch: read.tag,
     done: (result) => `changed${warningOf(result)}`,
     begun: "changing",

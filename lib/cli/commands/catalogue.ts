@@ -5,6 +5,7 @@ import { COMMON_FLAGS } from "./common.ts";
 import { CONFIG_COMMANDS, GENERAL_COMMANDS } from "./general.ts";
 import { HA_COMMANDS } from "./ha.ts";
 import { HOST_COMMANDS } from "./host.ts";
+import { IMAGE_COMMANDS } from "./image.ts";
 import { LEASE_COMMANDS } from "./lease.ts";
 import {
   CLUSTER_MAINTENANCE_COMMANDS,
@@ -38,6 +39,7 @@ const NOUNS: readonly Noun[] = [
     summary: "Where the disks of VMs are: capacity, health, hosts and VMs",
     commands: STORAGE_COMMANDS,
   },
+  { name: "image", summary: "Disk images from which VMs are made", commands: IMAGE_COMMANDS },
   { name: "lease", summary: "Which host may run a VM or write to a disk", commands: LEASE_COMMANDS },
   {
     name: "trash",

@@ -3,7 +3,7 @@ import { WIPE_MODES } from "../../model/wipe.ts";
 import { WATCHDOG_ACTIONS } from "../../model/guest_watchdog.ts";
 import { IO_ERROR_POLICIES } from "../../model/io_error_policy.ts";
 import { APPLY_MODES } from "../../model/live_edit.ts";
-import type { Command, Flag } from "../core/command.ts";
+import type { Argument, Command, Flag } from "../core/command.ts";
 import { SELECTOR_FLAG, VM, VMS, WAIT_FLAGS, YES_FLAG } from "./common.ts";
 
 const FILE_FLAG: Flag = {
@@ -60,7 +60,7 @@ const DEFINITION_FLAGS: readonly Flag[] = [
     repeat: true,
     summary:
       "size=20GiB creates a disk, path=/vms/ds/x.qcow2 uses an existing one; also: pool=fast, bus=, device=cdrom, " +
-      "prov=thick, iops=500, bandwidth=100MiB",
+      "prov=thick, iops=500, bandwidth=100MiB, discard=yes, serial=, image=",
   },
   {
     name: "cdrom",
@@ -71,9 +71,17 @@ const DEFINITION_FLAGS: readonly Flag[] = [
     name: "net",
     value: "<net>",
     repeat: true,
-    summary: "bridge=br0 or network=default; also: model=e1000, mac=52:54:00:…, link=down",
+    summary: "bridge=br0 or network=default; also: model=e1000, mac=52:54:00:…, link=down, vlan=10, " +
+      "trunk=20+30, mtu=9000, bandwidth=100MiB, queues=4",
   },
-  { name: "vlan", value: "<id>", summary: "VLAN id, or none" },
+  { name: "vlan", value: "<id>", summary: "VLAN id of the interfaces without one of their own, or none" },
+  {
+    name: "network-boot",
+    value: "<when>",
+    choices: ["first", "last", "none"],
+    summary: "Boot from its first interface: first, last (after its disks), or none",
+  },
+  { name: "tpm", summary: "Give it a TPM 2.0; it can then only change its host while it runs" },
   { name: "genid", value: "<id>", summary: "Generation id: auto, none, or a UUID" },
   {
     name: "on-io-error",
@@ -96,7 +104,51 @@ const DEFINITION_FLAGS: readonly Flag[] = [
   },
   { name: "description", value: "<text>", summary: "A note for people" },
   { name: "custom", value: "<name=value>", repeat: true, summary: "A custom field" },
+  {
+    name: "autostart",
+    value: "<yes|no>",
+    choices: ["yes", "no"],
+    summary: "Start it when its host has booted",
+  },
+  { name: "start-order", value: "<number>", summary: "It starts before VMs with a higher number or none" },
+  { name: "start-delay", value: "<time>", summary: "How long those wait after its start: 30s" },
+  { name: "user", value: "<name>", summary: "cloud-init: the account that gets the keys" },
+  {
+    name: "ssh-key",
+    value: "<file>",
+    kind: "file",
+    repeat: true,
+    summary: "cloud-init: public keys, or none",
+  },
+  { name: "package", value: "<name>", repeat: true, summary: "cloud-init: a package to install" },
+  { name: "address", value: "<address>", summary: "cloud-init: such as 192.0.2.10/24, or none for DHCP" },
+  { name: "gateway", value: "<address>", summary: "cloud-init: the gateway for that address" },
+  { name: "dns", value: "<address>", repeat: true, summary: "cloud-init: a name server" },
 ];
+
+/** Flags that take something from a VM. */
+const REMOVAL_FLAGS: readonly Flag[] = [
+  { name: "remove-disk", value: "<path>", repeat: true, summary: "Remove this disk from the VM" },
+  {
+    name: "remove-net",
+    value: "<mac>",
+    repeat: true,
+    summary: "Remove the network interface with this MAC address, bridge or network",
+  },
+  { name: "remove-custom", value: "<name>", repeat: true, summary: "Remove this custom field" },
+  { name: "no-tpm", summary: "Remove its TPM; the keys in it may be lost for good" },
+];
+
+const ON_HOST: Flag = {
+  name: "host",
+  value: "<host>",
+  kind: "host",
+  summary: "Create it on this host (default: the best one; see placement explain)",
+};
+
+const OVA: Argument = { name: "file", summary: "An .ova file below /vms/ds", kind: "file" };
+
+const START: Flag = { name: "start", summary: "Start it afterwards" };
 
 const APPLY: Flag = {
   name: "apply",
@@ -115,19 +167,17 @@ export const VM_DEFINITION_COMMANDS: readonly Command[] = [
       "file; flags override what is in it. Disks that do not exist yet are created below /vms/ds.\n\n" +
       "To make a VM like another one, use the definition that vm export prints, with a new --name. The " +
       "new VM gets its own MAC addresses and generation id, and empty disks of the same sizes. The " +
-      "content of disks is not copied. Disks that virtxd does not manage, such as an installation " +
+      "content of disks is not copied, as it is by vm clone. Disks that virtxd does not manage, such as an " +
+      "installation " +
       "image, are used as they are.",
     arguments: [{ name: "file", summary: "The same as --file", kind: "file", optional: true }],
     flags: [
       FILE_FLAG,
       ...DEFINITION_FLAGS,
-      {
-        name: "host",
-        value: "<host>",
-        kind: "host",
-        summary: "Create it on this host (default: the best one; see placement explain)",
-      },
-      { name: "start", summary: "Start it afterwards" },
+      ON_HOST,
+      { name: "image", value: "<name>", kind: "image", summary: "Its first disk is a copy of this image" },
+      { name: "secure-boot", summary: "UEFI that only starts signed systems; it cannot be changed later" },
+      START,
       DUPLICATE_NAME,
       DRY_RUN,
       ...WAIT_FLAGS,
@@ -151,6 +201,45 @@ export const VM_DEFINITION_COMMANDS: readonly Command[] = [
       },
     ],
     load: () => import("../run/vm_create.ts"),
+  },
+  {
+    path: ["vm", "clone"],
+    summary: "Copy a VM that is off, with its disks",
+    description:
+      "The clone is made on the same host, and does not depend on the original. It has the same hardware and " +
+      "UEFI variables, but its own MAC addresses and generation id, an empty TPM, and no fixed address by " +
+      "cloud-init. Flags change it further. It fails if the original runs before its disks are copied.",
+    arguments: [VM, { name: "name", summary: "The name of the clone", kind: "word" }],
+    flags: [
+      { name: "pool", value: "<pool>", kind: "storage", summary: "Put its disks into this pool of files" },
+      ...DEFINITION_FLAGS.filter(({ name }) => name !== "name" && name !== "firmware"),
+      ...REMOVAL_FLAGS,
+      START,
+      DUPLICATE_NAME,
+      DRY_RUN,
+      ...WAIT_FLAGS,
+    ],
+    examples: [{ command: "virtx vm clone web2 web6 --memory 512MiB", summary: "A copy with other memory" }],
+    load: () => import("../run/vm_clone.ts"),
+  },
+  {
+    path: ["vm", "move-disk"],
+    summary: "Move a disk file to another pool, also while its VM runs",
+    description:
+      "The disk is copied, and the VM goes on with the copy. A running guest writes more slowly meanwhile, and " +
+      "is paused for a moment at the end. If the move fails or is cancelled, the VM keeps its old file. " +
+      "Afterwards the old file goes to the trash, if virtxd manages it.",
+    arguments: [
+      VM,
+      { name: "disk", summary: "Its path, or the name of its file", kind: "word" },
+      { name: "to", summary: "A pool, or a new path that ends with .qcow2 or .raw", kind: "storage" },
+    ],
+    flags: [{ name: "keep", summary: "Keep the old file" }, DRY_RUN, ...WAIT_FLAGS],
+    examples: [{
+      command: "virtx vm move-disk web2 disk0.qcow2 /vms/ds/web2/root.raw",
+      summary: "Another name and another format",
+    }],
+    load: () => import("../run/vm_move_disk.ts"),
   },
   {
     path: ["vm", "import"],
@@ -204,6 +293,35 @@ export const VM_DEFINITION_COMMANDS: readonly Command[] = [
     load: () => import("../run/vm_import.ts"),
   },
   {
+    path: ["vm", "export-ova"],
+    summary: "Write a VM that is off to an OVA, with its disks",
+    description:
+      "The file has the disks, the CPUs, the memory, the interfaces and the kind of firmware. It lacks UEFI " +
+      "variables, the TPM, and all other settings: vm export prints those.",
+    arguments: [VM, OVA],
+    flags: WAIT_FLAGS,
+    examples: [{
+      command: "virtx vm export-ova web2 /vms/ds/web2.ova",
+      summary: "For another cluster or product",
+    }],
+    load: () => import("../run/vm_export_ova.ts"),
+  },
+  {
+    path: ["vm", "import-ova"],
+    summary: "Create a VM from an OVA of VMware, VirtualBox or virtxd",
+    description:
+      "The file must be on the shared storage. Its disks are copied, and flags override what it says. A guest " +
+      "from elsewhere may lack the drivers for virtio, so its disks are on SATA. It only gets the " +
+      "interfaces of --net; Windows may need model=e1000. Checksums and signatures in the archive are not checked.",
+    arguments: [OVA],
+    flags: [...DEFINITION_FLAGS, ON_HOST, START, DUPLICATE_NAME, DRY_RUN, ...WAIT_FLAGS],
+    examples: [{
+      command: "virtx vm import-ova /vms/ds/web2.ova --name web7 --net bridge=br0",
+      summary: "With a name and a network of ours",
+    }],
+    load: () => import("../run/vm_import_ova.ts"),
+  },
+  {
     path: ["vm", "update"],
     summary: "Change a VM, also while it runs",
     description:
@@ -218,14 +336,7 @@ export const VM_DEFINITION_COMMANDS: readonly Command[] = [
     flags: [
       FILE_FLAG,
       ...DEFINITION_FLAGS,
-      { name: "remove-disk", value: "<path>", repeat: true, summary: "Remove this disk from the VM" },
-      {
-        name: "remove-net",
-        value: "<mac>",
-        repeat: true,
-        summary: "Remove the network interface with this MAC address, bridge or network",
-      },
-      { name: "remove-custom", value: "<name>", repeat: true, summary: "Remove this custom field" },
+      ...REMOVAL_FLAGS,
       { ...DELETE_STORAGE, summary: "Also delete the managed disks that are removed" },
       APPLY,
       DUPLICATE_NAME,

@@ -79,4 +79,12 @@ export const VM_GUEST_COMMANDS: readonly Command[] = [
     examples: [{ command: "virtx vm guest set-time web1", summary: "After web1 was paused" }],
     load: () => import("../run/vm_guest_set_time.ts"),
   },
+  {
+    path: ["vm", "guest", "trim"],
+    summary: "Give the free blocks of a guest's file systems back to the storage",
+    description: `This only works for disks with discard=yes. ${NEEDS_AGENT}`,
+    arguments: [VM],
+    examples: [{ command: "virtx vm guest trim web1", summary: "After much was deleted in web1" }],
+    load: () => import("../run/vm_guest_trim.ts"),
+  },
 ];

@@ -20,7 +20,8 @@ export const VM_RUN_COMMANDS: readonly Command[] = [
     summary: "Start VMs",
     description:
       "A VM starts on its host. If that host is in maintenance, lacks the memory, or is forbidden by the " +
-      "VM's rules, the VM first moves to the best other one; see placement explain.",
+      "VM's rules, the VM first moves to the best other one; see placement explain. Several VMs start by their " +
+      "--start-order, each after the --start-delay of those before it.",
     arguments: [VMS],
     flags: [
       {
@@ -28,6 +29,12 @@ export const VM_RUN_COMMANDS: readonly Command[] = [
         value: "<host>",
         kind: "host",
         summary: "Start them on this host, and move them there if needed",
+      },
+      {
+        name: "boot",
+        value: "<device>",
+        choices: ["cdrom", "network"],
+        summary: "Boot from cdrom or network this once; the guest is powered off when it reboots",
       },
       {
         name: "user-data",
@@ -54,10 +61,16 @@ export const VM_RUN_COMMANDS: readonly Command[] = [
     path: ["vm", "stop"],
     summary: "Shut VMs down",
     description:
-      "Asks the guest to shut down, as by its power button (ACPI), and waits until it is off. A guest " +
-      "may ignore that: --timeout limits the wait, and --force stops it without asking the guest.",
+      "Asks the guest to shut down, by its agent and its power button (ACPI), and waits until it is off. A guest " +
+      "may ignore that: --timeout limits the wait, --force-after ends the guest then, and --force stops it " +
+      "without asking. Several VMs stop in the reverse of their --start-order.",
     arguments: [VMS],
     flags: [
+      {
+        name: "force-after",
+        value: "<time>",
+        summary: "Stop each guest by force that is not off after this long",
+      },
       {
         name: "force",
         short: "f",
@@ -104,6 +117,35 @@ export const VM_RUN_COMMANDS: readonly Command[] = [
     flags: [...BULK, YES_FLAG],
     examples: [{ command: "virtx vm kill web1 --yes", summary: "Stop web1 now" }],
     load: () => import("../run/vm_kill.ts"),
+  },
+  {
+    path: ["vm", "reset"],
+    summary: "Reset VMs at once, like their reset button",
+    description:
+      "Data that the guest has not written to its disks yet is lost. vm restart asks the guest first.",
+    arguments: [VMS],
+    flags: [
+      {
+        name: "nmi",
+        summary: "Send a non-maskable interrupt instead, at which a guest may write a crash dump",
+      },
+      ...BULK,
+      YES_FLAG,
+    ],
+    examples: [{ command: "virtx vm reset web1 --yes", summary: "web1 boots again now" }],
+    load: () => import("../run/vm_reset.ts"),
+  },
+  {
+    path: ["vm", "send-key"],
+    summary: "Press keys on the keyboard of a VM",
+    arguments: [VM, {
+      name: "keys",
+      summary: "Keys of a US keyboard, one press after the other: enter, f2, ctrl-alt-del, alt-sysrq-s",
+      kind: "word",
+      many: true,
+    }],
+    examples: [{ command: "virtx vm send-key web1 ctrl-alt-f2", summary: "Show its second terminal" }],
+    load: () => import("../run/vm_send_key.ts"),
   },
   {
     path: ["vm", "pause"],

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { hostNames } from "../../client/hosts.ts";
+import { listImages } from "../../client/images.ts";
 import { hostStateWord, runstateWord } from "../../client/words.ts";
 import { LIST, looseFields } from "../../std/fields.ts";
 import { cachePath } from "../config/paths.ts";
@@ -71,6 +72,9 @@ async function ask(kind: Kind, o: NameOptions): Promise<readonly Candidate[]> {
     }
     if (kind === "token") {
       return (await cluster.tokens()).map(({ name, role }) => ({ word: name, about: role }));
+    }
+    if (kind === "image") {
+      return (await listImages(cluster.server)).map(({ name, origin }) => ({ word: name, about: origin }));
     }
     if (kind === "trash") {
       return (await cluster.trash()).items.map(({ id, name, deleted }) => ({

@@ -1,10 +1,12 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { DiskManagement, DiskProvisioning } from "../../model/enums.ts";
+import { DiskDevice, DiskManagement, DiskProvisioning } from "../../model/enums.ts";
 import { VirtxError } from "../../model/error.ts";
 import { isLunPath } from "../../model/iscsi.ts";
 import { IMAGES_ROOT, isBelow } from "../../model/paths.ts";
 import { allDisks, type Disk, type Vmdef } from "../../model/vm.ts";
 import { isVolume, volumeAt, volumePoolPath } from "../../model/volume.ts";
+import { given } from "../../std/given.ts";
+import { unlessEmpty } from "./cloud_init.ts";
 import { newPath } from "./disks.ts";
 
 /**
@@ -38,11 +40,45 @@ export function copyDefinition(def: Vmdef, name: string): Vmdef {
         "or on a block device. Give the definition another disk first",
     );
   }
+  return { ...withOwnIdentity(def, name), osdisk, disks };
+}
+
+/**
+ * Derives the definition of a clone. Each disk but CDs is copied, also one that virtxd does not manage.
+ * @param pool the path of the pool for the copies. By default each is beside the directory of its original
+ * @throws VirtxError invalid: a disk is no image file
+ */
+export function cloneDefinition(def: Vmdef, name: string, pool?: string): Vmdef {
+  const taken = new Set(allDisks(def).map(({ path }) => path));
+  const [osdisk = def.osdisk, ...disks] = allDisks(def).map((disk): Disk => {
+    if (disk.device === DiskDevice.cdrom) return disk;
+    const parts = disk.path.split("/").slice(0, -1);
+    const isOwnDirectory = parts.at(-1) === def.name && isBelow(parts.join("/"), IMAGES_ROOT);
+    const beside = (isOwnDirectory ? parts.slice(0, -1) : parts).join("/");
+    const path = isBelow(disk.path, IMAGES_ROOT) ? newPath(disk, name, taken, pool ?? beside) : undefined;
+    if (path === undefined) {
+      const why = `disk ${disk.path} is no image file that can be read; --remove-disk leaves it out`;
+      throw new VirtxError("invalid", `Cannot clone VM "${def.name}" as "${name}": ${why}`);
+    }
+    taken.add(path);
+    return copyOfDisk(disk, disk.path.endsWith(".raw") ? path.replace(/qcow2$/, "raw") : path);
+  });
+  return { ...withOwnIdentity(def, name), osdisk, disks };
+}
+
+/** A new managed disk with the content and the settings of another one. */
+export function copyOfDisk(disk: Disk, path: string): Disk {
+  const prov = disk.prov === DiskProvisioning.none ? DiskProvisioning.thin : disk.prov;
+  return { ...disk, path, source: disk.path, man: DiskManagement.managed, prov };
+}
+
+/** Leaves out what two VMs cannot both have. */
+function withOwnIdentity({ cloud_init, ...def }: Vmdef, name: string): Vmdef {
+  const { address: _address, gateway: _gateway, ...shared } = cloud_init ?? {};
   return {
     ...def,
+    ...given({ cloud_init: unlessEmpty(shared) }),
     name,
-    osdisk,
-    disks,
     nets: def.nets.map((net) => ({ ...net, mac: "" })),
     genid: def.genid === "" ? "" : "auto",
   };

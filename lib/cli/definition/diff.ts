@@ -11,6 +11,7 @@ import {
 import { allDisks, type Cpudef, type Disk, type Net, vcpus, type Vmdef } from "../../model/vm.ts";
 import { wordOf } from "../../model/words.ts";
 import { formatSize } from "../output/units.ts";
+import { cloudInitText } from "./cloud_init.ts";
 
 /** A difference between two definitions. If an item is only in one of them, the other text is empty. */
 export interface Difference {
@@ -24,6 +25,7 @@ export interface Difference {
 export function diffDefinitions(before: Vmdef, after: Vmdef): readonly Difference[] {
   return [
     ...changed("", overall(before), overall(after)),
+    ...diffKeys(before, after),
     ...diffPolicy(before, after),
     ...changed("", { watchdog: before.watchdog ?? "none" }, {
       watchdog: after.watchdog ?? before.watchdog ?? "none", // an update that names none keeps it
@@ -32,6 +34,13 @@ export function diffDefinitions(before: Vmdef, after: Vmdef): readonly Differenc
     ...diffLists("interface", before.nets, after.nets, NETS),
     ...diffLists("custom", before.custom, after.custom, CUSTOM),
   ];
+}
+
+/** Another key may have the same comment. */
+function diffKeys(before: Vmdef, after: Vmdef): readonly Difference[] {
+  const [old = "", now = ""] = [before, after].map(({ cloud_init }) => cloud_init?.ssh_keys?.join("\n"));
+  const isShown = overall(before)["cloud-init"] !== overall(after)["cloud-init"];
+  return old === now || isShown ? [] : [{ field: "cloud-init keys", before: old, after: now }];
 }
 
 /** An update that names no policy keeps it. */
@@ -47,9 +56,8 @@ function diffPolicy(
 /** Properties and their values as texts, none of them empty. */
 type Words = Readonly<Record<string, string>>;
 
-function overall(
-  { name, cpudef, memory, numa, osdisk, vlanid, firmware, genid, os, description }: Vmdef,
-): Words {
+function overall(def: Vmdef): Words {
+  const { name, cpudef, memory, numa, osdisk, vlanid, firmware, genid, os, description } = def;
   return {
     "name": name,
     "description": description ? JSON.stringify(description) : "none",
@@ -63,6 +71,10 @@ function overall(
     "os disk": osdisk.path,
     "vlan": vlanid === 0 ? "none" : String(vlanid),
     "firmware": wordOf(Firmware, firmware),
+    "secure boot": onOff(def.secure_boot ?? false),
+    "tpm": onOff(def.tpm ?? false),
+    "network boot": def.network_boot ?? "none",
+    "cloud-init": def.cloud_init ? cloudInitText(def.cloud_init) : "none",
     "genid": genid || "none",
   };
 }
@@ -80,9 +92,20 @@ function topology(cpu: Cpudef): string {
     : `${vcpus(cpu)} (${counts.map((key) => `${cpu[key]} ${key}`).join(" × ")})`;
 }
 
+/** The values of properties that are left out of a description. */
+const USUAL: Words = {
+  link: "up",
+  iops: "no limit",
+  bandwidth: "no limit",
+  vlan: "that of the VM",
+  mtu: "the usual one",
+  queues: "one",
+  discard: "no discard",
+};
+
 function changed(prefix: string, before: Words, after: Words): readonly Difference[] {
   return Object.keys({ ...before, ...after }).filter((key) => before[key] !== after[key]).map((key) => {
-    const usual = key === "link" ? "up" : "no limit"; // only these are left out
+    const usual = USUAL[key] ?? "none";
     return { field: prefix + key, before: before[key] ?? usual, after: after[key] ?? usual };
   });
 }
@@ -98,7 +121,7 @@ interface Kind<T> {
 const DISKS: Kind<Disk> = {
   same: [(a, b) => a.path === b.path],
   label: ({ path }) => path,
-  words: ({ size, device, bus, man, prov, iops, bandwidth }) => ({
+  words: ({ size, device, bus, man, prov, iops, bandwidth, discard, serial, image, source }) => ({
     "size": size === 0 ? "size of the image" : formatSize(size),
     "device": wordOf(DiskDevice, device),
     "bus": wordOf(DiskBus, bus),
@@ -106,6 +129,9 @@ const DISKS: Kind<Disk> = {
     "provisioning": wordOf(DiskProvisioning, prov),
     ...(iops && { "iops": `${iops} IOPS` }),
     ...(bandwidth && { "bandwidth": `${formatSize(bandwidth)}/s` }),
+    ...(discard && { "discard": "discard" }),
+    ...(serial && { "serial": `serial number ${serial}` }),
+    ...((image ?? source) && { "content": `a copy of ${image ?? source}` }),
   }),
 };
 
@@ -116,13 +142,25 @@ const NETS: Kind<Net> = {
     (a, b) => a.name === b.name && a.nettype === b.nettype,
   ],
   label: ({ mac, name }) => mac || name,
-  words: ({ name, nettype, model, mac, link }) => ({
+  words: ({ name, nettype, model, mac, link, ...settings }) => ({
     "connection": `${wordOf(NetType, nettype)} ${name}`,
     "model": wordOf(NetModel, model),
     "mac": mac || "chosen by libvirt",
     ...(link === "down" && { "link": "down" }),
+    ...netSettingWords(settings),
   }),
 };
+
+/** The settings that an interface has, in words. */
+export function netSettingWords({ vlan, trunk, mtu, bandwidth, queues }: Partial<Net>): Words {
+  return {
+    ...(vlan !== undefined && { "vlan": vlan === 0 ? "no VLAN" : `VLAN ${vlan}` }),
+    ...(trunk && { "trunk": `trunk ${trunk.join("+")}` }),
+    ...(mtu && { "mtu": `MTU ${mtu}` }),
+    ...(bandwidth && { "bandwidth": `${formatSize(bandwidth)}/s` }),
+    ...(queues && { "queues": `${queues} queues` }),
+  };
+}
 
 const CUSTOM: Kind<Vmdef["custom"][number]> = {
   same: [(a, b) => a.name === b.name],

@@ -5,6 +5,7 @@ import { DISK_MAX_MIB, DISK_RATE_MAX } from "../../model/limits.ts";
 import { IMAGES_ROOT, isBelow, SEEDS_ROOT, SHARED_ROOT } from "../../model/paths.ts";
 import type { Disk } from "../../model/vm.ts";
 import { isVolume, volumeName } from "../../model/volume.ts";
+import { given as givenOf } from "../../std/given.ts";
 import type { Field } from "./field.ts";
 import type { Naming } from "./names.ts";
 
@@ -28,6 +29,10 @@ const DISK_KEYS = {
   provisioning: ["prov"],
   iops: [],
   bandwidth: [],
+  discard: [],
+  serial: [],
+  image: [],
+  source: [],
 } as const;
 
 /** Reads a disk: its path, or a table. */
@@ -46,23 +51,23 @@ export function readDisk(field: Field): DiskDraft {
   const bandwidth = readLimit(table?.get("bandwidth"), (limit) => limit.size(0, DISK_RATE_MAX));
   return {
     pool: readPool(table?.get("pool"), path),
-    given: {
-      ...(path !== undefined && { path: normaliseIscsi(path) }),
-      ...(size !== undefined && { size }),
-      ...(device !== undefined && { device }),
-      ...(bus !== undefined && { bus }),
-      ...(man !== undefined && { man }),
-      ...(prov !== undefined && { prov }),
-      ...(iops !== undefined && { iops }),
-      ...(bandwidth !== undefined && { bandwidth }),
-    },
+    given: givenOf({
+      ...{ path: path && normaliseIscsi(path), size, device, bus, man, prov, iops, bandwidth },
+      discard: table?.get("discard")?.flag(),
+      serial: table?.get("serial")?.text(),
+      image: table?.get("image")?.text(),
+      source: table?.get("source")?.text(),
+    }),
     naming: table?.naming ?? field.naming,
     field,
   };
 }
 
 /** 0 stands for none. */
-function readLimit(field: Field | undefined, read: (field: Field) => number | undefined): number | undefined {
+export function readLimit(
+  field: Field | undefined,
+  read: (field: Field) => number | undefined,
+): number | undefined {
   return field?.value === "none" ? 0 : field && read(field);
 }
 
@@ -112,6 +117,9 @@ export function completeDisk(given: Partial<Disk> & { readonly path: string }): 
     size,
     ...(given.iops && { iops: given.iops }),
     ...(given.bandwidth && { bandwidth: given.bandwidth }),
+    ...(given.discard && { discard: true }),
+    ...(given.serial && { serial: given.serial }),
+    ...givenOf({ image: given.image, source: given.source }),
   };
 }
 
@@ -166,6 +174,11 @@ function isNew({ size = 0, device = DiskDevice.disk }: Partial<Disk>): boolean {
   return size > 0 && device === DiskDevice.disk;
 }
 
+/** The directory for the files of a VM in the pool with this path. */
+export function directoryIn(pool: string, vmName: string): string {
+  return `${pool === SHARED_ROOT ? IMAGES_ROOT : pool}/${vmName}`;
+}
+
 /**
  * The path of a new disk: /vms/ds/web1/disk0.qcow2, or the next free number. Returns undefined if it is no
  * new disk, or if no directory can have the VM's name.
@@ -177,7 +190,7 @@ export function newPath(
   taken: ReadonlySet<string>,
   pool = SHARED_ROOT,
 ): string | undefined {
-  const directory = `${pool === SHARED_ROOT ? IMAGES_ROOT : pool}/${vmName}`;
+  const directory = directoryIn(pool, vmName);
   if (!isNew(given) || directory === SEEDS_ROOT || vmName.includes("/") || ["", ".", ".."].includes(vmName)) {
     return undefined;
   }

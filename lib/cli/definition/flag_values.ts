@@ -24,8 +24,26 @@ export function pairs(issues: Issues, flag: string, text: string): Readonly<Reco
  */
 export function diskPairs(issues: Issues, flag: string, text: string): Readonly<Record<string, unknown>> {
   const key = text.startsWith("/") || isIscsi(text) ? "path=" : /^\d/.test(text) ? "size=" : "";
-  const table = pairs(issues, flag, key + text);
-  return table.iops === undefined ? table : { ...table, iops: numeric(table.iops) };
+  return typed(pairs(issues, flag, key + text));
+}
+
+/** The same for an interface. The VLANs of a trunk are joined by "+": `trunk=10+20`. */
+export function netPairs(issues: Issues, flag: string, text: string): Readonly<Record<string, unknown>> {
+  return typed(pairs(issues, flag, text));
+}
+
+const SWITCHES: ReadonlyMap<string, boolean> = new Map(
+  Object.entries({ yes: true, on: true, true: true, no: false, off: false, false: false }),
+);
+
+/** Gives the values of a disk or an interface the types that they have in a file. */
+function typed(table: Readonly<Record<string, string>>): Readonly<Record<string, unknown>> {
+  const valueOf = (key: string, text: string) => {
+    if (key === "discard") return SWITCHES.get(text) ?? text;
+    if (key === "trunk") return text === "none" ? [] : text.split("+").map(numeric);
+    return ["iops", "vlan", "mtu", "queues"].includes(key) ? numeric(text) : text;
+  };
+  return Object.fromEntries(Object.entries(table).map(([key, text]) => [key, valueOf(key, text)]));
 }
 
 /** Converts texts that are numbers, but not a `model`: there is a processor called 486. */

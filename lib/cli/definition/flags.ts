@@ -1,11 +1,15 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { DiskDevice, Firmware } from "../../model/enums.ts";
 import { VirtxError } from "../../model/error.ts";
+import { IMAGE_FIELD } from "../../model/image.ts";
 import { MEMORY_MAX_MIB } from "../../model/limits.ts";
+import { normaliseCloudInit } from "../../model/normalise.ts";
 import { Issues } from "../../model/rules.ts";
 import { didYouMean } from "../../model/suggest.ts";
-import { allDisks, type CustomField, type Net, vcpus, type Vmdef } from "../../model/vm.ts";
+import { allDisks, type CloudInit, type CustomField, type Net, vcpus, type Vmdef } from "../../model/vm.ts";
+import { given } from "../../std/given.ts";
 import { readChoices } from "./choices.ts";
+import { unlessEmpty } from "./cloud_init.ts";
 import { DEFAULT_CPUS, readCpus } from "./cpus.ts";
 import {
   completeDisk,
@@ -16,7 +20,7 @@ import {
   readDisk,
 } from "./disks.ts";
 import { Field } from "./field.ts";
-import { diskPairs, numeric, pairs } from "./flag_values.ts";
+import { diskPairs, netPairs, numeric, pairs } from "./flag_values.ts";
 import { Names } from "./names.ts";
 import { readNet } from "./nets.ts";
 import { namedIssues } from "./read.ts";
@@ -49,6 +53,15 @@ export interface DefinitionFlags {
   readonly watchdog?: string | undefined;
   readonly os?: string | undefined;
   readonly description?: string | undefined;
+  readonly tpm?: boolean | undefined;
+  readonly secureBoot?: boolean | undefined;
+  readonly networkBoot?: string | undefined;
+  /** The fields that change. An empty one is removed. */
+  readonly cloudInit?: CloudInit | undefined;
+  /** The name of the image for the first --disk. */
+  readonly image?: string | undefined;
+  /** The sizes of the images in MiB, if a flag names one. */
+  readonly imageSizes?: ReadonlyMap<string, number> | undefined;
   /** `owner=web team`. */
   readonly custom?: readonly string[] | undefined;
   /** Paths of disks to remove. */
@@ -84,6 +97,14 @@ const FLAG_OF: Readonly<Record<string, string>> = {
   "memory": "--memory",
   "memory.max": "--max-memory",
   "description": "--description",
+  "secure_boot": "--secure-boot",
+  "network_boot": "--network-boot",
+  "cloud_init.user": "--user",
+  "cloud_init.ssh_keys": "--ssh-key",
+  "cloud_init.packages": "--package",
+  "cloud_init.address": "--address",
+  "cloud_init.gateway": "--gateway",
+  "cloud_init.dns": "--dns",
   "vlanid": "--vlan",
   "genid": "--genid",
   "osdisk": "--disk",
@@ -110,7 +131,9 @@ class FlagReader {
     const { name = this.#base?.name ?? this.#missing("--name") ?? "" } = this.#flags;
     const { onIoError = this.#base?.on_io_error, watchdog = this.#base?.watchdog } = this.#flags;
     const { os = this.#base?.os, description = this.#base?.description } = this.#flags;
-    return {
+    const { tpm = this.#base?.tpm, secureBoot = this.#base?.secure_boot } = this.#flags;
+    const { networkBoot = this.#base?.network_boot, cloudInit } = this.#flags;
+    const def: Vmdef = {
       name,
       cpudef: this.#withRoom(this.#cpus()),
       memory: this.#memory(),
@@ -124,10 +147,16 @@ class FlagReader {
         on_io_error: onIoError === undefined ? undefined : this.#field("--on-io-error", onIoError),
         watchdog: watchdog === undefined ? undefined : this.#field("--watchdog", watchdog),
         os: os === undefined ? undefined : this.#field("--os", os),
+        network_boot: networkBoot === undefined ? undefined : this.#field("--network-boot", networkBoot),
       }),
+      ...(tpm && { tpm }),
+      ...(secureBoot && { secure_boot: true }),
+      ...given({ cloud_init: unlessEmpty(normaliseCloudInit({ ...this.#base?.cloud_init, ...cloudInit })) }),
       ...(description && { description }),
       custom: this.#custom(),
     };
+    const isOwn = (vlan: number | undefined) => vlan !== undefined && vlan !== def.vlanid;
+    return { ...def, nets: def.nets.map(({ vlan, ...net }) => isOwn(vlan) ? { ...net, vlan } : net) };
   }
 
   #field(name: string, value: unknown): Field {
@@ -192,8 +221,8 @@ class FlagReader {
   }
 
   #firmware(): Firmware {
-    const { firmware } = this.#flags;
-    if (firmware === undefined) return this.#base?.firmware ?? Firmware.bios;
+    const { firmware, secureBoot } = this.#flags;
+    if (firmware === undefined) return this.#base?.firmware ?? (secureBoot ? Firmware.uefi : Firmware.bios);
     return this.#field("--firmware", firmware).word(Firmware) ?? Firmware.bios;
   }
 
@@ -205,9 +234,9 @@ class FlagReader {
 
   /** Existing disks keep their positions, new ones follow. */
   #disks(vmName: string): Pick<Vmdef, "osdisk" | "disks"> {
-    const { disk, removeDisk } = this.#flags;
+    const { removeDisk } = this.#flags;
     const base = this.#base === undefined ? [] : allDisks(this.#base);
-    const drafts = this.#fields("--disk", disk, diskPairs).map(readDisk);
+    const drafts = this.#drafts();
     const changes = new Map<string, DiskDraft>();
     for (const draft of drafts) {
       const { path } = draft.given;
@@ -237,6 +266,25 @@ class FlagReader {
     return { osdisk: osdisk ?? completeDisk({ path: "" }), disks };
   }
 
+  /** The disks of the flags. One with an image is as large as that, unless it has a size. */
+  #drafts(): readonly DiskDraft[] {
+    const { disk, image, imageSizes = new Map<string, number>() } = this.#flags;
+    const fields = this.#fields("--disk", disk, diskPairs);
+    const drafts = (fields.length === 0 && image !== undefined ? [this.#field("--image", {})] : fields).map(
+      readDisk,
+    );
+    return drafts.map((draft, at) => {
+      const name = draft.given.image ?? (at === 0 ? image : undefined);
+      if (name === undefined) return draft;
+      const size = imageSizes.get(name);
+      if (size === undefined) {
+        const hint = didYouMean(name, [...imageSizes.keys()]) || "; virtx image list shows them";
+        draft.field.refuse(`names the image ${JSON.stringify(name)}, which does not exist${hint}`);
+      }
+      return { ...draft, given: { size: size ?? 0, ...draft.given, image: name } };
+    });
+  }
+
   /** Puts the medium into the first drive. A VM without a drive gets one. */
   #withMedium(disks: readonly NamedDisk[]): readonly NamedDisk[] {
     const { cdrom } = this.#flags;
@@ -260,7 +308,7 @@ class FlagReader {
       ({ mac, name }) => [mac, name, mac.toUpperCase()],
     )
       .map((net) => ({ net, naming: (key = "name") => `${net.name} ${key}` }));
-    for (const field of this.#fields("--net", net, pairs)) {
+    for (const field of this.#fields("--net", net, netPairs)) {
       const read = readNet(field, false, nets.map(({ net }) => net));
       const same = nets.findIndex(({ net }) => net.mac !== "" && net.mac === read.net.mac);
       if (same === -1) nets.push(read);
@@ -279,6 +327,7 @@ class FlagReader {
       ({ name }) => [name],
     );
     const values = new Map(base.map(({ name, value }) => [name, value]));
+    if (this.#flags.image !== undefined) values.set(IMAGE_FIELD, this.#flags.image);
     for (const text of custom) {
       const equals = text.indexOf("=");
       if (equals < 1) this.#issues.add("--custom", `must be name=value, not ${JSON.stringify(text)}`);

@@ -1,7 +1,10 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { NetModel, NetType } from "../../model/enums.ts";
+import { NET_RATE_MAX } from "../../model/limits.ts";
 import { LINK_STATES, type Net } from "../../model/vm.ts";
+import { given as givenOf } from "../../std/given.ts";
 import { readChoice } from "./choices.ts";
+import { readLimit } from "./disks.ts";
 import type { Field } from "./field.ts";
 import type { Naming } from "./names.ts";
 
@@ -14,6 +17,11 @@ const NET_KEYS = {
   model: [],
   mac: [],
   link: [],
+  vlan: [],
+  trunk: [],
+  mtu: [],
+  bandwidth: [],
+  queues: [],
 } as const;
 
 /**
@@ -40,6 +48,11 @@ export function readNet(field: Field, sparse: boolean, known: readonly Net[]): {
     } else if (key !== "name" && typed) field.refuse("must have a type only beside a name");
   }
   const link = readChoice(table?.get("link"), LINK_STATES) ?? meant?.link;
+  const count = (key: "vlan" | "mtu" | "queues") =>
+    readLimit(table?.get(key), (one) => one.count()) ?? meant?.[key];
+  const bandwidth = readLimit(table?.get("bandwidth"), (one) => one.size(0, NET_RATE_MAX)) ??
+    meant?.bandwidth;
+  const trunk = table?.get("trunk")?.items()?.map((id) => id.count() ?? 0) ?? meant?.trunk;
   const naming = table?.naming ?? field.naming;
   return {
     net: {
@@ -48,6 +61,13 @@ export function readNet(field: Field, sparse: boolean, known: readonly Net[]): {
       model: model ?? meant?.model ?? NetModel.virtio,
       mac,
       ...(link === "down" && { link }),
+      ...givenOf({
+        vlan: count("vlan"),
+        trunk: trunk?.length ? trunk : undefined,
+        mtu: count("mtu") || undefined,
+        bandwidth: bandwidth || undefined,
+        queues: count("queues") || undefined,
+      }),
     },
     naming: (wanted) => naming(wanted === "name" ? key : wanted),
   };

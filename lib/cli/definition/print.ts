@@ -10,6 +10,7 @@ import {
 } from "../../model/enums.ts";
 import { type Cpudef, type Disk, type Net, type Vmdef } from "../../model/vm.ts";
 import { wordOf } from "../../model/words.ts";
+import { given } from "../../std/given.ts";
 import { formatSize } from "../output/units.ts";
 import { completeDisk } from "./disks.ts";
 import type { Format } from "./format.ts";
@@ -50,6 +51,9 @@ export function definitionTree(def: Vmdef): Record<string, unknown> {
     cpus: cpuTree(def.cpudef),
     memory: memoryTree(memory),
     firmware: wordOf(Firmware, def.firmware),
+    ...(def.secure_boot && { secure_boot: true }),
+    ...(def.tpm && { tpm: true }),
+    ...(def.network_boot && { network_boot: def.network_boot }),
     ...(named && { osdisk: diskTree(osdisk) }),
     ...(list.length > 0 && { disks: list }),
     ...(nets.length > 0 && { nets: nets.map(netTree) }),
@@ -58,6 +62,7 @@ export function definitionTree(def: Vmdef): Record<string, unknown> {
     ...(genid !== "" && { genid }),
     ...(def.on_io_error && { on_io_error: def.on_io_error }),
     ...(def.watchdog && { watchdog: def.watchdog }),
+    ...(def.cloud_init && { cloud_init: def.cloud_init }),
     ...(custom.length > 0 && { custom: customTree(custom) }),
   };
 }
@@ -98,15 +103,17 @@ function diskTree(disk: Disk): unknown {
       : {}),
     ...(disk.iops && { iops: disk.iops }),
     ...(disk.bandwidth && { bandwidth: sizeText(disk.bandwidth) }),
+    ...given({ discard: disk.discard, serial: disk.serial, image: disk.image, source: disk.source }),
   };
 }
 
-function netTree({ name, nettype, model, mac, link }: Net): unknown {
+function netTree({ name, nettype, model, mac, link, vlan, trunk, mtu, bandwidth, queues }: Net): unknown {
   return {
     ...(nettype === NetType.bridge ? { bridge: name } : { network: name }),
     model: wordOf(NetModel, model),
     ...(mac !== "" && { mac }),
-    ...(link && { link }),
+    ...given({ link, vlan, trunk, mtu, queues }),
+    ...(bandwidth && { bandwidth: sizeText(bandwidth) }),
   };
 }
 

@@ -5,7 +5,9 @@ import { MEMORY_MAX_MIB } from "../../model/limits.ts";
 import { Issues } from "../../model/rules.ts";
 import { validateVmdef } from "../../model/validate.ts";
 import type { Vmdef } from "../../model/vm.ts";
+import { given as givenOf } from "../../std/given.ts";
 import { readChoices } from "./choices.ts";
+import { readCloudInit } from "./cloud_init.ts";
 import { copyDefinition } from "./copy.ts";
 import { DEFAULT_CPUS, readCpus } from "./cpus.ts";
 import { readCustom } from "./custom.ts";
@@ -30,6 +32,10 @@ const KEYS = {
   watchdog: [],
   os: [],
   description: [],
+  tpm: [],
+  secure_boot: [],
+  network_boot: [],
+  cloud_init: [],
   custom: [],
 } as const;
 type Key = keyof typeof KEYS;
@@ -136,6 +142,12 @@ class Reader {
         on_io_error: table.get("on_io_error"),
         watchdog: table.get("watchdog"),
         os: table.get("os"),
+        network_boot: table.get("network_boot"),
+      }),
+      ...givenOf({
+        tpm: table.get("tpm")?.flag() || undefined,
+        secure_boot: table.get("secure_boot")?.flag() || undefined,
+        cloud_init: readCloudInit(table.get("cloud_init")),
       }),
       ...(description && { description }),
       custom: this.#custom(),

@@ -110,3 +110,8 @@ export function countOf(text: string | undefined, what: string): number | undefi
   if (/^\d{1,6}$/.test(text)) return Number(text);
   throw new VirtxError("invalid", `${what} must be a number, not ${JSON.stringify(text)}`);
 }
+
+/** As {@link parseDuration}, for a flag that may be missing. */
+export function durationOf(text: string | undefined, what: string): number | undefined {
+  return text === undefined ? undefined : parseDuration(text, what);
+}

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import { addressesOf } from "../../client/guest.ts";
 import { hostNames } from "../../client/hosts.ts";
 import { leaseKeys } from "../../client/leases.ts";
 import { resolve } from "../../client/resolve.ts";
@@ -8,6 +9,7 @@ import { ExitCode } from "../core/exit_code.ts";
 import type { Input } from "../core/input.ts";
 import { runstateQuery } from "../core/runstates.ts";
 import { isForPeople } from "../output/format.ts";
+import { sanitize } from "../output/sanitize.ts";
 import { vmListView } from "../views/vm_list.ts";
 
 /** `vm list`. */
@@ -25,14 +27,26 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
     sort: input.string("sort")?.replace("state", "runstate"),
     limit: input.string("limit"),
   });
-  const [names, items] = await Promise.all([hosts.then(hostNames), vms]);
+  const [names, found] = await Promise.all([hosts.then(hostNames), vms]);
+  const ip = input.string("ip")?.toLowerCase();
+  const unknown = (host: string, why: string) =>
+    context.err.line(sanitize(`The addresses on host ${names(host)} are missing: ${why}`));
+  const addresses = ip !== undefined || input.flag("addresses")
+    ? await addressesOf(cluster.server, found, unknown)
+    : undefined;
+  const isWanted = (address: string) =>
+    address === ip || (/[.:]$/.test(ip ?? "") && address.startsWith(ip ?? ""));
+  const items = ip === undefined ? found : found.filter(({ uuid }) => addresses?.get(uuid)?.some(isWanted));
   const { format, quiet } = context.options;
   if (items.length === 0 && isForPeople(format) && !quiet) {
     context.err.line("No VMs.");
   } else {
     const why = await pauseReasons(cluster, items);
     const leases = format.kind === "wide" ? await leaseKeys(cluster) : undefined;
-    await context.printer.list(vmListView({ hostName: names, now: context.now(), why, leases }), items);
+    await context.printer.list(
+      vmListView({ hostName: names, now: context.now(), why, leases, addresses }),
+      items,
+    );
   }
   return ExitCode.ok;
 }

@@ -2,8 +2,8 @@
 import { VirtxError } from "../../model/error.ts";
 import type { CloudInitName, VmBootOptions } from "../../model/vm.ts";
 import { reasonOf } from "../../posix/reason.ts";
-import { doEach } from "../changes/bulk.ts";
 import { startSomewhere } from "../changes/host_choice.ts";
+import { doInOrder } from "../changes/in_order.ts";
 import { starting } from "../changes/power.ts";
 import { selectVms } from "../changes/select.ts";
 import type { Context } from "../core/command.ts";
@@ -16,9 +16,10 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
   const { cluster, directory, vms } = await selectVms(context, input);
   const wanted = input.string("host");
   const where = { directory, pinned: wanted === undefined ? undefined : directory.host(wanted).uuid };
-  return await doEach(
+  return await doInOrder(
     { context, input, cluster, vms },
-    (vm, options) => startSomewhere(vm, starting(vm, documents), where, options),
+    "start",
+    (vm, options) => startSomewhere(vm, starting(vm, documents, input.string("boot")), where, options),
   );
 }
 

@@ -4,7 +4,6 @@ import { VirtxError } from "../../model/error.ts";
 import { allDisks } from "../../model/vm.ts";
 import { carryOut, isNoWait } from "../changes/change.ts";
 import { definitionFile, definitionFlags, hasAny } from "../changes/definition_input.ts";
-import { withPoolPaths } from "../changes/disk_pools.ts";
 import { outcomeLine } from "../changes/outcome.ts";
 import { Tracker } from "../changes/tracker.ts";
 import { dryRun, showDifferences, showOtherChanges, updating } from "../changes/update.ts";
@@ -21,7 +20,7 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
   const { def } = read;
   const taken = allDisks(def).map(({ path }) => path);
   const file = await definitionFile(input, { name: input.string("name"), taken, old: def });
-  const flags = await withPoolPaths(definitionFlags(input), () => context.cluster());
+  const flags = await definitionFlags(input, context);
   if (file === undefined && !hasAny(flags)) {
     throw new VirtxError(
       "invalid",

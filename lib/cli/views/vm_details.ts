@@ -18,10 +18,13 @@ import { WATCHDOG_TEXTS } from "../../model/guest_watchdog.ts";
 import { IO_ERROR_POLICY_TEXTS } from "../../model/io_error_policy.ts";
 import { allDisks, type Cpudef, type Disk, type Net, vcpus, type Vmdef } from "../../model/vm.ts";
 import { hyphenated } from "../../model/words.ts";
+import { cloudInitText } from "../definition/cloud_init.ts";
+import { netSettingWords } from "../definition/diff.ts";
 import { definitionTree } from "../definition/print.ts";
 import { type DetailSection, INDENT, renderDetails } from "../output/details.ts";
 import { age, amount, elapsed, frequency, instantOrNull, percent, rate } from "../output/human.ts";
 import type { Printer } from "../output/printer.ts";
+import type { Column } from "../output/table.ts";
 import { formatSize } from "../output/units.ts";
 import { haLines } from "./ha_status.ts";
 import { runstateStyle } from "./states.ts";
@@ -92,7 +95,15 @@ export async function vmText(
         ...o.ha ? haLines(o.ha, now) : [],
         ["CPUs", cpuText(def.cpudef)],
         ["Memory", memoryText(def.memory)],
-        ["Firmware", enumName(Firmware, def.firmware)],
+        [
+          "Firmware",
+          [enumName(Firmware, def.firmware), def.secure_boot && "Secure Boot", def.tpm && "TPM 2.0"].filter(
+            Boolean,
+          )
+            .join(", "),
+        ],
+        ...def.network_boot ? [["Network boot", def.network_boot] as const] : [],
+        ...def.cloud_init ? [["cloud-init", cloudInitText(def.cloud_init)] as const] : [],
         ...def.vlanid === 0 ? [] : [["VLAN", String(def.vlanid)] as const],
         ...def.genid === "" ? [] : [["Generation id", def.genid] as const],
         ...def.on_io_error ? [["On I/O error", IO_ERROR_POLICY_TEXTS[def.on_io_error]] as const] : [],
@@ -109,13 +120,21 @@ export async function vmText(
       : [],
     {
       heading: "Disks",
-      table: await printer.table({ columns: diskColumns(allDisks(def)) }, allDisks(def), INDENT),
+      table: await printer.table(
+        { columns: withSettings(DISK_COLUMNS, allDisks(def), diskSettings) },
+        allDisks(def),
+        INDENT,
+      ),
     },
   ];
   if (def.nets.length > 0) {
     parts.push({
       heading: "Networks",
-      table: await printer.table({ columns: NET_COLUMNS }, def.nets, INDENT),
+      table: await printer.table(
+        { columns: withSettings(NET_COLUMNS, def.nets, netSettings) },
+        def.nets,
+        INDENT,
+      ),
     });
   }
   if (vm.ts > 0) { // otherwise there are no figures
@@ -202,13 +221,23 @@ const DISK_COLUMNS = [
   { heading: "STORAGE", text: ({ man }: Disk) => enumName(DiskManagement, man), spare: 3 },
 ];
 
-/** The limits only have a column if a disk has one. */
-function diskColumns(disks: readonly Disk[]) {
-  const limits = ({ iops, bandwidth }: Disk) =>
-    [iops && `${iops} IOPS`, bandwidth && `${formatSize(bandwidth)}/s`].filter(Boolean).join(", ");
-  return disks.some(limits)
-    ? [...DISK_COLUMNS, { heading: "LIMITS", text: (disk: Disk) => limits(disk) || "-" }]
-    : DISK_COLUMNS;
+/** The settings only have a column if a device has one. */
+function withSettings<Device>(
+  columns: readonly Column<Device>[],
+  devices: readonly Device[],
+  settings: (device: Device) => string,
+): readonly Column<Device>[] {
+  const column = { heading: "SETTINGS", text: (device: Device) => settings(device) || "-" };
+  return devices.some(settings) ? [...columns, column] : columns;
+}
+
+function diskSettings({ iops, bandwidth, discard, serial }: Disk): string {
+  const limits = [iops && `${iops} IOPS`, bandwidth && `${formatSize(bandwidth)}/s`];
+  return [...limits, discard && "discard", serial && `serial ${serial}`].filter(Boolean).join(", ");
+}
+
+function netSettings(net: Net): string {
+  return Object.values(netSettingWords(net)).join(", ");
 }
 
 const NET_COLUMNS = [

@@ -19,9 +19,11 @@ export function vmListView(
     /** The keys of all leases, if they are known. */
     readonly leases?: ReadonlySet<string> | undefined;
     readonly why?: ReadonlyMap<string, string>;
+    /** The addresses of guests by UUID, if they were asked for. */
+    readonly addresses?: ReadonlyMap<string, readonly string[]> | undefined;
   },
 ): View<VmItem> {
-  const { hostName, now, why } = o;
+  const { hostName, now, why, addresses } = o;
   return {
     name: ({ name }) => name,
     columns: [
@@ -33,6 +35,13 @@ export function vmListView(
         style: ({ otherhosts }) => otherhosts.length > 0 ? "red" : undefined,
         minWidth: 6,
       },
+      ...addresses
+        ? [{
+          heading: "ADDRESSES",
+          text: ({ uuid }: VmItem) => addresses.get(uuid)?.join(" ") ?? "-",
+          minWidth: 15,
+        }]
+        : [],
       { heading: "VLAN", text: ({ vlanid }) => vlanid === 0 ? "-" : String(vlanid), right: true, spare: 2 },
       { heading: "UPDATED", text: ({ ts }) => age(ts, now), right: true, spare: 1 },
       { heading: "SEEN", text: ({ seen }) => age(seen, now), right: true, wide: true },
@@ -53,6 +62,7 @@ export function vmListView(
       hostuuid: vm.host,
       hoststate: hostStateWord(vm.cstate),
       otherhosts: vm.otherhosts.map(hostName),
+      ...(addresses && { addresses: addresses.get(vm.uuid) ?? [] }),
       vlanid: vm.vlanid,
       custom: vm.custom ?? null,
       updated: instantOrNull(vm.ts),

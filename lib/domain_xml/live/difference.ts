@@ -31,6 +31,9 @@ export interface Difference extends PendingChange {
   readonly isInternal?: boolean;
 }
 
+/** The remedy for what QEMU only reads when it starts. */
+export const AT_START = "only a start can change that";
+
 /** A guest or a definition. */
 export interface Machine {
   readonly domain: XmlElement;

@@ -15,7 +15,14 @@ import {
   type XmlElement,
 } from "../element.ts";
 import { diskElements } from "../parse_devices.ts";
-import { type Difference, type LiveAction, type Machine, replacing, withAttribute } from "./difference.ts";
+import {
+  AT_START,
+  type Difference,
+  type LiveAction,
+  type Machine,
+  replacing,
+  withAttribute,
+} from "./difference.ts";
 import type { Slots } from "./slots.ts";
 
 const field = "disks";
@@ -137,6 +144,10 @@ export function* changedDisk(
   } else if (live.disk.path !== path) {
     const what = path === "" ? `eject "${live.disk.path}"` : `insert "${path}"`;
     yield { key, field, what, remedy: [changeMedium(live.node, node)], ...path !== "" && { path } };
+  }
+  if (path !== "" && (live.disk.discard !== disk.discard || live.disk.serial !== disk.serial)) {
+    const what = `change the serial number or the discarding of "${path}"`;
+    yield { key: `settings of ${key}`, field, what, remedy: AT_START };
   }
   if (path === "" || isDeepStrictEqual([live.disk.iops ?? 0, live.disk.bandwidth ?? 0], [iops, bandwidth])) {
     return;

@@ -5,10 +5,8 @@ import { vcpus, type Vmdef } from "../../model/vm.ts";
 import { attribute, child, descend } from "../element.ts";
 import { pluggableCpus } from "../online_cpus.ts";
 import { missingDevices, STANDARD_DEVICES } from "../standard_devices.ts";
-import type { Difference, Machine } from "./difference.ts";
+import { AT_START, type Difference, type Machine } from "./difference.ts";
 import { disksOf } from "./disks.ts";
-
-const AT_START = "only a start can change that";
 
 /** What is fixed while a guest runs: the field, its name in words, and its value. */
 const FIXED: readonly (readonly [string, string, (def: Vmdef) => unknown])[] = [
@@ -20,6 +18,9 @@ const FIXED: readonly (readonly [string, string, (def: Vmdef) => unknown])[] = [
   ["os", "the operating system", ({ os }) => os],
   ["on_io_error", "what follows an I/O error", ({ on_io_error }) => on_io_error === "report"],
   ["watchdog", "the watchdog", ({ watchdog }) => watchdog],
+  ["tpm", "the TPM", ({ tpm }) => tpm],
+  ["network_boot", "whether it boots from the network", ({ network_boot }) => network_boot],
+  ["cloud_init", "what cloud-init is told", ({ cloud_init }) => cloud_init],
 ];
 
 export function* fieldDifferences(live: Machine, wanted: Machine): Generator<Difference> {

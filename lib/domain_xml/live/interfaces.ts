@@ -2,9 +2,10 @@
 import { isDeepStrictEqual } from "node:util";
 import { NetModel } from "../../model/enums.ts";
 import { isKeptNet } from "../../model/kept.ts";
-import { attribute, children, descend, printXml, type XmlElement } from "../element.ts";
+import { attribute, child, children, printXml, type XmlElement } from "../element.ts";
+import { readNetSettings } from "../net_settings.ts";
 import { parseInterface } from "../parse_devices.ts";
-import { type Difference, type Machine, replacing } from "./difference.ts";
+import { AT_START, type Difference, type Machine, replacing } from "./difference.ts";
 import type { Slots } from "./slots.ts";
 
 const field = "nets";
@@ -31,24 +32,41 @@ export function newInterface(key: string, node: XmlElement, slots: Slots): Diffe
   return { key, field, what: `add an interface on ${name}`, remedy };
 }
 
-/** An interface that both have. Undefined if it is the same. */
-export function changedInterface(key: string, live: XmlElement, wanted: XmlElement): Difference | undefined {
+/**
+ * The differences of an interface that both have. A network of libvirt may give the guest settings that the
+ * definition does not name. Those only count as differences if the update is about this interface.
+ */
+export function* changedInterface(
+  key: string,
+  live: XmlElement,
+  wanted: XmlElement,
+  isAskedFor: boolean,
+): Generator<Difference> {
   const [before, after] = [parseInterface(live), parseInterface(wanted)];
-  const [oldVlan, vlan] = [live, wanted].map((node) => attribute(descend(node, "vlan", "tag"), "id"));
-  // A network of libvirt may give the guest a VLAN that the definition does not name.
-  const isOfNetwork = vlan === undefined && attribute(descend(live, "source"), "network") !== undefined;
+  const [has, wants] = [readNetSettings(live), readNetSettings(wanted)];
+  const isOfNetwork = attribute(child(live, "source"), "portid") !== undefined;
+  const differs = (name: "vlan" | "trunk" | "bandwidth" | "mtu", mayBeGiven = !isAskedFor) =>
+    !isDeepStrictEqual(has[name], wants[name]) && !(isOfNetwork && mayBeGiven && !wants[name]);
   const isMoved = !isDeepStrictEqual([before.name, before.nettype], [after.name, after.nettype]);
   const changes = [
-    ...isMoved && !isKeptNet(after) ? [`connect it to ${after.name}`] : [],
-    ...oldVlan === vlan || isOfNetwork
-      ? []
-      : [vlan === undefined ? "take it out of its VLAN" : `put it into VLAN ${vlan}`],
-    ...before.link === after.link ? [] : [`set its link ${after.link ?? "up"}`],
-    ...before.model === after.model ? [] : ["change its model"],
-  ];
-  if (changes.length === 0) return undefined;
-  const remedy = before.model === after.model
-    ? [{ kind: "update", xml: printXml(replacing(wanted, ["boot", "address"])) }] as const
-    : "a card cannot change its model while the guest runs";
-  return { key, field, what: `change interface ${after.mac}: ${changes.join(", ")}`, remedy };
+    isMoved && !isKeptNet(after) && `connect it to ${after.name}`,
+    differs("vlan") && (wants.vlan === 0 ? "take it out of its VLAN" : `put it into VLAN ${wants.vlan}`),
+    differs("trunk") && "change its trunk",
+    differs("bandwidth") && "change its limit",
+    has.link !== wants.link && `set its link ${wants.link ?? "up"}`,
+    before.model !== after.model && "change its model",
+  ].filter((change) => change !== false);
+  if (changes.length > 0) {
+    // libvirt refuses the whole change if it has another MTU, other queues, or a new port of Open vSwitch.
+    const kept = ["mtu", "driver", ...isMoved ? [] : ["virtualport"]];
+    const card = replacing(wanted, ["boot", "address", ...kept], ...kept.map((name) => child(live, name)));
+    const remedy = before.model === after.model
+      ? [{ kind: "update", xml: printXml(card) }] as const
+      : "a card cannot change its model while the guest runs";
+    yield { key, field, what: `change interface ${after.mac}: ${changes.join(", ")}`, remedy };
+  }
+  if (differs("mtu", true) || has.queues !== wants.queues) {
+    const what = `change the MTU or the queues of interface ${after.mac}`;
+    yield { key: `settings of ${key}`, field, what, remedy: AT_START };
+  }
 }

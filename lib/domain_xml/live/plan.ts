@@ -80,7 +80,9 @@ function* differences(live: Machine, wanted: Machine, only?: ReadonlySet<string>
 
   const changes = [
     ...[...disks].flatMap(([key, disk]) => [...changedDisk(key, disk, wantedDisks.get(key) ?? disk)]),
-    ...[...nets].flatMap(([key, node]) => changedInterface(key, node, wantedNets.get(key) ?? node) ?? []),
+    ...[...nets].flatMap((
+      [key, node],
+    ) => [...changedInterface(key, node, wantedNets.get(key) ?? node, only !== undefined)]),
     ...fieldDifferences(live, wanted),
   ];
   yield* changes.filter(({ key }) => matters(key));

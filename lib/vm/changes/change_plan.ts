@@ -35,6 +35,13 @@ export interface ChangePlan {
    * VM. It checks again whether another VM has one of them, or prepares what the new definition needs.
    */
   readonly confirm?: () => Promise<void>;
+  /** See {@link Change.copies}. */
+  readonly copies?: Change["copies"];
+  /**
+   * Called when the new disks exist, right before the new definition is defined. If it has changed the old
+   * one in libvirt, it returns that, with its passwords.
+   */
+  readonly complete?: () => Promise<string | undefined>;
   /** Called when libvirt and the registry have the new definition. If it throws, the change is undone. */
   readonly verify?: () => Promise<void>;
 }

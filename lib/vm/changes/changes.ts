@@ -96,6 +96,7 @@ export class Changes {
       ...(plan.remove.size > 0 && { marks: Object.fromEntries(plan.remove.entries().filter(isMarked)) }),
       ...(plan.removeNow && { now: true }),
       ...(plan.keepsFirmware && { keepsFirmware: true }),
+      ...(plan.copies && { copies: plan.copies }),
     };
     if (plan.newXml === undefined) {
       const committed: Change = { ...prepared, phase: "committed" };
@@ -119,14 +120,17 @@ export class Changes {
         await this.#faultPoint(prepared, "provisioned");
       }
       unlessCancelled(control, `Cannot ${plan.op} ${named(plan)}`);
+      isDefined = plan.copies === "mirror"; // libvirt itself writes the copy into the definition
+      const present = await plan.complete?.();
       isDefined = true;
-      const defined = await this.#libvirt.define(plan, plan.secret?.newXml ?? plan.newXml);
-      isDefined = defined !== undefined;
+      const defined = await this.#libvirt.define(plan, plan.secret?.newXml ?? plan.newXml, present);
+      isDefined = defined !== undefined || plan.copies === "mirror";
       if (defined === undefined) throw overtaken(plan, "other tools have changed its definition meanwhile");
       await this.#faultPoint(prepared, "defined");
       await this.#register(plan.vm);
       await this.#faultPoint(prepared, "registered");
       await plan.verify?.();
+      await this.#libvirt.requireCopiesCurrent(plan, prepared);
       doubt = await this.#libvirt.doubtOf(plan, prepared, defined);
     } catch (error) {
       // What another host has just created at these paths must stay, also empty directories.
@@ -264,6 +268,7 @@ export class Changes {
       await this.#libvirt.redefine(change, change.newXml);
       await this.#register(change.vm);
     }
+    const unresumed = await this.#libvirt.resumeMoved(change);
     for (const created of change.created) await storage.commit(created);
     await this.#faultPoint(change, "kept");
     const taken = await owners.hold(change.vm, lost(change).filter((path) => change.removed.includes(path)));
@@ -275,7 +280,10 @@ export class Changes {
     ]);
     const removed = this.#unlessTaken(change, change.removed, users);
     const discarded = await this.#removal.discard({ ...change, removed });
-    const outcome = withWarning(discarded, await this.#removal.endLeases(change, running));
+    const outcome = [await this.#removal.endLeases(change, running), unresumed].reduce(
+      withWarning,
+      discarded,
+    );
     if (change.newXml === undefined && outcome.trash === undefined) {
       await this.#o.trashSecrets.remove(change.id);
     }
@@ -300,8 +308,10 @@ export class Changes {
    */
   async #undo(change: Change, others = NOBODY, isDefined = true): Promise<boolean> {
     if (isDefined && !await this.#libvirt.retract(change)) return false;
+    await this.#libvirt.resumeMoved(change);
     if (change.oldXml === undefined) await this.#o.registry.remove(change.vm);
     else await this.#register(change.vm);
+    if (change.oldXml === undefined && change.copies) await this.#o.storage.variables.removeCopy(change.vm);
     await this.#faultPoint(change, "reverted");
     const own = new Set(this.#unlessTaken(change, change.created.map(({ path }) => path), others));
     for (const created of change.created.toReversed()) {
@@ -337,14 +347,12 @@ export class Changes {
       throw this.#unsettled.stopped(change, error);
     }
     if (isUndone) throw error;
-    logFailure(this.#o.log, "warn", "a failed change holds, as the VM was started with it", error, {
+    logFailure(this.#o.log, "warn", "a failed change holds, as a guest has used it", error, {
       vm: change.vm,
     });
     const outcome = await this.#decide(change);
-    return withWarning(
-      outcome,
-      `other tools started the VM with the change before it failed: ${errorMessage(error)}`,
-    );
+    const why = change.copies ? "the VM had its new disks" : "other tools started the VM with the change";
+    return withWarning(outcome, `${why} before it failed: ${errorMessage(error)}`);
   }
 
   async #take(change: Change): Promise<void> {

@@ -33,6 +33,8 @@ import { disksOf } from "../ownership/registered_disks.ts";
 import type { VmHolders } from "../ownership/vm_holders.ts";
 import type { VmWork } from "./work.ts";
 import type { Changes } from "./changes.ts";
+import { Original } from "./clones.ts";
+import { sourceObstacles } from "./copies.ts";
 import type { CheckedDefinition, DefinitionChecker } from "./definition_check.ts";
 import type { Imports } from "./imports.ts";
 import { type DefinitionObstacle, requireNone } from "./obstacles.ts";
@@ -69,7 +71,7 @@ export class Creations {
   }
 
   async create(
-    { vmdef, host, duplicateName }: VmCreateOptions & DefinitionPermissions,
+    { vmdef, host, clone_of, ova, duplicateName }: VmCreateOptions & DefinitionPermissions,
     uuid: string,
     control?: OperationControl,
   ): Promise<string> {
@@ -78,26 +80,33 @@ export class Creations {
     this.#requireHere(verb, host);
     return await work.onStorage(uuid, verb, async () => {
       const started = clock();
+      const original = await this.#original({ vmdef, clone_of, ova }, verb);
       using claim = claims.take(uuid, vmdef);
       const checked = await this.#check(uuid, vmdef, claim, duplicateName);
       requireNone(checked.obstacles, verb);
       const { plan } = checked;
+      const made = original?.plan(uuid, plan.def) ??
+        { newXml: buildDomainXml(uuid, plan.def, monitor.context(plan.def.firmware)) };
       if (this.#o.wipesLuns) await this.#o.wipes.wipe(provisioningWipes(uuid, vmdef), control);
       if (plan.def.firmware === Firmware.uefi) await storage.variables.prepare();
       await changes.apply({
         op: "create",
         vm: uuid,
         oldXml: undefined,
-        newXml: withNewDevices(storage, buildDomainXml(uuid, plan.def, monitor.context(plan.def.firmware))),
+        ...made,
+        newXml: withNewDevices(storage, made.newXml),
         provision: plan.provision,
         remove: new Map(),
         confirm: () => this.#confirm(uuid, vmdef, checked, verb),
       }, control);
       await vms.refresh(uuid);
-      for (const { message } of checked.warnings) control?.warn(message);
+      for (const { message } of [...checked.warnings, ...original?.warnings(uuid) ?? []]) {
+        control?.warn(message);
+      }
       log.info("VM created", {
         vm: uuid,
         name: vmdef.name,
+        cloneOf: clone_of,
         libvirt: hypervisor.connected,
         warnings: checked.warnings.map(({ message }) => message).join("; ") || undefined,
         ms: clock() - started,
@@ -107,15 +116,34 @@ export class Creations {
   }
 
   async checkCreate(
-    { vmdef, host, duplicateName }: VmCreateOptions & DefinitionPermissions,
+    { vmdef, host, clone_of, ova, duplicateName }: VmCreateOptions & DefinitionPermissions,
   ): Promise<DefinitionVerdict> {
     const verb = `create VM "${vmdef.name}"`;
     this.#requireHere(verb, host);
     const uuid = crypto.randomUUID();
     return await this.#o.work.onStorage(uuid, verb, async () => {
+      const original = await this.#original({ vmdef, clone_of, ova }, verb);
       const claim = { issues: this.#o.claims.issues(uuid, vmdef) };
-      return this.#o.checker.verdict(await this.#check(uuid, vmdef, claim, duplicateName));
+      const checked = await this.#check(uuid, vmdef, claim, duplicateName);
+      if (checked.obstacles.length === 0) original?.plan(uuid, checked.plan.def);
+      const warnings = [...checked.warnings, ...original?.warnings(uuid) ?? []];
+      return this.#o.checker.verdict({ ...checked, warnings });
     });
+  }
+
+  /** The VM that is cloned, if any. @throws VirtxError invalid: a source is none of its disks */
+  async #original(
+    { vmdef, clone_of, ova }: Omit<VmCreateOptions, "host">,
+    verb: string,
+  ): Promise<Original | undefined> {
+    const original = clone_of === undefined ? undefined : await Original.read(this.#o, clone_of, "clone");
+    requireNone(sourceObstacles(vmdef, { xml: original?.xml, ova }), verb);
+    return original;
+  }
+
+  /** See VmUseCases.exportOva. Few hosts ever need the code, so it is loaded late. */
+  async exportOva(uuid: string, path: string, control?: OperationControl): Promise<void> {
+    await (await import("./ova.ts")).exportOva(this.#o, uuid, path, control);
   }
 
   async import(options: VmImportOptions, uuid: string, control?: OperationControl): Promise<string> {

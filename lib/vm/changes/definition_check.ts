@@ -18,7 +18,7 @@ import { idsElsewhere } from "../ownership/claims.ts";
 import { belongsTo, type DiskOwners } from "../ownership/disk_owners.ts";
 import type { DiskUsers } from "../ownership/disk_users.ts";
 import { baseOfClone } from "../ownership/linked_clones.ts";
-import { type DiskPlan, planDisks, unwiped } from "./disks.ts";
+import { type DiskPlan, initialMiB, planDisks, type PlannedDisk, unwiped } from "./disks.ts";
 import type { DefinitionObstacle } from "./obstacles.ts";
 import { isExclusive } from "../ownership/registered_disks.ts";
 
@@ -30,7 +30,14 @@ export interface DefinitionCheckerOptions {
   readonly registry: Pick<Registry, "ofOthers">;
   readonly storage: Pick<
     Storage,
-    "plan" | "inspect" | "requireSoleName" | "requireUnusedDevice" | "room" | "volumes" | "worldWideName"
+    | "plan"
+    | "inspect"
+    | "contentFor"
+    | "requireSoleName"
+    | "requireUnusedDevice"
+    | "room"
+    | "volumes"
+    | "worldWideName"
   >;
   readonly diskUsers: Pick<DiskUsers, "find">;
   readonly owners: Pick<DiskOwners, "recorded">;
@@ -157,6 +164,7 @@ export class DefinitionChecker {
     const { storage } = this.#o;
     const pools = new Map<string, string[]>();
     const made = provision.map(({ disk }) => disk.path);
+    const among = (paths: readonly string[]) => provision.filter(({ disk }) => paths.includes(disk.path));
     for (const path of made.filter((path) => !isVolume(path))) {
       const pool = await storage.room.poolOf(path);
       pools.set(pool, [...pools.get(pool) ?? [], path]);
@@ -164,17 +172,17 @@ export class DefinitionChecker {
     const rooms: Room[] = [];
     for (const [pool, paths] of Map.groupBy(made.filter(isVolume), (path) => volumeAt(path).pool)) {
       rooms.push(
-        storageRoom(paths, def, volumePoolPath(pool), await (await storage.volumes()).freeMiB(pool)),
+        storageRoom(among(paths), def, volumePoolPath(pool), await (await storage.volumes()).freeMiB(pool)),
       );
     }
     for (const [pool, paths] of pools) {
       const free = await storage.room.freeMiB(pool);
       if (free === undefined) continue;
       const at = pool === "" ? IMAGES_ROOT : `${IMAGES_ROOT}/${pool}`;
-      const room = storageRoom(paths, def, at, free);
+      const room = storageRoom(among(paths), def, at, free);
       const isShort = room.obstacles.length > 0;
       rooms.push(
-        isShort ? storageRoom(paths, def, at, free + await storage.room.reclaimableMiB(pool)) : room,
+        isShort ? storageRoom(among(paths), def, at, free + await storage.room.reclaimableMiB(pool)) : room,
       );
     }
     return rooms;
@@ -259,6 +267,10 @@ export class DefinitionChecker {
     if (knownCpuModels.size > 0 && !isKnown) {
       const message = `libvirt here knows no CPU model ${JSON.stringify(model)}${didYouMean(model, known)}`;
       yield { code: "invalid", field: "vmdef.cpudef.model", message };
+    }
+    if (def.tpm && !old?.tpm && !capabilities.tpm) {
+      const message = "libvirt here cannot emulate a TPM; on Debian, install swtpm-tools and restart libvirt";
+      yield { code: "invalid", field: "vmdef.tpm", message };
     }
     if (def.firmware === Firmware.uefi && !firmware.has("efi")) {
       const message = "there is no UEFI firmware on this host; on Debian it is the package ovmf";
@@ -365,23 +377,22 @@ interface Room {
 }
 
 /**
- * Compares the size of new disks with the free space below a mount point: thick disks need it at once, thin
- * ones later.
+ * Compares the size of new disks with the free space below a mount point: thick disks and copies need it at
+ * once, thin ones later.
  */
-function storageRoom(made: readonly string[], def: Vmdef, at: string, free: number): Room {
+function storageRoom(made: readonly PlannedDisk[], def: Vmdef, at: string, free: number): Room {
   const none = { obstacles: [], warnings: [] };
-  const disks = namedDisks(def).filter(([, { path }]) => made.includes(path));
-  const thick = disks.filter(([, { prov }]) => prov === DiskProvisioning.thick);
-  const sum = (of: typeof disks) => of.reduce((total, [, { size }]) => total + size, 0);
-  const [first] = thick.length > 0 && sum(thick) > free ? thick : disks;
-  if (first === undefined) return none;
-  const field = `${first[0]}.size`;
-  if (sum(thick) > free) {
-    const message = `thick disks need ${sum(thick)} MiB at once, but ${free} MiB are free below ${at}`;
+  const atOnce = made.reduce((sum, planned) => sum + initialMiB(planned), 0);
+  const first = atOnce > free ? made.find((planned) => initialMiB(planned) > 0) : made[0];
+  const field = `${namedDisks(def).find(([, { path }]) => path === first?.disk.path)?.[0]}.size`;
+  if (atOnce > free) {
+    const disks = made.some(({ copiedMiB }) => copiedMiB) ? "the new disks" : "thick disks";
+    const message = `${disks} need ${atOnce} MiB at once, but ${free} MiB are free below ${at}`;
     return { obstacles: [{ code: "no_space", field, message }], warnings: [] };
   }
-  if (sum(disks) <= free) return none;
-  const message = `the new disks can grow to ${sum(disks)} MiB, but ${free} MiB are free below ${at}`;
+  const most = made.reduce((sum, { disk }) => sum + disk.size, 0);
+  if (most <= free) return none;
+  const message = `the new disks can grow to ${most} MiB, but ${free} MiB are free below ${at}`;
   return { obstacles: [], warnings: [{ field, message }] };
 }
 

@@ -1,30 +1,42 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-/** Enlarges the image files of a running guest. QEMU does it, because it has them open. */
+/** Enlarges image files. That cannot be undone, so it comes after all else of a change. */
+import { plainImageProblem } from "../../domain_xml/disk_files.ts";
 import { guestTarget } from "../../domain_xml/live/plan.ts";
 import type { Hypervisor } from "../../libvirt/hypervisor.ts";
+import { VirtxError } from "../../model/error.ts";
 import { IMAGES_ROOT, isBelow } from "../../model/paths.ts";
 import { allDisks, type Disk, ownsStorage, type Vmdef } from "../../model/vm.ts";
 import type { Storage } from "../../storage/storage.ts";
 
-/** A disk that is to grow. */
-export interface Growth {
-  readonly path: string;
+/** A disk that is to grow, with its new size. */
+export interface Growth extends Disk {
   /** libvirt's name for it: vda. */
   readonly target: string;
-  readonly sizeMiB: number;
 }
 
-/** The managed files that a guest has, and to which a definition gives a greater size. */
+/** Whether a disk is of the kind that virtxd enlarges. */
+export function canGrow(disk: Disk): boolean {
+  return ownsStorage(disk) && isBelow(disk.path, IMAGES_ROOT);
+}
+
+/**
+ * The files to which a request gives a greater size.
+ * @param xml of the guest, or the definition of a VM that is off
+ */
 export async function growingDisks(
   storage: Pick<Storage, "measure">,
-  live: string,
+  xml: string,
   def: Vmdef,
 ): Promise<readonly Growth[]> {
   const growing: Growth[] = [];
-  for (const { path, size } of allDisks(def).filter(ownsStorage)) {
-    const target = size > 0 && isBelow(path, IMAGES_ROOT) ? guestTarget(live, path) : undefined;
-    if (target === undefined || size <= Math.ceil((await storage.measure(path)).capacity / 2 ** 20)) continue;
-    growing.push({ path, target, sizeMiB: size });
+  for (const disk of allDisks(def).filter((disk) => canGrow(disk) && disk.size > 0)) {
+    const target = guestTarget(xml, disk.path);
+    if (target === undefined || plainImageProblem(xml, disk.path) !== undefined) continue;
+    // The check of the definition tells what is wrong with a file that cannot be measured.
+    const sizes = await storage.measure(disk.path).catch((error) => {
+      if (!(error instanceof VirtxError) || error.kind !== "invalid") throw error;
+    });
+    if (sizes && disk.size > Math.ceil(sizes.capacity / 2 ** 20)) growing.push({ ...disk, target });
   }
   return growing;
 }
@@ -36,12 +48,24 @@ export function beforeGrowth(def: Vmdef, growing: readonly Growth[]): Vmdef {
   return { ...def, osdisk: unsized(def.osdisk), disks: def.disks.map(unsized) };
 }
 
-/** This cannot be undone. It never cuts a disk that other tools have made larger meanwhile. */
-export async function grow(
+/** Enlarges the disks one after the other. @throws VirtxError which says that the change itself holds */
+export async function growAll(
+  growing: readonly Growth[],
+  grow: (disk: Growth) => Promise<void>,
+): Promise<void> {
+  for (const disk of growing) {
+    await grow(disk).catch((error) => {
+      throw VirtxError.wrap(error, `All else is changed, but disk "${disk.path}" is not enlarged`);
+    });
+  }
+}
+
+/** QEMU does it, because it has the file open. It never cuts a disk that other tools have made larger. */
+export async function growInGuest(
   hypervisor: Pick<Hypervisor, "diskCapacity" | "resizeDisk">,
   vm: string,
-  { target, sizeMiB }: Growth,
+  { target, size }: Growth,
 ): Promise<void> {
-  const bytes = sizeMiB * 2 ** 20;
+  const bytes = size * 2 ** 20;
   if (await hypervisor.diskCapacity(vm, target) < bytes) await hypervisor.resizeDisk(vm, target, bytes);
 }

@@ -3,17 +3,27 @@ import { isDeepStrictEqual } from "node:util";
 import { DiskDevice, DiskManagement, DiskProvisioning } from "../../model/enums.ts";
 import { type ErrorKind, VirtxError } from "../../model/error.ts";
 import { isIscsi } from "../../model/iscsi.ts";
-import { IMAGES_ROOT, isBelow } from "../../model/paths.ts";
-import { allDisks, type Disk, namedDisks, ownsStorage, type Vmdef } from "../../model/vm.ts";
+import { withoutSettings } from "../../model/settings.ts";
+import { allDisks, type Disk, isCopy, namedDisks, ownsStorage, type Vmdef } from "../../model/vm.ts";
 import type { CreatedDisk } from "../../storage/created_disk.ts";
+import type { NewDisk } from "../../storage/disk_source.ts";
+import { toMiB } from "../../storage/image.ts";
 import type { Storage } from "../../storage/storage.ts";
+import { canGrow } from "./disk_growth.ts";
 import type { DefinitionObstacle } from "./obstacles.ts";
 import type { OperationProgress } from "../operations/operation_handle.ts";
 
 /** A disk to be created, with its planned file names. */
 export interface PlannedDisk {
-  readonly disk: Disk;
+  readonly disk: NewDisk;
   readonly created: CreatedDisk;
+  /** The space of what is copied into it, if it is a copy. */
+  readonly copiedMiB?: number;
+}
+
+/** How much space a new disk takes from the beginning, in MiB. */
+export function initialMiB({ disk, copiedMiB = 0 }: PlannedDisk): number {
+  return disk.prov === DiskProvisioning.thick ? disk.size : copiedMiB;
 }
 
 /** A definition with what is to happen to its disks. */
@@ -39,7 +49,7 @@ function isProvisioned(disk: Disk): boolean {
  * @throws VirtxError if the storage cannot be read
  */
 export async function planDisks(
-  storage: Pick<Storage, "plan" | "inspect">,
+  storage: Pick<Storage, "plan" | "inspect" | "contentFor">,
   def: Vmdef,
   old: Vmdef | undefined,
   tag: string,
@@ -57,18 +67,26 @@ export async function planDisks(
     }
     try {
       if (kept === undefined && isProvisioned(disk)) {
-        provision.push({ disk, created: await storage.plan(disk, `${tag}.${provision.length}`) });
+        const content = await storage.contentFor(disk);
+        if (content !== undefined && disk.size < toMiB(content.bytes)) {
+          const message = `must be at least the ${toMiB(content.bytes)} MiB of what is copied`;
+          obstacles.push({ code: "invalid", field: `${field}.size`, message });
+        }
+        const created = await storage.plan(disk, `${tag}.${provision.length}`);
+        provision.push({ disk, created, ...content && { copiedMiB: content.physicalMiB } });
         disks.push(disk);
         continue;
+      }
+      if (isCopy(disk)) {
+        throw new VirtxError("invalid", `disk "${disk.path}" exists, and only a new one can be a copy`);
       }
       const facts = await storage.inspect(disk);
       const isLun = disk.device === DiskDevice.lun; // prov does not describe a LUN, and is kept as requested
       const prov = isLun ? disk.prov : ownsStorage(disk) ? kept?.prov || facts.prov : DiskProvisioning.none;
       if (disk.size !== 0 && disk.size !== facts.sizeMiB) {
-        const canGrow = kept !== undefined && disk.size > facts.sizeMiB && ownsStorage(disk) &&
-          isBelow(disk.path, IMAGES_ROOT);
+        const mayGrow = kept !== undefined && disk.size > facts.sizeMiB && canGrow(disk);
         const message = `is ${facts.sizeMiB} MiB and ${
-          canGrow ? "can only grow while its guest runs" : "cannot be changed"
+          mayGrow ? "only grows while the VM is off, or at once while its guest runs" : "cannot be changed"
         }`;
         obstacles.push({ code: "invalid", field: `${field}.size`, message });
       }
@@ -103,8 +121,7 @@ export async function planDisks(
  * file can confirm that size.
  */
 function staysAsItIs(disk: Disk, old: Disk): boolean {
-  const unlimited = { size: 0, iops: 0, bandwidth: 0 };
-  return disk.size === 0 && isDeepStrictEqual({ ...disk, ...unlimited }, { ...old, ...unlimited });
+  return isDeepStrictEqual(withoutSettings(disk), { ...withoutSettings(old), size: 0 });
 }
 
 /** Failures that are about the disk, rather than about the storage or virtxd. */
@@ -119,16 +136,16 @@ export function unwiped(disks: readonly Disk[]): string | undefined {
   }`;
 }
 
-/** How much of the thick disks has been written, or undefined if there are none: other disks take no time. */
+/** How much of the thick disks and copies has been written, or undefined if there are none. */
 export async function provisioned(
   storage: Storage,
   planned: readonly PlannedDisk[],
 ): Promise<OperationProgress | undefined> {
-  const thick = planned.filter(({ disk }) => disk.prov === DiskProvisioning.thick);
-  if (thick.length === 0) return undefined;
-  const total = thick.reduce((sum, { disk }) => sum + disk.size, 0);
+  const slow = planned.filter((one) => initialMiB(one) > 0);
+  if (slow.length === 0) return undefined;
+  const total = slow.reduce((sum, one) => sum + initialMiB(one), 0);
   const written = await Promise.all(
-    thick.map(async ({ disk, created }) => Math.min(disk.size, await storage.writtenMiB(created))),
+    slow.map(async (one) => Math.min(initialMiB(one), await storage.writtenMiB(one.created))),
   );
   return { total, done: written.reduce((sum, mib) => sum + mib, 0), rate: 0, timeleft: 0 };
 }

@@ -22,7 +22,7 @@ import { type ChangeOutcome, withWarning } from "../interfaces/use_cases.ts";
 import { endUnusedLeases } from "../leases/ended_leases.ts";
 import type { CloneBases } from "../ownership/clone_bases.ts";
 import type { ChangePlan } from "./change_plan.ts";
-import { beforeGrowth, grow, growingDisks, type Growth } from "./disk_growth.ts";
+import { beforeGrowth, growAll, growingDisks, growInGuest, type Growth } from "./disk_growth.ts";
 import { GuestSteps, type GuestStepsOptions } from "./guest_steps.ts";
 import { type DefinitionObstacle, requireNone } from "./obstacles.ts";
 
@@ -31,6 +31,7 @@ export interface GuestEditOptions extends GuestStepsOptions {
   readonly hypervisor: Hypervisor;
   readonly storage: Storage;
   readonly cloneBases: Pick<CloneBases, "requireNone">;
+  readonly work: { requireOpen(what: string): void };
   readonly log: Logger;
 }
 
@@ -81,12 +82,6 @@ export class GuestEdit {
     def: Vmdef,
     mode: ApplyMode,
   ): Promise<GuestEdit> {
-    if (!await o.hypervisor.isPersistent(domain.uuid)) {
-      throw new VirtxError(
-        "conflict",
-        `Cannot change VM "${domain.summary.name}": it has a guest, but no definition`,
-      );
-    }
     const live = await o.hypervisor.liveXml(domain.uuid);
     const growing = whyUntouched(domain, mode) === undefined ? await growingDisks(o.storage, live, def) : [];
     return new GuestEdit(o, domain, { mode, live, def, growing });
@@ -98,8 +93,8 @@ export class GuestEdit {
     newXml: string,
   ): Promise<{ readonly steps: readonly EditStep[]; readonly obstacles: readonly DefinitionObstacle[] }> {
     const steps = await this.#steps.plan(oldXml, newXml);
-    const growths = this.#growing.map(({ path, sizeMiB }): EditStep => {
-      return { field: "disks", what: `enlarge disk "${path}" to ${sizeMiB} MiB, for good`, when: "now" };
+    const growths = this.#growing.map(({ path, size }): EditStep => {
+      return { field: "disks", what: `enlarge disk "${path}" to ${size} MiB, for good`, when: "now" };
     });
     const all = [...told(steps), ...growths];
     const inOrder = ["now", "next"].flatMap((time) => all.filter(({ when }) => when === time));
@@ -239,11 +234,7 @@ export class GuestEdit {
 
   /** What follows when the change is in force. Returns the warnings. */
   async #finish(steps: readonly Difference[], defined: string): Promise<readonly (string | undefined)[]> {
-    for (const disk of this.#growing) {
-      await grow(this.#o.hypervisor, this.#domain.uuid, disk).catch((error) => {
-        throw VirtxError.wrap(error, `All else is changed, but disk "${disk.path}" is not enlarged`);
-      });
-    }
+    await growAll(this.#growing, (disk) => growInGuest(this.#o.hypervisor, this.#domain.uuid, disk));
     const isResized = steps.some(({ key, remedy }) => key === MEMORY && typeof remedy !== "string");
     const later = told(steps).filter(({ when }) => when === "next")
       .map(({ what, why }) => this.#mode === "next" ? what : `${what} (${why})`);

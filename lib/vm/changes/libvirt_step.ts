@@ -1,11 +1,15 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { logFailure } from "../../diagnostics/defect.ts";
 import type { Logger } from "../../diagnostics/log.ts";
+import { mirrorTo } from "../../domain_xml/disk_files.ts";
 import { lockedScreensWarning, withholdSecrets } from "../../domain_xml/secrets.ts";
+import { showDomain } from "../../domain_xml/show.ts";
+import { DomainState, PausedReason } from "../../libvirt/constants.ts";
 import type { UndefineOptions } from "../../libvirt/domain.ts";
 import type { Hypervisor } from "../../libvirt/hypervisor.ts";
 import { ignoreNotFound } from "../../libvirt/ignore_not_found.ts";
 import { VirtxError } from "../../model/error.ts";
+import { allDisks } from "../../model/vm.ts";
 import type { Change } from "../../registry/change.ts";
 import type { SecretDefinition, SecretDefinitions } from "../../registry/secret_definitions.ts";
 import { disksOf } from "../ownership/registered_disks.ts";
@@ -43,15 +47,49 @@ export class LibvirtStep {
    * Defines the new definition. Creating disks may have taken long, and other tools may have changed the old
    * definition in the meantime; then nothing is defined.
    * @param newXml with its passwords
+   * @param present what the change itself has made of the old one
    * @returns the definition as libvirt stores it, or undefined if the old one had changed
    */
-  async define({ vm, oldXml, secret }: ChangePlan, newXml: string): Promise<string | undefined> {
+  async define(
+    { vm, oldXml, secret }: ChangePlan,
+    newXml: string,
+    present?: string,
+  ): Promise<string | undefined> {
     const { hypervisor } = this.#o;
     if (oldXml === undefined) {
       await hypervisor.define(newXml);
       return await hypervisor.definition(vm);
     }
-    return await hypervisor.replaceDefinition(vm, secret?.oldXml ?? oldXml, newXml).catch(ignoreNotFound);
+    return await hypervisor.replaceDefinition(vm, present ?? secret?.oldXml ?? oldXml, newXml).catch(
+      ignoreNotFound,
+    );
+  }
+
+  /**
+   * Makes sure that nobody has started the VM with its old disks just before their copies were defined.
+   * @throws VirtxError conflict
+   */
+  async requireCopiesCurrent(plan: ChangePlan, change: Change): Promise<void> {
+    if (change.copies !== "files" || change.op !== "update" || await this.#hasCopies(change)) return;
+    throw overtaken(plan, "other tools have started it with the old disks");
+  }
+
+  /**
+   * Lets a guest go on that was paused for the move of a disk.
+   * @returns a warning, if it stays paused
+   */
+  async resumeMoved({ vm, copies }: Change): Promise<string | undefined> {
+    if (copies !== "mirror") return undefined;
+    const { hypervisor, log } = this.#o;
+    try {
+      const { state, reason } = await hypervisor.state(vm);
+      if (state === DomainState.paused && reason === PausedReason.user) await hypervisor.resume(vm);
+    } catch (error) {
+      // The change stays open until libvirt answers.
+      if (!(error instanceof VirtxError) || !["refused", "not_found"].includes(error.kind)) throw error;
+      logFailure(log, "warn", "a guest stays paused after the move of a disk", error, { vm });
+      return `its guest stays paused: ${error.message}`;
+    }
   }
 
   /**
@@ -82,6 +120,13 @@ export class LibvirtStep {
    */
   async retract(change: Change): Promise<boolean> {
     const { vm, oldXml, newXml } = change;
+    await this.#cancelMirror(change);
+    if (await this.#hasCopies(change)) {
+      // The next start must get the file that the guest has now.
+      const isStale = await this.#hasOld(change) || await this.#isOnlySwitched(change);
+      if (newXml !== undefined && isStale) await this.redefine(change, newXml);
+      return false;
+    }
     if (await this.#hasStarted(change)) return false;
     // A VM that is imported or restored may have had UEFI variables and a TPM's state before this change.
     const kept = { keepVariables: true, keepTpm: true, keepMemory: false };
@@ -154,6 +199,34 @@ export class LibvirtStep {
     const disks = disksOf(await hypervisor.liveXml(vm));
     return op === "create" || disks === undefined || fresh.some((path) => disks.includes(path)) ||
       await this.#hasMovedVariables(change);
+  }
+
+  /**
+   * Whether an update has put copies into the place of disks, in the guest or else in the definition. They
+   * were complete by then, and a guest may have come and gone since.
+   */
+  async #hasCopies({ vm, op, copies, created }: Change): Promise<boolean> {
+    const { hypervisor } = this.#o;
+    const now = copies && op === "update" ? await this.definition(vm) : undefined;
+    if (now === undefined) return false;
+    const disks = allDisks(
+      showDomain(vm, await hypervisor.isActive(vm) ? await hypervisor.liveXml(vm) : now).def,
+    );
+    return created.some(({ path }) => disks.some((disk) => disk.path === path));
+  }
+
+  /** Whether libvirt has put a mirror into the old definition, which then has the old alias and lease. */
+  async #isOnlySwitched({ vm, copies, oldXml }: Change): Promise<boolean> {
+    const besideDisks = (xml = "") => xml.replace(/<disk .*?<\/disk>/gs, "");
+    return copies === "mirror" && besideDisks(await this.definition(vm)) === besideDisks(oldXml);
+  }
+
+  /** Ends the copy that QEMU makes. If it has switched to that meanwhile, the guest has the new file. */
+  async #cancelMirror({ vm, copies, created }: Change): Promise<void> {
+    const { hypervisor } = this.#o;
+    if (copies !== "mirror" || !await this.#defined(vm)) return;
+    const mirror = mirrorTo(await hypervisor.liveXml(vm), created[0]?.path ?? "");
+    if (mirror !== undefined) await hypervisor.mirrors.cancel(vm, mirror.target);
   }
 
   /** Whether the change moves UEFI variables, and the guest, or else the definition, has the new file. */

@@ -43,10 +43,13 @@ import type { ChangePlan } from "./change_plan.ts";
 import type { Changes } from "./changes.ts";
 import type { DefinitionChecker } from "./definition_check.ts";
 import { type Precondition, requireTag } from "../local/definition_tag.ts";
+import { sourceObstacles, sourcesOf } from "./copies.ts";
 import { unwiped } from "./disks.ts";
 import { type DefinitionChange, GuestEdit, type GuestEditOptions } from "./guest_edit.ts";
+import { LiveMove } from "./live_move.ts";
 import { leftAsItIs, stepsFor } from "./modernization.ts";
 import { requireNone } from "./obstacles.ts";
+import { OfflineEdit } from "./offline_edit.ts";
 import { onlyWhileOff } from "./only_while_off.ts";
 import { requireValidChange } from "./valid_change.ts";
 import type { Variables } from "./variables.ts";
@@ -72,6 +75,9 @@ export interface UpdatesOptions extends GuestEditOptions {
 /** The files that a change deletes: path → what identifies the file now, or undefined if there is none. */
 type Removal = ReadonlyMap<string, FileMark | undefined>;
 
+/** What an update does beside changing the definition. */
+type VmEdit = OfflineEdit | GuestEdit | LiveMove;
+
 /** The states in which a definition can be changed, if the request says what becomes of a guest. */
 const CHANGEABLE: readonly Runstate[] = [...OFF, Runstate.running, Runstate.paused];
 
@@ -95,9 +101,9 @@ export class Updates {
       await this.#requireNoSavedMemory(uuid, "update");
       const { def: old } = readable(domain, "update");
       requireValidChange(vmdef, old);
-      const guest = await this.#guestEdit(domain, vmdef, apply);
+      const guest = await this.#beginEdit(domain, old, vmdef, apply);
       const taken = claims.issues(uuid, vmdef, old);
-      const def = guest?.def ?? vmdef;
+      const { def } = guest;
       const checked = await checker.check({
         vm: uuid,
         def,
@@ -107,7 +113,7 @@ export class Updates {
         duplicateName,
         guestMiB: guestMiB(domain),
       });
-      if (guest === undefined) return checker.verdict(checked);
+      if (guest instanceof OfflineEdit) return checker.verdict(checked);
       const barred = onlyWhileOff(old, vmdef);
       const newXml = editDomainXml(domain.xml, checked.plan.def, monitor.context(def.firmware));
       const { steps, obstacles } = await guest.preview(domain.xml, newXml);
@@ -137,17 +143,11 @@ export class Updates {
       using claim = claims.take(uuid, vmdef, old);
       const tag = `${uuid}.${started}`;
       const taken = claim.issues;
-      const guest = await this.#guestEdit(domain, vmdef, apply);
-      const checked = await checker.check({
-        vm: uuid,
-        def: guest?.def ?? vmdef,
-        old,
-        tag,
-        taken,
-        duplicateName,
-      });
+      const edit = await this.#beginEdit({ ...domain, xml }, old, vmdef, apply);
+      const hasGuest = !(edit instanceof OfflineEdit);
+      const checked = await checker.check({ vm: uuid, def: edit.def, old, tag, taken, duplicateName });
       requireNone(
-        [...checked.obstacles, ...guest ? onlyWhileOff(old, vmdef) : []],
+        [...checked.obstacles, ...hasGuest ? onlyWhileOff(old, vmdef) : []],
         `change VM "${old.name}"`,
       );
       const { plan } = checked;
@@ -156,17 +156,11 @@ export class Updates {
       if (this.#o.wipesLuns) {
         await this.#o.wipes.wipe(updateWipes(uuid, vmdef, { def: old, xml }, this.#o.storage), control);
       }
-      const loss = {
-        vm: uuid,
-        old,
-        def: plan.def,
-        removed: [...remove.keys()],
-        hasGuest: guest !== undefined,
-      };
+      const loss = { vm: uuid, old, def: plan.def, removed: [...remove.keys()], hasGuest };
       const context = monitor.context(plan.def.firmware);
       const edited = (before: string) =>
         withNewDevices(this.#o.storage, editDomainXml(before, plan.def, context), before);
-      const outcome = await this.#carryOut(guest, {
+      const outcome = await this.#carryOut(edit, control, {
         plan: {
           op: "update",
           vm: uuid,
@@ -188,29 +182,39 @@ export class Updates {
     }, { signal: control?.signal });
   }
 
-  /** Undefined if the VM is off. */
-  async #guestEdit(
+  /** Chooses how the disks and the guest follow the change. @throws VirtxError why they cannot */
+  async #beginEdit(
     domain: DefinedDomain,
+    old: Vmdef,
     def: Vmdef,
-    apply: ApplyMode | undefined,
-  ): Promise<GuestEdit | undefined> {
-    if (apply === undefined || OFF.includes(domain.runstate)) return undefined;
-    return await GuestEdit.begin(this.#o, domain, def, apply);
+    mode: ApplyMode | undefined,
+  ): Promise<VmEdit> {
+    const { hypervisor } = this.#o;
+    const verb = `change VM "${old.name}"`, hasCopies = sourcesOf(def).length > 0;
+    requireNone(sourceObstacles(def, domain), verb);
+    const kept = hasCopies ? await hypervisor.kept(domain.uuid) : undefined;
+    if (kept?.snapshots || kept?.checkpoints) {
+      const why =
+        "libvirt has snapshots or checkpoints of it, which a copy would lack; delete them first (virsh)";
+      throw new VirtxError("conflict", `Cannot ${verb}: ${why}`);
+    }
+    if (mode === undefined || OFF.includes(domain.runstate)) {
+      return await OfflineEdit.begin(this.#o, domain, def);
+    }
+    if (!await hypervisor.isPersistent(domain.uuid)) {
+      throw new VirtxError("conflict", `Cannot ${verb}: it has a guest, but no definition`);
+    }
+    if (hasCopies) return await LiveMove.begin(this.#o, domain, { old, def, mode });
+    return await GuestEdit.begin(this.#o, domain, def, mode);
   }
 
-  async #carryOut(guest: GuestEdit | undefined, change: DefinitionChange): Promise<ChangeOutcome> {
+  async #carryOut(edit: VmEdit, control: OperationControl | undefined, change: DefinitionChange) {
     const { vms, pending } = this.#o;
-    if (guest !== undefined) {
-      try {
-        return await guest.carryOut(change);
-      } finally {
-        pending.forget(await vms.refresh(change.plan.vm));
-      }
+    try {
+      return await edit.carryOut(change, control);
+    } finally {
+      pending.forget(await vms.refresh(change.plan.vm));
     }
-    await using _leases = await change.holdLeases();
-    const outcome = await change.apply(change.plan);
-    await vms.refresh(change.plan.vm);
-    return outcome;
   }
 
   /** Makes sure that no other host has taken the VM. */

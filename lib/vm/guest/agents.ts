@@ -20,6 +20,8 @@ const VERBS: Readonly<Record<AgentTask["kind"], string>> = {
   password: "set a password in",
   sshkeys: "change the SSH keys in",
   time: "set the clock of",
+  trim: "trim the file systems of",
+  shutdown: "shut down",
 };
 
 /**

@@ -11,6 +11,7 @@ import type { Hypervisor } from "../../libvirt/hypervisor.ts";
 import { Runstate } from "../../model/enums.ts";
 import { VirtxError } from "../../model/error.ts";
 import type { ErrorCode } from "../../model/error_codes.ts";
+import { inStartOrder, type StartRule, startRuleOf } from "../../model/start_order.ts";
 import { unlessMissing } from "../../posix/unless_missing.ts";
 import type { VmRecords } from "../../registry/ownership.ts";
 import { inBackground } from "../../std/background.ts";
@@ -48,14 +49,14 @@ export interface AutostartOptions {
 }
 
 /**
- * Starts the VMs that libvirt cannot start when the host boots, once per boot. libvirt's autostart and
- * libvirt-guests run before virtxd has joined the lockspace, and before it has given libvirt the secrets of
- * iSCSI disks. Nothing runs any more when each of these VMs is dealt with.
+ * Starts VMs once per boot of the host: those whose {@link StartRule} says so, and those that libvirt cannot
+ * start. libvirt's autostart and libvirt-guests run before virtxd has joined the lockspace, and before it has
+ * given libvirt the secrets of iSCSI disks. Nothing runs any more when each of these VMs is dealt with.
  */
 export class Autostart implements Disposable {
   readonly #o: AutostartOptions;
-  /** The VMs that are not dealt with yet: how often a start has failed, and the time of the next one. */
-  readonly #waiting = new Map<string, { attempts: number; notBefore: number }>();
+  /** The VMs that are not dealt with yet, in their order: how often a start has failed, and when to try. */
+  readonly #waiting = new Map<string, { readonly rule: StartRule; attempts: number; notBefore: number }>();
   #timer: Disposable | undefined;
   #isDisposed = false;
 
@@ -80,10 +81,13 @@ export class Autostart implements Disposable {
   async #begin(): Promise<void> {
     const { due, monitor, timers } = this.#o;
     if (await unlessMissing(Deno.stat(due)) === undefined) return;
-    for (const { uuid, xml = "", runstate } of monitor.domains()) {
-      if (runstate !== Runstate.poweroff) continue;
+    const off = [...monitor.domains()].filter(({ runstate }) => runstate === Runstate.poweroff);
+    for (
+      const { uuid, xml = "", summary } of inStartOrder(off, (vm) => startRuleOf(vm.summary.custom)).flat()
+    ) {
+      const rule = startRuleOf(summary.custom);
       const needsVirtxd = isGuarded(xml) || ifReadable(() => iscsiDisks(xml))?.some(({ isOwn }) => isOwn);
-      if (needsVirtxd) this.#waiting.set(uuid, { attempts: 0, notBefore: 0 });
+      if (needsVirtxd || rule.autostart) this.#waiting.set(uuid, { rule, attempts: 0, notBefore: 0 });
     }
     while (this.#waiting.size > 0) {
       if (this.#isDisposed) return;
@@ -105,7 +109,7 @@ export class Autostart implements Disposable {
     for (const [vm, turn] of this.#waiting) {
       if (this.#isDisposed || timers.now() < turn.notBefore) continue;
       try {
-        await this.#startIfWanted(vm);
+        if (await this.#startIfWanted(vm, turn.rule)) this.#holdBackAfter(turn.rule);
       } catch (error) {
         const isFinal = error instanceof VirtxError && FINAL.includes(error.code);
         const isRetried = !isFinal && ++turn.attempts < ATTEMPTS;
@@ -117,19 +121,29 @@ export class Autostart implements Disposable {
     }
   }
 
-  async #startIfWanted(vm: string): Promise<void> {
+  /** Gives a guest its time to come up. A VM whose start has failed holds no other one back. */
+  #holdBackAfter({ order, delayMs }: StartRule): void {
+    const then = this.#o.timers.now() + delayMs;
+    for (const turn of this.#waiting.values()) {
+      if (turn.rule.order > order) turn.notBefore = Math.max(turn.notBefore, then);
+    }
+  }
+
+  /** Returns whether it was started. */
+  async #startIfWanted(vm: string, rule: StartRule): Promise<boolean> {
     const { monitor, hypervisor, vmRecords, isProtected, boot, log } = this.#o;
     const { state, reason } = await hypervisor.state(vm);
-    if (state !== DomainState.shutoff) return;
+    if (state !== DomainState.shutoff) return false;
     // Any other reason means that the VM has run since the boot, and that somebody has stopped it.
     const isWanted = reason === ShutoffReason.failed ||
-      (reason === ShutoffReason.unknown && (await hypervisor.kept(vm)).autostart);
-    if (!isWanted || await isProtected?.(vm)) return;
+      (reason === ShutoffReason.unknown && (rule.autostart || (await hypervisor.kept(vm)).autostart));
+    if (!isWanted || await isProtected?.(vm)) return false;
     // A request may take back a VM that another host has had or deleted. Nobody has asked for that here.
     if ((await vmRecords.read(vm))?.value?.host !== monitor.uuid) {
       throw new VirtxError("vm_on_other_host", "the shared storage does not name this host for it any more");
     }
     await boot(vm);
     log.info("VM started with its host", { vm });
+    return true;
   }
 }

@@ -8,6 +8,9 @@ import { type PauseRule, ruleFor } from "./io_pause_rule.ts";
 import { regainImages } from "./regain_images.ts";
 import { resumeAfterIoError } from "./resumption.ts";
 import { Seed } from "./seed.ts";
+import { askToShutDown } from "./shutdown.ts";
+import { bootingOnce } from "../../domain_xml/boot_order.ts";
+import type { GuestSignal } from "../../model/keys.ts";
 import type { Inventory } from "../../cluster/inventory/inventory.ts";
 import type { Logger } from "../../diagnostics/log.ts";
 import { isGuarded } from "../../domain_xml/leases.ts";
@@ -73,6 +76,8 @@ export interface GuestsOptions {
   readonly log: Logger;
 }
 
+const SIGNAL_VERBS = { reset: "reset", nmi: "interrupt", keys: "press keys in" } as const;
+
 /** Starts, stops, pauses and resumes the guests of this host. */
 export class Guests {
   readonly #o: GuestsOptions;
@@ -95,6 +100,7 @@ export class Guests {
     const { hypervisor, storage, vms, holders, cloneBases, owners, knownDevices, lunGuests } = this.#o;
     await this.#requireStorageToBoot(uuid, options);
     await this.#operate("VmBoot", uuid, "start", OFF, async (domain) => {
+      const adapt = await this.#bootingOnce(domain, options);
       await vms.endCrashed(domain);
       if (domain.xml.includes(variablesPath(uuid))) await storage.variables.prepare();
       await this.#o.iscsiLogins.preflight(domain, "start");
@@ -117,7 +123,7 @@ export class Guests {
             await this.#o.guestVolumes.around(
               domain,
               what,
-              () => startKeepingOwners(this.#o, uuid, chains, what),
+              () => startKeepingOwners(this.#o, uuid, chains, what, adapt),
             );
           }, control));
       await this.#o.guestLeases.start(domain, start, control);
@@ -125,18 +131,23 @@ export class Guests {
   }
 
   /**
-   * @param options force: 0 sends an ACPI request to the guest; 1 ends its QEMU with SIGTERM; 2 ends it with
+   * @param options force: 0 asks the guest; 1 ends its QEMU with SIGTERM; 2 ends it with
    * SIGKILL if needed
    */
   async shutdown(uuid: string, { force }: VmShutdownOptions): Promise<void> {
     if (force !== 0) return await this.#powerOff(uuid, force === 1);
-    await this.#operate(
-      "VmShutdown",
-      uuid,
-      "stop",
-      [Runstate.running],
-      () => this.#o.hypervisor.shutdown(uuid),
-    );
+    await this.#operate("VmShutdown", uuid, "stop", [Runstate.running], () => askToShutDown(this.#o, uuid));
+  }
+
+  /** See VmUseCases.signal. */
+  async signal(uuid: string, signal: GuestSignal): Promise<void> {
+    const { hypervisor, vms, work, log } = this.#o;
+    const verb = SIGNAL_VERBS[signal.kind];
+    await work.exclusively(uuid, verb, async () => {
+      await vms.require(uuid, verb, [Runstate.running]);
+      await hypervisor.signal(uuid, signal);
+      log.info("a guest has got a signal", { vm: uuid, signal: signal.kind });
+    }, { onGuest: true });
   }
 
   async pause(uuid: string): Promise<void> {
@@ -234,7 +245,9 @@ export class Guests {
   ): Promise<void> {
     const { vms, work, settlement, operationLog, registrySync } = this.#o;
     await work.exclusively(uuid, verb, async () => {
-      if (allowed === OFF) await settlement.settle(uuid, verb);
+      // A guest that was paused for the move of a disk must not write before the registry has the new file.
+      const mayBeMoving = op === "VmResume" && !this.#o.monitor.ioPauses.has(uuid);
+      if (allowed === OFF || mayBeMoving) await settlement.settle(uuid, verb);
       const domain = await vms.require(uuid, verb, allowed);
       try {
         await operationLog.around(op, uuid, () => task(domain));
@@ -244,13 +257,33 @@ export class Guests {
     }, { onGuest: true });
   }
 
+  /** What turns the definition into the XML for a boot from another device, if that is asked for. */
+  async #bootingOnce(
+    { uuid, xml }: DefinedDomain,
+    { once }: VmBootOptions,
+  ): Promise<((definition: string) => string) | undefined> {
+    if (once === undefined) return undefined;
+    try {
+      // The next start would resume that memory, with disks that have changed.
+      if ((await this.#o.hypervisor.kept(uuid)).managedSave) {
+        throw new VirtxError("conflict", "it has a saved memory; start it and shut it down first");
+      }
+      bootingOnce(xml, once);
+    } catch (error) {
+      throw VirtxError.wrap(error, `Cannot ${this.#o.vms.what(uuid, "start")} from ${once}`);
+    }
+    return (definition) => bootingOnce(definition, once);
+  }
+
   /** A guest whose disks are on storage that hangs would hang too, and block libvirt. */
   async #requireStorageToBoot(uuid: string, { cloud_init }: VmBootOptions): Promise<void> {
     const { storage, vms, work } = this.#o;
     const { xml, summary } = vms.find(uuid, "start");
-    const disks = xml === undefined ? [] : allDisks(showDomain(uuid, xml).def);
-    const images = disks.map(({ path }) => path).filter((path) => isBelow(path, IMAGES_ROOT));
-    if (xml !== undefined && cloud_init.length === 0 && images.length === 0) return;
+    const def = xml === undefined ? undefined : showDomain(uuid, xml).def;
+    const images = (def ? allDisks(def) : []).map(({ path }) => path).filter((path) =>
+      isBelow(path, IMAGES_ROOT)
+    );
+    if (def !== undefined && !def.cloud_init && cloud_init.length === 0 && images.length === 0) return;
     const verb = `start VM "${summary.name}"`;
     await work.requireStorage(verb);
     for (const path of images) {

@@ -2,8 +2,10 @@
 import { seedDeviceXml } from "../../domain_xml/seed.ts";
 import type { DefinedDomain } from "../../host/monitor.ts";
 import type { Hypervisor } from "../../libvirt/hypervisor.ts";
+import { showDomain } from "../../domain_xml/show.ts";
+import { cloudInitDocuments } from "../../model/cloud_init.ts";
 import { seedPath } from "../../model/paths.ts";
-import type { VmBootOptions } from "../../model/vm.ts";
+import type { CloudInitName, VmBootOptions } from "../../model/vm.ts";
 import type { Storage } from "../../storage/storage.ts";
 
 /**
@@ -25,12 +27,16 @@ export class Seed {
     return xml.includes(seedPath(vm));
   }
 
-  /** Starts the guest, with a seed if the request has cloud-init documents. */
+  /** Starts the guest, with a seed if the request or the definition has something for cloud-init. */
   async around(domain: DefinedDomain, options: VmBootOptions, start: () => Promise<void>): Promise<void> {
     const { uuid } = domain;
     await this.detach(uuid, domain.xml);
-    if (options.cloud_init.length === 0) return await start();
-    await this.#storage.writeSeed(uuid, documents(uuid, options));
+    const given = new Map([
+      ...cloudInitDocuments(uuid, showDomain(uuid, domain.xml).def),
+      ...options.cloud_init.map(({ name, value }) => [name, value] as const),
+    ]);
+    if (given.size === 0) return await start();
+    await this.#storage.writeSeed(uuid, documents(uuid, given));
     const device = seedDeviceXml(uuid, domain.xml);
     await this.#hypervisor.attachDevice(uuid, device);
     try {
@@ -47,8 +53,7 @@ export class Seed {
 }
 
 /** The files of the seed. NoCloud ignores a seed without an instance id in its meta-data. */
-function documents(vm: string, { cloud_init }: VmBootOptions): Record<string, string> {
-  const given = new Map(cloud_init.map(({ name, value }) => [name, value]));
+function documents(vm: string, given: ReadonlyMap<CloudInitName, string>): Record<string, string> {
   const network = given.get("ci-networkconfig");
   return {
     "meta-data": given.get("ci-metadata") ?? `instance-id: ${vm}\n`,

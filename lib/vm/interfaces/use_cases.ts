@@ -15,8 +15,10 @@ import type {
   VmUpdateOptions,
 } from "../../model/vm.ts";
 import type { IoPause } from "../../host/io_errors.ts";
-import type { AgentTask, GuestInfo } from "../../model/guest.ts";
+import type { AgentTask, GuestInfo, VmAddresses } from "../../model/guest.ts";
+import type { GuestSignal } from "../../model/keys.ts";
 import type { Modernization } from "../../model/modernization.ts";
+import type { OvaProposal } from "../../model/ova.ts";
 import type { PoolView } from "../../model/pool.ts";
 import type { WipeOptions } from "../../model/wipe.ts";
 import type { LunView } from "../../storage/luns.ts";
@@ -93,6 +95,10 @@ export interface VmUseCases {
   import(options: VmImportOptions, uuid: string, control?: OperationControl): Promise<string>;
   /** Tells what {@link import} would do, without doing it. */
   checkImport(options: VmImportOptions, uuid: string): Promise<ImportVerdict>;
+  /** The VM that an OVA on the shared storage describes. @throws VirtxError invalid */
+  readOva(path: string): Promise<OvaProposal>;
+  /** Writes a VM that is off to a new OVA on the shared storage. */
+  exportOva(uuid: string, path: string, control?: OperationControl): Promise<void>;
   /** Tells what {@link create} would do, without doing it. */
   checkCreate(options: VmCreateOptions & DefinitionPermissions): Promise<DefinitionVerdict>;
   /** Tells what {@link update} would do, without doing it. */
@@ -137,6 +143,10 @@ export interface VmUseCases {
   shutdown(uuid: string, options: VmShutdownOptions): Promise<void>;
   pause(uuid: string): Promise<void>;
   resume(uuid: string): Promise<void>;
+  /** Resets a running guest, interrupts it, or presses keys in it. */
+  signal(uuid: string, signal: GuestSignal): Promise<void>;
+  /** The addresses of this host's guests, up to a minute old. It waits a few seconds at most for new ones. */
+  addresses(): Promise<readonly VmAddresses[]>;
   /** Shows a running guest the present sizes of its LUNs, if they have grown. */
   rescan(uuid: string): Promise<readonly RescannedDisk[]>;
   /** What a running guest tells of itself. Without an agent, only the addresses that its host has seen. */

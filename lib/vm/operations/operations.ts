@@ -34,7 +34,15 @@ const CANCEL_TIMEOUT_MS = 30_000;
  * The operations that can always be cancelled. Others finish soon or cannot be undone, so they can only be
  * cancelled while they tell their progress: they wait for something, or wipe a LUN.
  */
-const CANCELLABLE: readonly string[] = ["VmCreate", "VmUpdate", "VmMigrate", "StorageWipe"];
+const CANCELLABLE: readonly string[] = [
+  "VmCreate",
+  "VmUpdate",
+  "VmMigrate",
+  "StorageWipe",
+  "ImageAdd",
+  "VmImportOva",
+  "VmExportOva",
+];
 
 /** What is known of an operation when it begins. */
 export interface OperationStart {

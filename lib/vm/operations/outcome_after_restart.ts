@@ -17,6 +17,7 @@ export function outcomeAfterRestart(
 ): unknown {
   switch (op) {
     case "VmCreate":
+    case "VmImportOva":
       if (domain) return vm;
       throw interrupted(op, "it was undone");
     case "VmDelete":

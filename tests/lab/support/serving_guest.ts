@@ -18,11 +18,14 @@ export class ServingGuest implements AsyncDisposable {
   static async start(cli: CliHost, flags = ""): Promise<ServingGuest> {
     await installServingGuest(cli.host, "/vms/ds/web1.qcow2");
     const usual = "--name web1 --host virt1 --cpu-model maximum --memory 384MiB --net bridge=br0 -q";
-    const uuid = await cli.must(
-      `virtx vm create ${usual} --disk path=/vms/ds/web1.qcow2,man=managed ${flags}`,
-    );
+    await cli.must(`virtx vm create ${usual} --disk path=/vms/ds/web1.qcow2,man=managed --start ${flags}`);
+    return await ServingGuest.find(cli, "web1");
+  }
+
+  /** The guest of any VM that runs on this host, when it is up. */
+  static async find(cli: CliHost, name: string): Promise<ServingGuest> {
+    const uuid = await cli.must(`virtx vm get ${name} -o 'template={uuid}'`);
     const guest = new ServingGuest(cli, uuid.trim());
-    await cli.must("virtx vm start web1");
     await guest.follow(cli.host);
     return guest;
   }
@@ -56,7 +59,8 @@ export class ServingGuest implements AsyncDisposable {
 
   /** What the next start changes, by the host that has the VM. */
   async pending(): Promise<readonly string[]> {
-    const ask = async () => JSON.parse(await this.cli.must("virtx vm get web1 -o json")).pending ?? undefined;
+    const ask = async () =>
+      JSON.parse(await this.cli.must(`virtx vm get ${this.uuid} -o json`)).pending ?? undefined;
     return (await until<{ what: string }[]>("the host to tell", ask, GUEST_MS)).map(({ what }) => what);
   }
 

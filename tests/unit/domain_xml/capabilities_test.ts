@@ -63,6 +63,7 @@ Deno.test("the capabilities of a machine type are read from libvirt 9.0", () => 
     videoModels: new Set(["vga", "cirrus", "vmvga", "qxl", "virtio", "none", "bochs", "ramfb"]),
     rngBackends: new Set(["random", "egd", "builtin"]),
     genid: true,
+    tpm: false,
   });
   assert.ok(!q35.cpuModels.has("EPYC"), "not usable there");
 });

@@ -69,7 +69,7 @@ Deno.test("interfaces that the model cannot describe stay, are removed, or are r
     "vhostuser:/run/v.sock",
   ]);
   const without = edited(xml, (def) => ({ ...def, nets: def.nets.slice(1) }));
-  assert.deepEqual(changedLines(xml, without).new, []);
+  assert.deepEqual(changedLines(xml, without).new, ['<data-asked xmlns="virtxd-asked" defaultvlan="12"/>']);
   assert.deepEqual(parseDomainXml(without).def.nets, nets.slice(1));
   const [user, ...others] = nets;
   const bridged = { ...user, name: "br0", nettype: NetType.bridge } as Net;
@@ -346,14 +346,10 @@ const REFUSED: readonly {
     field: "vmdef.cpudef",
   },
   {
-    what: "the VLAN of a trunk",
-    xml: (built) =>
-      built.replace(
-        `<model type="virtio"/>\n    </interface>`,
-        `<model type="virtio"/>\n<vlan trunk='yes'><tag id='4'/><tag id='5'/></vlan></interface>`,
-      ),
-    change: (def) => ({ ...def, vlanid: 7 }),
-    field: "vmdef.vlanid",
+    what: "Secure Boot",
+    xml: (built) => built.replace("</os>", `<nvram template='/usr/share/OVMF/OVMF_VARS_4M.ms.fd'/></os>`),
+    change: (def) => ({ ...def, secure_boot: false }),
+    field: "vmdef.secure_boot",
   },
 ];
 

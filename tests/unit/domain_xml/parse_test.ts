@@ -81,7 +81,10 @@ Deno.test("a domain that virtxd did not define is described as well as the model
       nets: [
         { name: "user:", nettype: NetType.bridge, model: NetModel.e1000, mac: "52:54:00:aa:bb:01" },
         { name: "direct:eth0", nettype: NetType.bridge, model: NetModel.e1000e, mac: "52:54:00:aa:bb:02" },
-        { name: "ovsbr0", nettype: NetType.bridge, model: NetModel.virtio, mac: "52:54:00:aa:bb:03" },
+        {
+          ...{ name: "ovsbr0", nettype: NetType.bridge, model: NetModel.virtio, mac: "52:54:00:aa:bb:03" },
+          ...{ vlan: 0, trunk: [12, 13] },
+        },
       ],
       vlanid: 12,
       firmware: Firmware.bios,

@@ -1,13 +1,15 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
+import { bootingOnce } from "../../../lib/domain_xml/boot_order.ts";
 import type { DomainContext } from "../../../lib/domain_xml/context.ts";
 import { editDomainXml } from "../../../lib/domain_xml/edit.ts";
 import { buildDomainXml, parseDomainXml } from "../../../lib/domain_xml/mod.ts";
+import { seedDeviceXml } from "../../../lib/domain_xml/seed.ts";
 import { shortcomings, withDevice, withRootPorts } from "../../../lib/domain_xml/standard_devices.ts";
-import { Firmware, NetModel, NetType } from "../../../lib/model/enums.ts";
+import { DiskBus, DiskDevice, Firmware, NetModel, NetType } from "../../../lib/model/enums.ts";
 import { withRemovedSettings } from "../../../lib/model/settings.ts";
 import type { Vmdef } from "../../../lib/model/vm.ts";
-import { SMALL_VMDEF } from "../../support/vmdef_examples.ts";
+import { disk, SMALL_VMDEF } from "../../support/vmdef_examples.ts";
 
 const UUID = "6b1f9bfe-6e3e-4f0e-9f3e-000000000011";
 const KVM: DomainContext = {
@@ -30,8 +32,11 @@ const FULL: Vmdef = {
   description: "two\nlines <&>",
   cpudef: { ...PLAIN.cpudef, online: 2 },
   memory: { ...PLAIN.memory, max: 4096 },
-  osdisk: { ...PLAIN.osdisk, iops: 500, bandwidth: 20 },
-  nets: [{ ...NET, link: "down" }],
+  osdisk: { ...PLAIN.osdisk, iops: 500, bandwidth: 20, discard: true, serial: "s-1" },
+  nets: [{ ...NET, link: "down", vlan: 5, trunk: [6, 7], mtu: 9000, bandwidth: 10, queues: 2 }],
+  tpm: true,
+  network_boot: "first",
+  cloud_init: { user: "me", ssh_keys: ["ssh-rsa AAAA <me>"], address: "192.0.2.9/24", dns: ["192.0.2.1"] },
 };
 
 const read = (xml: string) => parseDomainXml(xml).def;
@@ -50,7 +55,36 @@ Deno.test("the update of an earlier client keeps all settings, and neutral value
   assert.equal(editDomainXml(xml, PLAIN, KVM), xml);
   const plain = editDomainXml(xml, withRemovedSettings(PLAIN, FULL), KVM);
   assert.deepEqual(read(plain), unsized(PLAIN));
-  assert.doesNotMatch(plain, /hyperv|localtime|usb|iotune|<link|<vcpus|maxMemory/);
+  assert.doesNotMatch(plain, /hyperv|localtime|usb|iotune|<link|<vcpus|maxMemory|vlan|tpm|cloud|unmap/);
+});
+
+Deno.test("the VLAN of a VM concerns only the interfaces without one of their own", () => {
+  const other = { ...NET, mac: "52:54:00:00:00:02" };
+  const tags = (xml: string) =>
+    xml.split("<interface").slice(1).map((one) => /<tag id="(\d+)"/.exec(one)?.[1]);
+  const xml = built({ ...PLAIN, vlanid: 3, nets: [{ ...NET, vlan: 5 }, other] });
+  assert.deepEqual([tags(xml), read(xml).vlanid], [["5", "3"], 3]);
+  // An earlier client knows only vlanid.
+  assert.deepEqual(tags(editDomainXml(xml, { ...PLAIN, vlanid: 4, nets: [NET, other] }, KVM)), ["5", "4"]);
+  assert.deepEqual(tags(editDomainXml(xml, { ...PLAIN, vlanid: 3, nets: [other, NET] }, KVM)), ["3", "5"]);
+  // No new interface gets the VLAN of the one whose place it takes.
+  for (const nets of [[{ ...NET, name: "public", mac: "52:54:00:00:00:09" }], [{ ...NET, mac: "" }]]) {
+    assert.deepEqual(tags(editDomainXml(xml, { ...PLAIN, vlanid: 3, nets }, KVM)), ["3"]);
+  }
+  const untagged = built({ ...PLAIN, vlanid: 3, nets: [{ ...NET, vlan: 0 }, other] });
+  assert.deepEqual(tags(editDomainXml(untagged, read(untagged), KVM)), [undefined, "3"]);
+});
+
+Deno.test("a guest boots once from its CD or its interface, and never from its seed", () => {
+  const cd = disk("/vms/ds/a.iso", { device: DiskDevice.cdrom, bus: DiskBus.sata });
+  const first = (xml: string) => /<(disk|interface)[^>]*>(?=(?:(?!<\/\1).)*<boot order="1")/s.exec(xml)?.[0];
+  const xml = built({ ...PLAIN, disks: [cd] });
+  assert.match(first(xml) ?? "", /device="disk"/);
+  assert.match(first(bootingOnce(xml, "cdrom")) ?? "", /device="cdrom"/);
+  assert.match(first(bootingOnce(xml, "network")) ?? "", /interface/);
+  assert.match(bootingOnce(xml, "cdrom"), /<on_reboot>destroy/);
+  const seeded = built(PLAIN).replace("</devices>", `${seedDeviceXml(UUID, built(PLAIN))}</devices>`);
+  assert.throws(() => bootingOnce(seeded, "cdrom"), /it has no CD/);
 });
 
 Deno.test("the room for CPUs and memory follows their number", () => {

@@ -125,7 +125,7 @@ Deno.test("a record that only a later version understands stays for that, and is
   const other: Change = { ...change, id: LATER };
   await journal.write(other);
   const file = dir.at(`xml/${HOST}/.journal/${ID}.json`);
-  await Deno.writeTextFile(file, JSON.stringify({ version: 2, told: "otherwise" }));
+  await Deno.writeTextFile(file, JSON.stringify({ version: 3, told: "otherwise" }));
   assert.deepEqual(await journal.list(), [other]);
   assert.match(
     health.conditions[0]?.reason ?? "",

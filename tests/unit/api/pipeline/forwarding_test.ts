@@ -231,6 +231,17 @@ Deno.test("a host of the prototype gets the null that it expects, and its plain 
   assert.deepEqual(bodies, ["application/json null"]);
 });
 
+Deno.test("a host of the prototype gets no request with a field that it would ignore", async () => {
+  await using cluster = await ApiCluster.start(2);
+  await using host = await strangeHost(cluster, () => assert.fail("it is asked"), { prototype: true });
+  const osdisk = { ...SMALL_VMDEF.osdisk, man: 1, prov: 1, size: 8, image: "base" };
+  const response = await host.a.send("POST", "/vms", {
+    vmdef: { ...SMALL_VMDEF, osdisk },
+    host: host.b.uuid,
+  });
+  assert.match((await problem(response)).detail, /runs the prototype, which does not know "image"/);
+});
+
 Deno.test("a host of the prototype is asked itself what it has, as nothing else knows", async () => {
   await using cluster = await ApiCluster.start(2);
   let asked = "";

@@ -57,6 +57,8 @@ Deno.test("a user whose token is for certain VMs can change only these, and sees
     ["DELETE", `/vms/${others}`, { deletestorage: true }],
     ["POST", "/vms", vmdef("web3", [])],
     ["POST", "/vms", vmdef("db1", [BLUE])],
+    ["POST", "/vms", { ...vmdef("web3", [BLUE]), clone_of: others }],
+    ["POST", "/vms", { ...vmdef("web3", [BLUE]), clone_of: numberedUuid(404) }],
     ["PUT", `/vms/${own}`, update("web2", [])],
     ["PUT", `/vms/${others}`, update("web1", [BLUE])],
     ["DELETE", `/operations/${madeByOthers.headers.get("x-virtx-operation")}`],

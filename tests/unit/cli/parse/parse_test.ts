@@ -152,7 +152,7 @@ Deno.test("words and flags of other tools are answered by what they are here", (
     ["vm rm web1", "vm delete"],
     ["vm destroy web1", "vm kill, which ends its guest, or vm delete"],
     ["vm rename web1 web2", "vm update"],
-    ["vm clone web1", "vm create"],
+    ["vm copy web1", "vm clone"],
     ["vm move web1", "vm migrate"],
     ["host ls", "host list"],
     ["host cordon virt1", "host drain <host>"],

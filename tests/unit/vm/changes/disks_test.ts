@@ -19,6 +19,7 @@ const LUN: Disk = {
 /** Storage in which that LUN exists, and nothing can be made of it. */
 const STORAGE = {
   plan: () => Promise.reject(new Error("nothing is to be made")),
+  contentFor: () => Promise.resolve(undefined),
   inspect: () =>
     Promise.resolve({
       sizeMiB: 1024,

@@ -23,14 +23,21 @@ interface Case {
   readonly isProtected?: boolean;
   /** What each start fails with. */
   readonly failure?: VirtxError;
+  /** Its custom fields. */
+  readonly fields?: Readonly<Record<string, string>>;
 }
 
 /** Returns how often each VM is started after a boot. tests/long/autostart_test.ts has the real thing. */
 async function starts(cases: readonly Case[]): Promise<readonly number[]> {
+  return (await startTimes(cases)).map(({ length }) => length);
+}
+
+/** The same with the time of each start, in milliseconds since the boot. */
+async function startTimes(cases: readonly Case[]): Promise<readonly (readonly number[])[]> {
   await using directory = await TempDir.create();
   const due = directory.at("due");
   await Deno.writeTextFile(due, "");
-  const vms = new Map(cases.map((one, at) => [numberedUuid(at + 1), { ...one, starts: 0 }]));
+  const vms = new Map(cases.map((one, at) => [numberedUuid(at + 1), { ...one, starts: [] as number[] }]));
   const of = (vm: string) => vms.get(vm) ?? assert.fail(vm);
   let now = 0;
   const timers: Timers = {
@@ -47,9 +54,10 @@ async function starts(cases: readonly Case[]): Promise<readonly number[]> {
       return now > 21_000 ? {} : undefined;
     },
   };
-  const domains = Array.from(vms, ([uuid, { hasLeases = true }]) => {
+  const domains = Array.from(vms, ([uuid, { hasLeases = true, fields = {} }]) => {
+    const custom = Object.entries(fields).map(([name, value]) => ({ name, value }));
     const xml = withLeases(`<domain><uuid>${uuid}</uuid></domain>`, hasLeases ? [uuid] : []);
-    return { uuid, xml, runstate: Runstate.poweroff };
+    return { uuid, xml, summary: { custom }, runstate: Runstate.poweroff };
   });
   using autostart = new Autostart({
     due,
@@ -62,7 +70,7 @@ async function starts(cases: readonly Case[]): Promise<readonly number[]> {
     vmRecords: { read: (vm: string) => ({ value: { host: of(vm).host ?? HERE } }) },
     isProtected: (vm: string) => of(vm).isProtected,
     boot(vm: string) {
-      if (leases.member) of(vm).starts++;
+      if (leases.member) of(vm).starts.push(now);
       if (of(vm).failure) throw of(vm).failure;
     },
     timers,
@@ -84,6 +92,18 @@ Deno.test("after a boot, the VMs start that libvirt was to start and could not",
     { isProtected: true },
   ];
   assert.deepEqual(await starts(others), [0, 0, 0, 0, 0]);
+});
+
+Deno.test("VMs start with their host in their order, each after the delays of those before it", async () => {
+  const ruled = (order: string, delay = "0"): Case => ({
+    reason: ShutoffReason.unknown,
+    hasLeases: false,
+    fields: { "virtx.autostart": "yes", "virtx.start-order": order, "virtx.start-delay": delay },
+  });
+  const times = (await startTimes([ruled("none"), ruled("2", "10"), ruled("1", "60"), ruled("2")])).flat();
+  const [last = 0, second = 0, first = 0, beside = 0] = times;
+  assert.equal(times.length, 4);
+  assert.ok(second - first >= 60_000 && beside === second && last - second >= 10_000, times.join());
 });
 
 Deno.test("such a start is repeated while its storage is away, but not while another host runs the VM", async () => {

@@ -1,0 +1,124 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import { respondEmpty, respondJson } from "../../http/respond.ts";
+import type { FieldIssue } from "../../model/error.ts";
+import { type Image, type ImageAddOptions, imageNameProblem, parseChecksum } from "../../model/image.ts";
+import { IMAGES_ROOT, isBelow, isOwn } from "../../model/paths.ts";
+import { Issues, pathProblem } from "../../model/rules.ts";
+import { ALWAYS_RESPONSIVE, type Responsive } from "../../posix/files.ts";
+import type { ImageCatalogue } from "../../storage/image_catalogue.ts";
+import { int64, text, timestamp } from "../../wire/fields.ts";
+import * as z from "../../wire/zod.ts";
+import type { Endpoints } from "../pipeline/endpoints.ts";
+import { onStorage } from "../pipeline/on_storage.ts";
+import type { Tracking } from "../pipeline/tracking.ts";
+
+/** What the API does with images. */
+export type ImageUseCases = Pick<ImageCatalogue, "list" | "add" | "delete">;
+
+const ImageSchema = z.object({
+  name: text("Its name, for the field image of a new disk"),
+  size: int64("What a guest sees, MiB; 0: the image is damaged"),
+  physical: int64("What it takes on the storage, MiB"),
+  added: timestamp("When it was added"),
+  origin: text("The URL or the path that it came from"),
+}).openapi("Image") satisfies z.ZodType<Image>;
+
+const ImageAddOptionsSchema = z.strictObject({
+  name: text("A name that no image has"),
+  from: text(
+    `An http or https URL, or a file below ${IMAGES_ROOT}: qcow2, raw, VMDK, VHDX, or an OVA with one disk`,
+  ),
+  checksum: text("For a URL: the SHA-256 or SHA-512 of the file, in hexadecimal").default(""),
+}).openapi("ImageAddOptions") satisfies z.ZodType<ImageAddOptions>;
+
+/** Operations on the images from which VMs are made. Any host answers from the shared storage. */
+export function addImageOperations(
+  endpoints: Endpoints,
+  o: {
+    readonly images: ImageUseCases;
+    readonly tracking: Tracking;
+    readonly storage?: Responsive | undefined;
+  },
+): void {
+  const { images, tracking, storage = ALWAYS_RESPONSIVE } = o;
+  const failures = ["storage", "unavailable", "timeout"] as const;
+
+  endpoints.add(
+    {
+      id: "ImageList",
+      access: "viewer",
+      method: "get",
+      path: "/images",
+      tag: "Images",
+      summary: "List the images",
+      answers: {
+        200: {
+          description: "All images",
+          schema: z.object({ items: z.array(ImageSchema) }).openapi("ImageList"),
+        },
+      },
+      isFiltered: true,
+      failures,
+    },
+    async () => respondJson(200, { items: await onStorage(storage, "list the images", () => images.list()) }),
+  );
+
+  endpoints.add({
+    id: "ImageAdd",
+    access: "admin",
+    method: "post",
+    path: "/images",
+    tag: "Images",
+    summary: "Add an image",
+    description:
+      "The host that receives the request fetches it, checks it, and keeps it as qcow2. Every operator can then " +
+      "make disks from it. The operation tells its progress and can be cancelled.",
+    body: {
+      schema: ImageAddOptionsSchema,
+      rules: checkAddition,
+      example: { name: "debian-13", from: `${IMAGES_ROOT}/debian-13-genericcloud-amd64.qcow2` },
+    },
+    answers: { 201: { description: "The image", schema: ImageSchema } },
+    target: ({ body }) => body.name,
+    tracked: true,
+    failures: [...failures, "duplicate", "conflict", "cancelled", "unreachable"],
+  }, (input) =>
+    tracking.answer(input, {
+      run: (_id, control) =>
+        images.add(input.body, {
+          signal: control.signal,
+          progress: (done, total) => control.follow(() => ({ done, total, rate: 0, timeleft: 0 })),
+        }),
+      needsStorage: true,
+      answer: (image) => respondJson(201, image),
+    }));
+
+  endpoints.add({
+    id: "ImageDelete",
+    access: "admin",
+    method: "delete",
+    path: "/images/{name}",
+    tag: "Images",
+    summary: "Delete an image",
+    description: "It is gone for good. The VMs that were made from it have copies, and keep them.",
+    answers: { 204: { description: "It is deleted" } },
+    failures: [...failures, "not_found", "conflict"],
+  }, async ({ name }) => {
+    await onStorage(storage, "delete an image", () => images.delete(name));
+    return respondEmpty(204);
+  });
+}
+
+function checkAddition({ name, from, checksum }: ImageAddOptions): readonly FieldIssue[] {
+  const issues = new Issues();
+  issues.report("name", imageNameProblem(name));
+  if (["http:", "https:"].includes(URL.parse(from)?.protocol ?? "")) {
+    const rule = "must be the SHA-256 or SHA-512 of the download, in hexadecimal";
+    issues.check(parseChecksum(checksum) !== undefined, "checksum", rule);
+  } else {
+    const isFile = pathProblem(from) === undefined && isBelow(from, IMAGES_ROOT) && !isOwn(from);
+    issues.check(isFile, "from", `must be an http or https URL, or a file below ${IMAGES_ROOT}`);
+    issues.check(checksum === "", "checksum", "is only for a URL");
+  }
+  return issues.found;
+}

@@ -1,0 +1,111 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import { respondEmpty, respondJson } from "../../http/respond.ts";
+import { ovaPathProblem, type OvaProposal } from "../../model/ova.ts";
+import { ALWAYS_RESPONSIVE, type Responsive } from "../../posix/files.ts";
+import type { VmUseCases } from "../../vm/interfaces/use_cases.ts";
+import { hostWish, text, Uuid } from "../../wire/fields.ts";
+import * as z from "../../wire/zod.ts";
+import type { Endpoints } from "../pipeline/endpoints.ts";
+import { onStorage } from "../pipeline/on_storage.ts";
+import type { Tracking } from "../pipeline/tracking.ts";
+import { DefinitionQuerySchema, permissionsOf } from "../schema/queries.ts";
+import { VM_CREATE_EXAMPLE } from "../schema/vm_example.ts";
+import { DefinitionVerdictSchema, VmdefSchema } from "../schema/vms.ts";
+import { checkNewVmdef, respondCreated } from "./vms.ts";
+
+const EXAMPLE = "/vms/ds/web1.ova";
+const OvaPath = text("An .ova file below /vms/ds")
+  .refine((path) => ovaPathProblem(path) === undefined, "must be an .ova file below /vms/ds");
+
+const ProposalSchema = z.object({
+  vmdef: VmdefSchema,
+  warnings: z.array(text("What the archive has and the definition lacks")),
+}).openapi("OvaProposal") satisfies z.ZodType<OvaProposal>;
+
+/** Operations on OVA files on the shared storage. They are for admins, because such a file has no owner. */
+export function addOvaOperations(
+  endpoints: Endpoints,
+  o: { readonly vms: VmUseCases; readonly tracking: Tracking; readonly storage?: Responsive | undefined },
+): void {
+  const { vms, tracking, storage = ALWAYS_RESPONSIVE } = o;
+  const failures = ["conflict", "refused", "storage", "unavailable", "timeout"] as const;
+
+  endpoints.add(
+    {
+      id: "OvaGet",
+      access: "admin",
+      method: "get",
+      path: "/ova",
+      tag: "VMs",
+      summary: "Read an OVA",
+      description:
+        "Proposes the definition for VmImportOva. Its disks name their files in the archive as source.",
+      query: z.strictObject({ path: OvaPath }),
+      answers: { 200: { description: "The VM that it describes", schema: ProposalSchema } },
+      failures,
+    },
+    async ({ query: { path } }) =>
+      respondJson(200, await onStorage(storage, "read an OVA", () => vms.readOva(path))),
+  );
+
+  endpoints.add({
+    id: "VmImportOva",
+    access: "admin",
+    method: "post",
+    path: "/ova/import",
+    tag: "VMs",
+    summary: "Create a VM from an OVA",
+    description: "As VmCreate, but disks may have their source in the archive, as OvaGet proposes.",
+    query: DefinitionQuerySchema,
+    body: {
+      schema: z.strictObject({
+        ova: OvaPath,
+        vmdef: VmdefSchema,
+        host: hostWish("Host to create it on, or empty for the host that receives the request"),
+      }).openapi("OvaImportOptions"),
+      rules: checkNewVmdef,
+      example: { ...VM_CREATE_EXAMPLE, ova: EXAMPLE },
+    },
+    answers: {
+      200: { description: "With dry_run: what would prevent it", schema: DefinitionVerdictSchema },
+      201: { description: "The UUID of the new VM", schema: Uuid },
+    },
+    at: ({ body }) => body.host,
+    tracked: true,
+    timeoutClass: "storage",
+    failures: [...failures, "not_found", "cancelled", "duplicate"],
+  }, async (input) => {
+    const options = { ...input.body, ...permissionsOf(input.query) };
+    if (input.query.dry_run === "true") return respondJson(200, await vms.checkCreate(options));
+    return await tracking.answer(input, {
+      run: (uuid, control) => vms.create(options, uuid, control),
+      needsStorage: true,
+      answer: respondCreated,
+    });
+  });
+
+  endpoints.add({
+    id: "VmExportOva",
+    access: "admin",
+    method: "post",
+    path: "/vms/{uuid}/ova",
+    tag: "VMs",
+    summary: "Export a VM as an OVA",
+    description:
+      "The VM must be off. The archive has its disks, CPUs, memory, interfaces and kind of firmware.",
+    body: {
+      schema: z.strictObject({ path: OvaPath }).openapi("OvaExportOptions"),
+      example: { path: EXAMPLE },
+    },
+    answers: { 204: { description: "The file is complete" } },
+    at: "vm",
+    tracked: true,
+    timeoutClass: "storage",
+    failures: [...failures, "cancelled"],
+  }, (input) =>
+    tracking.answer(input, {
+      run: (uuid, control) => vms.exportOva(uuid, input.body.path, control),
+      needsStorage: true,
+      answer: () => respondEmpty(204),
+    }));
+}

@@ -1,0 +1,116 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import type { Cluster } from "../../client/cluster.ts";
+import { resolve } from "../../client/resolve.ts";
+import { VirtxError } from "../../model/error.ts";
+import { newNameProblem } from "../../model/validate.ts";
+import type { VmCreateOptions, Vmdef } from "../../model/vm.ts";
+import type { Context } from "../core/command.ts";
+import { ExitCode } from "../core/exit_code.ts";
+import type { Input } from "../core/input.ts";
+import { printDefinition } from "../definition/print.ts";
+import { isForPeople } from "../output/format.ts";
+import { carryOut, type ChangeOptions, isNoWait } from "./change.ts";
+import { hostForNewVm } from "./host_choice.ts";
+import { type Outcome, OUTCOME_VIEW, outcomeLine, outcomeLineWithOperation } from "./outcome.ts";
+import { starting } from "./power.ts";
+import { Tracker } from "./tracker.ts";
+import { definitionPath, dryRun } from "./update.ts";
+
+/** @throws VirtxError invalid: a new VM cannot have this name */
+export function requireNewName(name: string): void {
+  const problem = newNameProblem(name);
+  if (problem !== undefined) throw new VirtxError("invalid", `The name ${JSON.stringify(name)} ${problem}`);
+}
+
+/** The UUID of the host for a new VM: that of --host, or the best one, which is then named as `chosen`. */
+export async function placed(
+  vmdef: Vmdef,
+  cluster: Cluster,
+  input: Input,
+): Promise<{ readonly host: string; readonly chosen?: string | undefined }> {
+  const wanted = input.string("host");
+  if (wanted !== undefined) return { host: resolve(wanted, await cluster.hosts(), "host").uuid };
+  const best = await hostForNewVm(cluster, vmdef);
+  return { host: best?.host ?? "", chosen: best?.name };
+}
+
+/**
+ * Creates a VM as --dry-run, --start and --no-wait say, and prints the outcome.
+ * @param o.chosen the name of its host, if the user has not named it
+ */
+export async function createVm(
+  body: VmCreateOptions,
+  { context, cluster, input, chosen }: {
+    readonly context: Context;
+    readonly cluster: Cluster;
+    readonly input: Input;
+    readonly chosen?: string | undefined;
+  },
+): Promise<ExitCode> {
+  if (input.flag("dry-run")) return await tryOut(context, cluster, body, input);
+  await using tracker = await Tracker.start(context, cluster, [body.vmdef.name]);
+  const options = { context, cluster, tracker, noWait: isNoWait(input) };
+  const created = await create(body, chosen, input, options);
+  return input.flag("start") && created.state === "completed" ? await start(created, options) : ExitCode.ok;
+}
+
+/** Prints the definition, and whether the host could create it. */
+async function tryOut(
+  context: Context,
+  cluster: Cluster,
+  body: VmCreateOptions,
+  input: Input,
+): Promise<ExitCode> {
+  const { out, options } = context;
+  // Finds out whether a host of the prototype answers. It would ignore the parameter for dry runs and create
+  // the VM.
+  await cluster.vms({ name: body.vmdef.name });
+  out.write(await printDefinition(body.vmdef, options.format.kind === "json" ? "json" : "yaml"));
+  return await dryRun(context, cluster, { method: "POST", path: pathFor(body, input), body });
+}
+
+async function create(
+  body: VmCreateOptions,
+  chosen: string | undefined,
+  input: Input,
+  options: ChangeOptions,
+): Promise<Outcome> {
+  const { context, tracker } = options;
+  const { vmdef } = body;
+  let uuid = "";
+  const created = await carryOut({
+    vm: { uuid: "", name: vmdef.name },
+    title: `Creating ${vmdef.name}`,
+    method: "POST",
+    path: pathFor(body, input),
+    body,
+    done: (result, warning) => {
+      uuid = String(result);
+      return `created, ${uuid}${chosen ? `, on ${chosen}` : ""}${warning && `; ${warning}`}`;
+    },
+    begun: "creating",
+  }, options);
+  const outcome = { ...created, vm: { uuid, name: vmdef.name } };
+  const { format, quiet } = context.options;
+  if (!isForPeople(format)) await context.printer.list(OUTCOME_VIEW, [outcome]);
+  else if (!quiet) tracker.print(outcomeLineWithOperation(outcome));
+  else tracker.print(outcome.state === "running" ? outcome.operation ?? "" : uuid);
+  return outcome;
+}
+
+/** Starts the new VM, unless Ctrl-C has ended the command. */
+async function start(created: Outcome, options: ChangeOptions): Promise<ExitCode> {
+  const { context, tracker } = options;
+  await tracker.mayBegin(); // after Ctrl-C, the user may still be answering what to do
+  if (tracker.interrupted) {
+    tracker.printError(outcomeLine({ ...created, said: "created, and not started" }));
+    return ExitCode.interrupted;
+  }
+  const started = await carryOut(starting(created.vm), options);
+  if (!context.options.quiet) tracker.print(outcomeLine(started));
+  return ExitCode.ok;
+}
+
+function pathFor({ ova }: VmCreateOptions, input: Input): string {
+  return definitionPath(ova === undefined ? "/vms" : "/ova/import", input);
+}

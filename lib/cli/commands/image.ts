@@ -1,0 +1,43 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import type { Command } from "../core/command.ts";
+import { WAIT_FLAGS, YES_FLAG } from "./common.ts";
+
+export const IMAGE_COMMANDS: readonly Command[] = [
+  {
+    path: ["image", "list"],
+    summary: "List the images, and the VMs that were made from them",
+    examples: [{ command: "virtx image list", summary: "All images" }],
+    load: () => import("../run/image_list.ts"),
+  },
+  {
+    path: ["image", "add"],
+    summary: "Add an image from a URL or a file",
+    description:
+      "It may be qcow2, raw, VMDK, VHDX, or an OVA with one disk. The server fetches and checks it, and keeps " +
+      "it on the shared storage, where no VM can change it. A file stays where it is. Every operator can " +
+      "then use the image: vm create --image.",
+    arguments: [
+      { name: "name", summary: "A name for it", kind: "word" },
+      { name: "from", summary: "An http or https URL, or a file below /vms/ds", kind: "file" },
+    ],
+    flags: [
+      {
+        name: "checksum",
+        value: "<digest>",
+        summary: "For a URL: the SHA-256 or SHA-512 that its makers publish",
+      },
+      ...WAIT_FLAGS,
+    ],
+    examples: [{ command: "virtx image add base /vms/ds/base.qcow2", summary: "From a file on the storage" }],
+    load: () => import("../run/image_add.ts"),
+  },
+  {
+    path: ["image", "delete"],
+    summary: "Delete an image for good",
+    description: "The VMs that were made from it have copies, and keep them.",
+    arguments: [{ name: "name", summary: "Its name", kind: "image" }],
+    flags: [YES_FLAG],
+    examples: [{ command: "virtx image delete base --yes", summary: "Without asking" }],
+    load: () => import("../run/image_delete.ts"),
+  },
+];

@@ -1,0 +1,39 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import { normaliseCloudInit } from "../../model/normalise.ts";
+import type { CloudInit } from "../../model/vm.ts";
+import type { Field } from "./field.ts";
+
+const KEYS = { user: [], ssh_keys: [], packages: [], address: [], gateway: [], dns: [] } as const;
+
+/** Reads the table `cloud_init` of a definition. */
+export function readCloudInit(field: Field | undefined): CloudInit | undefined {
+  const table = field?.table(KEYS, "a table such as {user: me, ssh_keys: […]}");
+  const text = (key: keyof typeof KEYS) => table?.get(key)?.text();
+  const list = (key: keyof typeof KEYS) => table?.get(key)?.items()?.map((item) => item.text());
+  return unlessEmpty(normaliseCloudInit({
+    user: text("user"),
+    ssh_keys: list("ssh_keys"),
+    packages: list("packages"),
+    address: text("address"),
+    gateway: text("gateway"),
+    dns: list("dns"),
+  }));
+}
+
+/** Undefined if it says nothing. */
+export function unlessEmpty(settings: CloudInit): CloudInit | undefined {
+  return Object.keys(settings).length > 0 ? settings : undefined;
+}
+
+/** For people. A key is shown by its comment, or by its end. */
+export function cloudInitText({ user, ssh_keys = [], packages, address, gateway, dns }: CloudInit): string {
+  const keys = ssh_keys.map((key) => key.split(" ").slice(2).join(" ") || `…${key.slice(-8)}`);
+  return [
+    user && `user ${user}`,
+    keys.length > 0 && `keys ${keys.join(" and ")}`,
+    packages && `packages ${packages.join(" ")}`,
+    address && `address ${address}`,
+    gateway && `gateway ${gateway}`,
+    dns && `DNS ${dns.join(" ")}`,
+  ].filter(Boolean).join(", ");
+}

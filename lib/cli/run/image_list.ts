@@ -1,0 +1,37 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import { listImages } from "../../client/images.ts";
+import { IMAGE_FIELD } from "../../model/image.ts";
+import { listed } from "../../std/listed.ts";
+import type { Context } from "../core/command.ts";
+import { ExitCode } from "../core/exit_code.ts";
+import { isForPeople } from "../output/format.ts";
+import { amount, instant, instantOrNull } from "../output/human.ts";
+
+/** `image list`. */
+export async function run(context: Context): Promise<ExitCode> {
+  const cluster = await context.cluster();
+  const [images, made] = await Promise.all([
+    listImages(cluster.server),
+    cluster.vms({ "custom.name": IMAGE_FIELD }),
+  ]);
+  const { format, quiet } = context.options;
+  if (images.length === 0 && isForPeople(format) && !quiet) {
+    context.err.line("No images. virtx image add adds one.");
+    return ExitCode.ok;
+  }
+  const vmsOf = (image: string) =>
+    made.filter(({ custom }) => custom?.value === image).map(({ name }) => name);
+  await context.printer.list({
+    name: ({ name }) => name,
+    columns: [
+      { heading: "NAME", text: ({ name }) => name, minWidth: 8 },
+      { heading: "SIZE", text: ({ size }) => size === 0 ? "damaged" : amount(size), right: true },
+      { heading: "ON STORAGE", text: ({ physical }) => amount(physical), right: true, spare: 2 },
+      { heading: "ADDED", text: ({ added }) => instant(added), spare: 1 },
+      { heading: "VMS", text: ({ name }) => listed(vmsOf(name), 3) || "-", minWidth: 5 },
+      { heading: "FROM", text: ({ origin }) => origin, wide: true },
+    ],
+    record: (image) => ({ ...image, added: instantOrNull(image.added), vms: vmsOf(image.name) }),
+  }, images);
+  return ExitCode.ok;
+}

@@ -1,0 +1,45 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import { basename } from "node:path/posix";
+import { findVm } from "../../client/directory.ts";
+import { VirtxError } from "../../model/error.ts";
+import { allDisks, ownsStorage } from "../../model/vm.ts";
+import { changeEach } from "../changes/bulk.ts";
+import { warningOf } from "../changes/change.ts";
+import { pathOfPool } from "../changes/disk_pools.ts";
+import { dryRun, updating } from "../changes/update.ts";
+import type { Context } from "../core/command.ts";
+import type { ExitCode } from "../core/exit_code.ts";
+import type { Input } from "../core/input.ts";
+import { copyOfDisk } from "../definition/copy.ts";
+import { directoryIn } from "../definition/disks.ts";
+
+/** `vm move-disk`. */
+export async function run(context: Context, input: Input): Promise<ExitCode> {
+  const cluster = await context.cluster();
+  const vm = await findVm(cluster, input.required("vm"));
+  const read = await cluster.vm(vm.uuid);
+  const [named, to] = [input.required("disk"), input.required("to")];
+  const all = allDisks(read.def);
+  const [disk, other] = all.filter(({ path }) => path === named || basename(path) === named);
+  if (disk === undefined || other !== undefined) {
+    const paths = all.map(({ path }) => path).filter((path) => path !== "").join(", ");
+    throw new VirtxError("invalid", `Name one of the disks of ${vm.name} by its path: ${paths}`);
+  }
+  const path = /\.(qcow2|raw)$/.test(to)
+    ? to
+    : `${directoryIn(await pathOfPool(to, cluster, "Cannot move the disk"), read.def.name)}/${
+      basename(disk.path)
+    }`;
+  if (path === disk.path) throw new VirtxError("invalid", `The disk is at ${path} already`);
+  const [osdisk = disk, ...disks] = all.map((one) => one === disk ? copyOfDisk(disk, path) : one);
+  const isDeleted = !input.flag("keep") && ownsStorage(disk);
+  const change = {
+    ...updating(vm, read, { ...read.def, osdisk, disks }, input, isDeleted),
+    title: `Moving ${basename(disk.path)} of ${vm.name}`,
+    done: (result: unknown) =>
+      `the disk is at ${path}; the old file is ${isDeleted ? "in the trash" : "kept"}${warningOf(result)}`,
+    begun: "moving the disk",
+  };
+  if (input.flag("dry-run")) return await dryRun(context, cluster, change);
+  return await changeEach({ context, input, cluster, vms: [vm] }, () => change);
+}

@@ -1,0 +1,74 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+/** What a guest boots from (libvirt's formatdomain, "BIOS bootloader" and `<boot>` of devices). */
+import { VirtxError } from "../model/error.ts";
+import type { BootDevice, Vmdef } from "../model/vm.ts";
+import { XmlDocument, type XmlNode } from "./document.ts";
+import { refusal } from "./editing.ts";
+import { attribute, child, children, element, integer, type XmlElement } from "./element.ts";
+import { isSeed } from "./seed.ts";
+
+/** The place of a device in the boot order, or undefined if it has none. */
+export function orderOf(device: XmlElement | undefined): number | undefined {
+  return integer(attribute(child(device, "boot"), "order"));
+}
+
+/** Gives a device a place in the boot order, or none. */
+export function setOrder(device: XmlNode, order: number | undefined): void {
+  const boot = device.child("boot");
+  if (order === undefined) device.remove(boot);
+  else if (boot) boot.set("order", order);
+  else device.append(element("boot", { order }));
+}
+
+/** Undefined if no interface has a place in the boot order. */
+export function readNetworkBoot(devices: XmlElement | undefined): Vmdef["network_boot"] {
+  const first = (name: string) => Math.min(...children(devices, name).map((one) => orderOf(one) ?? Infinity));
+  if (first("interface") === Infinity) return undefined;
+  return first("interface") < first("disk") ? "first" : "last";
+}
+
+/** @throws VirtxError conflict: other tools have ordered kinds of devices, which libvirt does not mix */
+export function writeNetworkBoot(domain: XmlNode, def: Vmdef): void {
+  const devices = domain.child("devices")?.children ?? [];
+  const cards = devices.filter(({ name }) => name === "interface");
+  if (readNetworkBoot(domain.child("devices")) === def.network_boot || cards[0] === undefined) return;
+  if (domain.child("os")?.child("boot")) {
+    throw refusal(def, "network_boot", "cannot be changed: <os> has a boot order of its own (virsh edit)");
+  }
+  for (const card of cards) setOrder(card, undefined);
+  const others = inOrder(devices);
+  if (def.network_boot === undefined) return renumber(others);
+  renumber(def.network_boot === "first" ? [cards[0], ...others] : [...others, cards[0]]);
+}
+
+/**
+ * The XML for a guest that boots from its CD or its first interface. It is powered off when it reboots,
+ * because libvirt has no order for one boot.
+ * @throws VirtxError conflict: it has no such device
+ */
+export function bootingOnce(xml: string, from: BootDevice): string {
+  const document = XmlDocument.parse(xml, "domain");
+  const { root } = document;
+  const devices = root.child("devices")?.children ?? [];
+  const hasCd = (drive: XmlNode) =>
+    attribute(drive, "device") === "cdrom" && drive.child("source") !== undefined && !isSeed(drive);
+  const first = devices.find((device) => from === "cdrom" ? hasCd(device) : device.name === "interface");
+  if (first === undefined) {
+    const lack = from === "cdrom" ? "no CD; insert one by virtx vm update --cdrom" : "no network interface";
+    throw new VirtxError("conflict", `it has ${lack}`);
+  }
+  const os = root.child("os");
+  while (os?.child("boot")) os.remove(os.child("boot"));
+  renumber([first, ...inOrder(devices).filter((device) => device !== first)]);
+  root.put(root.child("on_reboot"), element("on_reboot", {}, "destroy"));
+  return document.print();
+}
+
+function inOrder(devices: readonly XmlNode[]): XmlNode[] {
+  return devices.filter((device) => orderOf(device) !== undefined)
+    .toSorted((a, b) => Number(orderOf(a)) - Number(orderOf(b)));
+}
+
+function renumber(devices: readonly XmlNode[]): void {
+  for (const [at, device] of devices.entries()) setOrder(device, at + 1);
+}

@@ -1,0 +1,32 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+/** The `cloud_init` of a definition, in the metadata. */
+import { isDeepStrictEqual } from "node:util";
+import { normaliseCloudInit } from "../model/normalise.ts";
+import type { CloudInit } from "../model/vm.ts";
+import type { XmlNode } from "./document.ts";
+import { attribute, element, type XmlElement } from "./element.ts";
+import { localChildren, metadataEntry, putMetadata } from "./metadata.ts";
+
+/** Namespace of `data-cloud-init`, which only virtxd uses. */
+const NAMESPACE = "virtxd-cloud-init";
+
+/** Undefined if there is none. */
+export function readCloudInit(domain: XmlElement): CloudInit | undefined {
+  const entry = metadataEntry(domain, NAMESPACE);
+  if (entry === undefined) return undefined;
+  const [user, address, gateway] = ["user", "address", "gateway"].map((name) => attribute(entry, name));
+  const [ssh_keys, packages, dns] = ["ssh-key", "package", "dns"].map((name) =>
+    localChildren(entry, name).map(({ text }) => text)
+  );
+  return normaliseCloudInit({ user, ssh_keys, packages, address, gateway, dns });
+}
+
+/** Changes nothing if the domain has these settings already. */
+export function writeCloudInit(domain: XmlNode, wanted: CloudInit | undefined): void {
+  if (isDeepStrictEqual(readCloudInit(domain), wanted)) return;
+  const { user, ssh_keys, packages, address, gateway, dns } = wanted ?? {};
+  const list = (name: string, items: readonly string[] = []) => items.map((item) => element(name, {}, item));
+  const items = [...list("ssh-key", ssh_keys), ...list("package", packages), ...list("dns", dns)];
+  const attributes = { xmlns: NAMESPACE, user, address, gateway };
+  putMetadata(domain, NAMESPACE, wanted && element("data-cloud-init", attributes, items));
+}

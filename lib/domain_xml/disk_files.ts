@@ -1,0 +1,50 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+/** What the XML of a VM says about the file of one disk. */
+import { attribute, child, children, descend, element, printXml, type XmlElement } from "./element.ts";
+import { sourcePath } from "./parse_devices.ts";
+import { readXml } from "./read.ts";
+
+/**
+ * Why virtxd must not copy or enlarge a file as the image that its name says, or undefined if it may. Other
+ * tools can tell QEMU to read it in another way.
+ */
+export function plainImageProblem(xml: string, path: string): string | undefined {
+  const disk = disksIn(xml).find((one) => sourcePath(one) === path && attribute(one, "device") !== "cdrom");
+  if (disk === undefined) return "is no disk of the VM";
+  const format = attribute(child(disk, "driver"), "type") ?? "raw";
+  if (!path.endsWith(`.${format}`)) return `is read as ${format}, which is not what its name says`;
+  const source = child(disk, "source");
+  if (child(disk, "encryption") ?? child(source, "encryption")) return "is encrypted";
+  if (child(disk, "shareable")) return "is shared with other VMs";
+  const hasParts = child(source, "slices") ?? child(source, "dataStore") ??
+    descend(disk, "backingStore", "source");
+  return hasParts && "is only a part of the disk, or has it in a part";
+}
+
+/** A copy that QEMU makes of a guest's disk (libvirt's formatdomain, `<mirror>`). */
+export interface Mirror {
+  /** libvirt's name for the disk: vda. */
+  readonly target: string;
+  /** Whether it has all data, and gets each new write. */
+  readonly isReady: boolean;
+}
+
+/** The copy into this file that is under way in a guest, if there is one. */
+export function mirrorTo(live: string, path: string): Mirror | undefined {
+  const disk = disksIn(live).find((one) => attribute(descend(one, "mirror", "source"), "file") === path);
+  return disk && {
+    target: attribute(child(disk, "target"), "dev") ?? "",
+    isReady: attribute(child(disk, "mirror"), "ready") === "yes",
+  };
+}
+
+/** The file and the format of a disk in a definition, as the destination of virDomainBlockCopy. */
+export function mirrorXml(xml: string, path: string): string {
+  const disk = disksIn(xml).find((one) => sourcePath(one) === path);
+  const driver = element("driver", { type: attribute(child(disk, "driver"), "type") });
+  return printXml(element("disk", { type: "file" }, driver, child(disk, "source")));
+}
+
+function disksIn(xml: string): readonly XmlElement[] {
+  return children(child(readXml(xml, "domain", "kept"), "devices"), "disk");
+}

@@ -1,0 +1,54 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import { BlockCopyFlag, PIVOT } from "./constants.ts";
+import type { Libvirt } from "./ffi.ts";
+import { cString } from "./memory.ts";
+import type { Scheduler } from "./scheduler.ts";
+
+// struct _virDomainBlockJobInfo { int type; unsigned long bandwidth; unsigned long long cur, end; }
+const INFO_WORDS = 4, DONE = 2, TOTAL = 3;
+
+/** Copies of the disks of running guests. `disk` is libvirt's name: vda. Errors are those of Hypervisor. */
+export class Mirrors {
+  readonly #scheduler: Scheduler;
+
+  constructor(scheduler: Scheduler) {
+    this.#scheduler = scheduler;
+  }
+
+  /**
+   * virDomainBlockCopy into an existing image. The guest's writes wait for both files, so the copy catches up
+   * however fast it writes. The job ends with the guest.
+   */
+  async begin(uuid: string, disk: string, destination: string): Promise<void> {
+    const flags = BlockCopyFlag.reuse | BlockCopyFlag.transientJob | BlockCopyFlag.synchronousWrites;
+    const [name, xml] = [cString(disk), cString(destination)];
+    await this.#call("copy", uuid, (libvirt, d) => libvirt.virDomainBlockCopy(d, name, xml, null, 0, flags));
+  }
+
+  /** virDomainGetBlockJobInfo, in bytes. Both are 0 if there is no job. */
+  async progress(uuid: string, disk: string): Promise<{ readonly done: number; readonly total: number }> {
+    const [name, info] = [cString(disk), new BigUint64Array(INFO_WORDS)];
+    await this.#call("look at", uuid, (libvirt, d) => libvirt.virDomainGetBlockJobInfo(d, name, info, 0));
+    return { done: Number(info[DONE]), total: Number(info[TOTAL]) };
+  }
+
+  /** virDomainBlockJobAbort: the guest goes on with the copy. libvirt changes the definition, too. */
+  async switchOver(uuid: string, disk: string): Promise<void> {
+    const name = cString(disk);
+    await this.#call("switch", uuid, (libvirt, d) => libvirt.virDomainBlockJobAbort(d, name, PIVOT));
+  }
+
+  /** virDomainBlockJobAbort: the guest keeps its disk. */
+  async cancel(uuid: string, disk: string): Promise<void> {
+    const name = cString(disk);
+    await this.#call("stop copying", uuid, (libvirt, d) => libvirt.virDomainBlockJobAbort(d, name, 0));
+  }
+
+  #call(
+    verb: string,
+    uuid: string,
+    call: (libvirt: Libvirt, domain: Deno.PointerObject) => Promise<number>,
+  ): Promise<number> {
+    return this.#scheduler.change(`${verb} a disk of`, uuid, (domain) => domain.call(call));
+  }
+}

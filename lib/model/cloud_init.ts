@@ -1,0 +1,88 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import { createHash } from "node:crypto";
+import { isIP } from "../std/node_network.ts";
+import { type Issues, textProblem } from "./rules.ts";
+import type { CloudInit, CloudInitName, Vmdef } from "./vm.ts";
+
+/** The most items in each list of {@link CloudInit}. */
+export const CLOUD_INIT_ITEMS_MAX = 32;
+const KEY_MAX = 4_096;
+
+/** The names that useradd(8) accepts everywhere. */
+const USER = /^[a-z_][a-z0-9_.-]{0,31}$/;
+/** The type and the body of a public key, as OpenSSH writes them. A private key is no such line. */
+const PUBLIC_KEY = /^(ssh|ecdsa|sk)-[\w@.-]+ [A-Za-z0-9+/]+={0,2}( |$)/;
+const PACKAGE = /^\w[\w.+:=~-]{0,127}$/;
+
+/** Checks the `cloud_init` of a definition. */
+export function validateCloudInit(issues: Issues, { cloud_init = {}, nets }: Vmdef): void {
+  const { user, ssh_keys = [], packages = [], address, gateway, dns = [] } = cloud_init;
+  const check = (holds: boolean, field: string, rule: string) =>
+    issues.check(holds, `cloud_init.${field}`, rule);
+  check(user === undefined || USER.test(user), "user", "must be the name of an account, such as admin");
+  for (const [field, list] of Object.entries({ ssh_keys, packages, dns })) {
+    check(list.length <= CLOUD_INIT_ITEMS_MAX, field, `must be at most ${CLOUD_INIT_ITEMS_MAX}`);
+  }
+  check(
+    ssh_keys.every((key) => PUBLIC_KEY.test(key) && textProblem(key, KEY_MAX) === undefined),
+    "ssh_keys",
+    "must be public keys, each like the line in id_ed25519.pub",
+  );
+  check(packages.every((name) => PACKAGE.test(name)), "packages", "must be names of packages");
+  check(dns.every((server) => family(server) !== 0), "dns", "must be IP addresses");
+  const [, host = "", prefix] = /^(.*)\/(\d{1,3})$/.exec(address ?? "") ?? [];
+  check(
+    address === undefined || (family(host) !== 0 && Number(prefix) <= (family(host) === 4 ? 32 : 128)),
+    "address",
+    "must be an IP address with the length of its prefix, such as 192.0.2.10/24",
+  );
+  check(
+    gateway === undefined || (family(gateway) !== 0 && family(gateway) === family(host)),
+    "gateway",
+    "must be an IP address of the same kind as the address",
+  );
+  check(nets.length > 0 || address === undefined, "address", "needs a network interface");
+}
+
+/** 4, 6, or 0 for a text that is no address. A zone only has a meaning on one machine. */
+function family(address: string): number {
+  return address.includes("%") ? 0 : isIP(address);
+}
+
+/**
+ * The NoCloud documents for the `cloud_init` of a definition; none without it. They are JSON, which is YAML,
+ * too. cloud-init only acts once for an instance id. So the id changes with the settings, and with the VM.
+ */
+export function cloudInitDocuments(uuid: string, def: Vmdef): ReadonlyMap<CloudInitName, string> {
+  if (def.cloud_init === undefined) return new Map();
+  const { user, ssh_keys, packages } = def.cloud_init;
+  const json = (value: object) => JSON.stringify(value, undefined, 2) + "\n";
+  const settings = json({ user: user && { name: user }, ssh_authorized_keys: ssh_keys, packages });
+  const network = networkConfig(def.cloud_init, def.nets[0]?.mac);
+  const digest = createHash("sha256").update(settings + json({ network })).digest("hex").slice(0, 8);
+  const documents = new Map<CloudInitName, string>([
+    ["ci-metadata", json({ "instance-id": `${uuid}-${digest}`, "local-hostname": hostName(def.name) })],
+    ["ci-userdata", `#cloud-config\n${settings}`],
+  ]);
+  return network === undefined ? documents : documents.set("ci-networkconfig", json(network));
+}
+
+/** cloud-init's "Networking config Version 2". Without one, it asks for DHCP on the first interface. */
+function networkConfig(
+  { address, gateway, dns }: CloudInit,
+  macaddress: string | undefined,
+): object | undefined {
+  if (macaddress === undefined || (address === undefined && dns === undefined)) return undefined;
+  const first = {
+    match: { macaddress },
+    ...address === undefined ? { dhcp4: true } : { addresses: [address] },
+    routes: gateway && [{ to: gateway.includes(":") ? "::/0" : "0.0.0.0/0", via: gateway }],
+    nameservers: dns && { addresses: dns },
+  };
+  return { version: 2, ethernets: { first } };
+}
+
+/** The name of a VM with only the characters of RFC 1123 §2.1. */
+function hostName(name: string): string {
+  return name.replace(/[^A-Za-z0-9.]+/g, "-").replace(/^[.-]+|[.-]+$/g, "") || "vm";
+}

@@ -1,0 +1,99 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import { cloneXml } from "../../domain_xml/clone.ts";
+import { editDomainXml } from "../../domain_xml/edit.ts";
+import { lockedScreensWarning } from "../../domain_xml/secrets.ts";
+import { hasLocalTpm } from "../../domain_xml/left_behind.ts";
+import { variablesFile } from "../../domain_xml/variables.ts";
+import type { HostMonitor } from "../../host/monitor.ts";
+import type { Hypervisor } from "../../libvirt/hypervisor.ts";
+import { OFF } from "../../model/desired_state.ts";
+import { type FieldIssue, VirtxError } from "../../model/error.ts";
+import { IMAGES_ROOT, isBelow } from "../../model/paths.ts";
+import { allDisks, type Vmdef } from "../../model/vm.ts";
+import type { Storage } from "../../storage/storage.ts";
+import type { LocalVms } from "../local/local_vms.ts";
+import { readable } from "../local/readable.ts";
+import type { DiskOwners } from "../ownership/disk_owners.ts";
+import type { VmHolders } from "../ownership/vm_holders.ts";
+import type { ChangePlan } from "./change_plan.ts";
+import { watchSources } from "./copies.ts";
+import type { SharedDefinitions } from "./shared_definitions.ts";
+import type { VmWork } from "./work.ts";
+
+/** Dependencies of {@link Original}. */
+export interface OriginalOptions {
+  readonly hypervisor: Hypervisor;
+  readonly monitor: HostMonitor;
+  readonly storage: Storage;
+  readonly vms: LocalVms;
+  readonly work: VmWork;
+  readonly holders: VmHolders;
+  readonly owners: Pick<DiskOwners, "requireOwn">;
+  readonly shared: SharedDefinitions;
+}
+
+/**
+ * A VM of this host that is being cloned or exported. Its lock is not held meanwhile, so that many clones can
+ * be made at once. The copy fails if the VM has run before all disks were read.
+ */
+export class Original {
+  private constructor(
+    private readonly o: OriginalOptions,
+    /** Its definition, without passwords. */
+    readonly xml: string,
+    /** See {@link watchSources}. */
+    readonly requireUnchanged: () => Promise<undefined>,
+  ) {}
+
+  /** @throws VirtxError not_found; conflict: it is not off */
+  static async read(o: OriginalOptions, uuid: string, verb: "clone" | "export"): Promise<Original> {
+    const { hypervisor, vms, work, holders, owners } = o;
+    const what = vms.what(uuid, verb);
+    return await work.onStorage(uuid, verb, async () => {
+      const domain = await vms.require(uuid, verb, OFF);
+      await holders.requireIdle(uuid, verb);
+      const xml = await hypervisor.definition(uuid);
+      await owners.requireOwn({ ...domain, xml }, verb);
+      if ((await hypervisor.kept(uuid)).managedSave) {
+        const why = "it has a saved memory, so its disks are not complete; start it and shut it down first";
+        throw new VirtxError("conflict", `Cannot ${what}: ${why}`);
+      }
+      const files = allDisks(readable({ ...domain, xml }, verb).def).map(({ path }) => path)
+        .filter((path) => isBelow(path, IMAGES_ROOT));
+      return new Original(o, xml, await watchSources(o, uuid, files, what));
+    });
+  }
+
+  /** What a clone lacks. */
+  warnings(uuid: string): readonly FieldIssue[] {
+    const tpm =
+      "the clone gets an empty TPM, so a disk that is encrypted by the TPM asks for its recovery key";
+    return [hasLocalTpm(this.xml) ? tpm : undefined, lockedScreensWarning(uuid, this.xml)]
+      .flatMap((message) => message === undefined ? [] : [{ field: "clone_of", message }]);
+  }
+
+  /**
+   * The parts of the change that creates the clone.
+   * @throws VirtxError conflict: it would have something of the host
+   */
+  plan(uuid: string, def: Vmdef): { readonly newXml: string } & Pick<ChangePlan, "copies" | "complete"> {
+    const variables = variablesFile(this.xml);
+    const newXml = editDomainXml(cloneXml(this.xml, uuid), def, this.o.monitor.context(def.firmware));
+    const reaching = this.o.shared.reachesOut(newXml).join("; ");
+    if (reaching !== "") {
+      throw new VirtxError(
+        "conflict",
+        `Cannot create VM "${def.name}": it would have what guests are not given: ${reaching}`,
+      );
+    }
+    return {
+      newXml,
+      copies: "files",
+      complete: async () => {
+        // Many systems only boot by an entry in them.
+        if (variables !== undefined) await this.o.storage.variables.copy(uuid, variables);
+        return await this.requireUnchanged();
+      },
+    };
+  }
+}

@@ -1,0 +1,61 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+/** The rules for new disks that are copies of other disks. */
+import { plainImageProblem } from "../../domain_xml/disk_files.ts";
+import type { Hypervisor } from "../../libvirt/hypervisor.ts";
+import { VirtxError } from "../../model/error.ts";
+import { inOva } from "../../model/ova.ts";
+import { allDisks, namedDisks, type Vmdef } from "../../model/vm.ts";
+import type { Storage } from "../../storage/storage.ts";
+import type { DefinitionObstacle } from "./obstacles.ts";
+
+/** The paths of the disks that a request copies. */
+export function sourcesOf(def: Vmdef): readonly string[] {
+  return allDisks(def).flatMap(({ source }) => source ?? []);
+}
+
+/**
+ * The sources that a request must not read. It may only copy disks of the VM that it changes or clones,
+ * because whoever may do that has their data anyway, or those of the OVA that it imports.
+ * @param from the definition of that VM, or the path of the OVA
+ */
+export function sourceObstacles(
+  def: Vmdef,
+  { xml, ova }: { readonly xml?: string | undefined; readonly ova?: string | undefined },
+): readonly DefinitionObstacle[] {
+  return namedDisks(def).flatMap(([field, { source }]) => {
+    if (source === undefined) return [];
+    const archive = inOva(source)?.ova;
+    const problem = archive !== undefined
+      ? archive === ova ? undefined : "is in an OVA that is not being imported"
+      : xml === undefined
+      ? "needs clone_of"
+      : plainImageProblem(xml, source);
+    if (problem === undefined) return [];
+    return [{ code: "invalid", field: `${field}.source`, message: `disk "${source}" ${problem}` }];
+  });
+}
+
+/**
+ * Notes the state of the disks of a VM that is off, before they are copied. qemu-img locks a disk only while
+ * it reads that one, and other tools can start the VM at any time.
+ * @returns a function that throws `conflict` if a guest has the disks, or has had them since
+ */
+export async function watchSources(
+  { hypervisor, storage }: {
+    readonly hypervisor: Pick<Hypervisor, "isActive">;
+    readonly storage: Pick<Storage, "modifiedAt">;
+  },
+  vm: string,
+  paths: readonly string[],
+  verb: string,
+): Promise<() => Promise<undefined>> {
+  const times = async () => (await Promise.all(paths.map((path) => storage.modifiedAt(path)))).join();
+  const before = await times();
+  return async () => {
+    if (!await hypervisor.isActive(vm) && await times() === before) return;
+    throw new VirtxError(
+      "conflict",
+      `Cannot ${verb}: its disks were in use while they were copied; try again`,
+    );
+  };
+}

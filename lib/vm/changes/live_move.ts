@@ -1,0 +1,160 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import { isDeepStrictEqual } from "node:util";
+import { mirrorTo, mirrorXml } from "../../domain_xml/disk_files.ts";
+import { guestTarget, planEdit } from "../../domain_xml/live/plan.ts";
+import type { DefinedDomain } from "../../host/monitor.ts";
+import { Runstate } from "../../model/enums.ts";
+import { VirtxError } from "../../model/error.ts";
+import { leaseKey } from "../../model/lease_key.ts";
+import type { ApplyMode, EditStep } from "../../model/live_edit.ts";
+import { withKeptSettings } from "../../model/settings.ts";
+import { allDisks, type Disk, type Vmdef } from "../../model/vm.ts";
+import { onStorage } from "../../posix/storage_error.ts";
+import { delay } from "../../std/delay.ts";
+import type { ChangeOutcome } from "../interfaces/use_cases.ts";
+import { type OperationControl, unlessCancelled } from "../operations/operation_handle.ts";
+import { requireContainedFiles } from "../ownership/contained_files.ts";
+import { keepingOwners } from "../ownership/kept_owners.ts";
+import type { DefinitionChange, GuestEditOptions } from "./guest_edit.ts";
+import { GuestSteps } from "./guest_steps.ts";
+import { type DefinitionObstacle, requireNone } from "./obstacles.ts";
+
+/** How often libvirt is asked whether the copy is ready. */
+const LOOK_MS = 250;
+
+/**
+ * An update that moves one disk of a running guest to another file. QEMU copies the disk while the guest
+ * writes to both files. Then the guest is paused, and goes on when libvirt, the registry and the journal name
+ * the new file. So whichever file a restart uses after a crash, it has all that the guest has written.
+ *
+ * Fault points: `update.` and `mirroring`, `paused`, `switched`.
+ */
+export class LiveMove {
+  readonly def: Vmdef;
+  readonly #o: GuestEditOptions;
+  readonly #domain: DefinedDomain;
+  readonly #disk: Disk & { readonly source: string };
+  readonly #target: string;
+
+  private constructor(o: GuestEditOptions, domain: DefinedDomain, def: Vmdef, disk: Disk, target: string) {
+    this.def = def;
+    this.#o = o;
+    this.#domain = domain;
+    this.#disk = { ...disk, source: disk.source ?? "" };
+    this.#target = target;
+  }
+
+  /**
+   * Needs the VM's lock.
+   * @throws VirtxError needs_restart: the request asks for anything but one move, now
+   */
+  static async begin(
+    o: GuestEditOptions,
+    domain: DefinedDomain,
+    { old, def, mode }: { readonly old: Vmdef; readonly def: Vmdef; readonly mode: ApplyMode },
+  ): Promise<LiveMove> {
+    const disk = allDisks(def).find(({ source }) => source !== undefined) ?? def.osdisk;
+    const { source = "" } = disk;
+    const target = guestTarget(await o.hypervisor.liveXml(domain.uuid), source);
+    const why = mode === "next" || domain.runstate !== Runstate.running || target === undefined
+      ? "a disk is only copied while its VM is off, or moved while its guest runs with it"
+      : !isOnlyMove(old, def, disk)
+      ? "while the guest runs, an update that moves a disk cannot change anything else"
+      : disk.size * 2 ** 20 - await o.hypervisor.diskCapacity(domain.uuid, target) >= 2 ** 20
+      ? "while the guest runs, a disk cannot grow and move at once"
+      : undefined;
+    const obstacle = { code: "needs_restart", field: "vmdef.disks", message: why ?? "" } as const;
+    requireNone(why === undefined ? [] : [obstacle], `change VM "${old.name}"`);
+    return new LiveMove(o, domain, def, disk, target ?? "");
+  }
+
+  /** See GuestEdit.preview. */
+  preview(): Promise<
+    { readonly steps: readonly EditStep[]; readonly obstacles: readonly DefinitionObstacle[] }
+  > {
+    const { source, path } = this.#disk;
+    const what = `move disk "${source}" to "${path}", with a short pause at the end`;
+    return Promise.resolve({ steps: [{ field: "disks", what, when: "now" }], obstacles: [] });
+  }
+
+  /** Carries the change out. It can be cancelled until the copy is ready. */
+  async carryOut(
+    { plan, holdLeases, apply }: DefinitionChange,
+    control?: OperationControl,
+  ): Promise<ChangeOutcome> {
+    const { hypervisor, fault } = this.#o;
+    const { uuid } = this.#domain;
+    await using held = new AsyncDisposableStack();
+    return await apply({
+      ...plan,
+      provision: plan.provision.map((planned) => ({ ...planned, disk: { ...planned.disk, isMirror: true } })),
+      copies: "mirror",
+      complete: async () => {
+        await this.#copy(plan.newXml, control);
+        if (await hypervisor.definition(uuid) !== plan.oldXml) {
+          throw this.#failure("other tools have changed its definition meanwhile; try again");
+        }
+        // A paused guest has no leases to give up. The new file gets its own at the next start.
+        const lease = `lease ${leaseKey(this.#disk.source)}`;
+        const steps = planEdit(await hypervisor.liveXml(uuid), plan.oldXml, plan.newXml);
+        await new GuestSteps(this.#o, uuid).take(steps.filter(({ key }) => key === lease));
+        held.use(await holdLeases());
+        await hypervisor.suspend(uuid);
+        await fault?.("update.paused");
+        await hypervisor.mirrors.switchOver(uuid, this.#target);
+        await fault?.("update.switched");
+        return await hypervisor.definitionWithSecrets(uuid);
+      },
+    });
+  }
+
+  /** Resolves when the new file has all data. */
+  async #copy(newXml: string, control: OperationControl | undefined): Promise<void> {
+    const { hypervisor, storage, fault } = this.#o;
+    const [{ uuid }, { path }] = [this.#domain, this.#disk];
+    const chains = await requireContainedFiles(
+      { hypervisor, reach: storage.reach },
+      { uuid, xml: newXml },
+      this.#what,
+    );
+    const labelled = await onStorage(this.#what, () => keepingOwners(this.#o, newXml, chains));
+    await hypervisor.mirrors.begin(uuid, this.#target, mirrorXml(labelled, path));
+    await fault?.("update.mirroring");
+    control?.follow(async () => {
+      const { done, total } = await hypervisor.mirrors.progress(uuid, this.#target);
+      return { done: Math.floor(done / 2 ** 20), total: Math.ceil(total / 2 ** 20), rate: 0, timeleft: 0 };
+    });
+    for (;; await delay(LOOK_MS)) {
+      unlessCancelled(control, this.#what);
+      this.#o.work.requireOpen(`move disk "${this.#disk.source}"`);
+      const mirror = mirrorTo(await hypervisor.liveXml(uuid), path);
+      if (mirror?.isReady) return;
+      if (mirror === undefined) {
+        throw this.#failure("QEMU has stopped copying: the guest has ended, or a pool is full or fails");
+      }
+    }
+  }
+
+  get #what(): string {
+    return `Cannot move disk "${this.#disk.source}" of VM "${this.#domain.summary.name}"`;
+  }
+
+  #failure(why: string): VirtxError {
+    return new VirtxError("conflict", `${this.#what}: ${why}`);
+  }
+}
+
+/** Whether the definitions only differ in the file of this disk. */
+function isOnlyMove(old: Vmdef, def: Vmdef, moved: Disk): boolean {
+  const comparable = (def: Vmdef) => ({
+    ...def,
+    osdisk: undefined,
+    disks: allDisks(def).map(({ path, source, ...disk }) =>
+      (source ?? path) === moved.source
+        ? { ...disk, path: moved.source, size: 0, man: 0, prov: 0 }
+        : { ...disk, path, source, size: 0 }
+    ),
+  });
+  const kept = withKeptSettings({ ...old, ...def }, old);
+  return isDeepStrictEqual(comparable(old), comparable(kept));
+}

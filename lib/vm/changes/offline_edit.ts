@@ -1,0 +1,54 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import type { DefinedDomain } from "../../host/monitor.ts";
+import type { Hypervisor } from "../../libvirt/hypervisor.ts";
+import type { Vmdef } from "../../model/vm.ts";
+import type { Storage } from "../../storage/storage.ts";
+import type { ChangeOutcome } from "../interfaces/use_cases.ts";
+import type { DiskOwners } from "../ownership/disk_owners.ts";
+import { sourcesOf, watchSources } from "./copies.ts";
+import { beforeGrowth, growAll, growingDisks, type Growth } from "./disk_growth.ts";
+import type { DefinitionChange } from "./guest_edit.ts";
+
+/** Dependencies of {@link OfflineEdit}. */
+interface Options {
+  readonly hypervisor: Hypervisor;
+  readonly storage: Storage;
+  readonly owners: Pick<DiskOwners, "requireOwn">;
+}
+
+/** What one update does to the disks of a VM that is off: it copies some, and enlarges others. */
+export class OfflineEdit {
+  /** The wanted definition, with the sizes that the disks have so far. */
+  readonly def: Vmdef;
+  readonly #o: Options;
+  readonly #uuid: string;
+  readonly #growing: readonly Growth[];
+
+  private constructor(o: Options, uuid: string, def: Vmdef, growing: readonly Growth[]) {
+    this.def = beforeGrowth(def, growing);
+    this.#o = o;
+    this.#uuid = uuid;
+    this.#growing = growing;
+  }
+
+  /** Needs the VM's lock. */
+  static async begin(o: Options, domain: DefinedDomain, def: Vmdef): Promise<OfflineEdit> {
+    const growing = await growingDisks(o.storage, domain.xml, def);
+    // Another VM may have got a file at a path that this definition still names.
+    if (growing.length > 0 || sourcesOf(def).length > 0) await o.owners.requireOwn(domain, "change");
+    for (const disk of growing) await o.storage.requireRoomToGrow(disk);
+    return new OfflineEdit(o, domain.uuid, def, growing);
+  }
+
+  /** Carries the change out. */
+  async carryOut({ plan, holdLeases, apply }: DefinitionChange): Promise<ChangeOutcome> {
+    await using _leases = await holdLeases();
+    const sources = sourcesOf(this.def);
+    const check = sources.length > 0
+      ? await watchSources(this.#o, this.#uuid, sources, `change VM "${this.def.name}"`)
+      : undefined;
+    const outcome = await apply({ ...plan, ...check && { copies: "files", complete: check } });
+    await growAll(this.#growing, (disk) => this.#o.storage.grow(disk));
+    return outcome;
+  }
+}

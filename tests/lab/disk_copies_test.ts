@@ -1,0 +1,75 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+/** A real guest is made from an image, its disk moves while it writes, and it is cloned and exported. */
+import assert from "node:assert/strict";
+import { dependentSteps } from "../support/dependent_steps.ts";
+import { CliHost } from "./support/cli_host.ts";
+import { LabCluster } from "./support/lab_cluster.ts";
+import { installServingGuest } from "./support/lab_daemon.ts";
+import { ServingGuest } from "./support/serving_guest.ts";
+import { TestLab } from "./support/test_lab.ts";
+import { Writer } from "./support/writer.ts";
+
+const KEY = "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIGt0ZXN0 me@desk";
+
+Deno.test("disks are made from images, moved, cloned and exported with all their data", async (t) => {
+  const step = dependentSteps(t);
+  await using lab = await TestLab.up({ hosts: 2 });
+  await using cluster = await LabCluster.start(lab);
+  const [one, two] = [await CliHost.set(cluster, 1), await CliHost.set(cluster, 2)];
+  await installServingGuest(one.host, "/vms/ds/base.qcow2");
+  await two.must("qemu-img convert -O vmdk /vms/ds/base.qcow2 /vms/ds/base.vmdk");
+  await two.must(`virtx image add base /vms/ds/base.vmdk && echo '${KEY}' > key.pub`);
+  await two.must(
+    "virtx vm create --name web1 --host virt1 --cpu-model maximum --memory 256MiB --net bridge=br0 --image base " +
+      "--disk size=64MiB --disk size=8MiB,serial=data,discard=yes --user me --ssh-key key.pub --start",
+  );
+  await using guest = await ServingGuest.find(one, "web1");
+
+  await step("the guest has the image, its name and the key, and outlives the image", async () => {
+    assert.match(await one.must("virtx image list"), /^base +32 MiB .* web1$/m);
+    await one.must("virtx image delete base --yes");
+    assert.equal(
+      await guest.run("hostname; cat /sys/block/vda/size /sys/block/vdb/serial"),
+      "web1 131072 data",
+    );
+    assert.ok((await guest.run("cat /seed/user-data")).includes(KEY));
+  });
+
+  await step("a disk moves while the guest writes to it", async () => {
+    const writer = await Writer.start(guest, "/dev/vdb");
+    assert.match(await two.must("virtx vm move-disk web1 disk1.qcow2 /vms/ds/web1/data.raw"), /in the trash/);
+    await writer.stopAndCheck();
+    assert.equal(await one.must("ls /vms/ds/web1"), "data.raw\ndisk0.qcow2\n");
+    assert.deepEqual(await guest.pending(), []);
+    await guest.run("echo precious | dd of=/dev/vdb conv=fsync");
+    await two.must("virtx vm migrate web1 --host virt2");
+    assert.equal(await one.must("head -n 1 /vms/ds/web1/data.raw"), "precious\n");
+  });
+
+  await step("a VM that runs is neither cloned nor exported", async () => {
+    for (const command of ["clone web1 web2", "export-ova web1 /vms/ds/web1.ova"]) {
+      assert.match((await one.sh(`virtx vm ${command}`)).stderr, /is running/);
+    }
+  });
+
+  await step("its clone is another machine with the same data", async () => {
+    await one.must("virtx vm kill web1 --yes && virtx vm clone web1 web2 --start");
+    await using clone = await ServingGuest.find(two, "web2");
+    assert.equal(await clone.run("hostname; head -n 1 /dev/vdb"), "web2 precious");
+    await clone.run("echo changed | dd of=/dev/vdb conv=fsync");
+    assert.equal(await one.must("head -n 1 /vms/ds/web1/data.raw"), "precious\n");
+    const macs = await one.must("for vm in web1 web2; do virtx vm export $vm | grep -o '52:54:.*'; done");
+    assert.equal(new Set(macs.trim().split("\n")).size, 2);
+    await one.must("virtx vm kill web2 --yes");
+  });
+
+  await step("it comes back from an OVA", async () => {
+    await one.must("virtx vm export-ova web1 /vms/ds/web1.ova");
+    assert.equal(await one.must("tar tf /vms/ds/web1.ova"), "vm.ovf\ndisk0.vmdk\ndisk1.vmdk\n");
+    await two.must(
+      "virtx vm import-ova /vms/ds/web1.ova --name web3 --host virt1 --cpu-model maximum --start",
+    );
+    await using imported = await ServingGuest.find(one, "web3");
+    assert.equal(await imported.run("head -n 1 /dev/vdb"), "precious");
+  });
+});
