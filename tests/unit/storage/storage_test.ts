@@ -36,6 +36,7 @@ for (const format of ["qcow2", "raw"] as const) {
       const facts = await shared.storage().inspect(disk);
       assert.deepEqual({ ...facts, physicalMiB: 0 }, {
         sizeMiB: 24,
+        bytes: 24 << 20,
         prov,
         format,
         physicalMiB: 0,

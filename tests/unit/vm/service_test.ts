@@ -427,13 +427,13 @@ Deno.test("an update adds, keeps and drops disks, and keeps the operation record
   assert.deepEqual(await shared.names(), ["web/", "web/new.raw", "web/os.qcow2"]);
 });
 
-Deno.test("an update cannot resize a disk, and says which one", async () => {
+Deno.test("an update cannot shrink a disk, and says which one", async () => {
   await using host = await VmHost.start();
   const uuid = await host.vms.create({ vmdef: WEB, ...HERE });
   const before = await host.state();
   await assert.rejects(
-    host.vms.update(uuid, { vmdef: { ...WEB, osdisk: { ...OS_DISK, size: 16 } }, deletestorage: false }),
-    failsWith("invalid", /vmdef\.osdisk\.size: is 8 MiB and can only grow while its guest runs/),
+    host.vms.update(uuid, { vmdef: { ...WEB, osdisk: { ...OS_DISK, size: 4 } }, deletestorage: false }),
+    failsWith("invalid", /vmdef\.osdisk\.size: is 8 MiB and cannot be changed/),
   );
   assert.deepEqual(await host.state(), before);
 });
