@@ -8,10 +8,10 @@ import * as z from "../../wire/zod.ts";
 import type { Endpoints } from "../pipeline/endpoints.ts";
 import { onStorage } from "../pipeline/on_storage.ts";
 import type { Tracking } from "../pipeline/tracking.ts";
-import { DefinitionQuerySchema, permissionsOf } from "../schema/queries.ts";
+import { DefinitionQuerySchema } from "../schema/queries.ts";
 import { VM_CREATE_EXAMPLE } from "../schema/vm_example.ts";
 import { DefinitionVerdictSchema, VmdefSchema } from "../schema/vms.ts";
-import { checkNewVmdef, respondCreated } from "./vms.ts";
+import { answerCreation, checkNewVmdef } from "./vms.ts";
 
 const EXAMPLE = "/vms/ds/web1.ova";
 const OvaPath = text("An .ova file below /vms/ds")
@@ -74,15 +74,7 @@ export function addOvaOperations(
     tracked: true,
     timeoutClass: "storage",
     failures: [...failures, "not_found", "cancelled", "duplicate"],
-  }, async (input) => {
-    const options = { ...input.body, ...permissionsOf(input.query) };
-    if (input.query.dry_run === "true") return respondJson(200, await vms.checkCreate(options));
-    return await tracking.answer(input, {
-      run: (uuid, control) => vms.create(options, uuid, control),
-      needsStorage: true,
-      answer: respondCreated,
-    });
-  });
+  }, (input) => answerCreation({ vms, tracking }, input));
 
   endpoints.add({
     id: "VmExportOva",

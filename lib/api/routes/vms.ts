@@ -2,7 +2,7 @@
 import type * as z from "zod";
 import type { FieldIssue } from "../../model/error.ts";
 import { newNameProblem, validateVmdef } from "../../model/validate.ts";
-import type { Vmdef } from "../../model/vm.ts";
+import type { VmCreateOptions, Vmdef } from "../../model/vm.ts";
 import { importedUuid } from "../../vm/changes/imports.ts";
 import type { ChangeOutcome, HostUseCases, VmUseCases } from "../../vm/interfaces/use_cases.ts";
 import { definitionTag } from "../../vm/local/definition_tag.ts";
@@ -33,7 +33,7 @@ import {
   VmUpdateOptionsSchema,
   XML_MAX,
 } from "../schema/vms.ts";
-import type { Tracking } from "../pipeline/tracking.ts";
+import type { TrackedRequest, Tracking } from "../pipeline/tracking.ts";
 import type { VmHosts } from "../pipeline/vm_hosts.ts";
 import { VM_CREATE_EXAMPLE } from "../schema/vm_example.ts";
 
@@ -113,15 +113,7 @@ export function addVmOperations(
     tracked: true,
     timeoutClass: "storage",
     failures: ["not_found", "cancelled", "duplicate", "conflict", "refused", "storage"],
-  }, async (input) => {
-    const options = { ...input.body, ...permissionsOf(input.query) };
-    if (input.query.dry_run === "true") return respondJson(200, await vms.checkCreate(options));
-    return await tracking.answer(input, {
-      run: (uuid, control) => vms.create(options, uuid, control),
-      needsStorage: true,
-      answer: respondCreated,
-    });
-  });
+  }, (input) => answerCreation({ vms, tracking }, input));
 
   endpoints.add({
     id: "VmGet",
@@ -387,8 +379,24 @@ function checkImport({ vm, xml, newids }: z.output<typeof VmImportOptionsSchema>
   return issues;
 }
 
-/** The answer that names a new VM. */
-export function respondCreated(uuid: string): Response {
+/** Creates a VM, or tells in a dry run what would prevent that. */
+export async function answerCreation(
+  { vms, tracking }: { readonly vms: VmUseCases; readonly tracking: Tracking },
+  input: TrackedRequest & {
+    readonly body: VmCreateOptions;
+    readonly query: z.output<typeof DefinitionQuerySchema>;
+  },
+): Promise<Response> {
+  const options = { ...input.body, ...permissionsOf(input.query) };
+  if (input.query.dry_run === "true") return respondJson(200, await vms.checkCreate(options));
+  return await tracking.answer(input, {
+    run: (uuid, control) => vms.create(options, uuid, control),
+    needsStorage: true,
+    answer: respondCreated,
+  });
+}
+
+function respondCreated(uuid: string): Response {
   const response = respondJson(201, uuid);
   response.headers.set("location", `/vms/${uuid}`);
   return response;

@@ -22,14 +22,13 @@ export function sourceObstacles(
   def: Vmdef,
   { xml, ova }: { readonly xml?: string | undefined; readonly ova?: string | undefined },
 ): readonly DefinitionObstacle[] {
-  return namedDisks(def).flatMap(([field, { source }]) => {
-    if (source === undefined) return [];
+  const problemOf = (source: string) => {
     const archive = inOva(source)?.ova;
-    const problem = archive !== undefined
-      ? archive === ova ? undefined : "is in an OVA that is not being imported"
-      : xml === undefined
-      ? "needs clone_of"
-      : plainImageProblem(xml, source);
+    if (archive !== undefined) return archive === ova ? undefined : "is in an OVA that is not being imported";
+    return xml === undefined ? "needs clone_of" : plainImageProblem(xml, source);
+  };
+  return namedDisks(def).flatMap(([field, { source }]) => {
+    const problem = source === undefined ? undefined : problemOf(source);
     if (problem === undefined) return [];
     return [{ code: "invalid", field: `${field}.source`, message: `disk "${source}" ${problem}` }];
   });
