@@ -1,22 +1,33 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import { startTime } from "../../../scripts/lab/process_identity.ts";
 import { labDirectory, type LabRecord } from "../../../scripts/lab/state.ts";
 
 /**
- * Finds what a lab has left on the machine: namespaces of its processes, mounts, network devices and files.
- * It does not use the lab's own code for that.
+ * Finds what a lab has left on the machine: processes, mounts, network devices and files. It does not
+ * search the way the lab does.
  */
 export class LabTraces {
-  private constructor(readonly lab: LabRecord, readonly namespaces: ReadonlySet<string>) {}
+  /** @param processes the start time of each process in the lab's namespaces, by pid */
+  private constructor(readonly lab: LabRecord, readonly processes: ReadonlyMap<number, string>) {}
 
   /**
-   * Remembers a running lab's namespaces.
+   * Remembers the processes in a running lab's namespaces. The namespaces themselves cannot be looked for
+   * later: the kernel gives their numbers to the next lab that starts.
    * @param pids a process of each of its hosts, as the machine sees them
    */
   static async of(lab: LabRecord, pids: readonly number[]): Promise<LabTraces> {
     const namespaces = new Set<string>();
     for (const pid of pids) for (const namespace of await namespacesOf(pid)) namespaces.add(namespace);
     for (const shared of await namespacesOf(Deno.pid)) namespaces.delete(shared);
-    return new LabTraces(lab, namespaces);
+    const processes = new Map<number, string>();
+    for await (const entry of Deno.readDir("/proc")) {
+      if (!/^\d+$/.test(entry.name)) continue;
+      const pid = Number(entry.name);
+      if (!(await namespacesOf(pid)).some((each) => namespaces.has(each))) continue;
+      const started = await startTime(pid);
+      if (started !== undefined) processes.set(pid, started);
+    }
+    return new LabTraces(lab, processes);
   }
 
   /** Descriptions of everything that is left. */
@@ -34,12 +45,11 @@ export class LabTraces {
 
   async #processes(): Promise<string[]> {
     const left: string[] = [];
-    for await (const entry of Deno.readDir("/proc")) {
-      if (!/^\d+$/.test(entry.name)) continue;
-      const within = (await namespacesOf(Number(entry.name))).some((each) => this.namespaces.has(each));
-      if (!within) continue;
-      const command = await Deno.readTextFile(`/proc/${entry.name}/cmdline`).catch(() => undefined);
-      if (command !== undefined) left.push(`process: ${entry.name} ${command}`); // otherwise it has just ended
+    for (const [pid, started] of this.processes) {
+      const hasNamespaces = (await namespacesOf(pid)).length > 0; // a zombie has none
+      if (!hasNamespaces || await startTime(pid) !== started) continue;
+      const command = await Deno.readTextFile(`/proc/${pid}/cmdline`).catch(() => undefined);
+      if (command !== undefined) left.push(`process: ${pid} ${command}`); // otherwise it has just ended
     }
     return left;
   }
