@@ -70,6 +70,10 @@ import { addLeaseOperations, type LeaseUseCases } from "./routes/leases.ts";
 import { addFencingOperations, type FencingUseCases } from "./routes/fencing.ts";
 import { addImageOperations, type ImageUseCases } from "./routes/images.ts";
 import { addOvaOperations } from "./routes/ova.ts";
+import { addBackupOperations } from "./routes/backups.ts";
+import { addSnapshotOperations } from "./routes/snapshots.ts";
+import { addTemplateOperations } from "./routes/templates.ts";
+import type { DiskUseCases } from "../vm/interfaces/disk_use_cases.ts";
 import { addTrashOperations } from "./routes/trash.ts";
 import { VmHosts } from "./pipeline/vm_hosts.ts";
 import { addVmOperations } from "./routes/vms.ts";
@@ -95,6 +99,8 @@ export interface ApiOptions extends ServiceOptions {
   readonly ha?: HaUseCases;
   /** Without it, there are no images to make VMs from. */
   readonly images?: ImageUseCases;
+  /** Snapshots, backups and templates. */
+  readonly disks?: DiskUseCases;
   /** Without it, deleted VMs cannot be restored. */
   readonly trash?: TrashUseCases;
   /** Without it, no VM of an inactive host can be shown, and no host be removed. */
@@ -254,6 +260,9 @@ export function createApp(o: ApiOptions): Api {
   if (o.ha) addHaOperations(endpoints, { ha: o.ha, storage });
   addOvaOperations(endpoints, { vms, tracking, storage });
   if (o.images) addImageOperations(endpoints, { images: o.images, tracking, storage });
+  for (const add of [addSnapshotOperations, addBackupOperations, addTemplateOperations]) {
+    if (o.disks) add(endpoints, { disks: o.disks, tracking, storage });
+  }
   if (trash) addTrashOperations(endpoints, { trash, storage });
   addServiceOperations(endpoints, { ...o, metrics });
   if (o.audit) addAuditOperations(endpoints, { trail: o.audit.trail, hostUuid });

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { Image } from "../model/image.ts";
+import { normaliseVmdef } from "../model/normalise.ts";
+import type { Vmdef } from "../model/vm.ts";
 import { fieldsOf } from "./fields.ts";
 import type { Server } from "./server.ts";
 
@@ -12,5 +14,6 @@ export async function listImages(server: Server): Promise<readonly Image[]> {
     physical: item.number("physical"),
     added: item.number("added"),
     origin: item.text("origin"),
+    ...item.raw("vmdef") !== undefined && { vmdef: normaliseVmdef(item.raw("vmdef") as Vmdef) },
   }));
 }

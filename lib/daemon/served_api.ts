@@ -69,7 +69,12 @@ export async function serveApi(
     secrets: parts.secrets.service,
     ha: parts.ha,
     trash: landing.guardTrash(deleted),
-    images: storage.images,
+    images: {
+      list: () => storage.images.list(),
+      add: (...args) => storage.images.add(...args),
+      delete: (name) => storage.images.delete(name, (paths) => vms.diskUsers(paths)),
+    },
+    disks: vms.disks,
     leases: storage.leases,
     fencing: parts.fencing,
     pools: new LocalPools({ watch: parts.poolWatch, monitor, storage: parts.storage }),

@@ -1,4 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import { newIdOfHost } from "../model/host_id.ts";
+import { regularly } from "../std/regularly.ts";
+import type { Track } from "../vm/backups/schedule.ts";
 import { IdleDisks } from "../host/idle_disks.ts";
 import { systemTimers } from "../std/timers.ts";
 import { IoRecovery } from "../vm/guest/io_recovery.ts";
@@ -20,6 +23,8 @@ import type { VmManagement } from "./vm_management.ts";
 
 /** How often this host updates its list of backing files for the others. */
 const BASES_MS = 15_000;
+/** How often it looks for unfinished work on disks, and for backups that are due. */
+const DISKS_MS = 15_000;
 
 /** Starts what runs periodically beside the requests: it reports faults, tidies up, and frees memory. */
 export function startWatchers(
@@ -52,6 +57,16 @@ export function startWatchers(
     lookRegularly(() => vms.showLife(), {
       intervalMs: SIGN_MS,
       failure: "cannot show other hosts by the storage that this one lives",
+      log,
+    }),
+  );
+  const track: Track = (vm, work) =>
+    parts.operations.run({ id: newIdOfHost(monitor.uuid), op: "VmBackup", vm, by: "schedule" }, work).done;
+  held.use(regularly(DISKS_MS, () => vms.disks.look()));
+  held.use(
+    lookRegularly(() => vms.disks.backUp(track), {
+      intervalMs: DISKS_MS,
+      failure: "cannot make the scheduled backups",
       log,
     }),
   );

@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /** What the XML of a VM says about the file of one disk. */
+import { isImageFile } from "../model/image.ts";
 import { attribute, child, children, descend, element, printXml, type XmlElement } from "./element.ts";
+import { fileIn, layerElements, rootElement } from "./layers.ts";
 import { sourcePath } from "./parse_devices.ts";
 import { readXml } from "./read.ts";
 
@@ -11,14 +13,21 @@ import { readXml } from "./read.ts";
 export function plainImageProblem(xml: string, path: string): string | undefined {
   const disk = disksIn(xml).find((one) => sourcePath(one) === path && attribute(one, "device") !== "cdrom");
   if (disk === undefined) return "is no disk of the VM";
-  const format = attribute(child(disk, "driver"), "type") ?? "raw";
+  const own = rootElement(disk);
+  const format = attribute(child(own, "driver") ?? child(own, "format"), "type") ?? "raw";
   if (!path.endsWith(`.${format}`)) return `is read as ${format}, which is not what its name says`;
   const source = child(disk, "source");
   if (child(disk, "encryption") ?? child(source, "encryption")) return "is encrypted";
   if (child(disk, "shareable")) return "is shared with other VMs";
-  const hasParts = child(source, "slices") ?? child(source, "dataStore") ??
-    descend(disk, "backingStore", "source");
+  const base = isImageFile(fileIn(child(own, "backingStore"))) ? undefined : child(own, "backingStore");
+  const hasParts = child(source, "slices") ?? child(source, "dataStore") ?? child(base, "source");
   return hasParts && "is only a part of the disk, or has it in a part";
+}
+
+/** The layers of snapshots over a disk's own file, the top first. */
+export function layersOver(xml: string, path: string): readonly string[] {
+  const disk = disksIn(xml).find((one) => sourcePath(one) === path);
+  return disk === undefined ? [] : layerElements(disk).slice(0, -1).map(fileIn);
 }
 
 /** A copy that QEMU makes of a guest's disk (libvirt's formatdomain, `<mirror>`). */

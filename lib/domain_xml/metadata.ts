@@ -20,6 +20,13 @@ export const ASKED_NAMESPACE = "virtxd-asked";
 /** Namespace of `data-devices`, which only virtxd uses. */
 export const DEVICES_NAMESPACE = "virtxd-devices";
 
+/** Namespaces for snapshots, and for the marks of unfinished work. Only virtxd uses them. */
+export const WORK_NAMESPACES = {
+  snapshots: "virtxd-snapshots",
+  frozen: "virtxd-frozen",
+  backup: "virtxd-backup",
+} as const;
+
 /** A block device to which a path in the definition led when the VM last started, or when it got it. */
 export interface KnownDevice {
   readonly path: string;
@@ -59,7 +66,8 @@ export function putMetadata(domain: XmlNode, namespace: string, fresh: XmlElemen
 
 /** Whether a namespace is for what has happened to a VM, rather than for what its owner wants. */
 export function isAboutPast(namespace: string): boolean {
-  return namespace.startsWith(OPERATION_NAMESPACE_PREFIX) || namespace === DEVICES_NAMESPACE;
+  return namespace.startsWith(OPERATION_NAMESPACE_PREFIX) ||
+    [DEVICES_NAMESPACE, ...Object.values(WORK_NAMESPACES)].includes(namespace);
 }
 
 /** The `<metadata>` of a definition, with the records of earlier operations on the VM. */

@@ -6,6 +6,7 @@ import { given } from "../std/given.ts";
 import { CONTROLLERS, parseDiskAlias } from "./alias.ts";
 import { attribute, child, children, descend, integer, trimmedText, type XmlElement } from "./element.ts";
 import { iscsiPathOf, isOwnIscsiDisk } from "./iscsi.ts";
+import { rootElement } from "./layers.ts";
 import { readNetSettings } from "./net_settings.ts";
 import { isSeed } from "./seed.ts";
 
@@ -93,10 +94,10 @@ export function parseLimits(disk: XmlElement): Pick<Disk, "iops" | "bandwidth"> 
 
 /**
  * The file, the device or the iSCSI LUN. For other kinds of sources, a text that describes it best; no rule
- * for paths accepts that text.
+ * for paths accepts that text. A disk keeps its path under the layers of snapshots.
  */
 export function sourcePath(disk: XmlElement): string {
-  const source = child(disk, "source");
+  const source = child(rootElement(disk), "source");
   const path = attribute(source, "file") ?? attribute(source, "dev") ?? attribute(source, "dir") ??
     (isOwnIscsiDisk(disk) ? iscsiPathOf(source) : undefined);
   if (path !== undefined) return path;

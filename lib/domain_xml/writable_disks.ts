@@ -1,9 +1,11 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { normalize } from "node:path/posix";
+import { isImageFile } from "../model/image.ts";
 import { isIscsi } from "../model/iscsi.ts";
 import { XmlDocument } from "./document.ts";
 import { attribute, child, children, descend, element, trimmedText, type XmlElement } from "./element.ts";
 import { iscsiPathOf, isOwnIscsiDisk, textOfDisk } from "./iscsi.ts";
+import { rootElement } from "./layers.ts";
 import { type Parts, readParts } from "./read_parts.ts";
 import { isSeed } from "./seed.ts";
 import { shownName } from "./summary.ts";
@@ -71,7 +73,7 @@ export function mayName(xml: string, path: string): boolean {
 export function writableDisks(xml: string): readonly string[] {
   const own = disksIn(readParts(xml, "domain", PARTS)).filter((disk) => useOf(disk) === "own");
   const sources = own.flatMap((disk) => [
-    child(disk, "source"),
+    child(rootElement(disk), "source"), // the layers of its snapshots belong to whoever has that
     child(child(disk, "mirror"), "source"),
   ]);
   const paths = sources.flatMap((source) => {
@@ -110,7 +112,7 @@ export function usedDisks(xml: string): { readonly name: string; readonly disks:
       sourcesWithin(disk),
       (source, at): UsedDisk => ({
         source,
-        use: useOf(disk),
+        use: isPath(source) && isImageFile(source) ? "any" : useOf(disk), // all linked clones read it
         isRaw: isRaw && at === 0,
         ...isForeign(source) && { isForeign: true },
       }),

@@ -171,6 +171,7 @@ export const JobOperation = {
   restore: 3,
   migrationIn: 4,
   migrationOut: 5,
+  backup: 9,
 } as const;
 
 /** virDomainGetJobStatsFlags: request the last completed job, and keep its data for later requests. */

@@ -124,6 +124,13 @@ export class Domain implements Disposable {
     return this.#int((domain) => call(this.#libvirt, domain));
   }
 
+  /** The same for a function that returns an object, which the caller has to free. */
+  object(
+    call: (libvirt: Libvirt, domain: Deno.PointerObject) => Promise<Deno.PointerValue>,
+  ): Promise<Deno.PointerObject> {
+    return this.#connection.pointer(() => call(this.#libvirt, this.#pointer));
+  }
+
   /** virDomainGetName */
   get name(): string {
     return borrowString(this.#libvirt.virDomainGetName(this.#pointer));

@@ -229,6 +229,63 @@ const SYMBOLS = {
   },
   // int virDomainBlockJobAbort(virDomainPtr dom, const char *disk, unsigned int flags);
   virDomainBlockJobAbort: { parameters: ["pointer", "buffer", "u32"], result: "i32", nonblocking: true },
+  // int virDomainBlockCommit(virDomainPtr dom, const char *disk, const char *base, const char *top,
+  //     unsigned long bandwidth, unsigned int flags);
+  virDomainBlockCommit: {
+    parameters: ["pointer", "buffer", "buffer", "buffer", "u64", "u32"],
+    result: "i32",
+    nonblocking: true,
+  },
+  // virDomainSnapshotPtr virDomainSnapshotCreateXML(virDomainPtr domain, const char *xmlDesc,
+  //     unsigned int flags);
+  virDomainSnapshotCreateXML: {
+    parameters: ["pointer", "buffer", "u32"],
+    result: "pointer",
+    nonblocking: true,
+  },
+  // int virDomainSnapshotFree(virDomainSnapshotPtr snapshot);
+  virDomainSnapshotFree: { parameters: ["pointer"], result: "i32" },
+  // char *virDomainSaveImageGetXMLDesc(virConnectPtr conn, const char *file, unsigned int flags);
+  virDomainSaveImageGetXMLDesc: {
+    parameters: ["pointer", "buffer", "u32"],
+    result: "pointer",
+    nonblocking: true,
+  },
+  // int virDomainRestoreFlags(virConnectPtr conn, const char *from, const char *dxml, unsigned int flags);
+  virDomainRestoreFlags: {
+    parameters: ["pointer", "buffer", "buffer", "u32"],
+    result: "i32",
+    nonblocking: true,
+  },
+  // int virDomainBackupBegin(virDomainPtr domain, const char *backupXML, const char *checkpointXML,
+  //     unsigned int flags);
+  virDomainBackupBegin: {
+    parameters: ["pointer", "buffer", "buffer", "u32"],
+    result: "i32",
+    nonblocking: true,
+  },
+  // virDomainCheckpointPtr virDomainCheckpointCreateXML(virDomainPtr domain, const char *xmlDesc,
+  //     unsigned int flags);
+  virDomainCheckpointCreateXML: {
+    parameters: ["pointer", "buffer", "u32"],
+    result: "pointer",
+    nonblocking: true,
+  },
+  // virDomainCheckpointPtr virDomainCheckpointLookupByName(virDomainPtr domain, const char *name,
+  //     unsigned int flags);
+  virDomainCheckpointLookupByName: {
+    parameters: ["pointer", "buffer", "u32"],
+    result: "pointer",
+    nonblocking: true,
+  },
+  // int virDomainCheckpointDelete(virDomainCheckpointPtr checkpoint, unsigned int flags);
+  virDomainCheckpointDelete: { parameters: ["pointer", "u32"], result: "i32", nonblocking: true },
+  // int virDomainCheckpointFree(virDomainCheckpointPtr checkpoint);
+  virDomainCheckpointFree: { parameters: ["pointer"], result: "i32" },
+  // int virDomainFSFreeze(virDomainPtr dom, const char **mountpoints, unsigned int count, unsigned int flags);
+  virDomainFSFreeze: { parameters: ["pointer", "buffer", "u32", "u32"], result: "i32", nonblocking: true },
+  // int virDomainFSThaw(virDomainPtr dom, const char **mountpoints, unsigned int count, unsigned int flags);
+  virDomainFSThaw: { parameters: ["pointer", "buffer", "u32", "u32"], result: "i32", nonblocking: true },
   // int virDomainShutdownFlags(virDomainPtr domain, unsigned int flags);
   virDomainShutdownFlags: { parameters: ["pointer", "u32"], result: "i32", nonblocking: true },
   // int virDomainDestroyFlags(virDomainPtr domain, unsigned int flags);

@@ -11,7 +11,7 @@ import type { Scheduler } from "./scheduler.ts";
 import { TypedParameters } from "./typed_params.ts";
 
 /** How long an agent may take for one command, in seconds. */
-const COMMAND_S = 5, TRIM_S = 20;
+const COMMAND_S = 5, WRITING_S = 20;
 /** libvirt sends several commands for one call, and the call may have to wait for its turn. */
 const CALL_MS = 30_000;
 
@@ -54,7 +54,7 @@ export class GuestAgents {
 
   /** @param what for messages: "set a password in" */
   run(what: string, uuid: string, task: AgentTask): Promise<unknown> {
-    const limitS = task.kind === "trim" ? TRIM_S : COMMAND_S;
+    const limitS = task.kind === "trim" || task.kind === "freeze" ? WRITING_S : COMMAND_S;
     return this.#ask(what, uuid, (domain) => domain.call((libvirt, d) => send(libvirt, d, task)), limitS);
   }
 
@@ -123,6 +123,10 @@ function send(libvirt: Libvirt, domain: Deno.PointerObject, task: AgentTask): Pr
         flag,
       );
     }
+    case "freeze":
+      return libvirt.virDomainFSFreeze(domain, null, 0, 0);
+    case "thaw":
+      return libvirt.virDomainFSThaw(domain, null, 0, 0);
     case "trim":
       return libvirt.virDomainFSTrim(domain, null, 0n, 0);
     case "shutdown":

@@ -6,6 +6,8 @@ import type { Scheduler } from "./scheduler.ts";
 
 // struct _virDomainBlockJobInfo { int type; unsigned long bandwidth; unsigned long long cur, end; }
 const INFO_WORDS = 4, DONE = 2, TOTAL = 3;
+/** VIR_DOMAIN_BLOCK_COMMIT_ACTIVE */
+const COMMIT_ACTIVE = 1 << 2;
 
 /** Copies of the disks of running guests. `disk` is libvirt's name: vda. Errors are those of Hypervisor. */
 export class Mirrors {
@@ -25,11 +27,36 @@ export class Mirrors {
     await this.#call("copy", uuid, (libvirt, d) => libvirt.virDomainBlockCopy(d, name, xml, null, 0, flags));
   }
 
+  /**
+   * virDomainBlockCommit: writes a file of the disk's chain into its parent. The job ends by itself, unless the
+   * guest writes to that file: then the parent is a mirror.
+   */
+  async commit(
+    uuid: string,
+    disk: string,
+    { file, parent, isTop }: { readonly file: string; readonly parent: string; readonly isTop: boolean },
+  ): Promise<void> {
+    const [name, base, top] = [cString(disk), cString(parent), cString(file)];
+    const flags = isTop ? COMMIT_ACTIVE : 0;
+    await this.#call(
+      "merge",
+      uuid,
+      (libvirt, d) => libvirt.virDomainBlockCommit(d, name, base, top, 0n, flags),
+    );
+  }
+
   /** virDomainGetBlockJobInfo, in bytes. Both are 0 if there is no job. */
-  async progress(uuid: string, disk: string): Promise<{ readonly done: number; readonly total: number }> {
+  async progress(
+    uuid: string,
+    disk: string,
+  ): Promise<{ readonly exists: boolean; readonly done: number; readonly total: number }> {
     const [name, info] = [cString(disk), new BigUint64Array(INFO_WORDS)];
-    await this.#call("look at", uuid, (libvirt, d) => libvirt.virDomainGetBlockJobInfo(d, name, info, 0));
-    return { done: Number(info[DONE]), total: Number(info[TOTAL]) };
+    const jobs = await this.#call(
+      "look at",
+      uuid,
+      (libvirt, d) => libvirt.virDomainGetBlockJobInfo(d, name, info, 0),
+    );
+    return { exists: jobs > 0, done: Number(info[DONE]), total: Number(info[TOTAL]) };
   }
 
   /** virDomainBlockJobAbort: the guest goes on with the copy. libvirt changes the definition, too. */

@@ -41,6 +41,8 @@ export const SPECIFIC_CODES = {
   no_such_trash_entry: { kind: "not_found", meaning: "The trash has no such entry" },
   no_such_pool: { kind: "not_found", meaning: "No host that answers has this pool of files" },
   no_such_image: { kind: "not_found", meaning: "No image has this name" },
+  no_such_snapshot: { kind: "not_found", meaning: "The VM has no snapshot of this name" },
+  no_such_backup: { kind: "not_found", meaning: "No pool of this host has this backup" },
   no_such_lease: { kind: "not_found", meaning: "No lease has this key" },
   no_such_token: { kind: "not_found", meaning: "No valid token has this id or name" },
   wrong_state: { kind: "conflict", meaning: "The VM's run state does not allow this" },

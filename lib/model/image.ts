@@ -1,7 +1,9 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import { IMAGES_ROOT, OWN_DIRECTORY } from "./paths.ts";
 import { LABEL, LABEL_RULE } from "./placement_rules.ts";
+import type { Vmdef } from "./vm.ts";
 
-/** A disk image from which VMs are made. It never changes, and no VM depends on it. */
+/** A disk image from which VMs are made. It never changes. Only linked disks depend on it. */
 export interface Image {
   readonly name: string;
   /** The size that a guest sees, and the space that it takes on the storage, in MiB. */
@@ -11,6 +13,8 @@ export interface Image {
   readonly added: number;
   /** The URL or the path that it came from, without credentials and query. Empty if unknown. */
   readonly origin: string;
+  /** Only for a template: the VM that it was made from. Each disk but CDs has its `image`. */
+  readonly vmdef?: Vmdef | undefined;
 }
 
 /** The request for a new image. */
@@ -28,6 +32,29 @@ export const IMAGE_FIELD = "virtx.image";
 /** The problem with the name of an image, or undefined. */
 export function imageNameProblem(name: string): string | undefined {
   return LABEL.test(name) ? undefined : LABEL_RULE;
+}
+
+/** Each image is a directory in this one. */
+export const CATALOGUE_ROOT = `${IMAGES_ROOT}/${OWN_DIRECTORY}/images`;
+
+/**
+ * The image and the file that the `image` of a disk means: `web` is the first disk of that image, and `web/1`
+ * the second one of a template.
+ */
+export function imagePart(reference: string): { readonly name: string; readonly file: string } {
+  const [, name = reference, index = ""] = /^(.*)\/([1-9]\d?)$/.exec(reference) ?? [];
+  return { name, file: `disk${index}.qcow2` };
+}
+
+/** The name of the image that has a disk at this path. Undefined for any other path. */
+export function imageNameIn(path: string): string | undefined {
+  const [, root, name = ""] = /^(.*)\/([^/]+)\/disk\d{0,2}\.qcow2$/.exec(path) ?? [];
+  return root === CATALOGUE_ROOT && LABEL.test(name) ? name : undefined;
+}
+
+/** Whether a path is that of an image's disk. Only these may be the backing files of new disks. */
+export function isImageFile(path: string): boolean {
+  return imageNameIn(path) !== undefined;
 }
 
 /** The algorithm and the digest in a checksum, or undefined if it is none. The length tells the algorithm. */

@@ -65,6 +65,7 @@ function normaliseDisk(loose: Loose<Disk>): Disk {
       serial: loose?.serial,
     }),
     ...given({ image: loose?.image || undefined, source: loose?.source || undefined }),
+    ...given({ linked: loose?.linked || undefined, backup: loose?.backup || undefined }),
   };
 }
 

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { isDeepStrictEqual } from "node:util";
+import { backupRuleProblem } from "./backup.ts";
 import { validateCloudInit } from "./cloud_init.ts";
 import { DiskDevice, Firmware, NetModel, NetType } from "./enums.ts";
 import type { FieldIssue } from "./error.ts";
@@ -260,7 +261,8 @@ function validateCustom(issues: Issues, custom: readonly CustomField[]): void {
     issues.report(`custom[${position}].name`, nameProblem(field.name, CUSTOM_NAME_MAX));
     issues.report(
       `custom[${position}].value`,
-      textProblem(field.value, CUSTOM_VALUE_MAX) ?? ruleProblem(field) ?? startRuleProblem(field),
+      textProblem(field.value, CUSTOM_VALUE_MAX) ?? ruleProblem(field) ?? startRuleProblem(field) ??
+        backupRuleProblem(field),
     );
   }
   for (const position of duplicates(custom.map((field) => field.name))) {

@@ -1,10 +1,12 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { DiskBus, DiskDevice, DiskManagement, DiskProvisioning } from "./enums.ts";
-import { imageNameProblem } from "./image.ts";
+import { parseBackupId } from "./backup.ts";
+import { imageNameProblem, imagePart } from "./image.ts";
 import { iscsiProblem, isIscsi } from "./iscsi.ts";
 import { DISK_MAX_MIB, DISK_RATE_MAX } from "./limits.ts";
 import { DEVICES_ROOT, IMAGES_ROOT, isBelow, isOwn, OWN_DIRECTORY, SEEDS_ROOT } from "./paths.ts";
 import { type Issues, pathProblem } from "./rules.ts";
+import { isSnapshotFile } from "./snapshot.ts";
 import { type Disk, isCopy, ownsStorage } from "./vm.ts";
 import { isValidVolume, isVolume, VOLUME_RULE } from "./volume.ts";
 
@@ -40,9 +42,15 @@ function validateCopy(issues: Issues, at: string, disk: Disk): void {
   issues.check(size > 0, `${at}.size`, "must be given for a copy: at least that of what is copied");
   const field = `${at}.${image === undefined ? "source" : "image"}`;
   issues.check(image === undefined || source === undefined, field, "must not be given beside a source");
-  if (image !== undefined) issues.report(field, imageNameProblem(image));
-  else if (issues.report(field, pathProblem(source ?? ""))) {
-    const isImage = isBelow(source ?? "", IMAGES_ROOT) && /\.(qcow2|raw|ova\/[^/]+)$/.test(source ?? "");
+  const isLinkable = image !== undefined && path.endsWith(".qcow2") && prov === DiskProvisioning.thin;
+  issues.check(!disk.linked || isLinkable, `${at}.linked`, "is only for a thin .qcow2 file with an image");
+  if (disk.backup !== undefined) {
+    const rule = "must be <uuid of a VM>/<name of its backup>/<position of the disk>, without an image";
+    issues.check(parseBackupId(disk.backup) !== undefined && image === undefined, `${at}.backup`, rule);
+  }
+  if (image !== undefined) issues.report(field, imageNameProblem(imagePart(image).name));
+  else if (source !== undefined && issues.report(field, pathProblem(source))) {
+    const isImage = isBelow(source, IMAGES_ROOT) && /\.(qcow2|raw|ova\/[^/]+)$/.test(source);
     issues.check(isImage, field, `must be a .qcow2 or .raw file below ${IMAGES_ROOT}`);
   }
   issues.check(
@@ -103,7 +111,7 @@ function validatePlace(issues: Issues, field: string, path: string): boolean {
     !isOwn(path),
     field,
     `must not be below a directory called ${OWN_DIRECTORY}, which is kept for virtxd itself`,
-  );
+  ) && issues.check(!isSnapshotFile(path), field, "must not be named like the files of snapshots");
 }
 
 /** Checks that the path can serve as the device. */

@@ -62,6 +62,13 @@ export interface Disk {
    */
   readonly image?: string | undefined;
   readonly source?: string | undefined;
+  /** With `image`: the file only gets what the guest writes, and the rest is read from the image. */
+  readonly linked?: boolean | undefined;
+  /**
+   * Its content is a disk in a backup: `<uuid of its VM>/<name>/<position>`. Then `source` only names the disk
+   * whose place it takes.
+   */
+  readonly backup?: string | undefined;
 }
 
 export interface Net {
@@ -263,6 +270,8 @@ export interface VmBootOptions {
   readonly cloud_init: readonly { readonly name: CloudInitName; readonly value: string }[];
   /** What the guest boots from this time. It is powered off when it reboots. */
   readonly once?: BootDevice | undefined;
+  /** The snapshot from whose memory the guest goes on. The VM must just have been reverted to it. */
+  readonly snapshot?: string | undefined;
 }
 
 export const BOOT_DEVICES = ["cdrom", "network"] as const;
@@ -438,8 +447,8 @@ export function ownsStorage(disk: Disk): boolean {
 }
 
 /** Whether a request asks for a disk with the content of an image or of another disk. */
-export function isCopy({ image, source }: Partial<Disk>): boolean {
-  return image !== undefined || source !== undefined;
+export function isCopy({ image, source, linked, backup }: Partial<Disk>): boolean {
+  return (image ?? source ?? linked ?? backup) !== undefined;
 }
 
 /** The number of virtual CPUs in a topology. */

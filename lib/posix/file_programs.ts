@@ -2,8 +2,13 @@
 import { Confinement, type ProgramLimits } from "./confinement.ts";
 import { PosixError } from "./errno.ts";
 
-/** These stand for the file and for its input, anywhere in the arguments of a {@link FileProgram}. */
-export const THE_FILE = "{file}", THE_INPUT = "{input}";
+/** This stands for the file, anywhere in the arguments of a {@link FileProgram}. */
+export const THE_FILE = "{file}";
+
+/** The same for one of its other files. */
+export function theOther(index: number): string {
+  return `{file ${index}}`;
+}
 
 /** A program that works on one file. */
 export interface FileProgram {
@@ -11,8 +16,10 @@ export interface FileProgram {
   readonly program: string;
   readonly args: readonly string[];
   readonly limits: ProgramLimits;
-  /** The path of a second file, which it reads. */
-  readonly input?: string | undefined;
+  /** The paths of further files that it opens. */
+  readonly others?: readonly string[] | undefined;
+  /** Further arguments, in which nothing is replaced. */
+  readonly literal?: readonly string[] | undefined;
 }
 
 /** How a program ended. */
@@ -27,19 +34,25 @@ export interface ProgramEnd {
 export class FilePrograms {
   readonly #running = new Map<string, AbortController>();
 
-  async run(path: string, id: string, { program, args, limits, input }: FileProgram): Promise<ProgramEnd> {
+  async run(path: string, id: string, options: FileProgram): Promise<ProgramEnd> {
+    const { program, args, limits, others = [], literal = [] } = options;
     const stop = new AbortController();
     this.#running.set(id, stop);
     try {
       using confinement = new Confinement();
-      using file = await confinement.hold(path);
-      using read = input === undefined ? undefined : await confinement.hold(input);
-      if (!file || (input !== undefined && !read)) {
-        throw new PosixError("ENOENT", "its file is missing: is the storage still mounted?", "unavailable");
+      using open = new DisposableStack();
+      const [paths, held] = [[path, ...others], [] as string[]];
+      for (const one of paths) {
+        const file = open.use(await confinement.hold(one));
+        if (!file) {
+          throw new PosixError("ENOENT", "its file is missing: is the storage still mounted?", "unavailable");
+        }
+        held.push(file.path);
       }
+      const heldFor = (_: string, index: string | undefined) => held[Number(index ?? -1) + 1] ?? "";
       stop.signal.throwIfAborted();
       const child = new Deno.Command(program, {
-        args: args.map((arg) => arg.replace(THE_FILE, file.path).replace(THE_INPUT, read?.path ?? "")),
+        args: [...args.map((arg) => arg.replace(/\{file(?: (\d+))?\}/g, heldFor)), ...literal],
         cwd: "/", // the current directory may be on storage that hangs
         clearEnv: true,
         env: { LC_ALL: "C" },
@@ -63,7 +76,7 @@ export class FilePrograms {
         throw error;
       }
       const { code, signal, stderr } = await ended;
-      const named = (held: string) => held === file.path ? path : input ?? held;
+      const named = (name: string) => paths[held.indexOf(name)] ?? name;
       return {
         code,
         signal,

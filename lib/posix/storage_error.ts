@@ -10,7 +10,9 @@ export async function onStorage<T>(what: string, task: () => Promise<T>): Promis
   try {
     return await task();
   } catch (error) {
-    if (error instanceof VirtxError) throw VirtxError.wrap(error, what);
+    if (error instanceof VirtxError) {
+      throw error.message.startsWith(`${what}: `) ? error : VirtxError.wrap(error, what);
+    }
     throw new VirtxError("storage", `${what}: ${systemReason(error)}`, { cause: error });
   }
 }

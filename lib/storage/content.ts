@@ -12,6 +12,8 @@ export interface Content {
   readonly format: ImageFormat | "vmdk" | "vhdx";
   /** Where the image is in the file, if that is an archive. In bytes. */
   readonly part?: { readonly offset: number; readonly size: number } | undefined;
+  /** The files below it, the nearest first. They are used instead of the one that a header names. */
+  readonly bases?: readonly Content[] | undefined;
 }
 
 /** The same for a format that virtxd can measure. */

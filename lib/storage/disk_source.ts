@@ -35,8 +35,11 @@ export interface DiskSource {
   readonly creator?: DiskCreator;
 }
 
-/** A disk to be created. With `isMirror`, it only gets the size of its source: QEMU copies the content. */
-export type NewDisk = Disk & { readonly isMirror?: boolean };
+/**
+ * A disk to be created. With `isMirror`, it only gets the size of its source: QEMU copies the content. `layers`
+ * are those of snapshots over the source, the top first.
+ */
+export type NewDisk = Disk & { readonly isMirror?: boolean; readonly layers?: readonly string[] };
 
 /**
  * Creates disks in steps that the journal records, so that another process can finish or undo them after a

@@ -86,9 +86,25 @@ export class FirmwareVariables {
   /** Gives a clone a copy of the variables in a file of this host or of the storage, if there is one. */
   async copy(vm: string, path: string): Promise<void> {
     if (!isBelow(path, VARIABLES_ROOT)) return await this.adopt(vm, path);
-    await onStorage(`Cannot copy UEFI variables ${path}`, async () => {
-      await this.#tree.make(DIRECTORY, DIRECTORY_MODE);
-      const content = await this.#shared.read(path.slice(VARIABLES_ROOT.length + 1), LIMIT_BYTES);
+    await this.prepare();
+    await this.restore(vm, this.#tree.at(nameBelowRoot(path)));
+  }
+
+  /** Whether the VM has variables on the shared storage. It gets them at its first start. */
+  async exist(vm: string): Promise<boolean> {
+    return await this.#tree.files.lstat(this.#tree.at(nameBelowRoot(variablesPath(vm)))) !== undefined;
+  }
+
+  /** Writes the VM's variables to a new file with this real path, if it has any on the shared storage. */
+  async keep(vm: string, file: string): Promise<void> {
+    const content = await this.#shared.read(fileName(vm), LIMIT_BYTES);
+    if (content !== undefined) await this.#tree.files.write(file, content, FILE_MODE);
+  }
+
+  /** Replaces the VM's variables by those in the file with this real path, if there is one. */
+  async restore(vm: string, file: string): Promise<void> {
+    await onStorage(`Cannot copy UEFI variables ${file}`, async () => {
+      const content = await this.#tree.files.read(file, LIMIT_BYTES);
       if (content === undefined) return;
       if (!isVariables(content.subarray(0, HEAD_BYTES))) {
         throw new VirtxError("conflict", "the file is not a firmware volume");

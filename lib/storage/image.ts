@@ -3,7 +3,13 @@ import { DiskProvisioning } from "../model/enums.ts";
 import { VirtxError } from "../model/error.ts";
 import type { Files } from "../posix/files.ts";
 import type { ImageFormat } from "./location.ts";
-import { parseQcow2Header, QCOW2_HEADER_BYTES, qcow2Capacity } from "./qcow2.ts";
+import {
+  backingReference,
+  parseQcow2Header,
+  QCOW2_HEADER_BYTES,
+  QCOW2_START_BYTES,
+  qcow2Capacity,
+} from "./qcow2.ts";
 
 /** What was found out about an existing disk. */
 export interface DiskFacts {
@@ -28,18 +34,23 @@ export interface DiskFacts {
 /**
  * Inspects an image file without trusting its content: the format is given, and a qcow2 header is used only
  * after {@link parseQcow2Header} has found it harmless.
+ * @param isAllowed tells the backing files that it may have. By default it may have none
+ * @returns also the backing file that its header names
  * @throws VirtxError invalid; errors of the file operations
  */
 export async function inspectImage(
   files: Files,
   path: string,
   format: ImageFormat,
-): Promise<Required<DiskFacts>> {
+  isAllowed?: (base: string) => boolean,
+): Promise<Required<DiskFacts> & { readonly base?: string }> {
   const info = await files.lstat(path);
   if (!info) throw new VirtxError("invalid", "it does not exist");
   if (!info.isFile) throw new VirtxError("invalid", "it is not a regular file");
-  const { virtualBytes, dirty } = format === "qcow2"
-    ? parseQcow2Header(await files.readStart(path, QCOW2_HEADER_BYTES), info.size)
+  const start = format === "qcow2" ? await files.readStart(path, QCOW2_START_BYTES) : undefined;
+  const base = start && isAllowed && backingReference(start);
+  const { virtualBytes, dirty } = start
+    ? parseQcow2Header(start, info.size, { mayHaveBase: base !== undefined && isAllowed?.(base) })
     : { virtualBytes: info.size, dirty: false };
   if (virtualBytes === 0) throw new VirtxError("invalid", "it is empty");
   const physicalBytes = info.blocks * 512;
@@ -50,6 +61,7 @@ export async function inspectImage(
     format,
     physicalMiB: toMiB(physicalBytes),
     dirty,
+    ...base !== undefined && { base },
   };
 }
 

@@ -1,7 +1,18 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { isInvalid, VirtxError } from "../model/error.ts";
-import { type Image, type ImageAddOptions, imageNameProblem } from "../model/image.ts";
+import { DiskDevice } from "../model/enums.ts";
+import {
+  CATALOGUE_ROOT,
+  type Image,
+  type ImageAddOptions,
+  imageNameProblem,
+  imagePart,
+} from "../model/image.ts";
+import { BODY_MAX_BYTES } from "../model/limits.ts";
 import { IMAGES_ROOT, isBelow } from "../model/paths.ts";
+import { allDisks, type Vmdef } from "../model/vm.ts";
+import { parseIfJson } from "../std/json.ts";
+import { STORED_VARIABLES, storedVmdef } from "./stored_vmdef.ts";
 import { errnoCode } from "../posix/errno.ts";
 import type { Files } from "../posix/files.ts";
 import { onStorage } from "../posix/storage_error.ts";
@@ -10,7 +21,7 @@ import type { FaultHook } from "../std/fault.ts";
 import { contentOf, type MeasuredContent } from "./content.ts";
 import { onlyDiskIn } from "./foreign_images.ts";
 import { toMiB } from "./image.ts";
-import { IMAGE_DIRECTORY_MODE } from "./image_files.ts";
+import { makeForGuests } from "./image_files.ts";
 import { nameBelowRoot, splitName } from "./location.ts";
 import type { PoolRoom } from "./pool_room.ts";
 import type { QemuImg } from "./qemu_img.ts";
@@ -19,6 +30,10 @@ import { type Bench, PRIVATE_FILE, type Workshop } from "./workshop.ts";
 /** Below /vms/ds. Each image is a directory in it, with these two files. */
 const DIRECTORY = ".virtxd/images", DISK = "disk.qcow2", ORIGIN = "origin";
 const ORIGIN_MAX_BYTES = 1_024;
+/** A template also has its further disks, UEFI variables, and this file. */
+const DEFINITION = "definition.json";
+/** This file is there while a host finds out whether it may delete the image. */
+const DELETING = "deleting";
 
 /** Dependencies of {@link ImageCatalogue}. */
 export interface ImageCatalogueOptions {
@@ -36,6 +51,18 @@ export interface Addition {
   readonly signal?: AbortSignal | undefined;
   /** Told how much has been downloaded, in MiB. */
   readonly progress?: (done: number, total: number) => void;
+}
+
+/** What a template is made of. */
+export interface TemplateParts {
+  readonly def: Vmdef;
+  /** One for each disk of the definition that is no CD. */
+  readonly disks: readonly MeasuredContent[];
+  /** Writes the UEFI variables to this real path, if there are any. */
+  readonly variables: (file: string) => Promise<void>;
+  /** Throws if the disks have changed while they were copied. */
+  readonly check: () => Promise<unknown>;
+  readonly signal?: AbortSignal | undefined;
 }
 
 /**
@@ -59,16 +86,65 @@ export class ImageCatalogue {
   }
 
   /** @throws VirtxError no_such_image; invalid: it is damaged */
-  async content(name: string): Promise<MeasuredContent> {
-    const { tree } = this.#o;
-    return await contentOf(tree.files, `${await this.#require(name)}/${DISK}`, "qcow2");
+  async content(reference: string): Promise<MeasuredContent> {
+    const { name, file } = imagePart(reference);
+    return await contentOf(this.#o.tree.files, `${await this.#require(name)}/${file}`, "qcow2");
+  }
+
+  /** The definition of a template, and the real path of its UEFI variables. Undefined for another image. */
+  async template(
+    reference: string,
+  ): Promise<{ readonly def: Vmdef; readonly variables: string } | undefined> {
+    const { files } = this.#o.tree;
+    const at = this.#o.tree.at(`${DIRECTORY}/${imagePart(reference).name}`);
+    const facts = await files.lstat(`${at}/${DEFINITION}`);
+    const isSound = facts?.isFile && facts.size <= BODY_MAX_BYTES;
+    const def = isSound &&
+      storedVmdef(parseIfJson(await files.read(`${at}/${DEFINITION}`, BODY_MAX_BYTES) ?? ""));
+    return def ? { def, variables: `${at}/${STORED_VARIABLES}` } : undefined;
+  }
+
+  /**
+   * Makes sure that an image stays. Call it when other hosts can find the disk that is linked to it.
+   * @throws VirtxError no_such_image; conflict: it is being deleted
+   */
+  async requireKept(reference: string): Promise<void> {
+    const { name } = imagePart(reference);
+    await onStorage(`Cannot link a disk to image "${name}"`, async () => {
+      // In this order, because the mark goes with the image.
+      const isMarked = await this.#o.tree.files.lstat(this.#o.tree.at(`${DIRECTORY}/${name}/${DELETING}`));
+      await this.#require(name);
+      if (isMarked) throw new VirtxError("conflict", "it is being deleted; if that has failed, repeat it");
+    });
+  }
+
+  /** Adds the template of a VM. The errors only give the reason. @throws VirtxError as {@link add} */
+  async addTemplate(name: string, { def, disks, variables, check, signal }: TemplateParts): Promise<Image> {
+    const { tree: { files }, workshop, room, qemuImg } = this.#o;
+    if (await this.#exists(name)) throw taken();
+    await using made = await workshop.open();
+    const references = disks.map((_, index) => index === 0 ? name : `${name}/${index}`);
+    for (const [index, content] of disks.entries()) {
+      const path = await made.file(imagePart(references[index] ?? "").file);
+      await qemuImg.convert(content, { path, format: "qcow2", maxMiB: await room.spareMiB() }, signal);
+      await files.sync(path);
+    }
+    await variables(`${made.directory}/${STORED_VARIABLES}`);
+    await check();
+    let next = 0;
+    const [osdisk, ...others] = allDisks(def).map((disk) =>
+      disk.device === DiskDevice.cdrom
+        ? disk
+        : { ...disk, size: toMiB(disks[next]?.bytes ?? 0), image: references[next++] }
+    );
+    const text = new TextEncoder().encode(JSON.stringify({ ...def, osdisk, disks: others }));
+    await files.write(`${made.directory}/${DEFINITION}`, text, PRIVATE_FILE);
+    return await this.#publish(made, name, `VM ${def.name}`);
   }
 
   /** @throws VirtxError duplicate, invalid, no_space, unreachable, cancelled, storage */
   async add({ name, from, checksum }: ImageAddOptions, addition: Addition = {}): Promise<Image> {
-    const { tree, workshop, room, qemuImg, fault } = this.#o;
-    const { files } = tree;
-    const taken = () => new VirtxError("duplicate", "there is one of that name; delete it first");
+    const { tree: { files }, workshop, room, qemuImg } = this.#o;
     return await onStorage(`Cannot add image "${name}" from ${withoutSecrets(from)}`, async () => {
       if (await this.#exists(name)) throw taken();
       await using fetched = await workshop.open();
@@ -86,28 +162,51 @@ export class ImageCatalogue {
       if (await stateOf(files, file) !== before) throw new VirtxError("conflict", "it has changed meanwhile");
       await contentOf(files, path, "qcow2");
       await files.sync(path);
-      const origin = new TextEncoder().encode(withoutSecrets(from)).slice(0, ORIGIN_MAX_BYTES);
-      await files.write(`${made.directory}/${ORIGIN}`, origin, PRIVATE_FILE);
-      await files.syncDirectory(made.directory);
-      await fault("converted");
-      await tree.make(DIRECTORY, IMAGE_DIRECTORY_MODE);
-      // rename(2) does not replace a directory that has files.
-      await files.rename(made.directory, tree.at(`${DIRECTORY}/${name}`)).catch((error) => {
-        throw ["ENOTEMPTY", "EEXIST"].includes(errnoCode(error) ?? "") ? taken() : error;
-      });
-      await fault("added");
-      await files.syncDirectory(tree.at(DIRECTORY));
-      return await this.#describe(name);
+      return await this.#publish(made, name, withoutSecrets(from));
     });
   }
 
-  /** Deletes an image for good. @throws VirtxError no_such_image; conflict: a disk is being made from it */
-  async delete(name: string): Promise<void> {
+  async #publish(made: Bench, name: string, from: string): Promise<Image> {
+    const { tree, tree: { files }, fault } = this.#o;
+    const origin = new TextEncoder().encode(from).slice(0, ORIGIN_MAX_BYTES);
+    await files.write(`${made.directory}/${ORIGIN}`, origin, PRIVATE_FILE);
+    await files.syncDirectory(made.directory);
+    await fault("converted");
+    await makeForGuests(tree, DIRECTORY);
+    // rename(2) does not replace a directory that has files.
+    await files.rename(made.directory, tree.at(`${DIRECTORY}/${name}`)).catch((error) => {
+      throw ["ENOTEMPTY", "EEXIST"].includes(errnoCode(error) ?? "") ? taken() : error;
+    });
+    await fault("added");
+    await files.syncDirectory(tree.at(DIRECTORY));
+    return await this.#describe(name);
+  }
+
+  /**
+   * Deletes an image for good. It is marked before the VMs are looked at. So of a deletion and a new linked disk
+   * at the same instant, at least one sees the other.
+   * @param usersOf which of these files a VM needs, each with a description of it
+   * @throws VirtxError no_such_image; conflict: a disk is linked to it, or being made from it
+   */
+  async delete(
+    name: string,
+    usersOf: (paths: readonly string[]) => Promise<ReadonlyMap<string, string>>,
+  ): Promise<void> {
     const { tree, workshop } = this.#o;
     await onStorage(`Cannot delete image "${name}"`, async () => {
       const directory = await this.#require(name);
-      if (await tree.files.isLocked(`${directory}/${DISK}`)) {
-        throw new VirtxError("conflict", "a disk is being made from it; try again later");
+      await tree.files.write(`${directory}/${DELETING}`, new Uint8Array(), PRIVATE_FILE);
+      try {
+        const disks = (await tree.files.names(directory)).filter((file) => file.endsWith(".qcow2"));
+        const [user] = (await usersOf(disks.map((file) => `${CATALOGUE_ROOT}/${name}/${file}`))).values();
+        if (user !== undefined) throw new VirtxError("disk_in_use", `it is needed by ${user}`);
+        for (const file of disks) {
+          if (!await tree.files.isLocked(`${directory}/${file}`)) continue;
+          throw new VirtxError("conflict", "a disk is being made from it; try again later");
+        }
+      } catch (error) {
+        await tree.files.unlink(`${directory}/${DELETING}`);
+        throw error;
       }
       await using bin = await workshop.open();
       await tree.files.rename(directory, bin.directory);
@@ -148,8 +247,10 @@ export class ImageCatalogue {
     });
     const note = await files.lstat(`${at}/${ORIGIN}`);
     const isSound = note?.isFile && note.size <= ORIGIN_MAX_BYTES;
+    const template = await this.template(name);
     return {
       name,
+      ...template && { vmdef: template.def },
       size: toMiB(content?.bytes ?? 0),
       physical: content?.physicalMiB ?? 0,
       added: Math.round(note?.modifiedAt ?? 0),
@@ -168,6 +269,10 @@ export class ImageCatalogue {
   async #exists(name: string): Promise<boolean> {
     return !imageNameProblem(name) && (await this.#o.tree.missing(`${DIRECTORY}/${name}`)).length === 0;
   }
+}
+
+function taken(): VirtxError {
+  return new VirtxError("duplicate", "there is one of that name; delete it first");
 }
 
 /** What changes when somebody writes to a file. @throws VirtxError disk_in_use */

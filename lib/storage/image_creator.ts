@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { DiskProvisioning } from "../model/enums.ts";
 import { VirtxError } from "../model/error.ts";
+import { CATALOGUE_ROOT, imagePart } from "../model/image.ts";
 import type { Disk } from "../model/vm.ts";
 import type { Tree } from "../posix/tree.ts";
 import type { FaultHook } from "../std/fault.ts";
@@ -25,7 +26,7 @@ export interface ImageCreatorOptions {
   readonly room: PoolRoom;
   readonly qemuImg: QemuImg;
   /** See Storage.contentFor. */
-  readonly contentFor: (disk: Disk) => Promise<MeasuredContent | undefined>;
+  readonly contentFor: (disk: NewDisk) => Promise<MeasuredContent | undefined>;
   /** See {@link Creation}. */
   readonly fault: FaultHook;
 }
@@ -65,6 +66,14 @@ export class ImageCreator implements DiskCreator {
       isBounded ? await room.spareMiB(await room.poolOf(disk.path)) : Infinity,
     );
     const fill = async (path: string) => {
+      if (disk.linked) {
+        const { name, file } = imagePart(disk.image ?? "");
+        return await qemuImg.createOverlay(
+          path,
+          `${CATALOGUE_ROOT}/${name}/${file}`,
+          image.sizeMiB * 2 ** 20,
+        );
+      }
       await qemuImg.create({ ...image, path }, signal);
       if (content && !disk.isMirror) await qemuImg.fill(content, { ...image, path, maxMiB }, signal);
     };

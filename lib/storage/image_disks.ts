@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { Logger } from "../diagnostics/log.ts";
+import { isImageFile } from "../model/image.ts";
 import { isBelow, SEEDS_ROOT } from "../model/paths.ts";
 import type { Tree } from "../posix/tree.ts";
 import type { DiskIdentity, DiskSource } from "./disk_source.ts";
@@ -30,7 +31,7 @@ export class ImageDisks implements DiskSource {
   async inspect(path: string): Promise<DiskFacts> {
     const { name, directory, format } = locateImage(path);
     await this.#tree.missing(directory);
-    const facts = await inspectImage(this.#tree.files, this.#tree.at(name), format);
+    const facts = await inspectImage(this.#tree.files, this.#tree.at(name), format, isImageFile);
     if (facts.dirty) this.#log.info("image is in use or was not closed properly", { path });
     return facts;
   }
@@ -46,7 +47,7 @@ export class ImageDisks implements DiskSource {
     const { name, format } = isBelow(path, SEEDS_ROOT) ? seedAt(path) : locateImage(path);
     await this.#tree.missing(splitName(name).directory);
     const file = this.#tree.at(name);
-    const { sizeMiB } = await inspectImage(this.#tree.files, file, format);
+    const { sizeMiB } = await inspectImage(this.#tree.files, file, format, isImageFile);
     const found = await this.#tree.files.identity(file);
     const born = found?.born;
     return {

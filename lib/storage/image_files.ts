@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { VirtxError } from "../model/error.ts";
-import { isBelow, VARIABLES_ROOT } from "../model/paths.ts";
+import { isBelow, OWN_DIRECTORY, VARIABLES_ROOT } from "../model/paths.ts";
+import { isSnapshotFile } from "../model/snapshot.ts";
 import { errnoCode } from "../posix/errno.ts";
 import type { Files } from "../posix/files.ts";
 import type { Tree } from "../posix/tree.ts";
@@ -105,15 +106,24 @@ export class ImageFiles {
 }
 
 /**
- * The location of a disk or of UEFI variables below /vms/ds.
+ * The location of a disk, of UEFI variables, or of a file of a snapshot below /vms/ds.
  * @throws VirtxError invalid: it is outside
  */
 export function imageAt(path: string): { readonly name: string; readonly directory: string } {
-  if (isBelow(path, VARIABLES_ROOT) && path.endsWith(".fd")) {
+  if ((isBelow(path, VARIABLES_ROOT) && path.endsWith(".fd")) || isSnapshotFile(path)) {
     const name = nameBelowRoot(path);
     return { name, directory: splitName(name).directory };
   }
   const location = locateDisk(path);
   if (location.kind === "file") return location;
   throw new VirtxError("invalid", "block devices are never deleted");
+}
+
+/** Makes a directory below `.virtxd` for files that QEMU opens. The trash may have made that for root alone. */
+export async function makeForGuests(tree: Tree, directory: string): Promise<void> {
+  await tree.make(directory, IMAGE_DIRECTORY_MODE);
+  const own = tree.at(directory.slice(0, directory.indexOf(OWN_DIRECTORY)) + OWN_DIRECTORY);
+  await tree.files.setAccess(own, IMAGE_DIRECTORY_MODE, undefined).catch((error) => {
+    if (errnoCode(error) !== "EPERM") throw error; // somebody else has made it, and has chosen its mode
+  });
 }

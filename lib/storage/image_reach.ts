@@ -2,6 +2,7 @@
 import { basename, dirname, normalize } from "node:path/posix";
 import { VirtxError } from "../model/error.ts";
 import { IMAGES_ROOT, isBelow } from "../model/paths.ts";
+import { isSnapshotFile } from "../model/snapshot.ts";
 import type { FileUse, Taken } from "../posix/files.ts";
 import type { Tree } from "../posix/tree.ts";
 import { backingFormats, backingReference, hasDataFile, hasRawBase, QCOW2_START_BYTES } from "./qcow2.ts";
@@ -56,6 +57,7 @@ export class ImageReach {
       if (seen.has(image)) break;
       seen.add(image);
       const file = await this.#realPath(image);
+      if (!readsHeader && isSnapshotFile(at) && file !== undefined) await this.#start(image, file);
       next = readsHeader && file !== undefined ? await this.#baseOf(image, file) : undefined;
     }
     return chain;
@@ -101,10 +103,8 @@ export class ImageReach {
    * @param file the image, without symbolic links
    */
   async #baseOf(path: string, file: string): Promise<ReachedFile | undefined> {
-    const { files } = this.#tree;
-    if (!(await files.lstat(this.#at(file)))?.isFile) return undefined;
-    const start = await files.readStart(this.#at(file), QCOW2_START_BYTES);
-    if (hasDataFile(start)) throw new VirtxError("conflict", `"${path}" has an external data file`);
+    const start = await this.#start(path, file);
+    if (start === undefined) return undefined;
     const formats = String.fromCharCode(...start.subarray(0, VMDK.length)) === VMDK
       ? ["vmdk"]
       : backingFormats(start);
@@ -130,6 +130,15 @@ export class ImageReach {
       `"${path}" has the backing file "${reference}", which is not for guests; if it is meant to be, name it ` +
         "in the <backingStore> of the disk (virsh edit)",
     );
+  }
+
+  /** The beginning of an image. QEMU opens an external data file whatever the definition says. */
+  async #start(path: string, file: string): Promise<Uint8Array<ArrayBuffer> | undefined> {
+    const { files } = this.#tree;
+    if (!(await files.lstat(this.#at(file)))?.isFile) return undefined;
+    const start = await files.readStart(this.#at(file), QCOW2_START_BYTES);
+    if (hasDataFile(start)) throw new VirtxError("conflict", `"${path}" has an external data file`);
+    return start;
   }
 
   /** Where a path below /vms/ds is. It may contain "..". */

@@ -30,13 +30,17 @@ const KNOWN = INCOMPATIBLE.dirty | INCOMPATIBLE.compression | INCOMPATIBLE.exten
  * what it would not understand (other versions, unknown incompatible features), for encryption, a corrupt
  * mark, and sizes or tables out of bounds
  */
-export function parseQcow2Header(header: Uint8Array<ArrayBuffer>, fileBytes: number): Qcow2Facts {
+export function parseQcow2Header(
+  header: Uint8Array<ArrayBuffer>,
+  fileBytes: number,
+  { mayHaveBase = false } = {},
+): Qcow2Facts {
   const view = new DataView(header.buffer, header.byteOffset, header.byteLength);
   must(header.length >= 72 && view.getUint32(0) === MAGIC, "it has no qcow2 header");
   const version = view.getUint32(4);
   must(version === 2 || version === 3, `qcow2 version ${version} is not known`);
   must(
-    view.getBigUint64(8) === 0n && view.getUint32(16) === 0,
+    mayHaveBase || (view.getBigUint64(8) === 0n && view.getUint32(16) === 0),
     "it has a backing file; make it one image first (virsh blockcommit or blockpull, or qemu-img convert)",
   );
   must(view.getUint32(32) === 0, "it is encrypted");
@@ -81,8 +85,7 @@ function virtualSize(view: DataView): bigint {
 
 /**
  * The path of the backing file as an image has it, perhaps relative to the image, or undefined if the image
- * has none or is not in this format. It is for images that other tools made; virtxd opens none that has one.
- * @throws VirtxError invalid: the name is not within these bytes
+ * has none or is not in this format. * @throws VirtxError invalid: the name is not within these bytes
  */
 export function backingName(start: Uint8Array<ArrayBuffer>): string | undefined {
   const name = backingReference(start);

@@ -5,7 +5,7 @@ import { inBackground } from "../std/background.ts";
 import type { Logger } from "../diagnostics/log.ts";
 import { Semaphore } from "../std/semaphore.ts";
 import { settlesWithin } from "../std/timeout.ts";
-import { type ProgramEnd, THE_FILE, THE_INPUT } from "../posix/file_programs.ts";
+import { type ProgramEnd, THE_FILE, theOther } from "../posix/file_programs.ts";
 import type { Files } from "../posix/files.ts";
 import type { ProgramLimits } from "../posix/confinement.ts";
 import type { Content } from "./content.ts";
@@ -54,7 +54,9 @@ interface Job {
   readonly args: readonly string[];
   /** The most that the file holds afterwards, without the tables of its format. */
   readonly maxMiB: number;
-  readonly input?: string;
+  /** See FileProgram. */
+  readonly others?: readonly string[];
+  readonly literal?: readonly string[];
 }
 
 /** The file into which content is written. */
@@ -76,8 +78,8 @@ export interface NewImage {
  * that never ends does not block others.
  *
  * Each process has limits for memory, CPU time and the size of files, and no network (see serveFiles). It
- * is told the format of each image, and opens no backing file. It locks images as QEMU does, so it refuses
- * those that a guest writes to.
+ * is told the format of each image, and opens no backing file that a header names. It locks images as QEMU
+ * does, so it refuses those that a guest writes to.
  */
 export class QemuImg {
   readonly #program: string;
@@ -113,23 +115,44 @@ export class QemuImg {
 
   /** Writes content into an image that {@link create} has just made. Throws as that, and `disk_in_use`. */
   async fill(content: Content, { path, format, maxMiB }: Target, signal?: AbortSignal): Promise<void> {
-    const args = ["convert", "-n", "--target-is-zero", "-O", format, opened(content, THE_INPUT), THE_FILE];
-    await this.#run({ path, args, maxMiB, input: content.file }, signal);
+    const args = ["convert", "-n", "--target-is-zero", "-O", format, opened(content), THE_FILE];
+    await this.#run({ path, args, maxMiB, others: filesOf(content) }, signal);
   }
 
   /** Writes content in another format to an existing file of ours. Throws as {@link fill}. */
   async convert(content: Content, { path, format, maxMiB }: Target, signal?: AbortSignal): Promise<void> {
     const options = format === "vmdk" ? ["-o", "subformat=streamOptimized"] : []; // as in an OVA
-    const args = ["convert", "-O", format, ...options, opened(content, THE_INPUT), THE_FILE];
-    await this.#run({ path, args, maxMiB, input: content.file }, signal);
+    const args = ["convert", "-O", format, ...options, opened(content), THE_FILE];
+    await this.#run({ path, args, maxMiB, others: filesOf(content) }, signal);
+  }
+
+  /**
+   * Makes an existing file of ours an empty qcow2 image. Throws as {@link create}.
+   * @param base the backing file for its header, which is not opened
+   */
+  async createOverlay(path: string, base: string | undefined, bytes: number): Promise<void> {
+    const args = ["create", "-q", "-f", "qcow2", THE_FILE, String(bytes)];
+    await this.#run({ path, args, literal: base ? naming(base) : [], maxMiB: bytes / 2 ** 20 });
+  }
+
+  /** Names another backing file in a header. No data is read or moved. Throws as {@link fill}. */
+  async rebase(path: string, base: string): Promise<void> {
+    const args = ["rebase", "-q", "-f", "qcow2", THE_FILE];
+    await this.#run({ path, args, literal: naming(base), maxMiB: DISK_MAX_MIB });
+  }
+
+  /** Writes an image into its first base, and leaves it as it is. Throws as {@link fill}. */
+  async commit(content: Content, signal?: AbortSignal): Promise<void> {
+    const args = ["commit", "-q", "-d", "-t", "writeback", opened(content)];
+    await this.#run({ path: content.file, args, others: filesOf(content), maxMiB: DISK_MAX_MIB }, signal);
   }
 
   /** Enlarges an image. qemu-img refuses to make it smaller. Throws as {@link fill}. */
   async grow(image: NewImage): Promise<void> {
     const { path, format } = image;
-    const args = ["resize", "-q", `--${preallocation(image)}`, opened({ format }, THE_FILE), sizeOf(image)];
+    const args = ["resize", "-q", `--${preallocation(image)}`, opened({ file: path, format }), sizeOf(image)];
     // Internal snapshots can make a file larger than its disk.
-    await this.#run({ path, args, maxMiB: DISK_MAX_MIB });
+    await this.#run({ path, args, others: [path], maxMiB: DISK_MAX_MIB });
   }
 
   async #run(job: Job, signal?: AbortSignal): Promise<void> {
@@ -171,14 +194,14 @@ export class QemuImg {
   }
 
   /** Resolves when the process has ended, also if it was killed. */
-  async #start({ path, args, maxMiB, input }: Job, killed: AbortSignal): Promise<void> {
+  async #start({ path, maxMiB, ...job }: Job, killed: AbortSignal): Promise<void> {
     const id = crypto.randomUUID();
     const limits = {
       memoryBytes: MEMORY_MIB << 20,
       cpuSeconds: Math.ceil(this.#timeoutMs / 1_000), // the kernel enforces it even after virtxd has ended
       fileBytes: (Math.ceil(maxMiB * 1.001) + METADATA_MIB) * (1 << 20),
     };
-    const ended = this.#files.run(path, id, { program: this.#program, args, limits, input });
+    const ended = this.#files.run(path, id, { ...job, program: this.#program, limits });
     const kill = () => inBackground(this.#kill(id, ended));
     killed.addEventListener("abort", kill);
     try {
@@ -205,11 +228,23 @@ function sizeOf({ sizeMiB }: NewImage): string {
 }
 
 /** Names an image with all that QEMU would otherwise take from its content (qemu-img(1), "json:"). */
-function opened({ format, part }: Pick<Content, "format" | "part">, filename: string): string {
-  const whole = { driver: "file", filename };
-  const file = part ? { driver: "raw", offset: part.offset, size: part.size, file: whole } : whole;
-  const backing = format === "qcow2" || format === "vmdk" ? null : undefined;
-  return `json:${JSON.stringify({ driver: format, backing, file })}`;
+function opened(content: Content): string {
+  const node = [content, ...content.bases ?? []].reduceRight<object | null>((below, { format, part }, at) => {
+    const whole = { driver: "file", filename: theOther(at) };
+    const file = part ? { driver: "raw", offset: part.offset, size: part.size, file: whole } : whole;
+    return { driver: format, backing: format === "qcow2" || format === "vmdk" ? below : undefined, file };
+  }, null);
+  return `json:${JSON.stringify(node)}`;
+}
+
+/** The files that {@link opened} stands for. */
+function filesOf({ file, bases = [] }: Content): readonly string[] {
+  return [file, ...bases.map(({ file }) => file)];
+}
+
+/** The options that write a backing file into a header, without opening it. */
+function naming(base: string): readonly string[] {
+  return ["-u", "-b", base, "-F", base.endsWith(".qcow2") ? "qcow2" : "raw"];
 }
 
 /** Why qemu-img failed: its own message, without the name of the program and of the temporary file. */

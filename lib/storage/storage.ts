@@ -12,7 +12,9 @@ import type { Logger } from "../diagnostics/log.ts";
 import { Leases } from "../lease/leases.ts";
 import { inOva } from "../model/ova.ts";
 import { DEVICES_ROOT, IMAGES_ROOT, isBelow, SEEDS_ROOT } from "../model/paths.ts";
-import type { Disk } from "../model/vm.ts";
+import { parseBackupId } from "../model/backup.ts";
+import type { Disk, Vmdef } from "../model/vm.ts";
+import { once } from "../std/once.ts";
 import { isValidVolume, isVolume } from "../model/volume.ts";
 import type { Files } from "../posix/files.ts";
 import type { Libc } from "../posix/libc.ts";
@@ -31,7 +33,10 @@ import { Appliances } from "./appliances.ts";
 import { BlockDevices } from "./block_devices.ts";
 import { nameWithin } from "./common_path.ts";
 import type { CreatedDisk } from "./created_disk.ts";
-import { contentOf, type MeasuredContent } from "./content.ts";
+import type { BackupStore, StoredBackup } from "./backup_store.ts";
+import type { MeasuredContent } from "./content.ts";
+import { Layers } from "./layers.ts";
+import { STORED_VARIABLES, storedVmdef } from "./stored_vmdef.ts";
 import type { DiskCreator, DiskIdentity, DiskSource, NewDisk } from "./disk_source.ts";
 import { FirmwareVariables } from "./firmware_variables.ts";
 import type { FileMark } from "./file_mark.ts";
@@ -130,6 +135,9 @@ export class Storage {
   /** The images from which VMs are made. */
   readonly images: ImageCatalogue;
   readonly appliances: Appliances;
+  readonly layers: Layers;
+  /** Their code is loaded by the first call. */
+  readonly backups: () => Promise<BackupStore>;
   readonly workshop: Workshop;
   readonly #qemuImg: QemuImg;
   readonly #libc: Libc;
@@ -178,6 +186,9 @@ export class Storage {
     const tools = { tree: this.#tree, room: this.room, qemuImg: this.#qemuImg, workshop: this.workshop };
     this.images = new ImageCatalogue({ ...tools, fault: (point) => fault(`image.${point}`) });
     this.appliances = new Appliances(tools);
+    const { pools } = this;
+    this.layers = new Layers({ ...tools, pools });
+    this.backups = once(async () => new (await import("./backup_store.ts")).BackupStore({ ...tools, pools }));
     const creator = new ImageCreator({
       ...tools,
       pools: this.pools,
@@ -192,8 +203,7 @@ export class Storage {
     this.volumePools = options.volumePools ?? NO_VOLUME_POOLS;
     const { volumePools: records, leases } = this;
     const ofVolumes = { ...options, records, leases, devices: this.#devices, luns: () => this.luns(), fault };
-    let volumes: Promise<Volumes> | undefined;
-    this.volumes = () => volumes ??= import("./volumes.ts").then(({ Volumes }) => new Volumes(ofVolumes));
+    this.volumes = once(() => import("./volumes.ts").then(({ Volumes }) => new Volumes(ofVolumes)));
     this.#seeds = new Seeds(this.#tree, (point) => fault(`seed.${point}`));
   }
 
@@ -454,21 +464,50 @@ export class Storage {
    * read that.
    * @throws VirtxError no_such_image, and as {@link inspect}
    */
-  async contentFor({ image, source }: Disk): Promise<MeasuredContent | undefined> {
+  async contentFor({ image, source, backup, layers = [] }: NewDisk): Promise<MeasuredContent | undefined> {
     if (image !== undefined) {
       return await onStorage(`Cannot use image "${image}"`, () => this.images.content(image));
     }
+    if (backup !== undefined) {
+      return await onStorage(`Cannot restore backup ${backup}`, async () => {
+        const found = await this.#backup(backup),
+          disk = found.manifest.disks[parseBackupId(backup)?.disk ?? -1];
+        return await (await this.backups()).content(found, disk?.path ?? "");
+      });
+    }
     if (source === undefined) return undefined;
-    const part = inOva(source);
-    const find = () => part ? this.appliances.disk(part.ova, part.name) : this.imageFile(source);
-    return await onStorage(`Cannot copy disk "${source}"`, find);
+    return await onStorage(`Cannot copy disk "${source}"`, async () => {
+      const part = inOva(source);
+      return await (part
+        ? this.appliances.disk(part.ova, part.name)
+        : this.layers.content([...layers, source]));
+    });
+  }
+
+  /**
+   * The VM from whose template or backup a new disk is made, and the real path of its UEFI variables. That file
+   * need not exist. Undefined if the disk is made in another way.
+   */
+  async storedVm(
+    { image, backup }: Disk,
+  ): Promise<{ readonly def: Vmdef; readonly variables: string } | undefined> {
+    return await onStorage("Cannot find the UEFI variables", async () => {
+      if (backup === undefined) return image === undefined ? undefined : await this.images.template(image);
+      const found = await this.#backup(backup), def = storedVmdef(found.manifest.vmdef);
+      return def && { def, variables: (await this.backups()).file(found, STORED_VARIABLES) };
+    });
+  }
+
+  async #backup(id: string): Promise<StoredBackup> {
+    const { vm = "none", name = "" } = parseBackupId(id) ?? {};
+    return await (await this.backups()).find(vm, name);
   }
 
   /** A thick disk takes its new blocks at once. @throws VirtxError no_space */
   async requireRoomToGrow({ path, size, prov }: Pick<Disk, "path" | "size" | "prov">): Promise<void> {
     if (prov !== DiskProvisioning.thick) return;
     await onStorage(`Cannot enlarge disk "${path}"`, async () => {
-      const needed = size - toMiB((await this.imageFile(path)).bytes);
+      const needed = size - toMiB((await this.layers.content([path])).bytes);
       const free = await this.room.freeMiB(await this.room.poolOf(path)) ?? Infinity;
       if (needed > free) throw new VirtxError("no_space", `it needs ${needed} MiB, but ${free} MiB are free`);
     });
@@ -478,18 +517,10 @@ export class Storage {
   async grow({ path, size, prov }: Disk): Promise<void> {
     await this.requireRoomToGrow({ path, size, prov });
     await onStorage(`Cannot enlarge disk "${path}"`, async () => {
-      const { file } = await this.imageFile(path);
+      const { file } = await this.layers.content([path]);
       const { format } = locateImage(path);
       await this.#qemuImg.grow({ path: file, format, sizeMiB: size, thick: prov === DiskProvisioning.thick });
     });
-  }
-
-  /** Checks and measures the file of a disk. Its errors only give the reason. */
-  async imageFile(path: string): Promise<MeasuredContent> {
-    const { name, directory, format } = locateImage(path);
-    await this.pools.requireRight(path);
-    await this.#tree.missing(directory); // it refuses symbolic links
-    return await contentOf(this.#files, this.#tree.at(name), format);
   }
 
   /**

@@ -28,6 +28,8 @@ import { Settlement } from "./changes/settlement.ts";
 import { SharedDefinitions } from "./changes/shared_definitions.ts";
 import { Updates } from "./changes/updates.ts";
 import { Variables } from "./changes/variables.ts";
+import { BackupRuns } from "./backups/backup_runs.ts";
+import { DiskCare } from "./disk_care.ts";
 import { GuestAddresses } from "./guest/addresses.ts";
 import { Agents } from "./guest/agents.ts";
 import { Guests } from "./guest/guests.ts";
@@ -117,6 +119,8 @@ export class VmService implements VmUseCases, MigrationTargetUseCases, AsyncDisp
   readonly luns: LunUseCases;
   /** For high availability. */
   readonly restarts: Restarts;
+  readonly disks: DiskCare;
+  readonly #backupRuns = new BackupRuns();
   readonly #desired: DesiredStates;
   readonly volumePools: VolumePoolService;
   readonly #o: VmServiceOptions;
@@ -180,7 +184,13 @@ export class VmService implements VmUseCases, MigrationTargetUseCases, AsyncDisp
 
     const shared = new SharedDefinitions({ ...options, ...names });
     const changes = new Changes({ ...options, shared, host: monitor.uuid, owners, holders });
-    const settlement = new Settlement({ ...options, changes, vms, locks });
+    const settlement = new Settlement({
+      ...options,
+      changes,
+      vms,
+      locks,
+      snapshots: (vm) => this.disks.settle(vm),
+    });
     const turns = new VmTurns(locks, TURN_TIMEOUT_MS);
     const work = new VmWork({ ...options, vms, settlement, turns });
     const ofLuns = { ...options, ...names, host: monitor.uuid };
@@ -216,7 +226,10 @@ export class VmService implements VmUseCases, MigrationTargetUseCases, AsyncDisp
       pending: new PendingChanges(options),
       locks,
       locked,
+      runs: this.#backupRuns,
+      requireNoBackup: this.#backupRuns.requireNone,
     };
+    this.disks = new DiskCare({ ...parts, turns });
 
     const operationLog = new OperationLog(options);
     const variables = new Variables(options);
@@ -255,7 +268,13 @@ export class VmService implements VmUseCases, MigrationTargetUseCases, AsyncDisp
     this.#interrupted = new InterruptedOperations({ ...parts, operationLog, registrySync });
     this.#creations = new Creations({ ...parts, checker, imports });
     this.#updates = new Updates({ ...parts, checker, variables });
-    this.#guests = new Guests({ ...parts, operationLog, registrySync, powerOffs });
+    this.#guests = new Guests({
+      ...parts,
+      operationLog,
+      registrySync,
+      powerOffs,
+      continuing: async (...args) => await (await this.disks.snapshots()).continuing(...args),
+    });
     this.#rescans = new Rescans({ ...parts, registrySync });
     this.#agents = new Agents(parts);
     this.#addresses = new GuestAddresses({ ...options, agents: this.#agents });
@@ -299,6 +318,7 @@ export class VmService implements VmUseCases, MigrationTargetUseCases, AsyncDisp
     await this.#interrupted.close();
     await this.#liveDisks.start();
     await this.#registrySync.start();
+    this.disks.look();
   }
 
   /**
@@ -433,6 +453,7 @@ export class VmService implements VmUseCases, MigrationTargetUseCases, AsyncDisp
   readonly checkUpdate: VmUseCases["checkUpdate"] = (...args) => this.#updates.checkUpdate(...args);
   readonly modernize: VmUseCases["modernize"] = (...args) => this.#updates.modernize(...args);
   readonly delete: VmUseCases["delete"] = async (uuid, ...others) => {
+    this.#backupRuns.requireNone(uuid, this.#vms.what(uuid, "delete"));
     const outcome = await this.#updates.delete(uuid, ...others);
     await this.#desired.deleted(uuid);
     return outcome;

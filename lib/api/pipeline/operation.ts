@@ -30,6 +30,8 @@ export interface Operation<Query extends z.ZodObject, Body extends z.ZodType> {
     | "Operations"
     | "Tokens"
     | "Images"
+    | "Snapshots"
+    | "Backups"
     | "Trash"
     | "Storage"
     | "High availability"
@@ -72,6 +74,8 @@ export interface Operation<Query extends z.ZodObject, Body extends z.ZodType> {
   readonly isFiltered?: boolean;
   /** Whether it starts a VM, which the limits of a token can prevent. */
   readonly starts?: boolean;
+  /** Whether it takes space that no definition shows. A token with a limit of disk space must not do that. */
+  readonly takesSpace?: boolean;
   /**
    * Whether a user asks about something that the same user began. It decides for users whose tokens are
    * limited to certain VMs. Without it, the VM in the path and the definition in the body decide.

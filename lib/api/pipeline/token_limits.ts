@@ -58,13 +58,17 @@ export class TokenLimits {
    * @throws VirtxError limit_exceeded; what reading definitions throws
    */
   answer<Query extends z.ZodObject, Body extends z.ZodType>(
-    { id, starts = false }: Operation<Query, Body>,
+    { id, starts = false, takesSpace = false }: Operation<Query, Body>,
     input: Input<Query, Body>,
     handler: OperationHandler<Query, Body>,
   ): Response | Promise<Response> {
     const { uuid, body, exchange: { principal: user } } = input;
     if (user?.kind !== "user" || user.scope?.limits === undefined) return handler(input);
     const { name, scope } = user;
+    if (takesSpace && scope.limits?.disk !== undefined) {
+      const why = "your token has a limit of disk space, and this would not count for it";
+      throw new VirtxError("limit_exceeded", `${id} is not allowed: ${why}`);
+    }
     if (starts) return this.#require(id, scope, { user: name, uuid }).then(() => handler(input));
     const definition = definitionIn(body);
     if (definition === undefined) return handler(input);

@@ -3,7 +3,7 @@ import type * as z from "zod";
 import type { HostEntry, VmEntry } from "../../cluster/inventory/inventory.ts";
 import { VirtxError } from "../../model/error.ts";
 import { isInScope, scopeText } from "../../model/vm_scope.ts";
-import type { VmCreateOptions, Vmdef } from "../../model/vm.ts";
+import { allDisks, type VmCreateOptions, type Vmdef } from "../../model/vm.ts";
 import type { Input, Operation } from "./operation.ts";
 
 /** What is known of the objects of requests. */
@@ -43,10 +43,16 @@ export function requireScope<Query extends z.ZodObject, Body extends z.ZodType>(
   if (isOwn) return isOwn(input, user).then(require);
   const isOfVm = path.startsWith("/vms/{uuid}");
   const definition = definitionIn(body);
-  // A clone has the data of its original.
+  // A clone has the data of its original, and a restored disk that of the VM of its backup.
   const { clone_of } = Object(body) as Partial<VmCreateOptions>;
-  const named = [...isOfVm ? [uuid] : [], ...clone_of ? [clone_of] : []].map((vm) => known.inventory.vm(vm));
-  if (clone_of) require(named.every((vm) => vm !== undefined && (scope.hosts?.includes(vm.host) ?? true)));
+  const restored = (definition ? allDisks(definition) : []).flatMap(({ backup }) =>
+    backup?.split("/")[0] ?? []
+  );
+  const read = [...clone_of ? [clone_of] : [], ...restored];
+  const named = [...isOfVm ? [uuid] : [], ...read].map((vm) => known.inventory.vm(vm));
+  if (read.length > 0) {
+    require(named.every((vm) => vm !== undefined && (scope.hosts?.includes(vm.host) ?? true)));
+  }
   const changed = [...named, ...definition ? [definition] : []];
   require(changed.length > 0 && changed.every((vm) => vm !== undefined && isInScope(vm, scope)));
 }

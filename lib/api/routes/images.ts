@@ -11,16 +11,18 @@ import * as z from "../../wire/zod.ts";
 import type { Endpoints } from "../pipeline/endpoints.ts";
 import { onStorage } from "../pipeline/on_storage.ts";
 import type { Tracking } from "../pipeline/tracking.ts";
+import { VmdefSchema } from "../schema/vms.ts";
 
 /** What the API does with images. */
-export type ImageUseCases = Pick<ImageCatalogue, "list" | "add" | "delete">;
+export type ImageUseCases = Pick<ImageCatalogue, "list" | "add"> & { delete(name: string): Promise<void> };
 
-const ImageSchema = z.object({
+export const ImageSchema = z.object({
   name: text("Its name, for the field image of a new disk"),
   size: int64("What a guest sees, MiB; 0: the image is damaged"),
   physical: int64("What it takes on the storage, MiB"),
   added: timestamp("When it was added"),
   origin: text("The URL or the path that it came from"),
+  vmdef: VmdefSchema.optional(),
 }).openapi("Image") satisfies z.ZodType<Image>;
 
 const ImageAddOptionsSchema = z.strictObject({
@@ -100,7 +102,8 @@ export function addImageOperations(
     path: "/images/{name}",
     tag: "Images",
     summary: "Delete an image",
-    description: "It is gone for good. The VMs that were made from it have copies, and keep them.",
+    description:
+      "It is gone for good. VMs with copies of it keep them. It is refused while a disk is linked to it.",
     answers: { 204: { description: "It is deleted" } },
     failures: [...failures, "not_found", "conflict"],
   }, async ({ name }) => {

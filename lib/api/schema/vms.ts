@@ -106,6 +106,11 @@ const Disk = z.strictObject({
     "Only in requests: a new file gets the content of the disk with this path, which the VM has, or the one " +
       "of clone_of. If the VM loses that disk, the copy takes its place",
   ).optional(),
+  linked: flag("With image: the file only gets what the guest writes, and needs the image for the rest")
+    .optional(),
+  backup: text(
+    "Only in requests: a new file gets the content of a disk in a backup, <vm>/<name>/<position from 0>. Then source only names the disk whose place it takes",
+  ).optional(),
 }).openapi("Disk", { description: "A disk, CD-ROM or LUN" });
 
 const Net = z.strictObject({
@@ -324,6 +329,7 @@ export const VmBootOptionsSchema = z.strictObject({
   once: z.enum(model.BOOT_DEVICES).optional().openapi({
     description: "Boot from this instead of the disk. The guest is powered off when it reboots",
   }),
+  snapshot: text("Go on from the memory of this snapshot, to which the VM was just reverted").optional(),
 }).openapi("VmBootOptions") satisfies z.ZodType<model.VmBootOptions>;
 
 export const VmShutdownOptionsSchema = z.strictObject({

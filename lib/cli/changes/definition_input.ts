@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { listImages } from "../../client/images.ts";
+import { BACKUP_FIELDS } from "../../model/backup.ts";
 import { VirtxError } from "../../model/error.ts";
 import { START_FIELDS } from "../../model/start_order.ts";
 import type { CloudInit, Vmdef } from "../../model/vm.ts";
@@ -49,11 +50,14 @@ async function cloudInitFlags(input: Input): Promise<CloudInit | undefined> {
   }));
 }
 
-/** The custom fields that the flags for starts stand for. */
+/** The custom fields that the flags for starts and backups stand for. */
 function startFields(input: Input): readonly string[] {
   const delayMs = durationOf(input.string("start-delay"), "--start-delay");
   const fields = given({
     [START_FIELDS.autostart]: input.string("autostart"),
+    [BACKUP_FIELDS.every]: input.string("backup-every"),
+    [BACKUP_FIELDS.keep]: input.string("backup-keep"),
+    [BACKUP_FIELDS.pool]: input.string("backup-pool"),
     [START_FIELDS.order]: input.string("start-order"),
     [START_FIELDS.delay]: delayMs && Math.ceil(delayMs / 1_000),
   });

@@ -15,6 +15,8 @@ import {
 import { OIDC_COMMANDS } from "./oidc.ts";
 import { OPERATION_COMMANDS } from "./operation.ts";
 import { SECRET_COMMANDS } from "./secret.ts";
+import { BACKUP_COMMANDS } from "./backup.ts";
+import { SNAPSHOT_COMMANDS } from "./snapshot.ts";
 import { STORAGE_COMMANDS } from "./storage.ts";
 import { TOKEN_COMMANDS } from "./token.ts";
 import { TRASH_COMMANDS } from "./trash.ts";
@@ -39,6 +41,12 @@ const NOUNS: readonly Noun[] = [
     summary: "Where the disks of VMs are: capacity, health, hosts and VMs",
     commands: STORAGE_COMMANDS,
   },
+  {
+    name: "snapshot",
+    summary: "Earlier states of a VM, to which it can return",
+    commands: SNAPSHOT_COMMANDS,
+  },
+  { name: "backup", summary: "Copies of VMs that outlive them", commands: BACKUP_COMMANDS },
   { name: "image", summary: "Disk images from which VMs are made", commands: IMAGE_COMMANDS },
   { name: "lease", summary: "Which host may run a VM or write to a disk", commands: LEASE_COMMANDS },
   {

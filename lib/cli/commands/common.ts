@@ -36,6 +36,13 @@ export const SELECTOR_FLAG: Flag = {
   summary: "Every VM that matches these filters of vm list: state=running,host=virt1,name=<part of the name>",
 };
 
+export const EXCLUDE_FLAG: Flag = {
+  name: "exclude",
+  value: "<disk>",
+  repeat: true,
+  summary: "Leave out this disk: its path, or the name of its file",
+};
+
 export const YES_FLAG: Flag = { name: "yes", short: "y", summary: "Do not ask for confirmation" };
 
 /** The VM that a command is about. */

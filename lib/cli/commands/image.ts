@@ -32,9 +32,17 @@ export const IMAGE_COMMANDS: readonly Command[] = [
     load: () => import("../run/image_add.ts"),
   },
   {
+    path: ["image", "dependents"],
+    summary: "List the VMs whose disks are linked to an image",
+    arguments: [{ name: "name", summary: "Its name", kind: "image" }],
+    examples: [{ command: "virtx image dependents base", summary: "Who needs it?" }],
+    load: () => import("../run/image_dependents.ts"),
+  },
+  {
     path: ["image", "delete"],
     summary: "Delete an image for good",
-    description: "The VMs that were made from it have copies, and keep them.",
+    description:
+      "VMs with copies of it keep them. It is refused while a disk is linked to it, except in the trash.",
     arguments: [{ name: "name", summary: "Its name", kind: "image" }],
     flags: [YES_FLAG],
     examples: [{ command: "virtx image delete base --yes", summary: "Without asking" }],

@@ -130,6 +130,8 @@ const ORDER: readonly string[] = [
   "update",
   "edit",
   "clone",
+  "template",
+  "backup",
   "move-disk",
   "export",
   "import",

@@ -4,7 +4,7 @@ import { WATCHDOG_ACTIONS } from "../../model/guest_watchdog.ts";
 import { IO_ERROR_POLICIES } from "../../model/io_error_policy.ts";
 import { APPLY_MODES } from "../../model/live_edit.ts";
 import type { Argument, Command, Flag } from "../core/command.ts";
-import { SELECTOR_FLAG, VM, VMS, WAIT_FLAGS, YES_FLAG } from "./common.ts";
+import { EXCLUDE_FLAG, SELECTOR_FLAG, VM, VMS, WAIT_FLAGS, YES_FLAG } from "./common.ts";
 
 const FILE_FLAG: Flag = {
   name: "file",
@@ -112,6 +112,9 @@ const DEFINITION_FLAGS: readonly Flag[] = [
   },
   { name: "start-order", value: "<number>", summary: "It starts before VMs with a higher number or none" },
   { name: "start-delay", value: "<time>", summary: "How long those wait after its start: 30s" },
+  { name: "backup-every", value: "<time>", summary: "Back it up regularly: 24h, 30m, 7d; or none" },
+  { name: "backup-keep", value: "<number>", summary: "How many of those backups are kept (default: 7)" },
+  { name: "backup-pool", value: "<path>", summary: "The path of the pool for them (default: /vms)" },
   { name: "user", value: "<name>", summary: "cloud-init: the account that gets the keys" },
   {
     name: "ssh-key",
@@ -176,6 +179,13 @@ export const VM_DEFINITION_COMMANDS: readonly Command[] = [
       ...DEFINITION_FLAGS,
       ON_HOST,
       { name: "image", value: "<name>", kind: "image", summary: "Its first disk is a copy of this image" },
+      {
+        name: "template",
+        value: "<name>",
+        kind: "image",
+        summary: "It is a copy of this template, with its disks",
+      },
+      { name: "linked", summary: "Copy no data: its disks go on reading the image or the template" },
       { name: "secure-boot", summary: "UEFI that only starts signed systems; it cannot be changed later" },
       START,
       DUPLICATE_NAME,
@@ -221,6 +231,42 @@ export const VM_DEFINITION_COMMANDS: readonly Command[] = [
     ],
     examples: [{ command: "virtx vm clone web2 web6 --memory 512MiB", summary: "A copy with other memory" }],
     load: () => import("../run/vm_clone.ts"),
+  },
+  {
+    path: ["vm", "template"],
+    summary: "Make a template of a VM that is off",
+    description:
+      "A template is an image with all disks of the VM, its definition and its UEFI variables. It never " +
+      "changes, and the VM stays as it is. Every operator can then use it on any host: vm create --template.\n\n" +
+      "Cost: the disks are copied once. With --linked, a new VM then takes no time and no space until it " +
+      "writes. Blocks: the template cannot be deleted while VMs are linked to it; vm move-disk unlinks a disk.",
+    arguments: [VM, { name: "name", summary: "The name of the template", kind: "word" }],
+    flags: WAIT_FLAGS,
+    examples: [{ command: "virtx vm template web2 web", summary: "Then: vm create --template web --linked" }],
+    load: () => import("../run/vm_template.ts"),
+  },
+  {
+    path: ["vm", "backup"],
+    summary: "Back up VMs, also while they run",
+    description:
+      "A backup has the disks at one instant, the definition and the UEFI variables. A guest with an agent is " +
+      "frozen for that instant. Use a pool on other hardware than the disks. virtx backup lists and restores them.\n\n" +
+      "Cost: of a running guest's qcow2 files, only what has changed since the last backup in the pool is " +
+      "copied. Otherwise all is, and you are told why. The guest writes more slowly meanwhile, and waits if " +
+      "the pool hangs.\n\n" +
+      "Blocks: snapshots and changes of disks meanwhile. A migration or a drain waits until the deadline, and " +
+      "then ends the backup. A stop, or the start of a VM that was off, ends it at once.",
+    arguments: [VMS],
+    flags: [
+      { name: "pool", value: "<pool>", kind: "storage", summary: "The pool of files for it (default: /vms)" },
+      { name: "full", summary: "Copy everything" },
+      EXCLUDE_FLAG,
+      { name: "deadline", value: "<time>", summary: "How long a migration waits for it (default: 1m)" },
+      SELECTOR_FLAG,
+      ...WAIT_FLAGS,
+    ],
+    examples: [{ command: "virtx vm backup web2", summary: "Into the main pool" }],
+    load: () => import("../run/vm_backup.ts"),
   },
   {
     path: ["vm", "move-disk"],

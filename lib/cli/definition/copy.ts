@@ -73,7 +73,7 @@ export function copyOfDisk(disk: Disk, path: string): Disk {
 }
 
 /** Leaves out what two VMs cannot both have. */
-function withOwnIdentity({ cloud_init, ...def }: Vmdef, name: string): Vmdef {
+export function withOwnIdentity({ cloud_init, ...def }: Vmdef, name: string): Vmdef {
   const { address: _address, gateway: _gateway, ...shared } = cloud_init ?? {};
   return {
     ...def,

@@ -33,6 +33,8 @@ const DISK_KEYS = {
   serial: [],
   image: [],
   source: [],
+  linked: [],
+  backup: [],
 } as const;
 
 /** Reads a disk: its path, or a table. */
@@ -57,6 +59,8 @@ export function readDisk(field: Field): DiskDraft {
       serial: table?.get("serial")?.text(),
       image: table?.get("image")?.text(),
       source: table?.get("source")?.text(),
+      linked: table?.get("linked")?.flag() || undefined,
+      backup: table?.get("backup")?.text(),
     }),
     naming: table?.naming ?? field.naming,
     field,
@@ -119,7 +123,7 @@ export function completeDisk(given: Partial<Disk> & { readonly path: string }): 
     ...(given.bandwidth && { bandwidth: given.bandwidth }),
     ...(given.discard && { discard: true }),
     ...(given.serial && { serial: given.serial }),
-    ...givenOf({ image: given.image, source: given.source }),
+    ...givenOf({ image: given.image, source: given.source, linked: given.linked, backup: given.backup }),
   };
 }
 

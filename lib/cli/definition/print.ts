@@ -104,6 +104,7 @@ function diskTree(disk: Disk): unknown {
     ...(disk.iops && { iops: disk.iops }),
     ...(disk.bandwidth && { bandwidth: sizeText(disk.bandwidth) }),
     ...given({ discard: disk.discard, serial: disk.serial, image: disk.image, source: disk.source }),
+    ...given({ linked: disk.linked, backup: disk.backup }),
   };
 }
 

@@ -4,6 +4,7 @@ import { IMAGE_FIELD } from "../../model/image.ts";
 import { listed } from "../../std/listed.ts";
 import type { Context } from "../core/command.ts";
 import { ExitCode } from "../core/exit_code.ts";
+import { definitionTree } from "../definition/print.ts";
 import { isForPeople } from "../output/format.ts";
 import { amount, instant, instantOrNull } from "../output/human.ts";
 
@@ -25,13 +26,19 @@ export async function run(context: Context): Promise<ExitCode> {
     name: ({ name }) => name,
     columns: [
       { heading: "NAME", text: ({ name }) => name, minWidth: 8 },
+      { heading: "KIND", text: ({ vmdef }) => vmdef ? "template" : "disk", spare: 3 },
       { heading: "SIZE", text: ({ size }) => size === 0 ? "damaged" : amount(size), right: true },
       { heading: "ON STORAGE", text: ({ physical }) => amount(physical), right: true, spare: 2 },
       { heading: "ADDED", text: ({ added }) => instant(added), spare: 1 },
       { heading: "VMS", text: ({ name }) => listed(vmsOf(name), 3) || "-", minWidth: 5 },
       { heading: "FROM", text: ({ origin }) => origin, wide: true },
     ],
-    record: (image) => ({ ...image, added: instantOrNull(image.added), vms: vmsOf(image.name) }),
+    record: ({ vmdef, ...image }) => ({
+      ...image,
+      ...vmdef && { def: definitionTree(vmdef) },
+      added: instantOrNull(image.added),
+      vms: vmsOf(image.name),
+    }),
   }, images);
   return ExitCode.ok;
 }

@@ -1,11 +1,29 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { VirtxError } from "../../model/error.ts";
+import type { Vmdef } from "../../model/vm.ts";
 import { createVm, placed, requireNewName } from "../changes/creation.ts";
 import { definitionFile, definitionFlags, hasAny } from "../changes/definition_input.ts";
 import type { Context } from "../core/command.ts";
 import type { ExitCode } from "../core/exit_code.ts";
 import type { Input } from "../core/input.ts";
 import { definitionFromFlags } from "../definition/flags.ts";
+import { templateDefinition, withLinkedDisks } from "../definition/restore.ts";
+import { listImages } from "../../client/images.ts";
+
+/** The definition that --template stands for. */
+async function fromTemplate(context: Context, input: Input): Promise<Vmdef | undefined> {
+  const [template, name] = [input.string("template"), input.string("name")];
+  if (template === undefined) return undefined;
+  if (name === undefined || (input.string("file") ?? input.argument("file") ?? input.string("image"))) {
+    throw new VirtxError("invalid", "--template needs --name, and neither a file nor --image");
+  }
+  const image = (await listImages((await context.cluster()).server)).find((one) => one.name === template);
+  if (image !== undefined) return templateDefinition(image, name);
+  throw new VirtxError(
+    "no_such_image",
+    `There is no template ${JSON.stringify(template)}; virtx image list shows them`,
+  );
+}
 
 /** `vm create`. */
 export async function run(context: Context, input: Input): Promise<ExitCode> {
@@ -15,12 +33,13 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
     const what = "with empty disks, MAC addresses and a generation id of its own";
     if (!context.options.quiet) context.err.line(`${name} is made like ${from}, ${what}.`);
   };
-  const file = await definitionFile(input, { name, copied });
+  const file = await fromTemplate(context, input) ?? await definitionFile(input, { name, copied });
   const flags = await definitionFlags(input, context);
   if (file === undefined && !hasAny(flags)) {
     throw new VirtxError("invalid", "Describe the VM by --file, or by at least --name, --memory and --disk");
   }
-  const vmdef = definitionFromFlags(flags, file);
+  const described = definitionFromFlags(flags, file);
+  const vmdef = input.flag("linked") ? withLinkedDisks(described) : described;
   requireNewName(vmdef.name);
   const cluster = await context.cluster();
   const { host, chosen } = await placed(vmdef, cluster, input);

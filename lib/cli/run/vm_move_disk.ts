@@ -5,6 +5,7 @@ import { VirtxError } from "../../model/error.ts";
 import { allDisks, ownsStorage } from "../../model/vm.ts";
 import { changeEach } from "../changes/bulk.ts";
 import { warningOf } from "../changes/change.ts";
+import { namedDisk } from "../changes/disk_names.ts";
 import { pathOfPool } from "../changes/disk_pools.ts";
 import { dryRun, updating } from "../changes/update.ts";
 import type { Context } from "../core/command.ts";
@@ -18,20 +19,16 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
   const cluster = await context.cluster();
   const vm = await findVm(cluster, input.required("vm"));
   const read = await cluster.vm(vm.uuid);
-  const [named, to] = [input.required("disk"), input.required("to")];
-  const all = allDisks(read.def);
-  const [disk, other] = all.filter(({ path }) => path === named || basename(path) === named);
-  if (disk === undefined || other !== undefined) {
-    const paths = all.map(({ path }) => path).filter((path) => path !== "").join(", ");
-    throw new VirtxError("invalid", `Name one of the disks of ${vm.name} by its path: ${paths}`);
-  }
+  const [disk, to] = [namedDisk(read.def, input.required("disk")), input.required("to")];
   const path = /\.(qcow2|raw)$/.test(to)
     ? to
     : `${directoryIn(await pathOfPool(to, cluster, "Cannot move the disk"), read.def.name)}/${
       basename(disk.path)
     }`;
   if (path === disk.path) throw new VirtxError("invalid", `The disk is at ${path} already`);
-  const [osdisk = disk, ...disks] = all.map((one) => one === disk ? copyOfDisk(disk, path) : one);
+  const [osdisk = disk, ...disks] = allDisks(read.def).map((one) =>
+    one === disk ? copyOfDisk(disk, path) : one
+  );
   const isDeleted = !input.flag("keep") && ownsStorage(disk);
   const change = {
     ...updating(vm, read, { ...read.def, osdisk, disks }, input, isDeleted),

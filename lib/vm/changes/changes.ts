@@ -129,6 +129,10 @@ export class Changes {
       await this.#faultPoint(prepared, "defined");
       await this.#register(plan.vm);
       await this.#faultPoint(prepared, "registered");
+      // Whoever deletes an image from now on finds this VM.
+      for (const { disk } of plan.provision) {
+        if (disk.linked) await this.#o.storage.images.requireKept(disk.image ?? "");
+      }
       await plan.verify?.();
       await this.#libvirt.requireCopiesCurrent(plan, prepared);
       doubt = await this.#libvirt.doubtOf(plan, prepared, defined);

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { cloneXml } from "../../domain_xml/clone.ts";
+import { layersOver, plainImageProblem } from "../../domain_xml/disk_files.ts";
 import { editDomainXml } from "../../domain_xml/edit.ts";
 import { lockedScreensWarning } from "../../domain_xml/secrets.ts";
 import { hasLocalTpm } from "../../domain_xml/left_behind.ts";
@@ -10,6 +11,7 @@ import { OFF } from "../../model/desired_state.ts";
 import { type FieldIssue, VirtxError } from "../../model/error.ts";
 import { IMAGES_ROOT, isBelow } from "../../model/paths.ts";
 import { allDisks, type Vmdef } from "../../model/vm.ts";
+import type { MeasuredContent } from "../../storage/content.ts";
 import type { Storage } from "../../storage/storage.ts";
 import type { LocalVms } from "../local/local_vms.ts";
 import { readable } from "../local/readable.ts";
@@ -33,7 +35,7 @@ export interface OriginalOptions {
 }
 
 /**
- * A VM of this host that is being cloned or exported. Its lock is not held meanwhile, so that many clones can
+ * A VM of this host that is being copied while it is off. Its lock is not held meanwhile, so that many clones can
  * be made at once. The copy fails if the VM has run before all disks were read.
  */
 export class Original {
@@ -43,10 +45,12 @@ export class Original {
     readonly xml: string,
     /** See {@link watchSources}. */
     readonly requireUnchanged: () => Promise<undefined>,
+    /** Stays the same until its files are written to or replaced. */
+    readonly stamp: string,
   ) {}
 
   /** @throws VirtxError not_found; conflict: it is not off */
-  static async read(o: OriginalOptions, uuid: string, verb: "clone" | "export"): Promise<Original> {
+  static async read(o: OriginalOptions, uuid: string, verb: string): Promise<Original> {
     const { hypervisor, vms, work, holders, owners } = o;
     const what = vms.what(uuid, verb);
     return await work.onStorage(uuid, verb, async () => {
@@ -59,9 +63,24 @@ export class Original {
         throw new VirtxError("conflict", `Cannot ${what}: ${why}`);
       }
       const files = allDisks(readable({ ...domain, xml }, verb).def).map(({ path }) => path)
-        .filter((path) => isBelow(path, IMAGES_ROOT));
-      return new Original(o, xml, await watchSources(o, uuid, files, what));
+        .filter((path) => isBelow(path, IMAGES_ROOT)).flatMap((path) => [...layersOver(xml, path), path]);
+      const check = await watchSources(o, uuid, files, what);
+      const times = await Promise.all(
+        files.map(async (path) => `${path} ${await o.storage.modifiedAt(path)}`),
+      );
+      return new Original(o, xml, check, times.join());
     });
+  }
+
+  /** What the guest would see of these disks. @throws VirtxError conflict: one is no plain image file */
+  async contents(paths: readonly string[]): Promise<readonly MeasuredContent[]> {
+    const contents: MeasuredContent[] = [];
+    for (const path of paths) {
+      const problem = isBelow(path, IMAGES_ROOT) ? plainImageProblem(this.xml, path) : "is no image file";
+      if (problem !== undefined) throw new VirtxError("conflict", `disk "${path}" ${problem}`);
+      contents.push(await this.o.storage.layers.content([...layersOver(this.xml, path), path]));
+    }
+    return contents;
   }
 
   /** What a clone lacks. */

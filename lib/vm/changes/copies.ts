@@ -15,7 +15,8 @@ export function sourcesOf(def: Vmdef): readonly string[] {
 
 /**
  * The sources that a request must not read. It may only copy disks of the VM that it changes or clones,
- * because whoever may do that has their data anyway, or those of the OVA that it imports.
+ * because whoever may do that has their data anyway, or those of the OVA that it imports. The API has
+ * checked who may read a backup.
  * @param from the definition of that VM, or the path of the OVA
  */
 export function sourceObstacles(

@@ -32,7 +32,9 @@ import { withNewDevices } from "../ownership/known_devices.ts";
 import { disksOf } from "../ownership/registered_disks.ts";
 import type { VmHolders } from "../ownership/vm_holders.ts";
 import type { VmWork } from "./work.ts";
+import type { ChangePlan } from "./change_plan.ts";
 import type { Changes } from "./changes.ts";
+import { withSourceLayers } from "./layered_disks.ts";
 import { Original } from "./clones.ts";
 import { sourceObstacles } from "./copies.ts";
 import type { CheckedDefinition, DefinitionChecker } from "./definition_check.ts";
@@ -85,8 +87,10 @@ export class Creations {
       const checked = await this.#check(uuid, vmdef, claim, duplicateName);
       requireNone(checked.obstacles, verb);
       const { plan } = checked;
-      const made = original?.plan(uuid, plan.def) ??
-        { newXml: buildDomainXml(uuid, plan.def, monitor.context(plan.def.firmware)) };
+      const made = original?.plan(uuid, plan.def) ?? {
+        newXml: buildDomainXml(uuid, plan.def, monitor.context(plan.def.firmware)),
+        ...await this.#storedVariables(uuid, vmdef),
+      };
       if (this.#o.wipesLuns) await this.#o.wipes.wipe(provisioningWipes(uuid, vmdef), control);
       if (plan.def.firmware === Firmware.uefi) await storage.variables.prepare();
       await changes.apply({
@@ -95,7 +99,7 @@ export class Creations {
         oldXml: undefined,
         ...made,
         newXml: withNewDevices(storage, made.newXml),
-        provision: plan.provision,
+        provision: original ? withSourceLayers(plan.provision, original.xml) : plan.provision,
         remove: new Map(),
         confirm: () => this.#confirm(uuid, vmdef, checked, verb),
       }, control);
@@ -129,6 +133,18 @@ export class Creations {
       const warnings = [...checked.warnings, ...original?.warnings(uuid) ?? []];
       return this.#o.checker.verdict({ ...checked, warnings });
     });
+  }
+
+  /** The step that gives a VM the UEFI variables of its template or backup. Many systems only boot by them. */
+  async #storedVariables(uuid: string, def: Vmdef): Promise<Pick<ChangePlan, "copies" | "complete">> {
+    const { storage } = this.#o;
+    const stored = def.firmware === Firmware.uefi ? await storage.storedVm(def.osdisk) : undefined;
+    // They have the keys of Secure Boot, and each firmware has its own kind.
+    if (stored === undefined || Boolean(stored.def.secure_boot) !== Boolean(def.secure_boot)) return {};
+    return {
+      copies: "files",
+      complete: async () => void await storage.variables.restore(uuid, stored.variables),
+    };
   }
 
   /** The VM that is cloned, if any. @throws VirtxError invalid: a source is none of its disks */

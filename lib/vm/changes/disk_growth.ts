@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /** Enlarges image files. That cannot be undone, so it comes after all else of a change. */
-import { plainImageProblem } from "../../domain_xml/disk_files.ts";
+import { layersOver, plainImageProblem } from "../../domain_xml/disk_files.ts";
 import { guestTarget } from "../../domain_xml/live/plan.ts";
 import type { Hypervisor } from "../../libvirt/hypervisor.ts";
 import { VirtxError } from "../../model/error.ts";
@@ -36,7 +36,14 @@ export async function growingDisks(
     const sizes = await storage.measure(disk.path).catch((error) => {
       if (!(error instanceof VirtxError) || error.kind !== "invalid") throw error;
     });
-    if (sizes && disk.size > Math.ceil(sizes.capacity / 2 ** 20)) growing.push({ ...disk, target });
+    if (!sizes || disk.size <= Math.ceil(sizes.capacity / 2 ** 20)) continue;
+    if (layersOver(xml, disk.path).length > 0) {
+      throw new VirtxError(
+        "conflict",
+        `Cannot enlarge disk "${disk.path}": it has snapshots; delete them first`,
+      );
+    }
+    growing.push({ ...disk, target });
   }
   return growing;
 }

@@ -73,7 +73,7 @@ export async function planDisks(
           obstacles.push({ code: "invalid", field: `${field}.size`, message });
         }
         const created = await storage.plan(disk, `${tag}.${provision.length}`);
-        provision.push({ disk, created, ...content && { copiedMiB: content.physicalMiB } });
+        provision.push({ disk, created, ...content && !disk.linked && { copiedMiB: content.physicalMiB } });
         disks.push(disk);
         continue;
       }

@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /** Turns OVA files into definitions, and VMs into OVA files. */
-import { plainImageProblem } from "../../domain_xml/disk_files.ts";
 import { printOvf, readOvf } from "../../domain_xml/ovf.ts";
 import { parseDomainXml } from "../../domain_xml/parse.ts";
 import { DiskDevice, DiskManagement, DiskProvisioning } from "../../model/enums.ts";
@@ -11,7 +10,6 @@ import type { OvaProposal } from "../../model/ova.ts";
 import { IMAGES_ROOT } from "../../model/paths.ts";
 import { allDisks, type Disk } from "../../model/vm.ts";
 import { onStorage } from "../../posix/storage_error.ts";
-import type { MeasuredContent } from "../../storage/content.ts";
 import { toMiB } from "../../storage/image.ts";
 import type { Storage } from "../../storage/storage.ts";
 import type { OperationControl } from "../operations/operation_handle.ts";
@@ -63,20 +61,16 @@ export async function exportOva(
   path: string,
   control?: OperationControl,
 ): Promise<void> {
-  const { xml, requireUnchanged } = await Original.read(o, uuid, "export");
-  const { def } = parseDomainXml(xml);
+  const original = await Original.read(o, uuid, "export");
+  const { def } = parseDomainXml(original.xml);
   await onStorage(`Cannot export VM "${def.name}" to "${path}"`, async () => {
-    const disks: MeasuredContent[] = [];
-    for (const { path: source } of allDisks(def).filter(({ device }) => device !== DiskDevice.cdrom)) {
-      const problem = plainImageProblem(xml, source);
-      if (problem !== undefined) throw new VirtxError("conflict", `disk "${source}" ${problem}`);
-      disks.push(await o.storage.imageFile(source));
-    }
+    const written = allDisks(def).filter(({ device }) => device !== DiskDevice.cdrom);
+    const disks = await original.contents(written.map(({ path }) => path));
     const describe = (files: Parameters<typeof printOvf>[1]) => printOvf(def, files);
     await o.storage.appliances.write(path, {
       disks,
       describe,
-      check: requireUnchanged,
+      check: original.requireUnchanged,
       signal: control?.signal,
     });
   });

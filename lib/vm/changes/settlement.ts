@@ -14,6 +14,8 @@ export interface SettlementOptions {
   /** One lock per VM. */
   readonly locks: KeyedMutex;
   readonly storage: Pick<Storage, "refusal">;
+  /** Finishes what a change of its snapshots has left. */
+  readonly snapshots: (uuid: string) => Promise<void>;
   readonly log: Logger;
 }
 
@@ -46,6 +48,7 @@ export class Settlement implements Disposable {
     const { changes, vms } = this.#o;
     try {
       if (await changes.settle(uuid)) await vms.refresh(uuid);
+      await this.#o.snapshots(uuid);
     } catch (error) {
       throw VirtxError.wrap(error, `Cannot ${vms.what(uuid, verb)}`);
     }

@@ -39,7 +39,7 @@ export class SharedDefinitions {
     xml: string,
     { vm, from, known, file, verdict }: {
       readonly vm: string;
-      readonly from: "registry" | "journal" | "trash";
+      readonly from: "registry" | "journal" | "trash" | "snapshot";
       readonly known?: string | undefined;
       readonly file?: string | undefined;
       readonly verdict?: Verdict | undefined;

@@ -46,6 +46,7 @@ import { type Precondition, requireTag } from "../local/definition_tag.ts";
 import { sourceObstacles, sourcesOf } from "./copies.ts";
 import { unwiped } from "./disks.ts";
 import { type DefinitionChange, GuestEdit, type GuestEditOptions } from "./guest_edit.ts";
+import { layerObstacles, snapshotFiles, withSourceLayers } from "./layered_disks.ts";
 import { LiveMove } from "./live_move.ts";
 import { leftAsItIs, stepsFor } from "./modernization.ts";
 import { requireNone } from "./obstacles.ts";
@@ -69,6 +70,8 @@ export interface UpdatesOptions extends GuestEditOptions {
   readonly wipes: Pick<LunWipes, "wipe">;
   /** Whether the `prov` of a new LUN is honoured. */
   readonly wipesLuns?: boolean | undefined;
+  /** @throws VirtxError vm_busy: the VM is being backed up */
+  readonly requireNoBackup: (uuid: string, what: string) => void;
   readonly clock: Clock;
 }
 
@@ -167,7 +170,7 @@ export class Updates {
           oldXml: xml,
           newXml: edited(xml),
           ...(secretXml !== undefined && { secret: { oldXml: secretXml, newXml: edited(secretXml) } }),
-          provision: plan.provision,
+          provision: withSourceLayers(plan.provision, xml),
           remove,
           confirm: async () =>
             requireNone(await checker.taken(uuid, vmdef, old, plan), `change VM "${old.name}"`),
@@ -191,7 +194,12 @@ export class Updates {
   ): Promise<VmEdit> {
     const { hypervisor } = this.#o;
     const verb = `change VM "${old.name}"`, hasCopies = sourcesOf(def).length > 0;
-    requireNone(sourceObstacles(def, domain), verb);
+    requireNone([...sourceObstacles(def, domain), ...layerObstacles(domain.xml, old, def)], verb);
+    const paths = (def: Vmdef) => allDisks(def).map(({ path }) => path).join();
+    if (paths(def) !== paths(old)) this.#o.requireNoBackup(domain.uuid, verb);
+    if (allDisks(def).some(({ backup, source }) => backup && source) && !OFF.includes(domain.runstate)) {
+      throw new VirtxError("wrong_state", `Cannot ${verb}: a backup is only restored while it is off`);
+    }
     const kept = hasCopies ? await hypervisor.kept(domain.uuid) : undefined;
     if (kept?.snapshots || kept?.checkpoints) {
       const why =
@@ -309,13 +317,16 @@ export class Updates {
         : [];
       const { remove, kept } = await this.#deletable(uuid, own);
       const loss = { vm: uuid, old: def, removed: [...remove.keys()] };
+      const layers = await this.#marked(snapshotFiles(domain.xml, def, loss.removed));
       const plan: ChangePlan = {
         op: "delete",
         vm: uuid,
         oldXml: domain.xml,
         newXml: undefined,
         provision: [],
-        remove: deletestorage ? new Map([...remove, ...await this.#ownVariables(domain)]) : new Map(),
+        remove: deletestorage
+          ? new Map([...remove, ...layers, ...await this.#ownVariables(domain)])
+          : new Map(),
         removeNow: now === true,
         keepsFirmware: !deletestorage,
       };
@@ -409,6 +420,14 @@ export class Updates {
       }
     }
     return { remove, kept: kept.length === 0 ? undefined : kept.join("; ") };
+  }
+
+  /** Those of the files that exist. */
+  async #marked(paths: readonly string[]): Promise<Removal> {
+    const marks = await Promise.all(
+      paths.map(async (path) => [path, await this.#o.storage.mark(path)] as const),
+    );
+    return new Map(marks.filter(([, mark]) => mark !== undefined));
   }
 
   /** The file with the VM's UEFI variables, if it is on shared storage and belongs to the VM. */

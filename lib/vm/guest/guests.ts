@@ -30,6 +30,7 @@ import { onStorage } from "../../posix/storage_error.ts";
 import type { VmRecords } from "../../registry/ownership.ts";
 import type { Clock } from "../../std/clock.ts";
 import type { Storage } from "../../storage/storage.ts";
+import type { BackupRuns } from "../backups/backup_runs.ts";
 import type { Settlement } from "../changes/settlement.ts";
 import type { DesiredStates } from "./desired_states.ts";
 import type { GuestLeases } from "../leases/guest_leases.ts";
@@ -72,9 +73,15 @@ export interface GuestsOptions {
   readonly registrySync: RegistrySync;
   readonly powerOffs: PowerOffs;
   readonly inventory: Inventory;
+  readonly runs: Pick<BackupRuns, "giveWay">;
+  /** See Snapshots.continuing. */
+  readonly continuing: (domain: DefinedDomain, snapshot: string) => Promise<Launch>;
   readonly clock: Clock;
   readonly log: Logger;
 }
+
+/** The call to libvirt that starts a guest. */
+type Launch = () => Promise<void>;
 
 const SIGNAL_VERBS = { reset: "reset", nmi: "interrupt", keys: "press keys in" } as const;
 
@@ -99,8 +106,11 @@ export class Guests {
   ): Promise<void> {
     const { hypervisor, storage, vms, holders, cloneBases, owners, knownDevices, lunGuests } = this.#o;
     await this.#requireStorageToBoot(uuid, options);
+    if (OFF.includes(vms.find(uuid, "start").runstate)) {
+      await this.#o.runs.giveWay(uuid, { to: "a start", waits: false });
+    }
     await this.#operate("VmBoot", uuid, "start", OFF, async (domain) => {
-      const adapt = await this.#bootingOnce(domain, options);
+      const launch = await this.#continuing(domain, options) ?? await this.#bootingOnce(domain, options);
       await vms.endCrashed(domain);
       if (domain.xml.includes(variablesPath(uuid))) await storage.variables.prepare();
       await this.#o.iscsiLogins.preflight(domain, "start");
@@ -123,7 +133,7 @@ export class Guests {
             await this.#o.guestVolumes.around(
               domain,
               what,
-              () => startKeepingOwners(this.#o, uuid, chains, what, adapt),
+              () => startKeepingOwners(this.#o, uuid, chains, what, launch),
             );
           }, control));
       await this.#o.guestLeases.start(domain, start, control);
@@ -257,11 +267,17 @@ export class Guests {
     }, { onGuest: true });
   }
 
-  /** What turns the definition into the XML for a boot from another device, if that is asked for. */
-  async #bootingOnce(
-    { uuid, xml }: DefinedDomain,
-    { once }: VmBootOptions,
-  ): Promise<((definition: string) => string) | undefined> {
+  /** What starts the guest from the memory of a snapshot, if that is asked for. */
+  async #continuing(domain: DefinedDomain, { snapshot, once }: VmBootOptions): Promise<Launch | undefined> {
+    if (snapshot === undefined) return undefined;
+    return await onStorage(`Cannot ${this.#o.vms.what(domain.uuid, "continue")} from "${snapshot}"`, () => {
+      if (once !== undefined) throw new VirtxError("invalid", `it would not boot from ${once}`);
+      return this.#o.continuing(domain, snapshot);
+    });
+  }
+
+  /** What boots the guest from another device, if that is asked for. */
+  async #bootingOnce({ uuid, xml }: DefinedDomain, { once }: VmBootOptions): Promise<Launch | undefined> {
     if (once === undefined) return undefined;
     try {
       // The next start would resume that memory, with disks that have changed.
@@ -272,7 +288,7 @@ export class Guests {
     } catch (error) {
       throw VirtxError.wrap(error, `Cannot ${this.#o.vms.what(uuid, "start")} from ${once}`);
     }
-    return (definition) => bootingOnce(definition, once);
+    return () => this.#o.hypervisor.start(uuid, (definition) => bootingOnce(definition, once));
   }
 
   /** A guest whose disks are on storage that hangs would hang too, and block libvirt. */

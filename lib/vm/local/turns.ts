@@ -79,6 +79,11 @@ export class VmTurns {
     }
   }
 
+  /** Whether an operation waits for the one that is running on a VM. */
+  isAwaited(vm: string): boolean {
+    return [...this.#turns].filter((turn) => turn.vm === vm).length > 1;
+  }
+
   /**
    * Makes the operations on a VM's guest fail if its power-off succeeds: those that wait, and the running one
    * unless it succeeds itself.

@@ -7,7 +7,7 @@ import type { HostMonitor } from "../../host/monitor.ts";
 import type { Hypervisor } from "../../libvirt/hypervisor.ts";
 import { OFF } from "../../model/desired_state.ts";
 import { MigrationState, MigrationType, Runstate } from "../../model/enums.ts";
-import { VirtxError } from "../../model/error.ts";
+import { isAway, VirtxError } from "../../model/error.ts";
 import {
   COLD_MIGRATION,
   type MigrationInfo,
@@ -26,6 +26,7 @@ import type { KnownDevices } from "../ownership/known_devices.ts";
 import type { VmHolders } from "../ownership/vm_holders.ts";
 import { readable } from "../local/readable.ts";
 import type { BegunMigration } from "../interfaces/use_cases.ts";
+import type { BackupRuns } from "../backups/backup_runs.ts";
 import type { VmWork } from "../changes/work.ts";
 import type { Migrations } from "./migrations.ts";
 import type { MigrationPlanner } from "./migration_planner.ts";
@@ -47,6 +48,7 @@ export interface MigrationUseCasesOptions {
   readonly knownDevices: Pick<KnownDevices, "requireSame">;
   readonly guestLeases: Pick<GuestLeases, "requireIdle">;
   readonly powerOffs: PowerOffs;
+  readonly runs: BackupRuns;
   readonly clock: Clock;
   readonly log: Logger;
 }
@@ -76,7 +78,9 @@ export class MigrationUseCases {
     control?: OperationControl,
   ): Promise<BegunMigration> {
     const { monitor, vms, work, planner, migrations, variables, owners, holders, powerOffs, clock } = this.#o;
+    await this.#outlastBackup(uuid, options);
     return await work.onStorage(uuid, "migrate", async () => {
+      this.#o.runs.requireNone(uuid, vms.what(uuid, "migrate"));
       const domain = await vms.require(uuid, "migrate", migratable(options));
       const { def: { name } } = readable(domain, "migrate");
       const isLive = options.migration_type === MigrationType.live;
@@ -116,6 +120,13 @@ export class MigrationUseCases {
       ended.catch(() => {}); // its outcome is recorded, even if nobody awaits it
       return { ended };
     }, { signal: control?.signal });
+  }
+
+  /** A backup is not given up for a migration that no host would take. A libvirt that is busy may not tell. */
+  async #outlastBackup(uuid: string, options: VmMigrateOptions): Promise<void> {
+    if (!this.#o.runs.has(uuid)) return;
+    const isPossible = await this.targets(uuid, options).then((all) => all.some(({ fits }) => fits), isAway);
+    if (isPossible) await this.#o.runs.giveWay(uuid, { to: "a migration", waits: true });
   }
 
   /** Follows a migration to its end, and aborts it if its operation is cancelled. */

@@ -42,6 +42,9 @@ const CANCELLABLE: readonly string[] = [
   "ImageAdd",
   "VmImportOva",
   "VmExportOva",
+  "VmBackup",
+  "VmTemplate",
+  "SnapshotDelete",
 ];
 
 /** What is known of an operation when it begins. */

@@ -35,7 +35,7 @@ export interface KeptOwnersOptions {
  *
  * @param chains those of the VM's files on the shared storage
  * @param what for messages: `start VM "web1"`
- * @param adapt see Hypervisor.start
+ * @param start starts the guest from its present definition
  * @throws VirtxError of libvirt and of the storage; conflict: other tools have changed the definition
  */
 export async function startKeepingOwners(
@@ -43,20 +43,20 @@ export async function startKeepingOwners(
   uuid: string,
   chains: ImageChains,
   what: string,
-  adapt?: (definition: string) => string,
+  start = () => o.hypervisor.start(uuid),
 ): Promise<void> {
   const { hypervisor, log } = o;
-  if (!hasNfs(o, chains)) return await hypervisor.start(uuid, adapt);
+  if (!hasNfs(o, chains)) return await start();
   const before = await hypervisor.definitionWithSecrets(uuid);
   const wanted = await onStorage(`Cannot ${what}`, () => keepingOwners(o, before, chains));
-  if (wanted === before) return await hypervisor.start(uuid, adapt);
+  if (wanted === before) return await start();
   if (await hypervisor.replaceDefinition(uuid, before, wanted) === undefined) {
     const why = "other tools have changed its definition meanwhile; try again";
     throw new VirtxError("conflict", `Cannot ${what}: ${why}`);
   }
   const labelled = await hypervisor.definitionWithSecrets(uuid);
   try {
-    await hypervisor.start(uuid, adapt);
+    await start();
   } finally {
     // A label that stays does no harm here, and the result of the start is the one to report.
     await hypervisor.replaceDefinition(uuid, labelled, before).catch((error) =>

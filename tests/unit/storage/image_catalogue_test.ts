@@ -21,6 +21,8 @@ async function unfinished(shared: SharedStorage): Promise<string> {
   return await run("find", shared.root, "-path", "*/work/*/*");
 }
 
+const noUsers = () => Promise.resolve(new Map<string, string>());
+
 Deno.test("an image keeps its data, whatever its format and its name", async () => {
   await using scene = await withData();
   const { shared, at } = scene;
@@ -34,10 +36,10 @@ Deno.test("an image keeps its data, whatever its format and its name", async () 
   await run("tar", "-C", at(""), "-cf", at("one.ova"), "one.vmdk");
   await images.add(fromFile("ova", "one.ova"));
   await qemuImg("compare", at("data.raw"), (await images.content("ova")).file);
-  await images.delete("raw");
+  await images.delete("raw", noUsers);
   assert.deepEqual((await images.list()).map(({ name }) => name), ["ova", "qcow2", "vhdx", "vmdk"]);
-  await assert.rejects(images.delete("raw"), { code: "no_such_image" });
-  await assert.rejects(images.delete(".."), { code: "no_such_image" });
+  await assert.rejects(images.delete("raw", noUsers), { code: "no_such_image" });
+  await assert.rejects(images.delete("..", noUsers), { code: "no_such_image" });
   assert.equal(await unfinished(shared), "");
 });
 

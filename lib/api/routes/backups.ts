@@ -1,0 +1,189 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import { respond, respondEmpty, respondJson } from "../../http/respond.ts";
+import { type Backup, BACKUP_DEADLINE_S, BACKUP_NAME, type BackupOptions } from "../../model/backup.ts";
+import { VirtxError } from "../../model/error.ts";
+import { EXTRA_DISKS_MAX } from "../../model/limits.ts";
+import { SHARED_ROOT } from "../../model/paths.ts";
+import { ALWAYS_RESPONSIVE, type Responsive } from "../../posix/files.ts";
+import type { BackupUseCases, DiskUseCases } from "../../vm/interfaces/disk_use_cases.ts";
+import { flag, int32, int64, text, timestamp, Uuid } from "../../wire/fields.ts";
+import * as z from "../../wire/zod.ts";
+import type { Endpoints } from "../pipeline/endpoints.ts";
+import { onStorage } from "../pipeline/on_storage.ts";
+import type { Tracking } from "../pipeline/tracking.ts";
+import { integer } from "../schema/queries.ts";
+import { VmdefSchema } from "../schema/vms.ts";
+import { ConsistencySchema, ExcludeSchema } from "./snapshots.ts";
+
+/** The most that one request reads. It is held in memory. */
+const RANGE_MAX_BYTES = 8 << 20;
+
+const Name = text("The name of the backup").regex(BACKUP_NAME, "must be like 20261226-153000");
+const DiskQuery = z.strictObject({
+  name: Name,
+  disk: integer("The position of the disk; without it 0, the first", 0, EXTRA_DISKS_MAX),
+});
+
+const BackupSchema = z.object({
+  vm: Uuid,
+  name: text("Its time in UTC"),
+  pool: text("The path of its pool"),
+  taken: timestamp("The instant that it shows"),
+  consistency: ConsistencySchema,
+  scheduled: flag("Whether the VM's schedule has made it, and deletes it again"),
+  vmdef: VmdefSchema,
+  disks: z.array(
+    z.object({
+      path: text("The path that it had in the VM"),
+      bytes: int64("The size that the guest saw"),
+      physical: int64("MiB that it takes in this backup"),
+      parent: text("The backup since which it only has the changes; empty if it is complete"),
+      why: text("Why it is complete, or empty"),
+    }).openapi("BackupDisk"),
+  ),
+  flaw: text("Why it cannot be restored; empty if all its files are there"),
+}).openapi("Backup") satisfies z.ZodType<Backup>;
+
+const BackupListSchema = z.object({ items: z.array(BackupSchema) }).openapi("BackupList");
+
+const BackupOptionsSchema = z.strictObject({
+  pool: text("The path of a pool of files").default(SHARED_ROOT),
+  full: flag("Copy everything, not only what has changed").default(false),
+  exclude: ExcludeSchema,
+  deadline: int32("How many seconds a migration waits for it, before it is given up", 86_400).default(
+    BACKUP_DEADLINE_S,
+  ),
+}).openapi("BackupOptions") satisfies z.ZodType<BackupOptions>;
+
+const ExtentsSchema = z.object({
+  items: z.array(z.object({ offset: int64("Bytes"), length: int64("Bytes") }).openapi("Extent")),
+  next: int64("The offset for the next request; absent after the last").optional(),
+}).openapi("Extents");
+
+/** Operations on backups. Only a new one needs the VM's host: any host reads them, also if the VM is gone. */
+export function addBackupOperations(
+  endpoints: Endpoints,
+  o: { readonly disks: DiskUseCases; readonly tracking: Tracking; readonly storage?: Responsive | undefined },
+): void {
+  const { disks, tracking, storage = ALWAYS_RESPONSIVE } = o;
+  const common = {
+    tag: "Backups",
+    failures: ["not_found", "conflict", "storage", "unavailable", "timeout"],
+  } as const;
+  const use = <T>(what: string, task: (backups: BackupUseCases) => Promise<T>) =>
+    onStorage(storage, what, async () => await task(await disks.backups()));
+  const list = async (vm?: string) =>
+    respondJson(200, { items: await use("list backups", (all) => all.list(vm)) });
+  const listing = {
+    ...common,
+    access: "viewer",
+    method: "get",
+    answers: { 200: { description: "The oldest first", schema: BackupListSchema } },
+  } as const;
+
+  endpoints.add(
+    { ...listing, id: "BackupList", path: "/backups", summary: "List all backups" },
+    () => list(),
+  );
+  endpoints.add(
+    { ...listing, id: "VmBackupList", path: "/vms/{uuid}/backups", summary: "List the backups of a VM" },
+    ({ uuid }) => list(uuid),
+  );
+
+  endpoints.add({
+    ...common,
+    id: "VmBackup",
+    access: "operator",
+    method: "post",
+    path: "/vms/{uuid}/backups",
+    summary: "Back up a VM",
+    description:
+      "The VM must run or be off. Of a running guest, only what has changed since the last backup in the pool " +
+      "is copied, where that is known. To restore it, create or update a VM with disks that name it as backup.",
+    body: { schema: BackupOptionsSchema, optional: true, example: { full: true } },
+    answers: { 201: { description: "The backup is complete", schema: BackupSchema } },
+    at: "vm",
+    tracked: true,
+    takesSpace: true,
+    timeoutClass: "storage",
+    failures: [...common.failures, "refused", "cancelled"],
+  }, (input) =>
+    tracking.answer(input, {
+      run: async (uuid, control) => await (await disks.backups()).take(uuid, input.body, control),
+      needsStorage: true,
+      answer: (backup) => respondJson(201, backup),
+    }));
+
+  endpoints.add({
+    ...common,
+    id: "BackupDelete",
+    access: "admin",
+    method: "delete",
+    path: "/vms/{uuid}/backups",
+    summary: "Delete a backup of a VM",
+    description: "It is gone for good. No other backup may build on it.",
+    query: z.strictObject({ name: Name }),
+    answers: { 204: { description: "It is deleted" } },
+  }, async ({ uuid, query }) => {
+    await use("delete a backup", (backups) => backups.delete(uuid, query.name));
+    return respondEmpty(204);
+  });
+
+  endpoints.add(
+    {
+      ...common,
+      id: "BackupExtents",
+      access: "operator",
+      method: "get",
+      path: "/vms/{uuid}/backups/extents",
+      summary: "List the data or the changes of a disk in a backup",
+      description:
+        "Without since, all outside the extents is zero. With it, all outside them is as in that backup.",
+      query: DiskQuery.extend({
+        since: Name.optional(),
+        offset: integer("Where to begin, in bytes", 0, Number.MAX_SAFE_INTEGER).optional(),
+      }),
+      answers: { 200: { description: "In order", schema: ExtentsSchema } },
+    },
+    async ({ uuid: vm, query: { offset = 0, since, name, disk = 0 } }) =>
+      respondJson(
+        200,
+        await use("read a backup", (backups) => backups.extents({ vm, name, disk }, offset, since)),
+      ),
+  );
+
+  endpoints.add({
+    ...common,
+    id: "BackupData",
+    access: "operator",
+    method: "get",
+    path: "/vms/{uuid}/backups/data",
+    summary: "Read a disk in a backup",
+    description: `The bytes as the guest saw them, at most ${
+      RANGE_MAX_BYTES >> 20
+    } MiB at a time (RFC 9110 §14).`,
+    query: DiskQuery,
+    headers: { range: { description: "One range", example: "bytes=0-1048575" } },
+    answers: {
+      206: {
+        description: "The range, or its beginning",
+        type: "application/octet-stream",
+        schema: z.string().openapi({ format: "binary" }),
+        headers: { "content-range": "The bytes that are sent, and the size of the disk" },
+      },
+    },
+  }, async ({ uuid: vm, query: { name, disk = 0 }, request }) => {
+    const [, first, last] = /^bytes=(\d{1,15})-(\d{0,15})$/.exec(request.headers.get("range") ?? "") ?? [];
+    const offset = Number(first), length = Math.min(RANGE_MAX_BYTES, Number(last || Infinity) + 1 - offset);
+    if (!(length > 0)) {
+      throw new VirtxError("invalid", "The request needs a header such as Range: bytes=0-1048575");
+    }
+    const { bytes, size } = await use(
+      "read a backup",
+      (backups) => backups.read({ vm, name, disk }, { offset, length }),
+    );
+    const response = respond(206, bytes, "application/octet-stream");
+    response.headers.set("content-range", `bytes ${offset}-${offset + bytes.length - 1}/${size}`);
+    return response;
+  });
+}

@@ -1,0 +1,67 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import type { Argument, Command } from "../core/command.ts";
+import { VM, WAIT_FLAGS, YES_FLAG } from "./common.ts";
+
+const OF_VM: Argument = { ...VM, summary: "Its name or UUID, also if it was deleted" };
+const BACKUP: Argument = { name: "backup", summary: "Its name in the list", kind: "word" };
+const LATEST: Argument = { ...BACKUP, summary: "Its name in the list (default: the latest)", optional: true };
+
+/** The command that makes a backup is `vm backup`. */
+export const BACKUP_COMMANDS: readonly Command[] = [
+  {
+    path: ["backup", "list"],
+    summary: "List the backups of one VM or of all",
+    description: "virtx vm backup makes one. vm update --backup-every makes them regularly.",
+    arguments: [{ ...OF_VM, optional: true }],
+    examples: [{ command: "virtx backup list", summary: "All backups, the oldest first" }],
+    load: () => import("../run/backup_list.ts"),
+  },
+  {
+    path: ["backup", "restore"],
+    summary: "Restore a backup as a new VM, or in place",
+    description:
+      "With --name, it becomes another VM with its own MAC addresses. A VM that was deleted comes back with " +
+      "its name and addresses. Otherwise the VM must be off, and have no snapshots. It keeps its definition " +
+      "and gets new disk files, and the old ones go to the trash.\n\n" +
+      "Cost: all data is copied. Blocks: in place, the VM cannot start meanwhile.",
+    arguments: [OF_VM, LATEST],
+    flags: [
+      { name: "name", value: "<name>", summary: "The name of the new VM" },
+      { name: "pool", value: "<pool>", kind: "storage", summary: "Put its disks into this pool of files" },
+      {
+        name: "host",
+        value: "<host>",
+        kind: "host",
+        summary: "The host of the new VM (default: the best one)",
+      },
+      { name: "start", summary: "Start the new VM" },
+      { name: "dry-run", summary: "Change nothing, and let the host check it" },
+      YES_FLAG,
+      ...WAIT_FLAGS,
+    ],
+    examples: [{
+      command: "virtx backup restore web2 --name web8",
+      summary: "The latest one, as a second VM",
+    }],
+    load: () => import("../run/backup_restore.ts"),
+  },
+  {
+    path: ["backup", "download"],
+    summary: "Copy a backup to this machine",
+    description:
+      "The new directory gets the definition as vm.yaml, and a sparse raw image of each disk. Only the parts " +
+      "with data are sent.",
+    arguments: [OF_VM, { name: "directory", summary: "It must not exist", kind: "file" }, LATEST],
+    examples: [{ command: "virtx backup download web2 web2-backup", summary: "The latest one" }],
+    load: () => import("../run/backup_download.ts"),
+  },
+  {
+    path: ["backup", "delete"],
+    summary: "Delete backups for good",
+    description: "A backup on which another one builds can only go with that, or after it.",
+    arguments: [OF_VM, { ...BACKUP, many: true, optional: true }],
+    flags: [{ name: "all", summary: "All backups of the VM" }, YES_FLAG],
+    examples: [{ command: "virtx backup delete web2 --all --yes", summary: "Without asking" }],
+    load: () => import("../run/backup_delete.ts"),
+  },
+];

@@ -1,0 +1,110 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+/** The definitions that bring back what a backup or a template has. */
+import { basename, dirname } from "node:path/posix";
+import type { Backup, BackupDisk } from "../../model/backup.ts";
+import { DiskDevice, DiskManagement, DiskProvisioning } from "../../model/enums.ts";
+import { VirtxError } from "../../model/error.ts";
+import { type Image, IMAGE_FIELD } from "../../model/image.ts";
+import { IMAGES_ROOT, isBelow } from "../../model/paths.ts";
+import { allDisks, type Disk, type Vmdef } from "../../model/vm.ts";
+import { withOwnIdentity } from "./copy.ts";
+import { completeDisk, directoryIn, newPath } from "./disks.ts";
+
+/**
+ * A new VM with the disks of a backup. Those that the backup lacks are left out.
+ * @param name undefined for a VM that was deleted: it gets its name and its addresses back
+ * @throws VirtxError invalid
+ */
+export function restoredDefinition(backup: Backup, name: string | undefined, pool?: string): Vmdef {
+  const { vmdef } = backup;
+  const known = allDisks(vmdef).filter(({ path, device }) =>
+    device === DiskDevice.cdrom || backup.disks.some((disk) => disk.path === path)
+  );
+  // Other tools may have given the guest a disk that its definition lacks.
+  const others = backup.disks.filter(({ path }) => known.every((disk) => disk.path !== path));
+  const disks = [...known, ...others.map(({ path }) => completeDisk({ path }))].map((disk) => {
+    const saved = backup.disks.find(({ path }) => path === disk.path);
+    return saved === undefined ? disk : restored(disk, backup, saved);
+  });
+  // The disks have gone back in time.
+  const same = { ...vmdef, genid: vmdef.genid && "auto" };
+  return withNewFiles(name === undefined ? same : withOwnIdentity(vmdef, name), disks, pool);
+}
+
+/**
+ * A VM with new files in the place of those of its disks that a backup has.
+ * @throws VirtxError conflict: it lacks one, or has it on a block device
+ */
+export function withRestoredDisks(def: Vmdef, backup: Backup, pool?: string): Vmdef {
+  const disks = [...allDisks(def)];
+  for (const saved of backup.disks) {
+    // An earlier restore has given the disk another name, but the same place.
+    const named = disks.findIndex(({ path }) => stemOf(path) === stemOf(saved.path));
+    const disk = disks[named];
+    if (disk === undefined || !isBelow(disk.path, IMAGES_ROOT)) {
+      const why = `it has no file for disk ${saved.path}; restore the backup as a new VM (--name)`;
+      throw new VirtxError("conflict", `Cannot restore VM "${def.name}" in place: ${why}`);
+    }
+    const directory = pool === undefined ? dirname(disk.path) : directoryIn(pool, def.name);
+    const suffix = `restored-${crypto.randomUUID().slice(0, 4)}.${
+      disk.path.endsWith(".raw") ? "raw" : "qcow2"
+    }`;
+    const path = `${directory}/${stemOf(disk.path)}.${suffix}`;
+    disks[named] = { ...restored(disk, backup, saved), path, source: disk.path };
+  }
+  const [osdisk = def.osdisk, ...others] = disks;
+  return { ...def, genid: def.genid && "auto", osdisk, disks: others };
+}
+
+/** A new VM from a template. @throws VirtxError invalid: the image is none */
+export function templateDefinition({ name: template, vmdef }: Image, name: string, pool?: string): Vmdef {
+  if (vmdef === undefined) {
+    throw new VirtxError("invalid", `Image ${template} is no template; use it by --image`);
+  }
+  const disks = allDisks(vmdef).map((disk) => disk.image === undefined ? disk : asNewFile(disk));
+  const custom = [...vmdef.custom.filter((field) => field.name !== IMAGE_FIELD), {
+    name: IMAGE_FIELD,
+    value: template,
+  }];
+  return withNewFiles({ ...withOwnIdentity(vmdef, name), custom }, disks, pool);
+}
+
+/** Links the disks that are made from images to them. @throws VirtxError invalid: there is none */
+export function withLinkedDisks(def: Vmdef): Vmdef {
+  if (allDisks(def).every(({ image }) => image === undefined)) {
+    throw new VirtxError("invalid", "--linked needs --template or --image");
+  }
+  const [osdisk = def.osdisk, ...disks] = allDisks(def).map((disk) =>
+    disk.image ? { ...disk, linked: true } : disk
+  );
+  return { ...def, osdisk, disks };
+}
+
+function restored(disk: Disk, { vm, name, disks }: Backup, saved: BackupDisk): Disk {
+  const size = Math.ceil(saved.bytes / 2 ** 20);
+  return { ...asNewFile(disk), size, backup: `${vm}/${name}/${disks.indexOf(saved)}` };
+}
+
+function asNewFile(disk: Disk): Disk {
+  return { ...disk, device: DiskDevice.disk, man: DiskManagement.managed, prov: DiskProvisioning.thin };
+}
+
+/** Gives each disk but CDs a new file in the directory of the VM. */
+function withNewFiles(def: Vmdef, all: readonly Disk[], pool: string | undefined): Vmdef {
+  const taken = new Set<string>();
+  const [osdisk = def.osdisk, ...disks] = all.map((disk) => {
+    if (disk.device === DiskDevice.cdrom) return disk;
+    const path = newPath(disk, def.name, taken, pool);
+    if (path === undefined) {
+      throw new VirtxError("invalid", `No directory can have the name ${JSON.stringify(def.name)}`);
+    }
+    taken.add(path);
+    return { ...disk, path };
+  });
+  return { ...def, osdisk, disks };
+}
+
+/** The name of a disk's file without its extension, and without what a restore has added. */
+function stemOf(path: string): string {
+  return basename(path).replace(/(\.restored-[0-9a-f]{4})?\.[^.]+$/, "");
+}

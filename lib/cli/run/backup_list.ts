@@ -1,0 +1,54 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import { backupsOf, listBackups } from "../../client/backups.ts";
+import type { Backup } from "../../model/backup.ts";
+import type { Context } from "../core/command.ts";
+import { ExitCode } from "../core/exit_code.ts";
+import type { Input } from "../core/input.ts";
+import { definitionTree } from "../definition/print.ts";
+import { isForPeople } from "../output/format.ts";
+import { amount, instant, instantOrNull } from "../output/human.ts";
+import { sanitize } from "../output/sanitize.ts";
+import { CONSISTENCY_WORDS } from "../views/consistency.ts";
+
+/** `backup list`. */
+export async function run(context: Context, input: Input): Promise<ExitCode> {
+  const [cluster, vm] = [await context.cluster(), input.argument("vm")];
+  const backups = vm === undefined
+    ? await listBackups(cluster.server)
+    : (await backupsOf(cluster, vm)).backups;
+  const tells = isForPeople(context.options.format) && !context.options.quiet;
+  if (backups.length === 0 && tells) {
+    context.err.line("No backups. virtx vm backup makes one.");
+    return ExitCode.ok;
+  }
+  const size = ({ disks }: Backup) => amount(disks.reduce((sum, { physical }) => sum + physical, 0));
+  await context.printer.list({
+    name: ({ name }) => name,
+    columns: [
+      { heading: "VM", text: ({ vmdef }) => vmdef.name, minWidth: 8 },
+      { heading: "BACKUP", text: ({ name }) => name },
+      { heading: "TAKEN", text: ({ taken }) => instant(taken), spare: 4 },
+      { heading: "KIND", text: kindOf, style: ({ flaw }) => flaw === "" ? undefined : "red" },
+      { heading: "GUEST", text: ({ consistency }) => CONSISTENCY_WORDS[consistency], spare: 3 },
+      { heading: "ON STORAGE", text: size, right: true, spare: 1 },
+      { heading: "POOL", text: ({ pool }) => pool, spare: 2 },
+      { heading: "BY", text: ({ scheduled }) => scheduled ? "schedule" : "request", wide: true },
+      { heading: "UUID OF VM", text: ({ vm }) => vm, wide: true },
+    ],
+    record: (backup) => ({
+      ...backup,
+      taken: instantOrNull(backup.taken),
+      vmdef: definitionTree(backup.vmdef),
+    }),
+  }, backups);
+  for (const { vmdef, name, flaw } of tells ? backups : []) {
+    if (flaw !== "") {
+      context.err.line(sanitize(`Backup ${name} of ${vmdef.name} cannot be restored: ${flaw}.`));
+    }
+  }
+  return ExitCode.ok;
+}
+
+function kindOf({ flaw, disks }: Backup): string {
+  return flaw !== "" ? "damaged" : disks.some(({ parent }) => parent !== "") ? "incremental" : "full";
+}

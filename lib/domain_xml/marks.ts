@@ -1,0 +1,22 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+/** Marks in the metadata of a VM for work that must be ended, also after a crash or on another host. */
+import { element, printXml } from "./element.ts";
+import { metadataEntry, WORK_NAMESPACES } from "./metadata.ts";
+import { readXml } from "./read.ts";
+
+/** `frozen`: the guest's file systems may be frozen. `backup`: a backup has begun. */
+export type MarkKind = "frozen" | "backup";
+
+/** The text of a mark, or undefined if the definition has none. */
+export function readMark(xml: string | undefined, kind: MarkKind): string | undefined {
+  const namespace = WORK_NAMESPACES[kind];
+  return xml?.includes(namespace)
+    ? metadataEntry(readXml(xml, "domain", "kept"), namespace)?.text
+    : undefined;
+}
+
+/** The change that sets a mark in a definition, or removes it (virDomainSetMetadata). */
+export function markChange(kind: MarkKind, text: string | undefined) {
+  const uri = WORK_NAMESPACES[kind];
+  return { uri, key: uri, xml: text === undefined ? text : printXml(element("mark", {}, text)), live: false };
+}

@@ -1,0 +1,100 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import { checkpointXml } from "../domain_xml/backups.ts";
+import { VirtxError } from "../model/error.ts";
+import type { Domain } from "./domain.ts";
+import { cString, optionalCString } from "./memory.ts";
+import type { Scheduler } from "./scheduler.ts";
+
+/** VIR_DOMAIN_BACKUP_BEGIN_REUSE_EXTERNAL */
+const REUSE = 1 << 0;
+/** virDomainCheckpointCreateFlags */
+const REDEFINE = 1 << 0, VALIDATE = 1 << 2;
+/** VIR_DOMAIN_CHECKPOINT_DELETE_METADATA_ONLY */
+const METADATA_ONLY = 1 << 1;
+
+/**
+ * The calls for backups of running guests. The bitmaps of a checkpoint are in the images, and move with them.
+ * libvirt's record of it would stay on this host. So it is only told of a checkpoint for one call at a time.
+ * `disk` is libvirt's name: vda. Errors are those of Hypervisor.
+ */
+export class GuestBackups {
+  readonly #scheduler: Scheduler;
+
+  constructor(scheduler: Scheduler) {
+    this.#scheduler = scheduler;
+  }
+
+  /**
+   * virDomainBackupBegin: QEMU copies the disks as they are now, as the domain's job.
+   * @param checkpoint records the changes of these disks from the same instant on
+   * @param since the checkpoint from which changes are copied, and one of its disks
+   */
+  async begin(
+    uuid: string,
+    xml: string,
+    checkpoint: { readonly name: string; readonly disks: readonly string[] },
+    since?: { readonly name: string; readonly disk: string },
+  ): Promise<void> {
+    const { name, disks } = checkpoint;
+    const [backup, bitmaps] = [cString(xml), optionalCString(disks[0] && checkpointXml(name, disks))];
+    await this.#scheduler.change("back up", uuid, async (domain) => {
+      if (since) await redefine(domain, since.name, since.disk, 0);
+      await domain.call((libvirt, d) => libvirt.virDomainBackupBegin(d, backup, bitmaps, REUSE));
+      await forget(domain, name);
+      if (since) await forget(domain, since.name);
+    });
+  }
+
+  /** Whether a disk has recorded all its changes since a checkpoint. */
+  hasTracked(uuid: string, name: string, disk: string): Promise<boolean> {
+    return this.#scheduler.change("find a checkpoint of", uuid, async (domain) => {
+      const isWhole = await unlessRefused(redefine(domain, name, disk, VALIDATE));
+      await forget(domain, name);
+      return isWhole;
+    });
+  }
+
+  /** Removes what is left of a checkpoint: libvirt's record, and its bitmaps in these disks. */
+  async drop(uuid: string, name: string, disks: readonly string[]): Promise<void> {
+    await this.#scheduler.change("remove a checkpoint of", uuid, async (domain) => {
+      await forget(domain, name);
+      for (const disk of disks) {
+        await unlessRefused(redefine(domain, name, disk, 0).then(() => remove(domain, name, 0)));
+        await forget(domain, name);
+      }
+    });
+  }
+}
+
+/** virDomainCheckpointCreateXML */
+async function redefine(domain: Domain, name: string, disk: string, flags: number): Promise<void> {
+  const xml = cString(checkpointXml(name, [disk]));
+  const made = await domain.object((libvirt, d) =>
+    libvirt.virDomainCheckpointCreateXML(d, xml, REDEFINE | flags)
+  );
+  domain.libvirt.virDomainCheckpointFree(made);
+}
+
+/** virDomainCheckpointDelete */
+async function remove(domain: Domain, name: string, flags: number): Promise<void> {
+  const text = cString(name);
+  const found = await domain.object((libvirt, d) => libvirt.virDomainCheckpointLookupByName(d, text, 0));
+  try {
+    await domain.call((libvirt) => libvirt.virDomainCheckpointDelete(found, flags));
+  } finally {
+    domain.libvirt.virDomainCheckpointFree(found);
+  }
+}
+
+/** Removes libvirt's record, if it has one. */
+function forget(domain: Domain, name: string): Promise<boolean> {
+  return unlessRefused(remove(domain, name, METADATA_ONLY));
+}
+
+/** Returns whether libvirt has done it. */
+async function unlessRefused(call: Promise<void>): Promise<boolean> {
+  return await call.then(() => true, (error) => {
+    if (error instanceof VirtxError && error.kind === "refused") return false;
+    throw error;
+  });
+}

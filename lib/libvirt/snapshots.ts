@@ -1,0 +1,72 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import { type Domain, withDomain } from "./domain.ts";
+import { cString, takeString } from "./memory.ts";
+import type { Scheduler } from "./scheduler.ts";
+
+/** virDomainSnapshotCreateFlags */
+const NO_METADATA = 1 << 2, DISK_ONLY = 1 << 4, REUSE_EXT = 1 << 5, ATOMIC = 1 << 7;
+/** VIR_DOMAIN_SAVE_RUNNING */
+const RUNNING = 1 << 1;
+
+/**
+ * The calls for snapshots of running guests. libvirt keeps no record of them, because it would refuse to
+ * migrate the VM. Errors are those of Hypervisor.
+ */
+export class GuestSnapshots {
+  readonly #scheduler: Scheduler;
+  readonly #nameOf: (uuid: string) => string;
+
+  constructor(scheduler: Scheduler, nameOf: (uuid: string) => string) {
+    this.#scheduler = scheduler;
+    this.#nameOf = nameOf;
+  }
+
+  /**
+   * virDomainSnapshotCreateXML: all disks switch to existing files at one instant, or none does. The guest is
+   * paused while its memory is written.
+   */
+  async take(uuid: string, xml: string, { hasMemory }: { readonly hasMemory: boolean }): Promise<void> {
+    const [text, flags] = [cString(xml), NO_METADATA | REUSE_EXT | ATOMIC | (hasMemory ? 0 : DISK_ONLY)];
+    const take = async (domain: Domain) => {
+      const snapshot = await domain.object((libvirt, d) =>
+        libvirt.virDomainSnapshotCreateXML(d, text, flags)
+      );
+      domain.libvirt.virDomainSnapshotFree(snapshot);
+    };
+    if (!hasMemory) return await this.#scheduler.change("take a snapshot of", uuid, take);
+    // Like a migration, this takes as long as the memory is large.
+    await this.#scheduler.use(
+      "migrations",
+      `save the memory of ${this.#nameOf(uuid)}`,
+      (connection) => withDomain(connection, uuid, take),
+    );
+  }
+
+  /** virDomainSaveImageGetXMLDesc: the guest whose memory is in a file. */
+  savedXml(file: string): Promise<string> {
+    const path = cString(file);
+    return this.#scheduler.ask("read a saved memory", async (connection) => {
+      const { libvirt } = connection;
+      return takeString(
+        libvirt,
+        await connection.pointer((c) => libvirt.virDomainSaveImageGetXMLDesc(c, path, 0)),
+      );
+    });
+  }
+
+  /**
+   * virDomainRestoreFlags: the guest goes on with the memory in a file. The definition stays as it is.
+   * @param adapt returns the XML for this run from the definition
+   */
+  async restore(uuid: string, file: string, adapt: (definition: string) => string): Promise<void> {
+    await this.#scheduler.use(
+      "migrations",
+      `restore the memory of ${this.#nameOf(uuid)}`,
+      async (connection) => {
+        const definition = await withDomain(connection, uuid, (domain) => domain.definitionWithSecrets());
+        const [path, xml] = [cString(file), cString(adapt(definition))];
+        await connection.int((c) => connection.libvirt.virDomainRestoreFlags(c, path, xml, RUNNING));
+      },
+    );
+  }
+}

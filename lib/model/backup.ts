@@ -1,0 +1,139 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import { IMAGES_ROOT, isBelow, SHARED_ROOT } from "./paths.ts";
+import { pathProblem } from "./rules.ts";
+import type { Consistency } from "./snapshot.ts";
+import { isUuid } from "./uuid.ts";
+import type { CustomField, Vmdef } from "./vm.ts";
+
+/** The most backups that a restore has to read: a full one, and the incremental ones after it. */
+export const BACKUP_CHAIN_MAX = 30;
+
+/** The name of a backup is its time in UTC: 20261226-153000. */
+export const BACKUP_NAME = /^\d{8}-\d{6}$/;
+
+/** What a backup has of a disk. */
+export interface BackupDisk {
+  /** The path that it had in the VM. */
+  readonly path: string;
+  /** The size that the guest saw. */
+  readonly bytes: number;
+  /** MiB that it takes in this backup. */
+  readonly physical: number;
+  /** The backup since which it only has the changes. Empty if it is complete. */
+  readonly parent: string;
+  /** Why it is complete. Empty if it is not. */
+  readonly why: string;
+}
+
+/** A copy of a VM at one instant. It never changes, and outlives the VM. */
+export interface Backup {
+  /** UUID. */
+  readonly vm: string;
+  readonly name: string;
+  /** The path of its pool. */
+  readonly pool: string;
+  /** UTC milliseconds. */
+  readonly taken: number;
+  readonly consistency: Consistency;
+  /** Whether the VM's schedule has made it, and deletes it again. */
+  readonly scheduled: boolean;
+  readonly vmdef: Vmdef;
+  readonly disks: readonly BackupDisk[];
+  /** Why it cannot be restored. Empty if all its files are there. */
+  readonly flaw: string;
+}
+
+export interface BackupOptions {
+  /** The path of a pool of files. */
+  readonly pool: string;
+  /** Copy everything, not only what has changed. */
+  readonly full: boolean;
+  /** The paths of disks that are left out. */
+  readonly exclude: readonly string[];
+  /** How many seconds a migration waits for it. Then the backup is given up. */
+  readonly deadline: number;
+}
+
+export const BACKUP_DEADLINE_S = 60;
+
+/** Bytes of a disk. */
+export interface Extent {
+  readonly offset: number;
+  readonly length: number;
+}
+
+/** A disk in a backup. */
+export interface BackedUpDisk {
+  readonly vm: string;
+  readonly name: string;
+  /** Its position in the backup, from 0. */
+  readonly disk: number;
+}
+
+/** What the `backup` of a new disk names: `<uuid>/<name>/<position>`. Undefined if it has another form. */
+export function parseBackupId(id: string): BackedUpDisk | undefined {
+  const [, vm = "", name = "", disk] = /^([^/]+)\/([^/]+)\/(\d{1,2})$/.exec(id) ?? [];
+  return isUuid(vm) && BACKUP_NAME.test(name) ? { vm, name, disk: Number(disk) } : undefined;
+}
+
+/** The custom fields by which a VM is backed up regularly. */
+export const BACKUP_FIELDS = {
+  /** `24h`, `30m`, `7d`, or `none`. */
+  every: "virtx.backup-every",
+  /** How many are kept. */
+  keep: "virtx.backup-keep",
+  pool: "virtx.backup-pool",
+} as const;
+
+const DEFAULT_KEEP = 7;
+const UNIT_MS: Readonly<Record<string, number>> = { m: 60_000, h: 3_600_000, d: 86_400_000 };
+
+export interface BackupRule {
+  readonly everyMs: number;
+  readonly keep: number;
+  readonly pool: string;
+}
+
+/** The schedule in the custom fields of a VM, if it has one. Values that are not valid count as missing. */
+export function backupRuleOf(custom: readonly CustomField[]): BackupRule | undefined {
+  const value = (name: string) =>
+    custom.find((field) => field.name === name && !backupRuleProblem(field))?.value;
+  const every = value(BACKUP_FIELDS.every) ?? "none";
+  if (every === "none") return undefined;
+  return {
+    everyMs: parseInt(every) * (UNIT_MS[every.slice(-1)] ?? 0),
+    keep: Number(value(BACKUP_FIELDS.keep) ?? DEFAULT_KEEP),
+    pool: value(BACKUP_FIELDS.pool) ?? SHARED_ROOT,
+  };
+}
+
+/** What is wrong with the value of one of these fields, or undefined. */
+export function backupRuleProblem({ name, value }: CustomField): string | undefined {
+  if (name === BACKUP_FIELDS.every && !/^([1-9]\d{0,3}[mhd]|none)$/.test(value)) {
+    return "must be minutes, hours or days, such as 24h; or none";
+  }
+  if (name === BACKUP_FIELDS.keep && !/^[1-9]\d{0,2}$/.test(value)) {
+    return "must be a whole number from 1 to 999";
+  }
+  const isPool = value === SHARED_ROOT || (isBelow(value, IMAGES_ROOT) && pathProblem(value) === undefined);
+  return name !== BACKUP_FIELDS.pool || isPool ? undefined : "must be the path of a pool of files";
+}
+
+/**
+ * The scheduled backups that are neither among the latest ones nor needed by a backup that stays. Each comes
+ * before those that it needs.
+ * @param backups those of one VM in one pool, the oldest first
+ */
+export function expiredBackups<B extends Pick<Backup, "name" | "scheduled" | "disks" | "flaw">>(
+  backups: readonly B[],
+  keep: number,
+): readonly B[] {
+  const kept = new Set([
+    ...backups.filter(({ scheduled, flaw }) => scheduled && flaw === "").slice(-keep),
+    ...backups.filter(({ scheduled }) => !scheduled),
+  ]);
+  for (const { disks } of kept) {
+    for (const parent of backups) if (disks.some((disk) => disk.parent === parent.name)) kept.add(parent);
+  }
+  return backups.filter((backup) => !kept.has(backup)).toReversed();
+}

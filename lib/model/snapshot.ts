@@ -1,0 +1,57 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+/** The most snapshots of a VM, and the most layers over one disk. Each layer makes reads slower. */
+export const SNAPSHOTS_MAX = 32;
+export const SNAPSHOT_DESCRIPTION_MAX = 256;
+
+/**
+ * What the disks in a snapshot or a backup are like. `off`: the VM was off. `memory`: they belong to the
+ * guest's memory, which is saved too. `frozen`: the guest's agent had flushed and frozen its file systems.
+ * `crash`: as after a power cut.
+ */
+export const CONSISTENCIES = ["off", "memory", "frozen", "crash"] as const;
+export type Consistency = (typeof CONSISTENCIES)[number];
+
+/** The disks of a VM at one instant, to which it can return. */
+export interface Snapshot {
+  readonly name: string;
+  readonly description: string;
+  /** UTC milliseconds. */
+  readonly taken: number;
+  /** The snapshot from which the VM had come. Empty if there is none. */
+  readonly parent: string;
+  /** Whether the VM's present state comes from this one. */
+  readonly current: boolean;
+  readonly consistency: Consistency;
+  /** The paths of its disks. */
+  readonly disks: readonly string[];
+  /** MiB on the storage: what the guest had written since the snapshot before, and its memory. */
+  readonly physical: number;
+}
+
+/** The snapshots of a VM, the oldest first. */
+export interface SnapshotList {
+  readonly items: readonly Snapshot[];
+  /** Whether files of deleted snapshots are still to be merged or removed. */
+  readonly unfinished: boolean;
+}
+
+export interface SnapshotOptions {
+  readonly name: string;
+  readonly description: string;
+  /** Also save the memory of the running guest. */
+  readonly memory: boolean;
+  /** The paths of disks that are left out. */
+  readonly exclude: readonly string[];
+}
+
+const SNAPSHOT_FILE = /\.layer-[0-9a-f]{8}\.(qcow2|memory|fd)$/;
+
+/** Whether a file is named like those of snapshots. No request can name such a file. */
+export function isSnapshotFile(path: string): boolean {
+  return SNAPSHOT_FILE.test(path);
+}
+
+/** The path of a file of a snapshot. It lies beside the disk: `root.raw` has `root.layer-1a2b3c4d.qcow2`. */
+export function snapshotFile(disk: string, id: string, kind: "qcow2" | "memory" | "fd" = "qcow2"): string {
+  return `${disk.replace(/\.[^./]+$/, "")}.layer-${id}.${kind}`;
+}

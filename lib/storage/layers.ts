@@ -1,0 +1,139 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import { VirtxError } from "../model/error.ts";
+import { isImageFile } from "../model/image.ts";
+import { isSnapshotFile } from "../model/snapshot.ts";
+import { type Files, parentOf } from "../posix/files.ts";
+import type { Tree } from "../posix/tree.ts";
+import { contentOf, type MeasuredContent } from "./content.ts";
+import { inspectImage, toMiB } from "./image.ts";
+import { locateImage, nameBelowRoot, splitName } from "./location.ts";
+import type { PoolRoom } from "./pool_room.ts";
+import type { Pools } from "./pools.ts";
+import { Qcow2Reader } from "./qcow2_reader.ts";
+import type { QemuImg } from "./qemu_img.ts";
+import { PRIVATE_FILE } from "./workshop.ts";
+
+/** Dependencies of {@link Layers}. */
+export interface LayersOptions {
+  /** /vms/ds */
+  readonly tree: Tree;
+  readonly pools: Pick<Pools, "requireRight" | "requireMounted">;
+  readonly room: Pick<PoolRoom, "poolOf" | "freeMiB" | "spareMiB">;
+  readonly qemuImg: QemuImg;
+}
+
+/**
+ * The files of snapshots. A chain is a list of paths from a layer down to the disk's own file. The caller
+ * says what it is: the backing files that headers name are only written for other tools, and never opened.
+ * The errors only give the reason.
+ */
+export class Layers {
+  readonly #o: LayersOptions;
+
+  constructor(options: LayersOptions) {
+    this.#o = options;
+  }
+
+  /** Checks and measures a chain, with the image that its last file is linked to. */
+  async content(chain: readonly string[]): Promise<MeasuredContent> {
+    const parts: MeasuredContent[] = [];
+    for (const path of chain) {
+      const [{ format }, file] = [locateImage(path), await this.#at(path)];
+      const isLayer = isSnapshotFile(path);
+      const facts = await inspectImage(this.#files, file, format, isLayer ? () => true : isImageFile);
+      parts.push({ file, format, bytes: facts.bytes, physicalMiB: facts.physicalMiB });
+      if (!isLayer && facts.base) {
+        parts.push(await contentOf(this.#files, await this.#at(facts.base), "qcow2"));
+      }
+    }
+    const [top, ...bases] = parts;
+    if (top === undefined) throw new VirtxError("internal", "a chain has no file");
+    const physicalMiB = Math.min(toMiB(top.bytes), parts.reduce((sum, part) => sum + part.physicalMiB, 0));
+    return bases.length === 0 ? top : { ...top, bases, physicalMiB };
+  }
+
+  /** Creates an empty layer over a chain, on stable storage. */
+  async create(path: string, chain: readonly string[]): Promise<void> {
+    const { bytes } = await this.content(chain);
+    await this.fill(path, (file) => this.#o.qemuImg.createOverlay(file, chain[0] ?? "", bytes));
+  }
+
+  /** Creates a file of a snapshot, whose name must be free. It is on stable storage when this resolves. */
+  async fill(path: string, write: (file: string) => Promise<void>): Promise<void> {
+    const file = await this.#own(path);
+    await this.#files.create(file, PRIVATE_FILE);
+    await write(file);
+    await this.#files.sync(file);
+    await this.#files.syncDirectory(parentOf(file));
+  }
+
+  /** Whether nothing has been written to a layer. */
+  async isEmpty(path: string): Promise<boolean> {
+    return (await Qcow2Reader.open(this.#files, await this.#own(path))).isEmpty;
+  }
+
+  /** The real path of a file of a snapshot, or undefined if it does not exist. */
+  async find(path: string): Promise<string | undefined> {
+    const file = await this.#own(path);
+    return (await this.#files.lstat(file))?.isFile ? file : undefined;
+  }
+
+  /** The space that a file takes. 0 if it does not exist. */
+  async physicalMiB(path: string): Promise<number> {
+    return toMiB(512 * ((await this.#files.lstat(await this.#at(path)))?.blocks ?? 0));
+  }
+
+  /** Guests are paused if their pool runs full, so a part of its free space is kept. @throws no_space */
+  async requireRoom(beside: string, neededMiB: number): Promise<void> {
+    const { room } = this.#o;
+    const pool = await room.poolOf(beside);
+    if (neededMiB <= await room.spareMiB(pool)) return;
+    const why = `that needs up to ${neededMiB} MiB, and only ${await room.freeMiB(pool)} MiB are free`;
+    throw new VirtxError("no_space", why);
+  }
+
+  /** Requires the room that {@link merge} may take, also if a guest does it. */
+  async requireRoomToMerge([layer = "", ...bases]: readonly string[]): Promise<void> {
+    const [parent = ""] = bases;
+    const unwritten = toMiB((await this.content(bases)).bytes) - await this.physicalMiB(parent);
+    await this.requireRoom(parent, Math.min(await this.physicalMiB(layer), unwritten));
+  }
+
+  /** Writes the first layer of a chain into the second. The first reads the same at every moment. */
+  async merge(chain: readonly string[], signal?: AbortSignal): Promise<void> {
+    await this.#o.qemuImg.commit(await this.content(chain), signal);
+    await this.#files.sync(await this.#at(chain[1] ?? ""));
+  }
+
+  /** Names another backing file in the header of a layer that no guest has open. */
+  async rebase(path: string, base: string): Promise<void> {
+    const file = await this.#own(path);
+    await inspectImage(this.#files, file, "qcow2", () => true);
+    await this.#o.qemuImg.rebase(file, base);
+  }
+
+  /** Deletes a file of a snapshot for good. May be repeated. */
+  async remove(path: string): Promise<void> {
+    const file = await this.#own(path);
+    await this.#o.pools.requireMounted(path);
+    await this.#files.unlink(file);
+    await this.#files.syncDirectoryIfAny(parentOf(file));
+  }
+
+  async #own(path: string): Promise<string> {
+    if (!isSnapshotFile(path)) throw new VirtxError("internal", `"${path}" is no file of a snapshot`);
+    return await this.#at(path);
+  }
+
+  async #at(path: string): Promise<string> {
+    const { tree, pools } = this.#o;
+    const name = nameBelowRoot(path);
+    await pools.requireRight(path);
+    await tree.missing(splitName(name).directory); // it refuses symbolic links
+    return tree.at(name);
+  }
+
+  get #files(): Files {
+    return this.#o.tree.files;
+  }
+}

@@ -1,0 +1,108 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import { VirtxError } from "../model/error.ts";
+import type { Files } from "../posix/files.ts";
+import { inspectImage } from "./image.ts";
+import { QCOW2_HEADER_BYTES } from "./qcow2.ts";
+
+/** The bits of a table's entry. */
+const OFFSET = 0x00ff_ffff_ffff_fe00n, ZERO = 1n, COMPRESSED = 1n << 62n;
+/** The incompatible feature by which entries have another form. */
+const EXTENDED_L2 = 16n;
+const ENTRY_BYTES = 8;
+
+/** Bytes of a disk that one file has. */
+export interface Run {
+  /** On the disk. */
+  readonly offset: number;
+  readonly length: number;
+  /** Where they are in the file. Undefined if they are all zero. */
+  readonly at: number | undefined;
+}
+
+/** Reads the tables of a qcow2 image that virtxd has made (QEMU's docs/interop/qcow2.txt, "Cluster mapping"). */
+export class Qcow2Reader {
+  private constructor(
+    private readonly files: Files,
+    private readonly file: string,
+    private readonly clusterBytes: number,
+    /** Where each L2 table is. 0 if there is none. */
+    private readonly tables: readonly number[],
+  ) {}
+
+  /** @throws VirtxError invalid */
+  static async open(files: Files, file: string): Promise<Qcow2Reader> {
+    await inspectImage(files, file, "qcow2", () => true);
+    const header = viewOf(await files.readStart(file, QCOW2_HEADER_BYTES));
+    if (header.getUint32(4) !== 3 || header.getBigUint64(72) & EXTENDED_L2) throw unreadable();
+    const l1 = await readEntries(files, file, Number(header.getBigUint64(40)), header.getUint32(36));
+    return new Qcow2Reader(files, file, 2 ** header.getUint32(20), l1.map((entry) => Number(entry & OFFSET)));
+  }
+
+  /** Whether everything is read from the backing file. */
+  get isEmpty(): boolean {
+    return this.tables.every((at) => at === 0);
+  }
+
+  /** What the file has of a range of the disk, in order. The rest is read from the backing file. */
+  async runs(start: number, end: number): Promise<readonly Run[]> {
+    const { clusterBytes } = this;
+    const perTable = clusterBytes / ENTRY_BYTES, span = perTable * clusterBytes;
+    const runs: Run[] = [];
+    for (let table = Math.floor(start / span); table * span < end; table++) {
+      const at = this.tables[table];
+      if (!at) continue;
+      for (const [index, entry] of (await readEntries(this.files, this.file, at, perTable)).entries()) {
+        const cluster = table * span + index * clusterBytes;
+        const offset = Math.max(start, cluster), length = Math.min(end, cluster + clusterBytes) - offset;
+        if (length <= 0 || entry === 0n) continue;
+        if (entry & COMPRESSED) throw unreadable();
+        add(runs, {
+          offset,
+          length,
+          at: entry & ZERO ? undefined : Number(entry & OFFSET) + offset - cluster,
+        });
+      }
+    }
+    return runs;
+  }
+
+  /** Puts what the file has into the bytes of a disk that begin at `start`. */
+  async readInto(bytes: Uint8Array, start: number): Promise<void> {
+    for (const { offset, length, at } of await this.runs(start, start + bytes.length)) {
+      bytes.fill(0, offset - start, offset - start + length);
+      if (at === undefined) continue;
+      const data = await this.files.readStart(this.file, length, at);
+      // QEMU need not write the end of the last cluster.
+      if (length - data.length >= this.clusterBytes) throw unreadable();
+      bytes.set(data, offset - start);
+    }
+  }
+}
+
+/** Joins a run to the last one if it continues that. */
+function add(runs: Run[], run: Run): void {
+  const last = runs.at(-1);
+  const continues = last !== undefined && last.offset + last.length === run.offset &&
+    run.at === (last.at === undefined ? undefined : last.at + last.length);
+  if (continues) runs[runs.length - 1] = { ...last, length: last.length + run.length };
+  else runs.push(run);
+}
+
+async function readEntries(
+  files: Files,
+  file: string,
+  at: number,
+  count: number,
+): Promise<readonly bigint[]> {
+  const table = viewOf(await files.readStart(file, count * ENTRY_BYTES, at));
+  if (table.byteLength < count * ENTRY_BYTES) throw unreadable();
+  return Array.from({ length: count }, (_, index) => table.getBigUint64(index * ENTRY_BYTES));
+}
+
+function viewOf(bytes: Uint8Array): DataView {
+  return new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
+}
+
+function unreadable(): VirtxError {
+  return new VirtxError("invalid", "the file is damaged, or another tool has rewritten it");
+}

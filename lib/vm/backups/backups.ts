@@ -1,0 +1,239 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import * as z from "zod";
+import { logFailure } from "../../diagnostics/defect.ts";
+import { markChange, readMark } from "../../domain_xml/marks.ts";
+import { parseDomainXml } from "../../domain_xml/parse.ts";
+import {
+  type BackedUpDisk,
+  type Backup,
+  BACKUP_CHAIN_MAX,
+  BACKUP_NAME,
+  type BackupOptions,
+  type Extent,
+} from "../../model/backup.ts";
+import { OFF } from "../../model/desired_state.ts";
+import { Runstate } from "../../model/enums.ts";
+import { VirtxError } from "../../model/error.ts";
+import { IMAGES_ROOT, SHARED_ROOT } from "../../model/paths.ts";
+import { isUuid } from "../../model/uuid.ts";
+import { onStorage } from "../../posix/storage_error.ts";
+import type { Clock } from "../../std/clock.ts";
+import { parseIfJson } from "../../std/json.ts";
+import type { KeyedMutex } from "../../std/mutex.ts";
+import type { BackupPlace, BackupStore, StoredBackup } from "../../storage/backup_store.ts";
+import { STORED_VARIABLES } from "../../storage/stored_vmdef.ts";
+import { Original, type OriginalOptions } from "../changes/clones.ts";
+import type { FreezeOptions } from "../guest/freezes.ts";
+import type { BackupUseCases } from "../interfaces/disk_use_cases.ts";
+import type { OperationControl } from "../operations/operation_handle.ts";
+import { writtenDisks } from "../snapshots/taking.ts";
+import type { BackupRuns } from "./backup_runs.ts";
+import { beginGuestBackup, endGuestBackup, type PlannedBackupDisk } from "./guest_backup.ts";
+
+/** Dependencies of {@link Backups}. Fault points: `backup.` and `marked`, `begun`, `copied`, `finished`. */
+export type BackupsOptions = OriginalOptions & FreezeOptions & {
+  readonly store: BackupStore;
+  readonly runs: BackupRuns;
+  /** One lock per VM. */
+  readonly locks: KeyedMutex;
+  readonly clock: Clock;
+};
+
+/** A schedule makes shorter chains, because it can only delete a chain as a whole. */
+type Request = BackupOptions & { readonly chainMax?: number; readonly scheduled?: boolean };
+
+/** What the definition of a VM says of a backup that has begun. */
+const Mark = z.object({
+  pool: z.string(),
+  name: z.string().regex(BACKUP_NAME),
+  id: z.string().refine(isUuid),
+  previous: z.string().refine(isUuid).optional(),
+});
+
+/** How much of a disk one list of extents covers. */
+const WINDOW_BYTES = 16 * 2 ** 30;
+
+/** The use cases for backups. */
+export class Backups implements BackupUseCases {
+  readonly #o: BackupsOptions;
+
+  constructor(options: BackupsOptions) {
+    this.#o = options;
+  }
+
+  async list(vm?: string): Promise<readonly Backup[]> {
+    const { store } = this.#o;
+    return await onStorage("Cannot list the backups", async () => store.describe(await store.list(vm)));
+  }
+
+  async take(uuid: string, request: Request, control?: OperationControl): Promise<Backup> {
+    const { vms, work, runs, store, locks, log } = this.#o;
+    const what = vms.what(uuid, "back up");
+    runs.requireNone(uuid, what);
+    const run = async (stopped: AbortSignal) => {
+      const closing = new AbortController();
+      const timer = setInterval(
+        () => work.isClosing && closing.abort(new VirtxError("shutting_down", "virtxd is stopping")),
+        200,
+      );
+      try {
+        const signal = AbortSignal.any([stopped, closing.signal, ...control ? [control.signal] : []]);
+        return await this.#copy(uuid, request, signal, control);
+      } finally {
+        clearInterval(timer);
+        await locks.run(uuid, () => this.close(uuid)).catch((error) =>
+          logFailure(log, "warn", "cannot tidy up after a backup yet", error, { vm: uuid })
+        );
+      }
+    };
+    const { pool, name } = await work.awaited(runs.run(uuid, 1_000 * request.deadline, run));
+    log.info("VM backed up", { vm: uuid, pool, name });
+    const made = (await store.describe(await store.list(uuid, [pool]))).find((one) => one.name === name);
+    if (made === undefined) {
+      throw new VirtxError("conflict", `Cannot ${what}: the backup was deleted at once`);
+    }
+    return made;
+  }
+
+  /** Ends what the mark of a backup stands for, and removes it. Needs the VM's lock. May be repeated. */
+  async close(uuid: string): Promise<void> {
+    const { hypervisor, store, vms } = this.#o;
+    const text = readMark(
+      await hypervisor.definitionWithSecrets(uuid).catch(() => vms.find(uuid, "get").xml),
+      "backup",
+    );
+    if (text === undefined) return;
+    const mark = Mark.safeParse(parseIfJson(text)).data;
+    if (mark !== undefined) {
+      const place = { vm: uuid, pool: mark.pool, name: mark.name };
+      const isComplete = (await store.list(uuid)).some(({ manifest }) => manifest.id === mark.id);
+      await endGuestBackup(this.#o, uuid, mark, isComplete);
+      await store.discard(place);
+    }
+    await hypervisor.setMetadata(uuid, markChange("backup", undefined));
+    await vms.refresh(uuid);
+  }
+
+  async delete(vm: string, name: string): Promise<void> {
+    const { store, runs, vms, log } = this.#o;
+    const what = vms.what(vm, `delete backup ${name} of`);
+    runs.requireNone(vm, what);
+    await onStorage(`Cannot ${what}`, async () => store.delete(await store.find(vm, name)));
+    log.info("backup deleted", { vm, name });
+  }
+
+  async extents(disk: BackedUpDisk, offset: number, since?: string) {
+    return await this.#withDisk(disk, async (backup, { path, bytes }) => {
+      const length = Math.max(0, Math.min(WINDOW_BYTES, bytes - offset));
+      const items = await this.#o.store.extents(backup, path, { offset, length }, since);
+      return { items, ...offset + length < bytes && { next: offset + length } };
+    });
+  }
+
+  async read(disk: BackedUpDisk, { offset, length }: Extent) {
+    return await this.#withDisk(disk, async (backup, { path, bytes: size }) => {
+      const range = { offset, length: Math.min(length, size - offset) };
+      if (range.length <= 0) throw new VirtxError("invalid", `the disk has only ${size} bytes`);
+      return { bytes: await this.#o.store.bytes(backup, path, range), size };
+    });
+  }
+
+  /** Whether a VM is off, and nothing has written to its disks since a backup. */
+  async isUnchangedSince({ vm, manifest }: StoredBackup): Promise<boolean> {
+    if (manifest.stamp === undefined || await this.#o.hypervisor.isActive(vm)) return false;
+    return (await Original.read(this.#o, vm, "back up")).stamp === manifest.stamp;
+  }
+
+  async #withDisk<T>(
+    { vm, name, disk }: BackedUpDisk,
+    task: (backup: StoredBackup, disk: PlannedBackupDisk) => Promise<T>,
+  ): Promise<T> {
+    return await onStorage(`Cannot ${this.#o.vms.what(vm, `read backup ${name} of`)}`, async () => {
+      const backup = await this.#o.store.find(vm, name);
+      const found = backup.manifest.disks[disk];
+      if (found === undefined) throw new VirtxError("invalid", `it has no disk ${disk}`);
+      return await task(backup, found);
+    });
+  }
+
+  async #copy(
+    uuid: string,
+    request: Request,
+    signal: AbortSignal,
+    control?: OperationControl,
+  ): Promise<StoredBackup> {
+    const { hypervisor, storage, store, vms, work, holders, clock, fault } = this.#o;
+    const verb = "back up", cannot = `Cannot ${vms.what(uuid, verb)}`;
+    const original = await hypervisor.isActive(uuid) ? undefined : await Original.read(this.#o, uuid, verb);
+    const id = crypto.randomUUID();
+    const { place, xml, begun } = await work.onStorage(uuid, verb, async () => {
+      await vms.require(uuid, verb, original ? OFF : [Runstate.running]);
+      await holders.require(uuid, verb);
+      return await onStorage(cannot, async () => {
+        await this.close(uuid);
+        const xml = original?.xml ?? await hypervisor.liveXml(uuid);
+        const paths = chosenDisks(xml, request.exclude);
+        const place = await store.plan(uuid, request.pool, clock());
+        const previous = (await store.list(uuid, [place.pool])).at(-1);
+        const mark = { pool: place.pool, name: place.name, id, previous: previous?.manifest.id };
+        await hypervisor.setMetadata(uuid, markChange("backup", JSON.stringify(mark)));
+        await vms.refresh(uuid);
+        await fault?.("backup.marked");
+        const chainMax = request.full ? 1 : Math.min(request.chainMax ?? Infinity, BACKUP_CHAIN_MAX);
+        const plan = { place, id, live: xml, paths, previous, chainMax };
+        const begun = original
+          ? await this.#beginOffline(original, place, paths)
+          : await beginGuestBackup(this.#o, plan, control);
+        await storage.variables.keep(uuid, store.file(place, STORED_VARIABLES));
+        // A guest has a CPU of its host in the place of host-model.
+        return { place, begun, xml: await hypervisor.definition(uuid) };
+      });
+    }, { signal });
+    const taken = clock();
+    return await onStorage(cannot, async () => {
+      await fault?.("backup.begun");
+      await begun.ended(signal).catch((error) => Promise.reject(signal.aborted ? signal.reason : error));
+      await fault?.("backup.copied");
+      const { disks, consistency } = begun, { def: vmdef } = parseDomainXml(xml);
+      const manifest = { id, taken, consistency, scheduled: request.scheduled ?? false, vmdef, disks };
+      const backup = await store.finish(place, { ...manifest, stamp: original?.stamp });
+      await fault?.("backup.finished");
+      return backup;
+    });
+  }
+
+  async #beginOffline(original: Original, place: BackupPlace, paths: readonly string[]) {
+    const { storage, store } = this.#o;
+    const contents = await original.contents(paths);
+    const pool = place.pool === SHARED_ROOT ? IMAGES_ROOT : place.pool;
+    await storage.layers.requireRoom(
+      `${pool}/backup`,
+      contents.reduce((sum, one) => sum + one.physicalMiB, 0),
+    );
+    const files: string[] = [];
+    for (const [index, { bytes }] of contents.entries()) {
+      files.push(await store.createImage(place, index, bytes));
+    }
+    const disks = paths.map((path, index) => ({
+      path,
+      bytes: contents[index]?.bytes ?? 0,
+      why: "the VM was off",
+    }));
+    const ended = async (signal: AbortSignal) => {
+      for (const [index, content] of contents.entries()) {
+        await store.fill(files[index] ?? "", content, signal);
+      }
+      await original.requireUnchanged();
+    };
+    return { disks, consistency: "off" as const, ended };
+  }
+}
+
+function chosenDisks(xml: string, exclude: readonly string[]): readonly string[] {
+  const all = writtenDisks(xml);
+  const unknown = exclude.find((path) => !all.includes(path));
+  if (unknown !== undefined) throw new VirtxError("invalid", `it has no disk "${unknown}" to leave out`);
+  const paths = all.filter((path) => !exclude.includes(path));
+  if (paths.length === 0) throw new VirtxError("conflict", "the backup would have no disk");
+  return paths;
+}

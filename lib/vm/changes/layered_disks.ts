@@ -1,0 +1,52 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+/** What snapshots mean for changes of a definition. */
+import { layersOver } from "../../domain_xml/disk_files.ts";
+import { readTree } from "../../domain_xml/snapshots.ts";
+import { DiskDevice } from "../../model/enums.ts";
+import { VirtxError } from "../../model/error.ts";
+import { filesOf } from "../../model/snapshot_tree.ts";
+import { allDisks, type Disk, ownsStorage, type Vmdef } from "../../model/vm.ts";
+import type { PlannedDisk } from "./disks.ts";
+import type { DefinitionObstacle } from "./obstacles.ts";
+
+/** Without its layers, the file of a disk has old data. So it can neither leave its VM nor be replaced. */
+export function layerObstacles(xml: string, old: Vmdef, def: Vmdef): readonly DefinitionObstacle[] {
+  const stays = ({ path }: Disk) =>
+    allDisks(def).some((one) => one.path === path && one.device === DiskDevice.disk);
+  return layeredDisks(xml, old).filter((disk) => !stays(disk)).map(({ path }) => ({
+    code: "conflict",
+    field: "vmdef.disks",
+    message: `disk "${path}" has snapshots, so it cannot be moved, replaced or removed; delete them first`,
+  }));
+}
+
+/**
+ * The files of snapshots that are deleted with a VM.
+ * @param deleted the paths of the disks that are
+ * @throws VirtxError conflict: a disk with layers stays
+ */
+export function snapshotFiles(xml: string, def: Vmdef, deleted: readonly string[]): readonly string[] {
+  const layered = layeredDisks(xml, def);
+  const kept = layered.find((disk) => !deleted.includes(disk.path));
+  if (kept !== undefined) {
+    const way = ownsStorage(kept) ? ", or the VM with its storage" : "";
+    const why = `disk "${kept.path}" would stay without its latest data; delete the snapshots first${way}`;
+    throw new VirtxError("conflict", `Cannot delete VM "${def.name}": ${why}`);
+  }
+  if (layered.length === 0) return [];
+  const isOwn = (file: string) => deleted.some((disk) => file.startsWith(disk.replace(/[^.]+$/, "layer-")));
+  return [...new Set([...layered.flatMap(({ path }) => layersOver(xml, path)), ...filesOf(readTree(xml))])]
+    .filter(isOwn);
+}
+
+/** Tells each copy the layers over its source. @param xml the definition that has the sources */
+export function withSourceLayers(provision: readonly PlannedDisk[], xml: string): readonly PlannedDisk[] {
+  return provision.map(({ disk, ...planned }) => ({
+    ...planned,
+    disk: disk.source === undefined ? disk : { ...disk, layers: layersOver(xml, disk.source) },
+  }));
+}
+
+function layeredDisks(xml: string, def: Vmdef): readonly Disk[] {
+  return xml.includes(".layer-") ? allDisks(def).filter(({ path }) => layersOver(xml, path).length > 0) : [];
+}

@@ -1,0 +1,54 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import { ifReadable } from "../../domain_xml/if_readable.ts";
+import { parseDomainXml } from "../../domain_xml/parse.ts";
+import { usedDisks } from "../../domain_xml/writable_disks.ts";
+import { type Image, imageNameIn } from "../../model/image.ts";
+import { IMAGES_ROOT, isBelow } from "../../model/paths.ts";
+import { isSnapshotFile } from "../../model/snapshot.ts";
+import { onStorage } from "../../posix/storage_error.ts";
+import type { Registry } from "../../registry/registry.ts";
+import type { TemplateUseCases } from "../interfaces/disk_use_cases.ts";
+import type { OperationControl } from "../operations/operation_handle.ts";
+import { writtenDisks } from "../snapshots/taking.ts";
+import { Original, type OriginalOptions } from "./clones.ts";
+
+/** A template is an image that has all disks of a VM, its definition and its UEFI variables. */
+export class Templates implements TemplateUseCases {
+  constructor(private readonly o: OriginalOptions & { readonly registry: Pick<Registry, "ofOthers"> }) {}
+
+  async make(uuid: string, name: string, control?: OperationControl): Promise<Image> {
+    const { storage, vms } = this.o;
+    const verb = `make template "${name}" of`;
+    const original = await Original.read(this.o, uuid, verb);
+    const { def } = parseDomainXml(original.xml);
+    return await onStorage(
+      `Cannot ${vms.what(uuid, verb)}`,
+      async () =>
+        await storage.images.addTemplate(name, {
+          def,
+          disks: await original.contents(writtenDisks(original.xml)),
+          variables: (file) => storage.variables.keep(uuid, file),
+          check: original.requireUnchanged,
+          signal: control?.signal,
+        }),
+    );
+  }
+
+  async dependents(image: string): Promise<readonly { readonly uuid: string; readonly name: string }[]> {
+    const { storage, monitor, registry } = this.o;
+    return await onStorage(`Cannot tell which VMs need image "${image}"`, async () => {
+      await storage.images.content(image);
+      const definitions = new Map(Array.from(monitor.domains(), ({ uuid, xml = "" }) => [uuid, xml]));
+      for await (const { vm, xml } of registry.ofOthers()) if (!definitions.has(vm)) definitions.set(vm, xml);
+      const found: { uuid: string; name: string }[] = [];
+      for (const [uuid, xml] of definitions) {
+        const { name = uuid, disks = [] } = ifReadable(() => usedDisks(xml)) ?? {};
+        const files = disks.flatMap(({ source }) => typeof source === "string" ? source : [])
+          .filter((path) => isBelow(path, IMAGES_ROOT) && path.endsWith(".qcow2") && !isSnapshotFile(path));
+        const bases = await Promise.all(files.map((path) => storage.backingFile(path)));
+        if (bases.some((base) => imageNameIn(base?.path ?? "") === image)) found.push({ uuid, name });
+      }
+      return found;
+    });
+  }
+}

@@ -1,0 +1,126 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import { isDefect, logFailure } from "../diagnostics/defect.ts";
+import type { Health } from "../diagnostics/health.ts";
+import type { DomainSummary } from "../domain_xml/mod.ts";
+import { readMark } from "../domain_xml/marks.ts";
+import { mayBeUnfinished } from "../domain_xml/snapshots.ts";
+import type { LocalDomain } from "../host/monitor.ts";
+import { backupRuleOf } from "../model/backup.ts";
+import { errorMessage, VirtxError } from "../model/error.ts";
+import type { Registry } from "../registry/registry.ts";
+import { inBackground } from "../std/background.ts";
+import { once } from "../std/once.ts";
+import type { BackupsOptions } from "./backups/backups.ts";
+import type { Track } from "./backups/schedule.ts";
+import { thaw } from "./guest/freezes.ts";
+import type { DiskUseCases } from "./interfaces/disk_use_cases.ts";
+import type { SnapshotsOptions } from "./snapshots/snapshots.ts";
+
+/** Dependencies of {@link DiskCare}. */
+export type DiskCareOptions = SnapshotsOptions & Omit<BackupsOptions, "store"> & {
+  readonly registry: Registry;
+  readonly health?: Health | undefined;
+};
+
+/** How long after a failure unfinished work is tried again. A merge may take long before it fails. */
+const RETRY_MS = 60_000;
+/** These say nothing about the work: the VM is busy, or in another state for now. */
+const PASSING: readonly string[] = ["cancelled", "vm_busy", "wrong_state", "shutting_down", "no_such_vm"];
+
+/**
+ * Loads the code for snapshots, backups and templates when it is needed. It also ends their work that a crash
+ * has interrupted, here or on the host that had the VM.
+ */
+export class DiskCare implements DiskUseCases {
+  readonly #o: DiskCareOptions;
+  /** Definitions without such work. A summary stays the same object until its definition changes. */
+  readonly #clean = new WeakSet<DomainSummary>();
+  readonly #busy = new Set<string>();
+  /** When the work on a VM has failed last, on the monotonic clock. */
+  readonly #failed = new Map<string, number>();
+  #hasScheduled = false;
+
+  constructor(options: DiskCareOptions) {
+    this.#o = options;
+  }
+
+  readonly snapshots = once(async () => new (await import("./snapshots/snapshots.ts")).Snapshots(this.#o));
+  readonly templates = once(async () => new (await import("./changes/templates.ts")).Templates(this.#o));
+  readonly backups = once(async () =>
+    new (await import("./backups/backups.ts")).Backups({ ...this.#o, store: await this.#o.storage.backups() })
+  );
+  readonly #schedule = once(async () => {
+    const [backups, store] = [await this.backups(), await this.#o.storage.backups()];
+    return new (await import("./backups/schedule.ts")).BackupSchedule({ ...this.#o, backups, store });
+  });
+
+  /** See Snapshots.settle. */
+  async settle(uuid: string): Promise<void> {
+    if (mayBeUnfinished(this.#o.monitor.domain(uuid)?.xml)) await (await this.snapshots()).settle(uuid);
+  }
+
+  /** Begins the work that is left on each VM, in the background. */
+  look(): void {
+    const { monitor, locks, runs, work, health } = this.#o;
+    const open = new Set<string>();
+    for (const domain of monitor.domains()) {
+      const { uuid, xml, summary } = domain;
+      if (xml === undefined || this.#clean.has(summary)) continue;
+      if (
+        !mayBeUnfinished(xml) && readMark(xml, "frozen") === undefined &&
+        readMark(xml, "backup") === undefined
+      ) {
+        this.#clean.add(summary);
+        continue;
+      }
+      open.add(uuid);
+      const isDue = performance.now() - (this.#failed.get(uuid) ?? -Infinity) >= RETRY_MS;
+      const isFree = !this.#busy.has(uuid) && !locks.isLocked(uuid) && !runs.has(uuid) && !work.isClosing;
+      if (isDue && isFree) inBackground(work.awaited(this.#finish(domain)));
+    }
+    for (const vm of this.#failed.keys()) {
+      if (!open.has(vm) && this.#failed.delete(vm)) health?.clear(`disks ${vm}`);
+    }
+  }
+
+  /** Makes the backups that are due. */
+  async backUp(track: Track): Promise<void> {
+    const rules = new Map(
+      Array.from(this.#o.monitor.domains()).flatMap(({ uuid, summary }) => {
+        const rule = backupRuleOf(summary.custom);
+        return rule === undefined ? [] : [[uuid, rule] as const];
+      }),
+    );
+    this.#hasScheduled ||= rules.size > 0;
+    if (this.#hasScheduled && !this.#o.work.isClosing) await (await this.#schedule()).look(rules, track);
+  }
+
+  async #finish({ uuid, xml }: LocalDomain): Promise<void> {
+    const { vms, work, runs, health, log } = this.#o;
+    this.#busy.add(uuid);
+    try {
+      if (readMark(xml, "frozen") !== undefined) {
+        await work.exclusively(uuid, "thaw", () => thaw(this.#o, uuid));
+      }
+      if (readMark(xml, "backup") !== undefined) {
+        const backups = await this.backups();
+        await work.onStorage(
+          uuid,
+          "end the backup of",
+          async () => runs.has(uuid) || await backups.close(uuid),
+        );
+      }
+      if (mayBeUnfinished(xml)) await (await this.snapshots()).tidy(uuid);
+      await vms.refresh(uuid);
+    } catch (error) {
+      if (isDefect(error)) throw error;
+      if (error instanceof VirtxError && PASSING.includes(error.code)) return;
+      this.#failed.set(uuid, performance.now());
+      if (health?.report(`disks ${uuid}`, { reason: errorMessage(error), blocking: false }) ?? true) {
+        logFailure(log, "warn", "cannot finish the work on the disks of a VM yet", error, { vm: uuid });
+      }
+    } finally {
+      this.#busy.delete(uuid);
+    }
+  }
+}

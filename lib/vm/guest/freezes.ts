@@ -1,0 +1,65 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import { isDefect, logFailure } from "../../diagnostics/defect.ts";
+import type { Logger } from "../../diagnostics/log.ts";
+import { markChange } from "../../domain_xml/marks.ts";
+import { hasConnectedAgent } from "../../domain_xml/standard_devices.ts";
+import type { Hypervisor } from "../../libvirt/hypervisor.ts";
+import { errorMessage, VirtxError } from "../../model/error.ts";
+import type { FaultHook } from "../../std/fault.ts";
+import type { OperationControl } from "../operations/operation_handle.ts";
+
+/** Dependencies of {@link whileFrozen}. */
+export interface FreezeOptions {
+  readonly hypervisor: Pick<Hypervisor, "agents" | "liveXml" | "setMetadata">;
+  readonly log: Logger;
+  /** Fault point: `guest.frozen`. */
+  readonly fault?: FaultHook | undefined;
+}
+
+/**
+ * Runs a short task while the file systems of a guest are frozen. Without an agent, or if that fails, the task
+ * runs all the same. The definition has a mark meanwhile, by which {@link thaw} follows after a crash. Needs
+ * the VM's lock.
+ * @returns what the disks were like
+ */
+export async function whileFrozen(
+  o: FreezeOptions,
+  uuid: string,
+  task: () => Promise<void>,
+  control?: OperationControl,
+): Promise<"frozen" | "crash"> {
+  const { hypervisor, log, fault } = o;
+  if (!hasConnectedAgent(await hypervisor.liveXml(uuid))) return await task().then(() => "crash");
+  await hypervisor.setMetadata(uuid, markChange("frozen", "yes"));
+  let failure: unknown;
+  try {
+    await hypervisor.agents.run("freeze", uuid, { kind: "freeze" }).catch((error) => {
+      if (isDefect(error)) throw error;
+      failure = error;
+      control?.warn(`the disks are as after a power cut: ${errorMessage(error)}`);
+    });
+    await fault?.("guest.frozen");
+    await task();
+    return failure === undefined ? "frozen" : "crash";
+  } finally {
+    // An agent that refuses has frozen nothing, or was told to by another tool. A silent one may still obey.
+    const isRefused = failure instanceof VirtxError && failure.kind === "refused";
+    await (isRefused ? unmark(o, uuid) : thaw(o, uuid)).catch((error) => {
+      logFailure(log, "warn", "cannot thaw a guest yet", error, { vm: uuid });
+      control?.warn("its file systems may be frozen until its agent answers again");
+    });
+  }
+}
+
+/** Thaws a guest that has the mark of {@link whileFrozen}. Needs the VM's lock. */
+export async function thaw(o: FreezeOptions, uuid: string): Promise<void> {
+  const { hypervisor } = o;
+  if (hasConnectedAgent(await hypervisor.liveXml(uuid))) {
+    await hypervisor.agents.run("thaw", uuid, { kind: "thaw" });
+  }
+  await unmark(o, uuid);
+}
+
+function unmark({ hypervisor }: FreezeOptions, uuid: string): Promise<void> {
+  return hypervisor.setMetadata(uuid, markChange("frozen", undefined));
+}

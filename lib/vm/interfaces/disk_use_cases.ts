@@ -1,0 +1,51 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import type { BackedUpDisk, Backup, BackupOptions, Extent } from "../../model/backup.ts";
+import type { Image } from "../../model/image.ts";
+import type { SnapshotList, SnapshotOptions } from "../../model/snapshot.ts";
+import type { OperationControl } from "../operations/operation_handle.ts";
+
+/** The snapshots of this host's VMs. A VM must be off or run, unless something else is said. */
+export interface SnapshotUseCases {
+  list(uuid: string): Promise<SnapshotList>;
+  take(uuid: string, options: SnapshotOptions, control?: OperationControl): Promise<void>;
+  /** Returns the disks of a VM that is off to a snapshot. What was written after the last one is lost. */
+  revert(uuid: string, name: string, control?: OperationControl): Promise<void>;
+  /** The snapshot is gone at once. If its files cannot be merged now, it warns, and they are merged later. */
+  delete(uuid: string, name: string, control?: OperationControl): Promise<void>;
+  /** Drops the list of snapshots after other tools have merged their layers. It deletes no file. */
+  forget(uuid: string, control?: OperationControl): Promise<void>;
+}
+
+/** Backups. Only {@link take} needs the VM's host. */
+export interface BackupUseCases {
+  /** Those of one VM, or of all, also of VMs that are deleted. The oldest first. */
+  list(vm?: string): Promise<readonly Backup[]>;
+  take(uuid: string, options: BackupOptions, control?: OperationControl): Promise<Backup>;
+  delete(vm: string, name: string): Promise<void>;
+  /** What has data from an offset on, or has changed since another backup. `next` is where to go on. */
+  extents(
+    disk: BackedUpDisk,
+    offset: number,
+    since?: string,
+  ): Promise<{ readonly items: readonly Extent[]; readonly next?: number }>;
+  /** A range, or as much of it as the disk has, with the size of the disk. */
+  read(
+    disk: BackedUpDisk,
+    range: Extent,
+  ): Promise<{ readonly bytes: Uint8Array<ArrayBuffer>; readonly size: number }>;
+}
+
+/** Images that are made from VMs, and the VMs that need an image. */
+export interface TemplateUseCases {
+  /** Copies a VM of this host that is off into a new image. */
+  make(uuid: string, name: string, control?: OperationControl): Promise<Image>;
+  /** The VMs of all hosts that have a disk that is linked to an image. */
+  dependents(name: string): Promise<readonly { readonly uuid: string; readonly name: string }[]>;
+}
+
+/** Few hosts need these all the time, so their code is loaded by the first call. */
+export interface DiskUseCases {
+  snapshots(): Promise<SnapshotUseCases>;
+  backups(): Promise<BackupUseCases>;
+  templates(): Promise<TemplateUseCases>;
+}

@@ -1,0 +1,131 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import type { Logger } from "../../diagnostics/log.ts";
+import { chainsIn, readTree, withTree } from "../../domain_xml/snapshots.ts";
+import type { DefinedDomain } from "../../host/monitor.ts";
+import type { Hypervisor } from "../../libvirt/hypervisor.ts";
+import { OFF } from "../../model/desired_state.ts";
+import type { Runstate } from "../../model/enums.ts";
+import { VirtxError } from "../../model/error.ts";
+import { vmLeaseKey } from "../../model/lease_key.ts";
+import { isSound, type SnapshotTree } from "../../model/snapshot_tree.ts";
+import { onStorage } from "../../posix/storage_error.ts";
+import type { Registry } from "../../registry/registry.ts";
+import type { FaultHook } from "../../std/fault.ts";
+import type { Storage } from "../../storage/storage.ts";
+import type { DesiredStates } from "../guest/desired_states.ts";
+import type { LocalVms } from "../local/local_vms.ts";
+import type { DiskOwners } from "../ownership/disk_owners.ts";
+import type { VmHolders } from "../ownership/vm_holders.ts";
+
+/** Dependencies of {@link LayeredVm}. */
+export interface LayeredVmOptions {
+  readonly hypervisor: Hypervisor;
+  readonly storage: Storage;
+  readonly registry: Pick<Registry, "write">;
+  readonly vms: LocalVms;
+  readonly holders: Pick<VmHolders, "require" | "requireIdle">;
+  readonly owners: Pick<DiskOwners, "requireOwn">;
+  readonly desired: Pick<DesiredStates, "isLeftOver">;
+  readonly log: Logger;
+  /** Fault points: `snapshot.` and the name of each step. */
+  readonly fault?: FaultHook | undefined;
+}
+
+/**
+ * A VM of this host whose snapshots are being changed, under its lock. No other host can start it meanwhile:
+ * its guest holds its lease, or else this object does until it is disposed.
+ */
+export class LayeredVm implements AsyncDisposable {
+  private constructor(
+    private readonly o: LayeredVmOptions,
+    /** As it was at the beginning. */
+    readonly domain: DefinedDomain,
+    private readonly lease: AsyncDisposable | undefined,
+  ) {}
+
+  /** @throws VirtxError conflict: it is in another state, or another host or VM has it or its disks */
+  static async open(
+    o: LayeredVmOptions,
+    uuid: string,
+    verb: string,
+    allowed: readonly Runstate[],
+  ): Promise<LayeredVm> {
+    const { hypervisor, storage, vms, holders, owners, desired } = o;
+    const domain = { ...await vms.require(uuid, verb, allowed), xml: await hypervisor.definition(uuid) };
+    const [isOff, cannot] = [OFF.includes(domain.runstate), `Cannot ${vms.what(uuid, verb)}`];
+    const refuse = (why: string) => new VirtxError("conflict", `${cannot}: ${why}`);
+    if (await desired.isLeftOver(uuid)) throw refuse("another host has restarted it");
+    if (!await hypervisor.isPersistent(uuid)) throw refuse("it has a guest, but no definition");
+    await (isOff ? holders.requireIdle(uuid, verb) : holders.require(uuid, verb));
+    await owners.requireOwn(domain, verb, { running: true });
+    // That memory would go on with the files of then.
+    if ((await hypervisor.kept(uuid)).managedSave) throw refuse("it has a saved memory; start it first");
+    await vms.endCrashed(domain);
+    const hold = () => storage.leases.hold([vmLeaseKey(uuid)], uuid);
+    return new LayeredVm(o, domain, isOff ? await onStorage(cannot, hold) : undefined);
+  }
+
+  get uuid(): string {
+    return this.domain.uuid;
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    await this.lease?.[Symbol.asyncDispose]();
+    await this.o.vms.refresh(this.uuid);
+  }
+
+  /**
+   * Reads the present state, and makes sure that the registry has it. A restart on another host would
+   * otherwise use files that are merged or deleted next.
+   * @throws VirtxError conflict: other tools have changed the chain of a disk
+   */
+  async look(): Promise<LayerState> {
+    const { hypervisor, registry } = this.o;
+    const xml = await hypervisor.definition(this.uuid);
+    const live = await hypervisor.isActive(this.uuid) ? await hypervisor.liveXml(this.uuid) : undefined;
+    const [tree, defined] = [readTree(xml), chainsIn(xml)];
+    const used = live === undefined ? new Map<string, readonly string[]>() : chainsIn(live);
+    const chains = new Map([...defined, ...used]);
+    const isRight = (disk: string) =>
+      isSound(tree, disk, defined.get(disk)) && isSound(tree, disk, chains.get(disk));
+    const layered = [...chains].filter(([, chain]) => chain.length > 1).map(([disk]) => disk);
+    const changed = [...Object.keys(tree.disks), ...layered].find((disk) => !isRight(disk));
+    if (changed !== undefined) {
+      throw new VirtxError(
+        "conflict",
+        `other tools have changed the files of disk "${changed}"; undo that, or give up all snapshots ` +
+          "with virtx snapshot forget",
+      );
+    }
+    await registry.write(this.uuid, xml);
+    return { xml, live, tree, chains, used };
+  }
+
+  /**
+   * Defines the VM with a tree and its chains. The registry has that when this resolves.
+   * @param step the fault point that follows
+   */
+  async save(tree: SnapshotTree, step: string, edit = (xml: string) => xml): Promise<void> {
+    const { hypervisor, registry, fault } = this.o;
+    const before = await hypervisor.definitionWithSecrets(this.uuid);
+    const defined = await hypervisor.replaceDefinition(this.uuid, before, edit(withTree(before, tree)));
+    if (defined === undefined) {
+      throw new VirtxError("conflict", "other tools have changed its definition meanwhile; try again");
+    }
+    await fault?.(`snapshot.${step}.defined`);
+    await registry.write(this.uuid, defined);
+    await fault?.(`snapshot.${step}`);
+  }
+}
+
+/** A VM with its snapshots at one moment. */
+export interface LayerState {
+  readonly xml: string;
+  /** Undefined if it has no guest. */
+  readonly live: string | undefined;
+  readonly tree: SnapshotTree;
+  /** The chain of each disk, by its path: that of the guest, or else that of the definition. */
+  readonly chains: ReadonlyMap<string, readonly string[]>;
+  /** Only the chains that the guest has open. */
+  readonly used: ReadonlyMap<string, readonly string[]>;
+}

@@ -1,0 +1,227 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import { isDefect, logFailure } from "../../diagnostics/defect.ts";
+import { pendingChanges } from "../../domain_xml/live/plan.ts";
+import { chainsIn, continuedXml, readTree, withNewGeneration } from "../../domain_xml/snapshots.ts";
+import type { DefinedDomain } from "../../host/monitor.ts";
+import { OFF } from "../../model/desired_state.ts";
+import { Runstate } from "../../model/enums.ts";
+import { errorMessage, VirtxError } from "../../model/error.ts";
+import type { SnapshotList, SnapshotOptions } from "../../model/snapshot.ts";
+import * as trees from "../../model/snapshot_tree.ts";
+import { onStorage } from "../../posix/storage_error.ts";
+import type { Clock } from "../../std/clock.ts";
+import type { SharedDefinitions } from "../changes/shared_definitions.ts";
+import type { VmWork } from "../changes/work.ts";
+import type { SnapshotUseCases } from "../interfaces/disk_use_cases.ts";
+import type { VmTurns } from "../local/turns.ts";
+import type { OperationControl } from "../operations/operation_handle.ts";
+import { LayeredVm, type LayeredVmOptions } from "./layered_vm.ts";
+import { takeSnapshot, withNewTops, writtenDisks } from "./taking.ts";
+import { ALL, QUICK, Tidying, URGENT } from "./tidying.ts";
+
+/** Dependencies of {@link Snapshots}. */
+export interface SnapshotsOptions extends LayeredVmOptions {
+  readonly work: VmWork;
+  readonly turns: Pick<VmTurns, "isAwaited">;
+  readonly shared: Pick<SharedDefinitions, "require">;
+  /** @throws VirtxError vm_busy: the VM is being backed up */
+  readonly requireNoBackup: (uuid: string, what: string) => void;
+  readonly clock: Clock;
+}
+
+/** The states in which layers are made and merged. A paused guest holds no leases. */
+const STEADY: readonly Runstate[] = [...OFF, Runstate.running];
+/** How often a merge looks whether it has to give way. */
+const LOOK_MS = 200;
+
+/** The use cases for the snapshots of this host's VMs. */
+export class Snapshots implements SnapshotUseCases {
+  readonly #o: SnapshotsOptions;
+
+  constructor(options: SnapshotsOptions) {
+    this.#o = options;
+  }
+
+  async list(uuid: string): Promise<SnapshotList> {
+    const { vms, storage: { layers } } = this.#o;
+    const verb = "list the snapshots of";
+    const xml = vms.find(uuid, verb).xml ?? await vms.askDefinition(uuid, verb);
+    return await onStorage(`Cannot ${vms.what(uuid, verb)}`, async () => {
+      const tree = readTree(xml);
+      const items = trees.named(tree).map(async (snapshot) => {
+        const { id, name, description, taken, consistency } = snapshot;
+        const files = Object.entries(snapshot.layers).map(([disk, id]) => trees.fileOf({ disk, id }));
+        const sizes = await Promise.all(
+          [...files, trees.sideFile(snapshot, "memory")].map((file) => layers.physicalMiB(file)),
+        );
+        return {
+          ...{ name, description, taken, consistency },
+          parent: tree.snapshots.find((one) => one.id === snapshot.parent)?.name ?? "",
+          current: id === tree.current,
+          disks: Object.keys(snapshot.layers),
+          physical: sizes.reduce((sum, mib) => sum + mib, 0),
+        };
+      });
+      return { items: await Promise.all(items), unfinished: trees.nextStep(tree) !== undefined };
+    });
+  }
+
+  async take(uuid: string, options: SnapshotOptions, control?: OperationControl): Promise<void> {
+    await this.#change(uuid, "take a snapshot of", STEADY, control, async (vm) => {
+      const state = await new Tidying(this.#o, vm).run(QUICK);
+      await takeSnapshot(this.#o, vm, state, options, control).catch(async (error) => {
+        await this.#tidyOrLeave(vm, ALL);
+        throw error;
+      });
+      this.#o.log.info("snapshot taken", { vm: uuid, name: options.name, memory: options.memory });
+    });
+  }
+
+  async revert(uuid: string, name: string, control?: OperationControl): Promise<void> {
+    await this.#change(uuid, "revert", OFF, control, async (vm) => {
+      const { tree, xml } = await new Tidying(this.#o, vm).run(QUICK);
+      const snapshot = find(tree, name);
+      const below = Object.entries(snapshot.layers).map(([disk, id]) => ({ disk, id }));
+      let failure: string | undefined;
+      try {
+        const reverted = await withNewTops(this.#o, vm, tree, below);
+        if (await this.#o.hypervisor.isActive(uuid)) {
+          throw new VirtxError("conflict", "other tools have started it meanwhile");
+        }
+        await vm.save(
+          { ...reverted, current: snapshot.id, isReverting: true },
+          "reverted",
+          withNewGeneration,
+        );
+      } finally {
+        failure = await this.#tidyOrLeave(vm, QUICK);
+      }
+      if (failure !== undefined) control?.warn(`the old files are removed later: ${failure}`);
+      const others = writtenDisks(xml).filter((disk) => !(disk in snapshot.layers));
+      if (others.length > 0) control?.warn(`not in the snapshot, and left as they are: ${others.join(", ")}`);
+      this.#o.log.info("VM reverted", { vm: uuid, name });
+    });
+  }
+
+  async delete(uuid: string, name: string, control?: OperationControl): Promise<void> {
+    await this.#change(uuid, "delete a snapshot of", STEADY, control, async (vm) => {
+      const { tree } = await new Tidying(this.#o, vm).run(URGENT);
+      await vm.save(trees.deleted(tree, find(tree, name)), "deleted");
+      this.#o.log.info("snapshot deleted", { vm: uuid, name });
+      const failure = await this.#tidyOrLeave(vm, ALL, control);
+      if (failure !== undefined) control?.warn(`its files are merged later: ${failure}`);
+    });
+  }
+
+  async forget(uuid: string, control?: OperationControl): Promise<void> {
+    await this.#change(uuid, "forget the snapshots of", STEADY, control, async (vm) => {
+      const chains = chainsIn(vm.domain.xml);
+      const layered = [...chains].find(([, chain]) => chain.length > 1);
+      if (layered !== undefined) {
+        const why =
+          `disk "${layered[0]}" still has their layers; delete the snapshots, or merge the layers ` +
+          "first (virsh blockcommit --active --pivot)";
+        throw new VirtxError("conflict", why);
+      }
+      await vm.save(trees.NO_SNAPSHOTS, "forgotten");
+      control?.warn("their files stay beside the disks, with .layer- in their names");
+    });
+  }
+
+  /** Goes on with what a crash, another host or another operation has left. */
+  async tidy(uuid: string): Promise<void> {
+    await this.#change(uuid, "merge the snapshots of", STEADY, undefined, (vm) => this.#tidy(vm, ALL));
+  }
+
+  /** Finishes what must come before the guest runs, or anything else is done with it. Needs the VM's lock. */
+  async settle(uuid: string): Promise<void> {
+    const xml = await this.#o.hypervisor.definition(uuid);
+    if (!/isPaused|isReverting/.test(xml)) return;
+    try {
+      await using vm = await LayeredVm.open(this.#o, uuid, "settle", [...STEADY, Runstate.paused]);
+      await new Tidying(this.#o, vm).run(URGENT);
+    } catch (error) {
+      // What other tools or hosts have done is no reason to keep the VM from all else.
+      if (!(error instanceof VirtxError) || error.kind !== "conflict") throw error;
+      logFailure(this.#o.log, "warn", "cannot settle the snapshots of a VM", error, { vm: uuid });
+    }
+  }
+
+  /**
+   * Checks that a VM can go on from the memory of a snapshot. Needs the VM's lock.
+   * @returns what starts the guest in that way
+   */
+  async continuing({ uuid, xml }: DefinedDomain, name: string): Promise<() => Promise<void>> {
+    const { hypervisor, storage: { layers }, shared } = this.#o;
+    const refuse = (why: string) =>
+      new VirtxError("conflict", `${why}; without the memory it can be started`);
+    const tree = readTree(xml), snapshot = find(tree, name);
+    const file = snapshot.consistency === "memory" && await layers.find(trees.sideFile(snapshot, "memory"));
+    if (!file) throw refuse("the snapshot has no memory");
+    for (const [disk, id] of Object.entries(snapshot.layers)) {
+      const [top = "", below] = chainsIn(xml).get(disk) ?? [];
+      if (below !== trees.fileOf({ disk, id }) || !await layers.isEmpty(top)) {
+        throw new VirtxError("conflict", "its disks are not as in the snapshot; revert it first");
+      }
+    }
+    const saved = await hypervisor.snapshots.savedXml(file);
+    shared.require(continuedXml(saved, xml), { vm: uuid, from: "snapshot", known: xml });
+    const changes = pendingChanges(continuedXml(saved, xml), xml).filter(({ field }) => field !== "genid");
+    if (changes.length > 0) {
+      throw refuse(`its hardware is not that of then (${changes.map(({ what }) => what).join(", ")})`);
+    }
+    return () => hypervisor.snapshots.restore(uuid, file, (definition) => continuedXml(saved, definition));
+  }
+
+  async #change(
+    uuid: string,
+    verb: string,
+    allowed: readonly Runstate[],
+    control: OperationControl | undefined,
+    task: (vm: LayeredVm) => Promise<void>,
+  ): Promise<void> {
+    const { vms, work, requireNoBackup } = this.#o;
+    await work.onStorage(uuid, verb, async () => {
+      requireNoBackup(uuid, vms.what(uuid, verb));
+      await using vm = await LayeredVm.open(this.#o, uuid, verb, allowed);
+      await onStorage(`Cannot ${vms.what(uuid, verb)}`, () => task(vm));
+    }, { signal: control?.signal });
+  }
+
+  /** A merge gives way to any other operation on the VM, and is begun again later. */
+  async #tidy(vm: LayeredVm, kinds: typeof ALL, control?: OperationControl): Promise<void> {
+    const { work, turns } = this.#o;
+    const awaited = new AbortController();
+    const timer = setInterval(() => (work.isClosing || turns.isAwaited(vm.uuid)) && awaited.abort(), LOOK_MS);
+    try {
+      const signal = AbortSignal.any([awaited.signal, ...control ? [control.signal] : []]);
+      await new Tidying(this.#o, vm, signal, control).run(kinds);
+    } catch (error) {
+      const hasGivenWay = awaited.signal.aborted && error instanceof VirtxError && error.kind === "cancelled";
+      throw hasGivenWay ? new VirtxError("cancelled", "another operation goes first") : error;
+    } finally {
+      clearInterval(timer);
+    }
+  }
+
+  /** Returns why litter is left. */
+  async #tidyOrLeave(
+    vm: LayeredVm,
+    kinds: typeof ALL,
+    control?: OperationControl,
+  ): Promise<string | undefined> {
+    try {
+      await onStorage("not now", () => this.#tidy(vm, kinds, control));
+    } catch (error) {
+      if (isDefect(error)) throw error;
+      logFailure(this.#o.log, "warn", "files of snapshots are left for later", error, { vm: vm.uuid });
+      return errorMessage(error).replace("not now: ", "");
+    }
+  }
+}
+
+function find(tree: trees.SnapshotTree, name: string): trees.SnapshotRecord {
+  const found = trees.named(tree).find((one) => one.name === name);
+  if (found !== undefined) return found;
+  throw new VirtxError("no_such_snapshot", `it has no snapshot "${name}"; virtx snapshot list shows them`);
+}

@@ -1,0 +1,155 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+/** Takes a snapshot. */
+import { plainImageProblem } from "../../domain_xml/disk_files.ts";
+import { hasLocalTpm } from "../../domain_xml/left_behind.ts";
+import { parseAllDisks, parseDomainXml } from "../../domain_xml/parse.ts";
+import { switchXml } from "../../domain_xml/snapshots.ts";
+import { variablesFile } from "../../domain_xml/variables.ts";
+import { DiskDevice } from "../../model/enums.ts";
+import { VirtxError } from "../../model/error.ts";
+import { IMAGES_ROOT, isBelow, variablesPath } from "../../model/paths.ts";
+import { type Consistency, type SnapshotOptions, SNAPSHOTS_MAX } from "../../model/snapshot.ts";
+import * as trees from "../../model/snapshot_tree.ts";
+import { nameBelowRoot } from "../../storage/location.ts";
+import type { Clock } from "../../std/clock.ts";
+import { whileFrozen } from "../guest/freezes.ts";
+import type { OperationControl } from "../operations/operation_handle.ts";
+import { requireContainedFiles } from "../ownership/contained_files.ts";
+import { keepingOwners } from "../ownership/kept_owners.ts";
+import type { LayeredVm, LayeredVmOptions, LayerState } from "./layered_vm.ts";
+
+type Options = LayeredVmOptions & { readonly clock: Clock };
+
+/**
+ * The definition gets the new tops before the guest does. They are empty, so a restart with them finds all that
+ * the guest has written, whenever its host is lost. The snapshot gets its name last. If this throws, it has
+ * only left litter. The errors only give the reason.
+ */
+export async function takeSnapshot(
+  o: Options,
+  vm: LayeredVm,
+  state: LayerState,
+  options: SnapshotOptions,
+  control?: OperationControl,
+): Promise<void> {
+  const { hypervisor, storage: { layers, variables }, clock } = o;
+  const { uuid } = vm;
+  const disks = await chosenDisks(o, uuid, state, options);
+  const below = disks.map((disk) => trees.topOf(state.tree, disk));
+  const snapshot: trees.SnapshotRecord = {
+    id: newId(),
+    name: "",
+    description: options.description,
+    taken: clock(),
+    parent: state.tree.current,
+    consistency: "off",
+    layers: Object.fromEntries(below.map(({ disk, id }) => [disk, id])),
+  };
+  const memory = options.memory ? trees.sideFile(snapshot, "memory") : undefined;
+  if (memory) await layers.requireRoom(memory, parseDomainXml(state.live ?? "").def.memory.total);
+  const listed = { ...state.tree, snapshots: [...state.tree.snapshots, snapshot] };
+  const tree = await withNewTops(o, vm, listed, below);
+  await vm.save(tree, "topped");
+  const consistency = state.live === undefined
+    ? "off"
+    : await switchGuest(o, uuid, state, disks, memory, control);
+  if (state.live === undefined && await hypervisor.isActive(uuid)) {
+    throw new VirtxError("conflict", "other tools have started it meanwhile; try again");
+  }
+  if (variablesFile(state.xml) === variablesPath(uuid) && await variables.exist(uuid)) {
+    await layers.fill(trees.sideFile(snapshot, "fd"), (file) => variables.keep(uuid, file));
+  }
+  await vm.save(trees.completed(tree, { ...snapshot, name: options.name, consistency }), "named");
+  if (hasLocalTpm(state.xml) && !memory) control?.warn("the state of its TPM is not in the snapshot");
+}
+
+/** Creates an empty layer over each of these. Returns the tree with them as tops, which is not saved yet. */
+export async function withNewTops(
+  { storage: { layers }, fault }: LayeredVmOptions,
+  vm: LayeredVm,
+  before: trees.SnapshotTree,
+  below: readonly trees.Layer[],
+): Promise<trees.SnapshotTree> {
+  const tops = below.map(({ disk, id }) => ({ disk, id: newId(), parent: id }));
+  for (const top of tops) nameBelowRoot(`${trees.fileOf(top)}y`); // it may be too long, and ".memory" is longer
+  const tree = trees.withLayers(before, tops);
+  await vm.save(tree, "listed");
+  for (const top of tops) {
+    await layers.create(trees.fileOf(top), trees.chainOf(tree, top).slice(1));
+    await fault?.("snapshot.created");
+  }
+  return trees.withTops(tree, tops);
+}
+
+async function switchGuest(
+  o: Options,
+  uuid: string,
+  { live = "", used }: LayerState,
+  disks: readonly string[],
+  memory: string | undefined,
+  control?: OperationControl,
+): Promise<Consistency> {
+  const { hypervisor, storage, fault } = o;
+  const xml = await hypervisor.definition(uuid);
+  const chains = await requireContainedFiles(
+    { hypervisor, reach: storage.reach },
+    { uuid, xml },
+    "Cannot go on",
+  );
+  const labelled = await keepingOwners(o, xml, chains);
+  const take = async (file?: string) => {
+    await hypervisor.snapshots.take(uuid, switchXml(live, labelled, disks, file), { hasMemory: !!file });
+    await fault?.("snapshot.taken");
+  };
+  if (memory) return await storage.layers.fill(memory, take).then(() => "memory");
+  return disks.some((disk) => used.has(disk)) ? await whileFrozen(o, uuid, take, control) : "off";
+}
+
+/** The paths of the disks in the snapshot. @throws VirtxError why it cannot be taken */
+async function chosenDisks(
+  { hypervisor }: Options,
+  uuid: string,
+  { xml, live, tree }: LayerState,
+  { name, memory, exclude }: SnapshotOptions,
+): Promise<readonly string[]> {
+  const refuse = (why: string) => new VirtxError("conflict", why);
+  if (trees.named(tree).some((one) => one.name === name)) {
+    throw new VirtxError("duplicate", `it has a snapshot "${name}" already`);
+  }
+  if ((await hypervisor.kept(uuid)).snapshots > 0) {
+    throw refuse("libvirt has snapshots of it; delete them first (virsh snapshot-delete)");
+  }
+  const [defined, used] = [writtenDisks(xml), writtenDisks(live ?? xml)];
+  const unknown = exclude.find((path) => !defined.includes(path) && !used.includes(path));
+  if (unknown !== undefined) throw new VirtxError("invalid", `it has no disk "${unknown}" to leave out`);
+  const disks = [...new Set([...defined, ...used])].filter((path) => !exclude.includes(path));
+  for (const path of disks) {
+    const problem = !isBelow(path, IMAGES_ROOT)
+      ? `is no file below ${IMAGES_ROOT}`
+      : plainImageProblem(xml, path) ??
+        (used.includes(path) ? plainImageProblem(live ?? xml, path) : undefined);
+    if (problem !== undefined) throw refuse(`disk "${path}" ${problem}; leave it out (--exclude)`);
+  }
+  if (disks.length === 0) throw refuse("that would have no disk");
+  const depth = Math.max(...disks.map((disk) => trees.chainOf(tree, trees.topOf(tree, disk)).length - 1));
+  if (Math.max(depth, trees.named(tree).length) >= SNAPSHOTS_MAX) {
+    throw refuse(`a VM has at most ${SNAPSHOTS_MAX} snapshots; delete one first`);
+  }
+  if (!memory) return disks;
+  if (live === undefined) throw new VirtxError("wrong_state", "it is off, so it has no memory to save");
+  if (exclude.length > 0) throw new VirtxError("invalid", "a snapshot with memory needs all disks");
+  if (xml !== await hypervisor.definitionWithSecrets(uuid)) {
+    throw refuse("it has passwords, which libvirt would write to the shared storage with its memory");
+  }
+  return disks;
+}
+
+/** The paths of all disks but CDs. */
+export function writtenDisks(xml: string): readonly string[] {
+  return parseAllDisks(xml).filter(({ path, device }) => path !== "" && device !== DiskDevice.cdrom)
+    .map(({ path }) => path);
+}
+
+function newId(): string {
+  return crypto.randomUUID().slice(0, 8);
+}

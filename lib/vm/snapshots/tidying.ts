@@ -1,0 +1,148 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import { mirrorTo } from "../../domain_xml/disk_files.ts";
+import { guestTarget } from "../../domain_xml/live/plan.ts";
+import { chainsIn } from "../../domain_xml/snapshots.ts";
+import { variablesFile } from "../../domain_xml/variables.ts";
+import { DomainState, PausedReason } from "../../libvirt/constants.ts";
+import { VirtxError } from "../../model/error.ts";
+import { variablesPath } from "../../model/paths.ts";
+import * as trees from "../../model/snapshot_tree.ts";
+import { delay } from "../../std/delay.ts";
+import type { OperationControl } from "../operations/operation_handle.ts";
+import type { LayeredVm, LayeredVmOptions, LayerState } from "./layered_vm.ts";
+
+/** How often libvirt is asked whether a merge is ready: soon at first, because most are small. */
+const FIRST_LOOK_MS = 10, LOOK_MS = 250;
+
+/** The steps that must come before the guest runs, and those that copy no data. */
+export const URGENT: readonly trees.TidyStep["kind"][] = ["merged", "resume", "variables"];
+export const QUICK: readonly trees.TidyStep["kind"][] = [...URGENT, "forget", "remove"];
+export const ALL: readonly trees.TidyStep["kind"][] = [...QUICK, "merge"];
+
+/**
+ * Removes and merges the litter in a VM's tree of snapshots, see model/snapshot_tree.ts. Each step can be
+ * interrupted and repeated: the guest and all snapshots read the same data before, during and after it.
+ */
+export class Tidying {
+  /** @param signal ends a merge */
+  constructor(
+    private readonly o: LayeredVmOptions,
+    private readonly vm: LayeredVm,
+    private readonly signal?: AbortSignal,
+    private readonly control?: OperationControl,
+  ) {}
+
+  /** Takes steps until none of these kinds is next. Returns the state then. */
+  async run(kinds: readonly trees.TidyStep["kind"][]): Promise<LayerState> {
+    for (;;) {
+      const state = await this.vm.look();
+      const step = trees.nextStep(state.tree, state.chains);
+      if (step === undefined || !kinds.includes(step.kind)) return state;
+      if (step.kind === "merge") await this.#merge(state, step.layer);
+      else {
+        await this.#take(state, step);
+        await this.o.fault?.(`snapshot.${step.kind}.done`);
+        await this.vm.save(trees.after(state.tree, step), step.kind);
+      }
+    }
+  }
+
+  async #take({ xml, live, tree, used }: LayerState, step: trees.TidyStep): Promise<void> {
+    const { hypervisor, storage: { layers, variables } } = this.o;
+    const { uuid } = this.vm;
+    switch (step.kind) {
+      case "merged": {
+        const [, parent = ""] = trees.chainOf(tree, step.layer);
+        // QEMU has changed the header of the child that it has open.
+        const closed = trees.childrenOf(tree, step.layer).map(trees.fileOf)
+          .filter((file) => !used.get(step.layer.disk)?.includes(file));
+        for (const file of closed) if (await layers.find(file)) await layers.rebase(file, parent);
+        return;
+      }
+      case "resume": {
+        const { state, reason } = await hypervisor.state(uuid);
+        if (state === DomainState.paused && reason === PausedReason.user) await hypervisor.resume(uuid);
+        return;
+      }
+      case "variables": {
+        const snapshot = tree.snapshots.find(({ id }) => id === tree.current);
+        if (snapshot === undefined || live !== undefined || variablesFile(xml) !== variablesPath(uuid)) {
+          return;
+        }
+        const file = await layers.find(trees.sideFile(snapshot, "fd"));
+        return file === undefined ? undefined : await variables.restore(uuid, file);
+      }
+      case "forget":
+        for (const kind of ["memory", "fd"] as const) {
+          await layers.remove(trees.sideFile(step.snapshot, kind));
+        }
+        return;
+      default:
+        return await layers.remove(trees.fileOf(step.layer));
+    }
+  }
+
+  async #merge(state: LayerState, layer: trees.Layer): Promise<void> {
+    const { hypervisor, storage: { layers }, fault } = this.o;
+    const { tree, live, used } = state;
+    const chain = trees.chainOf(tree, layer);
+    await layers.requireRoomToMerge(chain);
+    if (live !== undefined && used.get(layer.disk)?.includes(trees.fileOf(layer))) {
+      return await this.#mergeInGuest(tree, layer, guestTarget(live, layer.disk) ?? "");
+    }
+    await layers.merge(chain, this.signal);
+    await fault?.("snapshot.merge.done");
+    await this.#take(state, { kind: "merged", layer });
+    await this.vm.save(trees.after(tree, { kind: "merged", layer }), "merge");
+    // Other tools may have started the VM with the layer just before. Then it has data again.
+    const now = live === undefined && await hypervisor.isActive(this.vm.uuid) &&
+      chainsIn(await hypervisor.liveXml(this.vm.uuid));
+    if (now && now.get(layer.disk)?.includes(trees.fileOf(layer))) await this.vm.save(tree, "unmerge");
+  }
+
+  /**
+   * QEMU merges, and drops the layer from its chain. If that is the top, the guest is paused until the registry
+   * names the parent: a restart with the old top would hide what the guest writes from then on.
+   */
+  async #mergeInGuest(tree: trees.SnapshotTree, layer: trees.Layer, target: string): Promise<void> {
+    const { hypervisor, fault } = this.o;
+    const { uuid } = this.vm;
+    const isTop = trees.topOf(tree, layer.disk).id === layer.id;
+    const [file = "", parent = ""] = trees.chainOf(tree, layer);
+    // An earlier virtxd may have begun it.
+    if (!(await hypervisor.mirrors.progress(uuid, target)).exists) {
+      await hypervisor.mirrors.commit(uuid, target, { file, parent, isTop });
+    }
+    await fault?.("snapshot.merging");
+    for (let ms = FIRST_LOOK_MS;; ms = Math.min(2 * ms, LOOK_MS)) {
+      const { exists, done, total } = await hypervisor.mirrors.progress(uuid, target);
+      const progress = { done: Math.floor(done / 2 ** 20), total: Math.ceil(total / 2 ** 20) };
+      this.control?.follow(() => ({ ...progress, rate: 0, timeleft: 0 }));
+      const live = await hypervisor.liveXml(uuid);
+      if (!chainsIn(live).get(layer.disk)?.includes(file)) return;
+      if (!exists) throw new VirtxError("storage", "QEMU has stopped merging: a pool is full or fails");
+      if (isTop && mirrorTo(live, parent)?.isReady) return await this.#switchOver(tree, target);
+      if (this.signal?.aborted) {
+        await hypervisor.mirrors.cancel(uuid, target);
+        throw new VirtxError("cancelled", "it was cancelled");
+      }
+      await delay(ms);
+    }
+  }
+
+  async #switchOver(tree: trees.SnapshotTree, target: string): Promise<void> {
+    const { hypervisor, fault } = this.o;
+    const { uuid } = this.vm;
+    // A guest that somebody else has paused stays so.
+    const isRunning = (await hypervisor.state(uuid)).state !== DomainState.paused;
+    if (isRunning) await this.vm.save({ ...tree, isPaused: true }, "pausing");
+    try {
+      if (isRunning) await hypervisor.suspend(uuid);
+      await fault?.("snapshot.paused");
+      await hypervisor.mirrors.switchOver(uuid, target);
+      await fault?.("snapshot.switched");
+    } finally {
+      await this.run(URGENT);
+    }
+  }
+}

@@ -1,0 +1,72 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+/** Random steps with snapshots, under leases. VIRTX_TEST_STEPS sets their number, VIRTX_TEST_SEED their course. */
+import assert from "node:assert/strict";
+import { LabCluster } from "../lab/support/lab_cluster.ts";
+import { untilJoined } from "../lab/support/leased_lab.ts";
+import { TestLab } from "../lab/support/test_lab.ts";
+import { seededRandom } from "../support/virtual_time.ts";
+import { type Content, KnownVm } from "./support/known_vm.ts";
+
+const STEPS = Number(Deno.env.get("VIRTX_TEST_STEPS") ?? 500);
+const SEED = Number(Deno.env.get("VIRTX_TEST_SEED") ?? 1);
+
+Deno.test("each revert gives the data of its moment, clones are independent, and no file is left", async () => {
+  await using lab = await TestLab.up({ hosts: 2, sanlock: true });
+  await using cluster = await LabCluster.start(lab);
+  await untilJoined(cluster);
+  const random = seededRandom(SEED);
+  const vm = await KnownVm.start(cluster, random);
+  const moments = new Map<string, Content>();
+  const pick = <T>(among: readonly T[]) => among[Math.floor(random() * among.length)] as T;
+  const whileOff = async (task: () => Promise<unknown>) => {
+    await vm.must("vm kill --yes");
+    await task();
+    await vm.check("while it is off");
+    await vm.must("vm start");
+  };
+  const sometimesOff = (line: string) => random() < 0.3 ? whileOff(() => vm.must(line)) : vm.must(line);
+
+  const steps = {
+    async take(n: number) {
+      moments.set(`s${n}`, vm.content);
+      await (random() < 0.2
+        ? vm.must(`snapshot create s${n} --memory`)
+        : sometimesOff(`snapshot create s${n}`));
+    },
+    async revert() {
+      const [name, content] = pick([...moments]);
+      await vm.must(`snapshot revert ${name} --yes`);
+      vm.content = content;
+    },
+    async delete() {
+      const name = pick([...moments.keys()]);
+      moments.delete(name);
+      await sometimesOff(`snapshot delete ${name} --yes`);
+    },
+    migrate: () => vm.migrate(),
+    clone: () =>
+      whileOff(async () => {
+        await vm.must(`vm clone copy --host virt${vm.at} --start`);
+        const clone = await vm.copy("copy");
+        await clone.write();
+        await clone.check("the clone");
+        await clone.must("vm kill --yes");
+        await clone.must("vm delete --storage --now --yes");
+      }),
+  };
+
+  for (let n = 1; n <= STEPS; n++) {
+    const kind = pick<keyof typeof steps>([
+      ...moments.size < 8 ? ["take", "take", "take", "take"] as const : [],
+      ...moments.size > 0 ? ["revert", "revert", "delete", "delete", "delete", "delete"] as const : [],
+      ...["migrate", "clone"] as const,
+    ]);
+    console.log(`Seed ${SEED}, step ${n}: ${kind}`);
+    await vm.write();
+    await steps[kind](n);
+    await vm.check(kind);
+    const { items, unfinished } = await vm.snapshots();
+    assert.deepEqual([items.map(({ name }) => name), unfinished], [[...moments.keys()], false]);
+  }
+  await vm.flatten();
+});

@@ -1,0 +1,127 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import assert from "node:assert/strict";
+import { createHash } from "node:crypto";
+import type { Backup } from "../../../lib/model/backup.ts";
+import type { SnapshotList } from "../../../lib/model/snapshot.ts";
+import { CliHost } from "../../lab/support/cli_host.ts";
+import type { LabCluster } from "../../lab/support/lab_cluster.ts";
+
+export const BLOCK_BYTES = 65_536;
+const BLOCKS = 32;
+
+/** For each disk, the byte that fills each of its blocks. */
+export type Content = readonly (readonly number[])[];
+
+/**
+ * A VM without an operating system, with a qcow2 and a raw disk. The test writes to them through the devices of
+ * its QEMU, as a guest does, and knows what they must have.
+ */
+export class KnownVm {
+  content: Content = [Array(BLOCKS).fill(0), Array(BLOCKS).fill(0)];
+  /** The number of its host. */
+  at = 1;
+
+  private constructor(
+    private readonly desks: readonly CliHost[],
+    readonly name: string,
+    readonly uuid: string,
+    private readonly random: () => number,
+  ) {}
+
+  /** Creates and starts it on virt1. Its files are all that the directory has. */
+  static async start(
+    cluster: LabCluster,
+    random: () => number,
+    directory = "/vms/ds/known",
+  ): Promise<KnownVm> {
+    const desks = await Promise.all(cluster.numbers.map((n) => CliHost.set(cluster, n)));
+    const name = directory.split("/").at(-1) ?? "";
+    const disks = `--disk ${directory}/a.qcow2,size=2MiB --disk ${directory}/b.raw,size=2MiB`;
+    const flags = `--host virt1 --cpu-model maximum --memory 64MiB ${disks} --start -q`;
+    const uuid = await desks[0]?.must(`virtx vm create --name ${name} ${flags}`);
+    return new KnownVm(desks, name, uuid?.trim() ?? "", random);
+  }
+
+  /** Another VM that must have this content, and is written to in the same way. */
+  async copy(name: string, content = this.content): Promise<KnownVm> {
+    const said = await this.desk.must(`virtx vm get ${name} -o 'template={uuid}'`);
+    return Object.assign(new KnownVm(this.desks, name, said.trim(), this.random), { content, at: this.at });
+  }
+
+  get desk(): CliHost {
+    const desk = this.desks[this.at - 1];
+    assert.ok(desk);
+    return desk;
+  }
+
+  /** Runs `virtx` with the VM's name after the first two words. */
+  must(line: string): Promise<string> {
+    return this.desk.must(this.line(line));
+  }
+
+  line(line: string): string {
+    return line.replace(/^\S+ \S+/, `virtx $& ${this.name}`);
+  }
+
+  /** Fills some blocks of each disk, and one of them with zeros. The VM must run. */
+  async write(count = 3): Promise<void> {
+    const lines: string[] = [];
+    this.content = this.content.map((before, disk) => {
+      const blocks = [...before];
+      const io = (command: string) =>
+        lines.push(
+          `qemu-monitor-command ${this.uuid} --hmp ` +
+            `'qemu-io -d /machine/peripheral/virtio-disk${disk}/virtio-backend "${command}"'`,
+        );
+      for (let n = 0; n < count; n++) {
+        const [block, byte] = [Math.floor(this.random() * BLOCKS), n && 1 + Math.floor(this.random() * 255)];
+        blocks[block] = byte;
+        io(`write ${byte ? `-P ${byte}` : "-z"} ${block * BLOCK_BYTES} ${BLOCK_BYTES}`);
+      }
+      io("flush");
+      return blocks;
+    });
+    await this.desk.host.exec(["virsh", "-q", lines.join(";")]);
+  }
+
+  async migrate(): Promise<void> {
+    const to = this.at % this.desks.length + 1;
+    await this.must(`vm migrate --host virt${to}`);
+    this.at = to;
+  }
+
+  /** Asserts that the files which libvirt names have the content. qemu-img follows their headers. */
+  async check(what: string): Promise<void> {
+    await this.requireFiles(await this.tops(), this.content, what);
+  }
+
+  async tops(): Promise<readonly string[]> {
+    return (await this.desk.must(`virsh domblklist ${this.uuid}`)).match(/\/vms\/\S+/g) ?? [];
+  }
+
+  async requireFiles(files: readonly string[], content: Content, what: string): Promise<void> {
+    const sums = await this.desk.must(
+      files.map((file) => `qemu-img convert -U -O raw ${file} flat && md5sum < flat`).join(" && "),
+    );
+    const sumOf = (blocks: readonly number[]) =>
+      blocks.reduce((sum, byte) => sum.update(new Uint8Array(BLOCK_BYTES).fill(byte)), createHash("md5"))
+        .digest("hex");
+    assert.deepEqual([...sums.match(/\w{32}/g) ?? []], content.map(sumOf), what);
+  }
+
+  async snapshots(): Promise<SnapshotList> {
+    return JSON.parse(await this.must("snapshot list -o json"));
+  }
+
+  async backups(): Promise<readonly Backup[]> {
+    return JSON.parse(await this.must("backup list -o json")).items;
+  }
+
+  /** Deletes all snapshots, and waits until only the two disks are left. */
+  async flatten(): Promise<void> {
+    for (const { name } of (await this.snapshots()).items) await this.must(`snapshot delete ${name} --yes`);
+    const directory = (await this.tops())[0]?.replace(/\/[^/]+$/, "");
+    await this.desk.shows(`ls ${directory}`, /^a.qcow2\nb.raw\n$/);
+    await this.check("without snapshots");
+  }
+}
