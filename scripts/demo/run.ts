@@ -10,6 +10,7 @@ import { fallSilent, print, seconds } from "../progress.ts";
 import { beginCluster, heading, LAB, lockDemo, prepare, waitForAll, waitForLeases } from "./demo_lab.ts";
 import { iscsiDisk } from "./iscsi.ts";
 import { powerCut } from "./power_cut.ts";
+import { undo } from "./undo.ts";
 
 function keepNotes({ three: { rest } }: Cast, uuid: string): void {
   const shutdown = rest.curl({ method: "DELETE", path: `/vms/${uuid}/runstate/boot`, body: '{"force":0}' });
@@ -38,6 +39,7 @@ async function demonstrate(keep: boolean): Promise<void> {
     const uuid = await createAndBoot(cast);
     await lookAround(cast, uuid);
     await migrate(cast, uuid);
+    await undo(cast, uuid);
     await iscsiDisk(cast);
     const heir = await powerCut(cast, uuid);
     if (keep) return keepNotes(cast, uuid);

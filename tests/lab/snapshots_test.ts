@@ -45,7 +45,7 @@ Deno.test("a guest comes back from its snapshots and its backups", async (t) => 
     await one.must("virtx vm backup web1");
     await write("later");
     await one.must("virtx vm migrate web1 --host virt1 && virtx vm backup web1");
-    const [first, second] = JSON.parse(await two.must("virtx backup list web1 -o json")).items;
+    const [first, second] = JSON.parse(await two.must("virtx backup list web1 -o json"));
     assert.deepEqual(second.disks.map(({ parent }: { parent: string }) => parent), Array(3).fill(first.name));
   });
 

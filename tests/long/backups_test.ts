@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /** Backups of a VM that migrates, restarts and crashes, compared with what it had at their instants. */
 import assert from "node:assert/strict";
-import { QEMU_CONF } from "../../scripts/lab/services.ts";
+import { QEMU_CONF, startLibvirtd } from "../../scripts/lab/services.ts";
 import { CliHost } from "../lab/support/cli_host.ts";
 import { LabCluster } from "../lab/support/lab_cluster.ts";
 import { TestLab } from "../lab/support/test_lab.ts";
@@ -145,10 +145,13 @@ Deno.test("a slow backup gives way to a migration, a drain and a power-off", asy
 Deno.test("a QEMU that is not root reaches layers, backups and templates", async () => {
   await using lab = await TestLab.up({ hosts: 1 });
   const host = lab.host(1);
-  const stdin = QEMU_CONF.replace(/^(user|group|dynamic_ownership|remember_owner) .*$/gm, "");
+  // Without the use of /dev/kvm, libvirt would probe QEMU again at each call.
+  const { gid } = await Deno.stat("/dev/kvm").catch(() => ({ gid: 0 }));
+  const stdin = QEMU_CONF.replace(/^(user|group|dynamic_ownership|remember_owner) .*$/gm, "") +
+    `group = "+${gid}"\n`;
   await host.exec(["tee", "/etc/libvirt/qemu.conf"], { stdin });
   await host.stopDaemon("libvirtd");
-  await lab.lab.boot(host);
+  await startLibvirtd(host);
   await host.exec(["install", "-d", "-m", "700", "/vms/ds/.virtxd"]);
   await using cluster = await LabCluster.start(lab);
   const vm = await KnownVm.start(cluster, seededRandom(2));

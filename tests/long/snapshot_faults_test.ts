@@ -55,9 +55,9 @@ Deno.test("a kill at any step loses no data and leaves no file", async (t) => {
         if (!runs) await vm.must("vm start");
         await vm.desk.shows(`virsh domstate ${vm.uuid}`, /running/);
         await vm.write();
-        await vm.desk.shows(vm.line("snapshot list -o json"), /"unfinished": ?false/);
+        await vm.snapshots();
         await vm.check("after the restart");
-        for (const { name } of (await vm.snapshots()).items) {
+        for (const name of await vm.snapshots()) {
           await vm.must(`snapshot revert ${name} --yes`);
           vm.content = moments.get(name) ?? [];
           await vm.check(`snapshot ${name}`);

@@ -65,8 +65,7 @@ Deno.test("each revert gives the data of its moment, clones are independent, and
     await vm.write();
     await steps[kind](n);
     await vm.check(kind);
-    const { items, unfinished } = await vm.snapshots();
-    assert.deepEqual([items.map(({ name }) => name), unfinished], [[...moments.keys()], false]);
+    assert.deepEqual(await vm.snapshots(), [...moments.keys()]);
   }
   await vm.flatten();
 });

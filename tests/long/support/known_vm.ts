@@ -2,7 +2,6 @@
 import assert from "node:assert/strict";
 import { createHash } from "node:crypto";
 import type { Backup } from "../../../lib/model/backup.ts";
-import type { SnapshotList } from "../../../lib/model/snapshot.ts";
 import { CliHost } from "../../lab/support/cli_host.ts";
 import type { LabCluster } from "../../lab/support/lab_cluster.ts";
 
@@ -66,12 +65,14 @@ export class KnownVm {
   /** Fills some blocks of each disk, and one of them with zeros. The VM must run. */
   async write(count = 3): Promise<void> {
     const lines: string[] = [];
+    const xml = await this.desk.host.exec(["virsh", "dumpxml", this.uuid]);
+    const aliases = [...xml.matchAll(/<disk [^]*?<alias name='([^']+)'/g)].map(([, alias]) => alias);
     this.content = this.content.map((before, disk) => {
       const blocks = [...before];
       const io = (command: string) =>
         lines.push(
           `qemu-monitor-command ${this.uuid} --hmp ` +
-            `'qemu-io -d /machine/peripheral/virtio-disk${disk}/virtio-backend "${command}"'`,
+            `'qemu-io -d /machine/peripheral/${aliases[disk]}/virtio-backend "${command}"'`,
         );
       for (let n = 0; n < count; n++) {
         const [block, byte] = [Math.floor(this.random() * BLOCKS), n && 1 + Math.floor(this.random() * 255)];
@@ -109,17 +110,19 @@ export class KnownVm {
     assert.deepEqual([...sums.match(/\w{32}/g) ?? []], content.map(sumOf), what);
   }
 
-  async snapshots(): Promise<SnapshotList> {
-    return JSON.parse(await this.must("snapshot list -o json"));
+  /** Their names, when all files of deleted ones are merged. */
+  async snapshots(): Promise<readonly string[]> {
+    await this.desk.shows(`${this.line("snapshot list")} 2>&1 | grep -c 'to be merged'`, /^0/);
+    return (await this.must("snapshot list -q")).split("\n").filter(Boolean);
   }
 
   async backups(): Promise<readonly Backup[]> {
-    return JSON.parse(await this.must("backup list -o json")).items;
+    return JSON.parse(await this.must("backup list -o json"));
   }
 
   /** Deletes all snapshots, and waits until only the two disks are left. */
   async flatten(): Promise<void> {
-    for (const { name } of (await this.snapshots()).items) await this.must(`snapshot delete ${name} --yes`);
+    for (const name of await this.snapshots()) await this.must(`snapshot delete ${name} --yes`);
     const directory = (await this.tops())[0]?.replace(/\/[^/]+$/, "");
     await this.desk.shows(`ls ${directory}`, /^a.qcow2\nb.raw\n$/);
     await this.check("without snapshots");
