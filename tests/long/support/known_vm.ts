@@ -77,7 +77,8 @@ export class KnownVm {
       for (let n = 0; n < count; n++) {
         const [block, byte] = [Math.floor(this.random() * BLOCKS), n && 1 + Math.floor(this.random() * 255)];
         blocks[block] = byte;
-        io(`write ${byte ? `-P ${byte}` : "-z"} ${block * BLOCK_BYTES} ${BLOCK_BYTES}`);
+        io(`aio_write ${byte ? `-P ${byte}` : "-z"} ${block * BLOCK_BYTES} ${BLOCK_BYTES}`); // "write -z" ends QEMU 7.2
+        io("aio_flush");
       }
       io("flush");
       return blocks;
