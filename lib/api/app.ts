@@ -50,6 +50,7 @@ import { OperationRelay } from "./events/operation_relay.ts";
 import { addIscsiSessionOperations } from "./routes/iscsi_sessions.ts";
 import { addJoinOperations } from "./routes/joining.ts";
 import { addLunOperations } from "./routes/luns.ts";
+import { addMappingOperations, type MappingUseCases } from "./routes/mappings.ts";
 import { addMigrationOperations } from "./routes/migrations.ts";
 import { Forwarder } from "./pipeline/forwarder.ts";
 import type { OtherHosts } from "./pipeline/forward_target.ts";
@@ -106,6 +107,8 @@ export interface ApiOptions extends ServiceOptions {
   readonly volumePools?: VolumePoolUseCases;
   /** Without it, no pool can be added or checked. */
   readonly poolProbe?: PoolChecking["probe"];
+  /** Without it, guests get no devices of this host. */
+  readonly mappings?: MappingUseCases;
   /** Without it, the kernel's iSCSI initiator is left alone. */
   readonly iscsiSessions?: IscsiSessionUseCases;
   /** For requests of other hosts. Without it, no VM can be migrated to this host. */
@@ -248,6 +251,7 @@ export function createApp(o: ApiOptions): Api {
     addPlacementOperations(endpoints, { ...o.scheduling, inventory, definitionOf, storage });
     addDrainOperations(endpoints, o.scheduling);
   }
+  if (o.mappings) addMappingOperations(endpoints, o.mappings);
   if (o.iscsiSessions) addIscsiSessionOperations(endpoints, o.iscsiSessions);
   addDeviceOperations(endpoints, { access: o.access, signer });
   if (o.leases) addLeaseOperations(endpoints, { leases: o.leases, storage });

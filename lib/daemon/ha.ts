@@ -16,6 +16,7 @@ export function openHa(
     self: parts.hostUuid,
     records: parts.haRecords,
     restarts: parts.vms.restarts,
+    equipment: parts.equipment,
     settings: { coldStartMs: config.haColdStart },
     hypervisor,
     monitor,

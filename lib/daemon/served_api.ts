@@ -73,6 +73,7 @@ export async function serveApi(
     leases: storage.leases,
     fencing: parts.fencing,
     pools: new LocalPools({ watch: parts.poolWatch, monitor, storage: parts.storage }),
+    mappings: () => parts.equipment.mappings(),
     luns: vms.luns,
     volumePools: vms.volumePools,
     poolProbe: lazyPoolProbe(held, context, parts),

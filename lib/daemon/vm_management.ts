@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import { Equipment } from "../host/equipment.ts";
 import { HttpMigrationPeers } from "../peers/http_migrations.ts";
 import { unlessMissing } from "../posix/unless_missing.ts";
 import { baseRecords } from "../registry/base_record.ts";
@@ -30,6 +31,7 @@ import { step } from "./start_failure.ts";
 /** The use cases, and the records on which they are based. */
 export interface VmManagement {
   readonly vms: VmService;
+  readonly equipment: Equipment;
   readonly operations: Operations;
   readonly hosts: KnownHosts;
   readonly deleted: DeletedVms;
@@ -72,8 +74,15 @@ export async function openVms(
   const hostSettings = new HostSettingsRecords(tree);
   const bases = baseRecords({ tree, log });
   const trashSecrets = new SecretDefinitions(directories.stateFile(hostUuid, "trash-secrets"));
+  const equipment = new Equipment({
+    libc: parts.libc,
+    hypervisor,
+    monitor,
+    mappingsFile: directories.stateFile(hostUuid, "mappings"),
+  });
   const vms = held.use(
     new VmService({
+      equipment,
       hypervisor,
       monitor,
       inventory,
@@ -157,6 +166,7 @@ export async function openVms(
   );
   return {
     vms,
+    equipment,
     operations,
     hosts,
     deleted,

@@ -44,7 +44,7 @@ export function layOutDisks(def: Vmdef, iothreadsSupported: boolean): DiskLayout
     let address: XmlElement | undefined;
     if (disk.bus === DiskBus.virtioBlk) {
       index = counts.virtio++;
-      iothread = nextIothread();
+      iothread = disk.iothread === false ? undefined : nextIothread();
     } else if (disk.bus === DiskBus.sata) {
       index = counts.sata++;
       address = driveAddress(Math.floor(index / SATA_PORTS), index % SATA_PORTS);

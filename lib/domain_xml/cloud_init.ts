@@ -30,3 +30,17 @@ export function writeCloudInit(domain: XmlNode, wanted: CloudInit | undefined): 
   const attributes = { xmlns: NAMESPACE, user, address, gateway };
   putMetadata(domain, NAMESPACE, wanted && element("data-cloud-init", attributes, items));
 }
+
+/** Namespace of `data-secret`. Earlier versions would drop an attribute of `data-cloud-init` in an update. */
+const SECRET_NAMESPACE = "virtxd-cloud-init-secret";
+
+/** The name of the secret that cloud-init gets, or undefined. No definition has the value. */
+export function readCloudInitSecret(domain: XmlElement): string | undefined {
+  return attribute(metadataEntry(domain, SECRET_NAMESPACE), "name") || undefined;
+}
+
+/** Sets or removes that name. */
+export function writeCloudInitSecret(domain: XmlNode, name: string | undefined): void {
+  const entry = element("data-secret", { xmlns: SECRET_NAMESPACE, name });
+  putMetadata(domain, SECRET_NAMESPACE, name === undefined ? undefined : entry);
+}

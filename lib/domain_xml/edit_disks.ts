@@ -79,6 +79,9 @@ function change({ node, before, after }: Kept, places: Places): XmlNode {
   else if (before.man !== after.man || before.prov !== after.prov) {
     node.put(node.child("alias"), element("alias", { name: places.alias(after, node) }));
   }
+  if (before.bus === after.bus && before.iothread !== after.iothread) {
+    node.child("driver")?.set("iothread", places.threadFor(after));
+  }
   if (before.path !== after.path) {
     node.child("driver")?.set("type", after.path.endsWith(".qcow2") ? "qcow2" : "raw");
     node.remove(node.child("backingStore"));
@@ -144,6 +147,11 @@ class Places {
     return fresh;
   }
 
+  /** The I/O thread for a disk on virtio-blk, unless it is to have none. */
+  threadFor({ iothread }: Disk): number | undefined {
+    return iothread === false ? undefined : this.#iothread();
+  }
+
   /** An alias that no other device has. */
   alias(disk: Disk, except?: XmlNode): string {
     const others = this.#edit.devices.children.filter((device) => device !== except);
@@ -167,7 +175,7 @@ class Places {
     const place = { position, boot, alias: this.alias(disk) };
     const policy = this.#edit.to.on_io_error ?? this.#edit.from.on_io_error;
     if (disk.bus === DiskBus.virtioBlk) {
-      return diskElement(disk, { ...place, iothread: this.#iothread(), address: undefined }, policy);
+      return diskElement(disk, { ...place, iothread: this.threadFor(disk), address: undefined }, policy);
     }
     if (disk.bus === DiskBus.sata) {
       return diskElement(disk, { ...place, iothread: undefined, address: this.#sataAddress() }, policy);

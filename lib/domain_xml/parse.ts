@@ -10,6 +10,7 @@ import { readCloudInit } from "./cloud_init.ts";
 import { attribute, child, children, descend, integer, trimmedText, type XmlElement } from "./element.ts";
 import { readPolicy } from "./error_policy.ts";
 import { readGuestSystem } from "./guest_system.ts";
+import { readHardware } from "./hardware.ts";
 import { ifReadable } from "./if_readable.ts";
 import { readMaxMemory } from "./max_memory.ts";
 import { memoryMiB } from "./memory_size.ts";
@@ -20,6 +21,7 @@ import { readXml } from "./read.ts";
 import { type Parts, readParts } from "./read_parts.ts";
 import { readDescription } from "./settings.ts";
 import { summarise } from "./summary.ts";
+import { withThreadSetting } from "./threadless.ts";
 import { hasSecureBoot, hasTpm } from "./trusted_boot.ts";
 import { readWatchdog } from "./watchdog.ts";
 
@@ -65,8 +67,8 @@ export function parseDomain(domain: XmlElement): ParsedDomain {
         ...given({ max: readMaxMemory(domain) }),
       },
       numa: { placement: attribute(descend(domain, "numatune", "memory"), "placement") === "auto" },
-      osdisk,
-      disks,
+      osdisk: withThreadSetting(osdisk, domain),
+      disks: disks.map((disk) => withThreadSetting(disk, domain)),
       nets: children(devices, "interface").map((entry) => parseInterface(entry, vlanid)),
       vlanid,
       firmware: parseFirmware(child(domain, "os")),
@@ -81,6 +83,7 @@ export function parseDomain(domain: XmlElement): ParsedDomain {
         network_boot: readNetworkBoot(devices),
         cloud_init: readCloudInit(domain),
       }),
+      ...readHardware(domain),
       custom,
     },
     operations: metadata.operations,

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { DiskBus, DiskDevice, DiskManagement, DiskProvisioning, NetModel, NetType } from "../model/enums.ts";
+import { DISK_CACHES } from "../model/hardware.ts";
 import { isKeptNet } from "../model/kept.ts";
 import type { Disk, Net } from "../model/vm.ts";
 import { given } from "../std/given.ts";
@@ -74,11 +75,22 @@ function parseDisk(disk: XmlElement, scsiModels: ReadonlyMap<string, string>): D
     ...parseDiskAlias(attribute(child(disk, "alias"), "name")),
     size: 0,
     ...parseLimits(disk),
+    ...parseCaching(disk),
     ...given({
       discard: attribute(child(disk, "driver"), "discard") === "unmap" || undefined,
       serial: trimmedText(child(disk, "serial")) || undefined,
     }),
   };
+}
+
+/** The cache of a `<disk>`, unless it is the usual one or one that only other tools offer, and its zeros. */
+export function parseCaching(disk: XmlElement): Pick<Disk, "cache" | "detect_zeroes"> {
+  const driver = (name: string) => attribute(child(disk, "driver"), name);
+  const isOwn = attribute(disk, "device") === "lun" || driver("cache") === "none";
+  return given({
+    cache: isOwn ? undefined : DISK_CACHES.find((cache) => cache === driver("cache")),
+    detect_zeroes: (driver("detect_zeroes") ?? "off") !== "off" || undefined,
+  });
 }
 
 /** Bytes. */

@@ -2,6 +2,7 @@
 import { attribute, child, children, descend, trimmedText, type XmlElement } from "./element.ts";
 import { type HostObject, hostObjects } from "./host_objects.ts";
 import { isOwnIscsiDisk } from "./iscsi.ts";
+import { isPlaceholder, mappingOf } from "./mappings.ts";
 import { sourcePath } from "./parse_devices.ts";
 import { readXml } from "./read.ts";
 import type { PoolVolume } from "./writable_disks.ts";
@@ -110,7 +111,7 @@ function boundParts(domain: XmlElement): readonly string[] {
     ...children(devices, "memory").map((memory) => descend(memory, "source", "path")),
   ].map(trimmedText);
   return [
-    ...children(devices, "hostdev").map((device) =>
+    ...unmapped(devices, "hostdev").map((device) =>
       `a device of this host (${attribute(device, "type") ?? "hostdev"}); remove it first`
     ),
     ...children(devices, "interface").filter((entry) => HOST_CARDS.includes(attribute(entry, "type") ?? ""))
@@ -120,7 +121,7 @@ function boundParts(domain: XmlElement): readonly string[] {
     ...hostInterfaces(devices).map((device) =>
       `an interface on this host's device ${device} (macvtap); put it on a bridge first`
     ),
-    ...children(devices, "filesystem").map((entry) => attribute(child(entry, "source"), "dir") ?? "")
+    ...unmapped(devices, "filesystem").map((entry) => attribute(child(entry, "source"), "dir") ?? "")
       .filter((directory) => !isBelow(directory, SHARED_ROOT))
       .map((directory) => `the directory "${directory}" of this host; remove it first`),
     ...children(devices, "tpm").filter((tpm) => attribute(child(tpm, "backend"), "type") === "passthrough")
@@ -129,6 +130,14 @@ function boundParts(domain: XmlElement): readonly string[] {
       `the file ${path} of this host; put it below ${SHARED_ROOT} first`
     ),
   ];
+}
+
+/** The devices of a kind that other tools have added. Other hosts may have the same mappings. */
+function unmapped(devices: XmlElement | undefined, kind: string): readonly XmlElement[] {
+  const isGuest = !devices?.children.some(isPlaceholder);
+  return children(devices, kind).filter((one) =>
+    isGuest ? mappingOf(one) === undefined : !isPlaceholder(one)
+  );
 }
 
 /** The devices of the host that interfaces use directly (macvtap), without a network. */
@@ -154,7 +163,10 @@ function unmovableDevices(devices: XmlElement | undefined): readonly string[] {
   );
   const copied = children(devices, "disk").filter((disk) => child(disk, "mirror") !== undefined);
   return [
-    ...children(devices, "filesystem").map(() =>
+    ...(devices?.children ?? []).flatMap((device) => mappingOf(device) ?? []).map((name) =>
+      `the mapping "${name}"; stop the VM and migrate it cold`
+    ),
+    ...unmapped(devices, "filesystem").map(() =>
       "a directory that it shares with the host; stop the VM and migrate it cold, or remove the directory while it is off"
     ),
     ...copied.map((disk) => {

@@ -9,11 +9,13 @@ import type { XmlNode } from "./document.ts";
 import { refusal } from "./editing.ts";
 import { attribute, child, element, trimmedText, type XmlElement } from "./element.ts";
 import { writeGuestSystem } from "./guest_system.ts";
+import { writeHardware } from "./hardware.ts";
 import { writeMaxMemory } from "./max_memory.ts";
 import { readNetSettings, writeNetSettings } from "./net_settings.ts";
 import { hasForeignCpuList, readOnlineCpus, writeOnlineCpus } from "./online_cpus.ts";
-import { diskElements, MIB, parseLimits, sourcePath } from "./parse_devices.ts";
+import { diskElements, MIB, parseCaching, parseLimits, sourcePath } from "./parse_devices.ts";
 import { shownName } from "./summary.ts";
+import { writeThreadSettings } from "./threadless.ts";
 import { writeTpm } from "./trusted_boot.ts";
 
 /**
@@ -38,6 +40,8 @@ export function writeSettings(domain: XmlNode, def: Vmdef, context: DomainContex
   writeNetworkBoot(domain, def);
   const devices = domain.child("devices") ?? domain.append(element("devices"));
   writeTpm(devices, def.tpm ?? false, context);
+  writeHardware(domain, devices, def);
+  writeThreadSettings(domain, allDisks(def));
   for (const node of diskElements(devices.children)) {
     const disk = allDisks(def).find(({ path }) => path !== "" && path === sourcePath(node));
     if (disk !== undefined) writeDiskSettings(node, disk);
@@ -68,6 +72,17 @@ function writeDiskSettings(node: XmlNode, disk: Disk): void {
     node.put(node.child("serial"), element("serial", {}, serial));
   }
   writeLimits(node, disk);
+  writeCaching(node, disk);
+}
+
+function writeCaching(node: XmlNode, { cache, detect_zeroes }: Disk): void {
+  const before = parseCaching(node);
+  const driver = () => node.child("driver") ?? node.append(element("driver"));
+  if (before.cache !== cache) driver().set("cache", cache ?? "none");
+  // Without discard, libvirt takes "unmap" for "on".
+  if (before.detect_zeroes !== detect_zeroes) {
+    driver().set("detect_zeroes", detect_zeroes ? "unmap" : undefined);
+  }
 }
 
 function writeLimits(node: XmlNode, { iops, bandwidth }: Disk): void {

@@ -4,6 +4,7 @@ import { pathProblem } from "../model/rules.ts";
 import { attribute, trimmedText, type XmlElement } from "./element.ts";
 import { isKeptOwner } from "./image_owners.ts";
 import { isMisplacedSecret } from "./iscsi.ts";
+import { isPlaceholder } from "./mappings.ts";
 import { readXml } from "./read.ts";
 
 /** What a definition may use on this host. */
@@ -67,7 +68,7 @@ function* reachesOf(of: XmlElement, ancestors: readonly XmlElement[], reach: Rea
   // libvirt ignores the prefix of an attribute, so it would read one that the rules below miss.
   const prefixed = [...of.attributes.keys()].find((key) => key.includes(":") && !key.startsWith("xmlns:"));
   if (prefixed !== undefined) return yield `<${name} ${prefixed}> is not an attribute of libvirt`;
-  if (HOST_ELEMENTS.includes(name)) return yield `<${name}> belongs to the host`;
+  if (HOST_ELEMENTS.includes(name) && !isPlaceholder(of)) return yield `<${name}> belongs to the host`;
   const harmless = HARMLESS_TYPES[name];
   if (harmless && type !== undefined && !harmless.includes(type)) {
     yield `<${name} type="${type}"> belongs to the host`;

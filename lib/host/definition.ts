@@ -10,6 +10,8 @@ export interface DomainHardware {
   readonly memoryMiB: number;
   /** Whether the memory consists of hugepages. */
   readonly hugepages: boolean;
+  /** Set if those have 1 GiB. The figures of a host do not count them, see countedMiB. */
+  readonly giantPages?: true;
   /** Target names (sda) of removable media, which do not count as disks. */
   readonly removable: ReadonlySet<string>;
 }
@@ -66,6 +68,7 @@ export function readHardware(xml: string): DomainHardware {
   return {
     memoryMiB: Math.trunc(Number(/\n {2}<memory unit='KiB'>([0-9]+)</.exec(xml)?.[1] ?? 0) / 1024),
     hugepages: /\n {2}<memoryBacking>\n {4}<hugepages[/>]/.test(xml),
+    .../\n {4}<hugepages>\n(?: {6}<page .*\n)*? {6}<page size='1048576'/.test(xml) && { giantPages: true },
     removable: removable.size > 0 ? removable : NO_TARGETS,
   };
 }

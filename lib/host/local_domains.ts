@@ -316,7 +316,7 @@ export class LocalDomains {
     for (const { domain, definition: { summary, hardware } } of this.#entries.values()) {
       yield {
         vcpus: summary.vcpus,
-        memoryMiB: domain.stats.memory_capacity,
+        memoryMiB: hardware.giantPages ? 0 : domain.stats.memory_capacity,
         residentMiB: domain.stats.memory_used,
         hugepages: hardware.hugepages,
         active: ACTIVE.has(domain.runstate),

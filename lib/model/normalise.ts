@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { given } from "../std/given.ts";
+import { canonicalCpus } from "./cpu_list.ts";
+import { type Hardware, SMBIOS_FIELDS } from "./hardware.ts";
 import { normaliseIscsi } from "./iscsi.ts";
 import type { CloudInit, CustomField, Disk, Net, Vmdef } from "./vm.ts";
 
@@ -46,6 +48,7 @@ export function normaliseVmdef(loose: Loose<Vmdef>): Vmdef {
       network_boot: loose?.network_boot,
       cloud_init: loose?.cloud_init && normaliseCloudInit(loose.cloud_init),
     }),
+    ...normaliseHardware(loose),
     custom: loose?.custom?.map(normaliseField) ?? [],
   };
 }
@@ -62,6 +65,9 @@ function normaliseDisk(loose: Loose<Disk>): Disk {
       iops: loose?.iops,
       bandwidth: loose?.bandwidth,
       discard: loose?.discard,
+      cache: loose?.cache,
+      iothread: loose?.iothread,
+      detect_zeroes: loose?.detect_zeroes,
       serial: loose?.serial,
     }),
     ...given({ image: loose?.image || undefined, source: loose?.source || undefined }),
@@ -90,6 +96,23 @@ export function normaliseCloudInit(loose: Loose<CloudInit>): CloudInit {
     address: loose?.address || undefined,
     gateway: loose?.gateway || undefined,
     dns: list(loose?.dns),
+  });
+}
+
+/** Leaves out what is missing. The list of CPUs gets the form in which libvirt returns it. */
+export function normaliseHardware(loose: Loose<Hardware>): Hardware {
+  const list = (items: Loose<readonly string[]>) => items?.map((item) => item ?? "");
+  const { cpu_pin, cpu_shares, cpu_quota, hugepage_size, video, serial_ports, smbios } = loose ?? {};
+  return given({
+    ...{ cpu_shares, cpu_quota, hugepage_size, video, serial_ports },
+    cpu_pin: cpu_pin && canonicalCpus(cpu_pin),
+    cpu_features: list(loose?.cpu_features),
+    smbios: smbios && given({
+      ...Object.fromEntries(SMBIOS_FIELDS.map((name) => [name, smbios[name] || undefined])),
+      oem: smbios.oem?.length ? list(smbios.oem) : undefined,
+    }),
+    mappings: list(loose?.mappings),
+    cloud_init_secret: loose?.cloud_init_secret,
   });
 }
 

@@ -6,12 +6,14 @@
  * Earlier clients leave them out, so an update without one keeps it. Its neutral value removes it.
  */
 import { isDeepStrictEqual } from "node:util";
+import { NEUTRAL_HARDWARE } from "./hardware.ts";
 import { matchDisks, surelySameNets } from "./same_devices.ts";
 import { allDisks, type Disk, type Net, vcpus, type Vmdef } from "./vm.ts";
 
 /** The settings of each part of a definition, with their neutral values. */
 type Neutral<Part> = { readonly [Name in keyof Part]?: Part[Name] };
 const OF_VM: Neutral<Vmdef> = {
+  ...NEUTRAL_HARDWARE,
   os: "other",
   description: "",
   tpm: false,
@@ -19,7 +21,15 @@ const OF_VM: Neutral<Vmdef> = {
   network_boot: "none",
   cloud_init: {},
 };
-const OF_DISK: Neutral<Disk> = { iops: 0, bandwidth: 0, discard: false, serial: "" };
+const OF_DISK: Neutral<Disk> = {
+  iops: 0,
+  bandwidth: 0,
+  discard: false,
+  serial: "",
+  cache: "none",
+  detect_zeroes: false,
+  iothread: true,
+};
 /** The neutral `vlan` is the `vlanid` of the VM. */
 const OF_NET: Neutral<Net> = { link: "up", vlan: 0, trunk: [], mtu: 0, bandwidth: 0, queues: 0 };
 
@@ -32,7 +42,7 @@ type Choice = (wanted: unknown, before: unknown, neutral: unknown) => unknown;
  */
 export function withKeptSettings(request: Vmdef, old?: Vmdef): Vmdef {
   const def = merged(
-    request,
+    request.memory.hp ? request : { ...request, hugepage_size: 0 },
     old,
     (wanted, before, neutral) => isDeepStrictEqual(wanted ?? before, neutral) ? undefined : wanted ?? before,
   );

@@ -3,6 +3,7 @@ import { isDeepStrictEqual } from "node:util";
 import { validateCloudInit } from "./cloud_init.ts";
 import { DiskDevice, Firmware, NetModel, NetType } from "./enums.ts";
 import type { FieldIssue } from "./error.ts";
+import { HARDWARE_FIELDS } from "./hardware.ts";
 import { isKeptNet, kindOfNet } from "./kept.ts";
 import {
   BRIDGE_NAME_MAX,
@@ -28,6 +29,7 @@ import { isDeviceSetting, withoutSettings } from "./settings.ts";
 import { startRuleProblem } from "./start_order.ts";
 import { isUuid } from "./uuid.ts";
 import { validateDisk } from "./validate_disk.ts";
+import { validateHardware } from "./validate_hardware.ts";
 import { ruleProblem } from "./placement_rules.ts";
 import { allDisks, type CustomField, type Disk, type Net, vcpus, type Vmdef } from "./vm.ts";
 
@@ -81,6 +83,9 @@ function unsized(disk: Disk): Disk {
 /** The part of a definition that the rule for a field depends on, for fields that are not lists. */
 function partOf(def: Vmdef, field: string): unknown {
   const { cpudef, memory } = def;
+  if (field === "hugepage_size") return [def.hugepage_size, memory, cpudef.nodes];
+  const setting = HARDWARE_FIELDS.find((name) => name === field);
+  if (setting !== undefined) return def[setting];
   if (field.startsWith("cloud_init")) return [def.cloud_init, def.nets.length];
   switch (field) {
     case "secure_boot":
@@ -126,6 +131,7 @@ function issuesOf(def: Vmdef): readonly FieldIssue[] {
   const isFromNetwork = (def.network_boot ?? "none") !== "none";
   issues.check(!isFromNetwork || def.nets.length > 0, "network_boot", "needs a network interface");
   validateCloudInit(issues, def);
+  validateHardware(issues, def);
   validateCustom(issues, def.custom);
   return issues.found;
 }

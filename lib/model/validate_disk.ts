@@ -21,6 +21,13 @@ export function validateDisk(issues: Issues, at: string, disk: Disk): void {
     `${at}.serial`,
     "must be empty: a LUN has its own",
   );
+  const isCached = (disk.cache ?? "none") !== "none";
+  issues.check(!isCached || disk.device !== DiskDevice.lun, `${at}.cache`, "must be none for a LUN");
+  issues.check(
+    disk.iothread !== false || disk.bus === DiskBus.virtioBlk,
+    `${at}.iothread`,
+    "can only be off on virtio-blk",
+  );
   validateDevice(issues, at, disk);
   if (isCopy(disk)) validateCopy(issues, at, disk);
   // without a medium

@@ -14,6 +14,7 @@ import {
 } from "./enums.ts";
 import type { FieldIssue } from "./error.ts";
 import type { WatchdogAction } from "./guest_watchdog.ts";
+import type { DiskCache, Hardware } from "./hardware.ts";
 import type { IoErrorPolicy } from "./io_error_policy.ts";
 import type { ApplyMode, EditStep, PendingChange } from "./live_edit.ts";
 import type { Operation } from "./operation.ts";
@@ -54,6 +55,11 @@ export interface Disk {
   readonly bandwidth?: number | undefined;
   /** Whether blocks that the guest discards are freed on the storage. A setting. */
   readonly discard?: boolean | undefined;
+  /** How the host caches it, and whether zeros that the guest writes take no space. Settings. */
+  readonly cache?: DiskCache | undefined;
+  readonly detect_zeroes?: boolean | undefined;
+  /** False if a disk on virtio-blk has no I/O thread of its own. A setting. */
+  readonly iothread?: boolean | undefined;
   /** The serial number that the guest sees. A setting. */
   readonly serial?: string | undefined;
   /**
@@ -115,7 +121,7 @@ export interface CustomField {
 }
 
 /** The definition of a VM: everything that its owner decides. */
-export interface Vmdef {
+export interface Vmdef extends Hardware {
   readonly name: string;
   readonly cpudef: Cpudef;
   /**
@@ -326,6 +332,8 @@ export interface MigrationVerdict {
   readonly fits: boolean;
   /** Whether the VM has leases, and the host has checked that it takes them. If not, that is an obstacle. */
   readonly leases?: true | undefined;
+  /** Likewise for the needs of the VM (needs.ts). */
+  readonly equipped?: true | undefined;
   /** All obstacles. */
   readonly obstacles: readonly MigrationObstacle[];
   /**

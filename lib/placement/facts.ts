@@ -34,6 +34,8 @@ export interface PlacementHost {
   readonly networks?: readonly string[] | undefined;
   /** The pools and LUNs that it is known not to reach, by the names that VMs have in `storage`. */
   readonly lacksStorage?: readonly string[] | undefined;
+  /** The needs of VMs that it meets now, see model/needs.ts. */
+  readonly meets?: readonly string[] | undefined;
 }
 
 /** A VM as a member of groups. The inventory knows this much of every VM. */
@@ -53,6 +55,7 @@ export interface PlacementVm extends Resident, Demand {
   readonly arch?: string | undefined;
   readonly networks?: readonly string[] | undefined;
   readonly storage?: readonly string[] | undefined;
+  readonly needs?: readonly string[] | undefined;
   /** Hosts that cannot take it for a reason that only the caller knows, by UUID. */
   readonly refused?: ReadonlyMap<string, MigrationObstacle> | undefined;
   /** A VM that is off needs no new host when its own is lost, and costs nothing to move. */

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { enumName, HostState, NetType } from "../model/enums.ts";
+import { countedMiB } from "../model/hardware.ts";
 import type { Host } from "../model/host.ts";
 import type { HostCondition } from "../model/host_condition.ts";
 import { type HostSettings, maintenanceReason } from "../model/host_settings.ts";
@@ -48,7 +49,7 @@ export function placementVm(uuid: string, host: string, def: Vmdef): PlacementVm
     name: def.name,
     host,
     rules: rulesOf(def.custom),
-    memoryMiB: def.memory.total,
+    memoryMiB: countedMiB(def),
     hugepages: def.memory.hp,
     vcpus: vcpus(def.cpudef),
     networks: [...new Set(def.nets.filter((net) => !isKeptNet(net)).map(networkName))],

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import { needText } from "../model/needs.ts";
 import { NO_RULES } from "../model/placement_rules.ts";
 import type { MigrationObstacle, MigrationVerdict } from "../model/vm.ts";
 import type { PlacementHost, PlacementVm, Resident } from "./facts.ts";
@@ -212,6 +213,12 @@ export class Placement {
       if (!host.lacksStorage?.includes(storage)) continue;
       penalty = Infinity;
       told?.push({ code: "storage", message: `it does not reach ${storage}` });
+    }
+    // On its own host, its guest may be the one that has taken them.
+    for (const need of host.uuid === vm.host ? NOTHING : vm.needs ?? NOTHING) {
+      if (host.meets?.includes(need) ?? true) continue;
+      penalty = Infinity;
+      told?.push({ code: "equipment", message: `it cannot give it ${needText(need)}` });
     }
     for (const tag of vm.rules.hostTags) {
       if (host.tags?.includes(tag)) continue;

@@ -3,6 +3,7 @@ import type { Inventory } from "../cluster/inventory/inventory.ts";
 import { isDefect } from "../diagnostics/defect.ts";
 import { OFF } from "../model/desired_state.ts";
 import { errorMessage, VirtxError } from "../model/error.ts";
+import { NEEDS_MAX } from "../model/needs.ts";
 import { DEVICES_ROOT, IMAGES_ROOT, isBelow } from "../model/paths.ts";
 import { rulesOf } from "../model/placement_rules.ts";
 import type { VmInfo } from "../model/vm.ts";
@@ -77,7 +78,7 @@ export class ClusterFacts {
     });
     const question = questionFor([...needs.values()], (path) => isBelow(path, DEVICES_ROOT));
     const answering = open.filter((host) => typeof told.get(host) !== "string");
-    const isNeeded = question.nets.length + question.disks.length > 0;
+    const isNeeded = question.nets.length + question.disks.length > 0 || question.needs !== undefined;
     const surveys = new Map([...told, ...isNeeded ? await this.ask(answering, question) : []]);
     const reach = new Reach(question, surveys);
     const vms = known.flatMap((vm) => {
@@ -125,8 +126,10 @@ export class ClusterFacts {
 export function questionFor(vms: readonly VmNeeds[], isAsked: (path: string) => boolean): SurveyQuestion {
   const nets = new Map(vms.flatMap(({ nets }) => nets).map((net) => [networkName(net), net]));
   const disks = new Set(vms.flatMap(({ disks }) => disks).filter(isAsked));
+  const needs = new Set(vms.flatMap(({ needs = [] }) => needs));
   return {
     vms: false,
+    ...needs.size > 0 && { needs: [...needs].slice(0, NEEDS_MAX) },
     nets: [...nets.values()].slice(0, SURVEYED_MAX),
     disks: [...disks].slice(0, SURVEYED_MAX),
   };
@@ -140,6 +143,7 @@ export class Reach {
   readonly #surveys: Surveys;
   readonly #nets: ReadonlySet<string>;
   readonly #disks: ReadonlySet<string>;
+  readonly #needs: ReadonlySet<string>;
   /** The pools below /vms/ds, the deepest first. A host without /vms is closed anyway. */
   readonly #pools: readonly string[];
 
@@ -147,6 +151,7 @@ export class Reach {
     const answers = [...surveys.values()].filter((survey) => typeof survey !== "string");
     const pools = new Set(answers.flatMap(({ pools }) => pools.map(({ path }) => path)));
     this.#surveys = surveys;
+    this.#needs = new Set(question.needs);
     this.#nets = new Set(question.nets.map(networkName));
     this.#disks = new Set(answers.flatMap(({ disks }) => disks)).intersection(new Set(question.disks));
     this.#pools = [...pools].filter((path) => isBelow(path, IMAGES_ROOT)).sort((a, b) => b.length - a.length);
@@ -170,6 +175,7 @@ export class Reach {
         cpu,
       },
       networks: survey.nets.map(networkName),
+      meets: survey.needs ?? [],
       lacksStorage: [
         ...this.#pools.filter((path) => !usable.includes(path)).map(poolName),
         ...[...this.#disks].filter((path) => !survey.disks.includes(path)).map(diskName),
@@ -202,6 +208,7 @@ export class Reach {
       bound,
       networks,
       storage,
+      needs: needs.needs?.filter((need) => this.#needs.has(need)),
     };
   }
 }

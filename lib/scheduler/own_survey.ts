@@ -1,16 +1,20 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { Inventory } from "../cluster/inventory/inventory.ts";
 import { ifReadable } from "../domain_xml/if_readable.ts";
+import { needsInXml } from "../domain_xml/needs.ts";
 import { parsePlatform } from "../domain_xml/platform.ts";
 import { showDomain } from "../domain_xml/show.ts";
 import type { DomainSummary } from "../domain_xml/summary.ts";
+import type { Equipment } from "../host/equipment.ts";
 import type { HostMonitor, LocalDomain } from "../host/monitor.ts";
 import type { Hypervisor } from "../libvirt/hypervisor.ts";
 import { NetType } from "../model/enums.ts";
 import { VirtxError } from "../model/error.ts";
+import { countedMiB } from "../model/hardware.ts";
 import { isIscsi } from "../model/iscsi.ts";
 import { isKeptDisk, isKeptNet } from "../model/kept.ts";
 import { TOLD_TEXT_MAX } from "../model/limits.ts";
+import { needsIn } from "../model/needs.ts";
 import type { PoolView } from "../model/pool.ts";
 import { allDisks, vcpus, type Vmdef } from "../model/vm.ts";
 import type { Storage } from "../storage/storage.ts";
@@ -21,6 +25,7 @@ export interface OwnSurveyOptions {
   readonly inventory: Pick<Inventory, "host">;
   readonly monitor: Pick<HostMonitor, "uuid" | "domains" | "hasBridge" | "withPresentVms">;
   readonly hypervisor: Pick<Hypervisor, "activeNetworks">;
+  readonly equipment: Pick<Equipment, "lacks">;
   readonly storage: Pick<Storage, "identify">;
   readonly poolWatch: { list(): readonly PoolView[] };
 }
@@ -36,7 +41,7 @@ export class OwnSurvey {
   }
 
   /** @throws VirtxError unavailable: libvirt is away */
-  async answer({ vms, nets, disks }: SurveyQuestion): Promise<Survey> {
+  async answer({ vms, nets, disks, needs }: SurveyQuestion): Promise<Survey> {
     const { inventory, monitor, hypervisor, poolWatch } = this.#o;
     const host = inventory.host(monitor.uuid);
     if (host === undefined) throw new VirtxError("starting", "this host has not measured itself yet");
@@ -45,6 +50,7 @@ export class OwnSurvey {
       : [];
     const reached: string[] = [];
     for (const path of disks) if (await this.#reaches(path)) reached.push(path);
+    const lacks = await this.#o.equipment.lacks(needs ?? []);
     const { memory, hp } = monitor.withPresentVms(host).resources;
     return {
       memory: memory.availablevms,
@@ -53,6 +59,7 @@ export class OwnSurvey {
         nettype === NetType.network ? networks.includes(name) : monitor.hasBridge(name, { orSwitch: true })
       ),
       disks: reached,
+      ...needs && { needs: needs.filter((need) => !lacks.some((lack) => lack.need === need)) },
       pools: poolWatch.list().map(({ path, fault }) => ({ path, usable: fault === undefined })),
       vms: vms ? [...monitor.domains()].flatMap((domain) => this.#needsOf(domain)) : [],
     };
@@ -77,10 +84,11 @@ export class OwnSurvey {
 }
 
 /** What a definition needs. iSCSI disks are left out, because a host would have to log in to check them. */
-export function needsOf(uuid: string, def: Vmdef): VmNeeds {
+export function needsOf(uuid: string, def: Vmdef, needs = needsIn(def)): VmNeeds {
   return {
     uuid,
-    memory: def.memory.total,
+    ...needs.length > 0 && { needs },
+    memory: countedMiB(def),
     hp: def.memory.hp,
     vcpus: vcpus(def.cpudef),
     mhz: 0,
@@ -93,6 +101,6 @@ export function needsOf(uuid: string, def: Vmdef): VmNeeds {
 /** The same for libvirt's XML, which also shows what ties a VM to its host. */
 export function needsOfXml(uuid: string, xml: string): VmNeeds {
   const [tie] = ifReadable(() => parsePlatform(xml).bound) ?? [];
-  const needs = needsOf(uuid, showDomain(uuid, xml).def);
+  const needs = needsOf(uuid, showDomain(uuid, xml).def, needsInXml(xml));
   return tie === undefined ? needs : { ...needs, bound: `the VM has ${tie}`.slice(0, TOLD_TEXT_MAX) };
 }

@@ -3,6 +3,7 @@ import type { Inventory } from "../cluster/inventory/inventory.ts";
 import { logFailure } from "../diagnostics/defect.ts";
 import type { Health } from "../diagnostics/health.ts";
 import type { Logger } from "../diagnostics/log.ts";
+import type { Equipment } from "../host/equipment.ts";
 import type { HostMonitor } from "../host/monitor.ts";
 import type { Hypervisor } from "../libvirt/hypervisor.ts";
 import type { BaseRecords } from "../registry/base_record.ts";
@@ -81,6 +82,7 @@ import { VmWork } from "./changes/work.ts";
 export interface VmServiceOptions {
   readonly hypervisor: Hypervisor;
   readonly monitor: HostMonitor;
+  readonly equipment: Equipment;
   readonly inventory: Inventory;
   readonly storage: Storage;
   readonly registry: Registry;

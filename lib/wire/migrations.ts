@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { NetType } from "../model/enums.ts";
 import { isIscsiName } from "../model/iscsi.ts";
+import { NEED_MAX, NEEDS_MAX } from "../model/needs.ts";
 import { isUuid } from "../model/uuid.ts";
 import type { MigrationVerdict } from "../model/vm.ts";
 import { parse } from "./check.ts";
@@ -55,6 +56,8 @@ const TargetCheckSchema = z.object({
   nets: z.array(z.object({ name: z.string(), nettype: z.literal(Object.values(NetType)) })).max(ITEMS_MAX),
   /** Whether it is guarded by leases. Earlier versions do not check it, nor confirm it in their verdict. */
   leases: z.literal(true).optional(),
+  /** See model/needs.ts. Earlier versions do not check them, nor say `equipped` in their verdict. */
+  needs: z.array(z.string().max(NEED_MAX)).max(NEEDS_MAX).optional(),
   /** Set if this host is chosen and a live migration follows. Only sent for a VM with volumes. */
   follows: z.literal(true).optional(),
   /** The id of the storage with its disks, if there is one and it is known. */
@@ -83,6 +86,9 @@ export const MigrationVerdictSchema = z.object({
   }),
   leases: z.literal(true).optional().openapi({
     description: "The VM has leases, and the host has checked for them",
+  }),
+  equipped: z.literal(true).optional().openapi({
+    description: "The VM has pinned CPUs, mappings or the like, and the host has checked for them",
   }),
   registered: z.literal(true).optional().openapi({
     description: "The host can write to the fenced LUNs of the VM",

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { NetType } from "../model/enums.ts";
 import { HOST_VMS_MAX, INT32_MAX, PATH_MAX_BYTES, TOLD_TEXT_MAX } from "../model/limits.ts";
+import { NEED_MAX, NEEDS_MAX } from "../model/needs.ts";
 import { Uuid } from "./fields.ts";
 import * as z from "./zod.ts";
 
@@ -15,11 +16,14 @@ const Text = z.string().max(TOLD_TEXT_MAX);
 const Path = z.string().max(PATH_MAX_BYTES);
 const Count = z.int().min(0).max(INT32_MAX);
 const Net = z.object({ name: Text, nettype: z.literal(Object.values(NetType)) });
+/** See model/needs.ts. Earlier versions neither send nor answer them. */
+const Needs = z.array(z.string().max(NEED_MAX)).max(NEEDS_MAX).optional();
 
 export const SurveyQuestionSchema = z.object({
   vms: z.boolean().openapi({ description: "Whether the host is to describe its VMs" }),
   nets: z.array(Net).max(SURVEYED_MAX),
   disks: z.array(Path).max(SURVEYED_MAX),
+  needs: Needs,
 }).openapi("SurveyQuestion");
 
 export const SurveySchema = z.object({
@@ -27,6 +31,7 @@ export const SurveySchema = z.object({
   hp: z.int().openapi({ description: "The same in hugepages" }),
   nets: z.array(Net).max(SURVEYED_MAX).openapi({ description: "Those of the question that the host has" }),
   disks: z.array(Path).max(SURVEYED_MAX).openapi({ description: "Likewise" }),
+  needs: Needs,
   pools: z.array(z.object({ path: Path, usable: z.boolean() })),
   vms: z.array(z.object({
     uuid: Uuid,
@@ -36,6 +41,7 @@ export const SurveySchema = z.object({
     mhz: Count,
     nets: z.array(Net),
     disks: z.array(Path),
+    needs: Needs,
     bound: Text.optional().openapi({ description: "What ties it to its host" }),
   })).max(HOST_VMS_MAX),
 }).openapi("Survey");

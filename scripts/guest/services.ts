@@ -7,8 +7,8 @@ import { packagesToAdd } from "../packages.ts";
 const PACKAGES = ["qemu-guest-agent", "dropbear-bin"];
 const PROGRAMS = ["/usr/sbin/qemu-ga", "/usr/sbin/dropbear"];
 
-/** The drivers by which a guest gives memory up, and takes more. */
-export const SERVICE_FEATURES = ["virtio_balloon", "virtio_mem"];
+/** The drivers by which a guest gives memory up, takes more, and mounts directories of its host. */
+export const SERVICE_FEATURES = ["virtio_balloon", "virtio_mem", "virtiofs"];
 
 /** The packages of the programs, and of those of their libraries that this machine lacks. */
 export async function servicePackages(): Promise<readonly string[]> {

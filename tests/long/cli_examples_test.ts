@@ -73,6 +73,8 @@ const ELSEWHERE: ReadonlySet<string> = new Set([
   "host fence remove",
   "ha enable", // ha_test.ts
   "ha evict", // ha_policies_test.ts
+  "host mapping set", // this and the next one: tests/lab/hardware_test.ts
+  "host mapping delete",
   "host remove",
   "cluster reboot", // drain_test.ts
   "host invite",

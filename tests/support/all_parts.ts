@@ -34,6 +34,7 @@ export const ALL_PARTS = {
   luns: {} as LunUseCases,
   volumePools: {} as VolumePoolUseCases,
   poolProbe: () => Promise.reject(new Error("no pool is checked")),
+  mappings: () => Promise.reject(new Error("no mapping is read")),
   hosts: {} as HostUseCases,
   arrivals: {} as MigrationTargetUseCases,
   consoles: {} as ConsoleUseCases,

@@ -2,6 +2,7 @@
 import { systemClock } from "../../lib/std/clock.ts";
 import type { FaultHook } from "../../lib/std/fault.ts";
 import { type Logger, silentLogger } from "../../lib/diagnostics/log.ts";
+import { Equipment } from "../../lib/host/equipment.ts";
 import { VirtxError } from "../../lib/model/error.ts";
 import { baseRecords } from "../../lib/registry/base_record.ts";
 import type { HaRecords } from "../../lib/registry/ha_records.ts";
@@ -53,6 +54,7 @@ export class VmHost implements AsyncDisposable {
     readonly diskRecords: DiskRecords,
     readonly vmRecords: VmRecords,
     readonly migrations: MigrationRecords,
+    readonly equipment: Equipment,
     readonly vms: VmService,
     readonly startVms: () => VmService,
     readonly resources: AsyncDisposableStack,
@@ -83,8 +85,11 @@ export class VmHost implements AsyncDisposable {
     const holders = vmRecords(place);
     const migrations = new MigrationRecords(place);
     const storage = shared.storage(more.storage);
+    const mappingsFile = `${resources.use(await TempDir.create()).path}/mappings`;
+    const equipment = new Equipment({ libc: shared.libc, hypervisor, monitor, mappingsFile });
     const startVms = () =>
       new VmService({
+        equipment,
         hypervisor,
         monitor,
         inventory,
@@ -120,6 +125,7 @@ export class VmHost implements AsyncDisposable {
       records,
       holders,
       migrations,
+      equipment,
       vms,
       startVms,
       resources.move(),

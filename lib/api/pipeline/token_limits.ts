@@ -3,11 +3,12 @@ import type * as z from "zod";
 import type { VmEntry } from "../../cluster/inventory/inventory.ts";
 import { DiskManagement } from "../../model/enums.ts";
 import { isNotFound, VirtxError } from "../../model/error.ts";
-import { allDisks, vcpus, type Vmdef, type VmUpdateOptions } from "../../model/vm.ts";
+import { allDisks, vcpus, type VmCreateOptions, type Vmdef, type VmUpdateOptions } from "../../model/vm.ts";
 import { isInScope, LIMITED, type VmAmounts, type VmScope } from "../../model/vm_scope.ts";
 import { forEachConcurrently } from "../../std/concurrently.ts";
 import { KeyedMutex } from "../../std/mutex.ts";
 import type { Input, Operation, OperationHandler } from "./operation.ts";
+import { namesReserved, requireReservedKept } from "./reserved_settings.ts";
 import { definitionIn } from "./token_scope.ts";
 
 /** How many definitions are read at a time. */
@@ -55,9 +56,28 @@ export class TokenLimits {
 
   /**
    * Answers a request, unless that would exceed a limit of its user.
-   * @throws VirtxError limit_exceeded; what reading definitions throws
+   * @throws VirtxError limit_exceeded; denied: it changes a reserved setting; what reading definitions throws
    */
   answer<Query extends z.ZodObject, Body extends z.ZodType>(
+    operation: Operation<Query, Body>,
+    input: Input<Query, Body>,
+    handler: OperationHandler<Query, Body>,
+  ): Response | Promise<Response> {
+    const { uuid, body, exchange: { principal: user } } = input;
+    const isLimited = user?.kind === "user" && user.scope !== undefined && operation.access !== "viewer";
+    const definition = isLimited ? definitionIn(body) : undefined;
+    if (definition === undefined || !namesReserved(definition)) {
+      return this.#within(operation, input, handler);
+    }
+    const named = uuid || (body as VmCreateOptions).clone_of;
+    const vm = [...this.#o.vms()].find((vm) => vm.uuid === named);
+    return Promise.resolve(vm ? this.#o.definitionOf(vm) : {}).then((before) => {
+      requireReservedKept(operation.id, definition, before);
+      return this.#within(operation, input, handler);
+    });
+  }
+
+  #within<Query extends z.ZodObject, Body extends z.ZodType>(
     { id, starts = false }: Operation<Query, Body>,
     input: Input<Query, Body>,
     handler: OperationHandler<Query, Body>,

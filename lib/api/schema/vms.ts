@@ -29,6 +29,7 @@ import {
 } from "../../model/limits.ts";
 import { CLOUD_INIT_ITEMS_MAX } from "../../model/cloud_init.ts";
 import { WATCHDOG_ACTIONS } from "../../model/guest_watchdog.ts";
+import { DISK_CACHES } from "../../model/hardware.ts";
 import { IO_ERROR_POLICIES } from "../../model/io_error_policy.ts";
 import { APPLY_MODES } from "../../model/live_edit.ts";
 import { normaliseVmdef } from "../../model/normalise.ts";
@@ -47,6 +48,7 @@ import {
   timestamp,
   Uuid,
 } from "../../wire/fields.ts";
+import { HARDWARE } from "./hardware.ts";
 
 /**
  * VMs as JSON (protocol.md §1). Fields that a request leaves out get the zero value, as in the prototype,
@@ -99,6 +101,11 @@ const Disk = z.strictObject({
   iops: int32(`The most requests in a second; 0: no limit. ${KEPT}`).optional(),
   bandwidth: int32(`The most MiB in a second; 0: no limit. ${KEPT}`).optional(),
   discard: flag(`Free the blocks on the storage that the guest discards. ${KEPT}`).optional(),
+  cache: z.enum(DISK_CACHES).optional().openapi({
+    description: `How the host caches it; none by default. writeback rules out high availability. ${KEPT}`,
+  }),
+  iothread: flag(`On virtio-blk: whether it has an I/O thread of its own, as by default. ${KEPT}`).optional(),
+  detect_zeroes: flag(`Zeros that the guest writes take no space. ${KEPT}`).optional(),
   serial: text(`The serial number that the guest sees; empty: none. ${KEPT}`).optional(),
   image: text("Only in requests: a new file gets the content of the image with this name (GET /images)")
     .optional(),
@@ -183,6 +190,7 @@ export const VmdefSchema = z.strictObject({
     description: `Boot from the first interface, before or after the disks. ${KEPT}`,
   }),
   cloud_init: CloudInit.optional(),
+  ...HARDWARE,
   custom: list(CustomField, CUSTOM_FIELDS_MAX, "Custom fields"),
 }).transform(normaliseVmdef).openapi("Vmdef", { description: "The definition of a VM" }) satisfies z.ZodType<
   model.Vmdef

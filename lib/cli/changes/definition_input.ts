@@ -10,6 +10,7 @@ import type { Input } from "../core/input.ts";
 import { unlessEmpty } from "../definition/cloud_init.ts";
 import type { DefinitionFlags } from "../definition/flags.ts";
 import { formatOf } from "../definition/format.ts";
+import { HARDWARE_FLAGS, type HardwareFlags } from "../definition/hardware.ts";
 import { parseDefinition } from "../definition/parse.ts";
 import type { ReadOptions } from "../definition/read.ts";
 import { durationOf } from "../output/units.ts";
@@ -60,6 +61,13 @@ function startFields(input: Input): readonly string[] {
   return Object.entries(fields).map(([name, value]) => `${name}=${value}`);
 }
 
+function hardwareFlags(input: Input): HardwareFlags | undefined {
+  const named = Object.entries(HARDWARE_FLAGS).filter(([, flag]) => input.flag(flag));
+  return named.length > 0
+    ? Object.fromEntries(named.map(([key, flag]) => [key, input.strings(flag)]))
+    : undefined;
+}
+
 function plainFlags(input: Input): DefinitionFlags {
   return {
     name: input.string("name"),
@@ -83,6 +91,7 @@ function plainFlags(input: Input): DefinitionFlags {
     tpm: input.flag("no-tpm") ? false : input.flag("tpm") || undefined,
     secureBoot: input.flag("secure-boot") || undefined,
     networkBoot: input.string("network-boot"),
+    hardware: hardwareFlags(input),
     image: input.string("image"),
     custom: [...input.strings("custom"), ...startFields(input)],
     removeDisk: input.strings("remove-disk"),

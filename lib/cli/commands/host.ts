@@ -2,6 +2,7 @@
 import type { Command } from "../core/command.ts";
 import { HOST, YES_FLAG } from "./common.ts";
 import { FENCING_COMMANDS } from "./fencing.ts";
+import { MAPPING_COMMANDS } from "./hardware.ts";
 
 export const HOST_COMMANDS: readonly Command[] = [
   {
@@ -114,4 +115,5 @@ export const HOST_COMMANDS: readonly Command[] = [
     load: () => import("../run/host_remove.ts"),
   },
   ...FENCING_COMMANDS,
+  ...MAPPING_COMMANDS,
 ];

@@ -5,6 +5,7 @@ import { IO_ERROR_POLICIES } from "../../model/io_error_policy.ts";
 import { APPLY_MODES } from "../../model/live_edit.ts";
 import type { Argument, Command, Flag } from "../core/command.ts";
 import { SELECTOR_FLAG, VM, VMS, WAIT_FLAGS, YES_FLAG } from "./common.ts";
+import { MACHINE_FLAGS } from "./hardware.ts";
 
 const FILE_FLAG: Flag = {
   name: "file",
@@ -60,7 +61,8 @@ const DEFINITION_FLAGS: readonly Flag[] = [
     repeat: true,
     summary:
       "size=20GiB creates a disk, path=/vms/ds/x.qcow2 uses an existing one; also: pool=fast, bus=, device=cdrom, " +
-      "prov=thick, iops=500, bandwidth=100MiB, discard=yes, serial=, image=",
+      "prov=thick, iops=500, bandwidth=100MiB, discard=yes, cache=writeback, detect_zeroes=yes, " +
+      "iothread=no, serial=, image=",
   },
   {
     name: "cdrom",
@@ -124,6 +126,7 @@ const DEFINITION_FLAGS: readonly Flag[] = [
   { name: "address", value: "<address>", summary: "cloud-init: such as 192.0.2.10/24, or none for DHCP" },
   { name: "gateway", value: "<address>", summary: "cloud-init: the gateway for that address" },
   { name: "dns", value: "<address>", repeat: true, summary: "cloud-init: a name server" },
+  ...MACHINE_FLAGS,
 ];
 
 /** Flags that take something from a VM. */

@@ -12,6 +12,7 @@ import { allDisks, type Cpudef, type Disk, type Net, vcpus, type Vmdef } from ".
 import { wordOf } from "../../model/words.ts";
 import { formatSize } from "../output/units.ts";
 import { cloudInitText } from "./cloud_init.ts";
+import { hardwareWords } from "./hardware.ts";
 
 /** A difference between two definitions. If an item is only in one of them, the other text is empty. */
 export interface Difference {
@@ -26,6 +27,7 @@ export function diffDefinitions(before: Vmdef, after: Vmdef): readonly Differenc
   return [
     ...changed("", overall(before), overall(after)),
     ...diffKeys(before, after),
+    ...changed("", hardwareWords(before), hardwareWords(after)),
     ...diffPolicy(before, after),
     ...changed("", { watchdog: before.watchdog ?? "none" }, {
       watchdog: after.watchdog ?? before.watchdog ?? "none", // an update that names none keeps it
@@ -101,6 +103,9 @@ const USUAL: Words = {
   mtu: "the usual one",
   queues: "one",
   discard: "no discard",
+  iothread: "its own",
+  Video: "virtio",
+  "Serial ports": "1",
 };
 
 function changed(prefix: string, before: Words, after: Words): readonly Difference[] {
@@ -121,7 +126,7 @@ interface Kind<T> {
 const DISKS: Kind<Disk> = {
   same: [(a, b) => a.path === b.path],
   label: ({ path }) => path,
-  words: ({ size, device, bus, man, prov, iops, bandwidth, discard, serial, image, source }) => ({
+  words: ({ size, device, bus, man, prov, iops, bandwidth, discard, serial, image, source, ...others }) => ({
     "size": size === 0 ? "size of the image" : formatSize(size),
     "device": wordOf(DiskDevice, device),
     "bus": wordOf(DiskBus, bus),
@@ -130,6 +135,7 @@ const DISKS: Kind<Disk> = {
     ...(iops && { "iops": `${iops} IOPS` }),
     ...(bandwidth && { "bandwidth": `${formatSize(bandwidth)}/s` }),
     ...(discard && { "discard": "discard" }),
+    ...cachingWords(others),
     ...(serial && { "serial": `serial number ${serial}` }),
     ...((image ?? source) && { "content": `a copy of ${image ?? source}` }),
   }),
@@ -150,6 +156,15 @@ const NETS: Kind<Net> = {
     ...netSettingWords(settings),
   }),
 };
+
+/** How the host reads and writes a disk, in words. */
+export function cachingWords({ cache = "none", detect_zeroes, iothread }: Partial<Disk>): Words {
+  return {
+    ...(iothread === false && { "iothread": "no I/O thread" }),
+    ...(cache !== "none" && { "cache": `cache ${cache}` }),
+    ...(detect_zeroes && { "detection of zeros": "detects zeros" }),
+  };
+}
 
 /** The settings that an interface has, in words. */
 export function netSettingWords({ vlan, trunk, mtu, bandwidth, queues }: Partial<Net>): Words {

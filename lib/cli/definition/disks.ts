@@ -1,11 +1,13 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { DiskBus, DiskDevice, DiskManagement, DiskProvisioning } from "../../model/enums.ts";
+import { DISK_CACHES } from "../../model/hardware.ts";
 import { isLunPath, normaliseIscsi } from "../../model/iscsi.ts";
 import { DISK_MAX_MIB, DISK_RATE_MAX } from "../../model/limits.ts";
 import { IMAGES_ROOT, isBelow, SEEDS_ROOT, SHARED_ROOT } from "../../model/paths.ts";
 import type { Disk } from "../../model/vm.ts";
 import { isVolume, volumeName } from "../../model/volume.ts";
 import { given as givenOf } from "../../std/given.ts";
+import { readChoice } from "./choices.ts";
 import type { Field } from "./field.ts";
 import type { Naming } from "./names.ts";
 
@@ -30,6 +32,9 @@ const DISK_KEYS = {
   iops: [],
   bandwidth: [],
   discard: [],
+  cache: [],
+  iothread: [],
+  detect_zeroes: ["detect-zeroes"],
   serial: [],
   image: [],
   source: [],
@@ -54,6 +59,9 @@ export function readDisk(field: Field): DiskDraft {
     given: givenOf({
       ...{ path: path && normaliseIscsi(path), size, device, bus, man, prov, iops, bandwidth },
       discard: table?.get("discard")?.flag(),
+      cache: readChoice(table?.get("cache"), DISK_CACHES),
+      iothread: table?.get("iothread")?.flag(),
+      detect_zeroes: table?.get("detect_zeroes")?.flag(),
       serial: table?.get("serial")?.text(),
       image: table?.get("image")?.text(),
       source: table?.get("source")?.text(),
@@ -118,6 +126,9 @@ export function completeDisk(given: Partial<Disk> & { readonly path: string }): 
     ...(given.iops && { iops: given.iops }),
     ...(given.bandwidth && { bandwidth: given.bandwidth }),
     ...(given.discard && { discard: true }),
+    ...(given.cache && given.cache !== "none" && { cache: given.cache }),
+    ...(given.iothread === false && { iothread: false }),
+    ...(given.detect_zeroes && { detect_zeroes: true }),
     ...(given.serial && { serial: given.serial }),
     ...givenOf({ image: given.image, source: given.source }),
   };

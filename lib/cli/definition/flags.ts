@@ -21,6 +21,7 @@ import {
 } from "./disks.ts";
 import { Field } from "./field.ts";
 import { diskPairs, netPairs, numeric, pairs } from "./flag_values.ts";
+import { HARDWARE_FLAGS, type HardwareFlags, hardwareFromFlags } from "./hardware.ts";
 import { Names } from "./names.ts";
 import { readNet } from "./nets.ts";
 import { namedIssues } from "./read.ts";
@@ -58,6 +59,7 @@ export interface DefinitionFlags {
   readonly networkBoot?: string | undefined;
   /** The fields that change. An empty one is removed. */
   readonly cloudInit?: CloudInit | undefined;
+  readonly hardware?: HardwareFlags | undefined;
   /** The name of the image for the first --disk. */
   readonly image?: string | undefined;
   /** The sizes of the images in MiB, if a flag names one. */
@@ -125,6 +127,7 @@ class FlagReader {
     this.#issues = issues;
     this.#names = names;
     for (const [field, flag] of Object.entries(FLAG_OF)) names.add(field, () => flag);
+    for (const [field, flag] of Object.entries(HARDWARE_FLAGS)) names.add(field, () => `--${flag}`);
   }
 
   read(): Vmdef {
@@ -133,10 +136,11 @@ class FlagReader {
     const { os = this.#base?.os, description = this.#base?.description } = this.#flags;
     const { tpm = this.#base?.tpm, secureBoot = this.#base?.secure_boot } = this.#flags;
     const { networkBoot = this.#base?.network_boot, cloudInit } = this.#flags;
+    const hardware = hardwareFromFlags(this.#issues, this.#flags.hardware ?? {}, this.#base ?? {});
     const def: Vmdef = {
       name,
       cpudef: this.#withRoom(this.#cpus()),
-      memory: this.#memory(),
+      memory: { ...this.#memory(), ...(hardware.hugepage_size && { hp: true }) },
       numa: { placement: this.#flags.numaPlacement ?? this.#base?.numa.placement ?? false },
       ...this.#disks(name),
       nets: this.#nets(),
@@ -153,6 +157,7 @@ class FlagReader {
       ...(secureBoot && { secure_boot: true }),
       ...given({ cloud_init: unlessEmpty(normaliseCloudInit({ ...this.#base?.cloud_init, ...cloudInit })) }),
       ...(description && { description }),
+      ...hardware,
       custom: this.#custom(),
     };
     const isOwn = (vlan: number | undefined) => vlan !== undefined && vlan !== def.vlanid;

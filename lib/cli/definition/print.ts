@@ -14,6 +14,7 @@ import { given } from "../../std/given.ts";
 import { formatSize } from "../output/units.ts";
 import { completeDisk } from "./disks.ts";
 import type { Format } from "./format.ts";
+import { hardwareOf } from "./hardware.ts";
 
 /**
  * A definition as text, with words and units. Reading it returns the same definition.
@@ -63,6 +64,8 @@ export function definitionTree(def: Vmdef): Record<string, unknown> {
     ...(def.on_io_error && { on_io_error: def.on_io_error }),
     ...(def.watchdog && { watchdog: def.watchdog }),
     ...(def.cloud_init && { cloud_init: def.cloud_init }),
+    ...hardwareOf(def),
+    ...(def.hugepage_size && { hugepage_size: sizeText(def.hugepage_size) }),
     ...(custom.length > 0 && { custom: customTree(custom) }),
   };
 }
@@ -103,6 +106,7 @@ function diskTree(disk: Disk): unknown {
       : {}),
     ...(disk.iops && { iops: disk.iops }),
     ...(disk.bandwidth && { bandwidth: sizeText(disk.bandwidth) }),
+    ...given({ cache: disk.cache, detect_zeroes: disk.detect_zeroes, iothread: disk.iothread }),
     ...given({ discard: disk.discard, serial: disk.serial, image: disk.image, source: disk.source }),
   };
 }

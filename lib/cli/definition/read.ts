@@ -13,6 +13,7 @@ import { DEFAULT_CPUS, readCpus } from "./cpus.ts";
 import { readCustom } from "./custom.ts";
 import { completeDisk, completeDisks, osDiskFirst, readDisk } from "./disks.ts";
 import { Field, type Table } from "./field.ts";
+import { HARDWARE_KEYS, readHardware } from "./hardware.ts";
 import { Names } from "./names.ts";
 import { readNet } from "./nets.ts";
 
@@ -36,6 +37,7 @@ const KEYS = {
   secure_boot: [],
   network_boot: [],
   cloud_init: [],
+  ...HARDWARE_KEYS,
   custom: [],
 } as const;
 type Key = keyof typeof KEYS;
@@ -150,6 +152,7 @@ class Reader {
         cloud_init: readCloudInit(table.get("cloud_init")),
       }),
       ...(description && { description }),
+      ...readHardware((key) => table.get(key)),
       custom: this.#custom(),
     };
   }

@@ -19,7 +19,8 @@ import { IO_ERROR_POLICY_TEXTS } from "../../model/io_error_policy.ts";
 import { allDisks, type Cpudef, type Disk, type Net, vcpus, type Vmdef } from "../../model/vm.ts";
 import { hyphenated } from "../../model/words.ts";
 import { cloudInitText } from "../definition/cloud_init.ts";
-import { netSettingWords } from "../definition/diff.ts";
+import { cachingWords, netSettingWords } from "../definition/diff.ts";
+import { hardwareWords } from "../definition/hardware.ts";
 import { definitionTree } from "../definition/print.ts";
 import { type DetailSection, INDENT, renderDetails } from "../output/details.ts";
 import { age, amount, elapsed, frequency, instantOrNull, percent, rate } from "../output/human.ts";
@@ -104,6 +105,7 @@ export async function vmText(
         ],
         ...def.network_boot ? [["Network boot", def.network_boot] as const] : [],
         ...def.cloud_init ? [["cloud-init", cloudInitText(def.cloud_init)] as const] : [],
+        ...Object.entries(hardwareWords(def)),
         ...def.vlanid === 0 ? [] : [["VLAN", String(def.vlanid)] as const],
         ...def.genid === "" ? [] : [["Generation id", def.genid] as const],
         ...def.on_io_error ? [["On I/O error", IO_ERROR_POLICY_TEXTS[def.on_io_error]] as const] : [],
@@ -231,9 +233,14 @@ function withSettings<Device>(
   return devices.some(settings) ? [...columns, column] : columns;
 }
 
-function diskSettings({ iops, bandwidth, discard, serial }: Disk): string {
+function diskSettings({ iops, bandwidth, discard, serial, ...others }: Disk): string {
   const limits = [iops && `${iops} IOPS`, bandwidth && `${formatSize(bandwidth)}/s`];
-  return [...limits, discard && "discard", serial && `serial ${serial}`].filter(Boolean).join(", ");
+  return [
+    ...limits,
+    ...Object.values(cachingWords(others)),
+    discard && "discard",
+    serial && `serial ${serial}`,
+  ].filter(Boolean).join(", ");
 }
 
 function netSettings(net: Net): string {

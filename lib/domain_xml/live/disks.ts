@@ -149,6 +149,13 @@ export function* changedDisk(
     const what = `change the serial number or the discarding of "${path}"`;
     yield { key: `settings of ${key}`, field, what, remedy: AT_START };
   }
+  const hasThread = (of: XmlElement) => attribute(child(of, "driver"), "iothread") !== undefined;
+  const isRetuned = live.disk.cache !== disk.cache || live.disk.detect_zeroes !== disk.detect_zeroes ||
+    (live.disk.bus === disk.bus && hasThread(live.node) !== hasThread(node));
+  if (path !== "" && isRetuned) {
+    const what = `change the cache, the detection of zeros or the I/O thread of "${path}"`;
+    yield { key: `cache of ${key}`, field, what, remedy: AT_START };
+  }
   if (path === "" || isDeepStrictEqual([live.disk.iops ?? 0, live.disk.bandwidth ?? 0], [iops, bandwidth])) {
     return;
   }

@@ -2,6 +2,7 @@
 /** The differences between a guest and a definition that are no devices. */
 import { isDeepStrictEqual } from "node:util";
 import { vcpus, type Vmdef } from "../../model/vm.ts";
+import { writtenFeatures } from "../cpu_tuning.ts";
 import { attribute, child, descend } from "../element.ts";
 import { pluggableCpus } from "../online_cpus.ts";
 import { missingDevices, STANDARD_DEVICES } from "../standard_devices.ts";
@@ -21,6 +22,15 @@ const FIXED: readonly (readonly [string, string, (def: Vmdef) => unknown])[] = [
   ["tpm", "the TPM", ({ tpm }) => tpm],
   ["network_boot", "whether it boots from the network", ({ network_boot }) => network_boot],
   ["cloud_init", "what cloud-init is told", ({ cloud_init }) => cloud_init],
+  ["cloud_init_secret", "the secret for cloud-init", ({ cloud_init_secret }) => cloud_init_secret],
+  ["cpu_pin", "the CPUs of the host on which it runs", ({ cpu_pin }) => cpu_pin],
+  ["cpu_shares", "its share of the host's CPUs", ({ cpu_shares }) => cpu_shares],
+  ["cpu_quota", "the limit of its processor time", ({ cpu_quota }) => cpu_quota],
+  ["hugepage_size", "the size of its hugepages", ({ hugepage_size }) => hugepage_size],
+  ["video", "the video card", ({ video }) => video],
+  ["serial_ports", "the number of serial ports", ({ serial_ports }) => serial_ports],
+  ["smbios", "the SMBIOS strings", ({ smbios }) => smbios],
+  ["mappings", "what it gets of its host", ({ mappings }) => mappings],
 ];
 
 export function* fieldDifferences(live: Machine, wanted: Machine): Generator<Difference> {
@@ -36,6 +46,9 @@ export function* fieldDifferences(live: Machine, wanted: Machine): Generator<Dif
     yield { ...changed("description", "the description", [{ kind: "description", text }]), isInternal };
   }
   if (hasOtherModel(live, wanted)) yield changed("cpudef.model", "the model of the CPUs", AT_START);
+  if (writtenFeatures(live.domain) !== writtenFeatures(wanted.domain)) {
+    yield changed("cpu_features", "the features of the CPUs", AT_START);
+  }
   yield* onlineCpus(live, wanted);
   for (const [field, words, of] of FIXED) if (differs(of)) yield changed(field, words, AT_START);
   const [before, after] = [live, wanted].map((machine) => [...disksOf(machine).keys()][0]);

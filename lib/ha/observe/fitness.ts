@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { hasLocalTpm } from "../../domain_xml/left_behind.ts";
+import { needsInXml } from "../../domain_xml/needs.ts";
 import { parsePlatform } from "../../domain_xml/platform.ts";
 import { showDomain } from "../../domain_xml/show.ts";
 import { localVariables } from "../../domain_xml/variables.ts";
@@ -35,6 +36,12 @@ export async function unfitness(
   }
   const local = diskPaths(uuid, xml).filter((path) => !isSharedDisk(path, parts.storage));
   for (const path of local) reasons.push(`its disk "${path}" is on ${here} only (move it to /vms/ds)`);
+  // The kernel of a host that was cut off writes its cache later, when another guest has the disk.
+  for (const { path, cache } of allDisks(showDomain(uuid, xml).def)) {
+    if (cache === "writeback") {
+      reasons.push(`${here} caches writes to its disk "${path}" (give it cache=none)`);
+    }
+  }
   const variables = localVariables(xml);
   if (variables !== undefined) {
     const command = `virtx vm modernize ${vmName(parts, uuid)}`;
@@ -45,9 +52,9 @@ export async function unfitness(
   return reasons;
 }
 
-/** What this host lacks to start a VM of another one: disks, networks, or objects of libvirt. */
+/** What this host lacks to start a VM of another one: disks, networks, objects of libvirt, or equipment. */
 export async function lacking(
-  { storage, monitor, hypervisor }: HaParts,
+  { storage, monitor, hypervisor, equipment }: HaParts,
   { uuid, xml }: { readonly uuid: string; readonly xml: string },
 ): Promise<string | undefined> {
   const { objects, networkDisks, volumes } = parsePlatform(xml);
@@ -61,7 +68,7 @@ export async function lacking(
     // A login to an iSCSI target is left to the start: repeated every few seconds, it would flood the target.
     const isSeen = (path: string) => !isIscsi(path) && !networkDisks.includes(path) && !volumes.has(path);
     for (const path of diskPaths(uuid, xml).filter(isSeen)) await storage.identify(path, { atGlance: true });
-    return undefined;
+    return (await equipment.lacks(needsInXml(xml), uuid))[0]?.message;
   } catch (error) {
     if (error instanceof VirtxError) return errorMessage(error);
     throw error;

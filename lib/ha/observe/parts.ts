@@ -4,6 +4,7 @@ import type { Inventory } from "../../cluster/inventory/inventory.ts";
 import type { Health } from "../../diagnostics/health.ts";
 import type { Logger } from "../../diagnostics/log.ts";
 import type { Metrics } from "../../diagnostics/metrics.ts";
+import type { Equipment } from "../../host/equipment.ts";
 import type { HostMonitor } from "../../host/monitor.ts";
 import type { Hypervisor } from "../../libvirt/hypervisor.ts";
 import type { HaRecords } from "../../registry/ha_records.ts";
@@ -25,6 +26,7 @@ export interface HaParts {
   readonly storage: Storage;
   readonly hypervisor: Hypervisor;
   readonly monitor: HostMonitor;
+  readonly equipment: Pick<Equipment, "lacks">;
   readonly inventory: Inventory;
   readonly cluster: Pick<Cluster, "member" | "unsure">;
   readonly restarts: Restarts;

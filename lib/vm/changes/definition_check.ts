@@ -1,12 +1,15 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { Inventory } from "../../cluster/inventory/inventory.ts";
 import { CPU_MODES, FALLBACK_CPU_MODE } from "../../domain_xml/build_cpu.ts";
+import type { Equipment } from "../../host/equipment.ts";
 import type { HostMonitor } from "../../host/monitor.ts";
 import type { Hypervisor } from "../../libvirt/hypervisor.ts";
 import { DiskProvisioning, Firmware, NetType } from "../../model/enums.ts";
 import { type FieldIssue, VirtxError } from "../../model/error.ts";
+import { countedMiB } from "../../model/hardware.ts";
 import { isLunPath } from "../../model/iscsi.ts";
 import { isKeptNet } from "../../model/kept.ts";
+import { fieldOfNeed, needsIn } from "../../model/needs.ts";
 import { IMAGES_ROOT, isBelow } from "../../model/paths.ts";
 import { didYouMean } from "../../model/suggest.ts";
 import { allDisks, type DefinitionVerdict, namedDisks, vcpus, type Vmdef } from "../../model/vm.ts";
@@ -26,6 +29,7 @@ import { isExclusive } from "../ownership/registered_disks.ts";
 export interface DefinitionCheckerOptions {
   readonly hypervisor: Pick<Hypervisor, "activeNetworks">;
   readonly monitor: Pick<HostMonitor, "uuid" | "context" | "hasBridge">;
+  readonly equipment: Pick<Equipment, "lacks">;
   readonly inventory: Pick<Inventory, "host" | "vm" | "vms">;
   readonly registry: Pick<Registry, "ofOthers">;
   readonly storage: Pick<
@@ -117,6 +121,7 @@ export class DefinitionChecker {
       warnings: [
         ...this.#capacity(def, guestMiB),
         ...networks,
+        ...await this.#unequipped(vm, def, old),
         ...rooms.flatMap(({ warnings }) => warnings),
         ...this.#o.wipesLuns ? [] : unwipedLuns(def, old),
       ],
@@ -301,7 +306,7 @@ export class DefinitionChecker {
     }
     const resources = inventory.host(monitor.uuid)?.resources;
     const resource = def.memory.hp ? resources?.hp : resources?.memory;
-    if (resource === undefined) return;
+    if (resource === undefined || countedMiB(def) === 0) return;
     const { total, availablevms } = resource;
     const what = def.memory.hp ? "hugepages" : "memory";
     if (def.memory.total > total) {
@@ -311,6 +316,16 @@ export class DefinitionChecker {
       const message = `this host has only ${Math.max(0, availablevms)} MiB of ${what} left for VMs now`;
       yield { field: "vmdef.memory.total", message };
     }
+  }
+
+  /** The new needs of the VM that this host does not meet now. */
+  async #unequipped(vm: string, def: Vmdef, old: Vmdef | undefined): Promise<readonly FieldIssue[]> {
+    const had = old === undefined ? [] : needsIn(old);
+    const lacks = await this.#o.equipment.lacks(needsIn(def).filter((need) => !had.includes(need)), vm);
+    return lacks.map(({ need, message }) => ({
+      field: fieldOfNeed(need),
+      message: `it cannot start here now: ${message}`,
+    }));
   }
 
   async #networks({ nets }: Vmdef): Promise<readonly FieldIssue[]> {

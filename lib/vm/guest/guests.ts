@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { requireContainedFiles } from "../ownership/contained_files.ts";
+import type { Equipment } from "../../host/equipment.ts";
+import { equip } from "./equipping.ts";
 import { ImageLocks } from "./image_locks.ts";
 import type { IscsiLogins } from "./iscsi_logins.ts";
 import { startKeepingOwners } from "../ownership/kept_owners.ts";
@@ -52,6 +54,7 @@ import type { VmWork } from "../changes/work.ts";
 export interface GuestsOptions {
   readonly hypervisor: Hypervisor;
   readonly monitor: Pick<HostMonitor, "ioPauses">;
+  readonly equipment: Equipment;
   readonly storage: Storage;
   readonly vms: LocalVms;
   readonly work: VmWork;
@@ -100,8 +103,10 @@ export class Guests {
     const { hypervisor, storage, vms, holders, cloneBases, owners, knownDevices, lunGuests } = this.#o;
     await this.#requireStorageToBoot(uuid, options);
     await this.#operate("VmBoot", uuid, "start", OFF, async (domain) => {
-      const adapt = await this.#bootingOnce(domain, options);
+      const once = await this.#bootingOnce(domain, options);
       await vms.endCrashed(domain);
+      const { adapt: map, vendorData } = await equip(this.#o, domain, vms.what(uuid, "start"));
+      const adapt = once && map ? (xml: string) => map(once(xml)) : once ?? map;
       if (domain.xml.includes(variablesPath(uuid))) await storage.variables.prepare();
       await this.#o.iscsiLogins.preflight(domain, "start");
       await lunGuests.expect(writtenDevices(domain.xml));
@@ -114,7 +119,7 @@ export class Guests {
       await knownDevices.take(domain);
       await this.#o.iscsiLogins.adopt(domain);
       const start = () =>
-        this.#seed.around(domain, options, () =>
+        this.#seed.around(domain, { ...options, vendorData }, () =>
           this.#locks.around(uuid, async () => {
             const [{ reach }, what] = [storage, vms.what(uuid, "start")];
             const chains = await requireContainedFiles({ hypervisor, reach }, domain, `Cannot ${what}`);
@@ -283,7 +288,8 @@ export class Guests {
     const images = (def ? allDisks(def) : []).map(({ path }) => path).filter((path) =>
       isBelow(path, IMAGES_ROOT)
     );
-    if (def !== undefined && !def.cloud_init && cloud_init.length === 0 && images.length === 0) return;
+    const hasSeed = def?.cloud_init || def?.cloud_init_secret || cloud_init.length > 0;
+    if (def !== undefined && !hasSeed && images.length === 0) return;
     const verb = `start VM "${summary.name}"`;
     await work.requireStorage(verb);
     for (const path of images) {

@@ -28,15 +28,20 @@ export class Seed {
   }
 
   /** Starts the guest, with a seed if the request or the definition has something for cloud-init. */
-  async around(domain: DefinedDomain, options: VmBootOptions, start: () => Promise<void>): Promise<void> {
+  async around(
+    domain: DefinedDomain,
+    { cloud_init, vendorData }: VmBootOptions & { readonly vendorData?: string | undefined },
+    start: () => Promise<void>,
+  ): Promise<void> {
     const { uuid } = domain;
     await this.detach(uuid, domain.xml);
     const given = new Map([
       ...cloudInitDocuments(uuid, showDomain(uuid, domain.xml).def),
-      ...options.cloud_init.map(({ name, value }) => [name, value] as const),
+      ...cloud_init.map(({ name, value }) => [name, value] as const),
     ]);
-    if (given.size === 0) return await start();
-    await this.#storage.writeSeed(uuid, documents(uuid, given));
+    if (given.size === 0 && vendorData === undefined) return await start();
+    const secret = vendorData === undefined ? {} : { "vendor-data": vendorData };
+    await this.#storage.writeSeed(uuid, { ...documents(uuid, given), ...secret });
     const device = seedDeviceXml(uuid, domain.xml);
     await this.#hypervisor.attachDevice(uuid, device);
     try {

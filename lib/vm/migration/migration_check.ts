@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { Inventory } from "../../cluster/inventory/inventory.ts";
 import type { Hypervisor } from "../../libvirt/hypervisor.ts";
+import type { Equipment } from "../../host/equipment.ts";
 import type { HostMonitor } from "../../host/monitor.ts";
 import { NetType } from "../../model/enums.ts";
 import { errorMessage, VirtxError } from "../../model/error.ts";
@@ -22,6 +23,7 @@ import { Obstacles, verdictOf } from "./migration_obstacles.ts";
 export interface TargetCheckerOptions {
   readonly hypervisor: AskedLibvirt & Pick<Hypervisor, "encryptionProblem" | "phantom">;
   readonly monitor: Pick<HostMonitor, "uuid" | "hasBridge" | "withPresentVms">;
+  readonly equipment: Pick<Equipment, "lacks">;
   readonly hostSettings: Pick<HostSettingsRecords, "of">;
   readonly inventory: Pick<Inventory, "host">;
   readonly storage: Pick<Storage, "id" | "identify" | "iscsi" | "refusal" | "leases">;
@@ -60,6 +62,7 @@ export class TargetChecker {
         checkLibvirt(this.#o.hypervisor, request, obstacles),
         this.#storage(request, obstacles),
         this.#leases(request, obstacles),
+        this.#needs(request, obstacles),
         this.#maintenance(obstacles),
         this.#disks(request, obstacles),
       ]);
@@ -73,6 +76,7 @@ export class TargetChecker {
     return {
       ...verdict,
       ...request.leases && { leases: true },
+      ...request.needs && { equipped: true },
       ...hasIscsi && { initiator: await this.#o.storage.iscsi.initiatorName() },
     };
   }
@@ -83,6 +87,11 @@ export class TargetChecker {
     if (await storage.refusal()) return;
     const { maintenance } = await hostSettings.of(monitor.uuid);
     if (maintenance) obstacles.require(false, "maintenance", maintenanceReason(maintenance));
+  }
+
+  async #needs({ vm, needs = [] }: TargetCheck, obstacles: Obstacles): Promise<void> {
+    const lacks = await this.#o.equipment.lacks(needs, vm);
+    for (const { message } of lacks) obstacles.require(false, "equipment", message);
   }
 
   async #leases(request: TargetCheck, obstacles: Obstacles): Promise<void> {

@@ -43,6 +43,7 @@ export const OBSTACLES = {
   cpu: "its processor lacks what the guest has been shown",
   memory: "too little memory",
   hugepages: "too few hugepages",
+  equipment: "it lacks pinned CPUs, a CPU feature, pages of 1 GiB, a mapping or a secret, or does not tell",
   storage: "its shared storage is another one, or is not there",
   leases: "the VM is guarded by leases, and the host cannot take them, or does not say so",
   disk_missing: "a disk is not visible there, or not allowed",

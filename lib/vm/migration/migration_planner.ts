@@ -7,6 +7,7 @@ import { enumName, HostState, MigrationType } from "../../model/enums.ts";
 import { errorMessage, VirtxError } from "../../model/error.ts";
 import { virtxdAway } from "../../model/host_condition.ts";
 import type { MigrationObstacle, MigrationVerdict, VmMigrateOptions } from "../../model/vm.ts";
+import { needText } from "../../model/needs.ts";
 import { isVolume } from "../../model/volume.ts";
 import { compareVerdicts, overload } from "../../placement/ranking.ts";
 import type { Storage } from "../../storage/storage.ts";
@@ -121,6 +122,7 @@ export class MigrationPlanner {
         ...kept(verdict),
         ...untold,
         ...this.#unconfirmedLeases(request, verdict),
+        ...unconfirmedNeeds(check, verdict),
         ...overload(verdict.load),
       ])
     )
@@ -260,4 +262,11 @@ function adding(verdict: MigrationVerdict, added: readonly MigrationObstacle[]):
 
 function against(code: ObstacleCode, message: string): MigrationObstacle {
   return { code, message };
+}
+
+/** A host that knows nothing of needs would take a VM that cannot start there. */
+function unconfirmedNeeds({ needs }: TargetCheck, { fits, equipped }: MigrationVerdict): MigrationObstacle[] {
+  if (needs === undefined || equipped || !fits) return [];
+  const what = needs.map(needText).join(" and ");
+  return [against("equipment", `the VM needs ${what}, and the version on this host cannot check that`)];
 }

@@ -1,10 +1,12 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { isGuarded } from "../../domain_xml/leases.ts";
 import { hostCpuOf, parseDomainXml, parsePlatform, type Platform } from "../../domain_xml/mod.ts";
+import { needsInXml } from "../../domain_xml/needs.ts";
 import type { KeptState } from "../../libvirt/domain.ts";
 import type { Hypervisor } from "../../libvirt/hypervisor.ts";
 import { DiskDevice, Firmware } from "../../model/enums.ts";
 import { VirtxError } from "../../model/error.ts";
+import { countedMiB } from "../../model/hardware.ts";
 import { isKeptNet } from "../../model/kept.ts";
 import { DEVICES_ROOT, IMAGES_ROOT, isBelow, seedPath } from "../../model/paths.ts";
 import { allDisks, vcpus } from "../../model/vm.ts";
@@ -63,6 +65,9 @@ export async function describeForTarget(
     live ? undefined : tiedVariables(storage, xml),
     identities(storage, def.name, paths),
   ]);
+  // A guest lists all features of its CPU, and those are compared anyway.
+  const ofGuest = live ? needsInXml(xml).filter((need) => !need.startsWith("feature:")) : [];
+  const needs = [...new Set([...ofGuest, ...needsInXml(definition)])];
   return {
     check: {
       vm: uuid,
@@ -75,7 +80,7 @@ export async function describeForTarget(
       qemuVersion: version,
       uefi: def.firmware === Firmware.uefi,
       vcpus: vcpus(def.cpudef),
-      memoryMiB: def.memory.total,
+      memoryMiB: countedMiB(def),
       hugepages: def.memory.hp,
       cpu,
       disks: identified,
@@ -83,6 +88,7 @@ export async function describeForTarget(
       objects: platform.objects,
       nets: nets.filter((net) => !isKeptNet(net)).map(({ name, nettype }) => ({ name, nettype })),
       ...(isGuarded(xml) && { leases: true }),
+      ...(needs.length > 0 && { needs }),
       storage: paths.some((path) => isBelow(path, IMAGES_ROOT)) ? storage.id : undefined,
     },
     bound: [

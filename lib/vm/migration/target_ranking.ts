@@ -52,7 +52,7 @@ export class TargetRanking {
       .filter(({ host, obstacles }) =>
         host !== this.#o.monitor.uuid && obstacles.every((obstacle) => obstacle.soft || isRule(obstacle))
       )
-      .slice(0, ASKED)
+      .slice(0, check.needs ? Infinity : ASKED) // the few that have a certain device may be the busiest
       .map((verdict) => ranked(verdict, awaiting));
   }
 

@@ -65,6 +65,7 @@ export class HaHost implements AsyncDisposable {
       hostSettings: new HostSettingsRecords(shared.tree),
       cluster: { member, unsure: undefined },
       restarts: vms.restarts,
+      equipment: host.equipment,
       settings: {},
       clock: systemClock,
       metrics: new Metrics(),

@@ -90,6 +90,8 @@ Deno.test("a domain that virtxd did not define is described as well as the model
       firmware: Firmware.bios,
       genid: "",
       custom: [],
+      cpu_features: ["+aes"],
+      video: "cirrus",
     },
     operations: [],
   });

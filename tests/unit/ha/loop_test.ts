@@ -42,6 +42,18 @@ async function migrates(ha: HaHost, vm: string): Promise<void> {
   await ha.host.vms.recover();
 }
 
+Deno.test("a host does not take over a VM that needs what it lacks", async () => {
+  await using ha = await HaHost.start();
+  const vm = await lostVm(ha);
+  const { vms, registry, host: { hypervisor } } = ha.host;
+  const { def } = await vms.get(vm);
+  await vms.update(vm, { vmdef: { ...def, mappings: ["gpu"] }, deletestorage: false });
+  await registry.of(OTHER).write(vm, await hypervisor.definition(vm));
+  await ha.steps(LONG);
+  assert.match(ha.shown(vm)?.why ?? "", /needs the mapping "gpu"/);
+  assert.deepEqual([await ha.runstate(vm), (await ha.record(vm))?.host], [Runstate.poweroff, OTHER]);
+});
+
 Deno.test("a VM is not brought back after virsh destroy and virsh undefine", async () => {
   await using ha = await HaHost.start();
   const vm = await ha.protectedVm();

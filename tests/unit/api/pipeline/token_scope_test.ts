@@ -51,6 +51,20 @@ Deno.test("a user whose token is for certain VMs can change only these, and sees
   const created = await asUser("POST", "/vms", vmdef("web2", [BLUE]));
   assert.equal(created.status, 201);
   const own = await created.json();
+  const tuned = (more: Partial<Vmdef>) => {
+    const body = update("web2", [BLUE]);
+    return { ...body, vmdef: { ...body.vmdef, ...more } };
+  };
+  assert.equal((await call("PUT", `/vms/${own}`, tuned({ cpu_quota: 50 }))).status, 204);
+  const harmless = { cpu_quota: 50, mappings: [], video: "vga" } as const;
+  assert.equal((await asUser("PUT", `/vms/${own}`, tuned(harmless))).status, 204);
+  const reserved = { cpu_quota: 0, cpu_shares: 9_999, cpu_pin: "0", mappings: ["a"], cloud_init_secret: "a" };
+  for (const [field, value] of Object.entries(reserved)) {
+    const { detail } = await (await asUser("PUT", `/vms/${own}`, tuned({ [field]: value }))).json();
+    assert.match(detail, new RegExp(`cannot change ${field},`));
+  }
+  const greedy = { ...vmdef("web3", [BLUE]).vmdef, mappings: ["gpu"] };
+  assert.equal((await asUser("POST", "/vms", { vmdef: greedy, host: "" })).status, 403);
   assert.equal((await asUser("POST", `/vms/${own}/runstate/boot`)).status, 204);
   const refused: readonly (readonly [string, string, unknown?])[] = [
     ["POST", `/vms/${others}/runstate/boot`],

@@ -87,6 +87,7 @@ class Target implements AsyncDisposable {
     const checker = new TargetChecker({
       hypervisor: libvirt(but),
       monitor: { uuid: HERE, hasBridge: (name) => name === "br0", withPresentVms: (host) => host },
+      equipment: { lacks: () => Promise.resolve([]) },
       hostSettings: new HostSettingsRecords(this.shared.tree),
       inventory: { host: () => host },
       storage: this.shared.storage({ mount: MOUNT, blockDevices }),

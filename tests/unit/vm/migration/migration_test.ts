@@ -269,6 +269,16 @@ Deno.test("a VM with leases only migrates to a host that has checked for them", 
   assert.deepEqual(await fits(), [true]);
 });
 
+Deno.test("a VM with needs only migrates to a host that has checked them", async () => {
+  await using fixture = await Fixture.create({ off: true });
+  const { host: { vms }, peers, vm } = fixture;
+  await vms.update(vm, { vmdef: { ...WEB, cpu_pin: "0", mappings: ["gpu"] }, deletestorage: false });
+  const [earlier] = await vms.migrationTargets(vm, COLD);
+  assert.match(earlier?.obstacles[0]?.message ?? "", /CPUs 0 and the mapping "gpu", and the version/);
+  peers.verdicts.set(OTHER, { obstacles: [], load: 0.1, equipped: true });
+  assert.deepEqual([earlier?.fits, (await vms.migrationTargets(vm, COLD))[0]?.fits], [false, true]);
+});
+
 Deno.test("a disk that cannot be identified is the answer to a dry run, and nothing escapes", async (t) => {
   await using fixture = await Fixture.create({ off: true });
   const { host: { vms, host, shared }, vm } = fixture;

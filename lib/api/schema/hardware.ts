@@ -1,0 +1,43 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import { CPU_LIST_MAX } from "../../model/cpu_list.ts";
+import { HARDWARE_ITEMS_MAX, VIDEO_MODELS } from "../../model/hardware.ts";
+import { int32, text } from "../../wire/fields.ts";
+import * as z from "../../wire/zod.ts";
+
+const KEPT = "An update without this field keeps it";
+const RESERVED = `A limited token cannot change it. ${KEPT}`;
+
+/** The model checks the number of items, because a VM of other tools may have more. */
+function names(item: string, description: string) {
+  return z.array(text(item)).optional().openapi({ description, maxItems: HARDWARE_ITEMS_MAX });
+}
+
+/** The fields of a definition that model/hardware.ts describes. */
+export const HARDWARE = {
+  cpu_pin: text(`The CPUs of the host on which it may run: 2-5,8; empty: all. ${RESERVED}`).optional()
+    .openapi({ maxLength: CPU_LIST_MAX }),
+  cpu_shares: int32(`Its weight against other guests, 2 to 10000; 0: the host's default. ${RESERVED}`)
+    .optional(),
+  cpu_quota: int32(`Its most processor time, in percent of one CPU; 0: no limit. ${RESERVED}`).optional(),
+  cpu_features: names("+aes or -hle", `What its CPU has beside its model, or lacks. ${KEPT}`),
+  hugepage_size: int32(`With memory.hp: 1024 for pages of 1 GiB; 0: the host's default. ${KEPT}`).optional(),
+  video: z.enum(VIDEO_MODELS).optional().openapi({
+    description: `Its video card; virtio by default. ${KEPT}`,
+  }),
+  serial_ports: int32(`1 to 4. The first one is its console. ${KEPT}`).optional(),
+  smbios: z.strictObject({
+    manufacturer: text("Of the machine").optional(),
+    product: text("Its name").optional(),
+    version: text("Its version").optional(),
+    serial: text("Its serial number").optional(),
+    sku: text("Its stock keeping unit").optional(),
+    family: text("Its family").optional(),
+    oem: names("Any text", "OEM strings"),
+  }).openapi("Smbios", {
+    description: `What the firmware tells the guest. An empty object removes it. ${KEPT}`,
+  })
+    .optional(),
+  mappings: names("A name", `Devices and directories of its host, see HostMappingSet. ${RESERVED}`),
+  cloud_init_secret: text(`The secret that cloud-init gets as vendor-data; empty: none. ${RESERVED}`)
+    .optional(),
+};

@@ -1,0 +1,78 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import type { Command, Flag } from "../core/command.ts";
+import { HOST } from "./common.ts";
+
+/** Flags for the finer points of a machine; see ../definition/hardware.ts. */
+export const MACHINE_FLAGS: readonly Flag[] = [
+  { name: "cpu-pin", value: "<cpus>", summary: "Run it only on these CPUs of the host: 2-5,8; or none" },
+  { name: "cpu-shares", value: "<weight>", summary: "Its weight against other guests: 2 to 10000, or none" },
+  { name: "cpu-quota", value: "<percent>", summary: "Its most processor time: 150 is 1.5 CPUs; or none" },
+  { name: "cpu-features", value: "<list>", summary: "Changes of its CPU model: +aes,-hle; or none" },
+  { name: "hugepage-size", value: "<size>", summary: "1GiB for hugepages of that size, or none" },
+  {
+    name: "video",
+    value: "<model>",
+    choices: ["virtio", "vga", "bochs", "qxl", "cirrus", "none"],
+    summary: "virtio (the default), vga, bochs, qxl, cirrus, or none",
+  },
+  { name: "serial-ports", value: "<number>", summary: "1 to 4; the first one is its console" },
+  {
+    name: "smbios",
+    value: "<name=text>",
+    repeat: true,
+    summary: "manufacturer, product, version, serial, sku, family or oem; or none",
+  },
+  {
+    name: "map",
+    value: "<mapping>",
+    repeat: true,
+    summary: "All devices and directories that it gets of its host (host mapping list), or none",
+  },
+  { name: "cloud-init-secret", value: "<name>", summary: "cloud-init: a secret (secret set), or none" },
+];
+
+const NAME = { name: "name", summary: "The name by which VMs ask for it", kind: "word" } as const;
+
+/** The commands below `virtx host mapping`. */
+export const MAPPING_COMMANDS: readonly Command[] = [
+  {
+    path: ["host", "mapping", "set"],
+    summary: "Offer a device or a directory of a host to VMs",
+    description:
+      "A VM asks for it by vm create --map. It can then start on each host with a mapping of that name, and " +
+      "move there while it is off. It does not start if another guest has the device, or if something else is " +
+      "in its place.\n\n" +
+      "The host loses a PCI device while a guest has it, so never name one that the host needs. A directory " +
+      "must be below /srv, /mnt or /media. Guests mount it by mount -t virtiofs NAME, and their root is root in it.",
+    arguments: [HOST, NAME, {
+      name: "kind",
+      summary: "pci, usb, mdev or directory",
+      kind: "word",
+      choices: ["pci", "usb", "mdev", "directory"],
+    }, {
+      name: "source",
+      summary: "A PCI address, a USB port such as 1-4.2, a UUID, or a path",
+      kind: "word",
+    }],
+    examples: [
+      { command: "virtx host mapping set virt1 gpu pci 0000:03:00.0", summary: "A card" },
+      { command: "virtx host mapping set virt1 media directory /srv/media", summary: "A directory" },
+    ],
+    load: () => import("../run/host_mapping_set.ts"),
+  },
+  {
+    path: ["host", "mapping", "list"],
+    summary: "List the devices and directories that hosts offer",
+    arguments: [{ ...HOST, optional: true, summary: "Only those of this host" }],
+    examples: [{ command: "virtx host mapping list", summary: "Those of all active hosts" }],
+    load: () => import("../run/host_mapping_list.ts"),
+  },
+  {
+    path: ["host", "mapping", "delete"],
+    summary: "Stop offering a device or a directory",
+    description: "Guests that run keep it.",
+    arguments: [HOST, NAME],
+    examples: [{ command: "virtx host mapping delete virt1 gpu", summary: "No VM starts with it there" }],
+    load: () => import("../run/host_mapping_delete.ts"),
+  },
+];

@@ -1,0 +1,17 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import { canonicalCpus } from "../model/cpu_list.ts";
+import { needsIn } from "../model/needs.ts";
+import { threadPins } from "./cpu_tuning.ts";
+import { ifReadable } from "./if_readable.ts";
+import { parseDomain } from "./parse.ts";
+import { readXml } from "./read.ts";
+
+/** The needs of a definition (model/needs.ts), with the pins of other tools. None if it cannot be read. */
+export function needsInXml(xml: string): readonly string[] {
+  return ifReadable(() => {
+    const domain = readXml(xml, "domain", "kept");
+    const { def } = parseDomain(domain);
+    const pins = new Set([...def.cpu_pin ? [def.cpu_pin] : [], ...threadPins(domain)]);
+    return needsIn({ ...def, cpu_pin: canonicalCpus([...pins].join()) });
+  }) ?? [];
+}

@@ -1,0 +1,37 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+/**
+ * The disks for which somebody has declined an I/O thread. The metadata names them, because most disks of
+ * other tools have none, and nobody has chosen that.
+ */
+import { isDeepStrictEqual } from "node:util";
+import { DiskBus } from "../model/enums.ts";
+import type { Disk } from "../model/vm.ts";
+import type { XmlNode } from "./document.ts";
+import { attribute, element, type XmlElement } from "./element.ts";
+import { localChildren, metadataEntry, putMetadata } from "./metadata.ts";
+
+/** Namespace of `data-threadless`, which only virtxd uses. */
+const NAMESPACE = "virtxd-threadless";
+
+/** A disk of a domain with its setting `iothread`. */
+export function withThreadSetting(disk: Disk, domain: XmlElement): Disk {
+  return pathsIn(domain).includes(disk.path) ? { ...disk, iothread: false } : disk;
+}
+
+/** Records that setting. The threads themselves come and go with the places of the disks. */
+export function writeThreadSettings(domain: XmlNode, disks: readonly Disk[]): void {
+  const paths = disks.filter(({ iothread, bus }) => iothread === false && bus === DiskBus.virtioBlk)
+    .map(({ path }) => path);
+  if (isDeepStrictEqual(paths, pathsIn(domain))) return;
+  const entry = element(
+    "data-threadless",
+    { xmlns: NAMESPACE },
+    paths.map((path) => element("disk", { path })),
+  );
+  putMetadata(domain, NAMESPACE, paths.length > 0 ? entry : undefined);
+}
+
+function pathsIn(domain: XmlElement): readonly string[] {
+  const entry = metadataEntry(domain, NAMESPACE);
+  return entry === undefined ? [] : localChildren(entry, "disk").map((disk) => attribute(disk, "path") ?? "");
+}

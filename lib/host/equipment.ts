@@ -1,0 +1,137 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import { element, printXml } from "../domain_xml/element.ts";
+import { type MappedSource, withMappedDevices } from "../domain_xml/mappings.ts";
+import type { Hypervisor } from "../libvirt/hypervisor.ts";
+import { cpusIn } from "../model/cpu_list.ts";
+import { Firmware } from "../model/enums.ts";
+import { isAway, VirtxError } from "../model/error.ts";
+import { needText, parseNeed } from "../model/needs.ts";
+import type { Libc } from "../posix/libc.ts";
+import type { Mappings } from "./mappings.ts";
+import type { HostMonitor } from "./monitor.ts";
+
+/** Dependencies of {@link Equipment}. */
+export interface EquipmentOptions {
+  readonly libc: Pick<Libc, "findKernelFile" | "kernelNames">;
+  readonly hypervisor: Pick<Hypervisor, "compareCpu" | "liveXml">;
+  readonly monitor: Pick<HostMonitor, "context" | "domains">;
+  /** The local file with the mappings. */
+  readonly mappingsFile: string;
+  /** Returns the value of a secret for cloud-init, or undefined if there is none of that name. */
+  readonly secretFor?: ((name: string) => Promise<string | undefined>) | undefined;
+  /** Where sysfs is mounted. */
+  readonly sysfs?: string | undefined;
+}
+
+/** A need that this host does not meet. */
+export interface Lack {
+  readonly need: string;
+  /** In words, with the need. */
+  readonly message: string;
+}
+
+/** What this host has for the needs of VMs (model/needs.ts). Each answer is about this moment. */
+export class Equipment {
+  readonly #o: EquipmentOptions;
+  readonly #sysfs: string;
+  #mappings: Promise<Mappings> | undefined;
+
+  constructor(options: EquipmentOptions) {
+    this.#o = options;
+    this.#sysfs = options.sysfs ?? "/sys";
+  }
+
+  /** Few hosts have mappings, so their code is loaded late. */
+  mappings(): Promise<Mappings> {
+    return this.#mappings ??= Promise.all([import("./mappings.ts"), import("./mapping_sources.ts")]).then(
+      ([{ Mappings }, { MappingSources }]) =>
+        new Mappings({
+          ...this.#o,
+          file: this.#o.mappingsFile,
+          sources: new MappingSources(this.#o.libc, this.#sysfs),
+        }),
+    );
+  }
+
+  /**
+   * The needs for which a guest could not start here now.
+   * @param vm its UUID, if it is known. What its own guest has is free for it
+   * @throws VirtxError if libvirt is away
+   */
+  async lacks(needs: readonly string[], vm = ""): Promise<readonly Lack[]> {
+    const lacks: Lack[] = [];
+    for (const need of needs) {
+      const why = await this.#whyNot(need, vm).catch((error) => {
+        if (!(error instanceof VirtxError) || error.code === "libvirt_unavailable") throw error;
+        return error.message;
+      });
+      if (why !== undefined) lacks.push({ need, message: `it needs ${needText(need)}, but ${why}` });
+    }
+    return lacks;
+  }
+
+  /**
+   * Returns what turns a definition into the XML of a start with these mappings.
+   * @throws VirtxError conflict
+   */
+  async mapping(names: readonly string[], vm: string): Promise<(definition: string) => string> {
+    const mapped = new Map<string, MappedSource>();
+    for (const name of names) mapped.set(name, await (await this.mappings()).resolve(name, vm));
+    return (definition) => withMappedDevices(definition, mapped);
+  }
+
+  /** The value of a secret for cloud-init. @throws VirtxError conflict, unavailable */
+  async secret(name: string): Promise<string> {
+    const value = await this.#o.secretFor?.(name);
+    if (value !== undefined) return value;
+    throw new VirtxError("conflict", "the cluster has none of that name for cloud-init (virtx secret set)");
+  }
+
+  async #whyNot(need: string, vm: string): Promise<string | undefined> {
+    const { kind, value } = parseNeed(need);
+    const fact = (path: string) => this.#o.libc.findKernelFile(`${this.#sysfs}/${path}`)?.trim() ?? "0";
+    switch (kind) {
+      case "cpus": {
+        const online = fact("devices/system/cpu/online"), here = new Set(cpusIn(online));
+        return cpusIn(value)?.every((cpu) => here.has(cpu)) ? undefined : `this host has ${online}`;
+      }
+      case "pages": {
+        const pages = (which: string) => Number(fact(`kernel/mm/hugepages/hugepages-1048576kB/${which}`));
+        const free = pages("free_hugepages") - pages("resv_hugepages");
+        return free >= Number(value) ? undefined : `this host has ${free}`;
+      }
+      case "feature":
+        return await this.#whyNoFeature(value);
+      case "mapping":
+        return void await (await this.mappings()).resolve(value, vm);
+      case "secret":
+        return void await this.secret(value);
+      case undefined:
+        return "the version of virtxd on this host does not know that";
+    }
+  }
+
+  /** QEMU would start the guest without the feature, and only warn in its log. */
+  async #whyNoFeature(name: string): Promise<string | undefined> {
+    const { arch, domainType, capabilities } = this.#o.monitor.context(Firmware.bios);
+    if (capabilities === undefined || arch !== "x86_64") return undefined; // only QEMU can tell there
+    const feature = (policy: string, name: string) => element("feature", { policy, name });
+    // libvirt only compares whole processors. This is the simplest one, without what emulation lacks.
+    const cpu = element(
+      "cpu",
+      { mode: "custom", match: "exact" },
+      element("model", {}, "486"),
+      name === "vme" ? undefined : feature("disable", "vme"),
+      feature("require", name),
+    );
+    const { emulator, machine } = capabilities;
+    try {
+      const kind = { arch, machine, emulator, virttype: domainType };
+      const { verdict } = await this.#o.hypervisor.compareCpu(printXml(cpu), kind);
+      return verdict === "incompatible" ? "this host cannot give it to a guest" : undefined;
+    } catch (error) {
+      if (!(error instanceof VirtxError) || isAway(error)) throw error;
+      return "libvirt on this host does not know it";
+    }
+  }
+}

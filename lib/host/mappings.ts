@@ -1,0 +1,135 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import * as z from "zod";
+import { hasDevice, type MappedSource } from "../domain_xml/mappings.ts";
+import type { Hypervisor } from "../libvirt/hypervisor.ts";
+import { ignoreNotFound } from "../libvirt/ignore_not_found.ts";
+import { OFF } from "../model/desired_state.ts";
+import { VirtxError } from "../model/error.ts";
+import { type Mapping, MAPPING_KINDS, type MappingInfo, sourceProblem } from "../model/mapping.ts";
+import { isBelow } from "../model/paths.ts";
+import { readPrivateFile, replacePrivateFile } from "../posix/private_file.ts";
+import { byName } from "../std/by_name.ts";
+import { Mutex } from "../std/mutex.ts";
+import type { MappingSources } from "./mapping_sources.ts";
+import type { HostMonitor } from "./monitor.ts";
+
+/** Fields of later versions are kept. */
+const FileSchema = z.array(
+  z.looseObject({ name: z.string(), kind: z.enum(MAPPING_KINDS), source: z.string(), identity: z.string() })
+    .refine((mapping) => sourceProblem(mapping) === undefined),
+);
+const MAPPINGS_MAX = 256;
+
+/** Dependencies of {@link Mappings}. */
+export interface MappingsOptions {
+  /** A local file. A mapping gives much of the host away, so it is never taken from the shared storage. */
+  readonly file: string;
+  readonly sources: MappingSources;
+  readonly monitor: Pick<HostMonitor, "domains">;
+  readonly hypervisor: Pick<Hypervisor, "liveXml">;
+}
+
+/** The mappings of this host. A change reaches guests at their next start. Errors are VirtxErrors. */
+export class Mappings {
+  readonly #o: MappingsOptions;
+  readonly #changes = new Mutex();
+
+  constructor(options: MappingsOptions) {
+    this.#o = options;
+  }
+
+  /** All of them, by name. */
+  async list(): Promise<readonly MappingInfo[]> {
+    const all = (await this.#read()).map(async ({ name, kind, source, identity }) => {
+      const problem = await this.#usable({ name, kind, source, identity }, "").then(() => undefined, reason);
+      return { name, kind, source, identity, problem };
+    });
+    return (await Promise.all(all)).sort(byName);
+  }
+
+  /** Makes or replaces one, for what is at its source now. */
+  async set(mapping: Mapping): Promise<void> {
+    await this.#change(`Cannot set mapping "${mapping.name}"`, async (all) => {
+      const others = all.filter(({ name }) => name !== mapping.name);
+      if (others.length >= MAPPINGS_MAX) {
+        throw new VirtxError("conflict", `there are ${MAPPINGS_MAX} already`);
+      }
+      // A guest with the outer directory could replace the inner one by a symbolic link.
+      const rival = others.find(({ source }) =>
+        source === mapping.source || isBelow(source, mapping.source) || isBelow(mapping.source, source)
+      );
+      if (rival) throw new VirtxError("conflict", `the mapping "${rival.name}" has ${rival.source}`);
+      return [...others, { ...mapping, identity: (await this.#o.sources.find(mapping)).identity }];
+    });
+  }
+
+  /** @throws VirtxError not_found */
+  async delete(name: string): Promise<void> {
+    await this.#change(`Cannot delete mapping "${name}"`, (all) => {
+      if (!all.some((one) => one.name === name)) throw new VirtxError("not_found", "this host has none");
+      return all.filter((one) => one.name !== name);
+    });
+  }
+
+  /**
+   * What a VM gets for a name if it starts now.
+   * @throws VirtxError conflict: why it cannot
+   */
+  async resolve(name: string, vm: string): Promise<MappedSource> {
+    const mapping = (await this.#read()).find((one) => one.name === name);
+    if (mapping !== undefined) return await this.#usable(mapping, vm);
+    throw new VirtxError("conflict", "this host has none of that name (virtx host mapping set)");
+  }
+
+  async #usable(mapping: MappingInfo, vm: string): Promise<MappedSource> {
+    const { identity, mapped } = await this.#o.sources.find(mapping);
+    if (identity !== mapping.identity) {
+      const why =
+        `${mapping.source} is ${identity} now, not ${mapping.identity}; set the mapping again if that is right`;
+      throw new VirtxError("conflict", why);
+    }
+    const user = mapped.kind === "directory" ? undefined : await this.#userOf(mapped, vm);
+    if (user !== undefined) throw new VirtxError("conflict", `the guest of VM "${user}" has its device`);
+    return mapped;
+  }
+
+  /** The name of another VM whose guest has a device. Of two starts at one instant, libvirt refuses one. */
+  async #userOf(device: MappedSource, vm: string): Promise<string | undefined> {
+    const { monitor, hypervisor } = this.#o;
+    for (const { uuid, xml, runstate, summary } of [...monitor.domains()]) {
+      if (uuid === vm || OFF.includes(runstate) || !xml?.includes("<hostdev")) continue;
+      const live = await hypervisor.liveXml(uuid).catch(ignoreNotFound);
+      if (live !== undefined && hasDevice(live, device)) return summary.name;
+    }
+    return undefined;
+  }
+
+  async #change(
+    what: string,
+    edit: (all: readonly MappingInfo[]) => readonly MappingInfo[] | Promise<readonly MappingInfo[]>,
+  ): Promise<void> {
+    using _turn = await this.#changes.lock();
+    try {
+      await replacePrivateFile(
+        this.#o.file,
+        JSON.stringify(await edit(await this.#read()), undefined, 2) + "\n",
+      );
+    } catch (error) {
+      throw VirtxError.wrap(error, what);
+    }
+  }
+
+  async #read(): Promise<readonly MappingInfo[]> {
+    const text = await readPrivateFile(this.#o.file) ?? "[]";
+    try {
+      return FileSchema.parse(JSON.parse(text));
+    } catch (cause) {
+      throw new VirtxError("conflict", `${this.#o.file} is damaged, or of a later version`, { cause });
+    }
+  }
+}
+
+function reason(error: unknown): string {
+  if (error instanceof VirtxError) return error.message;
+  throw error;
+}

@@ -1,0 +1,49 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+/**
+ * What a VM needs of its host beside memory, networks and storage. A need is a text, `kind:value`, so that
+ * hosts pass on kinds that they do not know. No host has a need of a kind that it does not know.
+ */
+import { GIANT_PAGE_MIB } from "./hardware.ts";
+import type { Vmdef } from "./vm.ts";
+
+/** The kinds: the field that asks for each, and the need in words. */
+const KINDS = {
+  cpus: { field: "cpu_pin", words: (list: string) => `the CPUs ${list}` },
+  feature: { field: "cpu_features", words: (name: string) => `the CPU feature ${name}` },
+  pages: { field: "hugepage_size", words: (count: string) => `${count} free hugepages of 1 GiB` },
+  mapping: { field: "mappings", words: (name: string) => `the mapping "${name}"` },
+  secret: { field: "cloud_init_secret", words: (name: string) => `the secret "${name}"` },
+} as const;
+type NeedKind = keyof typeof KINDS;
+
+/** The most needs in a message, and the most characters in one. */
+export const NEEDS_MAX = 256, NEED_MAX = 1_024;
+
+/** The needs of a definition. */
+export function needsIn(def: Vmdef): readonly string[] {
+  return [
+    ...def.cpu_pin ? [`cpus:${def.cpu_pin}`] : [],
+    ...(def.cpu_features ?? []).filter((one) => one.startsWith("+")).map((one) => `feature:${one.slice(1)}`),
+    ...def.hugepage_size ? [`pages:${Math.ceil(def.memory.total / GIANT_PAGE_MIB)}`] : [],
+    ...(def.mappings ?? []).map((name) => `mapping:${name}`),
+    ...def.cloud_init_secret ? [`secret:${def.cloud_init_secret}`] : [],
+  ].slice(0, NEEDS_MAX).map((need) => need.slice(0, NEED_MAX)); // other tools know no limits
+}
+
+/** The parts of a need. The kind is undefined if this version does not know it. */
+export function parseNeed(need: string): { readonly kind: NeedKind | undefined; readonly value: string } {
+  const [, kind = "", value = ""] = /^(\w+):(.*)$/s.exec(need) ?? [];
+  return { kind: Object.hasOwn(KINDS, kind) ? kind as NeedKind : undefined, value };
+}
+
+/** For messages: `the mapping "gpu"`. */
+export function needText(need: string): string {
+  const { kind, value } = parseNeed(need);
+  return kind === undefined ? JSON.stringify(need) : KINDS[kind].words(value);
+}
+
+/** The field of a request that asks for a need. */
+export function fieldOfNeed(need: string): string {
+  const { kind } = parseNeed(need);
+  return kind === undefined ? "vmdef" : `vmdef.${KINDS[kind].field}`;
+}
