@@ -40,6 +40,8 @@ import { type PeerClient, peerUrl } from "../peers/peer_client.ts";
 import type { Api } from "./listeners/api.ts";
 import type { MemberOf } from "./lists/list_items.ts";
 import { addInventoryOperations } from "./routes/inventory.ts";
+import { addDefaultsOperations, type DefaultsUseCases } from "./routes/defaults.ts";
+import { addDumpOperation, type DumpUseCase } from "./routes/dumps.ts";
 import { addDeviceOperations } from "./routes/devices.ts";
 import { addDrainOperations } from "./routes/drains.ts";
 import { addPlacementOperations, type SchedulingUseCases } from "./routes/placement.ts";
@@ -107,6 +109,10 @@ export interface ApiOptions extends ServiceOptions {
   readonly volumePools?: VolumePoolUseCases;
   /** Without it, no pool can be added or checked. */
   readonly poolProbe?: PoolChecking["probe"];
+  /** Without it, there are no presets and no catalogue. */
+  readonly defaults?: DefaultsUseCases;
+  /** Without it, the memory of guests cannot be dumped. */
+  readonly dump?: DumpUseCase;
   /** Without it, guests get no devices of this host. */
   readonly mappings?: MappingUseCases;
   /** Without it, the kernel's iSCSI initiator is left alone. */
@@ -251,6 +257,8 @@ export function createApp(o: ApiOptions): Api {
     addPlacementOperations(endpoints, { ...o.scheduling, inventory, definitionOf, storage });
     addDrainOperations(endpoints, o.scheduling);
   }
+  if (o.defaults) addDefaultsOperations(endpoints, { defaults: o.defaults, storage });
+  if (o.dump) addDumpOperation(endpoints, o.dump, tracking);
   if (o.mappings) addMappingOperations(endpoints, o.mappings);
   if (o.iscsiSessions) addIscsiSessionOperations(endpoints, o.iscsiSessions);
   addDeviceOperations(endpoints, { access: o.access, signer });

@@ -33,6 +33,14 @@ export async function setSecret(
   return warningIn(headers);
 }
 
+/** Makes or replaces a secret for cloud-init. Returns a warning, or an empty text. */
+export async function setCloudInitSecret(server: Server, name: string, value: string): Promise<string> {
+  const { headers } = await server.request("PUT", `${pathOf(name)}/cloud-init`, { value }, {
+    timeoutMs: CHANGE_MS,
+  });
+  return warningIn(headers);
+}
+
 /** @param force whether it is also deleted if VMs need it */
 export async function deleteSecret(server: Server, name: string, force: boolean): Promise<void> {
   await server.request("DELETE", pathOf(name) + (force ? "?force=true" : ""), undefined, {
@@ -50,6 +58,7 @@ function readSecretItem(fields: Fields): SecretItem {
     name: fields.text("name"),
     chap: chap &&
       { portal: chap.text("portal"), target: chap.textOr("target", undefined), user: chap.text("user") },
+    ...(fields.flagOr("cloud_init", false) && { cloud_init: true }),
     changed: fields.number("changed"),
     by: fields.text("by"),
     vms: fields.texts("vms"),

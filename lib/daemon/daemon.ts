@@ -106,7 +106,7 @@ export class Daemon {
     signal.throwIfAborted();
     // First: after this host was removed and has joined again, it has to sign its definitions anew.
     const access = await openAccess(held, context, { ...host, ...others, ...storage });
-    const management = await openVms(held, context, { ...host, ...others, ...storage });
+    const management = await openVms(held, context, { ...host, ...others, ...storage, ...access });
     signal.throwIfAborted();
     addHostMetrics(held, context, { ...host, ...others, ...storage, ...management });
     const admission = openAdmission(context, { ...host, ...others });

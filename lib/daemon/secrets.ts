@@ -19,7 +19,7 @@ export interface Secrets {
   readonly chap: ChapSecrets;
   /** For the API. Undefined if this host is not secured. */
   readonly service: SecretService | undefined;
-  /** For fence devices. Likewise. */
+  /** For fence devices and cloud-init. Likewise. */
   readonly stored: ClusterSecrets | undefined;
 }
 

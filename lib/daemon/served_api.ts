@@ -3,6 +3,7 @@ import { AuditTrail } from "../access/audit_trail.ts";
 import { createApp } from "../api/app.ts";
 import { Listeners } from "../api/listeners/listen.ts";
 import type { FencingUseCases } from "../api/routes/fencing.ts";
+import { DefaultsRecord } from "../registry/defaults.ts";
 import type { SocketAddress } from "../std/address.ts";
 import { Auditing } from "../api/pipeline/auditing.ts";
 import type { PoolProbe } from "../storage/pool_probe.ts";
@@ -73,6 +74,8 @@ export async function serveApi(
     leases: storage.leases,
     fencing: parts.fencing,
     pools: new LocalPools({ watch: parts.poolWatch, monitor, storage: parts.storage }),
+    defaults: new DefaultsRecord(parts.tree),
+    dump: (uuid) => vms.dump(uuid, { directory: directories.stateFile(hostUuid, "dumps"), libc: parts.libc }),
     mappings: () => parts.equipment.mappings(),
     luns: vms.luns,
     volumePools: vms.volumePools,

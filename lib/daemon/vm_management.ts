@@ -21,6 +21,7 @@ import { MixedPeers } from "../vm/migration/mixed_peers.ts";
 import { Operations } from "../vm/operations/operations.ts";
 import { KnownHosts } from "../vm/ownership/known_hosts.ts";
 import { VmService } from "../vm/service.ts";
+import type { Access } from "./access.ts";
 import type { OtherHosts } from "./cluster.ts";
 import type { LocalHost } from "./local_host.ts";
 import { openRecordSeals } from "./record_seals.ts";
@@ -51,7 +52,7 @@ export interface VmManagement {
 export async function openVms(
   held: AsyncDisposableStack,
   context: StartContext,
-  parts: LocalHost & OtherHosts & SharedStorage,
+  parts: LocalHost & OtherHosts & SharedStorage & Access,
 ): Promise<VmManagement> {
   const { directories, clock, log, health, fault } = context;
   const { hostUuid, hypervisor, monitor, inventory, cluster, peers } = parts;
@@ -79,6 +80,7 @@ export async function openVms(
     hypervisor,
     monitor,
     mappingsFile: directories.stateFile(hostUuid, "mappings"),
+    secretFor: async (name) => await parts.secrets.stored?.forCloudInit(name),
   });
   const vms = held.use(
     new VmService({

@@ -278,6 +278,12 @@ export class Domain implements Disposable {
     this.#libvirt.virDomainFree(pointer);
   }
 
+  /** virDomainCoreDump: writes the memory as an ELF core, and pauses the guest meanwhile. */
+  dump(path: string): Promise<void> {
+    const to = cString(path), memoryOnly = 1 << 4; // VIR_DUMP_MEMORY_ONLY
+    return this.#do((domain) => this.#libvirt.virDomainCoreDump(domain, to, memoryOnly));
+  }
+
   /** virDomainReset, virDomainInjectNMI, virDomainSendKey */
   signal(signal: GuestSignal): Promise<void> {
     const { virDomainReset, virDomainInjectNMI, virDomainSendKey } = this.#libvirt;

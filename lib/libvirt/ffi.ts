@@ -199,6 +199,8 @@ const SYMBOLS = {
   virDomainCreateWithFlags: { parameters: ["pointer", "u32"], result: "i32", nonblocking: true },
   // virDomainPtr virDomainCreateXML(virConnectPtr conn, const char *xmlDesc, unsigned int flags);
   virDomainCreateXML: { parameters: ["pointer", "buffer", "u32"], result: "pointer", nonblocking: true },
+  // int virDomainCoreDump(virDomainPtr domain, const char *to, unsigned int flags);
+  virDomainCoreDump: { parameters: ["pointer", "buffer", "u32"], result: "i32", nonblocking: true },
   // int virDomainReset(virDomainPtr domain, unsigned int flags);
   virDomainReset: { parameters: ["pointer", "u32"], result: "i32", nonblocking: true },
   // int virDomainInjectNMI(virDomainPtr domain, unsigned int flags);

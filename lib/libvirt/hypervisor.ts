@@ -26,6 +26,7 @@ import {
   type StateReason,
   undefineFlags,
   type UndefineOptions,
+  withDomain,
 } from "./domain.ts";
 import { libvirtAway } from "./error.ts";
 import type { HypervisorEvent } from "./events.ts";
@@ -401,6 +402,20 @@ export class Hypervisor implements AsyncDisposable {
       uuid,
       async (domain) =>
         await (adapt ? domain.startWith(adapt(await domain.definitionWithSecrets())) : domain.start()),
+    );
+  }
+
+  /** See {@link Domain.dump}. Like a migration, it takes as long as the memory needs. */
+  dump(uuid: string, path: string): Promise<void> {
+    const scheduler = this.#scheduler;
+    return scheduler.use(
+      "migrations",
+      `dump ${this.#nameOf(uuid)}`,
+      (connection) =>
+        withDomain(connection, uuid, async (domain) => {
+          await scheduler.keepLastPlaces(domain);
+          await domain.dump(path);
+        }),
     );
   }
 

@@ -15,6 +15,8 @@ export interface SecretInfo {
   readonly chap?: ChapBinding | undefined;
   /** The device whose password it is, if it is one. */
   readonly fence?: FenceDevice | undefined;
+  /** Set if it is a document for cloud-init. No guest gets any other secret. */
+  readonly cloud_init?: true | undefined;
   /** When its value was set, UTC milliseconds, and by whom. */
   readonly changed: number;
   readonly by: string;

@@ -112,6 +112,12 @@ export class ClusterSecrets implements AsyncDisposable {
     }
   }
 
+  /** The value of a secret for cloud-init, or undefined if there is none. Throws as {@link reveal}. */
+  async forCloudInit(name: string): Promise<string | undefined> {
+    await this.refresh();
+    return (await this.reveal((items) => items.find((item) => item.name === name && item.cloud_init)))?.value;
+  }
+
   async #keepUp(): Promise<void> {
     const { health, log } = this.#o;
     try {

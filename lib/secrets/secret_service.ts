@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import { showDomain } from "../domain_xml/show.ts";
 import { ifReadable } from "../domain_xml/if_readable.ts";
 import { iscsiDisks } from "../domain_xml/iscsi.ts";
 import { parseIscsi } from "../model/iscsi.ts";
@@ -30,7 +31,7 @@ export interface SecretServiceOptions {
 
 /** All secrets, as administrators see them. */
 export interface SecretList {
-  /** `vms` has the names of the VMs whose disks log in with it. */
+  /** `vms` has the names of the VMs that use it. */
   readonly items: readonly (SecretInfo & { readonly vms: readonly string[] })[];
   /** The names of the hosts that cannot decrypt them yet. */
   readonly lacking: readonly string[];
@@ -49,8 +50,9 @@ export class SecretService {
     const items = this.#o.secrets.items.filter(({ fence }) => fence === undefined);
     const users = await this.#users();
     return {
-      items: items.map(({ name, chap, changed, by }) => ({
+      items: items.map(({ name, chap, cloud_init, changed, by }) => ({
         name,
+        ...(cloud_init && { cloud_init }),
         ...(chap && { chap: { portal: chap.portal, target: chap.target, user: chap.user } }),
         changed,
         by,
@@ -67,7 +69,7 @@ export class SecretService {
    */
   async set(
     name: string,
-    binding: Pick<SecretInfo, "chap" | "fence">,
+    binding: Pick<SecretInfo, "chap" | "fence" | "cloud_init">,
     value: string,
     by: string,
   ): Promise<string | undefined> {
@@ -114,13 +116,15 @@ export class SecretService {
   }
 
   /**
-   * The names of the VMs that log in with each secret. The registry also has those of hosts that are away.
+   * The names of the VMs that use each secret. The registry also has those of hosts that are away.
    */
   async #users(): Promise<ReadonlyMap<string, readonly string[]>> {
     const { secrets: { items }, registry, inventory } = this.#o;
     if (items.length === 0) return new Map();
     const users = new Map(items.map(({ name }) => [name, new Set<string>()]));
     const add = (vm: string, xml: string) => {
+      const named = items.some(({ cloud_init }) => cloud_init) && showDomain(vm, xml).def.cloud_init_secret;
+      if (named) users.get(named)?.add(inventory.vm(vm)?.name ?? vm);
       const disks = ifReadable(() => iscsiDisks(xml)) ?? [];
       for (const peer of disks.flatMap(({ path }) => parseIscsi(path) ?? [])) {
         users.get(secretFor(items, peer)?.name ?? "")?.add(inventory.vm(vm)?.name ?? vm);

@@ -17,6 +17,7 @@ const Item = z.looseObject({
     authority: z.string().optional(),
     poweron: z.boolean(),
   }).optional(),
+  cloud_init: z.literal(true).optional(),
   changed: z.int(),
   by: z.string(),
   /** Differs for each value that is set, whatever the clock says. */

@@ -72,6 +72,7 @@ export function serveHelp(): string {
         "definitions with passwords of VMs in the trash; only root can read them",
       ],
       ["/var/lib/virtxd/mappings", "the devices and directories that guests may get of this host"],
+      ["/var/lib/virtxd/dumps", "the memory of guests that virtx vm dump has written"],
       ["/var/lib/virtxd/audit", "who changed what on this host; virtx audit reads it"],
       ["/var/lib/virtxd/drain", "the last drain of this host: which VMs virtx host resume brings back"],
       ["/var/cache/virtxd", "the runtime, if the executable is a self-extracting one"],

@@ -31,6 +31,7 @@ import { Updates } from "./changes/updates.ts";
 import { Variables } from "./changes/variables.ts";
 import { GuestAddresses } from "./guest/addresses.ts";
 import { Agents } from "./guest/agents.ts";
+import type { DumpPlace } from "./guest/core_dump.ts";
 import { Guests } from "./guest/guests.ts";
 import { PendingChanges } from "./local/pending_changes.ts";
 import { IscsiLogins } from "./guest/iscsi_logins.ts";
@@ -406,6 +407,16 @@ export class VmService implements VmUseCases, MigrationTargetUseCases, AsyncDisp
   async settle(uuid: string): Promise<void> {
     const verb = "settle what is half done with";
     await this.#work.exclusively(uuid, verb, () => this.#settlement.settle(uuid, verb));
+  }
+
+  /** See dumpCore. Few hosts ever need the code, so it is loaded late. */
+  async dump(uuid: string, place: DumpPlace): Promise<string> {
+    const { dumpCore } = await import("./guest/core_dump.ts");
+    return await dumpCore(
+      { ...this.#o, guests: this.#guests, vms: this.#vms, work: this.#work },
+      uuid,
+      place,
+    );
   }
 
   /** See {@link Guests.recover}. */

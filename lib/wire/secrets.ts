@@ -47,13 +47,24 @@ export const SecretSetOptionsSchema = z.strictObject({
   chap: Chap,
 }).openapi("SecretSetOptions");
 
+/** Every host reads the list with all secrets again and again, so they are kept small. */
+const DOCUMENT_MAX = 8_192;
+
+export const CloudInitSecretSchema = z.strictObject({
+  value: z.string().min(1).max(DOCUMENT_MAX).openapi({
+    description: "A document as for user-data. No answer ever has it",
+    writeOnly: true,
+  }),
+}).openapi("CloudInitSecret");
+
 export const SecretListSchema = z.object({
   items: z.array(z.object({
     name: z.string(),
     chap: Chap.optional(),
+    cloud_init: z.literal(true).optional().openapi({ description: "It is for cloud-init" }),
     changed: timestamp("When its value was set"),
     by: text("Who set it"),
-    vms: z.array(z.string()).openapi({ description: "The names of the VMs whose disks log in with it" }),
+    vms: z.array(z.string()).openapi({ description: "The names of the VMs that use it" }),
   })),
   lacking: z.array(z.string()).openapi({
     description: "The names of the hosts that cannot decrypt them yet",

@@ -44,6 +44,13 @@ Deno.test("a guest has its hardware and its mappings, and only goes where they a
     assert.deepEqual(await guest.pending(), []);
   });
 
+  await step("its memory is dumped for root alone, and it goes on", async () => {
+    assert.match(await two.must("virtx vm dump web1"), /on its host in \/var\/lib\/virtxd\/dumps\/.*core/);
+    const facts = "stat -c %a . *; head -c 4 * | tail -c 3; grep -a -q 'Linux version' *; rm *.core";
+    assert.equal(await one.must(`set -e; cd /var/lib/virtxd/dumps; ${facts}`), "700\n600\nELF");
+    assert.equal(await guest.run("cat /data/host"), "virt1");
+  });
+
   await step("it moves only while it is off, and to a host with the mapping", async () => {
     await refuses(one, "virtx vm migrate web1 --host virt2 --dry-run", /mapping "data"; stop the VM/);
     await one.must("virtx vm kill web1 --yes");

@@ -24,6 +24,7 @@ const PREPARATIONS: Readonly<Record<string, readonly string[]>> = {
   "vm clone": ["virtx vm kill -y web2"],
   "vm move-disk": ["virtx vm move-disk web2 web2.qcow2 /vms/ds/web2/disk0.qcow2"],
   "vm import-ova": ["virtx vm delete -y -s web6"],
+  "vm dump": ["virtx vm start web1"],
   "vm reset": ["virtx vm start web1"],
   "vm send-key": ["virtx vm start web1"],
   "image add": ["qemu-img create -f qcow2 /vms/ds/base.qcow2 1M"],
@@ -75,6 +76,7 @@ const ELSEWHERE: ReadonlySet<string> = new Set([
   "ha evict", // ha_policies_test.ts
   "host mapping set", // this and the next one: tests/lab/hardware_test.ts
   "host mapping delete",
+  "image catalogue list", // defaults_test.ts
   "host remove",
   "cluster reboot", // drain_test.ts
   "host invite",

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
 import { LOCKSPACE } from "../../lib/model/lease.ts";
+import { imageKey } from "../../lib/model/lease_key.ts";
 import type { Vm } from "../../lib/model/vm.ts";
 import { kill } from "../../scripts/lab/faults/processes.ts";
 import { LabCluster } from "../lab/support/lab_cluster.ts";
@@ -44,6 +45,12 @@ Deno.test("the leases of guests that are paused or off", async (t) => {
       await boot(vm);
       await test(vm);
     });
+
+  await withGuest("a guest has its leases again after a dump of its memory", onFile("dumped"), async (vm) => {
+    await api().json("POST", `/vms/${vm}/dump`);
+    await untilHeld(host, [vm, imageKey("/vms/ds/dumped.qcow2") ?? ""]);
+    assert.equal(await guard(vm), "lease");
+  });
 
   await withGuest(
     "a VM that has given a LUN to another one leaves the lease of that alone",

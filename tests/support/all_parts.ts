@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import type { DefaultsUseCases } from "../../lib/api/routes/defaults.ts";
 import type { ImageUseCases } from "../../lib/api/routes/images.ts";
 import type { AuditTrail } from "../../lib/access/audit_trail.ts";
 import type { ApiOptions } from "../../lib/api/app.ts";
@@ -35,6 +36,8 @@ export const ALL_PARTS = {
   volumePools: {} as VolumePoolUseCases,
   poolProbe: () => Promise.reject(new Error("no pool is checked")),
   mappings: () => Promise.reject(new Error("no mapping is read")),
+  defaults: {} as DefaultsUseCases,
+  dump: () => Promise.reject(new Error("no guest is dumped")),
   hosts: {} as HostUseCases,
   arrivals: {} as MigrationTargetUseCases,
   consoles: {} as ConsoleUseCases,

@@ -7,6 +7,7 @@ import { nameOf } from "../../model/principal.ts";
 import { canonicalPortal, peerText } from "../../model/secret.ts";
 import type { SecretService } from "../../secrets/secret_service.ts";
 import {
+  CloudInitSecretSchema,
   SECRET_KEY_PATH,
   SecretKeySchema,
   SecretListSchema,
@@ -96,6 +97,27 @@ export function addSecretOperations(
       value,
       principal ? nameOf(principal) : "",
     );
+    return addWarning(respondEmpty(204), warning);
+  });
+
+  endpoints.add({
+    id: "SecretSetCloudInit",
+    access: "admin",
+    method: "put",
+    path: `${path}/cloud-init`,
+    tag: "Storage",
+    summary: "Make or replace a secret for cloud-init",
+    description:
+      "A VM that names it as cloud_init_secret gets it as vendor-data at each start. It is stored encrypted, " +
+      "and cannot be read back, except in such a guest and in its seed.",
+    body: { schema: CloudInitSecretSchema, example: { value: "#cloud-config\npassword: correct-horse\n" } },
+    answers: { 204: { description: "It is stored", headers: { Warning: "As for SecretSet" } } },
+    at,
+    catchUp,
+    failures,
+  }, async ({ name, body: { value }, exchange: { principal } }) => {
+    const by = principal ? nameOf(principal) : "";
+    const warning = await required("set a secret").set(checked(name), { cloud_init: true }, value, by);
     return addWarning(respondEmpty(204), warning);
   });
 

@@ -14,6 +14,7 @@ import {
 } from "./maintenance.ts";
 import { OIDC_COMMANDS } from "./oidc.ts";
 import { OPERATION_COMMANDS } from "./operation.ts";
+import { PRESET_COMMANDS } from "./preset.ts";
 import { SECRET_COMMANDS } from "./secret.ts";
 import { STORAGE_COMMANDS } from "./storage.ts";
 import { TOKEN_COMMANDS } from "./token.ts";
@@ -40,13 +41,18 @@ const NOUNS: readonly Noun[] = [
     commands: STORAGE_COMMANDS,
   },
   { name: "image", summary: "Disk images from which VMs are made", commands: IMAGE_COMMANDS },
+  { name: "preset", summary: "Named flags for new VMs", commands: PRESET_COMMANDS },
   { name: "lease", summary: "Which host may run a VM or write to a disk", commands: LEASE_COMMANDS },
   {
     name: "trash",
     summary: "Deleted VMs and disks that can be restored",
     commands: TRASH_COMMANDS,
   },
-  { name: "secret", summary: "Passwords with which iSCSI disks log in (CHAP)", commands: SECRET_COMMANDS },
+  {
+    name: "secret",
+    summary: "Passwords for iSCSI disks (CHAP) and for cloud-init",
+    commands: SECRET_COMMANDS,
+  },
   { name: "token", summary: "Access to the cluster over the network", commands: TOKEN_COMMANDS },
   { name: "event", summary: "Changes in the cluster, as they happen", commands: EVENT_COMMANDS },
   {

@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import type { Command } from "../core/command.ts";
+import type { Command, Flag } from "../core/command.ts";
 import { WAIT_FLAGS, YES_FLAG } from "./common.ts";
+
+const ARCH: Flag = { name: "arch", value: "<name>", summary: "In the catalogue: amd64 (the default), arm64" };
 
 export const IMAGE_COMMANDS: readonly Command[] = [
   {
@@ -26,6 +28,8 @@ export const IMAGE_COMMANDS: readonly Command[] = [
         value: "<digest>",
         summary: "For a URL: the SHA-256 or SHA-512 that its makers publish",
       },
+      { name: "catalogue", summary: "<from> is a name or an alias in the catalogue, which has the checksum" },
+      ARCH,
       ...WAIT_FLAGS,
     ],
     examples: [{ command: "virtx image add base /vms/ds/base.qcow2", summary: "From a file on the storage" }],
@@ -39,5 +43,26 @@ export const IMAGE_COMMANDS: readonly Command[] = [
     flags: [YES_FLAG],
     examples: [{ command: "virtx image delete base --yes", summary: "Without asking" }],
     load: () => import("../run/image_delete.ts"),
+  },
+  {
+    path: ["image", "catalogue", "set"],
+    summary: "Name the catalogue from which images are added",
+    description:
+      "It is a server in simplestreams form. This client reads its lists by https, and trusts their checksums; " +
+      "their signatures are not checked. A host fetches the image.",
+    arguments: [{ name: "url", summary: "Where streams/v1/index.json is below; or none", kind: "word" }],
+    examples: [{
+      command: "virtx image catalogue set https://images.linuxcontainers.org",
+      summary: "The images of many distributions",
+    }],
+    load: () => import("../run/image_catalogue_set.ts"),
+  },
+  {
+    path: ["image", "catalogue", "list"],
+    summary: "List the images that the catalogue offers",
+    description: "image add NAME ALIAS --catalogue adds the newest version of one.",
+    flags: [ARCH],
+    examples: [{ command: "virtx image catalogue list", summary: "Those for x86" }],
+    load: () => import("../run/image_catalogue_list.ts"),
   },
 ];

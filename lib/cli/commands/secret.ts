@@ -4,22 +4,31 @@ import type { Command } from "../core/command.ts";
 export const SECRET_COMMANDS: readonly Command[] = [
   {
     path: ["secret", "set"],
-    summary: "Store the CHAP password of an iSCSI portal or target",
+    summary: "Store the CHAP password of an iSCSI portal or target, or a secret for cloud-init",
     description:
       "Asks for the password, or reads it from standard input or a file. Nobody can read it back. All disks " +
       "at that portal, or at that target of it, log in with it from their next start or migration on. It is " +
       "sent nowhere else.\n\n" +
       "A guest that runs keeps the password that it started with. After a new one, migrate or restart it " +
-      "before it has to log in again.",
+      "before it has to log in again.\n\n" +
+      "With --cloud-init it is for the VMs that name it by --cloud-init-secret. Whoever controls such a guest " +
+      "can read it there.",
     arguments: [{ name: "name", summary: "A new name, or that of the secret to replace", kind: "word" }],
     flags: [
-      { name: "portal", value: "<host[:port]>", summary: "The portal, as the disks name it (required)" },
+      { name: "portal", value: "<host[:port]>", summary: "The portal, as the disks name it" },
       {
         name: "target",
         value: "<iqn>",
         summary: "Only for this target; otherwise for all, and for discovery",
       },
-      { name: "user", value: "<name>", summary: "The CHAP name (required)" },
+      { name: "user", value: "<name>", summary: "The CHAP name" },
+      {
+        name: "cloud-init",
+        value: "<kind>",
+        choices: ["password", "document"],
+        summary:
+          "Instead of --portal: the password of the guest's account, or a document such as #cloud-config",
+      },
       { name: "file", value: "<file>", kind: "file", summary: "Read the password from this file" },
     ],
     examples: [

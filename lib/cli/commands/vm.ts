@@ -36,6 +36,7 @@ const VM_VIEW_COMMANDS: readonly Command[] = [
       },
       {
         name: "ip",
+        kind: "address",
         value: "<address>",
         summary: "Only VMs with this IP address, or one that begins so: 10.0.7.",
       },
@@ -151,6 +152,7 @@ const ORDER: readonly string[] = [
   "watch",
   "wait",
   "log",
+  "dump",
   "register",
   "modernize",
   "rescan",

@@ -129,6 +129,13 @@ const DEFINITION_FLAGS: readonly Flag[] = [
   ...MACHINE_FLAGS,
 ];
 
+/** The same for a new VM. */
+export const NEW_VM_FLAGS: readonly Flag[] = [
+  ...DEFINITION_FLAGS,
+  { name: "image", value: "<name>", kind: "image", summary: "Its first disk is a copy of this image" },
+  { name: "secure-boot", summary: "UEFI that only starts signed systems; it cannot be changed later" },
+];
+
 /** Flags that take something from a VM. */
 const REMOVAL_FLAGS: readonly Flag[] = [
   { name: "remove-disk", value: "<path>", repeat: true, summary: "Remove this disk from the VM" },
@@ -176,10 +183,14 @@ export const VM_DEFINITION_COMMANDS: readonly Command[] = [
     arguments: [{ name: "file", summary: "The same as --file", kind: "file", optional: true }],
     flags: [
       FILE_FLAG,
-      ...DEFINITION_FLAGS,
+      {
+        name: "preset",
+        value: "<name>",
+        kind: "preset",
+        summary: "Take the flags that are not given from it",
+      },
+      ...NEW_VM_FLAGS,
       ON_HOST,
-      { name: "image", value: "<name>", kind: "image", summary: "Its first disk is a copy of this image" },
-      { name: "secure-boot", summary: "UEFI that only starts signed systems; it cannot be changed later" },
       START,
       DUPLICATE_NAME,
       DRY_RUN,
@@ -315,7 +326,8 @@ export const VM_DEFINITION_COMMANDS: readonly Command[] = [
     description:
       "The file must be on the shared storage. Its disks are copied, and flags override what it says. A guest " +
       "from elsewhere may lack the drivers for virtio, so its disks are on SATA. It only gets the " +
-      "interfaces of --net; Windows may need model=e1000. Checksums and signatures in the archive are not checked.",
+      "interfaces of --net; Windows may need model=e1000. " +
+      "The checksums in the archive are checked, but not its signature.",
     arguments: [OVA],
     flags: [...DEFINITION_FLAGS, ON_HOST, START, DUPLICATE_NAME, DRY_RUN, ...WAIT_FLAGS],
     examples: [{

@@ -119,6 +119,18 @@ export const VM_RUN_COMMANDS: readonly Command[] = [
     load: () => import("../run/vm_kill.ts"),
   },
   {
+    path: ["vm", "dump"],
+    summary: "Write the memory of a guest to a file on its host",
+    description:
+      "The guest is paused meanwhile. The file is an ELF core for crash or gdb, in /var/lib/virtxd/dumps. It has " +
+      "the keys and passwords of the guest, and stays until root deletes it. If virtxd ends meanwhile, the " +
+      "guest stays paused until vm resume.",
+    arguments: [VM],
+    flags: WAIT_FLAGS,
+    examples: [{ command: "virtx vm dump web1", summary: "Before you reset a guest that hangs" }],
+    load: () => import("../run/vm_dump.ts"),
+  },
+  {
     path: ["vm", "reset"],
     summary: "Reset VMs at once, like their reset button",
     description:

@@ -1,4 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import { getDefaults } from "../../client/defaults.ts";
+import { addressesOf } from "../../client/guest.ts";
 import { hostNames } from "../../client/hosts.ts";
 import { listImages } from "../../client/images.ts";
 import { hostStateWord, runstateWord } from "../../client/words.ts";
@@ -75,6 +77,18 @@ async function ask(kind: Kind, o: NameOptions): Promise<readonly Candidate[]> {
     }
     if (kind === "image") {
       return (await listImages(cluster.server)).map(({ name, origin }) => ({ word: name, about: origin }));
+    }
+    if (kind === "preset") {
+      return (await getDefaults(cluster.server)).presets.map(({ name }) => ({ word: name, about: "" }));
+    }
+    if (kind === "address") {
+      const vms = await cluster.vms();
+      const addresses = await addressesOf(cluster.server, vms, () => {});
+      // A guest decides what it tells, and the shell gets it.
+      return vms.flatMap(({ uuid, name }) =>
+        addresses.get(uuid)?.map((word) => ({ word, about: name })) ?? []
+      )
+        .filter(({ word }) => /^[0-9a-f.:]+$/.test(word)).slice(0, NAMES_MAX);
     }
     if (kind === "trash") {
       return (await cluster.trash()).items.map(({ id, name, deleted }) => ({

@@ -8,7 +8,18 @@ import type { Input } from "./input.ts";
 import type { Interrupts } from "./interrupts.ts";
 
 /** What an argument or the value of a flag names. Completion offers the existing ones. */
-export type Kind = "vm" | "host" | "operation" | "trash" | "image" | "storage" | "token" | "file" | "word";
+export type Kind =
+  | "vm"
+  | "host"
+  | "operation"
+  | "trash"
+  | "image"
+  | "storage"
+  | "token"
+  | "preset"
+  | "address"
+  | "file"
+  | "word";
 
 /** A positional argument. */
 export interface Argument {

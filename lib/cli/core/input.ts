@@ -51,6 +51,11 @@ export class Input {
     return this.#flags.has(name);
   }
 
+  /** The same input, with these values for the flags that were not given. */
+  withDefaults(flags: ReadonlyMap<string, readonly string[]>): Input {
+    return new Input(this.#command, this.#arguments, new Map([...flags, ...this.#flags]));
+  }
+
   /** How many times a flag was given. */
   count(name: string): number {
     return this.strings(name).length;

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { resolve } from "node:path/posix";
 import { changeEach } from "../changes/bulk.ts";
+import { catalogueImages, chooseImage } from "../changes/catalogue.ts";
 import type { Context } from "../core/command.ts";
 import type { ExitCode } from "../core/exit_code.ts";
 import type { Input } from "../core/input.ts";
@@ -9,12 +10,16 @@ import type { Input } from "../core/input.ts";
 export async function run(context: Context, input: Input): Promise<ExitCode> {
   const [name, from] = [input.required("name"), input.required("from")];
   const cluster = await context.cluster();
+  const offered = input.flag("catalogue")
+    ? chooseImage(await catalogueImages(cluster.server, input), from)
+    : undefined;
+  const source = offered?.url ?? (URL.canParse(from) ? from : resolve(from));
   return await changeEach({ context, input, cluster, vms: [{ uuid: "", name }] }, (vm) => ({
     vm,
     title: `Adding ${name}`,
     method: "POST",
     path: "/images",
-    body: { name, from: URL.canParse(from) ? from : resolve(from), checksum: input.string("checksum") ?? "" },
+    body: { name, from: source, checksum: input.string("checksum") ?? offered?.sha256 ?? "" },
     done: () => "added",
     begun: "adding",
   }));

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { setSecret } from "../../client/secrets.ts";
+import { setCloudInitSecret, setSecret } from "../../client/secrets.ts";
 import { VirtxError } from "../../model/error.ts";
 import { peerText } from "../../model/secret.ts";
-import { readPassword } from "../changes/password_input.ts";
+import { readPassword, readText } from "../changes/password_input.ts";
 import type { Context } from "../core/command.ts";
 import { ExitCode } from "../core/exit_code.ts";
 import type { Input } from "../core/input.ts";
@@ -11,9 +11,13 @@ import { sanitize } from "../output/sanitize.ts";
 /** `secret set`. */
 export async function run(context: Context, input: Input): Promise<ExitCode> {
   const name = input.required("name");
+  if (input.flag("cloud-init")) return await forCloudInit(context, input);
   const portal = input.string("portal"), user = input.string("user");
   if (portal === undefined || user === undefined) {
-    throw new VirtxError("invalid", "A secret needs --portal, where it may be sent, and --user");
+    throw new VirtxError(
+      "invalid",
+      "A secret needs --portal, where it may be sent, and --user; or --cloud-init",
+    );
   }
   const chap = { portal, target: input.string("target"), user };
   const { server } = await context.cluster();
@@ -21,6 +25,26 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
   const warning = await setSecret(server, name, chap, value);
   if (!context.options.quiet) {
     context.out.line(sanitize(`${name}: disks at ${peerText(chap)} log in with it`));
+  }
+  if (warning !== "") context.err.line(`Warning: ${sanitize(warning)}`);
+  return ExitCode.ok;
+}
+
+async function forCloudInit(context: Context, input: Input): Promise<ExitCode> {
+  if (["portal", "target", "user"].some((flag) => input.flag(flag))) {
+    throw new VirtxError("invalid", "A secret is for --portal or for --cloud-init, not for both");
+  }
+  const [name, file] = [input.required("name"), input.string("file")];
+  const { server } = await context.cluster();
+  // JSON is YAML, too.
+  const settings = async () =>
+    JSON.stringify({ password: await readPassword(context, file), chpasswd: { expire: false } });
+  const value = input.string("cloud-init") === "password"
+    ? `#cloud-config\n${await settings()}\n`
+    : await readText(file);
+  const warning = await setCloudInitSecret(server, name, value);
+  if (!context.options.quiet) {
+    context.out.line(sanitize(`${name}: VMs get it by --cloud-init-secret ${name}`));
   }
   if (warning !== "") context.err.line(`Warning: ${sanitize(warning)}`);
   return ExitCode.ok;

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import { presetFlags } from "../../client/defaults.ts";
 import { VirtxError } from "../../model/error.ts";
 import { createVm, placed, requireNewName } from "../changes/creation.ts";
 import { definitionFile, definitionFlags, hasAny } from "../changes/definition_input.ts";
@@ -16,7 +17,14 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
     if (!context.options.quiet) context.err.line(`${name} is made like ${from}, ${what}.`);
   };
   const file = await definitionFile(input, { name, copied });
-  const flags = await definitionFlags(input, context);
+  const preset = input.string("preset");
+  if (preset !== undefined && file !== undefined) {
+    throw new VirtxError("invalid", "Describe the VM by a file or by --preset, not by both");
+  }
+  const defaults = preset === undefined
+    ? new Map()
+    : await presetFlags((await context.cluster()).server, preset);
+  const flags = await definitionFlags(input.withDefaults(defaults), context);
   if (file === undefined && !hasAny(flags)) {
     throw new VirtxError("invalid", "Describe the VM by --file, or by at least --name, --memory and --disk");
   }

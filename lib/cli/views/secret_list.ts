@@ -9,7 +9,11 @@ export const SECRET_VIEW: View<SecretItem> = {
   name: ({ name }) => name,
   columns: [
     { heading: "NAME", text: ({ name }) => name, minWidth: 6 },
-    { heading: "PORTAL", text: ({ chap }) => chap?.portal ?? "-", minWidth: 15 },
+    {
+      heading: "PORTAL",
+      text: ({ chap, cloud_init }) => chap?.portal ?? (cloud_init ? "(cloud-init)" : "-"),
+      minWidth: 15,
+    },
     { heading: "TARGET", text: ({ chap }) => chap ? chap.target ?? "all" : "-", minWidth: 10 },
     { heading: "USER", text: ({ chap }) => chap?.user ?? "-", minWidth: 5, spare: 3 },
     { heading: "VMS", text: ({ vms }) => listed(vms, 3) || "-", minWidth: 5, spare: 4 },

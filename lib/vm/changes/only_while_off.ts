@@ -12,10 +12,12 @@ export function onlyWhileOff(old: Vmdef, def: Vmdef): readonly DefinitionObstacl
   const [before, after] = [pathsOf(old), pathsOf(def)];
   const added = after.filter((path) => !before.includes(path) && !isBelow(path, IMAGES_ROOT));
   const unleased = [...lostLeases(old, def).values()].filter((path) => after.includes(path));
+  const isAlike = old.memory.hp === def.memory.hp &&
+    (def.hugepage_size ?? old.hugepage_size ?? 0) === (old.hugepage_size ?? 0);
   return [
     ...added.map((path) => obstacle("disks", `add disk "${path}", which is no file below ${IMAGES_ROOT},`)),
     ...unleased.map((path) => obstacle("disks", `make disk "${path}" unmanaged`)),
-    ...old.memory.hp === def.memory.hp ? [] : [obstacle("memory.hp", "change the use of hugepages")],
+    ...isAlike ? [] : [obstacle("memory.hp", "change the use of hugepages")],
   ];
 }
 

@@ -196,6 +196,20 @@ export class Guests {
     });
   }
 
+  /**
+   * Runs a task while the guest is paused, and then resumes it with all checks: another host may have taken
+   * the VM over meanwhile. A guest that does not run stays as it is. Needs the VM's lock.
+   */
+  async whilePaused(domain: DefinedDomain, task: () => Promise<void>): Promise<void> {
+    if (domain.runstate !== Runstate.running) return await task();
+    await this.#o.hypervisor.suspend(domain.uuid);
+    try {
+      await task();
+    } finally {
+      await this.#resume(domain);
+    }
+  }
+
   async #resume(domain: DefinedDomain): Promise<void> {
     const { uuid, xml } = domain;
     const { hypervisor, holders, vms } = this.#o;

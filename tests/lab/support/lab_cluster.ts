@@ -29,6 +29,11 @@ export class LabCluster implements AsyncDisposable {
 
   private constructor(readonly lab: TestLab) {}
 
+  /** For a secure lab, whose hosts have started their daemons themselves. */
+  static running(lab: TestLab): LabCluster {
+    return new LabCluster(lab);
+  }
+
   /**
    * Starts the daemons of all hosts, or of those only; returns once each of them lists all hosts as active.
    */

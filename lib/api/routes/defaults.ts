@@ -1,0 +1,108 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import { invalidRequest } from "../../http/body.ts";
+import { respondEmpty, respondJson } from "../../http/respond.ts";
+import { catalogueProblem, type Defaults, PRESET_FLAGS } from "../../model/defaults.ts";
+import type { FieldIssue } from "../../model/error.ts";
+import { LABEL, LABEL_RULE } from "../../model/placement_rules.ts";
+import { Issues } from "../../model/rules.ts";
+import { ALWAYS_RESPONSIVE, type Responsive } from "../../posix/files.ts";
+import type { DefaultsRecord } from "../../registry/defaults.ts";
+import { text } from "../../wire/fields.ts";
+import * as z from "../../wire/zod.ts";
+import type { Endpoints } from "../pipeline/endpoints.ts";
+import { onStorage } from "../pipeline/on_storage.ts";
+
+/** What the API does with the presets and the catalogue. */
+export type DefaultsUseCases = Pick<DefaultsRecord, "read" | "setPreset" | "deletePreset" | "setCatalogue">;
+
+/** Characters of a preset as JSON, and of a URL. */
+const TEXT_MAX = 2_048;
+
+const Flags = z.record(z.string(), z.array(z.string())).openapi({
+  description: "The values of flags of virtx vm create, by their names without dashes",
+});
+
+const DefaultsSchema = z.object({
+  presets: z.array(z.object({ name: text("Its name"), flags: Flags })),
+  catalogue: text("The URL of a catalogue of images in simplestreams form, or empty"),
+}).openapi("Defaults") satisfies z.ZodType<Defaults>;
+
+/** Operations on what clients use for new VMs. Any host answers from the shared storage. */
+export function addDefaultsOperations(
+  endpoints: Endpoints,
+  o: { readonly defaults: DefaultsUseCases; readonly storage?: Responsive | undefined },
+): void {
+  const { defaults, storage = ALWAYS_RESPONSIVE } = o;
+  const failures = ["conflict", "storage", "unavailable", "timeout"] as const;
+  const changing = {
+    access: "admin",
+    tag: "Images",
+    answers: { 204: { description: "Done" } },
+    failures,
+  } as const;
+  const change = (what: string, task: () => Promise<void>) =>
+    onStorage(storage, what, task).then(() => respondEmpty(204));
+
+  endpoints.add({
+    id: "DefaultsGet",
+    access: "viewer",
+    method: "get",
+    path: "/defaults",
+    tag: "Images",
+    summary: "Get the presets for new VMs, and the catalogue of images",
+    answers: { 200: { description: "What administrators have set", schema: DefaultsSchema } },
+    isFiltered: true,
+    failures,
+  }, async () => respondJson(200, await onStorage(storage, "read the defaults", () => defaults.read())));
+
+  endpoints.add({
+    ...changing,
+    id: "PresetSet",
+    method: "put",
+    path: "/defaults/presets/{name}",
+    summary: "Make or replace a preset",
+    description: "Clients apply it. It allows nobody anything, and VMs that exist do not change.",
+    body: {
+      schema: z.strictObject({ flags: Flags }).openapi("PresetOptions"),
+      rules: checkPreset,
+      example: { flags: { cpus: ["2"], memory: ["4GiB"] } },
+    },
+  }, ({ name, body: { flags } }) => {
+    if (!LABEL.test(name)) throw invalidRequest([{ field: "name", message: LABEL_RULE }]);
+    return change("set a preset", () => defaults.setPreset({ name, flags }));
+  });
+
+  endpoints.add({
+    ...changing,
+    id: "PresetDelete",
+    method: "delete",
+    path: "/defaults/presets/{name}",
+    summary: "Delete a preset",
+    failures: ["not_found", ...failures],
+  }, ({ name }) => change("delete a preset", () => defaults.deletePreset(name)));
+
+  endpoints.add({
+    ...changing,
+    id: "CatalogueSet",
+    method: "put",
+    path: "/defaults/catalogue",
+    summary: "Name the catalogue of images",
+    description: "Clients read it, and pass the URL and the checksum of an image to ImageAdd.",
+    body: {
+      schema: z.strictObject({ url: text("Where streams/v1/index.json is below; empty: none").max(TEXT_MAX) })
+        .openapi("CatalogueOptions"),
+      rules: ({ url }) =>
+        [url && catalogueProblem(url) || []].flat().map((message) => ({ field: "url", message })),
+      example: { url: "https://cloud-images.ubuntu.com/releases" },
+    },
+    target: ({ body }) => body.url,
+  }, ({ body }) => change("name the catalogue", () => defaults.setCatalogue(body.url)));
+}
+
+function checkPreset({ flags }: { readonly flags: object }): readonly FieldIssue[] {
+  const issues = new Issues();
+  const isKnown = Object.keys(flags).every((flag) => PRESET_FLAGS.includes(flag));
+  issues.check(isKnown, "flags", `must be among ${PRESET_FLAGS.join(", ")}`);
+  issues.check(JSON.stringify(flags).length <= TEXT_MAX, "flags", `must have at most ${TEXT_MAX} characters`);
+  return issues.found;
+}

@@ -1,0 +1,15 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import type { Context } from "../core/command.ts";
+import { ExitCode } from "../core/exit_code.ts";
+import type { Input } from "../core/input.ts";
+import { sanitize } from "../output/sanitize.ts";
+
+/** `image catalogue set`. */
+export async function run(context: Context, input: Input): Promise<ExitCode> {
+  const url = input.required("url");
+  await (await context.cluster()).server.request("PUT", "/defaults/catalogue", {
+    url: url === "none" ? "" : url,
+  });
+  if (!context.options.quiet) context.out.line(`The catalogue is ${sanitize(url)}`);
+  return ExitCode.ok;
+}

@@ -1,0 +1,30 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import { getDefaults } from "../../client/defaults.ts";
+import type { Preset } from "../../model/defaults.ts";
+import type { Context } from "../core/command.ts";
+import { ExitCode } from "../core/exit_code.ts";
+import { isForPeople } from "../output/format.ts";
+
+/** `preset list`. */
+export async function run({ cluster, printer, err, options }: Context): Promise<ExitCode> {
+  const { presets } = await getDefaults((await cluster()).server);
+  if (presets.length === 0 && isForPeople(options.format) && !options.quiet) {
+    err.line("No presets. virtx preset set makes one.");
+    return ExitCode.ok;
+  }
+  await printer.list({
+    name: ({ name }) => name,
+    columns: [
+      { heading: "NAME", text: ({ name }) => name },
+      { heading: "FLAGS", text: flagsText, minWidth: 20, wraps: true },
+    ],
+    record: (preset) => ({ ...preset }),
+  }, presets);
+  return ExitCode.ok;
+}
+
+function flagsText({ flags }: Preset): string {
+  return Object.entries(flags).flatMap(([flag, values]) =>
+    (values.length > 0 ? values : [""]).map((value) => `--${flag} ${value}`.trim())
+  ).join(" ");
+}

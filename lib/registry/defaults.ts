@@ -1,0 +1,66 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import * as z from "zod";
+import type { Defaults, Preset } from "../model/defaults.ts";
+import { VirtxError } from "../model/error.ts";
+import type { Tree } from "../posix/tree.ts";
+import { byName } from "../std/by_name.ts";
+import { Generations } from "./generations.ts";
+
+/** Fields of later versions are kept. */
+const DefaultsSchema = z.looseObject({
+  presets: z.array(z.looseObject({ name: z.string(), flags: z.record(z.string(), z.array(z.string())) })),
+  catalogue: z.string(),
+});
+
+/** A cluster has one such record. */
+const KEY = "00000000-0000-0000-0000-000000000000";
+const NONE: Defaults = { presets: [], catalogue: "" };
+const PRESETS_MAX = 100;
+
+/** The presets and the catalogue, on the shared storage. Errors: those of {@link Generations}. */
+export class DefaultsRecord {
+  readonly #records: Generations<Defaults>;
+
+  constructor(tree: Tree) {
+    const place = { tree, directory: ".virtxd/defaults" };
+    this.#records = new Generations<Defaults>({ ...place, schema: DefaultsSchema, called: "the defaults" });
+  }
+
+  async read(): Promise<Defaults> {
+    return (await this.#records.read(KEY))?.value ?? NONE;
+  }
+
+  /** Makes or replaces one. @throws VirtxError conflict: there are too many */
+  async setPreset(preset: Preset): Promise<void> {
+    await this.#change(({ presets }) => {
+      const others = presets.filter(({ name }) => name !== preset.name);
+      if (others.length < PRESETS_MAX) return { presets: [...others, preset].sort(byName) };
+      throw new VirtxError(
+        "conflict",
+        `Cannot set preset "${preset.name}": there are ${PRESETS_MAX} already`,
+      );
+    });
+  }
+
+  /** @throws VirtxError not_found */
+  async deletePreset(name: string): Promise<void> {
+    await this.#change(({ presets }) => {
+      const others = presets.filter((preset) => preset.name !== name);
+      if (others.length < presets.length) return { presets: others };
+      throw new VirtxError("not_found", `Cannot delete preset "${name}": there is none`);
+    });
+  }
+
+  /** @param catalogue its URL, or empty for none */
+  async setCatalogue(catalogue: string): Promise<void> {
+    await this.#change(() => ({ catalogue }));
+  }
+
+  /** @param edit is called again if another host was faster */
+  async #change(edit: (now: Defaults) => Partial<Defaults>): Promise<void> {
+    await this.#records.update(KEY, (now) => {
+      const before = now?.value ?? NONE;
+      return Promise.resolve({ value: { ...before, ...edit(before) } });
+    });
+  }
+}
