@@ -16,6 +16,8 @@ export interface DomainContext {
    * report them.
    */
   readonly capabilities: DomainCapabilities | undefined;
+  /** Whether a bridge is one of Linux or of Open vSwitch. Undefined if that is not known. */
+  readonly bridgeKind?: (name: string) => "linux" | "switch" | undefined;
 }
 
 /** Whether libvirt has at least that version. */

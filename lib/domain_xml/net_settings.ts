@@ -59,6 +59,13 @@ export function writeNetSettings(
   }
 }
 
+/** libvirt has to be told that a bridge is one of Open vSwitch. With the wrong kind, no guest starts. */
+export function writePort(node: XmlNode, bridge: "linux" | "switch" | undefined): void {
+  const port = node.child("virtualport");
+  if (bridge === "switch" && port === undefined) node.append(element("virtualport", { type: "openvswitch" }));
+  if (bridge === "linux" && attribute(port, "type") === "openvswitch") node.remove(port);
+}
+
 /** The `<vlan>` of an interface, or undefined if it is in none. */
 export function vlanElement(vlan: number, trunk?: readonly number[]): XmlElement | undefined {
   const native = vlan === 0 ? undefined : element("tag", { id: vlan, nativeMode: trunk && "untagged" });

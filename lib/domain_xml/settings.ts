@@ -11,7 +11,7 @@ import { attribute, child, element, trimmedText, type XmlElement } from "./eleme
 import { writeGuestSystem } from "./guest_system.ts";
 import { writeHardware } from "./hardware.ts";
 import { writeMaxMemory } from "./max_memory.ts";
-import { readNetSettings, writeNetSettings } from "./net_settings.ts";
+import { readNetSettings, writeNetSettings, writePort } from "./net_settings.ts";
 import { hasForeignCpuList, readOnlineCpus, writeOnlineCpus } from "./online_cpus.ts";
 import { diskElements, MIB, parseCaching, parseLimits, sourcePath } from "./parse_devices.ts";
 import { shownName } from "./summary.ts";
@@ -49,6 +49,7 @@ export function writeSettings(domain: XmlNode, def: Vmdef, context: DomainContex
   for (const [at, node] of devices.children.filter(({ name }) => name === "interface").entries()) {
     const net = def.nets[at];
     if (net === undefined) continue;
+    if (attribute(node, "type") === "bridge") writePort(node, context.bridgeKind?.(net.name));
     writeNetSettings(node, {
       ...net,
       vlan: isKeptNet(net) ? readNetSettings(node).vlan : net.vlan ?? def.vlanid,

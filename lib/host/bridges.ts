@@ -4,19 +4,25 @@ import type { Libc } from "../posix/libc.ts";
 /** Options of {@link isBridge}. */
 export interface BridgeOptions {
   /**
-   * Whether a bridge of Open vSwitch counts too. The kernel does not distinguish these from other interfaces.
-   * So on a host with Open vSwitch, every interface counts. Default: false.
+   * Whether every interface counts on a host with Open vSwitch. The kernel does not distinguish its bridges
+   * from other interfaces, and its sockets may be elsewhere. Default: false.
    */
   readonly orSwitch?: boolean;
 }
 
 /** Whether this host has a bridge of that name for guests. */
 export function isBridge(
-  libc: Pick<Libc, "findKernelFile">,
+  libc: Pick<Libc, "findKernelFile" | "kernelNames">,
   name: string,
   { orSwitch = false }: BridgeOptions = {},
 ): boolean {
   const has = (file: string) => libc.findKernelFile(`/sys/class/net/${file}`) !== undefined;
   if (/[\/\0]/.test(name) || name === "..") return false;
-  return has(`${name}/bridge/bridge_id`) || orSwitch && has("ovs-system/ifindex") && has(`${name}/ifindex`);
+  return has(`${name}/bridge/bridge_id`) || isSwitch(libc, name) ||
+    orSwitch && has("ovs-system/ifindex") && has(`${name}/ifindex`);
+}
+
+/** Whether a bridge is surely one of Open vSwitch, which has a socket for each (ovs-ofctl(8)). */
+export function isSwitch(libc: Pick<Libc, "kernelNames">, name: string): boolean {
+  return libc.kernelNames("/run/openvswitch").includes(`${name}.mgmt`);
 }

@@ -21,7 +21,7 @@ import { Mutex } from "../std/mutex.ts";
 import { settlesWithin } from "../std/timeout.ts";
 import type { Libc } from "../posix/libc.ts";
 import { Coalescer } from "../std/coalescer.ts";
-import { type BridgeOptions, isBridge } from "./bridges.ts";
+import { type BridgeOptions, isBridge, isSwitch } from "./bridges.ts";
 import { type Definition, readDefinition, withheldDefinition } from "./definition.ts";
 import { hostResources, type HostSample, withReservations } from "./figures.ts";
 import { FlawedDefinitions } from "./flawed_definitions.ts";
@@ -225,7 +225,11 @@ export class HostMonitor implements AsyncDisposable {
   context(firmware: Firmware): DomainContext {
     const context = this.#here.host.contexts.get(firmware);
     if (!context) throw new VirtxError("internal", `Cannot tell what firmware ${firmware} offers`);
-    return context;
+    const { libc } = this.#o;
+    return {
+      ...context,
+      bridgeKind: (name) => isSwitch(libc, name) ? "switch" : isBridge(libc, name) ? "linux" : undefined,
+    };
   }
 
   /** See {@link isBridge}. */

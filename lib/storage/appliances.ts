@@ -55,6 +55,12 @@ export class Appliances {
     return new TextDecoder().decode(await this.#o.tree.files.readStart(file, entry.size, entry.offset));
   }
 
+  /** Checks an archive against its manifest, if it has one. @throws VirtxError invalid, cancelled */
+  async verify(path: string, signal?: AbortSignal): Promise<void> {
+    const { file } = await this.#find(path, "files", () => true);
+    await (await import("./ova_manifest.ts")).requireManifestTrue(this.#o.tree.files, file, signal);
+  }
+
   /** A disk in an archive, by the name of its file. @throws VirtxError invalid */
   async disk(path: string, name: string): Promise<MeasuredContent> {
     const { files } = this.#o.tree;

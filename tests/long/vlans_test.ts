@@ -42,7 +42,8 @@ Deno.test("an interface reaches its own VLAN and no other, also after a change w
   const cli = await CliHost.set(cluster);
   await startSwitch(cli);
   await using guest = await ServingGuest.start(cli, `--net network=switch,mac=${MAC},vlan=10`);
-  await guest.run("for id in 10 20; do ip address replace 192.0.$id.2/24 dev eth1; done");
+  const addresses = "for id in 10 20; do ip address replace 192.0.$id.2/24 dev eth1; done";
+  await guest.run(addresses);
   const reached = "for id in 10 20; do ping -c 1 -W 2 192.0.$id.1 > /dev/null && echo $id; done";
   const change = (settings: string) =>
     cli.must(`virtx vm update web1 --net mac=${MAC},${settings} --apply now-or-refuse`);
@@ -59,6 +60,19 @@ Deno.test("an interface reaches its own VLAN and no other, also after a change w
     await change("vlan=10,trunk=20+30");
     await guest.shows(reached, /^10$/);
     assert.match(await cli.must("ovs-vsctl show"), /tag: 10\s+trunks: \[10, 20, 30\]/);
+  });
+
+  await step("it reaches its VLAN without a network of libvirt, too", async () => {
+    await cli.must("virtx vm kill web1 --yes");
+    const onLinuxBridge = await cli.sh(`virtx vm update web1 --net mac=${MAC},bridge=br0 --dry-run`);
+    const isOld = Number.parseInt(await cli.must("virsh --version")) < 11;
+    assert.equal(/needs libvirt 11/.test(onLinuxBridge.stdout + onLinuxBridge.stderr), isOld);
+    await change("bridge=ovs0,vlan=20,trunk=none");
+    await cli.must("virtx vm start web1");
+    await guest.follow(cli.host);
+    await guest.shows(`${addresses}; ${reached}`, /^20$/);
+    await cli.must("virtx vm update web1 --net bridge=ovs0,vlan=10 --apply now-or-refuse");
+    assert.equal(await cli.must("ovs-vsctl show | grep -c 'Port vnet'"), "2\n");
   });
 
   await step("it leaves all VLANs", async () => {

@@ -46,14 +46,19 @@ export class Original {
   ) {}
 
   /** @throws VirtxError not_found; conflict: it is not off */
-  static async read(o: OriginalOptions, uuid: string, verb: "clone" | "export"): Promise<Original> {
+  static async read(
+    o: OriginalOptions,
+    uuid: string,
+    verb: "clone" | "export",
+    isDryRun = false,
+  ): Promise<Original> {
     const { hypervisor, vms, work, holders, owners } = o;
     const what = vms.what(uuid, verb);
     return await work.onStorage(uuid, verb, async () => {
       const domain = await vms.require(uuid, verb, OFF);
-      await holders.requireIdle(uuid, verb);
+      await holders.requireIdle(uuid, verb, { isDryRun });
       const xml = await hypervisor.definition(uuid);
-      await owners.requireOwn({ ...domain, xml }, verb);
+      await owners.requireOwn({ ...domain, xml }, verb, { isDryRun });
       if ((await hypervisor.kept(uuid)).managedSave) {
         const why = "it has a saved memory, so its disks are not complete; start it and shut it down first";
         throw new VirtxError("conflict", `Cannot ${what}: ${why}`);

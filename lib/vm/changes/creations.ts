@@ -19,6 +19,7 @@ import {
   type Vmdef,
   type VmImportOptions,
 } from "../../model/vm.ts";
+import { onStorage } from "../../posix/storage_error.ts";
 import type { Registry } from "../../registry/registry.ts";
 import type { Clock } from "../../std/clock.ts";
 import type { Storage } from "../../storage/storage.ts";
@@ -84,6 +85,9 @@ export class Creations {
       using claim = claims.take(uuid, vmdef);
       const checked = await this.#check(uuid, vmdef, claim, duplicateName);
       requireNone(checked.obstacles, verb);
+      if (ova !== undefined) {
+        await onStorage(`Cannot import "${ova}"`, () => storage.appliances.verify(ova, control?.signal));
+      }
       const { plan } = checked;
       const made = original?.plan(uuid, plan.def) ??
         { newXml: buildDomainXml(uuid, plan.def, monitor.context(plan.def.firmware)) };
@@ -122,7 +126,7 @@ export class Creations {
     this.#requireHere(verb, host);
     const uuid = crypto.randomUUID();
     return await this.#o.work.onStorage(uuid, verb, async () => {
-      const original = await this.#original({ vmdef, clone_of, ova }, verb);
+      const original = await this.#original({ vmdef, clone_of, ova }, verb, true);
       const claim = { issues: this.#o.claims.issues(uuid, vmdef) };
       const checked = await this.#check(uuid, vmdef, claim, duplicateName);
       if (checked.obstacles.length === 0) original?.plan(uuid, checked.plan.def);
@@ -135,8 +139,11 @@ export class Creations {
   async #original(
     { vmdef, clone_of, ova }: Omit<VmCreateOptions, "host">,
     verb: string,
+    isDryRun = false,
   ): Promise<Original | undefined> {
-    const original = clone_of === undefined ? undefined : await Original.read(this.#o, clone_of, "clone");
+    const original = clone_of === undefined
+      ? undefined
+      : await Original.read(this.#o, clone_of, "clone", isDryRun);
     requireNone(sourceObstacles(vmdef, { xml: original?.xml, ova }), verb);
     return original;
   }

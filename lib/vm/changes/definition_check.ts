@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { Inventory } from "../../cluster/inventory/inventory.ts";
 import { CPU_MODES, FALLBACK_CPU_MODE } from "../../domain_xml/build_cpu.ts";
+import { libvirtAtLeast } from "../../domain_xml/context.ts";
 import type { Equipment } from "../../host/equipment.ts";
 import type { HostMonitor } from "../../host/monitor.ts";
 import type { Hypervisor } from "../../libvirt/hypervisor.ts";
@@ -328,14 +329,20 @@ export class DefinitionChecker {
     }));
   }
 
-  async #networks({ nets }: Vmdef): Promise<readonly FieldIssue[]> {
+  async #networks({ nets, vlanid, firmware }: Vmdef): Promise<readonly FieldIssue[]> {
     const { hypervisor, monitor } = this.#o;
+    const context = monitor.context(firmware);
     const named = nets.some(({ nettype }) => nettype === NetType.network);
     const active = named ? await hypervisor.activeNetworks() : [];
     return nets.flatMap((net, index) => {
       if (isKeptNet(net)) return []; // libvirt checks it when the VM starts
       const { name, nettype } = net;
       const isBridge = nettype === NetType.bridge;
+      const isTagged = (net.vlan ?? vlanid) !== 0 || Boolean(net.trunk?.length);
+      if (isBridge && isTagged && !libvirtAtLeast(context, 11, 0) && context.bridgeKind?.(name) === "linux") {
+        const why = `a VLAN on the Linux bridge "${name}" needs libvirt 11; use Open vSwitch`;
+        return [{ field: `vmdef.nets[${index}].vlan`, message: `it cannot start here: ${why}` }];
+      }
       if (isBridge ? monitor.hasBridge(name) : active.includes(name)) return [];
       const missing = isBridge ? `there is no bridge "${name}"` : `libvirt has no active network "${name}"`;
       return [{

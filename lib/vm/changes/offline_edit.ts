@@ -32,10 +32,12 @@ export class OfflineEdit {
   }
 
   /** Needs the VM's lock. */
-  static async begin(o: Options, domain: DefinedDomain, def: Vmdef): Promise<OfflineEdit> {
+  static async begin(o: Options, domain: DefinedDomain, def: Vmdef, isDryRun = false): Promise<OfflineEdit> {
     const growing = await growingDisks(o.storage, domain.xml, def);
     // Another VM may have got a file at a path that this definition still names.
-    if (growing.length > 0 || sourcesOf(def).length > 0) await o.owners.requireOwn(domain, "change");
+    if (growing.length > 0 || sourcesOf(def).length > 0) {
+      await o.owners.requireOwn(domain, "change", { isDryRun });
+    }
     for (const disk of growing) await o.storage.requireRoomToGrow(disk);
     return new OfflineEdit(o, domain.uuid, def, growing);
   }

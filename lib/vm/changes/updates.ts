@@ -101,7 +101,7 @@ export class Updates {
       await this.#requireNoSavedMemory(uuid, "update");
       const { def: old } = readable(domain, "update");
       requireValidChange(vmdef, old);
-      const guest = await this.#beginEdit(domain, old, vmdef, apply);
+      const guest = await this.#beginEdit(domain, old, vmdef, apply, true);
       const taken = claims.issues(uuid, vmdef, old);
       const { def } = guest;
       const checked = await checker.check({
@@ -188,6 +188,7 @@ export class Updates {
     old: Vmdef,
     def: Vmdef,
     mode: ApplyMode | undefined,
+    isDryRun = false,
   ): Promise<VmEdit> {
     const { hypervisor } = this.#o;
     const verb = `change VM "${old.name}"`, hasCopies = sourcesOf(def).length > 0;
@@ -199,7 +200,7 @@ export class Updates {
       throw new VirtxError("conflict", `Cannot ${verb}: ${why}`);
     }
     if (mode === undefined || OFF.includes(domain.runstate)) {
-      return await OfflineEdit.begin(this.#o, domain, def);
+      return await OfflineEdit.begin(this.#o, domain, def, isDryRun);
     }
     if (!await hypervisor.isPersistent(domain.uuid)) {
       throw new VirtxError("conflict", `Cannot ${verb}: it has a guest, but no definition`);

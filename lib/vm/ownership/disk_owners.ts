@@ -95,14 +95,18 @@ export class DiskOwners {
    * Records that the disks in a VM's definition belong to it. Block devices that it shares must not be
    * another VM's own.
    * @param options running: the guest runs already. Then its block devices are left out: clusters of guests
-   * may have shared a LUN since before virtxd checked that, and go on.
+   * may have shared a LUN since before virtxd checked that, and go on. isDryRun: it only reads the records.
    * @throws VirtxError `conflict`: one belongs to another VM
    */
-  async requireOwn({ uuid, xml }: DefinedDomain, verb: string, { running = false } = {}): Promise<void> {
-    const own = disksOf(xml) ?? [];
+  async requireOwn(
+    { uuid, xml }: DefinedDomain,
+    verb: string,
+    { running = false, isDryRun = false } = {},
+  ): Promise<void> {
+    const own = (disksOf(xml) ?? []).filter((path) => !running || !isLunPath(path));
     try {
-      await this.take(uuid, running ? own.filter((path) => !isLunPath(path)) : own);
-      for (const path of running ? [] : sharedDevices(xml)) {
+      if (!isDryRun) await this.take(uuid, own);
+      for (const path of [...isDryRun ? own : [], ...running ? [] : sharedDevices(xml)]) {
         const user = await this.recorded(path, uuid);
         if (user !== undefined) throw inUse(path, user);
       }

@@ -67,25 +67,28 @@ export class VmHolders {
    * @throws VirtxError `conflict`, which names the other host and the way out: that host has the VM, or has
    * had it and there is a saved memory here; `unavailable`: it cannot be found out now
    */
-  async require(vm: string, verb: string): Promise<void> {
+  async require(vm: string, verb: string, { isDryRun = false } = {}): Promise<void> {
     const what = `${verb} VM "${this.#o.vmName(vm)}"`;
-    await this.#become(vm, async (now) => {
+    const check = async (now: Generation<VmRecord> | undefined) => {
       if (now?.value !== undefined) await this.#requireOutOfDate(vm, now.value.host, what);
       if (now !== undefined) await this.#requireNoOldMemory(vm, now.value?.host, what);
-    });
+    };
+    if (!isDryRun) return void await this.#become(vm, check);
+    const now = await this.#o.records.read(vm);
+    if (now?.value?.host !== this.#o.monitor.uuid) await check(now);
   }
 
   /**
    * Does the same for a VM that is off here. In addition, no other host may run it, or have it while there is
    * a saved memory here, whatever is recorded: a host that writes no records may have taken it over.
    */
-  async requireIdle(vm: string, verb: string): Promise<void> {
+  async requireIdle(vm: string, verb: string, { isDryRun = false } = {}): Promise<void> {
     const what = `${verb} VM "${this.#o.vmName(vm)}"`;
     for (const host of this.#mayHave(vm, [])) {
       const found = await this.#requireNoGuest(vm, host, what);
       if (found !== "absent") await this.#requireNoOldMemory(vm, host, what);
     }
-    await this.require(vm, verb);
+    await this.require(vm, verb, { isDryRun });
   }
 
   /**
