@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import { Equipment } from "../host/equipment.ts";
 import { HttpMigrationPeers } from "../peers/http_migrations.ts";
 import { unlessMissing } from "../posix/unless_missing.ts";
 import { baseRecords } from "../registry/base_record.ts";
@@ -20,6 +21,7 @@ import { MixedPeers } from "../vm/migration/mixed_peers.ts";
 import { Operations } from "../vm/operations/operations.ts";
 import { KnownHosts } from "../vm/ownership/known_hosts.ts";
 import { VmService } from "../vm/service.ts";
+import type { Access } from "./access.ts";
 import type { OtherHosts } from "./cluster.ts";
 import type { LocalHost } from "./local_host.ts";
 import { openRecordSeals } from "./record_seals.ts";
@@ -30,6 +32,7 @@ import { step } from "./start_failure.ts";
 /** The use cases, and the records on which they are based. */
 export interface VmManagement {
   readonly vms: VmService;
+  readonly equipment: Equipment;
   readonly operations: Operations;
   readonly hosts: KnownHosts;
   readonly deleted: DeletedVms;
@@ -49,7 +52,7 @@ export interface VmManagement {
 export async function openVms(
   held: AsyncDisposableStack,
   context: StartContext,
-  parts: LocalHost & OtherHosts & SharedStorage,
+  parts: LocalHost & OtherHosts & SharedStorage & Access,
 ): Promise<VmManagement> {
   const { directories, clock, log, health, fault } = context;
   const { hostUuid, hypervisor, monitor, inventory, cluster, peers } = parts;
@@ -72,8 +75,16 @@ export async function openVms(
   const hostSettings = new HostSettingsRecords(tree);
   const bases = baseRecords({ tree, log });
   const trashSecrets = new SecretDefinitions(directories.stateFile(hostUuid, "trash-secrets"));
+  const equipment = new Equipment({
+    libc: parts.libc,
+    hypervisor,
+    monitor,
+    mappingsFile: directories.stateFile(hostUuid, "mappings"),
+    secretFor: async (name) => await parts.secrets.stored?.forCloudInit(name),
+  });
   const vms = held.use(
     new VmService({
+      equipment,
       hypervisor,
       monitor,
       inventory,
@@ -157,6 +168,7 @@ export async function openVms(
   );
   return {
     vms,
+    equipment,
     operations,
     hosts,
     deleted,

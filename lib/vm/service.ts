@@ -3,6 +3,7 @@ import type { Inventory } from "../cluster/inventory/inventory.ts";
 import { logFailure } from "../diagnostics/defect.ts";
 import type { Health } from "../diagnostics/health.ts";
 import type { Logger } from "../diagnostics/log.ts";
+import type { Equipment } from "../host/equipment.ts";
 import type { HostMonitor } from "../host/monitor.ts";
 import type { Hypervisor } from "../libvirt/hypervisor.ts";
 import type { BaseRecords } from "../registry/base_record.ts";
@@ -32,6 +33,7 @@ import { BackupRuns } from "./backups/backup_runs.ts";
 import { DiskCare } from "./disk_care.ts";
 import { GuestAddresses } from "./guest/addresses.ts";
 import { Agents } from "./guest/agents.ts";
+import type { DumpPlace } from "./guest/core_dump.ts";
 import { Guests } from "./guest/guests.ts";
 import { PendingChanges } from "./local/pending_changes.ts";
 import { IscsiLogins } from "./guest/iscsi_logins.ts";
@@ -83,6 +85,7 @@ import { VmWork } from "./changes/work.ts";
 export interface VmServiceOptions {
   readonly hypervisor: Hypervisor;
   readonly monitor: HostMonitor;
+  readonly equipment: Equipment;
   readonly inventory: Inventory;
   readonly storage: Storage;
   readonly registry: Registry;
@@ -424,6 +427,16 @@ export class VmService implements VmUseCases, MigrationTargetUseCases, AsyncDisp
   async settle(uuid: string): Promise<void> {
     const verb = "settle what is half done with";
     await this.#work.exclusively(uuid, verb, () => this.#settlement.settle(uuid, verb));
+  }
+
+  /** See dumpCore. Few hosts ever need the code, so it is loaded late. */
+  async dump(uuid: string, place: DumpPlace): Promise<string> {
+    const { dumpCore } = await import("./guest/core_dump.ts");
+    return await dumpCore(
+      { ...this.#o, guests: this.#guests, vms: this.#vms, work: this.#work },
+      uuid,
+      place,
+    );
   }
 
   /** See {@link Guests.recover}. */

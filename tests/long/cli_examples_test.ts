@@ -27,6 +27,7 @@ const PREPARATIONS: Readonly<Record<string, readonly string[]>> = {
   "snapshot create": ["virtx vm start web2"],
   "backup restore": ["virtx vm backup web2"],
   "vm import-ova": ["virtx vm delete -y -s web6"],
+  "vm dump": ["virtx vm start web1"],
   "vm reset": ["virtx vm start web1"],
   "vm send-key": ["virtx vm start web1"],
   "image add": ["qemu-img create -f qcow2 /vms/ds/base.qcow2 1M"],
@@ -76,6 +77,9 @@ const ELSEWHERE: ReadonlySet<string> = new Set([
   "host fence remove",
   "ha enable", // ha_test.ts
   "ha evict", // ha_policies_test.ts
+  "host mapping set", // this and the next one: tests/lab/hardware_test.ts
+  "host mapping delete",
+  "image catalogue list", // defaults_test.ts
   "host remove",
   "cluster reboot", // drain_test.ts
   "host invite",

@@ -5,6 +5,7 @@ import { IO_ERROR_POLICIES } from "../../model/io_error_policy.ts";
 import { APPLY_MODES } from "../../model/live_edit.ts";
 import type { Argument, Command, Flag } from "../core/command.ts";
 import { EXCLUDE_FLAG, SELECTOR_FLAG, VM, VMS, WAIT_FLAGS, YES_FLAG } from "./common.ts";
+import { MACHINE_FLAGS } from "./hardware.ts";
 
 const FILE_FLAG: Flag = {
   name: "file",
@@ -60,7 +61,8 @@ const DEFINITION_FLAGS: readonly Flag[] = [
     repeat: true,
     summary:
       "size=20GiB creates a disk, path=/vms/ds/x.qcow2 uses an existing one; also: pool=fast, bus=, device=cdrom, " +
-      "prov=thick, iops=500, bandwidth=100MiB, discard=yes, serial=, image=",
+      "prov=thick, iops=500, bandwidth=100MiB, discard=yes, cache=writeback, detect_zeroes=yes, " +
+      "iothread=no, serial=, image=",
   },
   {
     name: "cdrom",
@@ -127,6 +129,14 @@ const DEFINITION_FLAGS: readonly Flag[] = [
   { name: "address", value: "<address>", summary: "cloud-init: such as 192.0.2.10/24, or none for DHCP" },
   { name: "gateway", value: "<address>", summary: "cloud-init: the gateway for that address" },
   { name: "dns", value: "<address>", repeat: true, summary: "cloud-init: a name server" },
+  ...MACHINE_FLAGS,
+];
+
+/** The same for a new VM. */
+export const NEW_VM_FLAGS: readonly Flag[] = [
+  ...DEFINITION_FLAGS,
+  { name: "image", value: "<name>", kind: "image", summary: "Its first disk is a copy of this image" },
+  { name: "secure-boot", summary: "UEFI that only starts signed systems; it cannot be changed later" },
 ];
 
 /** Flags that take something from a VM. */
@@ -176,9 +186,14 @@ export const VM_DEFINITION_COMMANDS: readonly Command[] = [
     arguments: [{ name: "file", summary: "The same as --file", kind: "file", optional: true }],
     flags: [
       FILE_FLAG,
-      ...DEFINITION_FLAGS,
+      {
+        name: "preset",
+        value: "<name>",
+        kind: "preset",
+        summary: "Take the flags that are not given from it",
+      },
+      ...NEW_VM_FLAGS,
       ON_HOST,
-      { name: "image", value: "<name>", kind: "image", summary: "Its first disk is a copy of this image" },
       {
         name: "template",
         value: "<name>",
@@ -186,7 +201,6 @@ export const VM_DEFINITION_COMMANDS: readonly Command[] = [
         summary: "It is a copy of this template, with its disks",
       },
       { name: "linked", summary: "Copy no data: its disks go on reading the image or the template" },
-      { name: "secure-boot", summary: "UEFI that only starts signed systems; it cannot be changed later" },
       START,
       DUPLICATE_NAME,
       DRY_RUN,
@@ -358,7 +372,8 @@ export const VM_DEFINITION_COMMANDS: readonly Command[] = [
     description:
       "The file must be on the shared storage. Its disks are copied, and flags override what it says. A guest " +
       "from elsewhere may lack the drivers for virtio, so its disks are on SATA. It only gets the " +
-      "interfaces of --net; Windows may need model=e1000. Checksums and signatures in the archive are not checked.",
+      "interfaces of --net; Windows may need model=e1000. " +
+      "The checksums in the archive are checked, but not its signature.",
     arguments: [OVA],
     flags: [...DEFINITION_FLAGS, ON_HOST, START, DUPLICATE_NAME, DRY_RUN, ...WAIT_FLAGS],
     examples: [{

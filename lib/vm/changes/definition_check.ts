@@ -1,12 +1,16 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { Inventory } from "../../cluster/inventory/inventory.ts";
 import { CPU_MODES, FALLBACK_CPU_MODE } from "../../domain_xml/build_cpu.ts";
+import { libvirtAtLeast } from "../../domain_xml/context.ts";
+import type { Equipment } from "../../host/equipment.ts";
 import type { HostMonitor } from "../../host/monitor.ts";
 import type { Hypervisor } from "../../libvirt/hypervisor.ts";
 import { DiskProvisioning, Firmware, NetType } from "../../model/enums.ts";
 import { type FieldIssue, VirtxError } from "../../model/error.ts";
+import { countedMiB } from "../../model/hardware.ts";
 import { isLunPath } from "../../model/iscsi.ts";
 import { isKeptNet } from "../../model/kept.ts";
+import { fieldOfNeed, needsIn } from "../../model/needs.ts";
 import { IMAGES_ROOT, isBelow } from "../../model/paths.ts";
 import { didYouMean } from "../../model/suggest.ts";
 import { allDisks, type DefinitionVerdict, namedDisks, vcpus, type Vmdef } from "../../model/vm.ts";
@@ -26,6 +30,7 @@ import { isExclusive } from "../ownership/registered_disks.ts";
 export interface DefinitionCheckerOptions {
   readonly hypervisor: Pick<Hypervisor, "activeNetworks">;
   readonly monitor: Pick<HostMonitor, "uuid" | "context" | "hasBridge">;
+  readonly equipment: Pick<Equipment, "lacks">;
   readonly inventory: Pick<Inventory, "host" | "vm" | "vms">;
   readonly registry: Pick<Registry, "ofOthers">;
   readonly storage: Pick<
@@ -117,6 +122,7 @@ export class DefinitionChecker {
       warnings: [
         ...this.#capacity(def, guestMiB),
         ...networks,
+        ...await this.#unequipped(vm, def, old),
         ...rooms.flatMap(({ warnings }) => warnings),
         ...this.#o.wipesLuns ? [] : unwipedLuns(def, old),
       ],
@@ -301,7 +307,7 @@ export class DefinitionChecker {
     }
     const resources = inventory.host(monitor.uuid)?.resources;
     const resource = def.memory.hp ? resources?.hp : resources?.memory;
-    if (resource === undefined) return;
+    if (resource === undefined || countedMiB(def) === 0) return;
     const { total, availablevms } = resource;
     const what = def.memory.hp ? "hugepages" : "memory";
     if (def.memory.total > total) {
@@ -313,14 +319,30 @@ export class DefinitionChecker {
     }
   }
 
-  async #networks({ nets }: Vmdef): Promise<readonly FieldIssue[]> {
+  /** The new needs of the VM that this host does not meet now. */
+  async #unequipped(vm: string, def: Vmdef, old: Vmdef | undefined): Promise<readonly FieldIssue[]> {
+    const had = old === undefined ? [] : needsIn(old);
+    const lacks = await this.#o.equipment.lacks(needsIn(def).filter((need) => !had.includes(need)), vm);
+    return lacks.map(({ need, message }) => ({
+      field: fieldOfNeed(need),
+      message: `it cannot start here now: ${message}`,
+    }));
+  }
+
+  async #networks({ nets, vlanid, firmware }: Vmdef): Promise<readonly FieldIssue[]> {
     const { hypervisor, monitor } = this.#o;
+    const context = monitor.context(firmware);
     const named = nets.some(({ nettype }) => nettype === NetType.network);
     const active = named ? await hypervisor.activeNetworks() : [];
     return nets.flatMap((net, index) => {
       if (isKeptNet(net)) return []; // libvirt checks it when the VM starts
       const { name, nettype } = net;
       const isBridge = nettype === NetType.bridge;
+      const isTagged = (net.vlan ?? vlanid) !== 0 || Boolean(net.trunk?.length);
+      if (isBridge && isTagged && !libvirtAtLeast(context, 11, 0) && context.bridgeKind?.(name) === "linux") {
+        const why = `a VLAN on the Linux bridge "${name}" needs libvirt 11; use Open vSwitch`;
+        return [{ field: `vmdef.nets[${index}].vlan`, message: `it cannot start here: ${why}` }];
+      }
       if (isBridge ? monitor.hasBridge(name) : active.includes(name)) return [];
       const missing = isBridge ? `there is no bridge "${name}"` : `libvirt has no active network "${name}"`;
       return [{

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { requireContainedFiles } from "../ownership/contained_files.ts";
+import type { Equipment } from "../../host/equipment.ts";
+import { equip } from "./equipping.ts";
 import { ImageLocks } from "./image_locks.ts";
 import type { IscsiLogins } from "./iscsi_logins.ts";
 import { startKeepingOwners } from "../ownership/kept_owners.ts";
@@ -53,6 +55,7 @@ import type { VmWork } from "../changes/work.ts";
 export interface GuestsOptions {
   readonly hypervisor: Hypervisor;
   readonly monitor: Pick<HostMonitor, "ioPauses">;
+  readonly equipment: Equipment;
   readonly storage: Storage;
   readonly vms: LocalVms;
   readonly work: VmWork;
@@ -110,8 +113,12 @@ export class Guests {
       await this.#o.runs.giveWay(uuid, { to: "a start", waits: false });
     }
     await this.#operate("VmBoot", uuid, "start", OFF, async (domain) => {
-      const launch = await this.#continuing(domain, options) ?? await this.#bootingOnce(domain, options);
+      const continued = await this.#continuing(domain, options);
+      const once = await this.#bootingOnce(domain, options);
       await vms.endCrashed(domain);
+      const { adapt: map, vendorData } = await equip(this.#o, domain, vms.what(uuid, "start"));
+      const adapt = once && map ? (xml: string) => map(once(xml)) : once ?? map;
+      const launch = continued ?? (() => hypervisor.start(uuid, adapt));
       if (domain.xml.includes(variablesPath(uuid))) await storage.variables.prepare();
       await this.#o.iscsiLogins.preflight(domain, "start");
       await lunGuests.expect(writtenDevices(domain.xml));
@@ -124,7 +131,7 @@ export class Guests {
       await knownDevices.take(domain);
       await this.#o.iscsiLogins.adopt(domain);
       const start = () =>
-        this.#seed.around(domain, options, () =>
+        this.#seed.around(domain, { ...options, vendorData }, () =>
           this.#locks.around(uuid, async () => {
             const [{ reach }, what] = [storage, vms.what(uuid, "start")];
             const chains = await requireContainedFiles({ hypervisor, reach }, domain, `Cannot ${what}`);
@@ -199,6 +206,20 @@ export class Guests {
       await check(domain);
       await this.#resume(domain);
     });
+  }
+
+  /**
+   * Runs a task while the guest is paused, and then resumes it with all checks: another host may have taken
+   * the VM over meanwhile. A guest that does not run stays as it is. Needs the VM's lock.
+   */
+  async whilePaused(domain: DefinedDomain, task: () => Promise<void>): Promise<void> {
+    if (domain.runstate !== Runstate.running) return await task();
+    await this.#o.hypervisor.suspend(domain.uuid);
+    try {
+      await task();
+    } finally {
+      await this.#resume(domain);
+    }
   }
 
   async #resume(domain: DefinedDomain): Promise<void> {
@@ -277,7 +298,7 @@ export class Guests {
   }
 
   /** What boots the guest from another device, if that is asked for. */
-  async #bootingOnce({ uuid, xml }: DefinedDomain, { once }: VmBootOptions): Promise<Launch | undefined> {
+  async #bootingOnce({ uuid, xml }: DefinedDomain, { once }: VmBootOptions) {
     if (once === undefined) return undefined;
     try {
       // The next start would resume that memory, with disks that have changed.
@@ -288,7 +309,7 @@ export class Guests {
     } catch (error) {
       throw VirtxError.wrap(error, `Cannot ${this.#o.vms.what(uuid, "start")} from ${once}`);
     }
-    return () => this.#o.hypervisor.start(uuid, (definition) => bootingOnce(definition, once));
+    return (definition: string) => bootingOnce(definition, once);
   }
 
   /** A guest whose disks are on storage that hangs would hang too, and block libvirt. */
@@ -299,7 +320,8 @@ export class Guests {
     const images = (def ? allDisks(def) : []).map(({ path }) => path).filter((path) =>
       isBelow(path, IMAGES_ROOT)
     );
-    if (def !== undefined && !def.cloud_init && cloud_init.length === 0 && images.length === 0) return;
+    const hasSeed = def?.cloud_init || def?.cloud_init_secret || cloud_init.length > 0;
+    if (def !== undefined && !hasSeed && images.length === 0) return;
     const verb = `start VM "${summary.name}"`;
     await work.requireStorage(verb);
     for (const path of images) {

@@ -137,6 +137,9 @@ async function chosenDisks(
   }
   if (!memory) return disks;
   if (live === undefined) throw new VirtxError("wrong_state", "it is off, so it has no memory to save");
+  if (parseDomainXml(xml).def.mappings) {
+    throw refuse("the state of its host's devices or directories cannot be saved");
+  }
   if (exclude.length > 0) throw new VirtxError("invalid", "a snapshot with memory needs all disks");
   if (xml !== await hypervisor.definitionWithSecrets(uuid)) {
     throw refuse("it has passwords, which libvirt would write to the shared storage with its memory");
