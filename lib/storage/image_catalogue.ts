@@ -151,6 +151,9 @@ export class ImageCatalogue {
       const file = await this.#fetch(fetched, from, checksum, addition);
       const before = await stateOf(files, file);
       const content = await onlyDiskIn(files, file);
+      if (!file.endsWith(".raw")) {
+        await (await import("./ova_manifest.ts")).requireManifestTrue(files, file, addition.signal);
+      }
       await using made = await workshop.open();
       const path = await made.file(DISK);
       await qemuImg.convert(

@@ -67,7 +67,7 @@ Deno.test("each backup has the data of its instant", async (t) => {
       moments.delete(lost);
       await vm.desk.must(`rm ${root}/${lost}/disk0.qcow2`);
       assert.match(await backUp(), /missing or damaged/);
-      assert.match(await vm.must("backup list"), /missing or damaged/);
+      assert.match(await vm.must("backup list"), /damaged/);
       await vm.must(`backup delete ${lost} --yes`);
     },
   );

@@ -84,7 +84,9 @@ export class Upkeep {
     };
     const unfit = domain.xml === ""
       ? record.unfit
-      : (await unfitness(this.#o, domain, record.policy, hasWatchdog)).join("; ") || undefined;
+      : (await unfitness(this.#o, domain, record.policy, { hasWatchdog, wasFit: !record.unfit })).join(
+        "; ",
+      ) || undefined;
     if (unfit === record.unfit && !records.needsSigning(seen)) return false;
     return await records.replace(domain.uuid, seen, { ...record, unfit });
   }

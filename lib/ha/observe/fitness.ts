@@ -10,6 +10,7 @@ import { errorMessage, VirtxError } from "../../model/error.ts";
 import type { OwnerPolicy } from "../../model/ha.ts";
 import { isIscsi } from "../../model/iscsi.ts";
 import { isKeptNet } from "../../model/kept.ts";
+import { DEVICES_ROOT, isBelow } from "../../model/paths.ts";
 import { allDisks } from "../../model/vm.ts";
 import { isSharedDisk } from "../../vm/leases/lease_plan.ts";
 import { type HaParts, hostName, vmName } from "./parts.ts";
@@ -17,13 +18,14 @@ import { type HaParts, hostName, vmName } from "./parts.ts";
 /**
  * Why no other host may restart a VM of this host, each with what to do about it. Another host could not
  * start all of it, or could not be sure that it has ended here.
+ * @param known `wasFit`: other hosts could restart it until now
  * @throws VirtxError unavailable: sanlock does not answer
  */
 export async function unfitness(
   parts: HaParts,
   { uuid, xml }: { readonly uuid: string; readonly xml: string },
   policy: OwnerPolicy,
-  hasWatchdog: () => Promise<boolean> = usesWatchdog,
+  { hasWatchdog = usesWatchdog, wasFit = false } = {},
 ): Promise<string[]> {
   if (policy.class === "home") return [];
   const here = `host ${hostName(parts, parts.self)}`;
@@ -34,7 +36,10 @@ export async function unfitness(
         "virtxd doctor, or give --accept-no-watchdog)",
     );
   }
-  const local = diskPaths(uuid, xml).filter((path) => !isSharedDisk(path, parts.storage));
+  // A LUN that this host has lost shows no world-wide name any more. That is when the VM needs another host.
+  const isLost = (path: string) =>
+    wasFit && isBelow(path, DEVICES_ROOT) && !parts.storage.identifyDevice(path);
+  const local = diskPaths(uuid, xml).filter((path) => !isSharedDisk(path, parts.storage) && !isLost(path));
   for (const path of local) reasons.push(`its disk "${path}" is on ${here} only (move it to /vms/ds)`);
   // The kernel of a host that was cut off writes its cache later, when another guest has the disk.
   for (const { path, cache } of allDisks(showDomain(uuid, xml).def)) {

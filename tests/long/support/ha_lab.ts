@@ -113,8 +113,9 @@ export class HaLab implements AsyncDisposable {
     const { cluster } = this;
     await Promise.all(hosts.map(async (n) => {
       const host = this.host(n);
-      const wasOff = !await host.isUp();
       await cluster.lab.lab.boot(host);
+      // Its watchdog may reset it at any moment, so only the host itself can tell.
+      const wasOff = (await host.run(["mountpoint", "-q", "/dev/mapper"])).code !== 0;
       // That has written the same settings again. virtxd would take them for news that libvirt has not read.
       await host.exec(["touch", "--date=1 day ago", "/etc/libvirt/qemu.conf"]);
       if (wasOff) await this.#attach(host, n);

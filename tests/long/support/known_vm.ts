@@ -77,8 +77,7 @@ export class KnownVm {
       for (let n = 0; n < count; n++) {
         const [block, byte] = [Math.floor(this.random() * BLOCKS), n && 1 + Math.floor(this.random() * 255)];
         blocks[block] = byte;
-        io(`aio_write ${byte ? `-P ${byte}` : "-z"} ${block * BLOCK_BYTES} ${BLOCK_BYTES}`); // "write -z" ends QEMU 7.2
-        io("aio_flush");
+        io(`write -P ${byte} ${block * BLOCK_BYTES} ${BLOCK_BYTES}`);
       }
       io("flush");
       return blocks;
@@ -114,7 +113,7 @@ export class KnownVm {
   /** Their names, when all files of deleted ones are merged. */
   async snapshots(): Promise<readonly string[]> {
     await this.desk.shows(`${this.line("snapshot list")} 2>&1 | grep -c 'to be merged'`, /^0/);
-    return (await this.must("snapshot list -q")).split("\n").filter(Boolean);
+    return (await this.must("snapshot list -o name")).split("\n").filter(Boolean);
   }
 
   async backups(): Promise<readonly Backup[]> {
