@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /** Random steps with snapshots, under leases. VIRTX_TEST_STEPS sets their number, VIRTX_TEST_SEED their course. */
 import assert from "node:assert/strict";
+import { print } from "../../scripts/progress.ts";
 import { LabCluster } from "../lab/support/lab_cluster.ts";
 import { untilJoined } from "../lab/support/leased_lab.ts";
 import { TestLab } from "../lab/support/test_lab.ts";
@@ -61,7 +62,7 @@ Deno.test("each revert gives the data of its moment, clones are independent, and
       ...moments.size > 0 ? ["revert", "revert", "delete", "delete", "delete", "delete"] as const : [],
       ...["migrate", "clone"] as const,
     ]);
-    console.log(`Seed ${SEED}, step ${n}: ${kind}`);
+    print(`Seed ${SEED}, step ${n}: ${kind}\n`);
     await vm.write();
     await steps[kind](n);
     await vm.check(kind);

@@ -60,7 +60,7 @@ export class KnownDevices {
 
   /**
    * Prepares the start of a VM: its host must not use the devices itself, and they are remembered.
-   * @throws VirtxError conflict: one is mounted, for example
+   * @throws VirtxError conflict: one is mounted or gone, for example
    */
   async take({ uuid, xml }: DefinedDomain): Promise<void> {
     for (const path of writtenDevices(xml)) {
@@ -70,8 +70,17 @@ export class KnownDevices {
         throw VirtxError.wrap(error, `Cannot start VM "${this.#o.vmName(uuid)}"`);
       }
     }
-    const devices = identified(this.#o.storage, writtenDevices(xml));
-    if (JSON.stringify(devices) === JSON.stringify(ifReadable(() => knownDevicesOf(xml)) ?? [])) return;
+    const used = writtenDevices(xml), known = ifReadable(() => knownDevicesOf(xml)) ?? [];
+    const devices = identified(this.#o.storage, used);
+    // The start would fail anyway, but only after the VM has lost the identity and the lease of that LUN.
+    const lost = known.find(({ path }) =>
+      path.startsWith("/") && used.includes(path) && devices.every((one) => one.path !== path)
+    );
+    if (lost !== undefined) {
+      const why = `this host has no device at "${lost.path}" any more`;
+      throw new VirtxError("conflict", `Cannot start VM "${this.#o.vmName(uuid)}": ${why}`);
+    }
+    if (JSON.stringify(devices) === JSON.stringify(known)) return;
     await this.#o.hypervisor.setMetadata(uuid, { ...devicesMetadata(devices), live: false });
   }
 }
