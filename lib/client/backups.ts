@@ -71,7 +71,7 @@ export async function* backupData(
   server: Server,
   { vm, name }: Backup,
   disk: number,
-): AsyncGenerator<{ readonly offset: number; readonly bytes: Uint8Array }> {
+): AsyncGenerator<{ readonly offset: number; readonly bytes: Uint8Array<ArrayBuffer> }> {
   const at = (part: string) => `/vms/${vm}/backups/${part}?name=${name}&disk=${disk}`;
   for (let next: number | undefined = 0; next !== undefined;) {
     const list: Fields = fieldsOf(

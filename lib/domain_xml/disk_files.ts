@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /** What the XML of a VM says about the file of one disk. */
+import { DiskDevice } from "../model/enums.ts";
+import { parseAllDisks } from "./parse.ts";
 import { isImageFile } from "../model/image.ts";
 import { attribute, child, children, descend, element, printXml, type XmlElement } from "./element.ts";
 import { fileIn, layerElements, rootElement } from "./layers.ts";
@@ -56,4 +58,10 @@ export function mirrorXml(xml: string, path: string): string {
 
 function disksIn(xml: string): readonly XmlElement[] {
   return children(child(readXml(xml, "domain", "kept"), "devices"), "disk");
+}
+
+/** The paths of all disks but CDs. */
+export function writtenDisks(xml: string): readonly string[] {
+  return parseAllDisks(xml).filter(({ path, device }) => path !== "" && device !== DiskDevice.cdrom)
+    .map(({ path }) => path);
 }

@@ -147,7 +147,9 @@ export function continuedXml(saved: string, definition: string): string {
   return document.print();
 }
 
-/** libvirt reads the rest of the chain from the header of the disk's own file, as it does without snapshots. */
+/**
+ * libvirt reads the rest of the chain from the header of the disk's own file, as it does without snapshots.
+ */
 function writeChain(disk: XmlNode, [top = "", ...bases]: readonly string[]): void {
   const formatOf = (file: string) => file.endsWith(".qcow2") ? "qcow2" : "raw";
   (disk.child("driver") ?? disk.append(element("driver", { name: "qemu" }))).set("type", formatOf(top));

@@ -284,7 +284,8 @@ const SYMBOLS = {
   virDomainCheckpointDelete: { parameters: ["pointer", "u32"], result: "i32", nonblocking: true },
   // int virDomainCheckpointFree(virDomainCheckpointPtr checkpoint);
   virDomainCheckpointFree: { parameters: ["pointer"], result: "i32" },
-  // int virDomainFSFreeze(virDomainPtr dom, const char **mountpoints, unsigned int count, unsigned int flags);
+  // int virDomainFSFreeze(virDomainPtr dom, const char **mountpoints, unsigned int count, unsigned int
+  // flags);
   virDomainFSFreeze: { parameters: ["pointer", "buffer", "u32", "u32"], result: "i32", nonblocking: true },
   // int virDomainFSThaw(virDomainPtr dom, const char **mountpoints, unsigned int count, unsigned int flags);
   virDomainFSThaw: { parameters: ["pointer", "buffer", "u32", "u32"], result: "i32", nonblocking: true },

@@ -28,8 +28,8 @@ export class Mirrors {
   }
 
   /**
-   * virDomainBlockCommit: writes a file of the disk's chain into its parent. The job ends by itself, unless the
-   * guest writes to that file: then the parent is a mirror.
+   * virDomainBlockCommit: writes a file of the disk's chain into its parent. The job ends by itself, unless
+   * the guest writes to that file: then the parent is a mirror.
    */
   async commit(
     uuid: string,

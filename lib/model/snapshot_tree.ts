@@ -12,7 +12,7 @@
 import { type Consistency, snapshotFile } from "./snapshot.ts";
 
 /** The id of the layer that is the disk's own file. */
-export const ROOT = "";
+const ROOT = "";
 
 export interface LayeredDisk {
   /** The layer to which the guest writes. */
@@ -135,8 +135,8 @@ export function deleted(tree: SnapshotTree, { id, parent }: SnapshotRecord): Sna
 }
 
 /**
- * The next step towards a tree without litter, the most urgent first. Undefined if there is none. A layer with
- * several children stays, also without a name.
+ * The next step towards a tree without litter, the most urgent first. Undefined if there is none. A layer
+ * with several children stays, also without a name.
  * @param present the chain that each disk really has, by default that of the tree. See {@link isSound}
  */
 export function nextStep(

@@ -71,8 +71,8 @@ export interface Disk {
   /** With `image`: the file only gets what the guest writes, and the rest is read from the image. */
   readonly linked?: boolean | undefined;
   /**
-   * Its content is a disk in a backup: `<uuid of its VM>/<name>/<position>`. Then `source` only names the disk
-   * whose place it takes.
+   * Its content is a disk in a backup: `<uuid of its VM>/<name>/<position>`. Then `source` only names the
+   * disk whose place it takes.
    */
   readonly backup?: string | undefined;
 }

@@ -12,6 +12,10 @@ const SYMBOLS = {
   open: { parameters: ["buffer", "i32", "u32"], result: "i32" },
   // ssize_t write(int fd, const void *buf, size_t count);
   write: { parameters: ["i32", "buffer", "usize"], result: "isize" },
+  // ssize_t pwrite(int fd, const void *buf, size_t count, off_t offset);
+  pwrite: { parameters: ["i32", "buffer", "usize", "i64"], result: "isize" },
+  // int ftruncate(int fd, off_t length);
+  ftruncate: { parameters: ["i32", "i64"], result: "i32" },
   // int fsync(int fd);
   fsync: { parameters: ["i32"], result: "i32" },
   // int close(int fd);
@@ -53,8 +57,8 @@ export interface FileAccess {
 }
 
 /**
- * Small files outside of virtxd's own directories: the configuration of the user who runs the client, its
- * data for completion, the files for an editor, and the certificates of libvirt. They are written through
+ * Files outside of virtxd's own directories: the configuration of the user who runs the client, its data for
+ * completion, the files for an editor, downloads, and the certificates of libvirt. They are written through
  * libc, because the executable itself may only write below /vms, /run/virtxd and /var/lib/virtxd. The calls
  * are synchronous.
  *
@@ -111,6 +115,45 @@ export class UserFiles implements Disposable {
       throw error;
     } finally {
       close(fd);
+    }
+  }
+
+  /**
+   * Writes a new file of this length, with holes between the pieces. It only gets its name when it is
+   * complete.
+   */
+  async createSparse(
+    path: string,
+    length: number,
+    pieces: AsyncIterable<{ readonly offset: number; readonly bytes: Uint8Array<ArrayBuffer> }>,
+  ): Promise<void> {
+    const { open, ftruncate, pwrite, fsync, rename, close } = this.#library.symbols;
+    const checked = (result: number | bigint) => {
+      if (result < 0) throw this.#failure(`Cannot write "${path}"`);
+      return Number(result);
+    };
+    const part = cString(`${path}.part`);
+    const fd = checked(open(part, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, FILE_MODE));
+    try {
+      checked(ftruncate(fd, BigInt(length)));
+      for await (const { offset, bytes } of pieces) {
+        for (let done = 0; done < bytes.length;) {
+          done += checked(
+            pwrite(fd, bytes.subarray(done), BigInt(bytes.length - done), BigInt(offset + done)),
+          );
+        }
+      }
+      checked(fsync(fd));
+      checked(rename(part, cString(path)));
+    } finally {
+      close(fd);
+    }
+  }
+
+  /** Creates one directory that only this user can access. It must not exist. */
+  createDirectory(path: string): void {
+    if (this.#library.symbols.mkdir(cString(path), DIRECTORY_MODE) !== 0) {
+      throw this.#failure(`Cannot create the directory "${path}"`);
     }
   }
 

@@ -66,10 +66,10 @@ export interface BackupStoreOptions {
 }
 
 /**
- * The backups in the pools of files. Each is a directory with a qcow2 image of each disk, and a manifest. That
- * is written last and removed first, so a directory without it is no backup. An incremental image names its
- * parent by a relative path: a copy of a VM's directory can be read by qemu-img alone. The errors only give
- * the reason.
+ * The backups in the pools of files. Each is a directory with a qcow2 image of each disk, and a manifest.
+ * That is written last and removed first, so a directory without it is no backup. An incremental image names
+ * its parent by a relative path: a copy of a VM's directory can be read by qemu-img alone. The errors only
+ * give the reason.
  */
 export class BackupStore {
   readonly #o: BackupStoreOptions;
@@ -180,7 +180,8 @@ export class BackupStore {
   }
 
   /**
-   * The parts of a range that have changed since an earlier backup, in order. Without one, those that have data.
+   * The parts of a range that have changed since an earlier backup, in order. Without one, those that have
+   * data.
    * @throws VirtxError conflict: the changes since then are not known; as {@link chain}
    */
   async extents(
@@ -216,8 +217,8 @@ export class BackupStore {
   }
 
   /**
-   * Chooses the place of a new backup. Creates nothing. Its name is later than those of all others, also if the
-   * clock is wrong.
+   * Chooses the place of a new backup. Creates nothing. Its name is later than those of all others, also if
+   * the clock is wrong.
    * @throws VirtxError no_such_pool
    */
   async plan(vm: string, pool: string, now: number): Promise<BackupPlace> {

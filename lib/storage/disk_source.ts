@@ -36,8 +36,8 @@ export interface DiskSource {
 }
 
 /**
- * A disk to be created. With `isMirror`, it only gets the size of its source: QEMU copies the content. `layers`
- * are those of snapshots over the source, the top first.
+ * A disk to be created. With `isMirror`, it only gets the size of its source: QEMU copies the content.
+ * `layers` are those of snapshots over the source, the top first.
  */
 export type NewDisk = Disk & { readonly isMirror?: boolean; readonly layers?: readonly string[] };
 

@@ -186,8 +186,8 @@ export class ImageCatalogue {
   }
 
   /**
-   * Deletes an image for good. It is marked before the VMs are looked at. So of a deletion and a new linked disk
-   * at the same instant, at least one sees the other.
+   * Deletes an image for good. It is marked before the VMs are looked at. So of a deletion and a new linked
+   * disk at the same instant, at least one sees the other.
    * @param usersOf which of these files a VM needs, each with a description of it
    * @throws VirtxError no_such_image; conflict: a disk is linked to it, or being made from it
    */

@@ -119,7 +119,9 @@ export function imageAt(path: string): { readonly name: string; readonly directo
   throw new VirtxError("invalid", "block devices are never deleted");
 }
 
-/** Makes a directory below `.virtxd` for files that QEMU opens. The trash may have made that for root alone. */
+/**
+ * Makes a directory below `.virtxd` for files that QEMU opens. The trash may have made that for root alone.
+ */
 export async function makeForGuests(tree: Tree, directory: string): Promise<void> {
   await tree.make(directory, IMAGE_DIRECTORY_MODE);
   const own = tree.at(directory.slice(0, directory.indexOf(OWN_DIRECTORY)) + OWN_DIRECTORY);

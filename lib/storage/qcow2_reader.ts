@@ -19,7 +19,9 @@ export interface Run {
   readonly at: number | undefined;
 }
 
-/** Reads the tables of a qcow2 image that virtxd has made (QEMU's docs/interop/qcow2.txt, "Cluster mapping"). */
+/**
+ * Reads the tables of a qcow2 image that virtxd has made (QEMU's docs/interop/qcow2.txt, "Cluster mapping").
+ */
 export class Qcow2Reader {
   private constructor(
     private readonly files: Files,

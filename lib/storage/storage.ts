@@ -485,8 +485,8 @@ export class Storage {
   }
 
   /**
-   * The VM from whose template or backup a new disk is made, and the real path of its UEFI variables. That file
-   * need not exist. Undefined if the disk is made in another way.
+   * The VM from whose template or backup a new disk is made, and the real path of its UEFI variables. That
+   * file need not exist. Undefined if the disk is made in another way.
    */
   async storedVm(
     { image, backup }: Disk,

@@ -7,8 +7,8 @@ import type { Vmdef } from "../model/vm.ts";
 export const STORED_VARIABLES = "variables.fd";
 
 /**
- * The definition in a backup or a template, or undefined if it has no such form. It may break rules, like that
- * of any VM of another tool. They are checked when a VM is made from it.
+ * The definition in a backup or a template, or undefined if it has no such form. It may break rules, like
+ * that of any VM of another tool. They are checked when a VM is made from it.
  */
 export function storedVmdef(value: unknown): Vmdef | undefined {
   try {

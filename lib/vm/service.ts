@@ -29,7 +29,7 @@ import { Settlement } from "./changes/settlement.ts";
 import { SharedDefinitions } from "./changes/shared_definitions.ts";
 import { Updates } from "./changes/updates.ts";
 import { Variables } from "./changes/variables.ts";
-import { BackupRuns } from "./backups/backup_runs.ts";
+import { BackupRuns } from "./local/backup_runs.ts";
 import { DiskCare } from "./disk_care.ts";
 import { GuestAddresses } from "./guest/addresses.ts";
 import { Agents } from "./guest/agents.ts";

@@ -56,7 +56,7 @@ const bench: Bench = async ({ skip }) => {
   );
   await compare(
     "grow a disk",
-    "vm resize-disk thin thin.qcow2 200GiB",
+    "vm update thin --disk path=/vms/ds/thin.qcow2,size=200GiB",
     "qemu-img resize /vms/ds/other.qcow2 200G",
   );
   await compare(

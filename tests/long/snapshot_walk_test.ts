@@ -1,5 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-/** Random steps with snapshots, under leases. VIRTX_TEST_STEPS sets their number, VIRTX_TEST_SEED their course. */
+/**
+ * Random steps with snapshots, under leases. VIRTX_TEST_STEPS sets their number, VIRTX_TEST_SEED their
+ * course.
+ */
 import assert from "node:assert/strict";
 import { print } from "../../scripts/progress.ts";
 import { LabCluster } from "../lab/support/lab_cluster.ts";

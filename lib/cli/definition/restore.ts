@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /** The definitions that bring back what a backup or a template has. */
-import { basename, dirname } from "node:path/posix";
 import type { Backup, BackupDisk } from "../../model/backup.ts";
 import { DiskDevice, DiskManagement, DiskProvisioning } from "../../model/enums.ts";
 import { VirtxError } from "../../model/error.ts";
@@ -45,7 +44,7 @@ export function withRestoredDisks(def: Vmdef, backup: Backup, pool?: string): Vm
       const why = `it has no file for disk ${saved.path}; restore the backup as a new VM (--name)`;
       throw new VirtxError("conflict", `Cannot restore VM "${def.name}" in place: ${why}`);
     }
-    const directory = pool === undefined ? dirname(disk.path) : directoryIn(pool, def.name);
+    const directory = pool === undefined ? disk.path.replace(/\/[^/]*$/, "") : directoryIn(pool, def.name);
     const suffix = `restored-${crypto.randomUUID().slice(0, 4)}.${
       disk.path.endsWith(".raw") ? "raw" : "qcow2"
     }`;
@@ -106,5 +105,5 @@ function withNewFiles(def: Vmdef, all: readonly Disk[], pool: string | undefined
 
 /** The name of a disk's file without its extension, and without what a restore has added. */
 function stemOf(path: string): string {
-  return basename(path).replace(/(\.restored-[0-9a-f]{4})?\.[^.]+$/, "");
+  return path.replace(/.*\//, "").replace(/(\.restored-[0-9a-f]{4})?\.[^.]+$/, "");
 }

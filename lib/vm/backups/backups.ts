@@ -26,8 +26,8 @@ import { Original, type OriginalOptions } from "../changes/clones.ts";
 import type { FreezeOptions } from "../guest/freezes.ts";
 import type { BackupUseCases } from "../interfaces/disk_use_cases.ts";
 import type { OperationControl } from "../operations/operation_handle.ts";
-import { writtenDisks } from "../snapshots/taking.ts";
-import type { BackupRuns } from "./backup_runs.ts";
+import { writtenDisks } from "../../domain_xml/disk_files.ts";
+import type { BackupRuns } from "../local/backup_runs.ts";
 import { beginGuestBackup, endGuestBackup, type PlannedBackupDisk } from "./guest_backup.ts";
 
 /** Dependencies of {@link Backups}. Fault points: `backup.` and `marked`, `begun`, `copied`, `finished`. */

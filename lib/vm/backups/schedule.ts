@@ -25,8 +25,8 @@ export interface BackupScheduleOptions {
 export type Track = (vm: string, work: (control: OperationControl) => Promise<unknown>) => Promise<unknown>;
 
 /**
- * Backs up the VMs of this host by their rules, one at a time. The backups themselves tell when the next one is
- * due, so the schedule follows a VM to any host.
+ * Backs up the VMs of this host by their rules, one at a time. The backups themselves tell when the next one
+ * is due, so the schedule follows a VM to any host.
  */
 export class BackupSchedule {
   readonly #o: BackupScheduleOptions;

@@ -35,8 +35,8 @@ export interface OriginalOptions {
 }
 
 /**
- * A VM of this host that is being copied while it is off. Its lock is not held meanwhile, so that many clones can
- * be made at once. The copy fails if the VM has run before all disks were read.
+ * A VM of this host that is being copied while it is off. Its lock is not held meanwhile, so that many clones
+ * can be made at once. The copy fails if the VM has run before all disks were read.
  */
 export class Original {
   private constructor(

@@ -139,7 +139,9 @@ export class Creations {
     });
   }
 
-  /** The step that gives a VM the UEFI variables of its template or backup. Many systems only boot by them. */
+  /**
+   * The step that gives a VM the UEFI variables of its template or backup. Many systems only boot by them.
+   */
   async #storedVariables(uuid: string, def: Vmdef): Promise<Pick<ChangePlan, "copies" | "complete">> {
     const { storage } = this.#o;
     const stored = def.firmware === Firmware.uefi ? await storage.storedVm(def.osdisk) : undefined;

@@ -9,7 +9,7 @@ import { onStorage } from "../../posix/storage_error.ts";
 import type { Registry } from "../../registry/registry.ts";
 import type { TemplateUseCases } from "../interfaces/disk_use_cases.ts";
 import type { OperationControl } from "../operations/operation_handle.ts";
-import { writtenDisks } from "../snapshots/taking.ts";
+import { writtenDisks } from "../../domain_xml/disk_files.ts";
 import { Original, type OriginalOptions } from "./clones.ts";
 
 /** A template is an image that has all disks of a VM, its definition and its UEFI variables. */

@@ -17,9 +17,9 @@ export interface FreezeOptions {
 }
 
 /**
- * Runs a short task while the file systems of a guest are frozen. Without an agent, or if that fails, the task
- * runs all the same. The definition has a mark meanwhile, by which {@link thaw} follows after a crash. Needs
- * the VM's lock.
+ * Runs a short task while the file systems of a guest are frozen. Without an agent, or if that fails, the
+ * task runs all the same. The definition has a mark meanwhile, by which {@link thaw} follows after a crash.
+ * Needs the VM's lock.
  * @returns what the disks were like
  */
 export async function whileFrozen(

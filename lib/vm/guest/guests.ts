@@ -32,7 +32,7 @@ import { onStorage } from "../../posix/storage_error.ts";
 import type { VmRecords } from "../../registry/ownership.ts";
 import type { Clock } from "../../std/clock.ts";
 import type { Storage } from "../../storage/storage.ts";
-import type { BackupRuns } from "../backups/backup_runs.ts";
+import type { BackupRuns } from "../local/backup_runs.ts";
 import type { Settlement } from "../changes/settlement.ts";
 import type { DesiredStates } from "./desired_states.ts";
 import type { GuestLeases } from "../leases/guest_leases.ts";

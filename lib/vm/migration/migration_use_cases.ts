@@ -26,7 +26,7 @@ import type { KnownDevices } from "../ownership/known_devices.ts";
 import type { VmHolders } from "../ownership/vm_holders.ts";
 import { readable } from "../local/readable.ts";
 import type { BegunMigration } from "../interfaces/use_cases.ts";
-import type { BackupRuns } from "../backups/backup_runs.ts";
+import type { BackupRuns } from "../local/backup_runs.ts";
 import type { VmWork } from "../changes/work.ts";
 import type { Migrations } from "./migrations.ts";
 import type { MigrationPlanner } from "./migration_planner.ts";
@@ -122,7 +122,9 @@ export class MigrationUseCases {
     }, { signal: control?.signal });
   }
 
-  /** A backup is not given up for a migration that no host would take. A libvirt that is busy may not tell. */
+  /**
+   * A backup is not given up for a migration that no host would take. A libvirt that is busy may not tell.
+   */
   async #outlastBackup(uuid: string, options: VmMigrateOptions): Promise<void> {
     if (!this.#o.runs.has(uuid)) return;
     const isPossible = await this.targets(uuid, options).then((all) => all.some(({ fits }) => fits), isAway);

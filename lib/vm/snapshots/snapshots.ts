@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { isDefect, logFailure } from "../../diagnostics/defect.ts";
+import { writtenDisks } from "../../domain_xml/disk_files.ts";
 import { pendingChanges } from "../../domain_xml/live/plan.ts";
 import { chainsIn, continuedXml, readTree, withNewGeneration } from "../../domain_xml/snapshots.ts";
 import type { DefinedDomain } from "../../host/monitor.ts";
@@ -16,7 +17,7 @@ import type { SnapshotUseCases } from "../interfaces/disk_use_cases.ts";
 import type { VmTurns } from "../local/turns.ts";
 import type { OperationControl } from "../operations/operation_handle.ts";
 import { LayeredVm, type LayeredVmOptions } from "./layered_vm.ts";
-import { takeSnapshot, withNewTops, writtenDisks } from "./taking.ts";
+import { takeSnapshot, withNewTops } from "./taking.ts";
 import { ALL, QUICK, Tidying, URGENT } from "./tidying.ts";
 
 /** Dependencies of {@link Snapshots}. */

@@ -1,11 +1,10 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /** Takes a snapshot. */
-import { plainImageProblem } from "../../domain_xml/disk_files.ts";
+import { plainImageProblem, writtenDisks } from "../../domain_xml/disk_files.ts";
 import { hasLocalTpm } from "../../domain_xml/left_behind.ts";
-import { parseAllDisks, parseDomainXml } from "../../domain_xml/parse.ts";
+import { parseDomainXml } from "../../domain_xml/parse.ts";
 import { switchXml } from "../../domain_xml/snapshots.ts";
 import { variablesFile } from "../../domain_xml/variables.ts";
-import { DiskDevice } from "../../model/enums.ts";
 import { VirtxError } from "../../model/error.ts";
 import { IMAGES_ROOT, isBelow, variablesPath } from "../../model/paths.ts";
 import { type Consistency, type SnapshotOptions, SNAPSHOTS_MAX } from "../../model/snapshot.ts";
@@ -21,9 +20,9 @@ import type { LayeredVm, LayeredVmOptions, LayerState } from "./layered_vm.ts";
 type Options = LayeredVmOptions & { readonly clock: Clock };
 
 /**
- * The definition gets the new tops before the guest does. They are empty, so a restart with them finds all that
- * the guest has written, whenever its host is lost. The snapshot gets its name last. If this throws, it has
- * only left litter. The errors only give the reason.
+ * The definition gets the new tops before the guest does. They are empty, so a restart with them finds all
+ * that the guest has written, whenever its host is lost. The snapshot gets its name last. If this throws, it
+ * has only left litter. The errors only give the reason.
  */
 export async function takeSnapshot(
   o: Options,
@@ -145,12 +144,6 @@ async function chosenDisks(
     throw refuse("it has passwords, which libvirt would write to the shared storage with its memory");
   }
   return disks;
-}
-
-/** The paths of all disks but CDs. */
-export function writtenDisks(xml: string): readonly string[] {
-  return parseAllDisks(xml).filter(({ path, device }) => path !== "" && device !== DiskDevice.cdrom)
-    .map(({ path }) => path);
 }
 
 function newId(): string {

@@ -101,8 +101,8 @@ export class Tidying {
   }
 
   /**
-   * QEMU merges, and drops the layer from its chain. If that is the top, the guest is paused until the registry
-   * names the parent: a restart with the old top would hide what the guest writes from then on.
+   * QEMU merges, and drops the layer from its chain. If that is the top, the guest is paused until the
+   * registry names the parent: a restart with the old top would hide what the guest writes from then on.
    */
   async #mergeInGuest(tree: trees.SnapshotTree, layer: trees.Layer, target: string): Promise<void> {
     const { hypervisor, fault } = this.o;

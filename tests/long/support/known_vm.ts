@@ -12,8 +12,8 @@ const BLOCKS = 32;
 export type Content = readonly (readonly number[])[];
 
 /**
- * A VM without an operating system, with a qcow2 and a raw disk. The test writes to them through the devices of
- * its QEMU, as a guest does, and knows what they must have.
+ * A VM without an operating system, with a qcow2 and a raw disk. The test writes to them through the devices
+ * of its QEMU, as a guest does, and knows what they must have.
  */
 export class KnownVm {
   content: Content = [Array(BLOCKS).fill(0), Array(BLOCKS).fill(0)];

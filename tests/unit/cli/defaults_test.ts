@@ -17,7 +17,10 @@ async function served() {
   await using held = new AsyncDisposableStack();
   const shared = held.use(await SharedStorage.create());
   const [defaults, { images }] = [new DefaultsRecord(shared.tree), shared.storage()];
-  const fixture = apiFixture({ defaults, images });
+  const fixture = apiFixture({
+    defaults,
+    images: Object.assign(images, { delete: () => assert.fail("not used") }),
+  });
   const listeners = held.use(await Listeners.open(fixture.app, [{ hostname: "127.0.0.1", port: 0 }]));
   const env = { HOME: shared.root, VIRTX_ARGV0: "virtx", VIRTX_API_SERVER: listeners.addresses[0] ?? "" };
   const virtx = async (line: string) => {
