@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /** The definitions that bring back what a backup or a template has. */
-import { basename, dirname } from "node:path/posix";
+import { basename, dirname, extname } from "node:path/posix";
 import type { Backup, BackupDisk } from "../../model/backup.ts";
 import { DiskDevice, DiskManagement, DiskProvisioning } from "../../model/enums.ts";
 import { VirtxError } from "../../model/error.ts";
@@ -33,16 +33,16 @@ export function restoredDefinition(backup: Backup, name: string | undefined, poo
 
 /**
  * A VM with new files in the place of those of its disks that a backup has.
- * @throws VirtxError conflict: it lacks one, or has it on a block device
+ * @throws VirtxError conflict: it lacks one, has several like it, or has it on a block device
  */
 export function withRestoredDisks(def: Vmdef, backup: Backup, pool?: string): Vmdef {
   const disks = [...allDisks(def)];
   for (const saved of backup.disks) {
-    // An earlier restore has given the disk another name, but the same place.
-    const named = disks.findIndex(({ path }) => stemOf(path) === stemOf(saved.path));
+    const named = positionOf(saved, allDisks(def), backup);
     const disk = disks[named];
     if (disk === undefined || !isBelow(disk.path, IMAGES_ROOT)) {
-      const why = `it has no file for disk ${saved.path}; restore the backup as a new VM (--name)`;
+      const why =
+        `it is not clear which of its files is disk ${saved.path}; restore the backup as a new VM (--name)`;
       throw new VirtxError("conflict", `Cannot restore VM "${def.name}" in place: ${why}`);
     }
     const directory = pool === undefined ? dirname(disk.path) : directoryIn(pool, def.name);
@@ -78,6 +78,25 @@ export function withLinkedDisks(def: Vmdef): Vmdef {
     disk.image ? { ...disk, linked: true } : disk
   );
   return { ...def, osdisk, disks };
+}
+
+/**
+ * Which of a VM's disks is the one in a backup. -1 unless that is certain. A restore has given the file another
+ * name since, and a move another directory.
+ */
+function positionOf(saved: BackupDisk, disks: readonly Disk[], { vmdef }: Backup): number {
+  const keys = [
+    (path: string) => path,
+    (path: string) => `${dirname(path)}/${stemOf(path)}${extname(path)}`,
+    stemOf,
+  ];
+  for (const keyOf of keys) {
+    const isAlike = ({ path, device }: Disk) =>
+      device !== DiskDevice.cdrom && keyOf(path) === keyOf(saved.path);
+    const isUnique = [disks, allDisks(vmdef)].every((all) => all.filter(isAlike).length <= 1);
+    if (isUnique && disks.some(isAlike)) return disks.findIndex(isAlike);
+  }
+  return -1;
 }
 
 function restored(disk: Disk, { vm, name, disks }: Backup, saved: BackupDisk): Disk {

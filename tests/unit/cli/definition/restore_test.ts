@@ -1,0 +1,33 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import assert from "node:assert/strict";
+import { withRestoredDisks } from "../../../../lib/cli/definition/restore.ts";
+import { allDisks } from "../../../../lib/model/vm.ts";
+import { numberedUuid } from "../../../support/vm_info.ts";
+import { disk, SMALL_VMDEF } from "../../../support/vmdef_examples.ts";
+
+function vmOf([first = "", ...others]: readonly string[]) {
+  return { ...SMALL_VMDEF, osdisk: disk(first), disks: others.map((path) => disk(path)) };
+}
+
+/** For each disk of a VM: the position of the disk in the backup that replaces it. */
+function places(paths: readonly string[], saved: readonly string[]) {
+  const restored = withRestoredDisks(vmOf(paths), {
+    ...{ vm: numberedUuid(1), name: "20261226-153000", pool: "/vms", taken: 0, scheduled: false, flaw: "" },
+    consistency: "off",
+    vmdef: vmOf(saved),
+    disks: saved.map((path) => ({ path, bytes: 1 << 20, physical: 1, parent: "", why: "" })),
+  });
+  return allDisks(restored).map(({ backup }) => backup?.split("/")[2]);
+}
+
+Deno.test("a restore in place tells apart disks whose files have the same name", () => {
+  const [fast, slow] = ["/vms/ds/fast/web/disk.qcow2", "/vms/ds/slow/web/disk.qcow2"];
+  const again = (path: string) => path.replace(".qcow2", ".restored-1a2b.qcow2");
+  assert.deepEqual(places([fast, slow], [slow]), [undefined, "0"]);
+  assert.deepEqual(places([fast, slow], [slow, fast]), ["1", "0"]);
+  assert.deepEqual(places([again(fast), again(slow)], [slow]), [undefined, "0"]);
+  assert.deepEqual(places(["/vms/ds/a.qcow2", "/vms/ds/a.raw"], ["/vms/ds/a.raw"]), [undefined, "0"]);
+  assert.deepEqual(places([fast], [slow]), ["0"], "it has moved");
+  assert.throws(() => places([fast], [fast, slow]), /as a new VM/);
+  assert.throws(() => places([fast, slow], ["/vms/ds/disk.qcow2"]), /as a new VM/);
+});
