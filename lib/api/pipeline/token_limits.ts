@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import { isDeepStrictEqual } from "node:util";
 import type * as z from "zod";
 import type { VmEntry } from "../../cluster/inventory/inventory.ts";
+import { backupRuleOf } from "../../model/backup.ts";
 import { DiskManagement } from "../../model/enums.ts";
 import { isNotFound, VirtxError } from "../../model/error.ts";
 import { allDisks, vcpus, type Vmdef, type VmUpdateOptions } from "../../model/vm.ts";
@@ -65,10 +67,7 @@ export class TokenLimits {
     const { uuid, body, exchange: { principal: user } } = input;
     if (user?.kind !== "user" || user.scope?.limits === undefined) return handler(input);
     const { name, scope } = user;
-    if (takesSpace && scope.limits?.disk !== undefined) {
-      const why = "your token has a limit of disk space, and this would not count for it";
-      throw new VirtxError("limit_exceeded", `${id} is not allowed: ${why}`);
-    }
+    if (takesSpace && scope.limits?.disk !== undefined) throw uncounted(id, "this");
     if (starts) return this.#require(id, scope, { user: name, uuid }).then(() => handler(input));
     const definition = definitionIn(body);
     if (definition === undefined) return handler(input);
@@ -114,6 +113,11 @@ export class TokenLimits {
       return { ...NOTHING, ...known && amountsOf(known), vms: 1, vcpus: vm.vcpus };
     };
     const changed = vms.find((vm) => vm.uuid === uuid);
+    const rule = definition && backupRuleOf(definition.custom);
+    const ruleBefore = changed && backupRuleOf(definitions.get(changed)?.custom ?? []);
+    if (limits.disk !== undefined && rule !== undefined && !isDeepStrictEqual(rule, ruleBefore)) {
+      throw uncounted(id, "scheduled backups");
+    }
     const before = changed ? has(changed) : NOTHING;
     const after = definition ? amountsOf(definition, changed && definitions.get(changed)) : before;
     // A guest can keep what it has, and the definition would no longer count that.
@@ -166,6 +170,11 @@ export class TokenLimits {
     });
     return found;
   }
+}
+
+function uncounted(id: string, what: string): VirtxError {
+  const why = `your token has a limit of disk space, and ${what} would not count for it`;
+  return new VirtxError("limit_exceeded", `${id} is not allowed: ${why}`);
 }
 
 function largest(one: Amounts, two: Amounts): Amounts {
