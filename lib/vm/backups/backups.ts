@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import * as z from "zod";
-import { logFailure } from "../../diagnostics/defect.ts";
+import { isDefect, logFailure } from "../../diagnostics/defect.ts";
+import { layersOver } from "../../domain_xml/disk_files.ts";
 import { markChange, readMark } from "../../domain_xml/marks.ts";
 import { parseDomainXml } from "../../domain_xml/parse.ts";
 import {
@@ -21,6 +22,7 @@ import type { Clock } from "../../std/clock.ts";
 import { parseIfJson } from "../../std/json.ts";
 import type { KeyedMutex } from "../../std/mutex.ts";
 import type { BackupPlace, BackupStore, StoredBackup } from "../../storage/backup_store.ts";
+import { toMiB } from "../../storage/image.ts";
 import { STORED_VARIABLES } from "../../storage/stored_vmdef.ts";
 import { Original, type OriginalOptions } from "../changes/clones.ts";
 import type { FreezeOptions } from "../guest/freezes.ts";
@@ -180,7 +182,9 @@ export class Backups implements BackupUseCases {
         await vms.refresh(uuid);
         await fault?.("backup.marked");
         const chainMax = request.full ? 1 : Math.min(request.chainMax ?? Infinity, BACKUP_CHAIN_MAX);
-        const plan = { place, id, live: xml, paths, previous, chainMax };
+        const requireRoom = (disks: readonly PlannedBackupDisk[]) =>
+          this.#requireGuestRoom(place, xml, disks);
+        const plan = { place, id, live: xml, paths, previous, chainMax, requireRoom };
         const begun = original
           ? await this.#beginOffline(original, place, paths)
           : await beginGuestBackup(this.#o, plan, control);
@@ -202,14 +206,33 @@ export class Backups implements BackupUseCases {
     });
   }
 
+  #requireRoom({ pool }: BackupPlace, mib: number): Promise<void> {
+    return this.#o.storage.layers.requireRoom(`${pool === SHARED_ROOT ? IMAGES_ROOT : pool}/backup`, mib);
+  }
+
+  /** Requires room for the disks of a guest that are copied completely. How much has changed is not known. */
+  async #requireGuestRoom(
+    place: BackupPlace,
+    live: string,
+    disks: readonly PlannedBackupDisk[],
+  ): Promise<void> {
+    let mib = 0;
+    for (const { path, bytes } of disks.filter(({ parent }) => parent === undefined)) {
+      // A LUN counts with all of its size, and so does an image that cannot be measured.
+      const content = await this.#o.storage.layers.content([...layersOver(live, path), path]).catch(
+        (error) => {
+          if (isDefect(error)) throw error;
+        },
+      );
+      mib += content?.physicalMiB ?? toMiB(bytes);
+    }
+    await this.#requireRoom(place, mib);
+  }
+
   async #beginOffline(original: Original, place: BackupPlace, paths: readonly string[]) {
-    const { storage, store } = this.#o;
+    const { store } = this.#o;
     const contents = await original.contents(paths);
-    const pool = place.pool === SHARED_ROOT ? IMAGES_ROOT : place.pool;
-    await storage.layers.requireRoom(
-      `${pool}/backup`,
-      contents.reduce((sum, one) => sum + one.physicalMiB, 0),
-    );
+    await this.#requireRoom(place, contents.reduce((sum, one) => sum + one.physicalMiB, 0));
     const files: string[] = [];
     for (const [index, { bytes }] of contents.entries()) {
       files.push(await store.createImage(place, index, bytes));

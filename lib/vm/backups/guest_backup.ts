@@ -29,6 +29,8 @@ export interface GuestBackupPlan {
   readonly previous: StoredBackup | undefined;
   /** The most backups in a chain. 1 asks for a full backup. */
   readonly chainMax: number;
+  /** @throws VirtxError no_space */
+  readonly requireRoom: (disks: readonly PlannedBackupDisk[]) => Promise<void>;
 }
 
 /** The name of the checkpoint that begins with a backup. */
@@ -53,6 +55,7 @@ export async function beginGuestBackup(o: Options, plan: GuestBackupPlan, contro
     disks.push({ path, bytes, parent, why, tracked: disk.tracked });
     copied.push({ ...disk, file, since: parent && checkpointOf(parent.id) });
   }
+  await plan.requireRoom(disks);
   const checkpoint = { name: checkpointOf(id), disks: trackedTargets(copied) };
   const [since] = copied.flatMap(({ since: name, target: disk }) => name ? [{ name, disk }] : []);
   const begin = () => hypervisor.backups.begin(place.vm, backupXml(copied), checkpoint, since);
