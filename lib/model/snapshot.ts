@@ -44,11 +44,16 @@ export interface SnapshotOptions {
   readonly exclude: readonly string[];
 }
 
-const SNAPSHOT_FILE = /\.layer-[0-9a-f]{8}\.(qcow2|memory|fd)$/;
+const SNAPSHOT_FILE = /\.layer-([0-9a-f]{8})\.(qcow2|memory|fd)$/;
 
 /** Whether a file is named like those of snapshots. No request can name such a file. */
 export function isSnapshotFile(path: string): boolean {
   return SNAPSHOT_FILE.test(path);
+}
+
+/** The id in the name of such a file. Empty for any other. */
+export function layerId(path: string): string {
+  return SNAPSHOT_FILE.exec(path)?.[1] ?? "";
 }
 
 /** The path of a file of a snapshot. It lies beside the disk: `root.raw` has `root.layer-1a2b3c4d.qcow2`. */

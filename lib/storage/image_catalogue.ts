@@ -22,9 +22,11 @@ import { contentOf, type MeasuredContent } from "./content.ts";
 import { onlyDiskIn } from "./foreign_images.ts";
 import { toMiB } from "./image.ts";
 import { makeForGuests } from "./image_files.ts";
+import { findLayers } from "./layer_search.ts";
 import { nameBelowRoot, splitName } from "./location.ts";
 import type { PoolRoom } from "./pool_room.ts";
 import type { QemuImg } from "./qemu_img.ts";
+import type { Trash } from "./trash.ts";
 import { type Bench, PRIVATE_FILE, type Workshop } from "./workshop.ts";
 
 /** Below /vms/ds. Each image is a directory in it, with these two files. */
@@ -41,6 +43,7 @@ export interface ImageCatalogueOptions {
   readonly tree: Tree;
   readonly workshop: Workshop;
   readonly room: Pick<PoolRoom, "spareMiB">;
+  readonly trash: Pick<Trash, "bases">;
   readonly qemuImg: Pick<QemuImg, "convert">;
   /** Fault points: `converted`, `added`. */
   readonly fault: FaultHook;
@@ -192,13 +195,23 @@ export class ImageCatalogue {
     name: string,
     usersOf: (paths: readonly string[]) => Promise<ReadonlyMap<string, string>>,
   ): Promise<void> {
-    const { tree, workshop } = this.#o;
+    const { tree, workshop, trash } = this.#o;
     await onStorage(`Cannot delete image "${name}"`, async () => {
       const directory = await this.#require(name);
       await tree.files.write(`${directory}/${DELETING}`, new Uint8Array(), PRIVATE_FILE);
       try {
         const disks = (await tree.files.names(directory)).filter((file) => file.endsWith(".qcow2"));
-        const [user] = (await usersOf(disks.map((file) => `${CATALOGUE_ROOT}/${name}/${file}`))).values();
+        const paths = disks.map((file) => `${CATALOGUE_ROOT}/${name}/${file}`);
+        // The trash first: a VM that is being restored leaves it only when it is defined.
+        const deleted = (await trash.bases()).find(({ base }) => paths.includes(base));
+        if (deleted !== undefined) {
+          const { name, id } = deleted;
+          throw new VirtxError(
+            "disk_in_use",
+            `it is needed by VM "${name}" in the trash; empty entry ${id} first`,
+          );
+        }
+        const [user] = (await usersOf(paths)).values();
         if (user !== undefined) throw new VirtxError("disk_in_use", `it is needed by ${user}`);
         for (const file of disks) {
           if (!await tree.files.isLocked(`${directory}/${file}`)) continue;
@@ -224,6 +237,10 @@ export class ImageCatalogue {
     const { tree, room } = this.#o;
     if (isBelow(from, IMAGES_ROOT)) {
       await tree.missing(splitName(nameBelowRoot(from)).directory); // it refuses symbolic links
+      if ((await findLayers(tree, from)).length > 0) {
+        const why = "it lacks what was written after a snapshot; make a template of its VM instead";
+        throw new VirtxError("conflict", why);
+      }
       return tree.at(nameBelowRoot(from));
     }
     const file = await bench.file("download");

@@ -85,7 +85,8 @@ function virtualSize(view: DataView): bigint {
 
 /**
  * The path of the backing file as an image has it, perhaps relative to the image, or undefined if the image
- * has none or is not in this format. * @throws VirtxError invalid: the name is not within these bytes
+ * has none or is not in this format.
+ * @throws VirtxError invalid: the name is not within these bytes
  */
 export function backingName(start: Uint8Array<ArrayBuffer>): string | undefined {
   const name = backingReference(start);

@@ -184,7 +184,11 @@ export class Storage {
     });
     this.workshop = new Workshop(this.#tree, options.hostUuid);
     const tools = { tree: this.#tree, room: this.room, qemuImg: this.#qemuImg, workshop: this.workshop };
-    this.images = new ImageCatalogue({ ...tools, fault: (point) => fault(`image.${point}`) });
+    this.images = new ImageCatalogue({
+      ...tools,
+      trash: this.trash,
+      fault: (point) => fault(`image.${point}`),
+    });
     this.appliances = new Appliances(tools);
     const { pools } = this;
     this.layers = new Layers({ ...tools, pools });

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { logFailure } from "../diagnostics/defect.ts";
-import { errorMessage, VirtxError } from "../model/error.ts";
+import { errorMessage, isInvalid, VirtxError } from "../model/error.ts";
 import type { Clock } from "../std/clock.ts";
 import type { FaultHook } from "../std/fault.ts";
 import type { Health } from "../diagnostics/health.ts";
@@ -12,6 +12,7 @@ import type { FileMark } from "./file_mark.ts";
 import { IMAGE_DIRECTORY_MODE, imageAt, ImageFiles } from "./image_files.ts";
 import { nameBelowRoot, splitName } from "./location.ts";
 import type { Pools } from "./pools.ts";
+import { backingName, QCOW2_START_BYTES } from "./qcow2.ts";
 import { entryName, TRASH, TrashClaims } from "./trash_claims.ts";
 import { type Located, TrashEntries, type TrashEntry } from "./trash_entries.ts";
 import type { TrashInfo } from "./trash_info.ts";
@@ -111,6 +112,22 @@ export class Trash {
   /** All entries, the oldest first. Those of unknown age come before the others. */
   async list(): Promise<TrashEntry[]> {
     return await onStorage("Cannot read the trash", () => this.#entries.all());
+  }
+
+  /** The backing files that deleted images name, each with its entry and the name of its VM. */
+  async bases(): Promise<readonly { readonly base: string; readonly id: string; readonly name: string }[]> {
+    const found: { base: string; id: string; name: string }[] = [];
+    for (const { id, info, images = [] } of await this.list()) {
+      for (const image of images) {
+        const base = await this.#files.readStart(image, QCOW2_START_BYTES).then(backingName).catch(
+          (error) => {
+            if (!isInvalid(error)) throw error; // a damaged image needs nothing
+          },
+        );
+        if (base) found.push({ base, id, name: info?.name ?? "" });
+      }
+    }
+    return found;
   }
 
   /**

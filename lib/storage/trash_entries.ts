@@ -43,6 +43,8 @@ export interface TrashEntry {
   /** Whether a host is restoring or emptying it, or was interrupted while doing so. */
   readonly busy: boolean;
   readonly files: readonly { readonly path: string; readonly state: TrashedState }[];
+  /** The real paths of its files that are qcow2 images. */
+  readonly images?: readonly string[];
   /** The space that its files take on the storage. */
   readonly bytes: number;
 }
@@ -225,7 +227,9 @@ export class TrashEntries {
         const state: TrashedState = found === undefined ? "missing" : found.isForeign ? "foreign" : "kept";
         return { path, state };
       });
-      return { id, info, damage: "", busy, files, bytes: located.reduce((sum, { bytes }) => sum + bytes, 0) };
+      const images = located.filter(({ path, isForeign }) => path.endsWith(".qcow2") && !isForeign);
+      const bytes = located.reduce((sum, { bytes }) => sum + bytes, 0);
+      return { id, info, damage: "", busy, files, images: images.map(({ trashed }) => trashed), bytes };
     } catch (error) {
       if (!(error instanceof VirtxError) && errnoCode(error) === undefined) throw error;
       return { id, info: undefined, damage: systemReason(error), busy, files: [], bytes: 0 };
