@@ -4,8 +4,11 @@ import { element, printXml } from "./element.ts";
 import { metadataEntry, WORK_NAMESPACES } from "./metadata.ts";
 import { readXml } from "./read.ts";
 
-/** `frozen`: the guest's file systems may be frozen. `backup`: a backup has begun. */
-export type MarkKind = "frozen" | "backup";
+/**
+ * `frozen`: the guest's file systems may be frozen. `backup`: a backup has begun. `forgotten` stays: it has the
+ * ids of layers that were given up.
+ */
+export type MarkKind = "frozen" | "backup" | "forgotten";
 
 /** The text of a mark, or undefined if the definition has none. */
 export function readMark(xml: string | undefined, kind: MarkKind): string | undefined {

@@ -25,6 +25,7 @@ export const WORK_NAMESPACES = {
   snapshots: "virtxd-snapshots",
   frozen: "virtxd-frozen",
   backup: "virtxd-backup",
+  forgotten: "virtxd-forgotten",
 } as const;
 
 /** A block device to which a path in the definition led when the VM last started, or when it got it. */

@@ -73,6 +73,15 @@ export function chainsIn(xml: string): ReadonlyMap<string, readonly string[]> {
   return new Map(disks.map((disk) => [fileIn(rootElement(disk)), layerElements(disk).map(fileIn)]));
 }
 
+/** Tells whether a definition has a layer in a disk or in its tree, or has given it up. */
+export function knowsLayer(xml: string): (id: string) => boolean {
+  const domain = readXml(xml, "domain", "kept");
+  // Not all of the text: the record of a failed operation may name the file.
+  const texts = [NAMESPACE, WORK_NAMESPACES.forgotten].map((name) => metadataEntry(domain, name)?.text ?? "");
+  const known = [...texts, ...disksIn(domain).flatMap(layerElements).map(fileIn)].join();
+  return (id) => known.includes(id);
+}
+
 /** Returns the definition with the tree, and with the chain of each of its disks. */
 export function withTree(xml: string, tree: SnapshotTree): string {
   const document = XmlDocument.parse(xml, "domain");

@@ -6,6 +6,7 @@ import { type Files, parentOf } from "../posix/files.ts";
 import type { Tree } from "../posix/tree.ts";
 import { contentOf, type MeasuredContent } from "./content.ts";
 import { inspectImage, toMiB } from "./image.ts";
+import { findLayers } from "./layer_search.ts";
 import { locateImage, nameBelowRoot, splitName } from "./location.ts";
 import type { PoolRoom } from "./pool_room.ts";
 import type { Pools } from "./pools.ts";
@@ -37,9 +38,10 @@ export class Layers {
   /** Checks and measures a chain, with the image that its last file is linked to. */
   async content(chain: readonly string[]): Promise<MeasuredContent> {
     const parts: MeasuredContent[] = [];
-    for (const path of chain) {
+    for (const [index, path] of chain.entries()) {
       const [{ format }, file] = [locateImage(path), await this.#at(path)];
-      const isLayer = isSnapshotFile(path);
+      // The last one must be complete, whatever its name: other tools may have cut the chain in the definition.
+      const isLayer = index < chain.length - 1;
       const facts = await inspectImage(this.#files, file, format, isLayer ? () => true : isImageFile);
       parts.push({ file, format, bytes: facts.bytes, physicalMiB: facts.physicalMiB });
       if (!isLayer && facts.base) {
@@ -76,6 +78,11 @@ export class Layers {
   async find(path: string): Promise<string | undefined> {
     const file = await this.#own(path);
     return (await this.#files.lstat(file))?.isFile ? file : undefined;
+  }
+
+  /** See {@link findLayers}. */
+  over(disk: string, isKnown?: (id: string) => boolean): Promise<readonly string[]> {
+    return findLayers(this.#o.tree, disk, isKnown);
   }
 
   /** The space that a file takes. 0 if it does not exist. */

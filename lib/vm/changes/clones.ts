@@ -11,6 +11,7 @@ import { OFF } from "../../model/desired_state.ts";
 import { type FieldIssue, VirtxError } from "../../model/error.ts";
 import { IMAGES_ROOT, isBelow } from "../../model/paths.ts";
 import { allDisks, type Vmdef } from "../../model/vm.ts";
+import { onStorage } from "../../posix/storage_error.ts";
 import type { MeasuredContent } from "../../storage/content.ts";
 import type { Storage } from "../../storage/storage.ts";
 import type { LocalVms } from "../local/local_vms.ts";
@@ -19,6 +20,7 @@ import type { DiskOwners } from "../ownership/disk_owners.ts";
 import type { VmHolders } from "../ownership/vm_holders.ts";
 import type { ChangePlan } from "./change_plan.ts";
 import { watchSources } from "./copies.ts";
+import { requireKnownLayers } from "./layered_disks.ts";
 import type { SharedDefinitions } from "./shared_definitions.ts";
 import type { VmWork } from "./work.ts";
 
@@ -62,6 +64,7 @@ export class Original {
         const why = "it has a saved memory, so its disks are not complete; start it and shut it down first";
         throw new VirtxError("conflict", `Cannot ${what}: ${why}`);
       }
+      await onStorage(`Cannot ${what}`, () => requireKnownLayers(o.storage.layers, xml));
       const files = allDisks(readable({ ...domain, xml }, verb).def).map(({ path }) => path)
         .filter((path) => isBelow(path, IMAGES_ROOT)).flatMap((path) => [...layersOver(xml, path), path]);
       const check = await watchSources(o, uuid, files, what);

@@ -9,6 +9,7 @@ import { Firmware } from "../../model/enums.ts";
 import { errorMessage, VirtxError } from "../../model/error.ts";
 import type { Logger } from "../../diagnostics/log.ts";
 import { variablesPath } from "../../model/paths.ts";
+import { isSnapshotFile } from "../../model/snapshot.ts";
 import type { Registry } from "../../registry/registry.ts";
 import type { SecretDefinitions } from "../../registry/secret_definitions.ts";
 import type { Trash } from "../../storage/trash.ts";
@@ -88,7 +89,7 @@ export class DeletedVms implements TrashUseCases {
     // definition.
     const prepare = async (info: TrashInfo, free: readonly string[]) => {
       if (info.xml === undefined || await this.#hostOf(info) !== undefined) return;
-      reclaimed = free.filter((path) => path !== variablesPath(info.vm));
+      reclaimed = free.filter((path) => path !== variablesPath(info.vm) && !isSnapshotFile(path));
       await owners.reclaim(info.vm, reclaimed, attempt);
     };
     const restoring = trash.restore(id, async (info, back, free) => {

@@ -1,11 +1,14 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /** What snapshots mean for changes of a definition. */
 import { layersOver } from "../../domain_xml/disk_files.ts";
-import { readTree } from "../../domain_xml/snapshots.ts";
+import { knowsLayer, readTree } from "../../domain_xml/snapshots.ts";
 import { DiskDevice } from "../../model/enums.ts";
 import { VirtxError } from "../../model/error.ts";
+import { IMAGES_ROOT, isBelow } from "../../model/paths.ts";
 import { filesOf } from "../../model/snapshot_tree.ts";
 import { allDisks, type Disk, ownsStorage, type Vmdef } from "../../model/vm.ts";
+import type { Layers } from "../../storage/layers.ts";
+import { disksOf } from "../ownership/registered_disks.ts";
 import type { PlannedDisk } from "./disks.ts";
 import type { DefinitionObstacle } from "./obstacles.ts";
 
@@ -37,6 +40,28 @@ export function snapshotFiles(xml: string, def: Vmdef, deleted: readonly string[
   const isOwn = (file: string) => deleted.some((disk) => file.startsWith(disk.replace(/[^.]+$/, "layer-")));
   return [...new Set([...layered.flatMap(({ path }) => layersOver(xml, path)), ...filesOf(readTree(xml))])]
     .filter(isOwn);
+}
+
+/**
+ * Refuses a definition that is older than a snapshot, such as that of a host that was away. With it, a guest or
+ * a copy would get old data, and a write would spoil the layers. The errors only give the reason.
+ * @throws VirtxError conflict
+ */
+export async function requireKnownLayers(layers: Pick<Layers, "over">, xml: string): Promise<void> {
+  for (const disk of imageDisks(xml)) {
+    const [layer] = await layers.over(disk, knowsLayer(xml));
+    if (layer === undefined) continue;
+    throw new VirtxError(
+      "conflict",
+      `its definition lacks the layer "${layer}", which has later data of disk "${disk}"; use the definition ` +
+        "of the host that had the VM last (virsh define), or give up that data (virtx snapshot forget)",
+    );
+  }
+}
+
+/** The disks of a definition that can have layers. */
+export function imageDisks(xml: string): readonly string[] {
+  return (disksOf(xml) ?? []).filter((path) => isBelow(path, IMAGES_ROOT));
 }
 
 /** Tells each copy the layers over its source. @param xml the definition that has the sources */

@@ -1,13 +1,16 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import { layersOver } from "../../domain_xml/disk_files.ts";
 import type { DefinedDomain } from "../../host/monitor.ts";
 import type { Hypervisor } from "../../libvirt/hypervisor.ts";
 import type { Vmdef } from "../../model/vm.ts";
+import { onStorage } from "../../posix/storage_error.ts";
 import type { Storage } from "../../storage/storage.ts";
 import type { ChangeOutcome } from "../interfaces/use_cases.ts";
 import type { DiskOwners } from "../ownership/disk_owners.ts";
 import { sourcesOf, watchSources } from "./copies.ts";
 import { beforeGrowth, growAll, growingDisks, type Growth } from "./disk_growth.ts";
 import type { DefinitionChange } from "./guest_edit.ts";
+import { requireKnownLayers } from "./layered_disks.ts";
 
 /** Dependencies of {@link OfflineEdit}. */
 interface Options {
@@ -35,7 +38,13 @@ export class OfflineEdit {
   static async begin(o: Options, domain: DefinedDomain, def: Vmdef): Promise<OfflineEdit> {
     const growing = await growingDisks(o.storage, domain.xml, def);
     // Another VM may have got a file at a path that this definition still names.
-    if (growing.length > 0 || sourcesOf(def).length > 0) await o.owners.requireOwn(domain, "change");
+    if (growing.length > 0 || sourcesOf(def).length > 0) {
+      await o.owners.requireOwn(domain, "change");
+      await onStorage(
+        `Cannot change VM "${def.name}"`,
+        () => requireKnownLayers(o.storage.layers, domain.xml),
+      );
+    }
     for (const disk of growing) await o.storage.requireRoomToGrow(disk);
     return new OfflineEdit(o, domain.uuid, def, growing);
   }
@@ -43,7 +52,7 @@ export class OfflineEdit {
   /** Carries the change out. */
   async carryOut({ plan, holdLeases, apply }: DefinitionChange): Promise<ChangeOutcome> {
     await using _leases = await holdLeases();
-    const sources = sourcesOf(this.def);
+    const sources = sourcesOf(this.def).flatMap((path) => [...layersOver(plan.oldXml, path), path]);
     const check = sources.length > 0
       ? await watchSources(this.#o, this.#uuid, sources, `change VM "${this.def.name}"`)
       : undefined;

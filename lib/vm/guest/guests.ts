@@ -31,6 +31,7 @@ import type { VmRecords } from "../../registry/ownership.ts";
 import type { Clock } from "../../std/clock.ts";
 import type { Storage } from "../../storage/storage.ts";
 import type { BackupRuns } from "../backups/backup_runs.ts";
+import { requireKnownLayers } from "../changes/layered_disks.ts";
 import type { Settlement } from "../changes/settlement.ts";
 import type { DesiredStates } from "./desired_states.ts";
 import type { GuestLeases } from "../leases/guest_leases.ts";
@@ -120,6 +121,10 @@ export class Guests {
       await cloneBases.requireNone(domain);
       knownDevices.requireSame(domain, "start");
       await owners.requireOwn(domain, "start");
+      await onStorage(
+        `Cannot ${vms.what(uuid, "start")}`,
+        () => requireKnownLayers(storage.layers, domain.xml),
+      );
       await this.#o.lunHosts.admit(domain, vms.what(uuid, "start"));
       await knownDevices.take(domain);
       await this.#o.iscsiLogins.adopt(domain);

@@ -111,10 +111,10 @@ export class CloneBases {
   }
 
   /**
-   * Makes sure that a VM may start.
+   * Makes sure that a VM may start, or that its disks may be written to in another way.
    * @throws VirtxError disk_in_use if the VM writes to the backing file of an image, which the message names
    */
-  async requireNone({ uuid, xml }: DefinedDomain): Promise<void> {
+  async requireNone({ uuid, xml }: DefinedDomain, verb = "start"): Promise<void> {
     const { monitor, records, storage, diskUsers, vmName } = this.#o;
     const told = (await records.list()).flatMap(({ host, bases }) =>
       host === monitor.uuid ? bases : bases.filter(isCommon)
@@ -124,6 +124,6 @@ export class CloneBases {
     const { base, perhaps } = await diskUsers.find(same.map(({ path }) => path), uuid, { bases: true });
     const [clone] = [...base, ...perhaps];
     if (clone === undefined) return;
-    throw new VirtxError("disk_in_use", `Cannot start VM "${vmName(uuid)}": ${baseOfClone(...clone)}`);
+    throw new VirtxError("disk_in_use", `Cannot ${verb} VM "${vmName(uuid)}": ${baseOfClone(...clone)}`);
   }
 }

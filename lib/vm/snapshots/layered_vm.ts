@@ -12,8 +12,10 @@ import { onStorage } from "../../posix/storage_error.ts";
 import type { Registry } from "../../registry/registry.ts";
 import type { FaultHook } from "../../std/fault.ts";
 import type { Storage } from "../../storage/storage.ts";
+import { requireKnownLayers } from "../changes/layered_disks.ts";
 import type { DesiredStates } from "../guest/desired_states.ts";
 import type { LocalVms } from "../local/local_vms.ts";
+import type { CloneBases } from "../ownership/clone_bases.ts";
 import type { DiskOwners } from "../ownership/disk_owners.ts";
 import type { VmHolders } from "../ownership/vm_holders.ts";
 
@@ -25,6 +27,7 @@ export interface LayeredVmOptions {
   readonly vms: LocalVms;
   readonly holders: Pick<VmHolders, "require" | "requireIdle">;
   readonly owners: Pick<DiskOwners, "requireOwn">;
+  readonly cloneBases: Pick<CloneBases, "requireNone">;
   readonly desired: Pick<DesiredStates, "isLeftOver">;
   readonly log: Logger;
   /** Fault points: `snapshot.` and the name of each step. */
@@ -80,7 +83,7 @@ export class LayeredVm implements AsyncDisposable {
    * @throws VirtxError conflict: other tools have changed the chain of a disk
    */
   async look(): Promise<LayerState> {
-    const { hypervisor, registry } = this.o;
+    const { hypervisor, storage, registry } = this.o;
     const xml = await hypervisor.definition(this.uuid);
     const live = await hypervisor.isActive(this.uuid) ? await hypervisor.liveXml(this.uuid) : undefined;
     const [tree, defined] = [readTree(xml), chainsIn(xml)];
@@ -97,6 +100,7 @@ export class LayeredVm implements AsyncDisposable {
           "with virtx snapshot forget",
       );
     }
+    await requireKnownLayers(storage.layers, xml);
     await registry.write(this.uuid, xml);
     return { xml, live, tree, chains, used };
   }

@@ -1,15 +1,17 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { isDefect, logFailure } from "../../diagnostics/defect.ts";
 import { pendingChanges } from "../../domain_xml/live/plan.ts";
+import { markChange } from "../../domain_xml/marks.ts";
 import { chainsIn, continuedXml, readTree, withNewGeneration } from "../../domain_xml/snapshots.ts";
 import type { DefinedDomain } from "../../host/monitor.ts";
 import { OFF } from "../../model/desired_state.ts";
 import { Runstate } from "../../model/enums.ts";
 import { errorMessage, VirtxError } from "../../model/error.ts";
-import type { SnapshotList, SnapshotOptions } from "../../model/snapshot.ts";
+import { layerId, type SnapshotList, type SnapshotOptions } from "../../model/snapshot.ts";
 import * as trees from "../../model/snapshot_tree.ts";
 import { onStorage } from "../../posix/storage_error.ts";
 import type { Clock } from "../../std/clock.ts";
+import { imageDisks } from "../changes/layered_disks.ts";
 import type { SharedDefinitions } from "../changes/shared_definitions.ts";
 import type { VmWork } from "../changes/work.ts";
 import type { SnapshotUseCases } from "../interfaces/disk_use_cases.ts";
@@ -123,6 +125,11 @@ export class Snapshots implements SnapshotUseCases {
           "first (virsh blockcommit --active --pivot)";
         throw new VirtxError("conflict", why);
       }
+      // Layers that the definition does not mention would keep the VM from starting.
+      const { hypervisor, storage: { layers } } = this.#o;
+      const left = await Promise.all(imageDisks(vm.domain.xml).map((disk) => layers.over(disk)));
+      const ids = left.flat().map(layerId).join(" ");
+      if (ids !== "") await hypervisor.setMetadata(uuid, markChange("forgotten", ids));
       await vm.save(trees.NO_SNAPSHOTS, "forgotten");
       control?.warn("their files stay beside the disks, with .layer- in their names");
     });
@@ -155,6 +162,10 @@ export class Snapshots implements SnapshotUseCases {
     const { hypervisor, storage: { layers }, shared } = this.#o;
     const refuse = (why: string) =>
       new VirtxError("conflict", `${why}; without the memory it can be started`);
+    // A later start would resume that one, with disks that have changed.
+    if ((await hypervisor.kept(uuid)).managedSave) {
+      throw new VirtxError("conflict", "it has a saved memory; start it and shut it down first");
+    }
     const tree = readTree(xml), snapshot = find(tree, name);
     const file = snapshot.consistency === "memory" && await layers.find(trees.sideFile(snapshot, "memory"));
     if (!file) throw refuse("the snapshot has no memory");

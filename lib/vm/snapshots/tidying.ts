@@ -83,9 +83,10 @@ export class Tidying {
   }
 
   async #merge(state: LayerState, layer: trees.Layer): Promise<void> {
-    const { hypervisor, storage: { layers }, fault } = this.o;
+    const { hypervisor, storage: { layers }, cloneBases, fault } = this.o;
     const { tree, live, used } = state;
     const chain = trees.chainOf(tree, layer);
+    await cloneBases.requireNone(this.vm.domain, "merge the snapshots of");
     await layers.requireRoomToMerge(chain);
     if (live !== undefined && used.get(layer.disk)?.includes(trees.fileOf(layer))) {
       return await this.#mergeInGuest(tree, layer, guestTarget(live, layer.disk) ?? "");
