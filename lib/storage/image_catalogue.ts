@@ -204,15 +204,15 @@ export class ImageCatalogue {
         const paths = disks.map((file) => `${CATALOGUE_ROOT}/${name}/${file}`);
         // The trash first: a VM that is being restored leaves it only when it is defined.
         const deleted = (await trash.bases()).find(({ base }) => paths.includes(base));
+        const [user] = (await usersOf(paths)).values();
+        if (user !== undefined) throw new VirtxError("disk_in_use", `it is needed by ${user}`);
         if (deleted !== undefined) {
           const { name, id } = deleted;
           throw new VirtxError(
             "disk_in_use",
-            `it is needed by VM "${name}" in the trash; empty entry ${id} first`,
+            `it is needed by a disk of VM "${name}" in the trash; empty entry ${id} first`,
           );
         }
-        const [user] = (await usersOf(paths)).values();
-        if (user !== undefined) throw new VirtxError("disk_in_use", `it is needed by ${user}`);
         for (const file of disks) {
           if (!await tree.files.isLocked(`${directory}/${file}`)) continue;
           throw new VirtxError("conflict", "a disk is being made from it; try again later");

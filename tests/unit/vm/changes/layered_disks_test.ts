@@ -164,7 +164,7 @@ Deno.test("an image stays while a disk in the trash is linked to it", async () =
   const remove = () => storage.images.delete("web", (paths) => vms.diskUsers(paths));
   await assert.rejects(remove(), /needed by VM "linked"/);
   const { trash } = await vms.delete(linked, { deletestorage: true });
-  await assert.rejects(remove(), /needed by VM "linked" in the trash/);
+  await assert.rejects(remove(), /a disk of VM "linked" in the trash/);
   await storage.trash.empty(trash?.id ?? "");
   await remove();
 });
