@@ -26,6 +26,8 @@ export interface ChangePlan {
    * deletion was decided.
    */
   readonly remove: ReadonlyMap<string, FileMark | undefined>;
+  /** Whether a guest has them open until it takes part in the change. */
+  readonly hasGuest?: boolean;
   /** Whether to delete them at once instead of moving them to the trash. */
   readonly removeNow?: boolean;
   /** See {@link Change.keepsFirmware}. */

@@ -1,8 +1,9 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { logFailure } from "../../diagnostics/defect.ts";
+import { logFailure, unlessDefect } from "../../diagnostics/defect.ts";
 import type { Logger } from "../../diagnostics/log.ts";
 import type { Hypervisor } from "../../libvirt/hypervisor.ts";
 import { errorMessage, VirtxError } from "../../model/error.ts";
+import { isVolume } from "../../model/volume.ts";
 import type { Change } from "../../registry/change.ts";
 import type { Journal } from "../../registry/journal.ts";
 import type { Registry } from "../../registry/registry.ts";
@@ -140,7 +141,26 @@ export class Changes {
       // What another host has just created at these paths must stay, also empty directories.
       return await this.#abandon(hasFiles ? prepared : { ...prepared, created: [] }, error, isDefined);
     }
-    return withWarning(await this.#decide(prepared), doubt);
+    return withWarning(
+      await this.#decide(plan.hasGuest ? await this.#markedAgain(prepared) : prepared),
+      doubt,
+    );
+  }
+
+  /**
+   * Marks the files that a guest has given up as they are now. They have grown if the guest has written to them
+   * meanwhile, or if QEMU has stored its record of changes in them, and would count as other files.
+   */
+  async #markedAgain(change: Change): Promise<Change> {
+    const { storage, log } = this.#o;
+    if (change.marks === undefined) return change;
+    const marks = { ...change.marks };
+    for (const [path, { inode, born }] of Object.entries(marks)) {
+      if (isVolume(path)) continue;
+      const now = await storage.mark(path).catch(unlessDefect(log, "cannot look at a disk", { path }));
+      if (now && now.inode === inode && now.born === born) marks[path] = now;
+    }
+    return { ...change, marks };
   }
 
   /**

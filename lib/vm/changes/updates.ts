@@ -172,6 +172,7 @@ export class Updates {
           ...(secretXml !== undefined && { secret: { oldXml: secretXml, newXml: edited(secretXml) } }),
           provision: withSourceLayers(plan.provision, xml),
           remove,
+          hasGuest,
           confirm: async () =>
             requireNone(await checker.taken(uuid, vmdef, old, plan), `change VM "${old.name}"`),
         },
