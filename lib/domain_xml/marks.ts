@@ -5,8 +5,8 @@ import { metadataEntry, WORK_NAMESPACES } from "./metadata.ts";
 import { readXml } from "./read.ts";
 
 /**
- * `frozen`: the guest's file systems may be frozen. `backup`: a backup has begun. `forgotten` stays: it has the
- * ids of layers that were given up.
+ * `frozen`: the guest's file systems may be frozen. `backup`: a backup has begun. `forgotten` stays: it has
+ * the ids of layers that were given up.
  */
 export type MarkKind = "frozen" | "backup" | "forgotten";
 

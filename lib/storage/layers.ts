@@ -40,7 +40,7 @@ export class Layers {
     const parts: MeasuredContent[] = [];
     for (const [index, path] of chain.entries()) {
       const [{ format }, file] = [locateImage(path), await this.#at(path)];
-      // The last one must be complete, whatever its name: other tools may have cut the chain in the definition.
+      // The last one must be complete, whatever its name: other tools may have cut the chain short.
       const isLayer = index < chain.length - 1;
       const facts = await inspectImage(this.#files, file, format, isLayer ? () => true : isImageFile);
       parts.push({ file, format, bytes: facts.bytes, physicalMiB: facts.physicalMiB });

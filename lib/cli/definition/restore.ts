@@ -81,8 +81,8 @@ export function withLinkedDisks(def: Vmdef): Vmdef {
 }
 
 /**
- * Which of a VM's disks is the one in a backup. -1 unless that is certain. A restore has given the file another
- * name since, and a move another directory.
+ * Which of a VM's disks is the one in a backup. -1 unless that is certain. A restore has given the file
+ * another name since, and a move another directory.
  */
 function positionOf(saved: BackupDisk, disks: readonly Disk[], { vmdef }: Backup): number {
   const keys = [

@@ -148,8 +148,8 @@ export class Changes {
   }
 
   /**
-   * Marks the files that a guest has given up as they are now. They have grown if the guest has written to them
-   * meanwhile, or if QEMU has stored its record of changes in them, and would count as other files.
+   * Marks the files that a guest has given up as they are now. They have grown if the guest has written to
+   * them meanwhile, or if QEMU has stored its record of changes in them, and would count as other files.
    */
   async #markedAgain(change: Change): Promise<Change> {
     const { storage, log } = this.#o;

@@ -43,8 +43,8 @@ export function snapshotFiles(xml: string, def: Vmdef, deleted: readonly string[
 }
 
 /**
- * Refuses a definition that is older than a snapshot, such as that of a host that was away. With it, a guest or
- * a copy would get old data, and a write would spoil the layers. The errors only give the reason.
+ * Refuses a definition that is older than a snapshot, such as that of a host that was away. With it, a guest
+ * or a copy would get old data, and a write would spoil the layers. The errors only give the reason.
  * @throws VirtxError conflict
  */
 export async function requireKnownLayers(layers: Pick<Layers, "over">, xml: string): Promise<void> {

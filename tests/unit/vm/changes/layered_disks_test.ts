@@ -18,7 +18,7 @@ const BACKUP = { pool: "/vms", full: false, exclude: [], deadline: 1 };
 const named = (name: string, osdisk: Disk): Vmdef => ({ ...SMALL_VMDEF, name, osdisk });
 const snapshot = (name: string) => ({ name, description: "", memory: false, exclude: [] });
 
-/** A host with the VM web. Its first block has ones from before its snapshot, and the second twos from after. */
+/** A host with the VM web. Its first block has ones from before its snapshot, the second later twos. */
 async function withSnapshot(fault?: FaultHook) {
   const host = await VmHost.start(fault);
   const { vms, shared, host: { hypervisor, monitor } } = host;
