@@ -91,7 +91,9 @@ function ambiguous<T extends Named>(
   if (found.length > LISTED_MAX) lines.push(`  … and ${found.length - LISTED_MAX} more`);
   return new VirtxError(
     "ambiguous_name",
-    `${JSON.stringify(ref)} matches ${found.length} ${what}s; use more of ${more}:\n` +
+    `${JSON.stringify(ref)} matches ${found.length} ${
+      what.startsWith("entry ") ? "entries of the trash" : `${what}s`
+    }; use more of ${more}:\n` +
       lines.join("\n"),
   );
 }

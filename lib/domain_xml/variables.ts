@@ -20,6 +20,12 @@ export function localVariables(xml: string): string | undefined {
   return file === undefined || isBelow(file, SHARED_ROOT) ? undefined : file;
 }
 
+/** Tells `warn` if a copy of the VM lacks its UEFI variables. */
+export function warnOfLocalVariables(xml: string, to?: { warn(text: string): void }): void {
+  if (localVariables(xml) === undefined) return;
+  to?.warn("its UEFI variables are left out, because only its host has them; virtx vm modernize moves them");
+}
+
 /** Like {@link variablesFile}, for a parsed document. */
 function variablesFileOf(domain: XmlElement): string | undefined {
   const os = child(domain, "os");

@@ -100,6 +100,7 @@ Deno.test("a full pool stops a merge, a clone and a backup, and nothing is lost"
   const pool = "/vms/ds/small";
   await lab.host(1).exec(["sh", "-c", `mkdir ${pool} && mount -t tmpfs -o size=64m tmpfs ${pool}`]);
   const vm = await KnownVm.start(cluster, seededRandom(3), `${pool}/known`);
+  await vm.desk.shows("virtx storage list", /small/);
   await vm.must("snapshot create a");
   await vm.write(20);
   const fill = `cat /dev/zero > ${pool}/filler; truncate -s -400K ${pool}/filler`;

@@ -50,7 +50,7 @@ Deno.test("each revert gives the data of its moment, clones are independent, and
     migrate: () => vm.migrate(),
     clone: () =>
       whileOff(async () => {
-        await vm.must(`vm clone copy --host virt${vm.at} --start`);
+        await vm.must("vm clone copy --start");
         const clone = await vm.copy("copy");
         await clone.write();
         await clone.check("the clone");

@@ -9,6 +9,7 @@ import { onStorage } from "../../posix/storage_error.ts";
 import type { Registry } from "../../registry/registry.ts";
 import type { TemplateUseCases } from "../interfaces/disk_use_cases.ts";
 import type { OperationControl } from "../operations/operation_handle.ts";
+import { warnOfLocalVariables } from "../../domain_xml/variables.ts";
 import { writtenDisks } from "../../domain_xml/disk_files.ts";
 import { Original, type OriginalOptions } from "./clones.ts";
 
@@ -21,6 +22,7 @@ export class Templates implements TemplateUseCases {
     const verb = `make template "${name}" of`;
     const original = await Original.read(this.o, uuid, verb);
     const { def } = parseDomainXml(original.xml);
+    warnOfLocalVariables(original.xml, control);
     return await onStorage(
       `Cannot ${vms.what(uuid, verb)}`,
       async () =>

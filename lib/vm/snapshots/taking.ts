@@ -4,7 +4,7 @@ import { plainImageProblem, writtenDisks } from "../../domain_xml/disk_files.ts"
 import { hasLocalTpm } from "../../domain_xml/left_behind.ts";
 import { parseDomainXml } from "../../domain_xml/parse.ts";
 import { switchXml } from "../../domain_xml/snapshots.ts";
-import { variablesFile } from "../../domain_xml/variables.ts";
+import { variablesFile, warnOfLocalVariables } from "../../domain_xml/variables.ts";
 import { VirtxError } from "../../model/error.ts";
 import { IMAGES_ROOT, isBelow, variablesPath } from "../../model/paths.ts";
 import { type Consistency, type SnapshotOptions, SNAPSHOTS_MAX } from "../../model/snapshot.ts";
@@ -59,6 +59,7 @@ export async function takeSnapshot(
     await layers.fill(trees.sideFile(snapshot, "fd"), (file) => variables.keep(uuid, file));
   }
   await vm.save(trees.completed(tree, { ...snapshot, name: options.name, consistency }), "named");
+  warnOfLocalVariables(state.xml, control);
   if (hasLocalTpm(state.xml) && !memory) control?.warn("the state of its TPM is not in the snapshot");
 }
 
