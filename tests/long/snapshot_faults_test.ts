@@ -106,7 +106,7 @@ Deno.test("a full pool stops a merge, a clone and a backup, and nothing is lost"
   const fill = `cat /dev/zero > ${pool}/filler; truncate -s -400K ${pool}/filler`;
   await vm.desk.must(fill);
   assert.match((await vm.desk.sh(vm.line(`vm backup --pool ${pool}`))).stderr, /No space|MiB are free/);
-  assert.match((await vm.desk.sh(vm.line("snapshot delete a --yes"))).stderr, /merged later.* MiB are free/);
+  assert.match(await vm.must("snapshot delete a --yes"), /merged later.* MiB are free/);
   await vm.must("vm kill --yes");
   assert.match((await vm.desk.sh(vm.line(`vm clone copy --pool ${pool}`))).stderr, /free|space/);
   assert.deepEqual(await vm.backups(), []);
