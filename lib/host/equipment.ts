@@ -5,7 +5,7 @@ import type { Hypervisor } from "../libvirt/hypervisor.ts";
 import { cpusIn } from "../model/cpu_list.ts";
 import { Firmware } from "../model/enums.ts";
 import { isAway, VirtxError } from "../model/error.ts";
-import { needText, parseNeed } from "../model/needs.ts";
+import { needText, parseNeed, SNAPSHOTS_NEED } from "../model/needs.ts";
 import type { Libc } from "../posix/libc.ts";
 import type { Mappings } from "./mappings.ts";
 import type { HostMonitor } from "./monitor.ts";
@@ -106,8 +106,9 @@ export class Equipment {
         return void await (await this.mappings()).resolve(value, vm);
       case "secret":
         return void await this.secret(value);
+      case "format":
       case undefined:
-        return "the version of virtxd on this host does not know that";
+        return need === SNAPSHOTS_NEED ? undefined : "the version of virtxd on this host does not know that";
     }
   }
 

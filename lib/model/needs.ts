@@ -13,11 +13,15 @@ const KINDS = {
   pages: { field: "hugepage_size", words: (count: string) => `${count} free hugepages of 1 GiB` },
   mapping: { field: "mappings", words: (name: string) => `the mapping "${name}"` },
   secret: { field: "cloud_init_secret", words: (name: string) => `the secret "${name}"` },
+  format: { field: "disks", words: (name: string) => `a virtxd that knows its ${name}` },
 } as const;
 type NeedKind = keyof typeof KINDS;
 
 /** The most needs in a message, and the most characters in one. */
 export const NEEDS_MAX = 256, NEED_MAX = 1_024;
+
+/** An earlier version would take the top layer of a disk for the whole disk. */
+export const SNAPSHOTS_NEED = "format:snapshots";
 
 /** The needs of a definition. */
 export function needsIn(def: Vmdef): readonly string[] {

@@ -4,6 +4,7 @@ import assert from "node:assert/strict";
 import { QEMU_CONF, startLibvirtd } from "../../scripts/lab/services.ts";
 import { CliHost } from "../lab/support/cli_host.ts";
 import { LabCluster } from "../lab/support/lab_cluster.ts";
+import { Lun } from "../lab/support/lun.ts";
 import { TestLab } from "../lab/support/test_lab.ts";
 import { dependentSteps } from "../support/dependent_steps.ts";
 import { seededRandom } from "../support/virtual_time.ts";
@@ -171,4 +172,20 @@ Deno.test("a QEMU that is not root reaches layers, backups and templates", async
   const linked = await vm.copy("linked");
   await linked.write();
   await linked.check("the linked disks");
+});
+
+Deno.test("the LUN of a running guest is backed up, and comes back as a file", async () => {
+  await using lun = await Lun.create(8, "naa.600140500000000000000000000000b0");
+  await using lab = await TestLab.up({ hosts: 1 });
+  await using cluster = await LabCluster.start(lab, { args: ["--block-devices", "/dev/mapper/*"] });
+  const desk = await CliHost.set(cluster);
+  await lun.fill();
+  await lun.map(desk.host, "/dev/mapper/data");
+  await lun.assign(cluster, 1);
+  await desk.must(
+    "virtx vm create --name db --cpu-model maximum --memory 64MiB --disk path=/dev/mapper/data --start",
+  );
+  assert.match((await desk.sh("virtx snapshot create db a")).stderr, /is no file/);
+  await desk.must("virtx vm backup db && virtx backup restore db --name copy");
+  await desk.must("qemu-img compare -U /dev/mapper/data /vms/ds/copy/*");
 });

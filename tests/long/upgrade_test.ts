@@ -125,6 +125,14 @@ Deno.test("a cluster is upgraded host by host while a VM runs, and taken back", 
     await web.answersOn(1);
   });
 
+  await t.step("a VM with snapshots stays away from the earlier version", async () => {
+    const desk = await CliHost.set(cluster, 1);
+    await desk.must("virtx vm create --name layered --host virt1 --memory 64MiB --disk size=1MiB");
+    await desk.must("virtx snapshot create layered a");
+    assert.match((await desk.sh("virtx vm migrate layered --host virt2")).stderr, /knows its snapshots/);
+    await desk.must("virtx vm delete layered --storage --now --yes");
+  });
+
   await t.step("VMs of either live, move and go, asked of either", async () => {
     await lives(cluster, { name: "mine", on: 1, by: 2 });
     await lives(cluster, { name: "yours", on: 2, by: 1 });
