@@ -26,7 +26,7 @@ Deno.test("disks are made from images, moved, cloned and exported with all their
   await using guest = await ServingGuest.find(one, "web1");
 
   await step("the guest has the image, its name and the key, and outlives the image", async () => {
-    assert.match(await one.must("virtx image list"), /^base +32 MiB .* web1$/m);
+    assert.match(await one.must("virtx image list"), /^base +disk +32 MiB .* web1$/m);
     await one.must("virtx image delete base --yes");
     assert.equal(
       await guest.run("hostname; cat /sys/block/vda/size /sys/block/vdb/serial"),
