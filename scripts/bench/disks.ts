@@ -47,7 +47,8 @@ const bench: Bench = async ({ skip }) => {
   );
   const uuid = (await desk.must(`virtx ${create} full --disk path=/vms/ds/full.qcow2,man=managed`)).trim();
   await desk.must(
-    `virsh dumpxml ${uuid} | sed '/<uuid>/d; /<metadata>/,/<.metadata>/d; s/${uuid}/plain/; s/full.qcow2/plain.qcow2/' > plain.xml`,
+    `virsh dumpxml ${uuid} | sed '/<metadata>/,/<.metadata>/d; s/<name>.*</<name>plain</; ` +
+      `s/${uuid}/${crypto.randomUUID()}/; s/full/plain/' > plain.xml`,
   );
   await compare(
     "create a VM with a thin disk of 100 GiB",
