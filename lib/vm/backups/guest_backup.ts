@@ -130,8 +130,9 @@ async function jobEnded(
   control?: OperationControl,
 ) {
   for (let ms = FIRST_LOOK_MS;; ms = Math.min(2 * ms, LOOK_MS)) {
-    if (!await hypervisor.isActive(uuid)) throw new VirtxError("conflict", "the guest has ended");
-    const job = await hypervisor.job(uuid);
+    const job = await hypervisor.job(uuid).catch(async (error) => {
+      throw await hypervisor.isActive(uuid) ? error : new VirtxError("conflict", "the guest has ended");
+    });
     if (job?.operation !== JobOperation.backup) return;
     const [done = 0, total = 0] = [job.dataProcessed, job.dataTotal].map((bytes = 0) =>
       Math.ceil(bytes / 2 ** 20)
