@@ -24,7 +24,7 @@ export function readBackup(item: Fields): Backup {
     pool: item.text("pool"),
     taken: item.number("taken"),
     consistency: readConsistency(item),
-    scheduled: item.raw("scheduled") === true,
+    scheduled: item.flagOr("scheduled", false),
     vmdef: normaliseVmdef(item.raw("vmdef") as Vmdef),
     disks: item.list("disks").map((disk) => ({
       path: disk.text("path"),

@@ -12,12 +12,12 @@ export async function listSnapshots(server: Server, vm: string): Promise<Snapsho
     description: item.text("description"),
     taken: item.number("taken"),
     parent: item.text("parent"),
-    current: item.raw("current") === true,
+    current: item.flagOr("current", false),
     consistency: readConsistency(item),
     disks: item.textsOr("disks", []),
     physical: item.number("physical"),
   }));
-  return { items, unfinished: list.raw("unfinished") === true };
+  return { items, unfinished: list.flagOr("unfinished", false) };
 }
 
 /** One of a later version is taken for the weakest. */

@@ -7,7 +7,7 @@ import { Firmware } from "../model/enums.ts";
 import { isAway, VirtxError } from "../model/error.ts";
 import { needText, parseNeed, SNAPSHOTS_NEED } from "../model/needs.ts";
 import type { Libc } from "../posix/libc.ts";
-import type { Mappings } from "./mappings.ts";
+import { once } from "../std/once.ts";
 import type { HostMonitor } from "./monitor.ts";
 
 /** Dependencies of {@link Equipment}. */
@@ -34,7 +34,6 @@ export interface Lack {
 export class Equipment {
   readonly #o: EquipmentOptions;
   readonly #sysfs: string;
-  #mappings: Promise<Mappings> | undefined;
 
   constructor(options: EquipmentOptions) {
     this.#o = options;
@@ -42,16 +41,14 @@ export class Equipment {
   }
 
   /** Few hosts have mappings, so their code is loaded late. */
-  mappings(): Promise<Mappings> {
-    return this.#mappings ??= Promise.all([import("./mappings.ts"), import("./mapping_sources.ts")]).then(
-      ([{ Mappings }, { MappingSources }]) =>
-        new Mappings({
-          ...this.#o,
-          file: this.#o.mappingsFile,
-          sources: new MappingSources(this.#o.libc, this.#sysfs),
-        }),
-    );
-  }
+  readonly mappings = once(async () => {
+    const [{ Mappings }, { MappingSources }] = await Promise.all([
+      import("./mappings.ts"),
+      import("./mapping_sources.ts"),
+    ]);
+    const sources = new MappingSources(this.#o.libc, this.#sysfs);
+    return new Mappings({ ...this.#o, file: this.#o.mappingsFile, sources });
+  });
 
   /**
    * The needs for which a guest could not start here now.

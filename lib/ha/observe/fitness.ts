@@ -18,7 +18,7 @@ import { type HaParts, hostName, vmName } from "./parts.ts";
 /**
  * Why no other host may restart a VM of this host, each with what to do about it. Another host could not
  * start all of it, or could not be sure that it has ended here.
- * @param known `wasFit`: other hosts could restart it until now
+ * @param options.wasFit whether other hosts could restart it until now
  * @throws VirtxError unavailable: sanlock does not answer
  */
 export async function unfitness(

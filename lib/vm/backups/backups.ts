@@ -74,16 +74,10 @@ export class Backups implements BackupUseCases {
     const what = vms.what(uuid, "back up");
     runs.requireNone(uuid, what);
     const run = async (stopped: AbortSignal) => {
-      const closing = new AbortController();
-      const timer = setInterval(
-        () => work.isClosing && closing.abort(new VirtxError("shutting_down", "virtxd is stopping")),
-        200,
-      );
       try {
-        const signal = AbortSignal.any([stopped, closing.signal, ...control ? [control.signal] : []]);
+        const signal = AbortSignal.any([stopped, work.closing, ...control ? [control.signal] : []]);
         return await this.#copy(uuid, request, signal, control);
       } finally {
-        clearInterval(timer);
         await locks.run(uuid, () => this.close(uuid)).catch((error) =>
           logFailure(log, "warn", "cannot tidy up after a backup yet", error, { vm: uuid })
         );

@@ -27,19 +27,24 @@ export interface VmWorkOptions {
 export class VmWork implements AsyncDisposable {
   readonly #o: VmWorkOptions;
   readonly #underWay = new Pending();
-  #isClosing = false;
+  readonly #closing = new AbortController();
 
   constructor(options: VmWorkOptions) {
     this.#o = options;
   }
 
   get isClosing(): boolean {
-    return this.#isClosing;
+    return this.closing.aborted;
+  }
+
+  /** Aborts when virtxd begins to stop. Its reason is the error for work that ends because of that. */
+  get closing(): AbortSignal {
+    return this.#closing.signal;
   }
 
   /** Refuses new operations, and waits for those that are running. */
   async [Symbol.asyncDispose](): Promise<void> {
-    this.#isClosing = true;
+    this.#closing.abort(new VirtxError("shutting_down", "virtxd is stopping"));
     await this.#underWay.settled();
   }
 
@@ -98,7 +103,7 @@ export class VmWork implements AsyncDisposable {
 
   /** @throws VirtxError unavailable: virtxd is stopping */
   requireOpen(what: string): void {
-    if (!this.#isClosing) return;
+    if (!this.isClosing) return;
     const why = `virtxd is stopping on ${this.#here}`;
     throw new VirtxError("shutting_down", `Cannot ${what}: ${why}`, { retryAfterS: 10 });
   }
