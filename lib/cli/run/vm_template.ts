@@ -15,7 +15,7 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
     method: "POST",
     path: `/vms/${vm.uuid}/template`,
     body: { name },
-    done: () => `template ${name} made`,
+    done: (_result, warning) => `template ${name} made${warning && `; ${warning}`}`,
     begun: "making a template",
   }));
 }
