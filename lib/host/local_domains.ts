@@ -3,6 +3,7 @@ import type { Inventory } from "../cluster/inventory/inventory.ts";
 import type { DomainSummary } from "../domain_xml/mod.ts";
 import type { DomainStats } from "../libvirt/stats.ts";
 import { Runstate } from "../model/enums.ts";
+import { INT32_MAX } from "../model/limits.ts";
 import type { VmInfo } from "../model/vm.ts";
 import { type Definition, readDefinition } from "./definition.ts";
 import type { VmDemand } from "./figures.ts";
@@ -372,6 +373,7 @@ export class LocalDomains {
       vlanid,
       custom,
       vcpus,
+      memory: Math.min(definition.hardware.memoryMiB, INT32_MAX),
       ts: domain.ts,
     };
   }

@@ -232,6 +232,8 @@ export interface VmInfo {
   readonly vlanid: number;
   readonly custom: readonly CustomField[];
   readonly vcpus: number;
+  /** MiB. Undefined if unknown: the prototype and earlier versions neither tell it nor pass it on. */
+  readonly memory?: number | undefined;
   readonly ts: number;
 }
 

@@ -47,7 +47,7 @@ export const TrackedOperationSchema = z.object({
   progress: ProgressSchema.optional().openapi({
     description:
       "The progress of a running operation, if known: for migrations, thick disks, and a start that waits. " +
-      "Only OperationGet has it",
+      "Only OperationGet and `progress` events have it",
   }),
 }).openapi("TrackedOperation", {
   description: "A change that a client requested. It is kept for a day after its end",

@@ -1,6 +1,13 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { Runstate } from "../model/enums.ts";
-import { HOST_VMS_MAX, INT16_MAX, TOLD_FIELDS_MAX, TOLD_TEXT_MAX, VLAN_MAX } from "../model/limits.ts";
+import {
+  HOST_VMS_MAX,
+  INT16_MAX,
+  INT32_MAX,
+  TOLD_FIELDS_MAX,
+  TOLD_TEXT_MAX,
+  VLAN_MAX,
+} from "../model/limits.ts";
 import { isUuid } from "../model/uuid.ts";
 import type { VmInfo } from "../model/vm.ts";
 import { parse } from "./check.ts";
@@ -87,6 +94,7 @@ const VmInfoSchema = z.object({
     z.object({ name: z.string().max(TOLD_TEXT_MAX), value: z.string().max(CUSTOM_VALUE_TOLD_MAX) }),
   ).max(TOLD_FIELDS_MAX),
   vcpus: Int.max(INT16_MAX),
+  memory: Int.max(INT32_MAX).optional(),
   ts: Int,
 }) satisfies z.ZodType<VmInfo>;
 

@@ -12,8 +12,9 @@ import type { Stamp } from "./stamp.ts";
 
 /**
  * The records that hosts gossip, as payloads of Serf's user events (protocol.md §2). After the prototype's
- * fields follows the origin's stamp (epoch int64, sequence int64, digest uint64), and in an HI after that the
- * host's report. The prototype and earlier versions ignore what follows their own fields.
+ * fields follows the origin's stamp (epoch int64, sequence int64, digest uint64). After that an HI has the
+ * host's report, and a VI the VM's memory. The prototype and earlier versions ignore what follows their own
+ * fields.
  */
 
 /** The names of the user events. */
@@ -30,7 +31,7 @@ export const RECORD_LIMIT = payloadRoom(RECORD_NAMES.host);
 /** The most bytes that Serf adds to a payload. */
 export const EVENT_OVERHEAD = DEFAULT_EVENT_LIMIT - RECORD_LIMIT;
 
-const STAMP_BYTES = 24;
+const STAMP_BYTES = 24, MEMORY_BYTES = 4;
 
 /** Control characters, which no name has. They would break the line of a list or log. */
 // deno-lint-ignore no-control-regex -- control characters are what is looked for
@@ -155,7 +156,9 @@ export function encodeVmInfo(vm: VmInfo, origin?: Stamp): Uint8Array<ArrayBuffer
     writer.string(value);
   }
   writer.int16(vm.vcpus);
-  return finish(writer, origin);
+  if (origin) writeStamp(writer, origin);
+  if (origin && vm.memory !== undefined) writer.int32(vm.memory);
+  return writer.finish();
 }
 
 /**
@@ -207,7 +210,9 @@ export function decodeVmInfo(payload: Uint8Array): VmRecord {
   }
   const vcpus = readInt16(reader, "vcpus", INT16_MAX);
   const vm = { uuid, name, host, runstate, vlanid, custom, vcpus, ts };
-  return { kind: "vm", vm, origin: readStamp(reader) };
+  const origin = readStamp(reader);
+  const memory = origin && reader.remaining >= MEMORY_BYTES ? reader.int32("memory") : -1;
+  return { kind: "vm", vm: memory < 0 ? vm : { ...vm, memory }, origin };
 }
 
 /**

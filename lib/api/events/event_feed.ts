@@ -13,12 +13,14 @@ import {
   InventoryEvents,
   isWanted,
   operationEvent,
+  progressEvent,
   relayedOperationEvent,
   resyncJson,
   VisibleEvents,
   wantsRelayed,
 } from "./feed_event.ts";
 import type { OperationRelay, RelayListener } from "./operation_relay.ts";
+import { ProgressWatch } from "./progress_watch.ts";
 import { RelayLease } from "./relay_lease.ts";
 
 /** How many streams may be open, of all clients and of one. Each of the other hosts may have one. */
@@ -60,6 +62,7 @@ export class EventFeed implements Disposable {
   readonly #log = new EventLog<FeedEvent>();
   readonly #inventory: Inventory;
   readonly #relay: RelayLease | undefined;
+  readonly #progress: ProgressWatch;
   readonly #streams = new Set<Stream>();
   readonly #held = new DisposableStack();
   #news = Promise.withResolvers<void>();
@@ -86,6 +89,13 @@ export class EventFeed implements Disposable {
       vm: (uuid, vm) => this.#push(events.vm(uuid, vm)),
     }));
     this.#held.use(o.operations.watch((operation) => this.#push(operationEvent(operation, o.hostUuid))));
+    this.#progress = this.#held.use(
+      new ProgressWatch({
+        operations: o.operations,
+        isHeard: () => [...this.#streams].some(({ filter }) => filter.types.has("progress")),
+        tell: (operation, progress) => this.#push(progressEvent(operation, progress)),
+      }),
+    );
     this.#held.use(o.ha?.watch((event) => this.#push(haEvent(event))));
   }
 
@@ -220,7 +230,7 @@ export class EventFeed implements Disposable {
       const next = log.at(++stream.sent);
       const event = next && stream.visible ? stream.visible.take(next) : next;
       if (event && isWanted(event, stream.filter)) {
-        text += `event: ${event.type}\ndata: ${event.render()}\n${this.#mark(stream.sent)}`;
+        text += `event: ${event.type}\ndata: ${event.render(stream.filter)}\n${this.#mark(stream.sent)}`;
       }
     }
     // A client that wants few events gets a new id as well. Otherwise its last one might be lost when it
@@ -241,6 +251,7 @@ export class EventFeed implements Disposable {
 
   #add(stream: Stream): void {
     this.#streams.add(stream);
+    this.#progress.consider();
     this.#heartbeat ??= setInterval(() => {
       for (const each of this.#streams) each.isHeartbeatDue = true;
       this.#wake();

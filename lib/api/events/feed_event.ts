@@ -1,13 +1,14 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { HostEntry, Inventory, VmEntry } from "../../cluster/inventory/inventory.ts";
 import type { HaEvent } from "../../model/ha.ts";
+import type { OperationProgress } from "../../vm/operations/operation_handle.ts";
 import type { TrackedOperation } from "../../vm/operations/operation_record.ts";
 import type { TrackedOperationJson } from "../../wire/operations.ts";
 import { completeHost, completeVm, type MemberOf, renderHost, renderVm } from "../lists/list_items.ts";
 import { toOperationJson } from "../schema/operation_json.ts";
 
 /** The topics of events, which are also the names of the events. */
-export const EVENT_TYPES = ["host", "vm", "operation", "ha"] as const;
+export const EVENT_TYPES = ["host", "vm", "operation", "progress", "ha"] as const;
 export type EventType = (typeof EVENT_TYPES)[number];
 
 /** Which events a client wants. */
@@ -17,6 +18,8 @@ export interface EventFilter {
   readonly vm?: string | undefined;
   /** Only operations of this host. Other hosts ask for these to relay them. */
   readonly isOwn?: boolean;
+  /** Whether VMs are shown with all their custom fields. */
+  readonly isFull?: boolean;
 }
 
 export interface FeedEvent {
@@ -34,7 +37,7 @@ export interface FeedEvent {
    * Its JSON. Most events are never sent, so it is made on demand.
    * @param hosts those that the client may see. By default all
    */
-  readonly render: (hosts?: readonly string[]) => string;
+  readonly render: (filter: EventFilter, hosts?: readonly string[]) => string;
 }
 
 /** Whether a client with this filter gets the event. */
@@ -45,7 +48,7 @@ export function isWanted({ type, vm, isRelayed }: FeedEvent, filter: EventFilter
 
 /** Whether a client wants the operations of other hosts as well. */
 export function wantsRelayed({ types, isOwn }: EventFilter): boolean {
-  return types.has("operation") && !isOwn;
+  return (types.has("operation") || types.has("progress")) && !isOwn;
 }
 
 /** @param host this one */
@@ -54,16 +57,23 @@ export function operationEvent(operation: TrackedOperation, host: string): FeedE
   return { type: "operation", vm: operation.vm, host, render };
 }
 
+/** How far an operation of this host has come. */
+export function progressEvent(operation: TrackedOperation, progress: OperationProgress): FeedEvent {
+  const render = () => JSON.stringify({ ...toOperationJson(operation), progress });
+  return { type: "progress", vm: operation.vm, host: operation.host, render };
+}
+
 /** A host or a VM has entered a state, as this host's high availability sees it. */
 export function haEvent(event: HaEvent): FeedEvent {
   const vm = event.of === "vm" ? event.uuid : undefined;
   return { type: "ha", vm, host: event.host, render: () => JSON.stringify(event) };
 }
 
-/** An operation of another host. */
+/** An operation of another host, or its progress. */
 export function relayedOperationEvent(operation: TrackedOperationJson): FeedEvent {
   const { vm, host } = operation;
-  return { type: "operation", vm, host, isRelayed: true, render: () => JSON.stringify(operation) };
+  const type = operation.progress ? "progress" : "operation";
+  return { type, vm, host, isRelayed: true, render: () => JSON.stringify(operation) };
 }
 
 /** Says that operations of other hosts are missing. */
@@ -94,18 +104,20 @@ export class InventoryEvents {
   /** @param host undefined if it was removed */
   host(uuid: string, host: HostEntry | undefined): FeedEvent {
     const render = () =>
-      host
-        ? completeHost(renderHost(host), this.#inventory.seen(uuid), this.#memberOf(uuid))
-        : removalJson(uuid);
+      host ? completeHost(renderHost(host), uuid, this.#inventory, this.#memberOf(uuid)) : removalJson(uuid);
     return { type: "host", vm: undefined, host: uuid, render };
   }
 
   /** @param vm undefined if it was removed */
   vm(uuid: string, vm: VmEntry | undefined): FeedEvent {
     const inventory = this.#inventory;
-    const render = (hosts?: readonly string[]) =>
+    const render = ({ isFull }: EventFilter, hosts?: readonly string[]) =>
       vm
-        ? completeVm(renderVm(vm), inventory.seen(vm.host), inventory.otherHostsOf(vm, hosts))
+        ? completeVm(
+          renderVm(vm, undefined, isFull),
+          inventory.seen(vm.host),
+          inventory.otherHostsOf(vm, hosts),
+        )
         : removalJson(uuid);
     return { type: "vm", vm: uuid, host: vm?.host, render };
   }
@@ -131,7 +143,7 @@ export class VisibleEvents {
     if (type !== "vm") return isVisible ? event : undefined;
     if (isVisible) this.#vms.add(vm);
     else if (!this.#vms.delete(vm)) return undefined;
-    return { ...event, render: () => isVisible ? event.render(this.#hosts) : removalJson(vm) };
+    return { ...event, render: (filter) => isVisible ? event.render(filter, this.#hosts) : removalJson(vm) };
   }
 }
 

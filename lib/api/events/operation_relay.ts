@@ -28,7 +28,7 @@ const EMPTY_MAX = 100;
 
 /** Receives the events of the relay. No method is called after the relay is disposed. */
 export interface RelayListener {
-  /** An operation of another host began or ended. */
+  /** An operation of another host began, made progress or ended. */
   operation(operation: TrackedOperationJson): void;
   /** Events of a host may have been missed. */
   gap(reason: string): void;
@@ -152,7 +152,7 @@ export class OperationRelay implements Disposable {
     if (isLate || name === "resync") listener.gap(`operations of host "${peer.name}" may have been missed`);
     host.place = id;
     host.reached.resolve();
-    if (name !== "operation" || data === undefined) return;
+    if ((name !== "operation" && name !== "progress") || data === undefined) return;
     const operation = parseOperation(data, peer);
     if (typeof operation === "string") others.cluster.misunderstood(peer, operation);
     else listener.operation(operation);

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import type { HostEntry, VmEntry } from "../../cluster/inventory/inventory.ts";
+import type { HostEntry, Inventory, VmEntry } from "../../cluster/inventory/inventory.ts";
 import type { VmQuery } from "../../cluster/inventory/search.ts";
 
 /** What the cluster knows of a host beside the host's own record. */
@@ -27,9 +27,12 @@ export type MemberOf = (host: string) => MemberFacts;
  * fresh the item is, which changes while the entry stays the same.
  */
 
-/** @param wanted the custom field to show; by default the first one */
-export function renderVm(vm: VmEntry, wanted?: VmQuery["custom"]): string {
-  const { uuid, name, host, runstate, vlanid, custom, ts, lastrunstate, cstate } = vm;
+/**
+ * @param wanted the custom field to show; by default the first one
+ * @param isFull whether all custom fields are added
+ */
+export function renderVm(vm: VmEntry, wanted?: VmQuery["custom"], isFull = false): string {
+  const { uuid, name, host, runstate, vlanid, custom, vcpus, memory, ts, lastrunstate, cstate } = vm;
   const shown = wanted === undefined
     ? custom[0]
     : custom.find((field) => field.name === wanted.name && (wanted.value ?? field.value) === field.value);
@@ -44,17 +47,33 @@ export function renderVm(vm: VmEntry, wanted?: VmQuery["custom"]): string {
       ts,
       lastrunstate,
       cstate,
+      vcpus,
+      memory,
+      customs: isFull ? custom : undefined,
     },
   });
 }
 
 export function renderHost({ uuid, def, cstate, conditions = [], resources, ts }: HostEntry): string {
   const { name, cpuarch, cpudef, osid, osv } = def;
-  const memoryavailable = resources.memory.availablevms;
-  const hpavailable = resources.hp.availablevms;
+  const { memory, hp, cpu } = resources;
   return open({
     uuid,
-    fields: { name, cpuarch, cpudef, cstate, memoryavailable, hpavailable, osid, osv, ts, conditions },
+    fields: {
+      name,
+      cpuarch,
+      cpudef,
+      cstate,
+      memoryavailable: memory.availablevms,
+      hpavailable: hp.availablevms,
+      osid,
+      osv,
+      ts,
+      conditions,
+      memorytotal: memory.total,
+      hptotal: hp.total,
+      cputotal: cpu.total,
+    },
   });
 }
 
@@ -69,8 +88,14 @@ export function completeVm(item: string, seen: number | undefined, otherHosts: r
 }
 
 /** Completes the item of a host. */
-export function completeHost(item: string, seen: number | undefined, member: MemberFacts): string {
-  return `${item},"seen":${seen ?? 0},${JSON.stringify(member).slice(1)}}`;
+export function completeHost(
+  item: string,
+  uuid: string,
+  inventory: Pick<Inventory, "seen" | "claimsOf">,
+  member: MemberFacts,
+): string {
+  const vms = inventory.claimsOf(uuid).size;
+  return `${item},"vms":${vms},"seen":${inventory.seen(uuid) ?? 0},${JSON.stringify(member).slice(1)}}`;
 }
 
 /** JSON without the closing braces of the item and of its fields. */

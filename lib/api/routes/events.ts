@@ -7,6 +7,7 @@ import { EVENT_TYPES, type EventType } from "../events/feed_event.ts";
 import { HEADERS } from "../../http/headers.ts";
 import { visibleHosts } from "../../model/principal.ts";
 import { respond } from "../../http/respond.ts";
+import { VmFieldsParameter } from "../schema/queries.ts";
 import { text, Uuid } from "../../wire/fields.ts";
 
 const EventQuery = z.strictObject({
@@ -21,6 +22,7 @@ const EventQuery = z.strictObject({
     example: "vm,operation",
   }),
   vm: Uuid.optional().openapi({ description: "Only events of this VM and of its operations" }),
+  fields: VmFieldsParameter,
 });
 
 export function addEventOperations(endpoints: Endpoints, feed: EventFeed): void {
@@ -34,6 +36,8 @@ export function addEventOperations(endpoints: Endpoints, feed: EventFeed): void 
     description:
       "Server-Sent Events of the whole cluster, from any host. The data of `host` and `vm` events is an item of HostList or " +
       "VmList, or `uuid` and `removed`. The data of `operation` events is the answer of OperationGet without progress. " +
+      "A `progress` event is that answer with progress. It comes at most once a second for each operation, if the " +
+      "progress has changed. " +
       "An `ha` event is an HaHost or the state of an HaVm, with `of` and `host`, as this host sees it.\n\n" +
       "A client that reconnects to the same host with Last-Event-ID gets each missed event once. If that is impossible, because " +
       "virtxd was restarted or there were too many events, it gets an event `resync`, and has to read the lists again. It " +
@@ -56,8 +60,11 @@ export function addEventOperations(endpoints: Endpoints, feed: EventFeed): void 
       },
     },
     failures: ["unavailable"],
-  }, async ({ query: { types = EVENT_TYPES, vm }, request: { headers }, exchange }) => {
-    const filter = { types: new Set(types), vm, isOwn: hostHeader(exchange, HEADERS.loop) !== null };
+  }, async ({ query: { types = EVENT_TYPES, vm, fields }, request: { headers }, exchange }) => {
+    const isOwn = hostHeader(exchange, HEADERS.loop) !== null;
+    const filter = { types: new Set(types), vm, isOwn, isFull: fields === "full" };
+    // Hosts do not ask for progress, because earlier versions would refuse the request.
+    if (isOwn) filter.types.add("progress");
     const to = { client: exchange.connection.client(), hosts: visibleHosts(exchange.principal) };
     return respond(200, await feed.open(filter, headers.get("last-event-id"), to), "text/event-stream");
   });

@@ -38,23 +38,24 @@ export function addInventoryOperations(
   },
 ): void {
   const { inventory, memberOf, clock } = o;
-  const vms = new ListAnswers<VmQuery, VmEntry>({
+  const vms = new ListAnswers<VmQuery & { readonly isFull: boolean }, VmEntry>({
     path: "/vms",
     version: () => inventory.vmTable.version + inventory.contests,
     completionVersion: () => inventory.contests,
     search: (query) => searchVms(inventory, query),
-    render: (vm, query) => renderVm(vm, query.custom),
+    render: (vm, query) => renderVm(vm, query.custom, query.isFull),
     complete: (item, vm, { hosts }) =>
       completeVm(item, inventory.seen(vm.host), inventory.otherHostsOf(vm, hosts)),
-    isSpecial: (query) => query.custom !== undefined,
+    isSpecial: (query) => query.custom !== undefined || query.isFull,
   }, clock);
   const hosts = new ListAnswers<HostQuery, HostEntry>({
     path: "/hosts",
-    version: () => inventory.hostTable.version,
-    completionVersion: () => inventory.hostTable.version,
+    // An item has the number of the host's VMs.
+    version: () => inventory.version + inventory.contests,
+    completionVersion: () => inventory.version + inventory.contests,
     search: (query) => searchHosts(inventory, query),
     render: renderHost,
-    complete: (item, { uuid }) => completeHost(item, inventory.seen(uuid), memberOf(uuid)),
+    complete: (item, { uuid }) => completeHost(item, uuid, inventory, memberOf(uuid)),
   }, clock);
 
   endpoints.add({
@@ -75,7 +76,8 @@ export function addInventoryOperations(
     isFiltered: true,
   }, ({ request, query, exchange }) => {
     const hosts = visibleHosts(exchange.principal);
-    return vms.answer(request, { ...toVmQuery(query), hosts }, hosts?.join());
+    const isFull = query.fields === "full";
+    return vms.answer(request, { ...toVmQuery(query), hosts, isFull }, hosts?.join());
   });
 
   endpoints.add({

@@ -78,7 +78,13 @@ const view = Uuid.optional().openapi({
 /** The query parameter of Ready. */
 export const ViewQuery = z.strictObject({ view });
 
+/** The query parameter of lists and events that show VMs. */
+export const VmFieldsParameter = z.enum(["full"]).optional().openapi({
+  description: "full: each VM has `customs` as well",
+});
+
 export const VmListQuery = z.strictObject({
+  fields: VmFieldsParameter,
   name: filter("Part of the name"),
   host: Uuid.optional().openapi({ description: "UUID of the host" }),
   runstate: enumerated(Runstate, "State"),
@@ -115,7 +121,9 @@ export const HostListQuery = z.strictObject({
 });
 
 /** Converts the parameters of VmList for the search in the inventory. */
-export function toVmQuery({ cursor, view: _answering, ...query }: z.output<typeof VmListQuery>): VmQuery {
+export function toVmQuery(
+  { cursor, view: _answering, fields: _shown, ...query }: z.output<typeof VmListQuery>,
+): VmQuery {
   const { "custom.name": name, "custom.value": value, ...rest } = query;
   return { ...rest, after: cursor, custom: name === undefined ? undefined : { name, value } };
 }

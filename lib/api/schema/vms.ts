@@ -292,6 +292,10 @@ export const VmListSchema = z.object({
         .openapi({ description: "The custom field of the filter, or the first one, or an empty one" }),
       ts: timestamp("When this was last known"),
       ...worth,
+      vcpus: int16("Virtual CPUs"),
+      memory: int32("Memory, MiB. Missing if unknown, as on hosts of earlier versions").optional(),
+      customs: z.array(z.object({ name: text("Name"), value: text("Value") })).optional()
+        .openapi({ description: "All custom fields. Only with fields=full" }),
       otherhosts: z.array(Uuid).optional().openapi({
         description: "Other hosts on which the VM is defined as well, although it must be on one only",
       }),

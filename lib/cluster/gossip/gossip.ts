@@ -177,7 +177,8 @@ export class Gossip implements Disposable {
       return this.#send(RECORD_NAMES.event, encodeVmEvent(event, stamp));
     }
     const onlyRunstate = before && before.name === after.name && before.vlanid === after.vlanid &&
-      before.vcpus === after.vcpus && JSON.stringify(before.custom) === JSON.stringify(after.custom);
+      before.vcpus === after.vcpus && before.memory === after.memory &&
+      JSON.stringify(before.custom) === JSON.stringify(after.custom);
     return onlyRunstate
       ? this.#send(RECORD_NAMES.event, encodeVmEvent(after, stamp))
       : this.#send(RECORD_NAMES.vm, encodeVmInfo(after, stamp));

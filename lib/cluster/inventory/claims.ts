@@ -20,7 +20,7 @@ export interface VmEntry extends VmInfo {
 
 /** Creates the entry for a claim. @param doubted whether the claim may be outdated */
 export function toVmEntry(said: VmInfo, cstate: HostState, doubted: boolean): VmEntry {
-  const { uuid, name, host, runstate, vlanid, custom, vcpus, ts } = said;
+  const { uuid, name, host, runstate, vlanid, custom, vcpus, memory, ts } = said;
   return {
     uuid,
     name,
@@ -29,6 +29,7 @@ export function toVmEntry(said: VmInfo, cstate: HostState, doubted: boolean): Vm
     vlanid,
     custom,
     vcpus,
+    ...memory !== undefined && { memory },
     ts,
     lastrunstate: runstate,
     cstate,
@@ -37,8 +38,9 @@ export function toVmEntry(said: VmInfo, cstate: HostState, doubted: boolean): Vm
 
 /** The VM as its host sent it. */
 export function toVmInfo(entry: VmEntry): VmInfo {
-  const { uuid, name, host, lastrunstate, vlanid, custom, vcpus, ts } = entry;
-  return { uuid, name, host, runstate: lastrunstate, vlanid, custom, vcpus, ts };
+  const { uuid, name, host, lastrunstate, vlanid, custom, vcpus, memory, ts } = entry;
+  const info = { uuid, name, host, runstate: lastrunstate, vlanid, custom, vcpus, ts };
+  return memory === undefined ? info : { ...info, memory };
 }
 
 /** Where a claim comes from: this host's libvirt, another host, or a host of the Go prototype. */

@@ -23,7 +23,7 @@ function withVms(count: number): ApiFixture {
 }
 
 /** The fields in addition to the prototype's, for running VMs on an active host. */
-const WORTH = { lastrunstate: 4, cstate: 1, seen: 0 };
+const WORTH = { lastrunstate: 4, cstate: 1, seen: 0, vcpus: 1 };
 
 async function namesOf(fixture: ApiFixture, path: string): Promise<string[]> {
   const response = await fixture.call("GET", path);
@@ -75,6 +75,10 @@ Deno.test("HostList has the shape of the protocol", async () => {
         cstate,
         memoryavailable: 0,
         hpavailable: 0,
+        memorytotal: 0,
+        hptotal: 0,
+        cputotal: 0,
+        vms: 0,
         osid: "debian",
         osv: "12",
         ts,
@@ -290,4 +294,27 @@ Deno.test("after any change, a list that was made from the previous one is the s
     assert.deepEqual(now, await lists(apiFixture({ clock, inventory })), what);
     before = now;
   }
+});
+
+Deno.test("a VM has its memory if that is known, and all custom fields only on request", async () => {
+  const fixture = withVms(1);
+  fixture.inventory.putVm(vmInfo({ uuid: numberedUuid(9), name: "zzz", host: HERE, memory: 2048 }));
+  const shown = async (path: string) => {
+    const { items } = await (await fixture.call("GET", path)).json();
+    return items.map(({ fields }: { fields: Record<string, unknown> }) => [fields.memory, fields.customs]);
+  };
+  const customs = [{ name: "first", value: "0" }, { name: "team", value: "blue" }];
+  assert.deepEqual(await shown("/vms?fields=full"), [[undefined, customs], [2048, []]]);
+  assert.deepEqual(await shown("/vms"), [[undefined, undefined], [2048, undefined]]);
+});
+
+Deno.test("the number of a host's VMs is never from an earlier answer", async () => {
+  const fixture = withVms(2);
+  fixture.inventory.putHost(hostEntry({ uuid: HERE }));
+  const before = await fixture.call("GET", "/hosts");
+  assert.equal((await before.json()).items[0].fields.vms, 2);
+  fixture.inventory.removeVm(numberedUuid(0), Infinity);
+  const after = await fixture.call("GET", "/hosts");
+  assert.notEqual(after.headers.get("etag"), before.headers.get("etag"));
+  assert.equal((await after.json()).items[0].fields.vms, 1);
 });

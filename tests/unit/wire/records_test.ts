@@ -274,3 +274,11 @@ Deno.test("names that no list could show, and more fields than anybody reads, ar
   }
   assert.throws(() => decodeRecord("VI", encode("a", custom)), { kind: "invalid" });
 });
+
+Deno.test("the memory of a VM follows the stamp, where earlier versions do not look", async () => {
+  const vm = { ...LEAST_VM, memory: 4096 };
+  const payload = encodeVmInfo(vm, LEAST_STAMP) ?? assert.fail();
+  assert.deepEqual(payload.slice(0, -4), await gossipFixture("vi_stamped"));
+  assert.deepEqual(decodeRecord("VI", payload), { kind: "vm", vm, origin: LEAST_STAMP });
+  assert.deepEqual(encodeVmInfo({ ...PLAIN_VM, memory: 4096 }), await gossipFixture("vi_plain"));
+});

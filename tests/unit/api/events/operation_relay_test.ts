@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { OperationRelay, type RelayListener } from "../../../../lib/api/events/operation_relay.ts";
 import { HostState } from "../../../../lib/model/enums.ts";
 import { PeerClient } from "../../../../lib/peers/peer_client.ts";
+import { delay } from "../../../../lib/std/delay.ts";
 import { ApiCluster, type ApiHost } from "../../../support/api_cluster.ts";
 import { type LogLine, recordingLogger } from "../../../support/api_fixture.ts";
 import { EventReader, type ReceivedEvent } from "../../../support/event_reader.ts";
@@ -233,4 +234,29 @@ Deno.test("a defect while another host is followed is told as one, and not tried
   assert.deepEqual(lines.map(({ level, message }) => `${level}: ${message}`), [
     "error: cannot follow a host's operations",
   ]);
+});
+
+Deno.test("progress is only read while somebody listens, and reaches the clients of every host", async () => {
+  await using cluster = await ApiCluster.start(2);
+  const [a, b] = [cluster.host(0), cluster.host(1)];
+  const end = Promise.withResolvers<void>();
+  let done = 0;
+  const { done: ended } = b.operations.run(
+    { id: numberedUuid(7), op: "VmMigrate", vm: numberedUuid(1) },
+    (control) => {
+      control.follow(() => ({ total: 9, done: ++done, rate: 0, timeleft: 0 }));
+      return end.promise;
+    },
+  );
+  await using _vmsOnly = await follow(b, "types=vm");
+  await delay(1_200);
+  assert.equal(done, 0);
+  await using operationsOnly = await follow(a, "types=operation");
+  await using events = await follow(a, "types=operation,progress");
+  const [first, second] = (await events.take(2)).map(({ name, data }) => ({ name, ...JSON.parse(data) }));
+  assert.deepEqual([first.name, first.id, first.host], ["progress", numberedUuid(7), b.uuid]);
+  assert.equal(second.progress.done, first.progress.done + 1);
+  end.resolve();
+  await ended;
+  assert.deepEqual((await operationsOnly.take(1)).map(told), [`${numberedUuid(1)} ${b.uuid} completed`]);
 });
