@@ -28,7 +28,8 @@ import { Authentication } from "./pipeline/authentication.ts";
 import type { Auditing } from "./pipeline/auditing.ts";
 import { BrowserGuard } from "./pipeline/browser_guard.ts";
 import { ConsoleGateway } from "./console/console_gateway.ts";
-import { addConsoleOperations } from "./routes/consoles.ts";
+import { addConsoleOperations, addScreenOperations } from "./routes/consoles.ts";
+import type { ScreenUseCases } from "../vm/guest/screens.ts";
 import { Endpoints } from "./pipeline/endpoints.ts";
 import { EventFeed } from "./events/event_feed.ts";
 import { addEventOperations } from "./routes/events.ts";
@@ -127,6 +128,8 @@ export interface ApiOptions extends ServiceOptions {
   readonly arrivals?: MigrationTargetUseCases;
   /** Without it, VMs have no consoles. */
   readonly consoles?: ConsoleUseCases;
+  /** Without it, VMs have no screens. */
+  readonly screens?: ScreenUseCases;
   /** Undefined if the cluster is not secured: then hosts join by Serf alone. */
   readonly admission?: Admission | undefined;
   /** Undefined if the cluster is not secured, or if this host is alone. */
@@ -291,9 +294,9 @@ export function createApp(o: ApiOptions): Api {
     addSecuringOperations(endpoints, o.securing, self);
   }
   if (cluster && o.arrivals) addMigrationOperations(endpoints, o.arrivals);
-  const gateway = o.consoles &&
-    new ConsoleGateway({ ...o, consoles: o.consoles, routing, forwarder, vmHosts });
-  if (gateway) addConsoleOperations(endpoints, gateway);
+  const gateway = new ConsoleGateway({ ...o, metrics, routing, forwarder, vmHosts });
+  if (o.consoles) addConsoleOperations(endpoints, gateway, o.consoles);
+  if (o.screens) addScreenOperations(endpoints, gateway, o.screens);
   const pipeline = new RequestPipeline({
     guard: new BrowserGuard(() => ownNames(o)),
     authentication,
@@ -312,7 +315,7 @@ export function createApp(o: ApiOptions): Api {
     fetch: (request, connection) => pipeline.fetch(request, connection),
     hangUp() {
       feed[Symbol.dispose]();
-      gateway?.[Symbol.dispose]();
+      gateway[Symbol.dispose]();
     },
     idle: () => pipeline.idle(),
     interrupt: () => pipeline.interrupt(),

@@ -2,20 +2,20 @@
 import { AnswerError, toError } from "../http/answer_error.ts";
 import { RemoteConsole } from "../http/console_stream.ts";
 import { type Credentials, withToken } from "./credentials.ts";
-import { CONSOLE_PROTOCOL, consolePath } from "../http/console_protocol.ts";
+import { type ConsoleKind, consolePath, SCREEN, screenPath, SERIAL } from "../http/console_protocol.ts";
 import { type ServerAddress, WebSocketClient } from "../http/websocket_client.ts";
 import { VirtxError } from "../model/error.ts";
 import { unbracketed } from "../std/address.ts";
+import type { Server } from "./server.ts";
 
 /** How long opening a console may take, including the VM's host behind the server. */
 const TIMEOUT_MS = 30_000;
 
+/** The servers through which a console or screen is opened. */
 export interface DialOptions {
   /** As parseEndpoint returns them. They are tried in this order. */
   readonly endpoints: readonly string[];
   readonly uuid: string;
-  /** Whether to take the console from another user. */
-  readonly force: boolean;
   readonly headers: Readonly<Record<string, string>>;
   readonly credentials?: Credentials | undefined;
   readonly signal: AbortSignal;
@@ -23,10 +23,30 @@ export interface DialOptions {
 
 /**
  * Opens the console of a VM through the first server that answers.
+ * @param o.force whether to take it from another user
  * @throws VirtxError the server's error; unreachable if none answers
  */
-export async function dial(o: DialOptions): Promise<RemoteConsole> {
-  const { endpoints, uuid, signal } = o;
+export function dial(o: DialOptions & { readonly force: boolean }): Promise<RemoteConsole> {
+  return open(o, SERIAL, consolePath(o.uuid, o));
+}
+
+/** The same for its screen. */
+export function dialScreen(o: DialOptions & { readonly isViewOnly: boolean }): Promise<RemoteConsole> {
+  return open(o, SCREEN, screenPath(o.uuid, o));
+}
+
+/** What the screen of a VM shows now, as PNG. */
+export function screenshot(server: Server, uuid: string): Promise<Uint8Array<ArrayBuffer>> {
+  return server.follow(`/vms/${uuid}/screenshot`, (answer) => answer.bytes());
+}
+
+/** The latest output of a VM's serial console. */
+export function consoleLog(server: Server, uuid: string): Promise<Uint8Array> {
+  return server.follow(`/vms/${uuid}/console/log`, (answer) => answer.bytes());
+}
+
+async function open(o: DialOptions, kind: ConsoleKind, path: string): Promise<RemoteConsole> {
+  const { endpoints, signal } = o;
   let failure: unknown;
   for (const endpoint of endpoints) {
     const { to, authority } = addressOf(endpoint, o.credentials);
@@ -34,14 +54,14 @@ export async function dial(o: DialOptions): Promise<RemoteConsole> {
       const answer = await WebSocketClient.open({
         to,
         authority,
-        path: consolePath(uuid, o),
-        protocol: CONSOLE_PROTOCOL,
+        path,
+        protocol: kind.protocols[0],
         headers: new Headers(withToken(o.headers, endpoint, o.credentials)),
         timeoutMs: TIMEOUT_MS,
         signal,
         what: `Cannot open a console at ${endpoint}`,
       });
-      if (answer instanceof WebSocketClient) return new RemoteConsole(answer);
+      if (answer instanceof WebSocketClient) return new RemoteConsole(answer, kind);
       throw toError(answer, await answer.text());
     } catch (error) {
       // An answer counts for all servers, since each of them asks the VM's host.

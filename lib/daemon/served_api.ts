@@ -10,6 +10,7 @@ import type { PoolProbe } from "../storage/pool_probe.ts";
 import { OpenIscsi } from "../storage/open_iscsi.ts";
 import { StorageRoom } from "../storage/free_space.ts";
 import { VmConsoles } from "../vm/guest/consoles.ts";
+import { VmScreens } from "../vm/guest/screens.ts";
 import { LocalPools } from "../vm/local_pools.ts";
 import { IscsiSessions } from "../vm/luns/iscsi_sessions.ts";
 import type { Admission } from "../cluster/admission.ts";
@@ -93,6 +94,7 @@ export async function serveApi(
     }),
     arrivals: vms,
     consoles: new VmConsoles({ hypervisor, monitor, inventory }),
+    screens: new VmScreens({ hypervisor, monitor, inventory }),
     inventory,
     hostUuid,
     cluster,

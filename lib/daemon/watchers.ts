@@ -3,6 +3,7 @@ import { newIdOfHost } from "../model/host_id.ts";
 import { regularly } from "../std/regularly.ts";
 import type { Track } from "../vm/backups/schedule.ts";
 import { IdleDisks } from "../host/idle_disks.ts";
+import { SerialLogs } from "../host/serial_logs.ts";
 import { systemTimers } from "../std/timers.ts";
 import { IoRecovery } from "../vm/guest/io_recovery.ts";
 import { DoubleDefinitions } from "../vm/ownership/double_definitions.ts";
@@ -25,6 +26,8 @@ import type { VmManagement } from "./vm_management.ts";
 const BASES_MS = 15_000;
 /** How often it looks for unfinished work on disks, and for backups that are due. */
 const DISKS_MS = 15_000;
+/** How often it limits and removes the logs of serial consoles. */
+const SERIAL_LOGS_MS = 60_000;
 
 /** Starts what runs periodically beside the requests: it reports faults, tidies up, and frees memory. */
 export function startWatchers(
@@ -45,6 +48,15 @@ export function startWatchers(
   held.use(
     new IoRecovery({ monitor, storage, pools: parts.poolWatch, recover: vms.recoverGuest, timers, log }),
   );
+  if (parts.hypervisor.driver === "QEMU") {
+    held.use(
+      lookRegularly(() => new SerialLogs().tidy((uuid) => monitor.domain(uuid) !== undefined, clock()), {
+        intervalMs: SERIAL_LOGS_MS,
+        failure: "cannot limit the logs of serial consoles",
+        log,
+      }),
+    );
+  }
   held.use(new MissingDisks({ monitor, storage, health, hostName, log }));
   held.use(
     lookRegularly(() => vms.tellBases(), {

@@ -15,6 +15,7 @@ import { type Asked, metadataElement } from "./metadata.ts";
 import { vlanElement } from "./net_settings.ts";
 import { firmwareElement } from "./trusted_boot.ts";
 import { rootPorts, SPARE_PORTS } from "./pci.ts";
+import { NO_LISTENER } from "./screens.ts";
 import { writeSettings } from "./settings.ts";
 import { STANDARD_DEVICES } from "./standard_devices.ts";
 import { watchdogElement } from "./watchdog.ts";
@@ -239,8 +240,7 @@ function fixedDevices(context: DomainContext): readonly XmlElement[] {
     element("serial", { type: "pty" }, element("target", { port: 0 })),
     element("console", { type: "pty" }, element("target", { type: "serial", port: 0 })),
     element("console", { type: "pty" }, element("target", { type: "virtio", port: 1 })),
-    // A socket that libvirt makes for root and QEMU. Every local user could connect to a port of loopback.
-    element("graphics", { type: "vnc" }, element("listen", { type: "socket" })),
+    element("graphics", { type: "vnc" }, NO_LISTENER),
     element("audio", { id: 1, type: "none" }),
     has(capabilities?.videoModels, "virtio")
       ? element("video", {}, element("model", { type: "virtio", heads: 1, primary: "yes" }))

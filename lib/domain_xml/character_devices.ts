@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { attribute, child } from "./element.ts";
+import { XmlDocument } from "./document.ts";
+import { attribute, child, element } from "./element.ts";
 import { type Parts, readParts } from "./read_parts.ts";
 
 const PARTS: Parts = new Map<string, Parts>([
@@ -15,4 +16,13 @@ const PARTS: Parts = new Map<string, Parts>([
 export function hasConsole(xml: string): boolean {
   const devices = child(readParts(xml, "domain", PARTS), "devices");
   return devices?.children.some((device) => attribute(device, "type") === "pty") ?? false;
+}
+
+/** Makes the first serial port append its output to a file. One that another tool has connected stays as it is. */
+export function withSerialLog(xml: string, file: string): string {
+  const document = XmlDocument.parse(xml, "domain");
+  const port = document.root.child("devices")?.child("serial");
+  if (port === undefined || attribute(port, "type") !== "pty" || port.child("log")) return xml;
+  port.append(element("log", { file, append: "on" }));
+  return document.print();
 }

@@ -6,6 +6,33 @@
  */
 export const CONSOLE_PROTOCOL = "console.virtx";
 
+/** How the WebSockets of serial consoles and of screens differ. */
+export interface ConsoleKind {
+  readonly name: "serial" | "screen";
+  /** The sub-protocols that a client can offer, virtxd's own first. */
+  readonly protocols: readonly [string, ...string[]];
+  /** Whether the server tells how much input was taken. */
+  readonly tellsTaken: boolean;
+  /** How many bytes of output may be on their way to the client. */
+  readonly outputWindow: number;
+}
+
+/** The serial console; see {@link CONSOLE_PROTOCOL}. */
+export const SERIAL: ConsoleKind = {
+  name: "serial",
+  protocols: [CONSOLE_PROTOCOL],
+  tellsTaken: true,
+  outputWindow: 64 * 1024,
+};
+
+/** The screen. Binary messages carry RFB (RFC 6143), and there are no others, so that any noVNC works. */
+export const SCREEN: ConsoleKind = {
+  name: "screen",
+  protocols: ["screen.virtx", "binary"],
+  tellsTaken: false,
+  outputWindow: 256 * 1024,
+};
+
 /**
  * How many bytes of input a client may have sent that the guest has not taken. A client that never sends more
  * can ignore the counts.
@@ -38,6 +65,11 @@ export const GOING_AWAY = 1001, UNACCEPTABLE = 1003, TOO_MUCH = 1009, DEFECT = 1
 /** The path of a VM's console. */
 export function consolePath(uuid: string, o: { readonly force: boolean }): string {
   return `/vms/${uuid}/console${o.force ? "?force=true" : ""}`;
+}
+
+/** The path of a VM's screen. */
+export function screenPath(uuid: string, o: { readonly isViewOnly: boolean }): string {
+  return `/vms/${uuid}/screen${o.isViewOnly ? "?view=only" : ""}`;
 }
 
 /** Whether a client should reconnect after this close code. */

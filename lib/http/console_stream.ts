@@ -2,7 +2,7 @@
 import { inBackground } from "../std/background.ts";
 import { looseFields } from "../std/fields.ts";
 import { parseIfJson } from "../std/json.ts";
-import { INPUT_WINDOW } from "./console_protocol.ts";
+import { type ConsoleKind, INPUT_WINDOW, SERIAL } from "./console_protocol.ts";
 import type { WebSocketConnection, WebSocketEnd } from "./websocket_connection.ts";
 
 /** A console of this host's libvirt, or of another host over a WebSocket. */
@@ -22,10 +22,11 @@ export class RemoteConsole implements ConsoleStream {
   readonly ended: Promise<WebSocketEnd>;
   readonly #socket: WebSocketConnection;
   #sent = 0;
-  #taken = 0;
+  #taken: number;
   #more = Promise.withResolvers<void>();
 
-  constructor(socket: WebSocketConnection) {
+  constructor(socket: WebSocketConnection, { tellsTaken }: ConsoleKind = SERIAL) {
+    this.#taken = tellsTaken ? 0 : Infinity;
     this.#socket = socket;
     this.ended = socket.ended;
     inBackground(this.ended.then(() => this.#take(Infinity)));

@@ -2,6 +2,8 @@
 import { LargeBody } from "./large_body.ts";
 
 export const JSON_TYPE = "application/json";
+/** The media types of screenshots, and of what guests have printed. */
+export const PNG_TYPE = "image/png", BYTES_TYPE = "application/octet-stream";
 
 /** Answers of at least this size are sent in pieces, in bytes. */
 const LARGE_BYTES = 256 * 1024;

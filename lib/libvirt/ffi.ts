@@ -435,11 +435,28 @@ const SYMBOLS = {
     result: "i32",
     nonblocking: true,
   },
+  // int virDomainOpenGraphicsFD(virDomainPtr dom, unsigned int idx, unsigned int flags);
+  virDomainOpenGraphicsFD: { parameters: ["pointer", "u32", "u32"], result: "i32", nonblocking: true },
+  // char *virDomainScreenshot(virDomainPtr domain, virStreamPtr stream, unsigned int screen, unsigned int flags);
+  virDomainScreenshot: {
+    parameters: ["pointer", "pointer", "u32", "u32"],
+    result: "pointer",
+    nonblocking: true,
+  },
   // virStreamPtr virStreamNew(virConnectPtr conn, unsigned int flags);
   virStreamNew: { parameters: ["pointer", "u32"], result: "pointer" },
   // int virStreamRecv(virStreamPtr st, char *data, size_t nbytes); of a non-blocking stream: takes what has
   // arrived, if something has, and waits for nothing
   virStreamRecv: { parameters: ["pointer", "buffer", "usize"], result: "i32" },
+  // The same function for a blocking stream
+  streamRecvOnPool: {
+    name: "virStreamRecv",
+    parameters: ["pointer", "buffer", "usize"],
+    result: "i32",
+    nonblocking: true,
+  },
+  // int virStreamFinish(virStreamPtr st);
+  virStreamFinish: { parameters: ["pointer"], result: "i32", nonblocking: true },
   // int virStreamSend(virStreamPtr st, const char *data, size_t nbytes);
   virStreamSend: { parameters: ["pointer", "buffer", "usize"], result: "i32", nonblocking: true },
   // int virStreamEventAddCallback(virStreamPtr stream, int events, virStreamEventCallback cb, void *opaque,

@@ -45,6 +45,7 @@ import * as node from "./node.ts";
 import { Remotes } from "./remotes.ts";
 import { Runtime } from "./runtime.ts";
 import { Scheduler } from "./scheduler.ts";
+import { Screens } from "./screens.ts";
 import { LibvirtSecrets } from "./secrets.ts";
 import { GuestSnapshots } from "./snapshots.ts";
 import { PoolDirectories } from "./storage_pool.ts";
@@ -117,6 +118,7 @@ export class Hypervisor implements AsyncDisposable {
   readonly mirrors: Mirrors;
   readonly snapshots: GuestSnapshots;
   readonly backups: GuestBackups;
+  readonly screens: Screens;
   readonly #uri: string;
   readonly #log: Logger;
   readonly #clock: Clock;
@@ -172,6 +174,7 @@ export class Hypervisor implements AsyncDisposable {
     this.mirrors = new Mirrors(scheduler);
     this.snapshots = new GuestSnapshots(scheduler, nameOf);
     this.backups = new GuestBackups(scheduler);
+    this.screens = new Screens(scheduler);
     const areSecured = () => identity() !== undefined;
     this.migrations = new MigrationJobs({ scheduler, nameOf, areSecured });
     this.remotes = new Remotes({ runtime, link, scheduler, identity });

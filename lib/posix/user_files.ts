@@ -95,12 +95,12 @@ export class UserFiles implements Disposable {
   }
 
   /** Writes a new file. It must not exist. */
-  create(path: string, text: string, access?: FileAccess): void {
+  create(path: string, content: string | Uint8Array<ArrayBuffer>, access?: FileAccess): void {
     const { open, write, fchown, fchmod, fsync, close } = this.#library.symbols;
     const fd = open(cString(path), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, FILE_MODE);
     if (fd < 0) throw this.#failure(`Cannot write "${path}"`);
     try {
-      let bytes = new TextEncoder().encode(text);
+      let bytes = typeof content === "string" ? new TextEncoder().encode(content) : content;
       while (bytes.length > 0) {
         const count = Number(write(fd, bytes, BigInt(bytes.length)));
         if (count < 0) throw this.#failure(`Cannot write "${path}"`);

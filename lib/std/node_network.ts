@@ -5,6 +5,9 @@
  */
 import { getBuiltinModule } from "node:process";
 
+/** The module node:net. */
+export const nodeNet = () => getBuiltinModule("node:net");
+
 /** The module node:tls. */
 export const nodeTls = () => getBuiltinModule("node:tls");
 
@@ -13,5 +16,5 @@ export const nodeHttps = () => getBuiltinModule("node:https");
 
 /** isIP of node:net: 4 or 6 for an IP address of that version, and 0 for any other text. */
 export function isIP(text: string): number {
-  return getBuiltinModule("node:net").isIP(text);
+  return nodeNet().isIP(text);
 }

@@ -12,8 +12,8 @@ export const RUNTIME_FLAGS: readonly string[] = [
   "--allow-read", // disks by path, the configuration wherever it is; /proc, /sys and /dev stay closed
   // nvram: UEFI variables that move to /vms; the sockets: libvirt is told to read its certificates again;
   // nodes: CHAP secrets for open-iscsi; sanlock is asked whether it has a watchdog; rules.d: udev is kept
-  // from the volumes of guests
-  "--allow-write=/vms,/run/virtxd,/var/lib/virtxd,/var/lib/libvirt/qemu/nvram," +
+  // from the volumes of guests; log: the logs of serial consoles are limited and removed
+  "--allow-write=/vms,/run/virtxd,/var/lib/virtxd,/var/lib/libvirt/qemu/nvram,/var/log/libvirt/qemu," +
   "/etc/iscsi/nodes,/var/lib/iscsi/nodes,/run/sanlock/sanlock.sock,/run/udev/rules.d," +
   "/run/libvirt/libvirt-admin-sock,/run/libvirt/virtproxyd-admin-sock",
   // systemctl: reboots a host that is drained; itself: lib/iscsi/probe_command.ts

@@ -172,7 +172,7 @@ async function isFollowed(t: Deno.TestContext, scene: Scene): Promise<void> {
     await scene.cluster.host(2).exec(["ln", "--symbolic", "--force", VIRTXD, "/usr/local/bin/virtx"]);
     const { examples = [] } = CATALOGUE.all.find(({ path }) => path.join(" ") === "vm console") ?? {};
     assert.ok(examples.length > 0);
-    for (const { command } of examples) {
+    for (const { command } of examples.filter(({ command }) => !command.endsWith("--log"))) { // screen_test.ts
       await free(scene);
       await terminal.command(`${command}; echo code $?`);
       await terminal.shows(/Connected to the console of web1\./);

@@ -16,8 +16,8 @@ Deno.test("secured hosts ask each other by mutual TLS, and nobody else gets an a
     assert.match(await here.exec(["virtx", "vm", "get", "web1"]), /^State +running\nHost +virt2$/m);
     const guest = (await there.exec(["virsh", "list", "--name", "--state-running"])).trim();
     assert.match(guest, /\w/);
-    const [, screen = ""] = / socket='([^']+)'/.exec(await there.exec(["virsh", "dumpxml", guest])) ?? [];
-    await there.exec(["test", "-S", screen]);
+    assert.match(await there.exec(["virsh", "dumpxml", guest]), /<listen type='none'\/>/);
+    await here.exec(["virtx", "vm", "screenshot", "web1", "/tmp/web1.png"]);
     const ports = await there.exec(["ss", "--no-header", "--listening", "--numeric", "--tcp"]);
     assert.doesNotMatch(ports, /:59\d\d\s/, "the screen has no port");
     await here.exec(["virtx", "vm", "kill", "web1", "--yes"]);

@@ -69,6 +69,8 @@ const ENDINGS: Readonly<Record<string, string>> = {
  */
 const ELSEWHERE: ReadonlySet<string> = new Set([
   "vm console",
+  "vm screen", // this and the next one: tests/lab/screen_test.ts
+  "vm screenshot",
   "lease break", // leases_test.ts
   "host confirm-dead", // this and the next four: fence_devices_test.ts
   "host fence set",

@@ -12,6 +12,7 @@ import type { Auditing } from "../../lib/api/pipeline/auditing.ts";
 import type { Admission } from "../../lib/cluster/admission.ts";
 import type { HaUseCases } from "../../lib/ha/use_cases.ts";
 import type { ConsoleUseCases } from "../../lib/vm/guest/consoles.ts";
+import type { ScreenUseCases } from "../../lib/vm/guest/screens.ts";
 import type {
   HostUseCases,
   IscsiSessionUseCases,
@@ -41,6 +42,7 @@ export const ALL_PARTS = {
   hosts: {} as HostUseCases,
   arrivals: {} as MigrationTargetUseCases,
   consoles: {} as ConsoleUseCases,
+  screens: {} as ScreenUseCases,
   admission: {} as Admission,
   recertification: {} as RecertificationUseCases,
   securing: {} as SecuringUseCases,

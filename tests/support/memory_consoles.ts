@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { VirtxError } from "../../lib/model/error.ts";
-import type { ConsoleEnding, ConsoleUseCases, VmConsole } from "../../lib/vm/guest/consoles.ts";
+import type { ConsoleEnding } from "../../lib/vm/guest/console_fate.ts";
+import type { ConsoleUseCases, VmConsole } from "../../lib/vm/guest/consoles.ts";
 
 /** A console with the test as its guest. */
 export class MemoryConsole implements VmConsole {
@@ -66,6 +67,10 @@ export class MemoryConsoles implements ConsoleUseCases {
     const found = this.#open.get(uuid);
     if (!found) throw new Error("no console was opened");
     return found;
+  }
+
+  log(): Promise<Uint8Array<ArrayBuffer>> {
+    return Promise.resolve(new Uint8Array());
   }
 
   open(uuid: string, { force }: { readonly force: boolean }): Promise<VmConsole> {

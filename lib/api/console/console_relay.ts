@@ -8,16 +8,16 @@ import type { ServerWebSocket } from "../../http/accepted_websocket.ts";
 import type { ConsoleStream } from "../../http/console_stream.ts";
 import {
   CONSOLE_CLOSE,
+  type ConsoleKind,
   DEFECT,
   GOING_AWAY,
   INPUT_WINDOW,
   TOO_MUCH,
   UNACCEPTABLE,
 } from "../../http/console_protocol.ts";
+import { NotRfb } from "../../http/rfb_input.ts";
 import type { WebSocketEnd } from "../../http/websocket_connection.ts";
 
-/** How many bytes may wait for a client, beside the buffer of the console itself. */
-const SENT_MAX = 64 * 1024;
 /** How often the amount of unsent data is polled. The runtime has no event for it. */
 const ASK_MS = 10;
 /** How long a client may leave waiting data unread. */
@@ -58,6 +58,7 @@ export class ConsoleRelay {
   readonly #socket: ServerWebSocket;
   readonly #line: ConsoleStream;
   readonly #log: Logger;
+  readonly #kind: ConsoleKind;
   readonly #done = Promise.withResolvers<ConsoleTraffic>();
   readonly #opening: ReturnType<typeof setTimeout>;
   readonly #connection: RequestsOfConnection | undefined;
@@ -80,8 +81,10 @@ export class ConsoleRelay {
     socket: ServerWebSocket,
     line: ConsoleStream,
     log: Logger,
+    kind: ConsoleKind,
     connection?: RequestsOfConnection,
   ) {
+    this.#kind = kind;
     this.#socket = socket;
     this.#connection = connection;
     if (connection?.receivedBytes() !== undefined) this.#looking = setInterval(() => this.#look(), LOOK_MS);
@@ -102,6 +105,7 @@ export class ConsoleRelay {
   /** A defect in one direction ends both, so that the client notices. */
   #carry(bytes: Promise<void>): void {
     bytes.catch((error) => {
+      if (error instanceof NotRfb) return this.end({ code: UNACCEPTABLE, reason: error.message });
       this.#log.defect("a console failed by a defect", error);
       this.end({ code: DEFECT, reason: "virtxd failed; its log has the details" });
     });
@@ -152,7 +156,7 @@ export class ConsoleRelay {
     let least = Infinity;
     for (let askedAt = performance.now(); this.#end === undefined;) {
       const { readyState, bufferedAmount } = this.#socket;
-      if (readyState === WebSocket.OPEN && bufferedAmount < SENT_MAX) return true;
+      if (readyState === WebSocket.OPEN && bufferedAmount < this.#kind.outputWindow) return true;
       if (bufferedAmount < least) {
         least = bufferedAmount;
         askedAt = performance.now();
@@ -191,7 +195,7 @@ export class ConsoleRelay {
       await this.#line.write(bytes);
       this.#waiting -= bytes.length;
       this.#received += bytes.length;
-      this.#tell();
+      if (this.#kind.tellsTaken) this.#tell();
     }
     this.#typing = false;
   }

@@ -5,7 +5,7 @@ import type { BodyBudget } from "../../http/body_budget.ts";
 import { HEADERS } from "../../http/headers.ts";
 import { PROBLEM_JSON } from "../../http/problem.ts";
 import { readBytes } from "../../http/read_bytes.ts";
-import { JSON_TYPE } from "../../http/respond.ts";
+import { BYTES_TYPE, JSON_TYPE, PNG_TYPE } from "../../http/respond.ts";
 import { VirtxError } from "../../model/error.ts";
 import { formatUser } from "../../wire/principal.ts";
 import { type Exchange, hostHeader } from "./exchange.ts";
@@ -35,7 +35,7 @@ const ANSWER_MAX_BYTES = 16 * 1024 * 1024;
 export interface ForwardedAnswer {
   readonly status: number;
   readonly headers: Headers;
-  /** JSON, or empty if there is no body. */
+  /** Empty if there is no body. */
   readonly bytes: Uint8Array<ArrayBuffer>;
 }
 
@@ -55,7 +55,7 @@ export function forwardedHeaders(exchange: Exchange, operation?: string): Header
 }
 
 /**
- * Reads the answer of another host. Only JSON is passed back.
+ * Reads the answer of another host. It never gets a media type that a browser would run.
  * @throws VirtxError unreachable if no host of virtxd answers like that; the plain-text errors of the
  * prototype
  */
@@ -77,7 +77,9 @@ export async function readForwardedAnswer(
   if (!response.ok && status !== 304 && !isProblem) {
     throw toError(response, new TextDecoder().decode(bytes));
   }
-  const headers = new Headers({ "content-type": response.ok ? JSON_TYPE : PROBLEM_JSON });
+  const type = [PNG_TYPE, BYTES_TYPE].find((type) => type === response.headers.get("content-type")) ??
+    JSON_TYPE;
+  const headers = new Headers({ "content-type": response.ok ? type : PROBLEM_JSON });
   for (const header of ANSWER_HEADERS) {
     const value = response.headers.get(header);
     if (value !== null) headers.set(header, value);

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { respond, respondEmpty, respondJson } from "../../http/respond.ts";
+import { BYTES_TYPE, respond, respondEmpty, respondJson } from "../../http/respond.ts";
 import { type Backup, BACKUP_DEADLINE_S, BACKUP_NAME, type BackupOptions } from "../../model/backup.ts";
 import { VirtxError } from "../../model/error.ts";
 import { EXTRA_DISKS_MAX } from "../../model/limits.ts";
@@ -167,7 +167,7 @@ export function addBackupOperations(
     answers: {
       206: {
         description: "The range, or its beginning",
-        type: "application/octet-stream",
+        type: BYTES_TYPE,
         schema: z.string().openapi({ format: "binary" }),
         headers: { "content-range": "The bytes that are sent, and the size of the disk" },
       },
@@ -182,7 +182,7 @@ export function addBackupOperations(
       "read a backup",
       (backups) => backups.read({ vm, name, disk }, { offset, length }),
     );
-    const response = respond(206, bytes, "application/octet-stream");
+    const response = respond(206, bytes, BYTES_TYPE);
     response.headers.set("content-range", `bytes ${offset}-${offset + bytes.length - 1}/${size}`);
     return response;
   });

@@ -6,7 +6,14 @@ import {
   CONSOLE_CLOSE_MEANINGS,
   CONSOLE_PROTOCOL,
   INPUT_WINDOW,
+  SCREEN,
+  SERIAL,
 } from "../../http/console_protocol.ts";
+import { SERIAL_LOG_BYTES } from "../../host/serial_logs.ts";
+import { BYTES_TYPE, PNG_TYPE, respond } from "../../http/respond.ts";
+import { RfbInput } from "../../http/rfb_input.ts";
+import type { ConsoleUseCases, VmConsole } from "../../vm/guest/consoles.ts";
+import type { ScreenUseCases } from "../../vm/guest/screens.ts";
 import type { ConsoleGateway } from "../console/console_gateway.ts";
 import type { Endpoints } from "../pipeline/endpoints.ts";
 import { PROBLEM_JSON } from "../../http/problem.ts";
@@ -21,7 +28,25 @@ const codes = Object.entries(CONSOLE_CLOSE)
   .map(([name, code]) => `- ${code}: ${CONSOLE_CLOSE_MEANINGS[name as keyof typeof CONSOLE_CLOSE]}`)
   .join("\n");
 
-export function addConsoleOperations(endpoints: Endpoints, consoles: ConsoleGateway): void {
+const ScreenQuery = z.strictObject({
+  view: z.enum(["only"]).optional().openapi({
+    description: "only: the host drops the keys, the pointer and all else that could change the guest",
+  }),
+});
+
+const NO_WEBSOCKET = {
+  description: "The request does not ask for a WebSocket",
+  schema: ProblemSchema,
+  type: PROBLEM_JSON,
+};
+const Bytes = z.string().openapi({ format: "binary" });
+
+/** The operations on serial consoles. Their output can have passwords, so even the log is for operators. */
+export function addConsoleOperations(
+  endpoints: Endpoints,
+  gateway: ConsoleGateway,
+  consoles: ConsoleUseCases,
+): void {
   endpoints.add({
     id: "VmConsole",
     access: "operator",
@@ -43,12 +68,76 @@ export function addConsoleOperations(endpoints: Endpoints, consoles: ConsoleGate
     streams: true,
     answers: {
       101: { description: "The console is open" },
-      426: {
-        description: "The request does not ask for a WebSocket",
-        schema: ProblemSchema,
-        type: PROBLEM_JSON,
-      },
+      426: NO_WEBSOCKET,
     },
     failures: ["conflict", "refused", "unavailable", "unreachable", "timeout", "loop"],
-  }, ({ uuid, query, exchange }) => consoles.serve(uuid, query.force === "true", exchange));
+  }, ({ uuid: vm, query, exchange }) => {
+    const open = () => consoles.open(vm, { force: query.force === "true" });
+    return gateway.serve({ kind: SERIAL, vm, exchange, open });
+  });
+
+  endpoints.add({
+    id: "VmConsoleLog",
+    access: "operator",
+    method: "get",
+    path: "/vms/{uuid}/console/log",
+    tag: "VMs",
+    summary: "Get what a VM has printed on its serial console",
+    description:
+      `The last ${
+        SERIAL_LOG_BYTES / 1024
+      } KiB that its guests have printed on its present host, also if it is off. ` +
+      "Output is kept if virtxd has started the guest. The guest chooses the bytes, including control sequences.",
+    answers: { 200: { description: "The output, which may be empty", schema: Bytes, type: BYTES_TYPE } },
+    at: "vm",
+    failures: ["unavailable", "unreachable", "timeout"],
+  }, async ({ uuid }) => respond(200, await consoles.log(uuid), BYTES_TYPE));
+}
+
+/** The operations on screens. */
+export function addScreenOperations(
+  endpoints: Endpoints,
+  gateway: ConsoleGateway,
+  screens: ScreenUseCases,
+): void {
+  endpoints.add({
+    id: "VmScreen",
+    access: "operator",
+    method: "get",
+    path: "/vms/{uuid}/screen",
+    tag: "VMs",
+    summary: "Open the screen of a VM",
+    description:
+      `A WebSocket (RFC 6455) with the sub-protocol \`${
+        SCREEN.protocols.join("` or `")
+      }\`, at any host. Binary messages carry ` +
+      "VNC (RFC 6143) without a password, as noVNC expects it. Several viewers share the screen. " +
+      `A viewer may send ${INPUT_WINDOW} bytes at once.\n\n` +
+      "While the VM migrates, its viewers stay, but new ones get 503. The close codes are those of VmConsole.",
+    query: ScreenQuery,
+    headers: { "Sec-WebSocket-Protocol": { description: "Optional", example: SCREEN.protocols[0] } },
+    streams: true,
+    answers: { 101: { description: "The screen is open" }, 426: NO_WEBSOCKET },
+    failures: ["conflict", "refused", "unavailable", "unreachable", "timeout", "loop"],
+  }, ({ uuid: vm, query, exchange }) => {
+    const open = async () =>
+      filtered(await screens.open(vm), new RfbInput({ isViewOnly: query.view === "only" }));
+    return gateway.serve({ kind: SCREEN, vm, exchange, open });
+  });
+
+  endpoints.add({
+    id: "VmScreenshot",
+    access: "operator",
+    method: "get",
+    path: "/vms/{uuid}/screenshot",
+    tag: "VMs",
+    summary: "Take a screenshot of a VM",
+    answers: { 200: { description: "What its screen shows now", schema: Bytes, type: PNG_TYPE } },
+    at: "vm",
+    failures: ["conflict", "refused", "unavailable", "unreachable", "timeout"],
+  }, async ({ uuid }) => respond(200, await screens.picture(uuid), PNG_TYPE));
+}
+
+function filtered(screen: VmConsole, input: RfbInput): VmConsole {
+  return { ...screen, write: (bytes) => screen.write(input.filter(bytes)) };
 }

@@ -5,7 +5,9 @@ import * as z from "../../wire/zod.ts";
 /** The answer of VmModernize. */
 export const ModernizationSchema = z.object({
   steps: z.array(z.object({
-    name: text("uefi_variables, balloon, agent_channel, tablet, rng or pci_slots. Later versions have more"),
+    name: text(
+      "uefi_variables, balloon, agent_channel, tablet, rng, pci_slots or screen. Later versions have more",
+    ),
     what: text("What it does, in words"),
   })).openapi({ description: "None if the VM is up to date" }),
   obstacles: z.array(text("Why the steps cannot be taken now")),

@@ -442,7 +442,8 @@ export const VM_DEFINITION_COMMANDS: readonly Command[] = [
     summary: "Give old VMs what new ones have",
     description:
       "This is for VMs of earlier versions and of other tools. From their next start they have a balloon, " +
-      "a channel to their agent, a tablet, random numbers, and spare PCI slots. Their UEFI variables move " +
+      "a channel to their agent, a tablet, random numbers, and spare PCI slots. Their VNC screen " +
+      "has no port any more; see vm screen. Their UEFI variables move " +
       "from their host to the shared storage, so that high availability can restart them elsewhere; for that " +
       "a VM must be off. The state of a TPM stays on its host. All steps take effect, or none.",
     arguments: [VMS],

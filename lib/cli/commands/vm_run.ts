@@ -255,11 +255,38 @@ export const VM_RUN_COMMANDS: readonly Command[] = [
         value: "<key>",
         summary: "The key that closes it, such as ^a for Ctrl-A, or none (default: ^])",
       },
+      {
+        name: "log",
+        summary: "Only print the last 256 KiB of its output on its present host, also if it is off",
+      },
     ],
     examples: [
       { command: "virtx vm console web1", summary: "Log in to web1; ^] closes the console" },
       { command: "virtx vm console web1 --force", summary: "Take it over from its current user" },
+      { command: "virtx vm console web1 --log", summary: "Read its boot messages afterwards" },
     ],
     load: () => import("../run/vm_console.ts"),
+  },
+  {
+    path: ["vm", "screen"],
+    summary: "Open a local port at which a VNC viewer shows the screen of a VM",
+    description:
+      "Prints the address, and passes viewers on to the VM's host until Ctrl-C. Only programs of your own user " +
+      "on this machine get in, and they need no password. Several viewers share the screen. If the VM moves or " +
+      "is started anew, a viewer has to connect again; the port stays.",
+    arguments: [VM],
+    flags: [
+      { name: "port", value: "<number>", summary: "The port of 127.0.0.1 (default: a free one)" },
+      { name: "view-only", summary: "Keys and pointer do not reach the guest" },
+    ],
+    examples: [{ command: "virtx vm screen web1 --port 5901", summary: "Then run: vncviewer localhost:1" }],
+    load: () => import("../run/vm_screen.ts"),
+  },
+  {
+    path: ["vm", "screenshot"],
+    summary: "Save what the screen of a VM shows",
+    arguments: [VM, { name: "file", summary: "A new PNG file, or - for standard output", kind: "file" }],
+    examples: [{ command: "virtx vm screenshot web1 web1.png", summary: "See why web1 does not boot" }],
+    load: () => import("../run/vm_screenshot.ts"),
   },
 ];

@@ -1,9 +1,10 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { dial } from "../../client/console.ts";
+import { consoleLog, dial } from "../../client/console.ts";
 import { findVm } from "../../client/directory.ts";
 import { CONSOLE_CLOSE } from "../../http/console_protocol.ts";
 import { VirtxError } from "../../model/error.ts";
 import { DEFAULT_ESCAPE, parseEscape } from "../console/escape.ts";
+import { plainText } from "../console/plain_text.ts";
 import { RawMode } from "../console/raw_mode.ts";
 import { Session, type SessionEnd } from "../console/session.ts";
 import type { Context } from "../core/command.ts";
@@ -19,6 +20,11 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
   const cluster = await context.cluster();
   const { uuid, name } = await findVm(cluster, input.required("vm"));
   const { server } = cluster;
+  if (input.flag("log")) {
+    const text = plainText(await consoleLog(server, uuid)).trimEnd();
+    if (text !== "") out.line(text);
+    return ExitCode.ok;
+  }
   const connect = (force: boolean) => (signal: AbortSignal) =>
     dial({ ...server.connection, uuid, force, signal });
   const line = await connect(input.flag("force"))(signal);

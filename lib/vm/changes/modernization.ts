@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { hasLocalTpm } from "../../domain_xml/left_behind.ts";
+import { hasListeningScreen, withClosedScreens } from "../../domain_xml/screens.ts";
 import {
   shortcomings,
   STANDARD_DEVICES,
@@ -47,6 +48,7 @@ type Steps = readonly Step[];
 const STEPS: readonly ((parts: StepParts, vm: string, xml: string) => Promise<Steps> | Steps)[] = [
   shareVariables,
   addDevices,
+  closeScreens,
 ];
 
 /** The steps that a VM of this host needs. */
@@ -89,6 +91,11 @@ async function shareVariables(
     },
     tidy: () => variables.putAway(vm, file),
   }];
+}
+
+function closeScreens(_parts: StepParts, _vm: string, xml: string): Steps {
+  const what = "close the port or socket of its VNC screen, which then only virtxd and libvirt reach";
+  return hasListeningScreen(xml) ? [{ name: "screen", what, edit: withClosedScreens }] : [];
 }
 
 function addDevices(_parts: StepParts, _vm: string, xml: string): Steps {

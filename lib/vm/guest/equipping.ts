@@ -1,15 +1,21 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import { withSerialLog } from "../../domain_xml/character_devices.ts";
 import { needsInXml } from "../../domain_xml/needs.ts";
+import { withOwnScreenClosed } from "../../domain_xml/screens.ts";
 import { showDomain } from "../../domain_xml/show.ts";
 import type { Equipment } from "../../host/equipment.ts";
 import type { DefinedDomain } from "../../host/monitor.ts";
+import { SerialLogs } from "../../host/serial_logs.ts";
 import type { Hypervisor } from "../../libvirt/hypervisor.ts";
 import { VirtxError } from "../../model/error.ts";
 
+/** Turns a definition into the XML of one start. */
+type Adapt = (definition: string) => string;
+
 /** What a start gets of its host. */
 export interface Equipped {
-  /** Turns the definition into the XML of this start. Undefined if they are the same. */
-  readonly adapt?: ((definition: string) => string) | undefined;
+  /** Undefined if the guest starts with the definition. */
+  readonly adapt?: Adapt | undefined;
   /** The secret for cloud-init. */
   readonly vendorData?: string | undefined;
 }
@@ -41,4 +47,25 @@ export async function equip(
   } catch (error) {
     throw VirtxError.wrap(error, `Cannot ${what}`);
   }
+}
+
+/**
+ * Gives a guest the log of its serial console, and a screen without a port. The definition stays as it is:
+ * hosts of earlier versions would refuse one that names a file of the host.
+ * @returns undefined if the guest continues from a saved memory, which has its own XML
+ */
+export async function equipConsoles(
+  hypervisor: Pick<Hypervisor, "kept" | "driver">,
+  uuid: string,
+): Promise<Adapt | undefined> {
+  if (hypervisor.driver !== "QEMU" || (await hypervisor.kept(uuid)).managedSave) return undefined;
+  return (xml) => withSerialLog(withOwnScreenClosed(xml), new SerialLogs().path(uuid));
+}
+
+/** Applies those that are given, one after the other. Undefined if none is. */
+export function adaptingAll(...all: readonly (Adapt | undefined)[]): Adapt | undefined {
+  const given = all.filter((adapt) => adapt !== undefined);
+  return given.length === 0
+    ? undefined
+    : (definition) => given.reduce((xml, adapt) => adapt(xml), definition);
 }

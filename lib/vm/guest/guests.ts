@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { requireContainedFiles } from "../ownership/contained_files.ts";
 import type { Equipment } from "../../host/equipment.ts";
-import { equip } from "./equipping.ts";
+import { adaptingAll, equip, equipConsoles } from "./equipping.ts";
 import { ImageLocks } from "./image_locks.ts";
 import type { IscsiLogins } from "./iscsi_logins.ts";
 import { startKeepingOwners } from "../ownership/kept_owners.ts";
@@ -118,7 +118,7 @@ export class Guests {
       const once = await this.#bootingOnce(domain, options);
       await vms.endCrashed(domain);
       const { adapt: map, vendorData } = await equip(this.#o, domain, vms.what(uuid, "start"));
-      const adapt = once && map ? (xml: string) => map(once(xml)) : once ?? map;
+      const adapt = adaptingAll(once, map, await equipConsoles(hypervisor, uuid));
       const launch = continued ?? (() => hypervisor.start(uuid, adapt));
       if (domain.xml.includes(variablesPath(uuid))) await storage.variables.prepare();
       await this.#o.iscsiLogins.preflight(domain, "start");

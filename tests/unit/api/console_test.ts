@@ -325,6 +325,7 @@ Deno.test("over a unix socket a console is used like over TCP", async () => {
     vm,
     client: undefined,
     forwardedTo: undefined,
+    kind: "serial",
     code: 1000,
     reason: "",
     sentBytes: 2,

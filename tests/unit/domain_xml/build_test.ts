@@ -174,6 +174,6 @@ Deno.test("no guest has a device that QEMU cannot migrate", () => {
 
 Deno.test("no local user can connect to the screen of a guest", () => {
   const xml = smallXml({});
-  assert.match(xml, /<graphics type="vnc">\s*<listen type="socket"\/>\s*<\/graphics>/);
+  assert.match(xml, /<graphics type="vnc">\s*<listen type="none"\/>\s*<\/graphics>/);
   assert.doesNotMatch(xml, /autoport/);
 });

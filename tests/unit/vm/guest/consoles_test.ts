@@ -3,7 +3,8 @@ import assert from "node:assert/strict";
 import { DomainState } from "../../../../lib/libvirt/constants.ts";
 import type { Console, ConsoleEnd } from "../../../../lib/libvirt/console.ts";
 import type { Hypervisor } from "../../../../lib/libvirt/hypervisor.ts";
-import { type ConsoleEnding, VmConsoles, type VmConsolesOptions } from "../../../../lib/vm/guest/consoles.ts";
+import type { ConsoleEnding } from "../../../../lib/vm/guest/console_fate.ts";
+import { VmConsoles, type VmConsolesOptions } from "../../../../lib/vm/guest/consoles.ts";
 
 const UUID = "6b0bbd2c-6ae1-4ef9-8b8c-02dbb7b2d6d4";
 const HOST = "11111111-2222-4333-8444-555555555555";

@@ -1,0 +1,73 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import { isUuid } from "../model/uuid.ts";
+import { unlessMissing } from "../posix/unless_missing.ts";
+import { concatBytes } from "../std/bytes.ts";
+
+/** libvirt's own directory for the logs of guests. SELinux lets virtlogd write nowhere else. */
+const DIRECTORY = "/var/log/libvirt/qemu";
+const SUFFIX = "-console.virtx";
+const UUID_LENGTH = 36;
+
+/** How much of the latest output can be read, in bytes. */
+export const SERIAL_LOG_BYTES = 256 * 1024;
+/** virtlogd begins a new file at 2 MiB. A larger one shows that QEMU writes it itself, without a limit. */
+const FILE_MAX_BYTES = 4 * 1024 * 1024;
+/** The file of a guest that arrives is there before its VM is known. */
+const ARRIVAL_MS = 600_000;
+
+/**
+ * What guests have printed on their serial consoles on this host. QEMU appends it to one file for each VM,
+ * also while virtxd does not run.
+ */
+export class SerialLogs {
+  readonly #directory: string;
+
+  constructor(directory = DIRECTORY) {
+    this.#directory = directory;
+  }
+
+  /** The file of a VM. It is the same on all hosts, so a guest can migrate. */
+  path(uuid: string): string {
+    return `${this.#directory}/${uuid}${SUFFIX}`;
+  }
+
+  /** The latest output, at most {@link SERIAL_LOG_BYTES}. Empty if there is none. */
+  async read(uuid: string): Promise<Uint8Array<ArrayBuffer>> {
+    const path = this.path(uuid);
+    const latest = await tail(path, SERIAL_LOG_BYTES);
+    return concatBytes([await tail(rotated(path), SERIAL_LOG_BYTES - latest.length), latest]);
+  }
+
+  /**
+   * Shortens files that have grown too large, and removes those of VMs that this host no longer has.
+   * @param now UTC milliseconds
+   */
+  async tidy(isHere: (uuid: string) => boolean, now: number): Promise<void> {
+    for (const { name } of await unlessMissing(Array.fromAsync(Deno.readDir(this.#directory))) ?? []) {
+      const [uuid, path] = [name.slice(0, UUID_LENGTH), `${this.#directory}/${name}`];
+      if (!isUuid(uuid) || !name.startsWith(SUFFIX, UUID_LENGTH)) continue;
+      const file = await unlessMissing(Deno.stat(path));
+      if (file === undefined) continue;
+      if (!isHere(uuid) && now - (file.mtime?.getTime() ?? now) > ARRIVAL_MS) {
+        await unlessMissing(Deno.remove(path));
+      } else if (path === this.path(uuid) && file.size > FILE_MAX_BYTES) {
+        await Deno.writeFile(rotated(path), await tail(path, SERIAL_LOG_BYTES), { mode: 0o600 });
+        await Deno.truncate(path);
+      }
+    }
+  }
+}
+
+/** virtlogd's name for the file before the present one. */
+function rotated(path: string): string {
+  return `${path}.0`;
+}
+
+async function tail(path: string, most: number): Promise<Uint8Array> {
+  using file = await unlessMissing(Deno.open(path));
+  if (file === undefined) return new Uint8Array();
+  const { size } = await file.stat();
+  const bytes = new Uint8Array(Math.min(size, most));
+  await file.seek(size - bytes.length, Deno.SeekMode.Start);
+  return bytes.subarray(0, await file.read(bytes) ?? 0);
+}
