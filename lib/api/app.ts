@@ -79,6 +79,7 @@ import { addSnapshotOperations } from "./routes/snapshots.ts";
 import { addTemplateOperations } from "./routes/templates.ts";
 import type { DiskUseCases } from "../vm/interfaces/disk_use_cases.ts";
 import { addTrashOperations } from "./routes/trash.ts";
+import { addUsageOperations, type UsageUseCases } from "./routes/usage.ts";
 import { VmHosts } from "./pipeline/vm_hosts.ts";
 import { addVmOperations } from "./routes/vms.ts";
 import { addVolumePoolOperations } from "./routes/volume_pools.ts";
@@ -128,6 +129,8 @@ export interface ApiOptions extends ServiceOptions {
   readonly arrivals?: MigrationTargetUseCases;
   /** Without it, VMs have no consoles. */
   readonly consoles?: ConsoleUseCases;
+  /** Without it, there are no samples of the last hour. */
+  readonly usage?: UsageUseCases;
   /** Without it, VMs have no screens. */
   readonly screens?: ScreenUseCases;
   /** Undefined if the cluster is not secured: then hosts join by Serf alone. */
@@ -268,6 +271,7 @@ export function createApp(o: ApiOptions): Api {
   }
   if (o.defaults) addDefaultsOperations(endpoints, { defaults: o.defaults, storage });
   if (o.dump) addDumpOperation(endpoints, o.dump, tracking);
+  if (o.usage) addUsageOperations(endpoints, { usage: o.usage, inventory });
   if (o.mappings) addMappingOperations(endpoints, o.mappings);
   if (o.iscsiSessions) addIscsiSessionOperations(endpoints, o.iscsiSessions);
   addDeviceOperations(endpoints, { access: o.access, signer });

@@ -94,6 +94,7 @@ export async function serveApi(
     }),
     arrivals: vms,
     consoles: new VmConsoles({ hypervisor, monitor, inventory }),
+    usage: monitor.usage,
     screens: new VmScreens({ hypervisor, monitor, inventory }),
     inventory,
     hostUuid,

@@ -32,6 +32,7 @@ import { IoErrors, type IoPause } from "./io_errors.ts";
 import { parseCpuTimes, parseMeminfo } from "./proc.ts";
 import type { PauseTimes } from "./pause_times.ts";
 import { isPausedByIoError, runstateAfter, runstateOf, tellsIoError } from "./runstate.ts";
+import { HostUsage } from "./usage.ts";
 import type { DiskSizes } from "./vm_figures.ts";
 
 export type { DefinedDomain, LocalDomain } from "./local_domains.ts";
@@ -95,6 +96,8 @@ interface FullLook extends Look {
  * While libvirt is away, everything stays as it was, see {@link staleSince}.
  */
 export class HostMonitor implements AsyncDisposable {
+  /** What the samples have shown. */
+  readonly usage: HostUsage;
   readonly #o: HostMonitorOptions;
   readonly #stopped = new AbortController();
   readonly #readings = new Coalescer<string>((uuid) => this.#read(uuid));
@@ -116,6 +119,7 @@ export class HostMonitor implements AsyncDisposable {
   constructor(options: HostMonitorOptions) {
     this.#o = options;
     const { hypervisor, health = new Health(), clock, log } = options;
+    this.usage = new HostUsage(clock, options.sampleIntervalMs);
     const failed = async (uuid: string) => {
       const errors = await hypervisor.diskErrors(uuid);
       const xml = this.#here.domains.definition(uuid)?.xml ?? "";
@@ -481,6 +485,11 @@ export class HostMonitor implements AsyncDisposable {
     for (const one of stats) domains.measure(one, atMs, capacity.mhz);
     const resources = hostResources(capacity, this.#before, sample, domains.demands());
     this.#before = sample;
+    const host = {
+      cpu: Math.round(100 * resources.cpu.used / (capacity.mhz || 1)),
+      memory: resources.memory.used,
+    };
+    this.usage.take({ atMs, host, stats, domain: (vm) => domains.get(vm) });
     const ts = this.#o.clock();
     this.#o.inventory.putHost({ uuid, def, cstate: HostState.active, lockid: this.#lockid, resources, ts });
   }

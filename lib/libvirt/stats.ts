@@ -15,6 +15,27 @@ export interface NetStats {
   readonly name: string | undefined;
   readonly rxBytes: number | undefined;
   readonly txBytes: number | undefined;
+  /** Missing if libvirt has not told them. */
+  readonly packets?: Readonly<Record<"rx" | "tx", PacketCounters>>;
+}
+
+/** The packets of one direction. */
+interface PacketCounters {
+  readonly all: number;
+  readonly errors: number;
+  readonly dropped: number;
+}
+
+/** The requests of a guest to a disk since QEMU's start, and the time that they took. */
+export interface DiskCounters {
+  readonly readBytes: number;
+  readonly writtenBytes: number;
+  readonly reads: number;
+  readonly writes: number;
+  readonly flushes: number;
+  readonly readNs: number;
+  readonly writeNs: number;
+  readonly flushNs: number;
 }
 
 /** The sizes of a disk in bytes. */
@@ -28,6 +49,8 @@ export interface BlockStats {
   readonly allocation: number | undefined;
   /** The space that it uses on the storage. */
   readonly physical: number | undefined;
+  /** Missing for backing files, and if libvirt has not told them. */
+  readonly io?: DiskCounters;
 }
 
 /**
@@ -46,6 +69,8 @@ export interface DomainStats {
     readonly maximumKiB: number | undefined;
     /** Resident memory of the QEMU process. */
     readonly rssKiB: number | undefined;
+    /** What the guest says that it needs, without its caches. Missing if it has no driver for the balloon. */
+    readonly guestUsedKiB?: number;
   };
   readonly net: readonly NetStats[];
   /** Empty if the domain is off. */
@@ -188,11 +213,13 @@ function readRecord(libvirt: Libvirt, record: Deno.PointerObject, figures: Typed
       currentKiB: figures.number("balloon.current"),
       maximumKiB: figures.number("balloon.maximum"),
       rssKiB: figures.number("balloon.rss"),
+      ...readGuestMemory(figures),
     },
     net: Array.from({ length: figures.number("net.count") ?? 0 }, (_, n) => ({
       name: figures.string(`net.${n}.name`),
       rxBytes: figures.number(`net.${n}.rx.bytes`),
       txBytes: figures.number(`net.${n}.tx.bytes`),
+      ...readPackets(figures, `net.${n}`),
     })),
     block: images.filter(isOfGuest),
     otherImages: images.filter((image) => !isOfGuest(image)).flatMap(({ path }) => path ?? []),
@@ -206,5 +233,38 @@ function readImages(figures: TypedParameters): readonly BlockStats[] {
     capacity: figures.number(`block.${n}.capacity`),
     allocation: figures.number(`block.${n}.allocation`),
     physical: figures.number(`block.${n}.physical`),
+    ...readDiskCounters(figures, `block.${n}`),
   }));
+}
+
+function readGuestMemory(figures: TypedParameters): Pick<DomainStats["balloon"], "guestUsedKiB"> {
+  const [all, usable] = [figures.number("balloon.available"), figures.number("balloon.usable")];
+  return all === undefined || usable === undefined ? {} : { guestUsedKiB: Math.max(0, all - usable) };
+}
+
+function readPackets(figures: TypedParameters, net: string): Pick<NetStats, "packets"> {
+  if (figures.number(`${net}.rx.pkts`) === undefined) return {};
+  const of = (way: string) => ({
+    all: figures.number(`${net}.${way}.pkts`) ?? 0,
+    errors: figures.number(`${net}.${way}.errs`) ?? 0,
+    dropped: figures.number(`${net}.${way}.drop`) ?? 0,
+  });
+  return { packets: { rx: of("rx"), tx: of("tx") } };
+}
+
+function readDiskCounters(figures: TypedParameters, disk: string): Pick<BlockStats, "io"> {
+  if (figures.number(`${disk}.rd.bytes`) === undefined) return {};
+  const count = (name: string) => figures.number(`${disk}.${name}`) ?? 0;
+  return {
+    io: {
+      readBytes: count("rd.bytes"),
+      writtenBytes: count("wr.bytes"),
+      reads: count("rd.reqs"),
+      writes: count("wr.reqs"),
+      flushes: count("fl.reqs"),
+      readNs: count("rd.times"),
+      writeNs: count("wr.times"),
+      flushNs: count("fl.times"),
+    },
+  };
 }

@@ -13,6 +13,7 @@ import type { Admission } from "../../lib/cluster/admission.ts";
 import type { HaUseCases } from "../../lib/ha/use_cases.ts";
 import type { ConsoleUseCases } from "../../lib/vm/guest/consoles.ts";
 import type { ScreenUseCases } from "../../lib/vm/guest/screens.ts";
+import type { UsageUseCases } from "../../lib/api/routes/usage.ts";
 import type {
   HostUseCases,
   IscsiSessionUseCases,
@@ -42,6 +43,7 @@ export const ALL_PARTS = {
   hosts: {} as HostUseCases,
   arrivals: {} as MigrationTargetUseCases,
   consoles: {} as ConsoleUseCases,
+  usage: {} as UsageUseCases,
   screens: {} as ScreenUseCases,
   admission: {} as Admission,
   recertification: {} as RecertificationUseCases,
