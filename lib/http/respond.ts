@@ -10,6 +10,20 @@ const LARGE_BYTES = 256 * 1024;
 /** The answers that are sent in pieces. Undefined if the pieces are made while they are sent. */
 const streamed = new WeakMap<Response, LargeBody | undefined>();
 
+/** Answers of at least this size are worth compressing, in bytes. */
+const COMPRESSIBLE_BYTES = 16 * 1024;
+const compressible = new WeakMap<Response, string | Uint8Array<ArrayBuffer>>();
+
+/**
+ * The body of a successful answer that is long enough to be compressed. Only the first call returns it, so
+ * that it does not stay in memory with the answer.
+ */
+export function takeCompressible(response: Response): string | Uint8Array<ArrayBuffer> | undefined {
+  const body = compressible.get(response);
+  if (body !== undefined) compressible.delete(response);
+  return body;
+}
+
 /** Whether an answer is sent in pieces, as fast as the client reads them. */
 export function isStreamed(response: Response): boolean {
   return streamed.has(response);
@@ -38,16 +52,19 @@ export function respond(
   const response = status === 200 ? new Response(body) : new Response(body, { status });
   response.headers.set("content-type", type);
   if (body instanceof ReadableStream) streamed.set(response, undefined);
+  else if (status === 200 && body.length >= COMPRESSIBLE_BYTES) compressible.set(response, body);
   return guarded(response);
 }
 
 /** An answer that is sent in pieces, but with a content-length. */
 function respondLarge(status: number, body: string | Uint8Array<ArrayBuffer>, type: string): Response {
-  const large = new LargeBody(typeof body === "string" ? new TextEncoder().encode(body) : body);
+  const bytes = typeof body === "string" ? new TextEncoder().encode(body) : body;
+  const large = new LargeBody(bytes);
   const response = new Response(large.stream(), { status });
   response.headers.set("content-type", type);
   response.headers.set("content-length", String(large.length));
   streamed.set(response, large);
+  if (status === 200) compressible.set(response, bytes);
   return guarded(response);
 }
 

@@ -34,7 +34,7 @@ export const DrainOptionsSchema = z.strictObject(OPTIONS).openapi("DrainOptions"
 /** A drain in answers, and in the file of its host. Unknown fields are dropped. */
 export const DrainSchema = z.object({
   phase: z.enum(DRAIN_PHASES),
-  options: z.object(OPTIONS),
+  options: z.object(OPTIONS).openapi("DrainSettings"),
   by: text("Who has asked for the present phase"),
   started: timestamp("When the draining or the resuming began"),
   ended: timestamp("When it ended"),

@@ -81,6 +81,7 @@ export function enumeration<E extends Readonly<Record<string, number>>>(
     type: "integer",
     format: "int16",
     enum: numbers,
+    "x-enum-varnames": Object.keys(values),
     description: `${about}: ${meanings}`,
   });
 }

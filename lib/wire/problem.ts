@@ -6,14 +6,11 @@ const ErrorCodeSchema = z.string().openapi("ErrorCode", {
   description:
     "What went wrong, for programs. Codes are never renamed. Later versions may add some, and the first builds of 0.1.0 " +
     "send none: then the status has to do",
-  anyOf: [
-    ...allCodes().map(({ code, status, meaning }) => ({
-      const: code,
-      title: `${status}`,
-      description: meaning,
-    })),
-    { type: "string" },
-  ],
+  // With `enum`, generated clients would fail to read a code of a later version.
+  "x-extensible-enum": allCodes().map(({ code, status, meaning }) => ({
+    value: code,
+    description: `${status}: ${meaning}`,
+  })),
 });
 
 /** Problem details (RFC 9457), as every failure is answered. */

@@ -2,7 +2,7 @@
 import { NetType } from "../model/enums.ts";
 import { HOST_VMS_MAX, INT32_MAX, PATH_MAX_BYTES, TOLD_TEXT_MAX } from "../model/limits.ts";
 import { NEED_MAX, NEEDS_MAX } from "../model/needs.ts";
-import { Uuid } from "./fields.ts";
+import { enumeration, Uuid } from "./fields.ts";
 import * as z from "./zod.ts";
 
 /** How hosts ask each other for what the placement needs and gossip lacks. */
@@ -15,7 +15,10 @@ export const SURVEYED_MAX = 256;
 const Text = z.string().max(TOLD_TEXT_MAX);
 const Path = z.string().max(PATH_MAX_BYTES);
 const Count = z.int().min(0).max(INT32_MAX);
-const Net = z.object({ name: Text, nettype: z.literal(Object.values(NetType)) });
+const Net = z.object({
+  name: Text,
+  nettype: enumeration("NetType", "What an interface connects to", NetType),
+});
 /** See model/needs.ts. Earlier versions neither send nor answer them. */
 const Needs = z.array(z.string().max(NEED_MAX)).max(NEEDS_MAX).optional();
 

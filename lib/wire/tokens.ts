@@ -72,7 +72,7 @@ export type TokenJson = z.output<typeof TokenSchema>;
 export const NewTokenSchema = z.object({
   ...TOKEN_FIELDS,
   token: text("The token itself. It is shown only once. There is none for a certificate").optional(),
-}).openapi("NewToken");
+}).openapi("IssuedToken");
 
 export const TokenListSchema = z.object({ items: z.array(TokenSchema) }).openapi("TokenList");
 

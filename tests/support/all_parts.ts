@@ -22,6 +22,7 @@ import type {
   PoolUseCases,
   TrashUseCases,
 } from "../../lib/vm/interfaces/use_cases.ts";
+import type { DiskUseCases } from "../../lib/vm/interfaces/disk_use_cases.ts";
 import type { VolumePoolUseCases } from "../../lib/vm/interfaces/volume_pools.ts";
 
 /** The parts that add operations to the API, for tests of its surface. No operation is carried out. */
@@ -32,6 +33,7 @@ export const ALL_PARTS = {
   scheduling: { hostSettings: { all: () => Promise.resolve(new Map()) } } as unknown as SchedulingUseCases,
   trash: {} as TrashUseCases,
   images: {} as ImageUseCases,
+  disks: {} as DiskUseCases,
   pools: {} as PoolUseCases,
   iscsiSessions: {} as IscsiSessionUseCases,
   luns: {} as LunUseCases,

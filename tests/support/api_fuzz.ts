@@ -80,7 +80,7 @@ function judge({ operation }: DrawnRequest, response: Response, text: string): v
   const declared = [...ALWAYS, ...Object.keys(operation.responses)];
   assert.notEqual(status, 500, text);
   assert.ok(
-    declared.includes(String(status)),
+    declared.includes(String(status)) || (status === 200 && declared.includes("2XX")),
     `${operation.operationId} does not declare ${status}: ${text}`,
   );
   if (status >= 400) {

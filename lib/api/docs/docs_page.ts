@@ -1,8 +1,9 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { createHash } from "node:crypto";
-import type { OpenApiDocument } from "../pipeline/endpoints.ts";
+import type { OpenApiGeneratorV31 } from "@asteasolutions/zod-to-openapi";
 import { html, raw } from "hono/html";
 
+type OpenApiDocument = ReturnType<OpenApiGeneratorV31["generateDocument"]>;
 type Html = ReturnType<typeof html>;
 type PathItem = NonNullable<OpenApiDocument["paths"]>[string];
 type Operation = NonNullable<PathItem["get"]>;

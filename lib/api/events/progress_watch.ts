@@ -51,7 +51,10 @@ export class ProgressWatch implements Disposable {
     this.#schedule();
   }
 
-  /** Call it after a listener was added. It then gets the progress of each operation, also if that stands still. */
+  /**
+   * Call it after a listener was added. It then gets the progress of each operation, also if that stands
+   * still.
+   */
   consider(): void {
     for (const running of this.#running.values()) running.told = undefined;
     this.#schedule();

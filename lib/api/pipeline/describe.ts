@@ -7,6 +7,7 @@ import { statusOf, titleOf } from "../../wire/failure_kinds.ts";
 import { IDEMPOTENCY_KEY_PATTERN } from "../../http/preferences.ts";
 import { PROBLEM_JSON } from "../../http/problem.ts";
 import { JSON_TYPE } from "../../http/respond.ts";
+import { mapValues } from "../../std/map_values.ts";
 import { text, Uuid } from "../../wire/fields.ts";
 import { TrackedOperationSchema } from "../../wire/operations.ts";
 import { ProblemSchema } from "../../wire/problem.ts";
@@ -59,7 +60,10 @@ const TRACKED = { "X-VirtX-Operation": "The id of the operation, for OperationGe
 export function describeOperation<Query extends z.ZodObject, Body extends z.ZodType>(
   operation: Operation<Query, Body>,
 ): RouteConfig {
-  const { id, access, method, path, tag, summary, description, query, body } = operation;
+  const { id, access, method, path, tag, summary, deprecated, query, body } = operation;
+  const description = deprecated
+    ? `Deprecated since ${deprecated.since}. ${deprecated.instead}\n\n${operation.description ?? ""}`.trim()
+    : operation.description;
   const headers = { ...operation.tracked && trackedHeaders(id), ...operation.headers };
   return {
     operationId: id,
@@ -69,6 +73,8 @@ export function describeOperation<Query extends z.ZodObject, Body extends z.ZodT
     tags: [tag],
     summary,
     ...(description !== undefined && { description }),
+    ...(deprecated && { deprecated: true }),
+    ...(access === "public" && { security: [] }),
     request: {
       ...(path.includes("{uuid}") && { params: UuidInPath }),
       ...(path.includes("{name}") && { params: NameInPath }),
@@ -144,8 +150,4 @@ function requestHeaderSchema({ description, example, pattern }: RequestHeader): 
 
 function headerSchema(description: string): z.ZodType {
   return z.string().optional().openapi({ description });
-}
-
-function mapValues<A, B>(record: Readonly<Record<string, A>>, change: (value: A) => B): Record<string, B> {
-  return Object.fromEntries(Object.entries(record).map(([key, value]) => [key, change(value)]));
 }

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { OpenApiGeneratorV31, OpenAPIRegistry, type RouteConfig } from "@asteasolutions/zod-to-openapi";
+import type { RouteConfig } from "@asteasolutions/zod-to-openapi";
 import { Hono } from "hono";
 import type * as z from "zod";
 import { type BodyReader, NO_BODY } from "../../http/body.ts";
@@ -29,9 +29,6 @@ interface HotPath {
   readonly pattern: RegExp;
   readonly answer: (uuid: string, exchange: Exchange) => Response | Promise<Response>;
 }
-
-/** The OpenAPI document as plain data. */
-export type OpenApiDocument = ReturnType<OpenApiGeneratorV31["generateDocument"]>;
 
 /**
  * Finds the operation for each request, and describes all of them. Requests are not checked by Hono's
@@ -105,6 +102,7 @@ export class Endpoints {
   ): void {
     exchange.operation = operation.id;
     exchange.summary = operation.summary;
+    exchange.deprecation = operation.deprecated;
     // A GET that asks for a WebSocket still changes nothing, unless the operation opens one.
     const isRead = operation.method === "get" && !(101 in operation.answers);
     if (isRead || operation.readsOnly) exchange.readsOnly = true;
@@ -189,11 +187,9 @@ export class Endpoints {
     return head;
   }
 
-  /** The OpenAPI 3.1 document of all operations that were added. */
-  document(info: { title: string; version: string; description: string }): OpenApiDocument {
-    const registry = new OpenAPIRegistry();
-    for (const describe of this.#descriptions) registry.registerPath(describe());
-    return new OpenApiGeneratorV31(registry.definitions).generateDocument({ openapi: "3.1.0", info });
+  /** All operations that were added, described for the OpenAPI document. */
+  described(): RouteConfig[] {
+    return this.#descriptions.map((describe) => describe());
   }
 
   #hotPath<Query extends z.ZodObject, Body extends z.ZodType>(

@@ -2,6 +2,14 @@
 import type { ServerWebSocket } from "../../http/accepted_websocket.ts";
 import type { Principal } from "../../model/principal.ts";
 
+/** Why an operation should no longer be used. It stays for two releases: see lib/api/programming.md. */
+export interface Deprecation {
+  /** The day of the decision, as 2027-01-31. */
+  readonly since: string;
+  /** What to use instead, as a sentence. */
+  readonly instead: string;
+}
+
 /** How a request controls its connection. */
 export interface RequestsOfConnection {
   /** Marks the connection as busy until the promise settles. */
@@ -83,6 +91,8 @@ export interface Exchange extends Sender {
   tracked: string | undefined;
   /** Why the request failed. */
   failure: Error | undefined;
+  /** Set if the operation should no longer be used. */
+  deprecation: Deprecation | undefined;
 }
 
 /** Returns a header that only other hosts may set. Null if the request comes from anybody else. */

@@ -2,7 +2,7 @@
 import type * as z from "zod";
 import type { ErrorKind, FieldIssue } from "../../model/error.ts";
 import type { User } from "../../model/principal.ts";
-import type { Exchange } from "./exchange.ts";
+import type { Deprecation, Exchange } from "./exchange.ts";
 import type { FilterFields } from "../../wire/filter_body.ts";
 import type { TimeoutClass } from "./forwarder.ts";
 
@@ -16,6 +16,21 @@ export type Access = "public" | "viewer" | "operator" | "admin" | "peer";
 /** The UUID of the host that answers a request. Empty or undefined means the host that receives it. */
 export type FoundHost = string | undefined | Promise<string | undefined>;
 
+/** The group of an operation in the documentation. */
+export type Tag =
+  | "VMs"
+  | "Hosts"
+  | "Operations"
+  | "Tokens"
+  | "Images"
+  | "Snapshots"
+  | "Backups"
+  | "Trash"
+  | "Storage"
+  | "High availability"
+  | "Service"
+  | "Between hosts";
+
 /** An operation of the API. Its route, validation, types and documentation all come from this definition. */
 export interface Operation<Query extends z.ZodObject, Body extends z.ZodType> {
   /** The operationId, as in protocol.md §1. */
@@ -24,21 +39,10 @@ export interface Operation<Query extends z.ZodObject, Body extends z.ZodType> {
   readonly method: "get" | "post" | "put" | "delete";
   /** An OpenAPI path template. It can have one parameter: {uuid}, or {name} for what has no UUID. */
   readonly path: string;
-  readonly tag:
-    | "VMs"
-    | "Hosts"
-    | "Operations"
-    | "Tokens"
-    | "Images"
-    | "Snapshots"
-    | "Backups"
-    | "Trash"
-    | "Storage"
-    | "High availability"
-    | "Service"
-    | "Between hosts";
+  readonly tag: Tag;
   readonly summary: string;
   readonly description?: string;
+  readonly deprecated?: Deprecation;
   /** Query parameters. Others are refused. */
   readonly query?: Query;
   readonly body?: JsonBody<Body>;

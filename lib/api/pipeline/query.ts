@@ -6,6 +6,8 @@ import { check } from "../../wire/check.ts";
 /** The result for a URL without a query. */
 export const NO_QUERY: Readonly<Record<string, never>> = Object.freeze({});
 
+const NO_DRY_RUN = "is not possible with this operation, so nothing was done";
+
 /**
  * Reads the query of a URL. Without a schema no parameter is allowed. Unknown and repeated parameters are
  * issues, since a misspelt filter must not silently select everything.
@@ -23,7 +25,7 @@ export function readQuery<Query extends z.ZodObject>(
   for (const [name, value] of new URLSearchParams(url.slice(mark + 1))) {
     const field = name.slice(0, 64);
     if (schema === undefined || !Object.hasOwn(schema.shape, name)) {
-      issues.push({ field, message: "is not known" });
+      issues.push({ field, message: name === "dry_run" ? NO_DRY_RUN : "is not known" });
     } else if (given.has(name)) issues.push({ field, message: "is given more than once" });
     else given.set(name, value);
   }

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { Logger, LogLevel } from "../../diagnostics/log.ts";
 import type { Histogram, Metrics } from "../../diagnostics/metrics.ts";
+import { Compression } from "../../http/compression.ts";
 import { HEADERS } from "../../http/headers.ts";
 import { problemResponse } from "../../http/problem.ts";
 import { LOCAL_USER } from "../../model/principal.ts";
@@ -50,6 +51,7 @@ export interface RequestPipelineOptions extends Staleness {
 export class RequestPipeline {
   readonly #o: RequestPipelineOptions;
   readonly #open = new OpenRequests();
+  readonly #compression = new Compression();
   /** Differs in each process, so that ids are unique in the logs of the whole cluster. */
   readonly #idPrefix = crypto.randomUUID().slice(0, 8);
   readonly #durations: Histogram;
@@ -93,11 +95,15 @@ export class RequestPipeline {
       forwardedTo: undefined,
       tracked: undefined,
       failure: undefined,
+      deprecation: undefined,
     };
     try {
       this.#o.guard.check(request, connection);
       this.#open.requireRoom(exchange);
-      const response = this.#o.inner(exchange);
+      const plain = this.#o.inner(exchange);
+      const response = plain instanceof Promise
+        ? plain.then((ready) => this.#compress(exchange, ready))
+        : this.#compress(exchange, plain);
       return response instanceof Promise ? this.#later(exchange, response) : this.#finish(exchange, response);
     } catch (error) {
       return this.#fail(exchange, error);
@@ -115,6 +121,13 @@ export class RequestPipeline {
   /** Resolves when every request is answered. Clients may still be reading their answers. */
   async idle(): Promise<void> {
     await this.#open.idle();
+  }
+
+  /** The unix socket is fast, and a host that forwards an answer would unpack it. */
+  #compress(exchange: Exchange, response: Response): Response | Promise<Response> {
+    const isWorthIt = () =>
+      exchange.connection.client() !== undefined && hostHeader(exchange, HEADERS.loop) === null;
+    return this.#compression.apply(exchange.request, response, isWorthIt);
   }
 
   async #later(exchange: Exchange, response: Promise<Response>): Promise<Response> {
@@ -146,6 +159,9 @@ export class RequestPipeline {
       response.headers.set(HEADERS.time, String(clock()));
     }
     if (exchange.tracked !== undefined) response.headers.set(HEADERS.operation, exchange.tracked);
+    if (exchange.deprecation !== undefined && response.status !== 101) {
+      response.headers.set("deprecation", `@${Date.parse(exchange.deprecation.since) / 1000}`); // RFC 9745
+    }
     // Not on upgrades, whose headers are fixed, nor on the briefest answers, which it would slow down.
     if (this.#o.isInsecure && response.headers.has("cache-control")) {
       response.headers.set(HEADERS.insecure, "1");

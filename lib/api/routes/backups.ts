@@ -136,7 +136,7 @@ export function addBackupOperations(
       access: "operator",
       method: "get",
       path: "/vms/{uuid}/backups/extents",
-      summary: "List the data or the changes of a disk in a backup",
+      summary: "List the data or the changes of a disk in a backup of a VM",
       description:
         "Without since, all outside the extents is zero. With it, all outside them is as in that backup.",
       query: DiskQuery.extend({
@@ -158,7 +158,7 @@ export function addBackupOperations(
     access: "operator",
     method: "get",
     path: "/vms/{uuid}/backups/data",
-    summary: "Read a disk in a backup",
+    summary: "Read a disk in a backup of a VM",
     description: `The bytes as the guest saw them, at most ${
       RANGE_MAX_BYTES >> 20
     } MiB at a time (RFC 9110 §14).`,

@@ -44,30 +44,6 @@ const ReadySchema = z.object({
 }).openapi("Ready");
 const LogLevelSchema = z.strictObject({ level: z.enum(LOG_LEVELS) }).openapi("LogLevelOption");
 
-const ABOUT =
-  `The API of a virtxd cluster. Every host answers for the whole cluster: it forwards requests for VMs of other hosts. If the
-other host cannot be reached the status is 502, if it is unknown or not active 503, and if it does not answer in time 504.
-
-After a change, the host that answered shows its result in all reads.
-
-Each change is an operation with an id (X-VirtX-Operation). Any host tells its outcome. With Prefer: respond-async the
-answer comes at once, and with an Idempotency-Key a request can be repeated safely.
-
-Enumerations are integers, sizes are in MiB, and times are UTC milliseconds since the epoch. An empty string or 0 means
-"unset". Errors are problem details (RFC 9457), with a \`code\` for programs. X-Request-Id identifies a request in the logs
-of all hosts; clients can choose it.
-
-X-VirtX-Stale and X-VirtX-Cluster-Stale say for how many seconds libvirt or Serf has been unavailable. What the answer says
-of this host's VMs, or of other hosts, is then from memory. X-VirtX-Incomplete says why VMs may be missing, for example
-because the host has just started. Until it knows all VMs, it answers 503 with Retry-After for an unknown VM instead of 404.
-The \`conditions\` of a host are its faults: of virtxd, libvirt, storage or Serf. HEAD works wherever GET does.
-
-\`x-virtx-access\` is the role that an operation needs: viewer, operator or admin, each of which may do what those before it may
-do. In a secured cluster, requests over the network need a token (Authorization: Bearer …), which \`virtx token create\` makes.
-At hosts with the setting \`client-ca\`, a client certificate that was registered in that way counts for requests without that header.
-Without a valid one the answer is 401, and 403 if its role is too low. Everybody may call \`public\` operations, and only other
-hosts call \`peer\` operations.`;
-
 /** Operations on the daemon itself: health, readiness, metrics, log level, documentation. */
 export function addServiceOperations(
   endpoints: Endpoints,
@@ -147,17 +123,22 @@ export function addServiceOperations(
   });
 
   // Made on demand, since most daemons are never asked for it.
-  let document: string | undefined;
-  const info = { title: "virtxd", version: o.version, description: ABOUT };
-  endpoints.add({
-    id: "OpenApi",
-    access: "public",
-    method: "get",
-    path: "/openapi.json",
-    tag: "Service",
-    summary: "Get the OpenAPI 3.1 document of this API",
-    answers: { 200: { description: "The document", schema: z.looseObject({ openapi: z.string() }) } },
-  }, () => respond(200, document ??= JSON.stringify(endpoints.document(info)), JSON_TYPE));
+  let document: Uint8Array<ArrayBuffer> | undefined;
+  const describe = async () =>
+    (await import("../docs/document.ts")).documentOf(endpoints.described(), o.version);
+  endpoints.add(
+    {
+      id: "OpenApi",
+      access: "public",
+      method: "get",
+      path: "/openapi.json",
+      tag: "Service",
+      summary: "Get the OpenAPI 3.1 document of this API",
+      answers: { 200: { description: "The document", schema: z.looseObject({ openapi: z.string() }) } },
+    },
+    async () =>
+      respond(200, document ??= new TextEncoder().encode(JSON.stringify(await describe())), JSON_TYPE),
+  );
 
   endpoints.add({
     id: "Root",
@@ -183,7 +164,7 @@ export function addServiceOperations(
     summary: "Get the documentation as a web page",
     answers: { 200: { description: "The page", schema: z.string(), type: "text/html" } },
   }, async () => {
-    docs ??= await renderDocs(endpoints.document(info), o);
+    docs ??= await renderDocs(await describe() as never, o);
     const response = respond(200, docs.page, "text/html; charset=utf-8");
     response.headers.set("content-security-policy", docs.policy);
     return response;

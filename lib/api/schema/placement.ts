@@ -23,6 +23,8 @@ export const HostSettingsChangeSchema = z.strictObject({
     description: "Replaces all tags. If missing, they stay",
   }),
   failuredomain: z.union([Label, z.literal("")]).optional().openapi({
+    type: "string",
+    pattern: `^$|${LABEL.source}`,
     description: "Hosts that may fail together have the same one; empty for none. If missing, it stays",
   }),
 }).openapi("HostSettingsChange");

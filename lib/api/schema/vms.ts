@@ -349,6 +349,7 @@ export const VmShutdownOptionsSchema = z.strictObject({
     type: "integer",
     format: "int16",
     enum: [0, 1, 2],
+    "x-enum-varnames": ["ask", "terminate", "kill"],
     description:
       "0: ask the guest's agent, or else press the ACPI power button; 1: SIGTERM to QEMU; 2: SIGKILL to QEMU",
   }),

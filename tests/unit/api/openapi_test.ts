@@ -1,8 +1,10 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
+import { type OpenApiDocument, operationsOf, type Schema } from "../../../lib/api/docs/openapi.ts";
 import { ALL_PARTS } from "../../support/all_parts.ts";
 import { ApiCluster } from "../../support/api_cluster.ts";
-import { golden } from "../../support/fixtures.ts";
+import { fixture, golden } from "../../support/fixtures.ts";
+import { numberedUuid } from "../../support/vm_info.ts";
 
 Deno.test("the OpenAPI document is the one that was agreed on, byte for byte", async () => {
   await using cluster = await ApiCluster.start(1, ALL_PARTS);
@@ -43,4 +45,50 @@ Deno.test("the summary of every operation on a VM mentions it, since errors have
     .map(({ summary }) => summary);
   assert.ok(summaries.length > 10);
   assert.deepEqual(summaries.filter((summary) => !/^[A-Z].*\ba VM\b(?!')/.test(summary)), []);
+});
+
+Deno.test("the document has nothing that generators of clients get wrong", () => {
+  const document: OpenApiDocument = JSON.parse(fixture("api/openapi.json"));
+  const faults: string[] = [];
+  const look = (place: string, schema: Schema, isNamed = false) => {
+    faults.push(
+      ...["allOf", "anyOf", "oneOf", "default"].filter((key) => key in schema).map((key) =>
+        `${place}: ${key}`
+      ),
+    );
+    if (schema.properties && !isNamed) faults.push(`${place} has no name`);
+    if (schema.type !== "string" && schema.enum?.length !== schema["x-enum-varnames"]?.length) {
+      faults.push(`${place} has values without names`);
+    }
+    if (schema.items) look(`${place}[]`, schema.items);
+    for (const [name, field] of Object.entries(schema.properties ?? {})) look(`${place}.${name}`, field);
+  };
+  for (const [name, shape] of Object.entries(document.components.schemas)) look(name, shape, true);
+  for (const { operationId, parameters = [], requestBody, responses } of operationsOf(document)) {
+    const bodies = [requestBody, ...Object.values(responses)].flatMap((part) =>
+      Object.values(part?.content ?? {})
+    );
+    for (const { schema } of [...parameters, ...bodies]) look(operationId, schema);
+  }
+  assert.deepEqual(faults, []);
+});
+
+Deno.test("a change that has no dry run refuses the parameter, before anything is done", async () => {
+  await using cluster = await ApiCluster.start(1, ALL_PARTS);
+  const { call } = cluster.host(0);
+  const changes = operationsOf(await (await call("GET", "/openapi.json")).json())
+    .filter(({ method, parameters = [] }) =>
+      method !== "GET" && !parameters.some(({ name }) => name === "dry_run")
+    );
+  assert.ok(changes.length > 40);
+  for (const { operationId, method, path, requestBody } of changes) {
+    const url = `${path.replace(/\{\w+\}/, numberedUuid(1))}?dry_run=true`;
+    const response = await call(method, url, requestBody?.content["application/json"]?.example);
+    const { errors } = await response.json();
+    assert.equal(response.status, 400, operationId);
+    assert.deepEqual(errors[0], {
+      field: "dry_run",
+      message: "is not possible with this operation, so nothing was done",
+    });
+  }
 });

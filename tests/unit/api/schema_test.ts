@@ -84,7 +84,7 @@ Deno.test("the OpenAPI document has every operation of the protocol, with its su
   );
   // Any change can be answered with 202, if the client prefers that.
   const contract = [
-    "VmCreate POST /vms 200 201 202",
+    "VmCreate POST /vms 201 202 2XX",
     "VmList GET /vms 200",
     "VmGet GET /vms/{uuid} 200",
     "VmUpdate PUT /vms/{uuid} 200 202 204",

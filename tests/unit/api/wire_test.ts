@@ -33,7 +33,11 @@ const JSON_HEADER = "Content-Type: application/json";
 
 /** As the prototype's client sends everything: a JSON type and a body that ends with a newline. */
 function likeGo(line: string, value: unknown): string {
-  return request(line, JSON.stringify(value) + "\n", [JSON_HEADER, "Accept-Encoding: gzip"]);
+  return request(line, JSON.stringify(value) + "\n", [
+    JSON_HEADER,
+    "Accept-Encoding: gzip",
+    "User-Agent: Go-http-client/1.1",
+  ]);
 }
 
 function only(responses: readonly RawResponse[]): RawResponse {

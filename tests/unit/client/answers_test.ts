@@ -28,7 +28,7 @@ const READERS: Readonly<Record<string, (body: unknown) => unknown>> = {
   ImportVerdict: readImport,
   MigrationInfo: readMigration,
   MigrationVerdict: each(readVerdict),
-  NewToken: readNewToken,
+  IssuedToken: readNewToken,
   Oidc: readOidc,
   OidcClient: readOidcClient,
   OperationList: items(readOperation),

@@ -634,6 +634,7 @@ Deno.test("each kind of operation has its deadline, and 504 names the host that 
     forwardedTo: undefined,
     tracked: undefined,
     failure: undefined,
+    deprecation: undefined,
   };
   for (const [timeoutClass, ms] of [["read", 10], ["change", 20], ["storage", 30]] as const) {
     await assert.rejects(

@@ -248,7 +248,7 @@ Deno.test("a token for a host hears of its VMs until they leave it", () => {
   const visible = new VisibleEvents([here], inventory);
   const vm = (number: number, host: string | undefined): string | undefined => {
     const event = { type: "vm", vm: numberedUuid(number), host, render: () => "shown" } as const;
-    return visible.take(event)?.render();
+    return visible.take(event)?.render({ types: new Set() });
   };
   const removed = (number: number) => JSON.stringify({ uuid: numberedUuid(number), removed: true });
   assert.deepEqual([vm(1, here), vm(2, there), vm(2, undefined)], ["shown", undefined, undefined]);
