@@ -40,9 +40,14 @@ function tryFixture(file: ts.SourceFile, findings: readonly Finding[]): string[]
   });
 }
 
+const types = await layOutTypes(ROOT);
+const checked = [false, true].flatMap((isPage) => {
+  const { checker, files } = loadProgram(ROOT, types, { isPage });
+  return files.map((file) => ({ file, checker }));
+});
+const files = checked.map(({ file }) => file);
 // Tests may start something and await it later: if it fails in the meantime, the test fails.
-const { checker, files } = loadProgram(ROOT, await layOutTypes(ROOT));
-const faults = files.flatMap((file) => {
+const faults = checked.flatMap(({ file, checker }) => {
   const path = file.fileName.slice(ROOT.length + 1);
   const findings = findPromises(file, checker);
   if (path === FIXTURE) return tryFixture(file, findings);
@@ -54,7 +59,7 @@ for (const name of findDeadExports(files, ROOT)) {
   const path = file.fileName.slice(ROOT.length + 1);
   if (path !== FIXTURE) faults.push(`${path}:${lineOf(file, name)}: nobody imports ${name.text}`);
 }
-for (const path of ts.sys.readDirectory(ROOT, [".ts", ".sh", ".c"], ["dist", ".lab"])) {
+for (const path of ts.sys.readDirectory(ROOT, [".ts", ".tsx", ".sh", ".c"], ["dist", ".lab"])) {
   if (LICENCE.test(await Deno.readTextFile(path))) continue;
   faults.push(`${path.slice(ROOT.length + 1)}: begins without its licence, as other files do`);
 }

@@ -5,6 +5,7 @@
  * listens on 127.0.0.1:8080.
  */
 import { inBackground } from "../lib/std/background.ts";
+import { bundleForBrowsers } from "./build/browser.ts";
 import { ROOT } from "./paths.ts";
 import { print } from "./progress.ts";
 
@@ -35,6 +36,7 @@ function start(args: readonly string[]): Deno.ChildProcess {
 }
 
 await Deno.mkdir(`${STORAGE}/ds`, { recursive: true });
+await bundlePage();
 let daemon = start(Deno.args);
 let timer: ReturnType<typeof setTimeout> | undefined;
 for await (const _change of Deno.watchFs([`${ROOT}/main.ts`, `${ROOT}/lib`])) {
@@ -42,8 +44,14 @@ for await (const _change of Deno.watchFs([`${ROOT}/main.ts`, `${ROOT}/lib`])) {
   timer = setTimeout(() => inBackground(startAgain()), SETTLE_MS);
 }
 
+/** A mistake in the page must not end the task. */
+async function bundlePage(): Promise<void> {
+  await bundleForBrowsers(ROOT, `${ROOT}/dist/bundle`).catch((error) => print(`${error}\n`));
+}
+
 async function startAgain(): Promise<void> {
   print("-- the source has changed: starting again\n");
+  await bundlePage();
   try {
     daemon.kill("SIGTERM");
   } catch (error) {

@@ -65,6 +65,9 @@ import { addRunstateOperations } from "./routes/runstates.ts";
 import { addSecretOperations, type SecretUseCases } from "./routes/secrets.ts";
 import { addSecuringOperations, type SecuringUseCases } from "./routes/securing.ts";
 import { addServiceOperations, type ServiceOptions } from "./routes/service.ts";
+import { addPage } from "./routes/page.ts";
+import { addSessionOperations } from "./routes/sessions.ts";
+import { Sessions } from "./pipeline/sessions.ts";
 import { addStorageOperations } from "./routes/storage.ts";
 import { type AccessUseCases, addTokenOperations } from "./routes/tokens.ts";
 import { TokenLimits } from "./pipeline/token_limits.ts";
@@ -199,7 +202,8 @@ export function createApp(o: ApiOptions): Api {
       ...(peer?.prototype ? { runs: "prototype" } : peer?.earlier && { runs: "earlier" }),
     };
   };
-  const authentication = new Authentication(o.access);
+  const sessions = new Sessions(o.clock);
+  const authentication = new Authentication(o.access, sessions);
   const definitionOf = async ({ uuid, host }: VmEntry) => {
     if (o.hosts?.hasAway(uuid)) return (await o.hosts.getAway(uuid)).def;
     if (host === hostUuid) return (await vms.get(uuid)).def;
@@ -286,6 +290,8 @@ export function createApp(o: ApiOptions): Api {
   addServiceOperations(endpoints, { ...o, metrics });
   if (o.audit) addAuditOperations(endpoints, { trail: o.audit.trail, hostUuid });
   addTokenOperations(endpoints, { access: o.access, signer, clock: o.clock });
+  addSessionOperations(endpoints, { sessions, access: o.access });
+  addPage(endpoints);
   addOidcOperations(endpoints, { access: o.access, signer });
   const catchUp = async () => await o.access?.refresh();
   addSecretOperations(endpoints, { secrets: o.secrets, signer, catchUp });

@@ -22,6 +22,11 @@ export function isBridge(
     orSwitch && has("ovs-system/ifindex") && has(`${name}/ifindex`);
 }
 
+/** The names of the bridges that this host surely has. */
+export function bridgesOf(libc: Pick<Libc, "findKernelFile" | "kernelNames">): readonly string[] {
+  return libc.kernelNames("/sys/class/net").filter((name) => isBridge(libc, name)).sort();
+}
+
 /** Whether a bridge is surely one of Open vSwitch, which has a socket for each (ovs-ofctl(8)). */
 export function isSwitch(libc: Pick<Libc, "kernelNames">, name: string): boolean {
   return libc.kernelNames("/run/openvswitch").includes(`${name}.mgmt`);

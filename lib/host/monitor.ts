@@ -21,7 +21,7 @@ import { Mutex } from "../std/mutex.ts";
 import { settlesWithin } from "../std/timeout.ts";
 import type { Libc } from "../posix/libc.ts";
 import { Coalescer } from "../std/coalescer.ts";
-import { type BridgeOptions, isBridge, isSwitch } from "./bridges.ts";
+import { type BridgeOptions, bridgesOf, isBridge, isSwitch } from "./bridges.ts";
 import { type Definition, readDefinition, withheldDefinition } from "./definition.ts";
 import { hostResources, type HostSample, withReservations } from "./figures.ts";
 import { FlawedDefinitions } from "./flawed_definitions.ts";
@@ -239,6 +239,11 @@ export class HostMonitor implements AsyncDisposable {
   /** See {@link isBridge}. */
   hasBridge(name: string, options?: BridgeOptions): boolean {
     return isBridge(this.#o.libc, name, options);
+  }
+
+  /** The names of this host's bridges. */
+  bridges(): readonly string[] {
+    return bridgesOf(this.#o.libc);
   }
 
   /** Shows a domain as migrating, whatever libvirt reports, until this is reset. Then {@link refresh} it. */

@@ -1,10 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { createHash } from "node:crypto";
-import { isIP } from "../std/node_network.ts";
 import { type Issues, textProblem } from "./rules.ts";
-import type { CloudInit, CloudInitName, Vmdef } from "./vm.ts";
+import type { Vmdef } from "./vm.ts";
 
-/** The most items in each list of {@link CloudInit}. */
+/** The most items in each list of `cloud_init`. */
 export const CLOUD_INIT_ITEMS_MAX = 32;
 const KEY_MAX = 4_096;
 
@@ -46,43 +44,7 @@ export function validateCloudInit(issues: Issues, { cloud_init = {}, nets }: Vmd
 
 /** 4, 6, or 0 for a text that is no address. A zone only has a meaning on one machine. */
 function family(address: string): number {
-  return address.includes("%") ? 0 : isIP(address);
-}
-
-/**
- * The NoCloud documents for the `cloud_init` of a definition; none without it. They are JSON, which is YAML,
- * too. cloud-init only acts once for an instance id. So the id changes with the settings, and with the VM.
- */
-export function cloudInitDocuments(uuid: string, def: Vmdef): ReadonlyMap<CloudInitName, string> {
-  if (def.cloud_init === undefined) return new Map();
-  const { user, ssh_keys, packages } = def.cloud_init;
-  const json = (value: object) => JSON.stringify(value, undefined, 2) + "\n";
-  const settings = json({ user: user && { name: user }, ssh_authorized_keys: ssh_keys, packages });
-  const network = networkConfig(def.cloud_init, def.nets[0]?.mac);
-  const digest = createHash("sha256").update(settings + json({ network })).digest("hex").slice(0, 8);
-  const documents = new Map<CloudInitName, string>([
-    ["ci-metadata", json({ "instance-id": `${uuid}-${digest}`, "local-hostname": hostName(def.name) })],
-    ["ci-userdata", `#cloud-config\n${settings}`],
-  ]);
-  return network === undefined ? documents : documents.set("ci-networkconfig", json(network));
-}
-
-/** cloud-init's "Networking config Version 2". Without one, it asks for DHCP on the first interface. */
-function networkConfig(
-  { address, gateway, dns }: CloudInit,
-  macaddress: string | undefined,
-): object | undefined {
-  if (macaddress === undefined || (address === undefined && dns === undefined)) return undefined;
-  const first = {
-    match: { macaddress },
-    ...address === undefined ? { dhcp4: true } : { addresses: [address] },
-    routes: gateway && [{ to: gateway.includes(":") ? "::/0" : "0.0.0.0/0", via: gateway }],
-    nameservers: dns && { addresses: dns },
-  };
-  return { version: 2, ethernets: { first } };
-}
-
-/** The name of a VM with only the characters of RFC 1123 §2.1. */
-function hostName(name: string): string {
-  return name.replace(/[^A-Za-z0-9.]+/g, "-").replace(/^[.-]+|[.-]+$/g, "") || "vm";
+  // Browsers run this as well, and have no node:net. A URL has an IPv4 address only in its usual form.
+  if (/^\d+(\.\d+){3}$/.test(address)) return URL.parse(`http://${address}`)?.hostname === address ? 4 : 0;
+  return /^[\da-f:.]+$/i.test(address) && URL.canParse(`http://[${address}]`) ? 6 : 0;
 }

@@ -5,7 +5,7 @@
  * Earlier hosts refuse a request that has one, so a definition only has those that somebody has chosen.
  * Earlier clients leave them out, so an update without one keeps it. Its neutral value removes it.
  */
-import { isDeepStrictEqual } from "node:util";
+import { isSameData } from "../std/json.ts";
 import { NEUTRAL_HARDWARE } from "./hardware.ts";
 import { matchDisks, surelySameNets } from "./same_devices.ts";
 import { allDisks, type Disk, type Net, vcpus, type Vmdef } from "./vm.ts";
@@ -44,7 +44,7 @@ export function withKeptSettings(request: Vmdef, old?: Vmdef): Vmdef {
   const def = merged(
     request.memory.hp ? request : { ...request, hugepage_size: 0 },
     old,
-    (wanted, before, neutral) => isDeepStrictEqual(wanted ?? before, neutral) ? undefined : wanted ?? before,
+    (wanted, before, neutral) => isSameData(wanted ?? before, neutral) ? undefined : wanted ?? before,
   );
   const { cpudef } = def;
   return cpudef.online

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { isDeepStrictEqual } from "node:util";
+import { isSameData } from "../std/json.ts";
 import { backupRuleProblem } from "./backup.ts";
 import { validateCloudInit } from "./cloud_init.ts";
 import { DiskDevice, Firmware, NetModel, NetType } from "./enums.ts";
@@ -56,12 +56,12 @@ export function validateVmdef(def: Vmdef, old?: Vmdef): readonly FieldIssue[] {
     if (isDeviceSetting(part)) {
       const device = name === "nets" ? def.nets[Number(index)] : allDisks(def)[Number(index ?? -1) + 1];
       const valueIn = (device: object | undefined) => Object(device)[part];
-      return ![...allDisks(old), ...old.nets].some((one) => isDeepStrictEqual(valueIn(one), valueIn(device)));
+      return ![...allDisks(old), ...old.nets].some((one) => isSameData(valueIn(one), valueIn(device)));
     }
     if (name === "osdisk") return !disks.has(0);
     if (index !== undefined) return !lists[name]?.has(Number(index));
     if (name === "disks" || name === "nets" || name === "custom") return def[name].length > old[name].length;
-    return !isDeepStrictEqual(partOf(def, field), partOf(old, field));
+    return !isSameData(partOf(def, field), partOf(old, field));
   });
 }
 
@@ -69,7 +69,7 @@ export function validateVmdef(def: Vmdef, old?: Vmdef): readonly FieldIssue[] {
 function stayingItems<T>(items: readonly T[], old: readonly T[]): ReadonlySet<number> {
   const left = [...old];
   return new Set(items.flatMap((item, position) => {
-    const at = left.findIndex((before) => isDeepStrictEqual(before, item));
+    const at = left.findIndex((before) => isSameData(before, item));
     if (at < 0) return [];
     left.splice(at, 1);
     return [position];

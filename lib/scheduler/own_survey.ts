@@ -23,7 +23,7 @@ import type { Survey, SurveyQuestion, VmNeeds } from "../wire/surveys.ts";
 /** Dependencies of {@link OwnSurvey}. */
 export interface OwnSurveyOptions {
   readonly inventory: Pick<Inventory, "host">;
-  readonly monitor: Pick<HostMonitor, "uuid" | "domains" | "hasBridge" | "withPresentVms">;
+  readonly monitor: Pick<HostMonitor, "uuid" | "domains" | "bridges" | "hasBridge" | "withPresentVms">;
   readonly hypervisor: Pick<Hypervisor, "activeNetworks">;
   readonly equipment: Pick<Equipment, "lacks">;
   readonly storage: Pick<Storage, "identify">;
@@ -63,6 +63,18 @@ export class OwnSurvey {
       pools: poolWatch.list().map(({ path, fault }) => ({ path, usable: fault === undefined })),
       vms: vms ? [...monitor.domains()].flatMap((domain) => this.#needsOf(domain)) : [],
     };
+  }
+
+  /**
+   * What guests of this host can be connected to.
+   * @throws VirtxError unavailable: libvirt is away
+   */
+  async networks(): Promise<Survey["nets"]> {
+    const networks = await this.#o.hypervisor.activeNetworks();
+    return [
+      ...this.#o.monitor.bridges().map((name) => ({ name, nettype: NetType.bridge })),
+      ...networks.map((name) => ({ name, nettype: NetType.network })),
+    ];
   }
 
   async #reaches(path: string): Promise<boolean> {

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import * as esbuild from "esbuild";
 import { must } from "../command.ts";
+import { bundleForBrowsers } from "./browser.ts";
 import { type Component, noticesText, packagesIn, readComponents } from "./components.ts";
 import { tune } from "./tune.ts";
 
@@ -27,6 +28,7 @@ export async function bundle(root: string, directory: string): Promise<readonly 
   await Deno.mkdir(directory, { recursive: true });
   const { denoDir } = JSON.parse(await must([Deno.execPath(), "info", "--json"])) as { denoDir: string };
   const copy = await Deno.makeTempDir({ dir: denoDir, prefix: "bundle-" });
+  const packages = new Set<string>();
   try {
     await must(["cp", "--recursive", ...SOURCES, copy], { cwd: root });
     await must([
@@ -38,18 +40,15 @@ export async function bundle(root: string, directory: string): Promise<readonly 
       `--outdir=${directory}`,
       "main.ts",
     ], { cwd: copy, timeoutMs: 600_000 });
-  } finally {
-    await Deno.remove(copy, { recursive: true });
-  }
-  const packages = new Set<string>();
-  try {
     for await (const { name } of Deno.readDir(directory)) {
       const path = `${directory}/${name}`;
       const code = await Deno.readTextFile(path);
       for (const found of packagesIn(code)) packages.add(found);
       await Deno.writeTextFile(path, await compact(tune(code, name)));
     }
+    for (const found of await bundleForBrowsers(copy, directory)) packages.add(found);
   } finally {
+    await Deno.remove(copy, { recursive: true });
     await esbuild.stop();
   }
   const lock = await Deno.readTextFile(`${root}/deno.lock`);

@@ -108,7 +108,9 @@ async function nameAndSize(directory: string, name: string): Promise<{ name: str
  * the runtime's caches.
  */
 function warmUp(files: readonly string[]): string {
-  return files.filter((name) => name !== BUNDLE_MAIN).map((name) => `import "./${name}";\n`).join("");
+  return files.filter((name) => name.endsWith(".js") && name !== BUNDLE_MAIN).map((name) =>
+    `import "./${name}";\n`
+  ).join("");
 }
 
 async function packRuntime(runtime: string, packed: string): Promise<void> {

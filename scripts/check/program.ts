@@ -2,6 +2,9 @@
 import ts from "typescript";
 import type { Types } from "./types.ts";
 
+/** The code for browsers, which has their types instead of Deno's. */
+const PAGE = "lib/page";
+
 /** A program of TypeScript's compiler, and the project's files in it. */
 export interface Program {
   readonly checker: ts.TypeChecker;
@@ -11,16 +14,18 @@ export interface Program {
 const SOURCES = ["lib", "scripts", "tests"];
 
 /**
- * Loads all source below the root with types, like `deno check`.
+ * Loads the source below the root with types, like `deno check`: either the page, or all the rest.
  * @throws Error if an import has no types, because everything from it would be `any`
  */
-export function loadProgram(root: string, types: Types): Program {
+export function loadProgram(root: string, types: Types, { isPage = false } = {}): Program {
   const options: ts.CompilerOptions = {
     strict: true,
     noUncheckedIndexedAccess: true,
     exactOptionalPropertyTypes: true,
     target: ts.ScriptTarget.ESNext,
-    lib: ["lib.esnext.d.ts"],
+    lib: ["lib.esnext.d.ts", ...isPage ? ["lib.dom.d.ts"] : []],
+    jsx: ts.JsxEmit.ReactJSX,
+    jsxImportSource: "preact",
     module: ts.ModuleKind.ESNext,
     moduleResolution: ts.ModuleResolutionKind.Bundler,
     moduleDetection: ts.ModuleDetectionKind.Force,
@@ -28,15 +33,18 @@ export function loadProgram(root: string, types: Types): Program {
     resolveJsonModule: true,
     skipLibCheck: true,
     noEmit: true,
-    types: ["node"],
+    types: isPage ? [] : ["node"],
     typeRoots: [`${types.directory}/node_modules/@types`],
   };
   const isOurs = (path: string) => path.startsWith(`${root}/`);
   const host = ts.createCompilerHost(options);
   const cache = ts.createModuleResolutionCache(types.directory, (path) => path, options);
   const unresolved: string[] = [];
-  host.resolveModuleNameLiterals = (names, importer) =>
-    names.map(({ text }) => {
+  host.resolveModuleNameLiterals = (names, importer, _reference, _options, file) =>
+    names.map(({ text: name, parent }) => {
+      // Deno's way to name the types of a package that has none.
+      const comment = parent && parent.pos >= 0 ? file.text.slice(parent.pos, parent.end) : "";
+      const text = /^\/\/ @ts-types="(.+)"$/m.exec(comment)?.[1] ?? name;
       const from = isOurs(importer) && !text.startsWith(".") ? `${types.directory}/import.ts` : importer;
       const found = ts.resolveModuleName(text, from, options, host, cache);
       if (found.resolvedModule === undefined && isOurs(importer) && !text.startsWith("node:")) {
@@ -44,11 +52,13 @@ export function loadProgram(root: string, types: Types): Program {
       }
       return found;
     });
-  const ours = SOURCES.flatMap((directory) => ts.sys.readDirectory(`${root}/${directory}`, [".ts"]));
-  const program = ts.createProgram({ rootNames: [types.deno, `${root}/main.ts`, ...ours], options, host });
+  const belongs = (path: string) => isOurs(path) && path.startsWith(`${root}/${PAGE}/`) === isPage;
+  const ours = SOURCES.flatMap((directory) => ts.sys.readDirectory(`${root}/${directory}`, [".ts", ".tsx"]));
+  const rootNames = [...isPage ? [] : [types.deno, `${root}/main.ts`], ...ours.filter(belongs)];
+  const program = ts.createProgram({ rootNames, options, host });
   if (unresolved.length > 0) throw new Error(unresolved.join("\n"));
   return {
     checker: program.getTypeChecker(),
-    files: program.getSourceFiles().filter(({ fileName }) => isOurs(fileName) && fileName.endsWith(".ts")),
+    files: program.getSourceFiles().filter(({ fileName }) => belongs(fileName) && /\.tsx?$/.test(fileName)),
   };
 }

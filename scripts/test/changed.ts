@@ -9,7 +9,7 @@ import { must } from "../command.ts";
 const REFERENCE = /(?:new URL\(\s*["`]|["`](?=\.{1,2}\/))([^"`\s$:]+)/g;
 
 /** What the files in dist/ are made from, see scripts/build.ts. */
-const BUILT_FROM = ["main.ts", "scripts/build.ts"];
+const BUILT_FROM = ["main.ts", "lib/page", "scripts/build.ts"];
 
 /** What all sources depend on. */
 const SETTINGS = /^deno\.(json|lock)$/;
@@ -30,9 +30,18 @@ export async function changedFiles(root: string): Promise<readonly string[]> {
 
 /** Reads all source files below the root. */
 export async function readSources(root: string): Promise<ReadonlyMap<string, string>> {
-  const paths =
-    (await must(["git", "-C", root, "ls-files", "--cached", "--others", "--exclude-standard", "*.ts"]))
-      .split("\n").filter((path) => path !== "");
+  const paths = (await must([
+    "git",
+    "-C",
+    root,
+    "ls-files",
+    "--cached",
+    "--others",
+    "--exclude-standard",
+    "*.ts",
+    "*.tsx",
+  ]))
+    .split("\n").filter((path) => path !== "");
   const texts = paths.map(async (path) =>
     [path, await Deno.readTextFile(`${root}/${path}`).catch(() => "")] as const
   );

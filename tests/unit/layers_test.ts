@@ -31,6 +31,7 @@ const LAYERS: readonly string[] = [
   "api",
   "daemon",
   "cli",
+  "page",
   "setup",
   "recovery",
   "doctor",
@@ -64,7 +65,7 @@ async function* sources(directory: URL): AsyncGenerator<URL> {
   for await (const entry of Deno.readDir(directory)) {
     const url = new URL(entry.name + (entry.isDirectory ? "/" : ""), directory);
     if (entry.isDirectory) yield* sources(url);
-    else if (entry.name.endsWith(".ts")) yield url;
+    else if (/\.tsx?$/.test(entry.name)) yield url;
   }
 }
 

@@ -3,6 +3,7 @@ import { HEADERS } from "../../http/headers.ts";
 import type { User } from "../../model/principal.ts";
 import { parseUser } from "../../wire/principal.ts";
 import type { Connection, Sender } from "./exchange.ts";
+import { cookieIn, type Sessions } from "./sessions.ts";
 
 /** Knows the tokens of the cluster. */
 export interface TokenVerifier {
@@ -22,57 +23,68 @@ export interface TokenVerifier {
 const BEARER = /^bearer +([!-~]+)$/i;
 
 /**
- * Finds out who sends a request: by its connection, by the bearer token in its header, or by the client's
- * certificate. Another host may name the user for whom it forwards a request.
+ * Finds out who sends a request: by its connection, by the bearer token in its header, by the cookie of a
+ * session, or by the client's certificate. Another host may name the user for whom it forwards a request.
  */
 export class Authentication {
   readonly #tokens: TokenVerifier | undefined;
+  readonly #sessions: Sessions | undefined;
 
   /** @param tokens undefined if the cluster is not secured */
-  constructor(tokens: TokenVerifier | undefined) {
+  constructor(tokens: TokenVerifier | undefined, sessions?: Sessions) {
     this.#tokens = tokens;
+    this.#sessions = sessions;
   }
 
   /**
    * For a request whose sender {@link identify} does not know. Returns what to wait for before it is asked
    * again, or undefined if that is of no use.
    */
-  learn({ headers }: Request, connection: Connection): Promise<void> | undefined {
-    if (certificateFor(headers, connection) !== undefined) return this.#tokens?.learnHolders();
-    const token = tokenIn(headers);
+  learn(request: Request, connection: Connection): Promise<void> | undefined {
+    if (certificateFor(request, connection) !== undefined) return this.#tokens?.learnHolders();
+    const token = this.#tokenOf(request);
     return token === undefined ? undefined : this.#tokens?.learn(token);
   }
 
-  identify({ headers }: Request, connection: Connection): Sender {
+  identify(request: Request, connection: Connection): Sender {
     const { principal } = connection;
-    if (principal === undefined) return { principal: this.#userOf(headers, connection), fromHost: false };
+    if (principal === undefined) return { principal: this.#userOf(request, connection), fromHost: false };
     if (principal.kind === "user") return { principal, fromHost: this.#tokens === undefined };
-    const user = headers.get(HEADERS.principal);
+    const user = request.headers.get(HEADERS.principal);
     return { principal: user === null ? principal : parseUser(user), fromHost: true };
   }
 
   /**
    * Closes the connection of an open request when its token is no longer valid. For answers without an end.
    */
-  hangUpIfRevoked({ headers }: Request, connection: Connection): void {
+  hangUpIfRevoked(request: Request, connection: Connection): void {
     const { principal, held } = connection;
     if (principal !== undefined) return;
-    const certificate = certificateFor(headers, connection);
+    const certificate = certificateFor(request, connection);
     if (certificate !== undefined) {
       // The certificate may be registered again at once, with fewer rights.
       const holder = () => JSON.stringify(this.#tokens?.holderOf(certificate) ?? null);
       const opener = holder();
       return held?.hangUpUnless(certificate + opener, () => opener !== "null" && holder() === opener);
     }
-    const token = tokenIn(headers); // not available after an upgrade to a WebSocket
-    if (token !== undefined) held?.hangUpUnless(token, () => this.#tokens?.keepsOpen(token) ?? false);
+    // Headers are not available after an upgrade to a WebSocket.
+    const [token, cookie] = [tokenIn(request.headers), cookieIn(request)];
+    const keepsOpen = (token: string | undefined) => token !== undefined && !!this.#tokens?.keepsOpen(token);
+    if (token !== undefined) held?.hangUpUnless(token, () => keepsOpen(token));
+    if (cookie !== undefined) held?.hangUpUnless(cookie, () => keepsOpen(this.#sessions?.tokenOf(cookie)));
   }
 
-  #userOf(headers: Headers, connection: Connection): User | undefined {
-    const certificate = certificateFor(headers, connection);
+  #userOf(request: Request, connection: Connection): User | undefined {
+    const certificate = certificateFor(request, connection);
     if (certificate !== undefined) return this.#tokens?.holderOf(certificate);
-    const token = tokenIn(headers);
+    const token = this.#tokenOf(request);
     return token === undefined ? undefined : this.#tokens?.userOf(token);
+  }
+
+  #tokenOf(request: Request): string | undefined {
+    const token = tokenIn(request.headers);
+    const cookie = token === undefined ? cookieIn(request) : undefined;
+    return cookie === undefined ? token : this.#sessions?.tokenOf(cookie);
   }
 }
 
@@ -80,10 +92,12 @@ export class Authentication {
  * The client certificate that counts for a request. A request that brings credentials is judged by these
  * alone, also if they are not valid: a proxy must not lend its certificate to a token that was revoked.
  */
-function certificateFor(headers: Headers, { certificate }: Connection): string | undefined {
-  return certificate === undefined || headers.has("authorization") ? undefined : certificate;
+function certificateFor(request: Request, { certificate }: Connection): string | undefined {
+  if (certificate === undefined) return undefined;
+  return request.headers.has("authorization") || cookieIn(request) !== undefined ? undefined : certificate;
 }
 
-function tokenIn(headers: Headers): string | undefined {
+/** The bearer token of a request. */
+export function tokenIn(headers: Headers): string | undefined {
   return BEARER.exec(headers.get("authorization") ?? "")?.[1];
 }

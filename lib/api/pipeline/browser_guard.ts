@@ -18,6 +18,17 @@ export function isSafe({ method, headers }: Request): boolean {
 }
 
 /**
+ * Whether no page of another origin has sent a request. Behind a proxy that ends TLS, the page came by https
+ * and the request by http. The opposite is refused: anybody on the way can forge a page without TLS.
+ */
+export function isFromOwnPage(request: Request): boolean {
+  const site = request.headers.get("sec-fetch-site");
+  if (site !== null && site !== "same-origin" && site !== "none") return false;
+  const origin = request.headers.get("origin");
+  return origin === null || origin === `https://${hostOf(request)}` || request.url.startsWith(`${origin}/`);
+}
+
+/**
  * Protects the API from web pages of other sites in the browser of a user who can reach it. Programs do not
  * send the headers that it checks.
  *

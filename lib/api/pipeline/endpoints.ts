@@ -11,7 +11,7 @@ import { authorize } from "./authorization.ts";
 import { describeOperation } from "./describe.ts";
 import type { Exchange } from "./exchange.ts";
 import { KnownPaths } from "./known_paths.ts";
-import type { Operation, OperationHandler } from "./operation.ts";
+import type { Access, Operation, OperationHandler } from "./operation.ts";
 import { NO_QUERY } from "./query.ts";
 import type { Routing } from "./routing.ts";
 import { serveOperation } from "./serve_operation.ts";
@@ -90,6 +90,22 @@ export class Endpoints {
       },
     );
     if (operation.hot) this.#hot.push(this.#hotPath(operation, this.#scoped(operation, handler)));
+  }
+
+  /**
+   * Serves files for browsers at all paths below one. They are no operations, so the OpenAPI document does
+   * not have them.
+   * @param handler gets the rest of the path, which is empty or begins with "/"
+   */
+  addFiles(
+    files: { readonly id: string; readonly access: Access; readonly below: string },
+    handler: (path: string, request: Request) => Response | Promise<Response>,
+  ): void {
+    this.#app.get(`${files.below}/*`, ({ env: exchange, req }) => {
+      exchange.operation = files.id;
+      authorize(files, exchange);
+      return handler(req.path.slice(files.below.length), exchange.request);
+    });
   }
 
   /**

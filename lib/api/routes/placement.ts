@@ -22,7 +22,7 @@ import {
   WhatIfSchema,
 } from "../schema/placement.ts";
 import { VM_CREATE_EXAMPLE } from "../schema/vm_example.ts";
-import { VmdefSchema } from "../schema/vms.ts";
+import { NetworkListSchema, VmdefSchema } from "../schema/vms.ts";
 
 /** What the operations of placement and maintenance need. */
 export interface SchedulingUseCases {
@@ -127,6 +127,20 @@ export function addPlacementOperations(
       });
     return respondJson(200, { items });
   });
+
+  endpoints.add({
+    id: "HostNetworks",
+    access: "viewer",
+    method: "get",
+    path: "/hosts/{uuid}/networks",
+    tag: "Hosts",
+    summary: "List what the guests of a host can be connected to",
+    at: ({ uuid }) => uuid,
+    answers: {
+      200: { description: "Its bridges, and the active networks of libvirt", schema: NetworkListSchema },
+    },
+    failures: ["unavailable", "timeout"],
+  }, async () => respondJson(200, { items: await (await scheduler()).survey.networks() }));
 
   endpoints.add({
     id: "HostSettingsSet",

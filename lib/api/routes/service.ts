@@ -146,11 +146,11 @@ export function addServiceOperations(
     method: "get",
     path: "/",
     tag: "Service",
-    summary: "Redirect to the documentation",
-    answers: { 302: { description: "To /docs", headers: { Location: "docs" } } },
+    summary: "Redirect to the page",
+    answers: { 302: { description: "To /ui/", headers: { Location: "ui/" } } },
   }, () => {
     const response = respondEmpty(302);
-    response.headers.set("location", "docs");
+    response.headers.set("location", "ui/");
     return response;
   });
 

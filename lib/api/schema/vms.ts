@@ -136,6 +136,10 @@ const Net = z.strictObject({
   queues: int32(`How many CPUs can work on its packets; 0: one. ${KEPT}`).optional(),
 }).openapi("Net", { description: "A network interface" });
 
+export const NetworkListSchema = z.object({
+  items: z.array(z.object({ name: Net.shape.name, nettype: Net.shape.nettype.unwrap() }).openapi("Network")),
+}).openapi("NetworkList");
+
 const CloudInit = z.strictObject({
   user: text("The account that gets the keys; empty: the default one of the image").optional(),
   ssh_keys: z.array(text("A public key")).max(CLOUD_INIT_ITEMS_MAX).optional(),

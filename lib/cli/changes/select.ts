@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import type { Cluster, Query } from "../../client/cluster.ts";
+import type { Cluster } from "../../client/cluster.ts";
 import { type Directory, directoryOf } from "../../client/directory.ts";
 import type { OperationItem } from "../../client/operations.ts";
 import { type Distinction, resolve } from "../../client/resolve.ts";
@@ -7,11 +7,10 @@ import type { TrashItem } from "../../client/trash.ts";
 import { type VmItem, vmNames } from "../../client/vms.ts";
 import { operationWord } from "../../client/words.ts";
 import { VirtxError } from "../../model/error.ts";
-import { didYouMean } from "../../model/suggest.ts";
 import { isUuid } from "../../model/uuid.ts";
 import type { Context } from "../core/command.ts";
 import type { Input } from "../core/input.ts";
-import { RUNSTATE_SYNONYMS, runstateQuery } from "../core/runstates.ts";
+import { parseSelector } from "./selector.ts";
 import { instant } from "../output/human.ts";
 
 /** The VMs that a command is about. */
@@ -49,54 +48,6 @@ export async function selectVms(context: Context, input: Input): Promise<Selecti
   const vms = await cluster.vms(parseSelector(selector, (ref) => directory.host(ref, { isUnasked }).uuid));
   if (vms.length === 0 && !context.options.quiet) context.err.line(`No VM matches --selector ${selector}.`);
   return { cluster, directory, vms };
-}
-
-/** The keys of a selector beside custom.<name>. They are filters of `vm list`. */
-const KEYS = ["name", "host", "state", "laststate", "vlanid"] as const;
-
-/** The API's names of the keys for states. They are accepted as keys, too. */
-const STATE_KEYS: ReadonlyMap<string, string> = new Map([
-  ["state", "runstate"],
-  ["laststate", "lastrunstate"],
-  ["runstate", "runstate"],
-  ["lastrunstate", "lastrunstate"],
-]);
-
-/**
- * The query for "state=running,name=web,custom.owner=me". A filter that the query cannot have beside another
- * one is refused: without it, the command would change more VMs than are meant.
- */
-function parseSelector(selector: string, hostNamed: (ref: string) => string): Query {
-  const query: Record<string, string> = {};
-  const add = (key: string, what: string, value: string) => {
-    if (key in query) throw new VirtxError("invalid", `--selector can only have one filter by ${what}`);
-    query[key] = value;
-  };
-  for (const part of selector.split(",")) {
-    const equals = part.indexOf("=");
-    const key = part.slice(0, equals).trim();
-    const value = part.slice(equals + 1).trim();
-    const stateKey = STATE_KEYS.get(key);
-    if (equals < 1 || value === "") {
-      throw new VirtxError("invalid", `--selector must be key=value,…, and ${JSON.stringify(part)} is not`);
-    }
-    if (key.startsWith("custom.")) {
-      add("custom.name", "custom field", key.slice("custom.".length));
-      add("custom.value", "custom field", value);
-    } else if (key === "host") add(key, key, hostNamed(value));
-    else if (stateKey !== undefined) {
-      add(stateKey, stateKey.replace("run", ""), runstateQuery(RUNSTATE_SYNONYMS.get(value) ?? value) ?? "");
-    } else if (KEYS.some((known) => known === key)) add(key, key, value);
-    else {
-      throw new VirtxError(
-        "invalid",
-        `--selector has no key ${JSON.stringify(key)}${didYouMean(key, KEYS)}; there are ${
-          KEYS.join(", ")
-        }, custom.<name>`,
-      );
-    }
-  }
-  return query;
 }
 
 /** The most operations that can be listed. Older ones are only found by their whole id. */

@@ -16,7 +16,8 @@ const UNIT_MIB = 2;
 
 /** The memory that a guest has now, or that a definition gives it at its start, in MiB. */
 export function currentMiB({ domain, def }: Machine): number {
-  return memoryMiB(child(domain, "currentMemory")) || def.memory.total;
+  // The balloon of a guest that has just started can tell a few KiB more than there are.
+  return Math.min(memoryMiB(child(domain, "currentMemory")) || Infinity, def.memory.total);
 }
 
 /** Whether the guest has another amount of memory than the definition says. */

@@ -3,7 +3,7 @@ import { seedDeviceXml } from "../../domain_xml/seed.ts";
 import type { DefinedDomain } from "../../host/monitor.ts";
 import type { Hypervisor } from "../../libvirt/hypervisor.ts";
 import { showDomain } from "../../domain_xml/show.ts";
-import { cloudInitDocuments } from "../../model/cloud_init.ts";
+import { cloudInitDocuments } from "../../model/cloud_init_documents.ts";
 import { seedPath } from "../../model/paths.ts";
 import type { CloudInitName, VmBootOptions } from "../../model/vm.ts";
 import type { Storage } from "../../storage/storage.ts";

@@ -131,7 +131,7 @@ Deno.test("an unknown path answers 404, a known one with another method 405 and 
     ]);
   }
   const root = await call("GET", "/");
-  assert.deepEqual([root.status, root.headers.get("location")], [302, "docs"]);
+  assert.deepEqual([root.status, root.headers.get("location")], [302, "ui/"]);
   const response = await call("PATCH", `/vms/${UUID}`, {});
   assert.equal(response.status, 405);
   assert.equal(response.headers.get("allow"), "GET, PUT, DELETE, HEAD, OPTIONS");

@@ -18,6 +18,8 @@ Deno.test("the OpenAPI document is the one that was agreed on, byte for byte", a
 
 /** Operations that change nothing, and are a POST because their question is a body. */
 const QUESTIONS = ["PlacementRank", "PlacementPlan", "PlacementRebalancing"];
+/** These change nothing but the sender's own session. */
+const OF_SESSIONS = ["SessionBegin", "SessionEnd"];
 
 Deno.test("every operation says whom it is meant for: viewers only read, and only hosts do what is between hosts", async () => {
   await using cluster = await ApiCluster.start(1, ALL_PARTS);
@@ -30,7 +32,7 @@ Deno.test("every operation says whom it is meant for: viewers only read, and onl
       ? ["public"] // a new host has nothing but its invitation
       : String(tags) === "Between hosts"
       ? ["peer"]
-      : method === "get" || QUESTIONS.includes(String(operationId))
+      : method === "get" || [...QUESTIONS, ...OF_SESSIONS].includes(String(operationId))
       ? ["public", "viewer", "operator", "admin"]
       : ["operator", "admin"];
     assert.ok(allowed.includes(String(access)), `${operationId}: ${access}`);

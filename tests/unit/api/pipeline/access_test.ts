@@ -178,8 +178,10 @@ Deno.test("a token for another host is good for no operation that shows or chang
     const headers = { "authorization": `Bearer ${text}`, "content-type": "application/json" };
     for (const [path, item] of Object.entries<Record<string, Described>>(paths)) {
       for (const [method, { operationId, requestBody, "x-virtx-access": needed }] of Object.entries(item)) {
-        // Images and presets belong to no host.
-        if (needed === "public" || ["ImageList", "DefaultsGet"].includes(operationId)) continue;
+        // Images, presets and sessions belong to no host.
+        if (needed === "public" || ["ImageList", "DefaultsGet", "SessionBegin"].includes(operationId)) {
+          continue;
+        }
         const id = ids[path.split("/")[1] as keyof typeof ids] ?? "none";
         const example = requestBody?.content["application/json"].example;
         const query = operationId === "HostDomains" ? "?name=small" : "";

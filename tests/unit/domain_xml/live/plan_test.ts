@@ -153,3 +153,11 @@ Deno.test("what libvirt fills in at a start is not pending", () => {
   const definition = domain("", { top: "<vcpu>2</vcpu><cpu mode='host-model'/>", current: 512 });
   assert.deepEqual(pendingChanges(domain("", { top: expanded, id: "id='3'" }), definition), []);
 });
+
+Deno.test("a balloon that tells a little more memory than there is leaves nothing pending", () => {
+  const live = domain("", { id: "id='3'" }).replace(
+    "<currentMemory unit='MiB'>1024",
+    "<currentMemory>1048584",
+  );
+  assert.deepEqual(pendingChanges(live, domain("")), []);
+});

@@ -1,0 +1,59 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import { VirtxError } from "../../model/error.ts";
+import { didYouMean } from "../../model/suggest.ts";
+import { RUNSTATE_SYNONYMS, runstateQuery } from "../core/runstates.ts";
+
+/** The keys of a selector beside custom.<name>. They are filters of `vm list`. */
+const KEYS = ["name", "host", "state", "laststate", "vlanid"] as const;
+
+/** The API's names of the keys for states. They are accepted as keys, too. */
+const STATE_KEYS: ReadonlyMap<string, string> = new Map([
+  ["state", "runstate"],
+  ["laststate", "lastrunstate"],
+  ["runstate", "runstate"],
+  ["lastrunstate", "lastrunstate"],
+]);
+
+/**
+ * The query for "state=running,name=web,custom.owner=me". A filter that the query cannot have beside another
+ * one is refused: without it, the command would change more VMs than are meant. The search of
+ * the page has the same filters.
+ * @param subject what messages call the selector
+ * @throws VirtxError invalid
+ */
+export function parseSelector(
+  selector: string,
+  hostNamed: (ref: string) => string,
+  subject = "--selector",
+): Readonly<Record<string, string>> {
+  const query: Record<string, string> = {};
+  const add = (key: string, what: string, value: string) => {
+    if (key in query) throw new VirtxError("invalid", `${subject} can only have one filter by ${what}`);
+    query[key] = value;
+  };
+  for (const part of selector.split(",")) {
+    const equals = part.indexOf("=");
+    const key = part.slice(0, equals).trim();
+    const value = part.slice(equals + 1).trim();
+    const stateKey = STATE_KEYS.get(key);
+    if (equals < 1 || value === "") {
+      throw new VirtxError("invalid", `${subject} must be key=value,…, and ${JSON.stringify(part)} is not`);
+    }
+    if (key.startsWith("custom.")) {
+      add("custom.name", "custom field", key.slice("custom.".length));
+      add("custom.value", "custom field", value);
+    } else if (key === "host") add(key, key, hostNamed(value));
+    else if (stateKey !== undefined) {
+      add(stateKey, stateKey.replace("run", ""), runstateQuery(RUNSTATE_SYNONYMS.get(value) ?? value) ?? "");
+    } else if (KEYS.some((known) => known === key)) add(key, key, value);
+    else {
+      throw new VirtxError(
+        "invalid",
+        `${subject} has no key ${JSON.stringify(key)}${didYouMean(key, KEYS)}; there are ${
+          KEYS.join(", ")
+        }, custom.<name>`,
+      );
+    }
+  }
+  return query;
+}

@@ -1,0 +1,201 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import { OFF } from "../../model/desired_state.ts";
+import { Runstate } from "../../model/enums.ts";
+import { go } from "../live/location.ts";
+import type { VmRow } from "../live/messages.ts";
+import { cluster } from "../live/store.ts";
+import { vmWords } from "../parts/command_line.tsx";
+import type { IconName } from "../parts/icon.tsx";
+import { showDialog, tell } from "../parts/overlays.tsx";
+import { stateWord } from "../parts/states.tsx";
+import { Confirmation, DeleteDialog, MigrateDialog } from "./dialogs.tsx";
+import { changeEach, restart, runstateChange } from "./requests.ts";
+
+/** Something that a user can do with VMs. Buttons, menus, keys and the palette all come from these. */
+export interface Action {
+  readonly label: string;
+  readonly icon: IconName;
+  readonly key?: string;
+  /** The command after `virtx vm`, and its flags. */
+  readonly command: readonly [string, ...string[]];
+  /** The states in which it is possible. */
+  readonly states: readonly Runstate[];
+  /** What a user should do if the VM is in another state. */
+  readonly advice?: string;
+  /** The tab of the VM that it shows, if that is all that it does. It is for one VM at a time. */
+  readonly tab?: string;
+  readonly isDangerous?: boolean;
+  readonly run?: (vms: readonly VmRow[], words: readonly string[]) => void;
+}
+
+const { running, paused, migrating, startup, terminating, pmsuspended } = Runstate;
+const WITH_GUEST = [running, paused, migrating, startup, terminating, pmsuspended];
+
+/** Runs after the user has confirmed it. */
+function confirmed(
+  label: string,
+  consequence: string,
+  run: (vms: readonly VmRow[]) => void,
+  isDangerous = false,
+) {
+  return (vms: readonly VmRow[], words: readonly string[]) =>
+    showDialog(() => (
+      <Confirmation
+        label={label}
+        vms={vms}
+        words={words}
+        isDangerous={isDangerous}
+        confirm={() => run(vms)}
+      >
+        {consequence}
+      </Confirmation>
+    ));
+}
+
+export const ACTIONS = {
+  start: {
+    label: "Start",
+    icon: "start",
+    key: "s",
+    command: ["start"],
+    states: OFF,
+    run: (vms) => changeEach(vms, runstateChange("POST", "boot"), { done: "started" }),
+  },
+  resume: {
+    label: "Resume",
+    icon: "start",
+    command: ["resume"],
+    states: [paused],
+    run: (vms) => changeEach(vms, runstateChange("DELETE", "pause"), { done: "resumed" }),
+  },
+  screen: {
+    label: "Screen",
+    icon: "screen",
+    key: "c",
+    command: ["screen"],
+    states: [...WITH_GUEST, ...OFF],
+    tab: "screen",
+  },
+  stop: {
+    label: "Shut down",
+    icon: "stop",
+    key: "x",
+    command: ["stop"],
+    states: [running],
+    run: confirmed(
+      "Shut down",
+      "The guest is asked to shut down, and decides when it does. If it does not, use Force off.",
+      (vms) =>
+        changeEach(vms, runstateChange("DELETE", "boot", { force: 0 }), { done: "asked to shut down" }),
+    ),
+  },
+  migrate: {
+    label: "Migrate",
+    icon: "migrate",
+    key: "m",
+    command: ["migrate"],
+    states: [running, paused, ...OFF],
+    run: (vms) => showDialog(() => <MigrateDialog vms={vms} />),
+  },
+  serial: {
+    label: "Serial console",
+    icon: "serial",
+    key: "t",
+    command: ["console"],
+    states: [...WITH_GUEST, ...OFF],
+    tab: "serial",
+  },
+  edit: {
+    label: "Edit",
+    icon: "edit",
+    key: "e",
+    command: ["edit"],
+    states: [running, paused, ...OFF],
+    tab: "edit",
+  },
+  restart: {
+    label: "Restart",
+    icon: "restart",
+    key: "r",
+    command: ["restart"],
+    states: [running],
+    run: confirmed(
+      "Restart",
+      "The guest is asked to shut down. When it is off, this page starts it again, so keep the page open.",
+      (vms) => changeEach(vms, restart, { done: "restarted", hasSteps: true }),
+    ),
+  },
+  pause: {
+    label: "Pause",
+    icon: "pause",
+    command: ["pause"],
+    states: [running],
+    run: (vms) => changeEach(vms, runstateChange("POST", "pause"), { done: "paused" }),
+  },
+  kill: {
+    label: "Force off",
+    icon: "kill",
+    key: "X",
+    command: ["stop", "--force"],
+    states: [running, paused, startup, terminating, pmsuspended],
+    isDangerous: true,
+    run: confirmed(
+      "Force off",
+      "This is like pulling the plug. What the guest has not written to its disks is lost.",
+      (vms) => changeEach(vms, runstateChange("DELETE", "boot", { force: 1 }), { done: "forced off" }),
+      true,
+    ),
+  },
+  delete: {
+    label: "Delete",
+    icon: "trash",
+    key: "Delete",
+    command: ["delete"],
+    states: OFF,
+    advice: "shut it down first",
+    isDangerous: true,
+    run: (vms) => showDialog(() => <DeleteDialog vms={vms} />),
+  },
+} as const satisfies Readonly<Record<string, Action>>;
+
+export const ALL_ACTIONS: readonly Action[] = Object.values(ACTIONS);
+
+/** Those of the VMs with which an action is possible now. */
+export function targetsOf(action: Action, vms: readonly VmRow[]): readonly VmRow[] {
+  if (!cluster.isLive || !cluster.may("operator") || (action.tab && vms.length > 1)) return [];
+  if (action === ACTIONS.migrate && cluster.hosts.size < 2) return [];
+  return vms.filter(({ runstate }) => action.states.includes(runstate));
+}
+
+/** Why an action is possible with none of the VMs, as the end of a sentence. */
+export function whyNot(action: Action, vms: readonly VmRow[]): string {
+  const [vm] = vms;
+  if (!cluster.isLive) return "the page is not live";
+  if (!cluster.may("operator")) return "it needs the role operator";
+  if (action === ACTIONS.migrate && cluster.hosts.size < 2) return "there is no other host";
+  if (vm === undefined) return "choose a VM first";
+  if (vms.length > 1) return action.tab ? "it is for one VM at a time" : "no chosen VM is in a state for it";
+  if (vm.runstate === Runstate.none) return "its state is unknown";
+  return action.advice ?? `it is ${stateWord(vm.runstate)}`;
+}
+
+/** The words of the command that does the same. */
+export function commandOf({ command: [verb, ...flags] }: Action, vms: readonly VmRow[]): readonly string[] {
+  return ["vm", verb, ...vmWords(vms), ...flags];
+}
+
+/** Begins an action for those of the VMs with which it is possible, or tells why there are none. */
+export function perform(action: Action, vms: readonly VmRow[]): void {
+  const targets = targetsOf(action, vms);
+  const [first] = targets;
+  if (first === undefined) tell("info", `${action.label} is not possible: ${whyNot(action, vms)}.`);
+  else if (action.tab) go(`/ui/vms/${first.uuid}/${action.tab}`);
+  else action.run?.(targets, commandOf(action, targets));
+}
+
+/** The shortcuts of all actions, for `useKeys`. */
+export function keysFor(vms: () => readonly VmRow[]): Readonly<Record<string, () => void>> {
+  return Object.fromEntries(
+    ALL_ACTIONS.flatMap((one) => one.key ? [[one.key, () => perform(one, vms())]] : []),
+  );
+}

@@ -1,0 +1,189 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import { useLayoutEffect, useRef, useState } from "preact/hooks";
+import { counted, nameList } from "../../cli/output/human.ts";
+import { OFF } from "../../model/desired_state.ts";
+import { allDisks, type MigrationVerdict, ownsStorage, type Vm } from "../../model/vm.ts";
+import { useAnswer } from "../live/answers.ts";
+import { ask } from "../live/api.ts";
+import { carryOut } from "../live/changes.ts";
+import { go, place } from "../live/location.ts";
+import type { VmRow } from "../live/messages.ts";
+import { cluster } from "../live/store.ts";
+import { Note, type Parent } from "../parts/basics.tsx";
+import { CommandLine, vmWords } from "../parts/command_line.tsx";
+import { Check, DialogButtons, Field, Form } from "../parts/forms.tsx";
+import { closeDialog, Dialog } from "../parts/overlays.tsx";
+import { capitalised } from "../parts/states.tsx";
+import { type Change, changeEach, migrationBody, namesOf } from "./requests.ts";
+
+interface Chosen {
+  readonly vms: readonly VmRow[];
+}
+
+function Names({ vms }: Chosen) {
+  return vms.length > 1 ? <p class="muted">{nameList(vms)}</p> : null;
+}
+
+/** Asks whether the user really wants a change. Its button names the VMs. */
+export function Confirmation(
+  { label, vms, words, isDangerous, confirm, children }: Parent & Chosen & {
+    readonly label: string;
+    readonly words: readonly string[];
+    readonly isDangerous: boolean;
+    readonly confirm: () => void;
+  },
+) {
+  const submit = () => {
+    closeDialog();
+    confirm();
+  };
+  return (
+    <Dialog title={`${label} ${namesOf(vms)}?`}>
+      <Form submit={submit}>
+        <Names vms={vms} />
+        <p>{children}</p>
+        <CommandLine words={words} />
+        <DialogButtons>
+          <button type="submit" class={isDangerous ? "danger" : "primary"} autofocus>
+            {label} {namesOf(vms)}
+          </button>
+        </DialogButtons>
+      </Form>
+    </Dialog>
+  );
+}
+
+/** Asks what is to be deleted. For disks, the user has to type what they belong to. */
+export function DeleteDialog({ vms }: Chosen) {
+  const [withDisks, setWithDisks] = useState(false);
+  const [typed, setTyped] = useState("");
+  const only = vms.length === 1 ? vms[0]?.uuid : undefined;
+  const { value } = useAnswer(only, (signal) => ask<Vm>("GET", `/vms/${only}`, { signal }));
+  const disks = value && allDisks(value.def).filter(ownsStorage);
+  const names = namesOf(vms);
+  const its = `${only ? "its" : "their"} ${disks ? counted(disks.length, "disk") : "disks"}`;
+  const isReady = !withDisks || typed.trim() === names;
+  const remove: Change = async ({ uuid }) => {
+    const outcome = await carryOut("DELETE", `/vms/${uuid}`, { body: { deletestorage: withDisks } });
+    if (place.value.pathname.startsWith(`/ui/vms/${uuid}`)) go("/ui/vms");
+    return outcome;
+  };
+  const submit = () => {
+    closeDialog();
+    changeEach(vms, remove, { done: "deleted" });
+  };
+  return (
+    <Dialog title={`Delete ${names}?`}>
+      <Form submit={submit}>
+        <Names vms={vms} />
+        <p>
+          The cluster forgets{" "}
+          {only ? "this VM" : "these VMs"}. Disks stay on the storage unless you delete them too.
+        </p>
+        {disks?.length !== 0 && <Check value={withDisks} set={setWithDisks}>Also delete {its}</Check>}
+        {withDisks && (
+          <>
+            {disks && <ul class="paths">{disks.map(({ path }) => <li key={path}>{path}</li>)}</ul>}
+            <Field
+              label={`Type “${names}” to confirm`}
+              value={typed}
+              set={setTyped}
+              hint="Image files wait in the trash for a while, if the host has one. Volumes are gone for good."
+            />
+          </>
+        )}
+        <CommandLine words={["vm", "delete", ...vmWords(vms), ...withDisks ? ["--storage"] : []]} />
+        <DialogButtons>
+          <button type="submit" class="danger" disabled={!isReady} autofocus>
+            Delete {names}
+            {withDisks && ` and ${its}`}
+          </button>
+        </DialogButtons>
+      </Form>
+    </Dialog>
+  );
+}
+
+/** Shows what each host answers to a dry run, the best one first. Several VMs each go to their best host. */
+export function MigrateDialog({ vms }: Chosen) {
+  const now = (vm: VmRow) => cluster.vms.get(vm.uuid) ?? vm;
+  const only = vms.length === 1 && vms[0] ? now(vms[0]) : undefined;
+  const { value: verdicts, error } = useAnswer(only?.uuid, (signal) => {
+    const body = only && migrationBody(only, "");
+    return ask<MigrationVerdict[]>("POST", `/vms/${only?.uuid}/runstate/migrate?dry_run=true`, {
+      body,
+      signal,
+    });
+  });
+  const [picked, pick] = useState<string>();
+  const target = verdicts?.find(({ host, fits }) => fits && host === (picked ?? host));
+  const list = useRef<HTMLFieldSetElement>(null);
+  useLayoutEffect(() => list.current?.querySelector<HTMLElement>(":checked")?.focus(), [verdicts]);
+  const submit = () => {
+    closeDialog();
+    const migrate: Change = (vm) =>
+      carryOut("POST", `/vms/${vm.uuid}/runstate/migrate`, {
+        body: migrationBody(now(vm), target?.host ?? ""),
+      });
+    changeEach(vms, migrate, { done: target ? `migrated to ${target.name}` : "migrated", parallel: 2 });
+  };
+  return (
+    <Dialog title={`Migrate ${namesOf(vms)}`}>
+      <Form submit={submit}>
+        <Names vms={vms} />
+        <p>
+          {only === undefined
+            ? "Each one moves to the best other host for it. Those that run go on running."
+            : `It is on ${cluster.hostName(only.host)}, and ${
+              OFF.includes(only.runstate) ? "stays off" : "is not shut down"
+            } while it moves.`}
+        </p>
+        {error && <Note tone="bad">{error}</Note>}
+        {only && !error && (
+          <fieldset class="choices" ref={list}>
+            <legend>Target</legend>
+            {verdicts === undefined && <p class="muted waiting">Asking the other hosts…</p>}
+            {verdicts?.map((verdict, at) => (
+              <Verdict
+                key={verdict.host}
+                {...verdict}
+                isBest={at === 0}
+                isChosen={verdict === target}
+                pick={pick}
+              />
+            ))}
+          </fieldset>
+        )}
+        {verdicts && !target && <Note tone="warn">No other host can take it now.</Note>}
+        <CommandLine words={["vm", "migrate", ...vmWords(vms), ...target ? ["--host", target.name] : []]} />
+        <DialogButtons>
+          <button type="submit" class="primary" disabled={only && !target} autofocus={!only}>
+            Migrate {target ? `to ${target.name}` : namesOf(vms)}
+          </button>
+        </DialogButtons>
+      </Form>
+    </Dialog>
+  );
+}
+
+function Verdict(
+  { host, name, fits, load, obstacles, isBest, isChosen, pick }: MigrationVerdict & {
+    readonly isBest: boolean;
+    readonly isChosen: boolean;
+    readonly pick: (host: string) => void;
+  },
+) {
+  return (
+    <label>
+      <input type="radio" name="host" disabled={!fits} checked={isChosen} onChange={() => pick(host)} />
+      <span>
+        <strong>{name}</strong>
+        {fits && <span class="muted">load afterwards {Math.round(load * 100)} %</span>}
+        {obstacles.map(({ message }) => <span key={message} class="muted">{capitalised(message)}</span>)}
+      </span>
+      <span class={`badge ${!fits ? "bad" : obstacles.length > 0 ? "warn" : "good"}`}>
+        {!fits ? "Cannot" : obstacles.length > 0 ? "Possible" : isBest ? "Best" : "Fits"}
+      </span>
+    </label>
+  );
+}

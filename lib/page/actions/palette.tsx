@@ -1,0 +1,162 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import { useLayoutEffect, useState } from "preact/hooks";
+import { go, place } from "../live/location.ts";
+import type { VmRow } from "../live/messages.ts";
+import { cluster } from "../live/store.ts";
+import { commandText, vmWords } from "../parts/command_line.tsx";
+import { Check } from "../parts/forms.tsx";
+import { Icon, type IconName } from "../parts/icon.tsx";
+import { areKeysOn, switchKeys } from "../parts/keys.ts";
+import { closeDialog, Dialog } from "../parts/overlays.tsx";
+import { ALL_ACTIONS, commandOf, perform, targetsOf } from "./actions.tsx";
+
+const SHOWN_MAX = 9;
+
+interface Entry {
+  readonly icon: IconName;
+  readonly title: string;
+  /** The command that does the same. */
+  readonly words: () => readonly string[];
+  readonly run: () => void;
+}
+
+function link(icon: IconName, title: string, path: string, ...words: readonly string[]): Entry {
+  return { icon, title, words: () => words, run: () => go(`/ui/${path}`) };
+}
+
+/** All that can be done: first with the VM on the screen, then going somewhere, then with any VM. */
+function* entries(): Generator<Entry> {
+  const shown = cluster.vms.get(place.value.pathname.split("/")[3] ?? "");
+  if (shown) yield* actionsOf(shown);
+  if (cluster.may("operator")) yield link("plus", "New VM", "vms/new", "vm", "create");
+  yield link("cluster", "Cluster", "", "cluster", "status");
+  yield link("vm", "VMs", "vms", "vm", "list");
+  yield link("host", "Hosts", "hosts", "host", "list");
+  yield link("operations", "Operations", "operations", "operation", "list");
+  for (const vm of cluster.vmsByName) {
+    yield { ...link("vm", vm.name, `vms/${vm.uuid}`), words: () => ["vm", "get", ...vmWords([vm])] };
+  }
+  for (const { name, uuid } of cluster.hostsByName) {
+    yield link("host", name, `hosts/${uuid}`, "host", "get", name);
+  }
+  for (const vm of cluster.vmsByName) if (vm !== shown) yield* actionsOf(vm);
+}
+
+function* actionsOf(vm: VmRow): Generator<Entry> {
+  for (const action of ALL_ACTIONS) {
+    if (targetsOf(action, [vm]).length === 0) continue;
+    const title = `${action.label} ${vm.name}`;
+    yield {
+      icon: action.icon,
+      title,
+      words: () => commandOf(action, [vm]),
+      run: () => perform(action, [vm]),
+    };
+  }
+}
+
+function find(text: string): readonly Entry[] {
+  const words = text.toLowerCase().split(/\s+/);
+  const isWanted = ({ title }: Entry) => words.every((word) => title.toLowerCase().includes(word));
+  return entries().filter(isWanted).take(SHOWN_MAX).toArray();
+}
+
+/** Finds VMs, hosts and actions by a few letters, and teaches their commands. */
+export function Palette() {
+  // What was found stays until the user types again. News must not change what Enter does.
+  const [{ text, found, at }, setState] = useState(() => ({ text: "", found: find(""), at: 0 }));
+  useLayoutEffect(() => document.getElementById(`entry-${at}`)?.scrollIntoView({ block: "nearest" }), [at]);
+  const choose = (entry: Entry | undefined) => {
+    if (entry === undefined) return;
+    closeDialog();
+    entry.run();
+  };
+  const pressed = (event: KeyboardEvent) => {
+    const step = { ArrowDown: 1, ArrowUp: found.length - 1 }[event.key];
+    if (step === undefined && event.key !== "Enter") return;
+    event.preventDefault();
+    if (step === undefined) choose(found[at]);
+    else setState({ text, found, at: (at + step) % found.length || 0 });
+  };
+  return (
+    <Dialog title="Find or do anything" kind="palette">
+      <input
+        type="text"
+        role="combobox"
+        aria-labelledby="dialog-title"
+        aria-expanded={found.length > 0}
+        aria-controls="entries"
+        aria-activedescendant={found.length > 0 ? `entry-${at}` : undefined}
+        placeholder="A VM, a host, or what to do: “start web”"
+        autocomplete="off"
+        autocapitalize="off"
+        value={text}
+        onInput={({ currentTarget: { value } }) => setState({ text: value, found: find(value), at: 0 })}
+        onKeyDown={pressed}
+      />
+      <div id="entries" role="listbox" aria-label="Results" hidden={found.length === 0}>
+        {found.map((entry, index) => (
+          <div
+            key={index}
+            id={`entry-${index}`}
+            role="option"
+            aria-selected={index === at}
+            onClick={() => choose(entry)}
+          >
+            <Icon name={entry.icon} />
+            <span>{entry.title}</span>
+            <code>{commandText(entry.words())}</code>
+          </div>
+        ))}
+      </div>
+      {found.length === 0 && <p class="muted" role="status">Nothing matches.</p>}
+    </Dialog>
+  );
+}
+
+const GENERAL = [
+  ["Ctrl K", "Find or do anything"],
+  ["/", "Search the VMs"],
+  ["n", "New VM, like the one that is shown"],
+  ["1 – 4", "Cluster, VMs, Hosts, Operations"],
+  ["↑ ↓", "Move in the list"],
+  ["Enter", "Open the VM"],
+  ["Space", "Choose the VM"],
+  ["Ctrl A", "Choose all of the search"],
+  ["Esc", "Choose none, or close"],
+  ["?", "This list"],
+];
+
+/** Lists the keys, and lets the user switch them off. */
+export function Shortcuts() {
+  const [isOn, setOn] = useState(areKeysOn);
+  const set = (value: boolean) => {
+    switchKeys(value);
+    setOn(value);
+  };
+  const ofActions = ALL_ACTIONS.flatMap(({ key, label }) =>
+    key ? [[key === "X" ? "Shift X" : key, label]] : []
+  );
+  return (
+    <Dialog title="Shortcuts" kind="wide">
+      <div class="keys">
+        {[GENERAL, ofActions].map((list, at) => (
+          <dl key={at}>
+            {list.map(([key, meaning]) => (
+              <div key={key}>
+                <dt>
+                  <kbd>{key}</kbd>
+                </dt>
+                <dd>{meaning}</dd>
+              </div>
+            ))}
+          </dl>
+        ))}
+      </div>
+      <footer>
+        <Check value={isOn} set={set}>Single keys are shortcuts</Check>
+        <button type="button" onClick={closeDialog} autofocus>Close</button>
+      </footer>
+    </Dialog>
+  );
+}

@@ -1,0 +1,168 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import type { ComponentChildren } from "preact";
+import { useLayoutEffect, useRef, useState } from "preact/hooks";
+import { messageOf, request } from "./live/api.ts";
+import { go, place } from "./live/location.ts";
+import { useObserved } from "./live/observable.ts";
+import { cluster, clusterChange, reconnect } from "./live/store.ts";
+import { Empty, Heading, Note, type Parent } from "./parts/basics.tsx";
+import { Icon } from "./parts/icon.tsx";
+import { useKeys } from "./parts/keys.ts";
+import { lazy } from "./parts/lazy.tsx";
+import { Overlays, showDialog, tell } from "./parts/overlays.tsx";
+import { ClusterScreen } from "./screens/cluster.tsx";
+
+/** The first screen is small. The others come after it, and together, since they share most of their code. */
+const others = () => import("./others.ts");
+const Login = lazy(async () => (await others()).Login);
+const Vms = lazy(async () => (await others()).VmsScreen);
+const Vm = lazy(async () => (await others()).VmScreen);
+const NewVm = lazy(async () => (await others()).NewVmScreen);
+const Hosts = lazy(async () => (await others()).HostsScreen);
+const Host = lazy(async () => (await others()).HostScreen);
+const Operations = lazy(async () => (await others()).OperationsScreen);
+const Console = lazy(async () => (await others()).ConsoleScreen);
+const Palette = lazy(async () => (await others()).Palette);
+const Shortcuts = lazy(async () => (await others()).Shortcuts);
+
+const SECTIONS = [
+  { path: "", title: "Cluster", icon: "cluster" },
+  { path: "vms", title: "VMs", icon: "vm" },
+  { path: "hosts", title: "Hosts", icon: "host" },
+  { path: "operations", title: "Operations", icon: "operations" },
+] as const;
+
+/** The whole page. It is drawn again whenever the cluster or the URL changes. */
+export function App() {
+  useObserved(clusterChange);
+  const [section = "", uuid = "", tab = ""] = useObserved(place).pathname.split("/").slice(2);
+  const { state } = cluster.link;
+  if (state === "connecting") return null;
+  const isConsole = section === "vms" && (tab === "screen" || tab === "serial");
+  return (
+    <div class={state}>
+      {state === "signed-out"
+        ? <Login />
+        : isConsole
+        ? <Console uuid={uuid} kind={tab} notes={<LinkNotes />} />
+        : <Shell section={section}>{screenAt(section, uuid, tab)}</Shell>}
+      <Overlays />
+    </div>
+  );
+}
+
+function screenAt(section: string, uuid: string, tab: string): ComponentChildren {
+  if (cluster.hosts.size === 0 && !cluster.isLive) return <Heading title="No connection" />;
+  if (section === "") return <ClusterScreen />;
+  if (section === "operations") return <Operations />;
+  if (section === "hosts") return uuid === "" ? <Hosts /> : <Host key={uuid} uuid={uuid} />;
+  if (section === "vms" && uuid === "new") return <NewVm />;
+  if (section === "vms") return uuid === "" ? <Vms /> : <Vm key={uuid} uuid={uuid} tab={tab} />;
+  return (
+    <>
+      <Heading title="Not found" />
+      <Empty icon="search" title="There is no such screen">
+        <a href="/ui/">Show the cluster</a>
+      </Empty>
+    </>
+  );
+}
+
+function Shell({ section, children }: Parent & { readonly section: string }) {
+  const main = useRef<HTMLElement>(null);
+  const { pathname } = place.value;
+  const [first] = useState(place.value);
+  // As if a new page had been loaded, unless the screen has put the focus somewhere.
+  useLayoutEffect(() => {
+    main.current?.scrollTo(0, 0);
+    if (place.value !== first && !main.current?.contains(document.activeElement)) main.current?.focus();
+  }, [pathname]);
+  // Afterwards, all screens work while the host is away. One that fails to load says so itself.
+  useLayoutEffect(() => void setTimeout(() => void others().catch(() => {}), 1_000), []);
+  const palette = () => showDialog(() => <Palette />);
+  const shortcuts = () => showDialog(() => <Shortcuts />);
+  const search = () => {
+    const input = document.getElementById("search");
+    if (input) input.focus();
+    else go("/ui/vms#search");
+  };
+  const like = /^\/ui\/vms\/([0-9a-f-]{36})/.exec(pathname)?.[1];
+  useKeys({
+    "ctrl+k": palette,
+    "?": shortcuts,
+    "/": search,
+    "n": cluster.may("operator") ? () => go(`/ui/vms/new${like ? `?like=${like}` : ""}`) : undefined,
+    ...Object.fromEntries(SECTIONS.map(({ path }, at) => [at + 1, () => go(`/ui/${path}`)])),
+  });
+  const { user, isInsecure } = cluster.link;
+  const signOut = () => {
+    request("DELETE", "/session").then(
+      reconnect,
+      (error) => tell("bad", `Cannot sign out: ${messageOf(error)}`),
+    );
+  };
+  return (
+    <div class="shell">
+      <a class="skip" href="#main">Skip to the content</a>
+      <header class="top">
+        <a class="brand" href="/ui/">
+          <img src="/ui/files/icon.svg" alt="" width="26" height="26" />virtxd
+        </a>
+        <button type="button" class="finder" onClick={palette}>
+          <Icon name="search" />
+          <span>Find or do anything</span>
+          <kbd aria-hidden="true">Ctrl K</kbd>
+        </button>
+        <span class={`badge ${cluster.isLive ? "good" : "bad"} link-state`}>
+          {cluster.isLive ? "Live" : "Not live"}
+        </span>
+        {user && !isInsecure && (
+          <>
+            <span class="user">
+              {user.name} <span class="muted">· {user.role}</span>
+            </span>
+            <button type="button" class="quiet" aria-label="Sign out" title="Sign out" onClick={signOut}>
+              <Icon name="leave" />
+            </button>
+          </>
+        )}
+      </header>
+      <nav aria-label="Screens">
+        {SECTIONS.map(({ path, title, icon }) => (
+          <a key={path} href={`/ui/${path}`} aria-current={path === section ? "page" : undefined}>
+            <Icon name={icon} />
+            {title}
+          </a>
+        ))}
+        <button type="button" class="minor" onClick={shortcuts}>
+          <Icon name="keys" />Shortcuts
+        </button>
+        <a class="minor" href="/docs">
+          <Icon name="book" />API
+        </a>
+      </nav>
+      <main id="main" ref={main} tabIndex={-1}>
+        <LinkNotes />
+        {isInsecure && section === "" && (
+          <Note tone="warn">
+            Everybody who reaches this host controls the cluster. <code>virtx cluster secure</code> ends that.
+          </Note>
+        )}
+        {children}
+      </main>
+    </div>
+  );
+}
+
+/** Says why what is shown may not be true. */
+function LinkNotes() {
+  const { state, lostAt, doubts = [] } = cluster.link;
+  if (state !== "lost") return <>{doubts.map((doubt) => <Note key={doubt} tone="warn">{doubt}</Note>)}</>;
+  return (
+    <Note tone="bad">
+      <strong>{location.hostname} does not answer.</strong>{" "}
+      {lostAt ? `This is how things were at ${new Date(lostAt).toLocaleTimeString()}. ` : ""}
+      The page reconnects by itself. Every other host has this page as well.
+    </Note>
+  );
+}

@@ -1,0 +1,33 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import { cluster } from "../live/store.ts";
+import { Empty, useTitle } from "../parts/basics.tsx";
+import { lazy, loadStyles } from "../parts/lazy.tsx";
+import type { ConsoleProps } from "./frame.tsx";
+
+const Screen = lazy(async () => (await import("./screen.tsx")).Screen);
+const Serial = lazy(async () =>
+  (await Promise.all([import("./serial.tsx"), loadStyles("xterm.css")]))[0].Serial
+);
+
+/** The screen or the serial console of a VM, in the whole window. */
+export function ConsoleScreen(
+  { uuid, kind, notes }: Pick<ConsoleProps, "notes"> & { uuid: string; kind: "screen" | "serial" },
+) {
+  const vm = cluster.vms.get(uuid);
+  useTitle(`${cluster.vmName(uuid)}: ${kind === "screen" ? "screen" : "serial console"}`);
+  if (vm && cluster.may("operator")) {
+    return kind === "screen" ? <Screen vm={vm} notes={notes} /> : <Serial vm={vm} notes={notes} />;
+  }
+  return (
+    <main class="login">
+      <h1 class="unseen">Console</h1>
+      {notes}
+      <Empty
+        icon="screen"
+        title={vm ? "Consoles need the role operator" : "The cluster does not have this VM"}
+      >
+        <a href="/ui/vms">Show all VMs</a>
+      </Empty>
+    </main>
+  );
+}

@@ -1,0 +1,45 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import type { FieldIssue } from "../../model/error.ts";
+
+/** A request that has failed. The message is a sentence for people. */
+export class ApiError extends Error {
+  /** @param status 0 if there was no answer */
+  constructor(message: string, readonly status = 0, readonly issues: readonly FieldIssue[] = []) {
+    super(message);
+  }
+}
+
+export interface RequestOptions {
+  readonly body?: unknown;
+  readonly headers?: Readonly<Record<string, string>>;
+  readonly signal?: AbortSignal;
+}
+
+/**
+ * Sends a request to the host that has served the page.
+ * @throws ApiError unless it succeeds
+ */
+export async function request(method: string, path: string, o: RequestOptions = {}): Promise<Response> {
+  const response = await fetch(path, {
+    method,
+    headers: { ...o.body !== undefined && { "content-type": "application/json" }, ...o.headers },
+    body: o.body === undefined ? null : JSON.stringify(o.body),
+    signal: o.signal ?? null,
+    cache: "no-store",
+  }).catch(() => {
+    throw new ApiError(`${location.hostname} does not answer`);
+  });
+  if (response.ok) return response;
+  const { detail, errors } = await response.json().catch(() => ({}));
+  throw new ApiError(detail ?? `The answer has status ${response.status}`, response.status, errors);
+}
+
+/** The same for an answer in JSON. */
+export async function ask<T>(method: string, path: string, o?: RequestOptions): Promise<T> {
+  return await (await request(method, path, o)).json();
+}
+
+/** The message of whatever was thrown. */
+export function messageOf(error: unknown): string {
+  return error instanceof Error ? error.message : String(error);
+}

@@ -1,0 +1,31 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import type { HostFigures } from "../../model/usage.ts";
+import { forEachConcurrently } from "../../std/concurrently.ts";
+import { useAnswer } from "./answers.ts";
+import { ask } from "./api.ts";
+import { cluster } from "./store.ts";
+
+/** Hosts take a sample every 15 s. */
+export const FIGURES_MS = 15_000;
+/** A host that has just died must not keep the browser's few connections. */
+const PARALLEL = 2, PATIENCE_MS = 4_000;
+
+/**
+ * The present figures of the hosts that a screen shows. Returns a function that finds those of a host, or
+ * undefined if it does not tell any now.
+ */
+export function useFigures(hosts: readonly string[]): (host: string) => HostFigures | undefined {
+  const asked = [...new Set(hosts)].filter((host) => cluster.answers(host)).sort();
+  const { value } = useAnswer(asked, async (ended) => {
+    const figures = new Map<string, HostFigures | undefined>();
+    await forEachConcurrently(PARALLEL, asked, async (host) => {
+      const signal = AbortSignal.any([ended, AbortSignal.timeout(PATIENCE_MS)]);
+      figures.set(
+        host,
+        await ask<HostFigures>("GET", `/hosts/${host}/figures`, { signal }).catch(() => undefined),
+      );
+    });
+    return figures;
+  }, { everyMs: FIGURES_MS, afterMs: 100 });
+  return (host) => cluster.answers(host) ? value?.get(host) : undefined;
+}

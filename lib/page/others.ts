@@ -1,0 +1,10 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+/** All that the first screen does not need. */
+export { Palette, Shortcuts } from "./actions/palette.tsx";
+export { ConsoleScreen } from "./consoles/console.tsx";
+export { Login } from "./login.tsx";
+export { HostScreen, HostsScreen } from "./screens/hosts.tsx";
+export { NewVmScreen } from "./screens/new_vm.tsx";
+export { OperationsScreen } from "./screens/operations.tsx";
+export { VmScreen } from "./screens/vm.tsx";
+export { VmsScreen } from "./screens/vms.tsx";

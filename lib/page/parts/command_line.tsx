@@ -1,0 +1,64 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import { inBackground } from "../../std/background.ts";
+import type { VmRow } from "../live/messages.ts";
+import { cluster } from "../live/store.ts";
+import { Icon } from "./icon.tsx";
+import { tell } from "./overlays.tsx";
+
+/** The most words that are shown. All of them are copied. */
+const WORDS_MAX = 40;
+
+/** A command of the client, quoted for a shell. */
+export function commandText(words: readonly string[]): string {
+  const quoted = (word: string) =>
+    /^[\w@%+=:,./-]+$/.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`;
+  return ["virtx", ...words.map(quoted)].join(" ");
+}
+
+/** How a command names VMs: by their names, unless those could mean something else. */
+export function vmWords(vms: readonly VmRow[]): readonly string[] {
+  const counts = new Map(vms.map(({ name }) => [name, 0]));
+  for (const { name } of cluster.vms.values()) {
+    const count = counts.get(name);
+    if (count !== undefined) counts.set(name, count + 1);
+  }
+  return vms.map(({ name, uuid }) => counts.get(name) === 1 && !/^-|\//.test(name) ? name : uuid);
+}
+
+/** Shows the command that does the same as the page. */
+export function CommandLine({ words }: { readonly words: readonly string[] }) {
+  const text = commandText(words);
+  // Browsers have a clipboard only for pages that came by TLS.
+  const copy = () =>
+    inBackground(
+      navigator.clipboard.writeText(text)
+        .then(
+          () => tell("good", "The command is copied."),
+          () => tell("bad", "The browser refuses to copy."),
+        ),
+    );
+  return (
+    <div class="command">
+      <code>
+        {text.split(" ").slice(0, WORDS_MAX).map((word, at) => (
+          <span key={at}>
+            {at > 0 && " "}
+            <span>{word}</span>
+          </span>
+        ))}
+        {text.split(" ").length > WORDS_MAX && " …"}
+      </code>
+      {isSecureContext && (
+        <button
+          type="button"
+          class="quiet"
+          aria-label="Copy the command"
+          title="Copy the command"
+          onClick={copy}
+        >
+          <Icon name="copy" />
+        </button>
+      )}
+    </div>
+  );
+}

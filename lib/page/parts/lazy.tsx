@@ -1,0 +1,40 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import type { FunctionComponent } from "preact";
+import { useLayoutEffect, useState } from "preact/hooks";
+import { cluster } from "../live/store.ts";
+import { Note } from "./basics.tsx";
+
+/** A component whose code is loaded when it is first shown. */
+export function lazy<Props extends object>(
+  load: () => Promise<FunctionComponent<Props>>,
+): FunctionComponent<Props> {
+  let Loaded: FunctionComponent<Props> | undefined;
+  return (props) => {
+    const [, setLoaded] = useState(false);
+    const [hasFailed, setFailed] = useState(false);
+    useLayoutEffect(() => {
+      if (Loaded) return;
+      load().then((component) => {
+        Loaded = component;
+        setLoaded(true);
+      }, () => setFailed(true));
+    }, [cluster.epoch]);
+    if (Loaded) return <Loaded {...props} />;
+    return hasFailed
+      ? (
+        <Note tone="bad">
+          This part cannot be loaded. The host is away, or has another version now.{" "}
+          <button type="button" class="link" onClick={() => location.reload()}>Load the page again</button>
+        </Note>
+      )
+      : null;
+  };
+}
+
+/** Loads a style sheet of the build. */
+export function loadStyles(name: string): Promise<unknown> {
+  return new Promise((onload, onerror) => {
+    const link = { rel: "stylesheet", href: `/ui/files/${name}`, onload, onerror };
+    document.head.append(Object.assign(document.createElement("link"), link));
+  });
+}

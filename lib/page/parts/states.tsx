@@ -1,0 +1,89 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import { hostStateText, operationWord, runstateWord } from "../../client/words.ts";
+import { HostState, Runstate } from "../../model/enums.ts";
+import type { HostRow, Operation, VmRow } from "../live/messages.ts";
+import { cluster } from "../live/store.ts";
+
+/** Each has a colour and a shape of its own. */
+type Tone = "good" | "off" | "busy" | "warn" | "bad" | "unknown";
+
+function Badge({ tone, text }: { readonly tone: Tone; readonly text: string }) {
+  return <span class={`badge ${tone}`}>{capitalised(text)}</span>;
+}
+
+/** "migrate" becomes "Migrate". */
+export function capitalised(text: string): string {
+  return text.charAt(0).toUpperCase() + text.slice(1);
+}
+
+const TONES: Readonly<Partial<Record<Runstate, Tone>>> = {
+  [Runstate.none]: "unknown",
+  [Runstate.running]: "good",
+  [Runstate.poweroff]: "off",
+  [Runstate.paused]: "warn",
+  [Runstate.pmsuspended]: "warn",
+  [Runstate.crashed]: "bad",
+};
+
+const WORDS: Readonly<Partial<Record<Runstate, string>>> = {
+  [Runstate.poweroff]: "off",
+  [Runstate.startup]: "starting",
+  [Runstate.terminating]: "stopping",
+  [Runstate.pmsuspended]: "suspended",
+};
+
+/** A run state in a plain word. */
+export function stateWord(runstate: Runstate): string {
+  return WORDS[runstate] ?? runstateWord(runstate);
+}
+
+/** The state of a VM. One that is not known says what was known last. */
+export function VmState({ vm: { runstate, lastrunstate } }: { readonly vm: VmRow }) {
+  const was = runstate === Runstate.none && lastrunstate !== runstate
+    ? `, was ${stateWord(lastrunstate)}`
+    : "";
+  return <Badge tone={TONES[runstate] ?? "busy"} text={stateWord(runstate) + was} />;
+}
+
+/** The state of a host, and what does not work there. */
+export function HostBadge({ host }: { readonly host: HostRow }) {
+  const { cstate, conditions } = host;
+  const active = conditions.length === 0 ? "good" : "warn";
+  const tone = cstate === HostState.active ? active : cstate === HostState.left ? "off" : "bad";
+  return <Badge tone={tone} text={hostStateText(host)} />;
+}
+
+/** How far an operation is, such as " 42 %". Empty if it does not tell. */
+function progressText({ progress }: Operation): string {
+  return progress?.total ? ` ${Math.floor(100 * progress.done / progress.total)} %` : "";
+}
+
+/** The state of an operation. */
+export function OperationState({ operation }: { readonly operation: Operation }) {
+  const { state } = operation;
+  if (cluster.isUnderWay(operation)) return <Badge tone="busy" text={state + progressText(operation)} />;
+  const tone = ({ running: "unknown", completed: "good", failed: "bad", cancelled: "off" } as const)[state];
+  return <Badge tone={tone} text={state === "running" ? "unknown" : state} />;
+}
+
+/** An operation by the name of its button or command: "Migrate". */
+export function operationTitle({ op }: Operation): string {
+  return op === "VmUpdate" ? "Edit" : capitalised(operationWord(op));
+}
+
+/** What is being done to a VM, if anything: "Migrate 42 %". */
+export function activityOf(vm: string): string | undefined {
+  const operation = cluster.underWay.find((one) => one.vm === vm);
+  return operation && operationTitle(operation) + progressText(operation);
+}
+
+/** The name of a VM, which leads to it if it exists. */
+export function VmLink({ uuid }: { readonly uuid: string }) {
+  const name = cluster.vmName(uuid);
+  return cluster.vms.has(uuid) ? <a href={`/ui/vms/${uuid}`}>{name}</a> : <span>{name}</span>;
+}
+
+/** The name of a host, which leads to it. */
+export function HostLink({ uuid, tabIndex }: { readonly uuid: string; readonly tabIndex?: number }) {
+  return <a href={`/ui/hosts/${uuid}`} tabIndex={tabIndex}>{cluster.hostName(uuid)}</a>;
+}

@@ -1,0 +1,156 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import type { ComponentChildren } from "preact";
+import { amount, counted } from "../../cli/output/human.ts";
+import { isInOrder } from "../../client/words.ts";
+import { HostState, Runstate } from "../../model/enums.ts";
+import { searchPath } from "../live/location.ts";
+import type { Operation } from "../live/messages.ts";
+import { cluster } from "../live/store.ts";
+import { Ago, Card, Heading } from "../parts/basics.tsx";
+import { Icon } from "../parts/icon.tsx";
+import { capitalised, HostLink, OperationState, operationTitle, VmLink } from "../parts/states.tsx";
+import { HostTable } from "./host_table.tsx";
+
+const HOUR_MS = 3_600_000;
+const HOSTS_MAX = 12;
+const LINES_MAX = 6;
+
+/** Leads to the form for a new VM, if the user may create one. */
+export function NewVmButton() {
+  return cluster.may("operator")
+    ? (
+      <a class="button primary" href="/ui/vms/new">
+        <Icon name="plus" />New VM
+      </a>
+    )
+    : null;
+}
+
+/** The first screen: whether all is well, and what is going on. */
+export function ClusterScreen() {
+  const hosts = cluster.hostsByName;
+  const active = hosts.filter(({ uuid }) => cluster.answers(uuid));
+  const states = Map.groupBy(cluster.vms.values(), ({ runstate }) => runstate);
+  const count = (state: Runstate) => states.get(state)?.length ?? 0;
+  const running = count(Runstate.running) + count(Runstate.migrating);
+  const total = active.reduce((sum, host) => sum + host.memorytotal, 0);
+  const left = active.reduce((sum, host) => sum + Math.max(0, host.memoryavailable), 0);
+  const concerns = concernsOf(count);
+  const recent = [...new Set([...cluster.underWay, ...cluster.latest.slice(0, LINES_MAX)])].slice(
+    0,
+    LINES_MAX,
+  );
+  return (
+    <>
+      <Heading title="Cluster">
+        <NewVmButton />
+      </Heading>
+      <div class="tiles">
+        <Tile path="/ui/hosts" title="Hosts active" value={active.length} of={hosts.length} />
+        <Tile path="/ui/vms" title="VMs running" value={running} of={cluster.vms.size} />
+        <Tile path="/ui/hosts" title="Memory left for VMs" value={amount(left)} of={amount(total)} />
+        <Tile
+          path="/ui/operations?state=running"
+          title="Operations under way"
+          value={cluster.underWay.length}
+        />
+      </div>
+      {concerns.length > 0
+        ? (
+          <Card title="Needs attention">
+            <ul class="lines concerns">
+              {concerns.map((concern, at) => (
+                <li key={at}>
+                  <Icon name="alert" />
+                  <p>{concern}</p>
+                </li>
+              ))}
+            </ul>
+          </Card>
+        )
+        : cluster.isLive && !cluster.link.doubts?.length && (
+          <p class="well">
+            <Icon name="check" />Nothing needs attention.
+          </p>
+        )}
+      <Card title="Hosts" more={hosts.length > HOSTS_MAX && <a href="/ui/hosts">All {hosts.length} hosts</a>}>
+        <HostTable hosts={hosts.slice(0, HOSTS_MAX)} />
+      </Card>
+      <Card title="Latest operations" more={<a href="/ui/operations">All operations</a>}>
+        <ul class="lines">
+          {recent.map((operation) => <OperationLine key={operation.id} operation={operation} />)}
+          {recent.length === 0 && (
+            <li class="muted">{cluster.link.missing ? "None in the last day." : "Asking the hosts…"}</li>
+          )}
+        </ul>
+      </Card>
+    </>
+  );
+}
+
+function Tile(
+  { path, title, value, of }: { path: string; title: string; value: string | number; of?: string | number },
+) {
+  return (
+    <a class="card tile" href={path}>
+      <span>{title}</span>
+      <span>
+        <strong>{value}</strong>
+        {of !== undefined && ` of ${of}`}
+      </span>
+    </a>
+  );
+}
+
+function OperationLine({ operation }: { readonly operation: Operation }) {
+  return (
+    <li>
+      <p>
+        {operationTitle(operation)} <VmLink uuid={operation.vm} />
+      </p>
+      <span class="muted">
+        <Ago time={operation.started} />
+      </span>
+      <OperationState operation={operation} />
+    </li>
+  );
+}
+
+/** What somebody should look at, a sentence each. */
+function concernsOf(count: (state: Runstate) => number): readonly ComponentChildren[] {
+  const vms = (word: string, state: Runstate, sentence: string) =>
+    count(state) > 0 && (
+      <>
+        {sentence} <a href={searchPath(`state=${word}`)}>{counted(count(state), "VM")}</a>
+      </>
+    );
+  const faulty = cluster.hostsByName.filter((host) => !isInOrder(host));
+  const failed = cluster.latest.filter(({ state, ended }) =>
+    state === "failed" && cluster.now - ended < HOUR_MS
+  );
+  const twice = cluster.vmsByName.filter(({ otherhosts }) => otherhosts);
+  return [
+    ...faulty.slice(0, LINES_MAX).map(({ uuid, cstate, conditions }) => (
+      <>
+        Host <HostLink uuid={uuid} /> {cstate === HostState.active ? "has a fault" : "is not reachable"}.{" "}
+        {conditions.map(({ reason }) => `${capitalised(reason)}. `)}
+      </>
+    )),
+    faulty.length > LINES_MAX && (
+      <a href="/ui/hosts">{counted(faulty.length - LINES_MAX, "more host")} with faults</a>
+    ),
+    vms("unknown", Runstate.none, "Nobody knows the present state of"),
+    vms("crashed", Runstate.crashed, "Crashed:"),
+    ...twice.slice(0, LINES_MAX).map(({ uuid }) => (
+      <>
+        <VmLink uuid={uuid} /> is defined on several hosts.
+      </>
+    )),
+    failed.length > 0 && (
+      <>
+        <a href="/ui/operations?state=failed">{counted(failed.length, "operation")}</a>{" "}
+        failed in the last hour.
+      </>
+    ),
+  ].filter(Boolean);
+}

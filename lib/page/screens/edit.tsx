@@ -1,0 +1,316 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import { useLayoutEffect, useState } from "preact/hooks";
+import { diffDefinitions, type Difference } from "../../cli/definition/diff.ts";
+import type { DefinitionFlags } from "../../cli/definition/flags.ts";
+import { formatSize } from "../../cli/output/units.ts";
+import { OFF } from "../../model/desired_state.ts";
+import { DiskDevice } from "../../model/enums.ts";
+import { withRemovedSettings } from "../../model/settings.ts";
+import { allDisks, type DefinitionVerdict, vcpus, type Vm, type Vmdef } from "../../model/vm.ts";
+import { inBackground } from "../../std/background.ts";
+import { useAnswer } from "../live/answers.ts";
+import { ApiError, ask } from "../live/api.ts";
+import { carryOut } from "../live/changes.ts";
+import { go, place } from "../live/location.ts";
+import type { VmRow } from "../live/messages.ts";
+import { cluster } from "../live/store.ts";
+import { Card, Note } from "../parts/basics.tsx";
+import { CommandLine, vmWords } from "../parts/command_line.tsx";
+import { Field, Form } from "../parts/forms.tsx";
+import { Icon } from "../parts/icon.tsx";
+import { tell } from "../parts/overlays.tsx";
+import { capitalised } from "../parts/states.tsx";
+import {
+  type Draft,
+  draftOf,
+  escaped,
+  failureText,
+  flagWords,
+  networkTitle,
+  networkWord,
+  Objections,
+  problemOf,
+  sizeWord,
+  TYPING_MS,
+  useNetworks,
+} from "./form_parts.tsx";
+
+/** A VM with the ETag of its definition. */
+export interface TaggedVm extends Vm {
+  readonly tag: string | null;
+}
+
+/** Only what the user has changed. So it can be applied to a definition that somebody else has changed. */
+interface Changes {
+  readonly fields: Readonly<Partial<Record<keyof ReturnType<typeof fieldsOf>, string | undefined>>>;
+  /** The new sizes of disks, by their paths. */
+  readonly sizes: Readonly<Record<string, string | undefined>>;
+  /** The paths of disks, and the MAC addresses of interfaces. */
+  readonly removed: readonly string[];
+  readonly newDisks: readonly string[];
+  readonly newNets: readonly string[];
+}
+
+const NO_CHANGES: Changes = { fields: {}, sizes: {}, removed: [], newDisks: [], newNets: [] };
+
+function fieldsOf(def: Vmdef) {
+  return {
+    name: def.name,
+    description: def.description ?? "",
+    cpus: String(def.cpudef.online ?? vcpus(def.cpudef)),
+    memory: formatSize(def.memory.total),
+    cdrom: allDisks(def).find(({ device }) => device === DiskDevice.cdrom)?.path ?? "",
+  };
+}
+
+/**
+ * Changes a VM. It tells beforehand what a guest gets at once, and what at its next start. If somebody else
+ * changes the VM meanwhile, the user has to see that before saving.
+ * @param latest undefined while it is not known
+ */
+export function EditForm({ vm, latest }: { readonly vm: VmRow; readonly latest: TaggedVm | undefined }) {
+  // What the user has seen. It stays while the host does not answer, and with it all that was typed.
+  const [seen, setSeen] = useState(latest);
+  useLayoutEffect(() => setSeen((seen) => seen ?? latest), [latest]);
+  return seen ? <LoadedForm vm={vm} seen={seen} latest={latest ?? seen} accept={setSeen} /> : null;
+}
+
+function LoadedForm(
+  { vm, seen, latest, accept }: {
+    vm: VmRow;
+    seen: TaggedVm;
+    latest: TaggedVm;
+    accept: (vm: TaggedVm) => void;
+  },
+) {
+  const [changes, setChanges] = useState(NO_CHANGES);
+  const [sent, setSent] = useState<{ failure?: string; isBusy?: boolean }>({});
+  const isOvertaken = latest.tag !== seen.tag && !sent.isBusy;
+  useLayoutEffect(() => {
+    if (isOvertaken && changes === NO_CHANGES) accept(latest);
+  });
+  const flags = flagsOf(changes, seen.def);
+  const draft = draftOf(flags, seen.def);
+  const differences = draft.vmdef ? diffDefinitions(seen.def, draft.vmdef) : [];
+  const isOff = OFF.includes(vm.runstate);
+  const body = draft.vmdef && differences.length > 0
+    ? { vmdef: withRemovedSettings(draft.vmdef, seen.def), ...!isOff && { apply: "now" } }
+    : undefined;
+  const path = `/vms/${vm.uuid}`;
+  const trial = useAnswer(
+    isOvertaken || sent.isBusy ? undefined : body,
+    (signal) => ask<DefinitionVerdict>("PUT", `${path}?dry_run=true`, { body, signal }),
+    { afterMs: TYPING_MS },
+  );
+  const save = async () => {
+    setSent({ isBusy: true });
+    const form = place.value;
+    try {
+      const { warning } = await carryOut("PUT", path, {
+        body,
+        headers: seen.tag ? { "if-match": seen.tag } : {},
+      });
+      tell(warning ? "info" : "good", `${draft.vmdef?.name} was changed. ${capitalised(warning ?? "")}`);
+      if (place.value === form) go(`/ui${path}`);
+    } catch (error) {
+      if (place.value !== form) return tell("bad", failureText(error));
+      // The end of the operation makes the screen read the VM again, which brings the other change.
+      const isStale = error instanceof ApiError && error.status === 412;
+      setSent({
+        failure: isStale ? "Nothing was saved, because somebody else was first." : failureText(error),
+      });
+    }
+  };
+  const change = (more: Partial<Changes>) => {
+    setChanges((changes) => ({ ...changes, ...more }));
+    setSent(({ isBusy = false }) => ({ isBusy }));
+  };
+  const canSave = body !== undefined && !isOvertaken && !sent.isBusy && cluster.isLive;
+  const verdict = trial.isOutdated ? undefined : trial.value;
+  return (
+    <Form submit={() => canSave && inBackground(save())} kind="columns form">
+      <Fields host={vm.host} def={seen.def} changes={changes} change={change} draft={draft} />
+      <Card title="What will happen">
+        <div class="stack">
+          {isOvertaken && (
+            <Note tone="warn">
+              <strong>Somebody else has changed {seen.def.name} meanwhile:</strong>
+              <ul>
+                {diffDefinitions(seen.def, latest.def).map((one) => (
+                  <li key={one.field}>{differenceText(one)}</li>
+                ))}
+              </ul>
+              <button type="button" onClick={() => [accept(latest), setSent({})]}>
+                Add my changes to theirs
+              </button>
+            </Note>
+          )}
+          <ul class="steps" aria-live="polite">
+            {verdict?.steps?.map(({ what, when, why }) => (
+              <li key={what}>
+                <p>{capitalised(what)}{why && <span class="hint">{capitalised(why)}</span>}</p>
+                <span class={`badge ${when === "now" ? "good" : "warn"}`}>
+                  {when === "now" ? "Now" : "At the next start"}
+                </span>
+              </li>
+            ))}
+            {!verdict?.steps?.length &&
+              differences.map((one) => <li key={one.field}>{differenceText(one)}</li>)}
+            {differences.length === 0 && (
+              <li class="muted">
+                {draft.vmdef ? "Nothing is changed yet." : "Some fields need a correction."}
+              </li>
+            )}
+          </ul>
+          {draft.issues.filter(({ field }) => !/^--(name|description|cpus|memory|cdrom)$/.test(field))
+            .map(({ field, message }) => (
+              <Note key={field} tone="bad">{capitalised(field.replace("--", ""))} {message}</Note>
+            ))}
+          {sent.failure ?? trial.error
+            ? <Note tone="bad">{sent.failure ?? trial.error}</Note>
+            : <Objections verdict={verdict} />}
+          <div class="row">
+            <button type="submit" class="primary" disabled={!canSave}>
+              {sent.isBusy ? "Saving…" : "Save changes"}
+            </button>
+            <a class="button" href={`/ui${path}`}>Cancel</a>
+          </div>
+          {body && <CommandLine words={["vm", "update", ...vmWords([vm]), ...flagWords(flags)]} />}
+        </div>
+      </Card>
+    </Form>
+  );
+}
+
+function differenceText({ field, before, after }: Difference): string {
+  const what = before === ""
+    ? `added (${after})`
+    : after === ""
+    ? `removed (${before})`
+    : `${before} → ${after}`;
+  return `${capitalised(field)}: ${what}`;
+}
+
+function flagsOf({ fields, sizes, removed, newDisks, newNets }: Changes, def: Vmdef): DefinitionFlags {
+  const paths = allDisks(def).map(({ path }) => path);
+  const resized = paths.flatMap((path) => {
+    const size = sizes[path];
+    return size === undefined || removed.includes(path) ? [] : `${escaped(path)},size=${sizeWord(size)}`;
+  });
+  return {
+    ...fields,
+    memory: fields.memory && sizeWord(fields.memory),
+    cdrom: fields.cdrom === "" ? "none" : fields.cdrom,
+    disk: [...resized, ...newDisks.map((size) => `size=${sizeWord(size)}`)],
+    removeDisk: paths.filter((path) => removed.includes(path)),
+    net: newNets,
+    removeNet: def.nets.map(({ mac }) => mac).filter((mac) => removed.includes(mac)),
+  };
+}
+
+function Fields(
+  { host, def, changes, change, draft }: {
+    readonly host: string;
+    readonly def: Vmdef;
+    readonly changes: Changes;
+    readonly change: (more: Partial<Changes>) => void;
+    readonly draft: Draft;
+  },
+) {
+  const { fields, sizes, removed, newDisks, newNets } = changes;
+  const networks = (useNetworks(host) ?? []).map((net) => [networkWord(net), networkTitle(net)] as const);
+  useLayoutEffect(() => document.querySelector<HTMLElement>("main input")?.focus(), []);
+  const before = fieldsOf(def);
+  const field = (key: keyof typeof before) => ({
+    value: fields[key] ?? before[key],
+    set: (value: string) =>
+      change({ fields: { ...fields, [key]: value === before[key] ? undefined : value } }),
+    problem: problemOf(draft, `--${key}`),
+  });
+  const remover = (id: string) => (
+    <button
+      type="button"
+      onClick={() =>
+        change({ removed: removed.includes(id) ? removed.filter((one) => one !== id) : [...removed, id] })}
+    >
+      {removed.includes(id) ? "Keep" : "Remove"}
+      <span class="unseen">{id}</span>
+    </button>
+  );
+  const [firstNetwork] = networks;
+  return (
+    <div class="card fields">
+      <Field label="Name" {...field("name")} />
+      <Field label="vCPUs" type="number" {...field("cpus")} />
+      <Field label="Memory" {...field("memory")} />
+      <div class="whole">
+        <Field label="Description" {...field("description")} />
+      </div>
+      <fieldset class="whole">
+        <legend>Disks</legend>
+        {allDisks(def).filter(({ device }) => device !== DiskDevice.cdrom).map(({ path, size }) => (
+          <div key={path} class={`device ${removed.includes(path) ? "removed" : ""}`}>
+            <Field
+              label={path}
+              value={sizes[path] ?? formatSize(size)}
+              set={(text) =>
+                change({ sizes: { ...sizes, [path]: text === formatSize(size) ? undefined : text } })}
+              hint={removed.includes(path) && "The VM loses it. Its data stays on the storage."}
+            />
+            {path !== def.osdisk.path && remover(path)}
+          </div>
+        ))}
+        {newDisks.map((size, at) => (
+          <div key={at} class="device">
+            <Field
+              label="Size of the new disk"
+              value={size}
+              set={(text) => change({ newDisks: newDisks.with(at, text) })}
+            />
+            <button type="button" onClick={() => change({ newDisks: newDisks.toSpliced(at, 1) })}>
+              Remove
+            </button>
+          </div>
+        ))}
+        <button type="button" onClick={() => change({ newDisks: [...newDisks, "10 GiB"] })}>
+          <Icon name="plus" />Add a disk
+        </button>
+      </fieldset>
+      <div class="whole">
+        <Field label="CD-ROM" placeholder="Empty, or the path of an ISO file" {...field("cdrom")} />
+      </div>
+      <fieldset class="whole">
+        <legend>Network</legend>
+        {def.nets.map((net) => (
+          <div key={net.mac} class={`device ${removed.includes(net.mac) ? "removed" : ""}`}>
+            <p>
+              {networkTitle(net)} <code>{net.mac}</code>
+            </p>
+            {remover(net.mac)}
+          </div>
+        ))}
+        {newNets.map((word, at) => (
+          <div key={at} class="device">
+            <Field
+              label="New interface"
+              options={networks}
+              value={word}
+              set={(text) => change({ newNets: newNets.with(at, text) })}
+            />
+            <button type="button" onClick={() => change({ newNets: newNets.toSpliced(at, 1) })}>
+              Remove
+            </button>
+          </div>
+        ))}
+        {firstNetwork && (
+          <button
+            type="button"
+            onClick={() => change({ newNets: [...newNets, firstNetwork[0]] })}
+          >
+            <Icon name="plus" />Add an interface
+          </button>
+        )}
+      </fieldset>
+    </div>
+  );
+}

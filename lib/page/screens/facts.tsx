@@ -1,0 +1,23 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import type { ComponentChildren } from "preact";
+import { lazy, loadStyles } from "../parts/lazy.tsx";
+
+/** Names with their values. Those without a value are left out. */
+export function Facts({ facts }: { readonly facts: Readonly<Record<string, ComponentChildren>> }) {
+  return (
+    <dl class="facts">
+      {Object.entries(facts).filter(([, value]) => value && (!Array.isArray(value) || value.length > 0))
+        .map(([name, value]) => (
+          <div key={name}>
+            <dt>{name}</dt>
+            <dd>{value}</dd>
+          </div>
+        ))}
+    </dl>
+  );
+}
+
+/** The last hour of a VM or a host. */
+export const Charts = lazy(async () =>
+  (await Promise.all([import("./charts.tsx"), loadStyles("uPlot.css")]))[0].Charts
+);

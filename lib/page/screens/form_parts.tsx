@@ -1,0 +1,94 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import { type DefinitionFlags, definitionFromFlags } from "../../cli/definition/flags.ts";
+import { NetType } from "../../model/enums.ts";
+import { type FieldIssue, VirtxError } from "../../model/error.ts";
+import type { DefinitionVerdict, Net, Vmdef } from "../../model/vm.ts";
+import { hyphenated } from "../../model/words.ts";
+import { useJson } from "../live/answers.ts";
+import { ApiError } from "../live/api.ts";
+import { Note } from "../parts/basics.tsx";
+import { capitalised } from "../parts/states.tsx";
+
+/**
+ * The forms fill in the flags of the client, and the client's own code makes the definition of them. So the
+ * command that they show does exactly the same.
+ */
+
+/** The pause after the last typed letter before the hosts are asked. */
+export const TYPING_MS = 350;
+
+/** A definition, or what is wrong with the flags. */
+export interface Draft {
+  readonly vmdef?: Vmdef;
+  readonly issues: readonly FieldIssue[];
+}
+
+/** @param base the definition that the flags change */
+export function draftOf(flags: DefinitionFlags, base?: Vmdef): Draft {
+  try {
+    return { vmdef: definitionFromFlags(flags, base, base), issues: [] };
+  } catch (error) {
+    if (!(error instanceof VirtxError)) throw error;
+    return { issues: error.issues };
+  }
+}
+
+/** What is wrong with a flag, as a sentence for below its field. */
+export function problemOf({ issues }: Draft, flag: string): string | undefined {
+  const issue = issues.find(({ field }) => field === flag || field.startsWith(`${flag} `));
+  return issue && capitalised(issue.message);
+}
+
+/** The flags as they are typed. */
+export function flagWords(flags: DefinitionFlags): readonly string[] {
+  return Object.entries(flags).flatMap(([key, values]) =>
+    [values].flat().filter((value) => typeof value === "string").flatMap((
+      value,
+    ) => [`--${hyphenated(key)}`, value])
+  );
+}
+
+/** A value in a flag that has several: its commas are doubled. */
+export function escaped(value: string): string {
+  return value.replaceAll(",", ",,");
+}
+
+/** "2 GiB" is written 2GiB in flags. */
+export function sizeWord(text: string): string {
+  return escaped(text.replaceAll(" ", ""));
+}
+
+export type Network = Pick<Net, "name" | "nettype">;
+
+/** What the guests of a host can be connected to. Undefined until it is known. */
+export function useNetworks(host: string | undefined): readonly Network[] | undefined {
+  const { value, error } = useJson<{ items: readonly Network[] }>(host && `/hosts/${host}/networks`);
+  return error === undefined ? value?.items : [];
+}
+
+/** The value of --net. */
+export function networkWord({ name, nettype }: Network): string {
+  return `${nettype === NetType.bridge ? "bridge" : "network"}=${escaped(name)}`;
+}
+
+/** "Bridge br0". */
+export function networkTitle({ name, nettype }: Network): string {
+  return `${nettype === NetType.bridge ? "Bridge" : "Network"} ${name}`;
+}
+
+/** The message of a failed request, with the fields at fault. */
+export function failureText(error: unknown): string {
+  if (!(error instanceof ApiError)) return String(error);
+  const untold = error.issues.filter(({ message }) => !error.message.includes(message));
+  return [error.message, ...untold.map(({ field, message }) => `${field} ${message}`)].join("; ");
+}
+
+/** What a host has against a definition. */
+export function Objections({ verdict }: { readonly verdict: DefinitionVerdict | undefined }) {
+  return (
+    <>
+      {verdict?.obstacles.map(({ message }) => <Note key={message} tone="bad">{capitalised(message)}</Note>)}
+      {verdict?.warnings.map(({ message }) => <Note key={message} tone="warn">{capitalised(message)}</Note>)}
+    </>
+  );
+}

@@ -1,0 +1,90 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import { amount } from "../../cli/output/human.ts";
+import { hostVersionText } from "../../client/words.ts";
+import { useFigures } from "../live/figures.ts";
+import { searchPath } from "../live/location.ts";
+import type { HostRow } from "../live/messages.ts";
+import { cluster } from "../live/store.ts";
+import { Ago, Meter } from "../parts/basics.tsx";
+import { HostBadge, HostLink } from "../parts/states.tsx";
+
+/** The number of threads of a host's processors. */
+export function cpusOf({ cpudef: { nodes, sockets, cores, threads } }: HostRow): number {
+  return nodes * sockets * cores * threads;
+}
+
+/** The version of virtxd on a host. */
+export function versionOf({ version = "", runs = "" }: HostRow): string {
+  return hostVersionText({ version, runs });
+}
+
+/** How much of a host's memory is not available to further VMs. */
+export function MemoryMeter({ host: { memorytotal, memoryavailable } }: { readonly host: HostRow }) {
+  if (memorytotal === 0) return <>{amount(memoryavailable)} left</>;
+  const taken = memorytotal - memoryavailable;
+  return (
+    <Meter share={taken / memorytotal}>
+      {amount(taken)} <span class="muted">of {amount(memorytotal)}</span>
+    </Meter>
+  );
+}
+
+/** Hosts with their load. Nothing is shown of the load of one that does not answer. */
+export function HostTable(
+  { hosts, isFull = false }: { readonly hosts: readonly HostRow[]; readonly isFull?: boolean },
+) {
+  const loads = useFigures(hosts.map(({ uuid }) => uuid));
+  const vms = Map.groupBy(cluster.vms.values(), ({ host }) => host);
+  return (
+    <table class="hosts">
+      <thead>
+        <tr>
+          <th>Host</th>
+          <th>State</th>
+          <th>CPU</th>
+          <th>Memory reserved</th>
+          <th>VMs</th>
+          {isFull && <th class="spare">System</th>}
+          {isFull && <th class="spare">virtxd</th>}
+        </tr>
+      </thead>
+      <tbody>
+        {hosts.map((host) => {
+          const { uuid, name } = host;
+          const cpu = loads(uuid)?.host.cpu;
+          const load = cpu && cpu / 100 / cpusOf(host);
+          const answers = cluster.answers(uuid);
+          return (
+            <tr key={uuid}>
+              <th scope="row">
+                <HostLink uuid={uuid} />
+              </th>
+              <td>
+                <HostBadge host={host} />
+              </td>
+              <td data-label="CPU">
+                {load === undefined ? "–" : (
+                  <Meter share={load}>
+                    {Math.round(load * 100)} % <span class="muted">of {cpusOf(host)} CPUs</span>
+                  </Meter>
+                )}
+              </td>
+              <td data-label={answers ? "Memory reserved" : undefined}>
+                {answers ? <MemoryMeter host={host} /> : host.seen > 0 && (
+                  <span class="muted">
+                    Last seen <Ago time={host.seen} />
+                  </span>
+                )}
+              </td>
+              <td data-label="VMs">
+                <a class="count" href={searchPath(`host=${name}`)}>{vms.get(uuid)?.length ?? 0}</a>
+              </td>
+              {isFull && <td class="spare">{host.osid} {host.osv}</td>}
+              {isFull && <td class="spare">{versionOf(host)}</td>}
+            </tr>
+          );
+        })}
+      </tbody>
+    </table>
+  );
+}

@@ -1,0 +1,92 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import { amount, counted } from "../../cli/output/human.ts";
+import type { HostSettings } from "../../model/host_settings.ts";
+import { useJson } from "../live/answers.ts";
+import { searchPath } from "../live/location.ts";
+import { cluster } from "../live/store.ts";
+import { Ago, Card, Empty, Heading, Note } from "../parts/basics.tsx";
+import { capitalised, HostBadge, VmLink, VmState } from "../parts/states.tsx";
+import { Charts, Facts } from "./facts.tsx";
+import { networkTitle, useNetworks } from "./form_parts.tsx";
+import { cpusOf, HostTable, MemoryMeter, versionOf } from "./host_table.tsx";
+
+const VMS_MAX = 8;
+
+/** All hosts. */
+export function HostsScreen() {
+  return (
+    <>
+      <Heading title="Hosts" beside={<span class="muted">{counted(cluster.hosts.size, "host")}</span>} />
+      <div class="card">
+        <HostTable hosts={cluster.hostsByName} isFull />
+      </div>
+    </>
+  );
+}
+
+type SettingsItem = Pick<HostSettings, "tags" | "maintenance"> & { readonly host: string };
+
+/** One host: what it is, what it has, and its last hour. */
+export function HostScreen({ uuid }: { readonly uuid: string }) {
+  const host = cluster.hosts.get(uuid);
+  const answers = cluster.answers(uuid);
+  const networks = useNetworks(answers ? uuid : undefined);
+  const settings = useJson<{ items: readonly SettingsItem[] }>("/placement/hosts").value?.items
+    .find((item) => item.host === uuid);
+  const above = <a href="/ui/hosts">Hosts</a>;
+  if (host === undefined) {
+    return (
+      <>
+        <Heading title="No such host" above={above} />
+        <Empty icon="host" title="The cluster does not have this host, or you may not see it" />
+      </>
+    );
+  }
+  const vms = cluster.vmsByName.filter((vm) => vm.host === uuid);
+  const { cpudef, cpuarch, hptotal } = host;
+  return (
+    <>
+      <Heading title={host.name} above={above} beside={<HostBadge host={host} />} />
+      {host.conditions.map(({ part, reason, since }) => (
+        <Note key={part} tone="bad">
+          {capitalised(reason)}. This began <Ago time={since} />.
+        </Note>
+      ))}
+      {settings?.maintenance && <Note tone="warn">It is in maintenance, and takes no VMs.</Note>}
+      <div class="columns">
+        <Card title="Details">
+          <Facts
+            facts={{
+              "Processors": `${cpusOf(host)} × ${cpudef.model} (${cpuarch.arch})`,
+              "Memory reserved": answers && <MemoryMeter host={host} />,
+              "Hugepages": answers && hptotal > 0 && `${amount(host.hpavailable)} of ${amount(hptotal)} left`,
+              "Networks": networks?.map(networkTitle).join(", "),
+              "Tags": settings?.tags?.join(", "),
+              "System": `${host.osid} ${host.osv}`,
+              "virtxd": versionOf(host),
+              "Last seen": !answers && host.seen > 0 && <Ago time={host.seen} />,
+              "UUID": <code>{uuid}</code>,
+            }}
+          />
+        </Card>
+        <Card
+          title="Virtual machines"
+          more={vms.length > 0 && <a href={searchPath(`host=${host.name}`)}>List all {vms.length}</a>}
+        >
+          <ul class="lines">
+            {vms.slice(0, VMS_MAX).map((vm) => (
+              <li key={vm.uuid}>
+                <p>
+                  <VmLink uuid={vm.uuid} />
+                </p>
+                <VmState vm={vm} />
+              </li>
+            ))}
+            {vms.length === 0 && <li class="muted">This host has none.</li>}
+          </ul>
+        </Card>
+      </div>
+      {answers && <Charts path={`/hosts/${uuid}/samples`} cpus={cpusOf(host)} isHost />}
+    </>
+  );
+}

@@ -1,0 +1,132 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import { useState } from "preact/hooks";
+import { elapsed } from "../../cli/output/human.ts";
+import { messageOf, request } from "../live/api.ts";
+import { parameter, setParameter } from "../live/location.ts";
+import type { Operation } from "../live/messages.ts";
+import { cluster } from "../live/store.ts";
+import { Ago, Empty, Heading, Note } from "../parts/basics.tsx";
+import { Icon } from "../parts/icon.tsx";
+import { tell } from "../parts/overlays.tsx";
+import { capitalised, HostLink, OperationState, operationTitle, VmLink } from "../parts/states.tsx";
+
+const STATES = ["", "running", "failed", "completed"];
+/** How many are shown at first, and how many more by each click. */
+const PAGE = 50;
+/** Those that can be cancelled at some point. */
+const CANCELLABLE = /^(VmMigrate|VmCreate|VmUpdate|VmBoot|VmBackup|ImageAdd|StorageWipe)$/;
+
+/** What was done in the cluster, and by whom. */
+export function OperationsScreen() {
+  const [state, search] = [parameter("state"), parameter("q")];
+  const words = search.toLowerCase().split(/\s+/);
+  const found = cluster.latest.filter((operation) => {
+    if (state !== "" && operation.state !== state) return false;
+    const { vm, host, by = "" } = operation;
+    const text = `${operationTitle(operation)} ${cluster.vmName(vm)} ${cluster.hostName(host)} ${by}`
+      .toLowerCase();
+    return words.every((word) => text.includes(word));
+  });
+  return (
+    <>
+      <Heading title="Operations" beside={<span class="muted">the latest of a day</span>} />
+      <div class="row">
+        <div class="search">
+          <Icon name="search" />
+          <input
+            id="search"
+            type="search"
+            aria-label="Search the operations"
+            placeholder="Operation, VM, host or user"
+            autocomplete="off"
+            value={search}
+            onInput={({ currentTarget }) => setParameter("q", currentTarget.value)}
+          />
+        </div>
+        <div class="segments" role="group" aria-label="State">
+          {STATES.map((word) => (
+            <button
+              key={word}
+              type="button"
+              aria-pressed={state === word}
+              onClick={() => setParameter("state", word)}
+            >
+              {capitalised(word || "all")}
+            </button>
+          ))}
+        </div>
+      </div>
+      <OperationTable operations={found} />
+    </>
+  );
+}
+
+/** Operations, each failure with its whole reason. It says whose operations are missing. */
+export function OperationTable({ operations }: { readonly operations: readonly Operation[] }) {
+  const [shown, setShown] = useState(PAGE);
+  const { missing } = cluster.link;
+  const away = cluster.hostsByName.filter(({ uuid }) => !cluster.answers(uuid));
+  const silent = new Set([...missing ?? [], ...away].map(({ name }) => name));
+  return (
+    <>
+      {silent.size > 0 && <Note tone="warn">Operations of {[...silent].join(", ")} may be missing.</Note>}
+      <div class="card">
+        {operations.length === 0
+          ? <Empty icon="operations" title={missing ? "No operations" : "Asking the hosts…"} />
+          : (
+            <table class="operations">
+              <thead>
+                <tr>
+                  <th>Operation</th>
+                  <th>State</th>
+                  <th>Host</th>
+                  <th>By</th>
+                  <th>Began</th>
+                  <th>Took</th>
+                </tr>
+              </thead>
+              <tbody>{operations.slice(0, shown).map((one) => <Row key={one.id} operation={one} />)}</tbody>
+            </table>
+          )}
+        {operations.length > shown && (
+          <p class="bar">
+            <button type="button" onClick={() => setShown(shown + PAGE)}>Show older ones</button>
+          </p>
+        )}
+      </div>
+    </>
+  );
+}
+
+function Row({ operation }: { readonly operation: Operation }) {
+  const { id, op, vm, host, by, started, ended, error, warning, progress } = operation;
+  const canCancel = cluster.isLive && cluster.may("operator") && cluster.isUnderWay(operation) &&
+    CANCELLABLE.test(op);
+  const cancel = () =>
+    void request("DELETE", `/operations/${id}`).catch((error) => tell("bad", messageOf(error)));
+  const remark = error?.detail ?? warning ?? progress?.waitsfor;
+  return (
+    <tr>
+      <th scope="row">
+        {operationTitle(operation)} {op.startsWith("Vm") && <VmLink uuid={vm} />}
+        {remark && <p class={operation.state === "failed" ? "problem" : "hint"}>{remark}</p>}
+        {error?.errors?.map(({ field, message }) => <p key={field} class="problem">{field} {message}</p>)}
+      </th>
+      <td>
+        <OperationState operation={operation} />
+      </td>
+      <td data-label="Host">
+        <HostLink uuid={host} />
+      </td>
+      <td data-label="By">{by}</td>
+      <td data-label="Began">
+        <Ago time={started} />
+      </td>
+      <td data-label={ended > 0 ? "Took" : undefined}>
+        {ended > 0
+          ? elapsed(ended - started)
+          : canCancel && <button type="button" onClick={cancel}>Cancel</button>}
+      </td>
+    </tr>
+  );
+}

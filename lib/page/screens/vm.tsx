@@ -1,0 +1,176 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import { useEffect } from "preact/hooks";
+import { amount } from "../../cli/output/human.ts";
+import { OFF } from "../../model/desired_state.ts";
+import { DiskDevice, Firmware, Runstate } from "../../model/enums.ts";
+import { allDisks, vcpus, type Vm } from "../../model/vm.ts";
+import { ACTIONS, keysFor, targetsOf } from "../actions/actions.tsx";
+import { ActionButtons } from "../actions/buttons.tsx";
+import { isAwaited } from "../actions/requests.ts";
+import { useAnswer, useJson } from "../live/answers.ts";
+import { request } from "../live/api.ts";
+import { searchPath } from "../live/location.ts";
+import type { Operation, VmRow } from "../live/messages.ts";
+import { cluster } from "../live/store.ts";
+import { Card, Empty, Heading, Note } from "../parts/basics.tsx";
+import { useKeys } from "../parts/keys.ts";
+import { activityOf, HostLink, stateWord, VmState } from "../parts/states.tsx";
+import { EditForm, type TaggedVm } from "./edit.tsx";
+import { Charts, Facts } from "./facts.tsx";
+import { networkTitle } from "./form_parts.tsx";
+import { OperationTable } from "./operations.tsx";
+
+const THUMBNAIL_MS = 5_000;
+/** Changes by other tools, such as virsh, are no operations and may change nothing in the list. */
+const DEFINITION_MS = 30_000;
+
+/** One VM: its state and actions, and a tab. */
+export function VmScreen({ uuid, tab }: { readonly uuid: string; readonly tab: string }) {
+  const vm = cluster.vms.get(uuid);
+  const lastEnded = cluster.latest.find((one) => one.vm === uuid && one.ended > 0)?.id;
+  const { value, error } = useAnswer<TaggedVm>(vm && [vm, lastEnded], async (signal) => {
+    const response = await request("GET", `/vms/${uuid}`, { signal });
+    return { ...await response.json(), tag: response.headers.get("etag") };
+  }, { everyMs: DEFINITION_MS });
+  useKeys(keysFor(() => vm ? [vm] : []));
+  const above = <a href="/ui/vms">Virtual machines</a>;
+  if (vm === undefined) {
+    return (
+      <>
+        <Heading title={cluster.otherNames.get(uuid) ?? "No such VM"} above={above} />
+        <Empty icon="vm" title="The cluster does not have this VM">
+          <p>It may have been deleted, or be on a host that you may not see.</p>
+        </Empty>
+      </>
+    );
+  }
+  const activity = activityOf(uuid) ?? (isAwaited(uuid) && "Waiting");
+  const tabs = [["", "Overview"], ...cluster.may("operator") ? [["edit", "Edit"]] : [], [
+    "operations",
+    "Operations",
+  ]];
+  return (
+    <>
+      <Heading
+        title={vm.name}
+        above={above}
+        beside={
+          <span class="row" role="status">
+            <VmState vm={vm} />
+            <span class="muted">
+              on <HostLink uuid={vm.host} />
+            </span>
+            {activity && <span class="activity">{activity}</span>}
+          </span>
+        }
+      >
+        <ActionButtons vms={[vm]} />
+      </Heading>
+      <nav class="tabs" aria-label="This VM">
+        {tabs.map(([path, title]) => (
+          <a
+            key={path}
+            href={`/ui/vms/${uuid}${path && `/${path}`}`}
+            aria-current={path === tab ? "page" : undefined}
+          >
+            {title}
+          </a>
+        ))}
+      </nav>
+      {vm.runstate === Runstate.none && (
+        <Note tone="warn">
+          Its host does not tell what it does. It may still run. Nothing can be done with it now.
+        </Note>
+      )}
+      {vm.otherhosts && (
+        <Note tone="bad">
+          It is also defined on {vm.otherhosts.map((one) => cluster.hostName(one)).join(", ")}.
+        </Note>
+      )}
+      {error && cluster.isLive && <Note tone="bad">{error}</Note>}
+      {tab === "operations"
+        ? <VmOperations uuid={uuid} />
+        : tab === "edit" && cluster.may("operator")
+        ? <EditForm vm={vm} latest={value} />
+        : value && <Overview row={vm} vm={value} />}
+    </>
+  );
+}
+
+/** The page has only the latest operations of a busy cluster, so the hosts are asked for those of the VM. */
+function VmOperations({ uuid }: { readonly uuid: string }) {
+  const older = useJson<{ items: readonly Operation[] }>(`/operations?vm=${uuid}`).value?.items ?? [];
+  const latest = cluster.latest.filter(({ vm }) => vm === uuid);
+  return (
+    <OperationTable
+      operations={[...latest, ...older.filter(({ id, ended }) => ended > 0 && !cluster.operations.has(id))]}
+    />
+  );
+}
+
+function Overview({ row, vm }: { readonly row: VmRow; readonly vm: Vm }) {
+  const { uuid, def, pending = [], runinfo, flaw } = vm;
+  const cpus = def.cpudef.online ?? vcpus(def.cpudef);
+  const hasGuest = !OFF.includes(row.runstate) && row.runstate !== Runstate.none;
+  return (
+    <>
+      {flaw && <Note tone="bad">{flaw}</Note>}
+      {runinfo.why && <Note tone="bad">It is paused: {runinfo.why}</Note>}
+      {pending.length > 0 && (
+        <Note tone="warn">
+          These changes wait for its next start: {pending.map(({ what }) => what).join("; ")}.
+        </Note>
+      )}
+      <div class="columns">
+        <Card
+          title="Details"
+          more={cluster.may("operator") && <a href={`/ui/vms/new?like=${uuid}`}>New VM like this</a>}
+        >
+          <Facts
+            facts={{
+              "Description": def.description,
+              "Processors": `${cpus} × ${def.cpudef.model}`,
+              "Memory": amount(def.memory.total) + (def.memory.hp ? " in hugepages" : ""),
+              "Disks": allDisks(def).map(({ path, size, device }) => (
+                <p key={path}>
+                  {device === DiskDevice.cdrom ? "CD-ROM" : size > 0 && amount(size)}{" "}
+                  <code>{path || "empty"}</code>
+                </p>
+              )),
+              "Network": def.nets.map((net) => (
+                <p key={net.mac}>
+                  {networkTitle(net)} <code>{net.mac}</code>
+                </p>
+              )),
+              "VLAN": def.vlanid,
+              "Firmware": def.firmware === Firmware.uefi ? "UEFI" : "BIOS",
+              "Custom fields": def.custom.map(({ name, value }) => (
+                <a key={name} class="tag" href={searchPath(`custom.${name}=${value}`)}>{name}={value}</a>
+              )),
+              "UUID": <code>{uuid}</code>,
+            }}
+          />
+        </Card>
+        {cluster.may("operator") && <Thumbnail vm={row} hasGuest={hasGuest} />}
+      </div>
+      {hasGuest && <Charts path={`/vms/${uuid}/samples`} cpus={cpus} />}
+    </>
+  );
+}
+
+function Thumbnail({ vm, hasGuest }: { readonly vm: VmRow; readonly hasGuest: boolean }) {
+  const { value: url, error } = useAnswer(hasGuest ? vm.uuid : undefined, async (signal) => {
+    return URL.createObjectURL(await (await request("GET", `/vms/${vm.uuid}/screenshot`, { signal })).blob());
+  }, { everyMs: THUMBNAIL_MS });
+  useEffect(() => () => URL.revokeObjectURL(url ?? ""), [url]);
+  const canOpen = targetsOf(ACTIONS.screen, [vm]).length > 0;
+  const instead = !hasGuest ? `The VM is ${stateWord(vm.runstate)}` : error && "No picture now";
+  return (
+    <Card title="Screen" more={canOpen && <a href={`/ui/vms/${vm.uuid}/serial`}>Serial console</a>}>
+      <a class="thumbnail" href={`/ui/vms/${vm.uuid}/screen`} title={error}>
+        {url ? <img src={url} alt="" /> : <span>{instead}</span>}
+        <span class="button">Open the screen</span>
+      </a>
+    </Card>
+  );
+}

@@ -1,0 +1,266 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import { Component } from "preact";
+import { useLayoutEffect, useRef, useState } from "preact/hooks";
+import { amount } from "../../cli/output/human.ts";
+import { Runstate } from "../../model/enums.ts";
+import { type Action, ACTIONS, perform, targetsOf } from "../actions/actions.tsx";
+import { isAwaited } from "../actions/requests.ts";
+import { useFigures } from "../live/figures.ts";
+import { go, parameter, setParameter } from "../live/location.ts";
+import type { VmRow } from "../live/messages.ts";
+import { cluster, compareNames } from "../live/store.ts";
+import { Icon } from "../parts/icon.tsx";
+import { activityOf, HostLink, stateWord, VmState } from "../parts/states.tsx";
+
+/** As in the style sheet. Only the rows in the window exist, and this many above and below it. */
+const ROW_PX = 48;
+const SPARE_ROWS = 4;
+
+/** The columns, with what they are sorted by. The list is in the order of names already. */
+const COLUMNS: readonly { id: string; title: string; key?: (vm: VmRow) => string | number }[] = [
+  { id: "name", title: "Name" },
+  { id: "state", title: "State", key: ({ runstate }) => stateWord(runstate) },
+  { id: "host", title: "Host", key: ({ host }) => cluster.hostName(host) },
+  { id: "vcpus", title: "vCPUs", key: ({ vcpus }) => vcpus },
+  { id: "memory", title: "Memory", key: ({ memory = 0 }) => memory },
+];
+
+/** Puts VMs that are sorted by name into the order that the URL asks for. */
+export function sorted(vms: readonly VmRow[]): readonly VmRow[] {
+  const sort = parameter("sort");
+  const key = COLUMNS.find(({ id }) => id === sort.replace("-", ""))?.key;
+  if (key === undefined) return sort === "-name" ? vms.toReversed() : vms;
+  // A column has few values. Grouping them is much faster than comparing 10,000 VMs.
+  const groups = [...Map.groupBy(vms, key)].sort(([a], [b]) => compareNames(String(a), String(b)));
+  return (sort.startsWith("-") ? groups.reverse() : groups).flatMap(([, group]) => group);
+}
+
+export interface VmGridProps {
+  readonly vms: readonly VmRow[];
+  readonly chosen: ReadonlySet<string>;
+  readonly choose: (chosen: ReadonlySet<string>) => void;
+  /** The VM that keys are about. The grid itself keeps the focus, so it is not lost when a row goes. */
+  readonly cursor: string | undefined;
+  readonly setCursor: (uuid: string | undefined) => void;
+}
+
+/** A table of any number of VMs. */
+export function VmGrid({ vms, chosen, choose, cursor, setCursor }: VmGridProps) {
+  const grid = useRef<HTMLDivElement>(null);
+  const { first, rows, scrolled } = useWindow(grid, vms);
+  const figures = useFigures(
+    rows.filter(({ runstate }) => runstate === Runstate.running).map(({ host }) => host),
+  );
+  const loads = ({ uuid, host, runstate, vcpus }: VmRow) => {
+    const cpu = runstate === Runstate.running
+      ? figures(host)?.items.find((one) => one.uuid === uuid)?.cpu
+      : undefined;
+    return cpu && cpu / 100 / vcpus;
+  };
+  const toggle = (uuid: string) => choose(chosen.symmetricDifference(new Set([uuid])));
+  const pressed = (event: KeyboardEvent) => {
+    const element = grid.current;
+    if (element === null || event.target !== element) return;
+    const at = vms.findIndex(({ uuid }) => uuid === cursor);
+    const page = Math.floor(element.clientHeight / ROW_PX) - 1;
+    const steps = {
+      ArrowDown: 1,
+      ArrowUp: -1,
+      PageDown: page,
+      PageUp: -page,
+      Home: -Infinity,
+      End: Infinity,
+    };
+    const step = steps[event.key as keyof typeof steps];
+    if (step !== undefined) {
+      const to = Math.max(0, Math.min(vms.length - 1, at + step));
+      setCursor(vms[to]?.uuid);
+      // The heading takes one row of the window.
+      const least = (to + 2) * ROW_PX - element.clientHeight;
+      element.scrollTop = Math.min(to * ROW_PX, Math.max(least, element.scrollTop));
+      scrolled();
+    } else if (cursor !== undefined && at >= 0 && event.key === " ") toggle(cursor);
+    else if (at >= 0 && event.key === "Enter") go(`/ui/vms/${cursor}`);
+    else return;
+    event.preventDefault();
+  };
+  const focused = ({ target }: FocusEvent) => {
+    const top = vms[Math.ceil((grid.current?.scrollTop ?? 0) / ROW_PX)];
+    if (cursor === undefined && target === grid.current) setCursor(top?.uuid);
+  };
+  const areAll = vms.length > 0 && chosen.size >= vms.length && vms.every(({ uuid }) => chosen.has(uuid));
+  const sort = parameter("sort") || "name";
+  return (
+    <div
+      id="vms"
+      ref={grid}
+      class="grid"
+      role="grid"
+      tabIndex={0}
+      aria-label="Virtual machines"
+      aria-multiselectable
+      aria-rowcount={vms.length + 1}
+      aria-activedescendant={rows.some(({ uuid }) => uuid === cursor) ? `vm-${cursor}` : undefined}
+      onScroll={scrolled}
+      onKeyDown={pressed}
+      onFocus={focused}
+    >
+      <div role="row" aria-rowindex={1} class="titles">
+        <div role="columnheader" class="pick">
+          <label>
+            <input
+              type="checkbox"
+              checked={areAll}
+              onChange={() => choose(new Set(areAll ? [] : vms.map(({ uuid }) => uuid)))}
+            />
+            <span class="unseen">Choose all</span>
+          </label>
+        </div>
+        {COLUMNS.map(({ id, title }) => (
+          <div
+            key={id}
+            role="columnheader"
+            class={id}
+            aria-sort={sort === id ? "ascending" : sort === `-${id}` ? "descending" : undefined}
+          >
+            <button type="button" onClick={() => setParameter("sort", sort === id ? `-${id}` : id)}>
+              {title}
+            </button>
+          </div>
+        ))}
+        <div role="columnheader" class="load">CPU</div>
+        <div role="columnheader" class="quick">
+          <span class="unseen">Actions</span>
+        </div>
+      </div>
+      <div role="rowgroup" style={{ height: `${vms.length * ROW_PX}px`, paddingTop: `${first * ROW_PX}px` }}>
+        {rows.map((vm, at) => (
+          <Row
+            key={vm.uuid}
+            vm={vm}
+            number={first + at + 2}
+            isChosen={chosen.has(vm.uuid)}
+            isCursor={vm.uuid === cursor}
+            load={loads(vm)}
+            activity={activityOf(vm.uuid) ?? (isAwaited(vm.uuid) ? "Waiting" : undefined)}
+            context={`${cluster.isLive} ${cluster.hostName(vm.host)} ${cluster.may("operator")}`}
+            toggle={toggle}
+          />
+        ))}
+      </div>
+    </div>
+  );
+}
+
+/** The rows that can be seen. If VMs come or go above them, the top one stays where it is. */
+function useWindow(grid: { readonly current: HTMLElement | null }, vms: readonly VmRow[]) {
+  const [, redraw] = useState(0);
+  const view = `${parameter("q")}\n${parameter("sort")}`;
+  const shown = useRef({ view, index: 0, uuid: "", isAtTop: true });
+  const last = shown.current;
+  const isSameView = last.view === view;
+  const place = !isSameView || last.isAtTop || vms[last.index]?.uuid === last.uuid
+    ? last.index
+    : vms.findIndex(({ uuid }) => uuid === last.uuid);
+  // If the top row itself has gone, or has moved far because the order depends on its state, others stay.
+  const shift = place < 0 || (parameter("sort") !== "" && Math.abs(place - last.index) > 50)
+    ? 0
+    : place - last.index;
+  const index = isSameView ? Math.min(last.index + shift, Math.max(0, vms.length - 1)) : 0;
+  const scrolled = () => {
+    const top = grid.current?.scrollTop ?? 0;
+    const index = Math.floor(top / ROW_PX);
+    shown.current = { view, index, uuid: vms[index]?.uuid ?? "", isAtTop: top === 0 };
+    redraw(index);
+  };
+  useLayoutEffect(() => {
+    if (grid.current === null) return;
+    if (isSameView && shift === 0) return void (last.uuid = vms[last.index]?.uuid ?? "");
+    grid.current.scrollTop = isSameView ? grid.current.scrollTop + shift * ROW_PX : 0;
+    scrolled();
+  });
+  const first = Math.max(0, index - SPARE_ROWS);
+  return { first, rows: vms.slice(first, index + Math.ceil(innerHeight / ROW_PX) + SPARE_ROWS), scrolled };
+}
+
+interface RowProps {
+  readonly vm: VmRow;
+  readonly number: number;
+  readonly isChosen: boolean;
+  readonly isCursor: boolean;
+  readonly load: number | undefined;
+  readonly activity: string | undefined;
+  /** All else of the cluster that the row depends on. */
+  readonly context: string;
+  readonly toggle: (uuid: string) => void;
+}
+
+const QUICK: readonly Action[] = [ACTIONS.screen, ACTIONS.start, ACTIONS.resume, ACTIONS.stop];
+
+/** Most news are about other VMs, so a row is only drawn again if it has changed. */
+class Row extends Component<RowProps> {
+  override shouldComponentUpdate(next: RowProps): boolean {
+    return (Object.keys(next) as (keyof RowProps)[]).some((key) =>
+      key !== "toggle" && next[key] !== this.props[key]
+    );
+  }
+
+  render() {
+    const { vm, number, isChosen, isCursor, load, activity } = this.props;
+    const { uuid, name } = vm;
+    const open = ({ target }: MouseEvent) => {
+      const isOnControl = target instanceof Element && target.closest("a, button, label");
+      if (!isOnControl && getSelection()?.isCollapsed) go(`/ui/vms/${uuid}`);
+    };
+    return (
+      <div
+        id={`vm-${uuid}`}
+        role="row"
+        class={isCursor ? "cursor" : ""}
+        aria-rowindex={number}
+        aria-selected={isChosen}
+        onClick={open}
+      >
+        <div role="gridcell" class="pick">
+          <label>
+            <input
+              type="checkbox"
+              tabIndex={-1}
+              aria-label={`Choose ${name}`}
+              checked={isChosen}
+              onChange={() => this.props.toggle(uuid)}
+            />
+          </label>
+        </div>
+        <div role="gridcell" class="name">
+          <a href={`/ui/vms/${uuid}`} tabIndex={-1}>{name}</a>
+          {activity && <span class="activity">{activity}</span>}
+        </div>
+        <div role="gridcell" class="state">
+          <VmState vm={vm} />
+        </div>
+        <div role="gridcell" class="host">
+          <HostLink uuid={vm.host} tabIndex={-1} />
+        </div>
+        <div role="gridcell" class="vcpus">{vm.vcpus}</div>
+        <div role="gridcell" class="memory">{vm.memory ? amount(vm.memory) : "–"}</div>
+        <div role="gridcell" class="load">{load === undefined ? "–" : `${Math.round(load * 100)} %`}</div>
+        <div role="gridcell" class="quick">
+          {QUICK.filter((action) => targetsOf(action, [vm]).length > 0).map((action) => (
+            <button
+              key={action.label}
+              type="button"
+              class="quiet"
+              tabIndex={-1}
+              aria-label={`${action.label}: ${name}`}
+              onClick={() => perform(action, [vm])}
+            >
+              <Icon name={action.icon} />
+              <span>{action.label}</span>
+            </button>
+          ))}
+        </div>
+      </div>
+    );
+  }
+}

@@ -1,0 +1,130 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import { useLayoutEffect, useRef, useState } from "preact/hooks";
+import { counted } from "../../cli/output/human.ts";
+import { keysFor } from "../actions/actions.tsx";
+import { ActionButtons } from "../actions/buttons.tsx";
+import { messageOf } from "../live/api.ts";
+import { parameter, place, setParameter } from "../live/location.ts";
+import type { VmRow } from "../live/messages.ts";
+import { cluster } from "../live/store.ts";
+import { Empty, Heading } from "../parts/basics.tsx";
+import { Icon } from "../parts/icon.tsx";
+import { useKeys } from "../parts/keys.ts";
+import { OperationState } from "../parts/states.tsx";
+import { NewVmButton } from "./cluster.tsx";
+import { parseSearch } from "./search.ts";
+import { sorted, VmGrid } from "./vm_grid.tsx";
+
+const STATES = [["", "All"], ["running", "Running"], ["off", "Off"], ["unknown", "Unknown"]] as const;
+const STATE_FILTER = /(^|[\s,]+)state=([^\s,]*)/;
+
+/** The list of VMs, with its search and the actions for those that are chosen. */
+export function VmsScreen() {
+  const search = parameter("q");
+  const [chosen, choose] = useState<ReadonlySet<string>>(new Set());
+  const [cursor, setCursor] = useState<string>();
+  const input = useRef<HTMLInputElement>(null);
+  useLayoutEffect(() => {
+    if (place.value.hash === "#search") input.current?.focus();
+  }, []);
+  const { found, problem } = find(search);
+  // Nothing is done with a VM that the list does not show.
+  const selection = chosen.size === 0 ? [] : found.filter(({ uuid }) => chosen.has(uuid));
+  const grid = () => document.getElementById("vms");
+  useKeys({
+    ...keysFor(() => selection.length > 0 ? selection : found.filter(({ uuid }) => uuid === cursor)),
+    "ctrl+a": () => choose(new Set(found.map(({ uuid }) => uuid))),
+    "Escape": chosen.size > 0 ? () => choose(new Set()) : undefined,
+    "ArrowDown": () => grid()?.focus(),
+  });
+  const setSearch = (text: string) => {
+    setParameter("q", text);
+    choose(new Set());
+    setCursor(undefined);
+  };
+  const leaveSearch = (event: KeyboardEvent) => {
+    if (event.key !== "Enter" && event.key !== "ArrowDown") return;
+    event.preventDefault();
+    setCursor(found[0]?.uuid);
+    grid()?.focus();
+  };
+  const state = STATE_FILTER.exec(search)?.[2] ?? "";
+  const withState = (word: string) => `${search.replace(STATE_FILTER, "")} ${word && `state=${word}`}`.trim();
+  const total = cluster.vms.size;
+  const count = found.length === total ? counted(total, "VM") : `${found.length} of ${total}`;
+  const creations = cluster.underWay.filter(({ op, vm }) => op === "VmCreate" && !cluster.vms.has(vm));
+  return (
+    <>
+      <Heading title="Virtual machines" beside={<span class="muted">{count}</span>}>
+        <NewVmButton />
+      </Heading>
+      <div class="row">
+        <div class="search">
+          <Icon name="search" />
+          <input
+            id="search"
+            ref={input}
+            type="search"
+            aria-label="Search the VMs"
+            aria-describedby="search-problem"
+            placeholder="Name, host=…, state=…, custom.owner=…"
+            autocomplete="off"
+            autocapitalize="off"
+            spellcheck={false}
+            value={search}
+            onInput={({ currentTarget }) => setSearch(currentTarget.value)}
+            onKeyDown={leaveSearch}
+          />
+        </div>
+        <div class="segments" role="group" aria-label="State">
+          {STATES.map(([word, text]) => (
+            <button
+              key={word}
+              type="button"
+              aria-pressed={state === word}
+              onClick={() => setSearch(withState(word))}
+            >
+              {text}
+            </button>
+          ))}
+        </div>
+      </div>
+      <div class="card list">
+        <VmGrid vms={found} chosen={chosen} choose={choose} cursor={cursor} setCursor={setCursor} />
+        <div id="search-problem" role="status">
+          {found.length === 0 && (
+            <Empty icon={total === 0 ? "vm" : "search"} title={total === 0 ? "No VMs yet" : "No VM matches"}>
+              {problem && <p>{problem}</p>}
+            </Empty>
+          )}
+        </div>
+        {creations.slice(0, 3).map((operation) => (
+          <p key={operation.id} class="bar">
+            <span>
+              Creating {cluster.otherNames.get(operation.vm) ?? "a VM"} on {cluster.hostName(operation.host)}
+            </span>
+            <OperationState operation={operation} />
+          </p>
+        ))}
+        {selection.length > 0 && (
+          <div class="bar chosen" role="group" aria-label="Chosen VMs">
+            <div class="row">
+              <strong role="status">{selection.length} chosen</strong>
+              <button type="button" class="link" onClick={() => choose(new Set())}>Choose none</button>
+            </div>
+            <ActionButtons vms={selection} />
+          </div>
+        )}
+      </div>
+    </>
+  );
+}
+
+function find(search: string): { readonly found: readonly VmRow[]; readonly problem?: string } {
+  try {
+    const matches = parseSearch(search, cluster.hostsByName);
+    return { found: sorted(search === "" ? cluster.vmsByName : cluster.vmsByName.filter(matches)) };
+  } catch (error) {
+    return { found: [], problem: messageOf(error) };
+  }
+}

@@ -1,0 +1,70 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import { basename } from "node:path";
+import { gzipSync } from "node:zlib";
+import * as esbuild from "esbuild";
+import { must } from "../command.ts";
+import { packagesIn } from "./components.ts";
+
+/** The scripts that browsers load. What they import by `import()` becomes files of its own. */
+const SCRIPTS = ["lib/page/page.tsx", "lib/page/live/worker.ts"];
+
+/** The files that are only made smaller. `npm:` names a file in a package of deno.json. */
+const FILES = [
+  "lib/page/page.html",
+  "lib/page/icon.svg",
+  "lib/page/page.css",
+  "npm:@xterm/xterm/css/xterm.css",
+  "npm:uplot/dist/uPlot.min.css",
+];
+
+/** The oldest browsers that have all that the page uses, such as light-dark() and popovers. */
+const BROWSERS = ["chrome123", "firefox128", "safari17.5"];
+
+/**
+ * Makes the files for browsers, which lib/api/browser/files.ts serves as /ui/files/NAME. The caller stops
+ * esbuild.
+ * @param root the directory with the sources
+ * @returns the packages in them, as `packagesIn` does
+ */
+export async function bundleForBrowsers(
+  root: string,
+  directory: string,
+): Promise<readonly string[]> {
+  await Deno.mkdir(directory, { recursive: true });
+  const scratch = await Deno.makeTempDir({ dir: directory });
+  // One by one: scripts that share files would need more requests.
+  for (const script of SCRIPTS) {
+    const flags = ["--quiet", "--platform=browser", "--code-splitting", `--outdir=${scratch}`];
+    await must([Deno.execPath(), "bundle", ...flags, script], { cwd: root, timeoutMs: 600_000 });
+  }
+  const packages: string[] = [];
+  for await (const { name } of Deno.readDir(scratch)) {
+    const code = await Deno.readTextFile(`${scratch}/${name}`);
+    const [, source, module] = /^\/\/ (.*)\nimport .* from "(node:.*)";$/m.exec(code) ?? [];
+    if (module) throw new Error(`The page imports ${source}, which needs ${module}`);
+    packages.push(...packagesIn(code));
+    await pack(directory, name, code);
+  }
+  await Deno.remove(scratch, { recursive: true });
+  const { denoDir: cache } = JSON.parse(await must([Deno.execPath(), "info", "--json"]));
+  const { imports } = JSON.parse(await Deno.readTextFile(`${root}/deno.json`));
+  for (const file of FILES) {
+    const [, name, inside] = /^npm:((?:@[^/]+\/)?[^/]+)\/(.+)$/.exec(file) ?? [];
+    const version = name && String(imports[name]).split("@").at(-1);
+    if (name) packages.push(`${name} ${version}`);
+    const path = name ? `${cache}/npm/registry.npmjs.org/${name}/${version}/${inside}` : `${root}/${file}`;
+    await pack(directory, basename(file).replace(".min.", "."), await Deno.readTextFile(path));
+  }
+  return packages;
+}
+
+/** Writes a file as small as it can be. `virtxd licences` has the notices that are left out. */
+async function pack(directory: string, name: string, text: string): Promise<void> {
+  const options = { minify: true, legalComments: "none", target: BROWSERS } as const;
+  const { code } = name.endsWith(".js")
+    ? await esbuild.transform(text, { ...options, format: "esm" })
+    : name.endsWith(".css")
+    ? await esbuild.transform(text, { ...options, loader: "css" })
+    : { code: text };
+  await Deno.writeFile(`${directory}/browser-${name}.gz`, gzipSync(code, { level: 9 }));
+}

@@ -1,0 +1,103 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+/** The page tells the truth when hosts, the browser or the session fail. The steps' durations are its delays. */
+import assert from "node:assert/strict";
+import { delay } from "../../lib/std/delay.ts";
+import { dependentSteps } from "../support/dependent_steps.ts";
+import { signIn } from "./support/browser.ts";
+import { button, pageLab, press, rowOf, sees } from "./support/page_lab.ts";
+
+Deno.test("the page stays true", async (t) => {
+  const step = dependentSteps(t);
+  await using lab = await pageLab();
+  const { browser, cluster } = lab;
+  const create = async (name: string, n: number) => {
+    const osdisk = { path: `/vms/ds/${crypto.randomUUID()}.qcow2`, man: 1, prov: 1, size: 16 };
+    const vmdef = { name, cpudef: { model: "maximum" }, memory: { total: 64 }, osdisk };
+    return await cluster.daemon(n).json<string>("POST", "/vms", { vmdef, host: "" });
+  };
+  const web1 = await create("web1", 3);
+  const page = await lab.signedIn(2, "ann", "operator");
+  await page.goto("/ui/vms");
+
+  await step("eight tabs are live by one stream", async () => {
+    const tabs = [page];
+    while (tabs.length < 8) {
+      const tab = await page.context().newPage();
+      await tab.goto("/ui/vms");
+      await sees(rowOf(tab, "web1"), "Off");
+      tabs.push(tab);
+    }
+    await cluster.daemon(1).json("POST", `/vms/${web1}/runstate/boot`);
+    for (const tab of tabs) await sees(rowOf(tab, "web1"), "Running");
+    assert.equal(await browser.sharedWorkers(), 1);
+    await Promise.all(tabs.slice(1).map((tab) => tab.close()));
+  });
+
+  await step("a name is never taken for markup", async () => {
+    const name = "<img src=x onerror=f()>";
+    await create(name, 1);
+    await sees(rowOf(page, name), "Off");
+    assert.equal(await page.locator("main img").count(), 0);
+  });
+
+  await step("a viewer is offered no change", async () => {
+    const viewer = await lab.signedIn(1, "vic", "viewer");
+    await viewer.goto(`/ui/vms/${web1}`);
+    await sees(viewer, "64 MiB");
+    assert.equal(await viewer.getByRole("main").getByRole("button").count(), 0);
+    await press(viewer, "X");
+    await sees(viewer, "it needs the role operator");
+    await cluster.daemon(1).json("DELETE", "/tokens/vic");
+    await viewer.getByLabel("Token").waitFor();
+    await viewer.context().close();
+  });
+
+  await step("after a sleep of a minute it is live again, without being loaded again", async () => {
+    await page.evaluate("globalThis.isSame = true");
+    {
+      using _asleep = await browser.sleep();
+      await create("meanwhile", 1);
+      await delay(60_000);
+    }
+    await sees(rowOf(page, "meanwhile"), "Off");
+    await create("afterwards", 1);
+    await sees(rowOf(page, "afterwards"), "Off");
+    await sees(page, /^Live$/);
+    assert.equal(await page.evaluate("globalThis.isSame"), true);
+  });
+
+  await step("the power of another host fails", () => cluster.host(3).crash());
+  await step("the state of its VM is unknown", () => sees(rowOf(page, "web1"), "Unknown, was running"));
+
+  await step("nothing is offered for that VM, and the first screen names both", async () => {
+    assert.equal(await rowOf(page, "web1").getByRole("button").count(), 0);
+    await browser.inspect(page, "unknown");
+    await page.getByRole("link", { name: "Cluster" }).click();
+    await sees(page, /Host virt3 (is not reachable|has a fault)/);
+    await browser.inspect(page, "attention");
+    await page.getByRole("link", { name: "1 VM" }).click();
+    await sees(page, "1 of 4");
+    await button(page, "All").click();
+  });
+
+  await step("the power of the page's own host fails", () => cluster.host(2).crash());
+  await step("the page says that it is not live", () => sees(page, "This is how things were at"));
+
+  await step("it offers no change then, and goes on where it was when its host is back", async () => {
+    assert.equal(await button(page, "Start").count(), 0);
+    await browser.inspect(page, "stale");
+    await cluster.boot(2);
+    await signIn(page, await lab.tokenOf("ann2", "operator"));
+    await sees(rowOf(page, "meanwhile"), "Off");
+    assert.equal(await page.evaluate("globalThis.isSame"), true);
+  });
+
+  await step("signing out ends all tabs", async () => {
+    const tab = await page.context().newPage();
+    await tab.goto("/ui/hosts");
+    await button(tab, "Sign out").click();
+    await page.getByLabel("Token").waitFor();
+    assert.equal(await page.evaluate(`fetch("/vms").then(({ status }) => status)`), 401);
+    browser.assertBlameless();
+  });
+});

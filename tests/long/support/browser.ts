@@ -1,0 +1,122 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import assert from "node:assert/strict";
+import axe from "axe-core";
+import { type Browser as Chromium, type BrowserContext, chromium, type Page } from "playwright-core";
+import { ensurePackages } from "../../../scripts/packages.ts";
+import { silentProgress } from "../../../scripts/progress.ts";
+
+/** A guest takes a minute to boot on a busy machine. */
+const PATIENCE_MS = 120_000;
+const WIDE = { width: 1440, height: 900 }, NARROW = { width: 375, height: 740 };
+
+/** If this variable names a directory, {@link Browser.inspect} puts screenshots there. */
+const SCREENSHOTS = Deno.env.get("VIRTX_SCREENSHOTS");
+
+/** Debian's Chromium. It notes all that a page must never do. */
+export class Browser implements AsyncDisposable {
+  readonly #chromium: Chromium;
+  readonly #offences: string[] = [];
+
+  private constructor(launched: Chromium) {
+    this.#chromium = launched;
+  }
+
+  static async start(): Promise<Browser> {
+    await ensurePackages(silentProgress, ["chromium", "fonts-inter", "fonts-dejavu-core"]);
+    // It resolves no names, so its own services reach nobody.
+    const args = [
+      "--no-proxy-server",
+      "--host-resolver-rules=MAP *.* ~NOTFOUND, EXCLUDE 198.*, EXCLUDE 127.*",
+    ];
+    // The certificates of a lab are those of its own authority, and workers get no exception by the context.
+    args.push("--ignore-certificate-errors", "--disable-gpu");
+    return new Browser(
+      await chromium.launch({ executablePath: "/usr/bin/chromium", args, timeout: PATIENCE_MS }),
+    );
+  }
+
+  /** A person with cookies of their own, who only means to talk to this origin. */
+  async person(origin: string): Promise<BrowserContext> {
+    const context = await this.#chromium.newContext({
+      baseURL: origin,
+      viewport: WIDE,
+      locale: "en-GB",
+      reducedMotion: "reduce",
+    });
+    context.setDefaultTimeout(PATIENCE_MS);
+    context.on("weberror", (error) => this.#offences.push(String(error.error().stack)));
+    context.on("console", (message) => {
+      if (/Content Security Policy|Trusted/.test(message.text())) this.#offences.push(message.text());
+    });
+    context.on("request", (request) => {
+      if (new URL(request.url()).origin !== origin) this.#offences.push(`request to ${request.url()}`);
+    });
+    return context;
+  }
+
+  /**
+   * Fails if a script has thrown, has broken the security policy or has asked another server, or if
+   * {@link inspect} has found something.
+   */
+  assertBlameless(): void {
+    assert.deepEqual(this.#offences.splice(0), []);
+  }
+
+  /** How many shared workers run. */
+  async sharedWorkers(): Promise<number> {
+    const { targetInfos } = await (await this.#chromium.newBrowserCDPSession()).send("Target.getTargets");
+    return targetInfos.filter(({ type }) => type === "shared_worker").length;
+  }
+
+  /** Stops all processes of the browser until this is disposed, as a computer does that sleeps. */
+  async sleep(): Promise<Disposable> {
+    const session = await this.#chromium.newBrowserCDPSession();
+    const { processInfo } = await session.send("SystemInfo.getProcessInfo");
+    const signal = (name: Deno.Signal) => processInfo.forEach(({ id }) => Deno.kill(id, name));
+    signal("SIGSTOP");
+    return { [Symbol.dispose]: () => signal("SIGCONT") };
+  }
+
+  /**
+   * Looks at what a page shows, wide and narrow, light and dark. It notes what axe finds against
+   * WCAG 2.2 AA or its own advice, and what is wider than the window.
+   */
+  async inspect(page: Page, name: string): Promise<void> {
+    await page.evaluate(`globalThis.axe ? 0 : (() => { ${axe.source} })()`);
+    for (const size of [NARROW, WIDE]) {
+      await page.setViewportSize(size);
+      for (const colorScheme of ["dark", "light"] as const) {
+        await page.emulateMedia({ colorScheme });
+        const look = `${name}-${size.width}-${colorScheme}`;
+        const breaches = await page.evaluate<string[]>(BREACHES);
+        this.#offences.push(...breaches.map((breach) => `${look}: ${breach}`));
+        if (SCREENSHOTS) await page.screenshot({ path: `${SCREENSHOTS}/${look}.png`, caret: "initial" });
+      }
+    }
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    await this.#chromium.close();
+  }
+}
+
+const BREACHES = `(async () => {
+  await new Promise((drawn) => requestAnimationFrame(() => requestAnimationFrame(drawn)));
+  const { violations } = await axe.run({
+    preload: false,
+    resultTypes: ["violations"],
+    runOnly: ["wcag2a", "wcag2aa", "wcag21a", "wcag21aa", "wcag22aa", "best-practice"],
+  });
+  const wide = [...document.querySelectorAll("html, main, dialog")].filter((one) => one.scrollWidth > one.clientWidth);
+  return [
+    ...violations.flatMap(({ id, nodes }) => nodes.map((node) => id + " " + node.html + " " + node.failureSummary)),
+    ...wide.map((one) => one.localName + " is too wide"),
+  ];
+})()`;
+
+/** Signs in on the login screen that a page shows. */
+export async function signIn(page: Page, token: string): Promise<void> {
+  await page.getByLabel("Token").fill(token);
+  await page.keyboard.press("Enter");
+  await page.getByLabel("Token").waitFor({ state: "detached" });
+}

@@ -1,0 +1,84 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import type { Locator, Page } from "playwright-core";
+import type { Role } from "../../../lib/model/principal.ts";
+import type { Vm } from "../../../lib/model/vm.ts";
+import { until } from "../../../scripts/lab/until.ts";
+import { LabCluster } from "../../lab/support/lab_cluster.ts";
+import { installGuestImage } from "../../lab/support/lab_daemon.ts";
+import { TestLab } from "../../lab/support/test_lab.ts";
+import { Browser, signIn } from "./browser.ts";
+
+const PATIENCE_MS = 120_000;
+
+/** Three secured hosts with the lab's guest as an image, and a browser. */
+export async function pageLab() {
+  await using held = new AsyncDisposableStack();
+  const lab = held.use(await TestLab.up({ hosts: 3 }));
+  const cluster = held.use(await LabCluster.start(lab));
+  await installGuestImage(lab.host(1), "/vms/ds/guest.qcow2");
+  await cluster.daemon(1).json("POST", "/images", { name: "tiny-linux", from: "/vms/ds/guest.qcow2" });
+  const browser = held.use(await Browser.start());
+  const tokenOf = async (name: string, role: Role) => {
+    const body = { name, role, expires: Date.now() + 86_400_000 };
+    return (await cluster.daemon(1).json<{ token: string }>("POST", "/tokens", body)).token;
+  };
+  /** Opens the page of a host in a browser profile of its own. */
+  const visit = async (n: number) => {
+    const page = await (await browser.person(`https://${lab.host(n).address}:8080`)).newPage();
+    await page.goto("/");
+    return page;
+  };
+  const uuidOf = (name: string) =>
+    until(
+      `VM ${name}`,
+      async () => (await cluster.vms(1)).find(({ fields }) => fields.name === name)?.uuid,
+      PATIENCE_MS,
+    );
+  const moved = held.move();
+  return {
+    cluster,
+    browser,
+    tokenOf,
+    visit,
+    uuidOf,
+    /** The page of a host, for a new user who has signed in. */
+    async signedIn(n: number, name: string, role: Role) {
+      const page = await visit(n);
+      await signIn(page, await tokenOf(name, role));
+      return page;
+    },
+    /** A VM as the API has it. */
+    vm: async (name: string) => await cluster.daemon(1).json<Vm>("GET", `/vms/${await uuidOf(name)}`),
+    [Symbol.asyncDispose]: () => moved.disposeAsync(),
+  };
+}
+
+/** A button by the beginning of its text. */
+export function button(within: Page | Locator, name: string): Locator {
+  return within.getByRole("button", { name: new RegExp(`^${name}`) });
+}
+
+/** The row of a VM in the list. */
+export function rowOf(page: Page, name: string): Locator {
+  return page.getByRole("row").filter({ has: page.getByRole("link", { name, exact: true }) });
+}
+
+/** Waits until a text can be seen. */
+export async function sees(within: Page | Locator, text: string | RegExp): Promise<void> {
+  await within.getByText(text).filter({ visible: true }).first().waitFor();
+}
+
+/** Presses keys, one after the other. */
+export async function press(page: Page, ...keys: readonly string[]): Promise<void> {
+  for (const key of keys) await page.keyboard.press(key);
+}
+
+/** Presses Tab until something has the focus, as a user without a mouse does. */
+export async function tabTo(page: Page, target: Locator): Promise<void> {
+  await target.waitFor();
+  for (let presses = 0; presses < 40; presses++) {
+    if (await target.and(page.locator(":focus")).count() > 0) return;
+    await page.keyboard.press("Tab");
+  }
+  throw new Error(`Tab does not reach ${target}`);
+}
