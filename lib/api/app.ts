@@ -44,6 +44,7 @@ import { addInventoryOperations } from "./routes/inventory.ts";
 import { addDefaultsOperations, type DefaultsUseCases } from "./routes/defaults.ts";
 import { addDumpOperation, type DumpUseCase } from "./routes/dumps.ts";
 import { addDeviceOperations } from "./routes/devices.ts";
+import { addDiskOperations } from "./routes/disks.ts";
 import { addDrainOperations } from "./routes/drains.ts";
 import { addPlacementOperations, type SchedulingUseCases } from "./routes/placement.ts";
 import { addIscsiOperations } from "./routes/iscsi.ts";
@@ -283,7 +284,7 @@ export function createApp(o: ApiOptions): Api {
   if (o.ha) addHaOperations(endpoints, { ha: o.ha, storage });
   addOvaOperations(endpoints, { vms, tracking, storage });
   if (o.images) addImageOperations(endpoints, { images: o.images, tracking, storage });
-  for (const add of [addSnapshotOperations, addBackupOperations, addTemplateOperations]) {
+  for (const add of [addSnapshotOperations, addBackupOperations, addTemplateOperations, addDiskOperations]) {
     if (o.disks) add(endpoints, { disks: o.disks, tracking, storage });
   }
   if (trash) addTrashOperations(endpoints, { trash, storage });

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /** What the XML of a VM says about the file of one disk. */
-import { DiskDevice } from "../model/enums.ts";
+import { isWritten } from "../model/vm.ts";
 import { parseAllDisks } from "./parse.ts";
 import { isImageFile } from "../model/image.ts";
 import { attribute, child, children, descend, element, printXml, type XmlElement } from "./element.ts";
@@ -60,8 +60,7 @@ function disksIn(xml: string): readonly XmlElement[] {
   return children(child(readXml(xml, "domain", "kept"), "devices"), "disk");
 }
 
-/** The paths of all disks but CDs. */
+/** The paths of all disks but CDs and read-only ones. */
 export function writtenDisks(xml: string): readonly string[] {
-  return parseAllDisks(xml).filter(({ path, device }) => path !== "" && device !== DiskDevice.cdrom)
-    .map(({ path }) => path);
+  return parseAllDisks(xml).filter(isWritten).map(({ path }) => path);
 }

@@ -79,9 +79,15 @@ function parseDisk(disk: XmlElement, scsiModels: ReadonlyMap<string, string>): D
     ...parseCaching(disk),
     ...given({
       discard: attribute(child(disk, "driver"), "discard") === "unmap" || undefined,
+      readonly: isReadOnly(disk) || undefined,
       serial: trimmedText(child(disk, "serial")) || undefined,
     }),
   };
+}
+
+/** A CD is always read-only, so the model does not say that. */
+export function isReadOnly(disk: XmlElement): boolean {
+  return attribute(disk, "device") !== "cdrom" && child(disk, "readonly") !== undefined;
 }
 
 /** The cache of a `<disk>`, unless it is the usual one or one that only other tools offer, and its zeros. */

@@ -13,7 +13,7 @@ import { writeHardware } from "./hardware.ts";
 import { writeMaxMemory } from "./max_memory.ts";
 import { readNetSettings, writeNetSettings, writePort } from "./net_settings.ts";
 import { hasForeignCpuList, readOnlineCpus, writeOnlineCpus } from "./online_cpus.ts";
-import { diskElements, MIB, parseCaching, parseLimits, sourcePath } from "./parse_devices.ts";
+import { diskElements, isReadOnly, MIB, parseCaching, parseLimits, sourcePath } from "./parse_devices.ts";
 import { shownName } from "./summary.ts";
 import { writeThreadSettings } from "./threadless.ts";
 import { writeTpm } from "./trusted_boot.ts";
@@ -71,6 +71,10 @@ function writeDiskSettings(node: XmlNode, disk: Disk): void {
   if (serial === "") node.remove(node.child("serial"));
   else if (trimmedText(node.child("serial")) !== serial) {
     node.put(node.child("serial"), element("serial", {}, serial));
+  }
+  if (isReadOnly(node) !== (disk.readonly ?? false)) {
+    if (disk.readonly) node.append(element("readonly"));
+    else node.remove(node.child("readonly"));
   }
   writeLimits(node, disk);
   writeCaching(node, disk);

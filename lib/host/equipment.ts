@@ -5,7 +5,7 @@ import type { Hypervisor } from "../libvirt/hypervisor.ts";
 import { cpusIn } from "../model/cpu_list.ts";
 import { Firmware } from "../model/enums.ts";
 import { isAway, VirtxError } from "../model/error.ts";
-import { needText, parseNeed, SNAPSHOTS_NEED } from "../model/needs.ts";
+import { COPIES_NEED, needText, parseNeed, SNAPSHOTS_NEED } from "../model/needs.ts";
 import type { Libc } from "../posix/libc.ts";
 import { once } from "../std/once.ts";
 import type { HostMonitor } from "./monitor.ts";
@@ -105,7 +105,8 @@ export class Equipment {
         return void await this.secret(value);
       case "format":
       case undefined:
-        return need === SNAPSHOTS_NEED ? undefined : "the version of virtxd on this host does not know that";
+        if (need === SNAPSHOTS_NEED || need === COPIES_NEED) return undefined;
+        return "the version of virtxd on this host does not know that";
     }
   }
 

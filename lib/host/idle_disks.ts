@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { logFailure } from "../diagnostics/defect.ts";
 import type { Logger } from "../diagnostics/log.ts";
+import { layersOver } from "../domain_xml/disk_files.ts";
 import { parseAllDisks } from "../domain_xml/parse.ts";
 import { DiskDevice } from "../model/enums.ts";
 import { isAway, type VirtxError } from "../model/error.ts";
@@ -76,7 +77,11 @@ export class IdleDisks implements Disposable {
   async #sizes(xml: string): Promise<readonly DiskSizes[]> {
     const sizes: DiskSizes[] = [];
     for (const { device, path } of parseAllDisks(xml)) {
-      if (device !== DiskDevice.cdrom) sizes.push(await this.#o.storage.measure(path));
+      if (device === DiskDevice.cdrom) continue;
+      sizes.push(await this.#o.storage.measure(path));
+      for (const layer of layersOver(xml, path)) {
+        sizes.push({ ...await this.#o.storage.measure(layer), capacity: 0 });
+      }
     }
     return sizes;
   }

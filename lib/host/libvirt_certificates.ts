@@ -42,9 +42,9 @@ export class LibvirtCertificates {
     return await this.#attempt(CERTIFICATES, "VMs cannot migrate to this host or from it", async () => {
       const { credentials: { current }, files } = this.#o;
       const installed = await files.installForLibvirt(current);
+      if (installed.changed) this.#isLoaded = false; // at once: the next attempt finds nothing to change
       const { foreign } = current.qemu ? await files.installForQemu(current.qemu) : installed;
       requireOwn([...new Set([...installed.foreign, ...foreign])]);
-      if (installed.changed) this.#isLoaded = false;
       if (libvirt) await this.#load(libvirt);
     });
   }

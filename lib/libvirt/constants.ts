@@ -150,12 +150,14 @@ export const MigrateFlag = {
   persistDestination: 1 << 3,
   undefineSource: 1 << 4,
   paused: 1 << 5,
+  nonSharedDisk: 1 << 6,
   offline: 1 << 10,
   abortOnError: 1 << 12,
   autoConverge: 1 << 13,
   postCopy: 1 << 15,
   tls: 1 << 16,
   parallel: 1 << 17,
+  nonSharedSynchronousWrites: 1 << 18,
   /** Since libvirt 8.5. */
   postCopyResume: 1 << 19,
 } as const;

@@ -44,6 +44,11 @@ export interface LiveMigrationOptions {
   readonly resumePostCopy?: boolean;
   /** The maximum bandwidth in MiB/s. */
   readonly bandwidthMiBps?: number;
+  /**
+   * The disks that are copied into existing files on the target, by their names: vda. Each write of the guest
+   * waits for both files meanwhile, so the copy always ends.
+   */
+  readonly copiedDisks?: readonly string[];
 }
 
 /**
@@ -118,6 +123,7 @@ export function migrationFlags({ live }: MigrationOptions, secured: boolean): nu
     (live.paused ? MigrateFlag.paused : 0) |
     (live.parallelConnections === undefined ? 0 : MigrateFlag.parallel) |
     (live.autoConverge === undefined ? 0 : MigrateFlag.autoConverge) |
+    (live.copiedDisks ? MigrateFlag.nonSharedDisk | MigrateFlag.nonSharedSynchronousWrites : 0) |
     (live.postCopy ? MigrateFlag.postCopy : 0) |
     (live.resumePostCopy ? MigrateFlag.postCopyResume : 0);
 }
@@ -130,6 +136,7 @@ export function migrationParameters({ address, live, persistentXml }: MigrationO
     ...text("listen_address", live && address), // QEMU only listens there for the source's QEMU
     ...text("destination_xml", live?.xml),
     ...text("persistent_xml", persistentXml),
+    ...live?.copiedDisks?.flatMap((disk) => text("migrate_disks", disk)) ?? [],
     ...number("parallel.connections", int, live?.parallelConnections),
     ...number("auto_converge.initial", int, live?.autoConverge?.initialPercent),
     ...number("auto_converge.increment", int, live?.autoConverge?.incrementPercent),

@@ -23,6 +23,9 @@ export const NEEDS_MAX = 256, NEED_MAX = 1_024;
 /** An earlier version would take the top layer of a disk for the whole disk. */
 export const SNAPSHOTS_NEED = "format:snapshots";
 
+/** An earlier version would not create the files for a migration with local disks. */
+export const COPIES_NEED = "format:local disks";
+
 /** The needs of a definition. */
 export function needsIn(def: Vmdef): readonly string[] {
   return [

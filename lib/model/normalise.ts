@@ -65,6 +65,7 @@ function normaliseDisk(loose: Loose<Disk>): Disk {
       iops: loose?.iops,
       bandwidth: loose?.bandwidth,
       discard: loose?.discard,
+      readonly: loose?.readonly,
       cache: loose?.cache,
       iothread: loose?.iothread,
       detect_zeroes: loose?.detect_zeroes,

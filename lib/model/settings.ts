@@ -25,6 +25,7 @@ const OF_DISK: Neutral<Disk> = {
   iops: 0,
   bandwidth: 0,
   discard: false,
+  readonly: false,
   serial: "",
   cache: "none",
   detect_zeroes: false,

@@ -90,6 +90,13 @@ export function filesOf(tree: SnapshotTree): readonly string[] {
   ];
 }
 
+/** Those of them that lie beside one disk. */
+export function filesOfDisk(tree: SnapshotTree, disk: string): readonly string[] {
+  const ownSnapshots = tree.snapshots.filter(({ layers }) => Object.keys(layers)[0] === disk);
+  const own = tree.disks[disk];
+  return own === undefined ? [] : filesOf({ disks: { [disk]: own }, snapshots: ownSnapshots });
+}
+
 export function topOf(tree: SnapshotTree, disk: string): Layer {
   return { disk, id: (tree.disks[disk] ?? PLAIN).top };
 }

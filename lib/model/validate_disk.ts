@@ -30,6 +30,13 @@ export function validateDisk(issues: Issues, at: string, disk: Disk): void {
     `${at}.iothread`,
     "can only be off on virtio-blk",
   );
+  issues.check(
+    !disk.readonly || (disk.device === DiskDevice.disk && disk.bus !== DiskBus.sata),
+    `${at}.readonly`,
+    "is only for a disk (0) that is not on sata",
+  );
+  // Only files are locked, so that no guest writes while others read.
+  issues.check(!disk.readonly || isBelow(disk.path, IMAGES_ROOT), `${at}.readonly`, "is only for a file");
   validateDevice(issues, at, disk);
   if (isCopy(disk)) validateCopy(issues, at, disk);
   // without a medium

@@ -15,7 +15,14 @@ export function validateMigrateOptions(options: VmMigrateOptions): readonly Fiel
     "connections",
     "must be 0 if post-copy is allowed",
   );
+  // If post-copy fails, the latest data is in a copy that no guest has any more.
+  issues.check(
+    !options.copy_disks || !convergence.includes("postcopy"),
+    "copy_disks",
+    "must be false if post-copy is allowed",
+  );
   if (options.migration_type === MigrationType.cold) {
+    issues.check(!options.copy_disks, "copy_disks", "must be false for a cold migration: only QEMU copies");
     for (const field of ["deadline", "bandwidth", "connections"] as const) {
       issues.check(options[field] === 0, field, "must be 0 for a cold migration, which sends no memory");
     }

@@ -60,6 +60,8 @@ export interface Disk {
   readonly detect_zeroes?: boolean | undefined;
   /** False if a disk on virtio-blk has no I/O thread of its own. A setting. */
   readonly iothread?: boolean | undefined;
+  /** Whether the guest only reads it. Several VMs can share such a disk. A setting. */
+  readonly readonly?: boolean | undefined;
   /** The serial number that the guest sees. A setting. */
   readonly serial?: string | undefined;
   /**
@@ -312,6 +314,20 @@ export interface VmMigrateOptions {
   readonly bandwidth: number;
   /** The number of parallel connections for memory, or 0 for a single ordinary one. */
   readonly connections: number;
+  /** Whether disks in local pools are copied to the target. Earlier versions refuse the field. */
+  readonly copy_disks?: boolean | undefined;
+}
+
+/** A file in a pool of its host alone, which a live migration copies to the same path on the target. */
+export interface LocalDisk {
+  readonly path: string;
+  /** libvirt's name for it: vda. */
+  readonly target: string;
+  /** The size that the guest sees. */
+  readonly bytes: number;
+  readonly thick: boolean;
+  /** The space that the copy may take. */
+  readonly neededMiB: number;
 }
 
 /** A migration of a VM that is off, to the best host. */
@@ -454,6 +470,11 @@ export function namedDisks(def: Vmdef): readonly (readonly [field: string, disk:
 /** Whether deleting the VM with its storage deletes this disk's: it is managed and not a CD-ROM. */
 export function ownsStorage(disk: Disk): boolean {
   return disk.man === DiskManagement.managed && disk.device === DiskDevice.disk;
+}
+
+/** Whether a guest can write to a disk. Copies and snapshots of its VM leave the other disks as they are. */
+export function isWritten({ path, device, readonly }: Disk): boolean {
+  return path !== "" && device !== DiskDevice.cdrom && !readonly;
 }
 
 /** Whether a request asks for a disk with the content of an image or of another disk. */

@@ -3,13 +3,20 @@ import type { Cluster } from "../cluster/cluster.ts";
 import { HostState } from "../model/enums.ts";
 import { VirtxError } from "../model/error.ts";
 import type { MigrationVerdict } from "../model/vm.ts";
-import { type DomainStatus, parseDomainStatus, parseVerdict, type TargetCheck } from "../wire/migrations.ts";
+import {
+  type CopyStep,
+  type DomainStatus,
+  parseDomainStatus,
+  parseVerdict,
+  type TargetCheck,
+} from "../wire/migrations.ts";
 import type { MigrationPeers } from "../vm/interfaces/migration_peers.ts";
 import { cannotAsk, type PeerClient } from "./peer_client.ts";
 
 /** The paths for migrations; see api/routes/migrations.ts. */
 export const CHECK_PATH = "/cluster/migration-check";
 export const ARRIVAL_PATH = "/cluster/migrations/{uuid}";
+export const COPIES_PATH = `${ARRIVAL_PATH}/disks`;
 
 /** Asks other hosts about migrations over HTTP. */
 export class HttpMigrationPeers implements MigrationPeers {
@@ -65,6 +72,10 @@ export class HttpMigrationPeers implements MigrationPeers {
 
   async discard(host: string, vm: string, signal: AbortSignal): Promise<void> {
     await this.#ask(host, "DELETE", arrivalPath(vm), signal);
+  }
+
+  async copies(host: string, vm: string, step: CopyStep, signal: AbortSignal): Promise<void> {
+    await this.#ask(host, "POST", COPIES_PATH.replace("{uuid}", vm), signal, { step });
   }
 
   /** The JSON of the answer, or undefined if it has no body. */

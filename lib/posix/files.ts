@@ -117,6 +117,8 @@ export interface Files {
   /** See Libc. The result is for {@link unlock}, which has to be called exactly once. */
   lock(path: string): Promise<number | undefined>;
   unlock(path: string, descriptor: number): Promise<void>;
+  /** See punchZeros. @param descriptor from {@link lock} */
+  punchZeros(path: string, descriptor: number, from: number): Promise<number | undefined>;
   /** See Libc. */
   isLocked(path: string): Promise<boolean | undefined>;
 
@@ -190,6 +192,7 @@ export const CALL_KINDS: Readonly<Record<FileCall, CallKind>> = {
   syncDirectoryIfAny: "write",
   sync: "bulk",
   run: "bulk",
+  punchZeros: "bulk",
   // Locks wait for the whole grace period of an NFS server that has restarted.
   lock: "bulk",
   unlock: "bulk",

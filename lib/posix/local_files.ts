@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { errnoCode, PosixError } from "./errno.ts";
 import { type FileProgram, FilePrograms, type ProgramEnd } from "./file_programs.ts";
+import { punchZeros } from "./holes.ts";
 import { type FileFacts, type Files, type FileUse, parentOf, type Taken } from "./files.ts";
 import type { FileIdentity, Libc, MountedFile } from "./libc.ts";
 import type { FileSystemFacts } from "./structs.ts";
@@ -238,6 +239,10 @@ export class LocalFiles implements Files {
 
   async unlock(_path: string, descriptor: number): Promise<void> {
     await this.#libc.close?.(descriptor);
+  }
+
+  async punchZeros(_path: string, descriptor: number, from: number): Promise<number | undefined> {
+    return await punchZeros(descriptor, from);
   }
 
   async isLocked(path: string): Promise<boolean | undefined> {

@@ -275,6 +275,10 @@ export class RemoteFiles implements Files, Responsive, Disposable {
     return this.#call("unlock", path, descriptor);
   }
 
+  punchZeros(path: string, descriptor: number, from: number): Promise<number | undefined> {
+    return this.#call("punchZeros", path, descriptor, from);
+  }
+
   isLocked(path: string): Promise<boolean | undefined> {
     return this.#call("isLocked", path);
   }

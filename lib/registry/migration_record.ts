@@ -6,7 +6,7 @@ import { type FaultHook, noFault } from "../std/fault.ts";
 import type { Health } from "../diagnostics/health.ts";
 import type { Logger } from "../diagnostics/log.ts";
 import { isUuid } from "../model/uuid.ts";
-import { CONVERGENCE_MEASURES, type VmMigrateOptions } from "../model/vm.ts";
+import { CONVERGENCE_MEASURES, type LocalDisk, type VmMigrateOptions } from "../model/vm.ts";
 import { onStorage } from "../posix/storage_error.ts";
 import type { Tree } from "../posix/tree.ts";
 import { RecordDirectory } from "./record_directory.ts";
@@ -32,6 +32,15 @@ export interface MigrationRecord {
   readonly startedAt: number;
   /** The options, including the target. */
   readonly options: VmMigrateOptions;
+  readonly copies?: DiskCopies | undefined;
+}
+
+/** The local disks that a migration copies. */
+export interface DiskCopies {
+  /** The id of their entry in the source's trash, a UUID. */
+  readonly id: string;
+  /** Each with the identity of its file at the source. */
+  readonly disks: readonly (LocalDisk & { readonly inode: string; readonly born?: string | undefined })[];
 }
 
 const Uuid = z.string().refine(isUuid);
@@ -51,6 +60,18 @@ const StoredMigration: z.ZodType<MigrationRecord> = z.object({
     bandwidth: z.int(),
     connections: z.int(),
   }),
+  copies: z.object({
+    id: Uuid,
+    disks: z.array(z.object({
+      path: z.string(),
+      target: z.string(),
+      bytes: z.int().positive(),
+      thick: z.boolean(),
+      neededMiB: z.int(),
+      inode: z.string(),
+      born: z.string().optional(),
+    })),
+  }).optional(),
 });
 
 export interface MigrationRecordsOptions {

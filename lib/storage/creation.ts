@@ -47,8 +47,7 @@ export class Creation {
   async plan(path: string, tag: string): Promise<CreatedDisk> {
     if (!TAG.test(tag)) throw new VirtxError("internal", `"${tag}" cannot be part of a file name`);
     const { name, directory } = locateImage(path);
-    const { base } = splitName(name);
-    const temp = pathOf(join(directory, `.${base}.${tag}.tmp`));
+    const temp = tempPathOf(path, tag);
     nameBelowRoot(temp); // it may be too long
     const missing = await this.#tree.missing(directory);
     if (missing.length === 0 && await this.#files.lstat(this.#tree.at(name))) throw taken();
@@ -184,6 +183,12 @@ export class Creation {
       directories: directories.map(nameBelowRoot),
     };
   }
+}
+
+/** The temporary name of a new file. */
+export function tempPathOf(path: string, tag: string): string {
+  const { directory, base } = splitName(nameBelowRoot(path));
+  return pathOf(join(directory, `.${base}.${tag}.tmp`));
 }
 
 function taken(): VirtxError {

@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { isInvalid, VirtxError } from "../model/error.ts";
-import { DiskDevice } from "../model/enums.ts";
 import {
   CATALOGUE_ROOT,
   type Image,
@@ -10,7 +9,7 @@ import {
 } from "../model/image.ts";
 import { BODY_MAX_BYTES } from "../model/limits.ts";
 import { IMAGES_ROOT, isBelow } from "../model/paths.ts";
-import { allDisks, type Vmdef } from "../model/vm.ts";
+import { allDisks, isWritten, type Vmdef } from "../model/vm.ts";
 import { parseIfJson } from "../std/json.ts";
 import { STORED_VARIABLES, storedVmdef } from "./stored_vmdef.ts";
 import { errnoCode } from "../posix/errno.ts";
@@ -136,9 +135,7 @@ export class ImageCatalogue {
     await check();
     let next = 0;
     const [osdisk, ...others] = allDisks(def).map((disk) =>
-      disk.device === DiskDevice.cdrom
-        ? disk
-        : { ...disk, size: toMiB(disks[next]?.bytes ?? 0), image: references[next++] }
+      !isWritten(disk) ? disk : { ...disk, size: toMiB(disks[next]?.bytes ?? 0), image: references[next++] }
     );
     const text = new TextEncoder().encode(JSON.stringify({ ...def, osdisk, disks: others }));
     await files.write(`${made.directory}/${DEFINITION}`, text, PRIVATE_FILE);

@@ -75,7 +75,10 @@ export class ImageCreator implements DiskCreator {
         );
       }
       await qemuImg.create({ ...image, path }, signal);
-      if (content && !disk.isMirror) await qemuImg.fill(content, { ...image, path, maxMiB }, signal);
+      if (content === undefined || disk.isMirror) return;
+      // A thick disk must not share its blocks.
+      const isOffloaded = !image.thick && !content.part && pools.copiesItself(content.file, path);
+      await qemuImg.fill(content, { ...image, path, maxMiB, isOffloaded }, signal);
     };
     await room.making(image, () => this.#creation.create(created, fill));
   }

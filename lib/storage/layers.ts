@@ -3,6 +3,7 @@ import { VirtxError } from "../model/error.ts";
 import { isImageFile } from "../model/image.ts";
 import { isSnapshotFile } from "../model/snapshot.ts";
 import { type Files, parentOf } from "../posix/files.ts";
+import { PUNCH_STEP_BYTES } from "../posix/holes.ts";
 import type { Tree } from "../posix/tree.ts";
 import { contentOf, type MeasuredContent } from "./content.ts";
 import { inspectImage, toMiB } from "./image.ts";
@@ -110,6 +111,27 @@ export class Layers {
   async merge(chain: readonly string[], signal?: AbortSignal): Promise<void> {
     await this.#o.qemuImg.commit(await this.content(chain), signal);
     await this.#files.sync(await this.#at(chain[1] ?? ""));
+  }
+
+  /**
+   * Frees the space of zeros in a disk's own file or in a layer, and yields how many MiB each step has read.
+   * Its lock keeps QEMU out, and ends with this process. A file that does not exist is left out.
+   */
+  async *sparsify(path: string): AsyncGenerator<number> {
+    const file = await this.#at(path);
+    if (!(await this.#files.lstat(file))?.isFile) return;
+    const lock = await this.#files.lock(file);
+    if (lock === undefined) {
+      throw new VirtxError("disk_in_use", `a guest or another program has "${path}" open`);
+    }
+    try {
+      for (let at: number | undefined = 0; at !== undefined;) {
+        at = await this.#files.punchZeros(file, lock, at);
+        yield PUNCH_STEP_BYTES / 2 ** 20;
+      }
+    } finally {
+      await this.#files.unlock(file, lock);
+    }
   }
 
   /** Names another backing file in the header of a layer that no guest has open. */

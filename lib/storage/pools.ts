@@ -6,7 +6,7 @@ import { IMAGES_ROOT, isBelow, OWN_DIRECTORY, SHARED_ROOT } from "../model/paths
 import { isPoolPath } from "../model/pool.ts";
 import { errnoCode } from "../posix/errno.ts";
 import type { Libc } from "../posix/libc.ts";
-import { isForSeveralHosts, type Mount, MOUNTS_FILE, mountsIn } from "../posix/mounts.ts";
+import { isForSeveralHosts, type Mount, mountOf, MOUNTS_FILE, mountsIn } from "../posix/mounts.ts";
 import type { Tree } from "../posix/tree.ts";
 import type { FaultHook } from "../std/fault.ts";
 import { decodeStorageId, encodeStorageId, ID_FILE, type StorageId } from "./storage_id.ts";
@@ -52,6 +52,18 @@ export class Pools {
     const root = `${this.#o.tree.root}/ds`;
     const mounts = all.filter(({ path }) => isBelow(path, root));
     return new Map(mounts.map((mount) => [`${IMAGES_ROOT}${mount.path.slice(root.length)}`, mount]));
+  }
+
+  /**
+   * Whether two files are on one file system that copies data without this host: on its server, or by
+   * sharing blocks.
+   * @param from a real path, as `to` is
+   */
+  copiesItself(from: string, to: string): boolean {
+    const mounts = mountsIn(this.#o.libc.readKernelFile(MOUNTS_FILE));
+    const [source, target] = [mountOf(from, mounts), mountOf(to, mounts)];
+    if (source === undefined || source.device !== target?.device) return false;
+    return /^(xfs|btrfs|zfs|ocfs2|ceph|cifs|smb3)$/.test(source.type) || source.options.includes("vers=4.2");
   }
 
   /** Records what this host has mounted below /vms/ds. */

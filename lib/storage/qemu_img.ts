@@ -113,9 +113,18 @@ export class QemuImg {
     await this.#run({ path, args, maxMiB: sizeMiB }, signal);
   }
 
-  /** Writes content into an image that {@link create} has just made. Throws as that, and `disk_in_use`. */
-  async fill(content: Content, { path, format, maxMiB }: Target, signal?: AbortSignal): Promise<void> {
-    const args = ["convert", "-n", "--target-is-zero", "-O", format, opened(content), THE_FILE];
+  /**
+   * Writes content into an image that {@link create} has just made. Throws as that, and `disk_in_use`.
+   * @param target isOffloaded: the file system copies if it can (copy_file_range(2)). Zeros are copied, too
+   */
+  async fill(
+    content: Content,
+    target: Target & { isOffloaded?: boolean },
+    signal?: AbortSignal,
+  ): Promise<void> {
+    const { path, format, maxMiB, isOffloaded } = target;
+    const how = ["-n", "--target-is-zero", ...isOffloaded ? ["-C"] : []];
+    const args = ["convert", ...how, "-O", format, opened(content), THE_FILE];
     await this.#run({ path, args, maxMiB, others: filesOf(content) }, signal);
   }
 

@@ -30,6 +30,7 @@ import {
 import { onStorage } from "../posix/storage_error.ts";
 import { Tree } from "../posix/tree.ts";
 import { Appliances } from "./appliances.ts";
+import { ArrivingDisks } from "./arriving_disks.ts";
 import { BlockDevices } from "./block_devices.ts";
 import { nameWithin } from "./common_path.ts";
 import type { CreatedDisk } from "./created_disk.ts";
@@ -95,9 +96,9 @@ export interface StorageOptions {
   readonly log: Logger;
   readonly health?: Health | undefined;
   /**
-   * Fault points: `storage.` and those of {@link Creation}, `trash.` and those of {@link Trash}, `seed.` and
-   * those of a seed, `image.` and those of {@link ImageCatalogue},
-   * `variables.` and those of {@link FirmwareVariables}.
+   * Fault points: `storage.` or `arriving.` and those of {@link Creation}, `trash.` and those of {@link
+   * Trash}, `seed.` and those of a seed, `image.` and those of {@link ImageCatalogue}, `variables.` and those
+   * of {@link FirmwareVariables}.
    */
   readonly fault?: FaultHook | undefined;
 }
@@ -136,6 +137,8 @@ export class Storage {
   readonly images: ImageCatalogue;
   readonly appliances: Appliances;
   readonly layers: Layers;
+  /** The local disks of guests that migrate to this host. */
+  readonly arriving: ArrivingDisks;
   /** Their code is loaded by the first call. */
   readonly backups: () => Promise<BackupStore>;
   readonly workshop: Workshop;
@@ -192,6 +195,7 @@ export class Storage {
     this.appliances = new Appliances(tools);
     const { pools } = this;
     this.layers = new Layers({ ...tools, pools });
+    this.arriving = new ArrivingDisks({ ...tools, pools, fault: (point) => fault(`arriving.${point}`) });
     this.backups = once(async () => new (await import("./backup_store.ts")).BackupStore({ ...tools, pools }));
     const creator = new ImageCreator({
       ...tools,

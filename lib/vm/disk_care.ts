@@ -46,6 +46,7 @@ export class DiskCare implements DiskUseCases {
 
   readonly snapshots = once(async () => new (await import("./snapshots/snapshots.ts")).Snapshots(this.#o));
   readonly templates = once(async () => new (await import("./changes/templates.ts")).Templates(this.#o));
+  readonly space = once(async () => new (await import("./disk_space.ts")).DiskSpace(this.#o));
   readonly backups = once(async () =>
     new (await import("./backups/backups.ts")).Backups({ ...this.#o, store: await this.#o.storage.backups() })
   );

@@ -30,7 +30,7 @@ import type { VmHolders } from "./ownership/vm_holders.ts";
 export interface RegistrationOptions {
   readonly hypervisor: Hypervisor;
   readonly monitor: HostMonitor;
-  readonly storage: Pick<Storage, "leases">;
+  readonly storage: Pick<Storage, "leases" | "arriving">;
   readonly registry: Registry;
   readonly vmRecords: VmRecords;
   readonly vms: LocalVms;
@@ -156,6 +156,7 @@ export class Registration {
     const disks = disksOf(xml) ?? [];
     try {
       await using _lease = await holdForTakeOver(this.#o, uuid, xml);
+      await this.#requireFinished(uuid, disks);
       await this.#requireUnused(uuid, disks); // first: a refusal must leave the VM its own records
       await owners.take(uuid, disks, taking, { keepsOwn: true }); // so that only new records are given back
       await hypervisor.define(await this.#o.iscsiLogins.forThisHost(xml));
@@ -167,6 +168,17 @@ export class Registration {
       await owners.release(uuid, disks, taking);
       await held.giveBack();
       throw VirtxError.wrap(error, `Cannot ${vms.what(uuid, "register")}`);
+    }
+  }
+
+  /** @throws VirtxError conflict: the VM's host was lost while it copied a disk to this one */
+  async #requireFinished(uuid: string, disks: readonly string[]): Promise<void> {
+    for (const path of disks) {
+      if (!await this.#o.storage.arriving.isUnfinished(uuid, path)) continue;
+      throw new VirtxError(
+        "conflict",
+        `disk "${path}" is only an unfinished copy here; its data is on its host`,
+      );
     }
   }
 

@@ -500,4 +500,6 @@ export class VmService implements VmUseCases, MigrationTargetUseCases, AsyncDisp
     this.#work.exclusively(uuid, "resume", () => this.#target.resume(uuid));
   readonly discardLeftover: MigrationTargetUseCases["discardLeftover"] = (uuid) =>
     this.#work.exclusively(uuid, "discard", () => this.#target.discard(uuid));
+  readonly arrivingDisks: MigrationTargetUseCases["arrivingDisks"] = (uuid, step) =>
+    this.#work.exclusively(uuid, `${step} the disks of`, () => this.#target.copies(uuid, step));
 }

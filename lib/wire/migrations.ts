@@ -44,6 +44,8 @@ const TargetCheckSchema = z.object({
     /** The virtual size. */
     sizeMiB: Count,
   })).max(ITEMS_MAX),
+  /** Files that are copied along, and so are not among the disks. They come with COPIES_NEED. */
+  copies: z.array(z.object({ path: z.string(), neededMiB: Count })).max(ITEMS_MAX).optional(),
   /** Devices that not every host supports. */
   devices: z.array(z.object({ kind: z.string().max(100), type: z.string().max(100) })).max(ITEMS_MAX)
     .optional(),
@@ -66,6 +68,10 @@ const TargetCheckSchema = z.object({
 
 /** What a host must know of a VM to decide whether it can take it. */
 export type TargetCheck = z.DataOf<typeof TargetCheckSchema>;
+
+/** What the target does with the files into which local disks are copied. */
+export const COPY_STEPS = ["create", "keep", "remove"] as const;
+export type CopyStep = (typeof COPY_STEPS)[number];
 
 /** Whether a host can take a VM, and what prevents it. */
 export const MigrationVerdictSchema = z.object({

@@ -11,6 +11,7 @@ int strncmp(const char *a, const char *b, unsigned long length);
  * Preloaded into a lab's libvirtd, this makes /vms look like what it is in production. Before a migration libvirt asks the
  * kernel whether the disks are on a file system that other hosts see too, and refuses if not. The lab's hosts do share
  * /vms, but as a directory of one machine, of whatever file system that has; so the answer for /vms is: NFS.
+ * Tests mount a file system of one host alone at /vms/ds/local.
  */
 
 #define NFS 0x6969
@@ -19,7 +20,7 @@ int strncmp(const char *a, const char *b, unsigned long length);
 int statfs64(const char *path, long *status) {
   int (*real)(const char *, long *) = dlsym(NEXT, "statfs64");
   int result = real(path, status);
-  if (result == 0 && strncmp(path, "/vms/", 5) == 0) *status = NFS;
+  if (result == 0 && strncmp(path, "/vms/", 5) == 0 && strncmp(path, "/vms/ds/local/", 14) != 0) *status = NFS;
   return result;
 }
 

@@ -37,6 +37,7 @@ const LAB_PACKAGES = [
   "tcpdump",
   "tgt",
   "tmux",
+  "xfsprogs",
 ];
 
 /** Packages that Debian 13 and later versions have split off from those above, or from essential ones. */

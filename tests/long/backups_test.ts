@@ -177,7 +177,8 @@ Deno.test("a QEMU that is not root reaches layers, backups and templates", async
 Deno.test("the LUN of a running guest is backed up, and comes back as a file", async () => {
   await using lun = await Lun.create(8, "naa.600140500000000000000000000000b0");
   await using lab = await TestLab.up({ hosts: 1 });
-  await using cluster = await LabCluster.start(lab, { args: ["--block-devices", "/dev/mapper/*"] });
+  const args = ["--block-devices", "/dev/mapper/*"];
+  await using cluster = await LabCluster.start(lab, { args });
   const desk = await CliHost.set(cluster);
   await lun.fill();
   await lun.map(desk.host, "/dev/mapper/data");
@@ -186,6 +187,15 @@ Deno.test("the LUN of a running guest is backed up, and comes back as a file", a
     "virtx vm create --name db --cpu-model maximum --memory 64MiB --disk path=/dev/mapper/data --start",
   );
   assert.match((await desk.sh("virtx snapshot create db a")).stderr, /is no file/);
-  await desk.must("virtx vm backup db && virtx backup restore db --name copy");
+  for (const point of ["marked", "begun", "copied"]) {
+    await cluster.startDaemon(1, { args, env: { VIRTX_TEST_STOP_AT: `backup.${point}` } });
+    await desk.must("virtx vm backup db --no-wait");
+    await cluster.daemon(1).says("halted at a fault point");
+    await cluster.killDaemon(1);
+    await cluster.startDaemon(1, { args });
+    await desk.shows("find /vms/ds/.virtxd/backups -type f | wc -l", /^0/);
+  }
+  await desk.shows("virtx vm backup db && echo done", /done/);
+  await desk.must("virtx backup restore db --name copy");
   await desk.must("qemu-img compare -U /dev/mapper/data /vms/ds/copy/*");
 });

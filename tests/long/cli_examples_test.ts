@@ -23,6 +23,7 @@ const PREPARATIONS: Readonly<Record<string, readonly string[]>> = {
   ],
   "vm clone": ["virtx vm kill -y web2"],
   "vm move-disk": ["virtx vm move-disk web2 web2.qcow2 /vms/ds/web2/disk0.qcow2"],
+  "vm sparsify": ["virtx vm kill -y web2"],
   "vm template": ["virtx vm kill -y web2"],
   "snapshot create": ["virtx vm start web2"],
   "backup restore": ["virtx vm backup web2"],

@@ -1,9 +1,12 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /** Snapshots, linked disks and the record of changes, with all else that is done to a VM. */
 import assert from "node:assert/strict";
+import { CliHost } from "../lab/support/cli_host.ts";
 import { LabCluster } from "../lab/support/lab_cluster.ts";
 import { TestLab } from "../lab/support/test_lab.ts";
 import { dependentSteps } from "../support/dependent_steps.ts";
+import { LoopDevice } from "../support/loop_device.ts";
+import { run } from "../support/run.ts";
 import { seededRandom } from "../support/virtual_time.ts";
 import { KnownVm } from "./support/known_vm.ts";
 
@@ -102,4 +105,23 @@ Deno.test("layers and links keep their data through other changes of a VM", asyn
     await desk.must(`${linked.line("vm kill --yes")} && ${linked.line("vm start")}`);
     await linked.check("without the template");
   });
+});
+
+Deno.test("a full clone shares the blocks of its original on a file system that can do so", async () => {
+  await using device = await LoopDevice.create(400);
+  await using lab = await TestLab.up({ hosts: 1 });
+  await using cluster = await LabCluster.start(lab);
+  await run("mkfs.xfs", "-q", device.path);
+  const cli = await CliHost.set(cluster), pool = "/vms/ds/xfs";
+  const number = (await run("stat", "-c", "0x%t 0x%T", device.path)).trim();
+  await cli.must(`mknod /dev/xfs b ${number} && mkdir ${pool} && mount /dev/xfs ${pool}`);
+  await cli.must(`virtx vm create --name big --memory 64MiB --disk ${pool}/big/disk0.qcow2,size=1GiB`);
+  await cli.must(`qemu-io -c 'write -P 7 1M 64M' ${pool}/big/disk0.qcow2`);
+  const usedMiB = async () => Number(await cli.must(`df -m --output=used ${pool} | tail -1`));
+  const before = await usedMiB();
+  await cli.must("virtx vm clone big copy");
+  assert.ok(await usedMiB() - before < 16, "the clone takes no space for its data");
+  await cli.must(`qemu-img compare ${pool}/big/disk0.qcow2 ${pool}/copy/disk0.qcow2`);
+  await cli.must(`qemu-io -c 'write -P 8 1M 1M' ${pool}/big/disk0.qcow2`);
+  await cli.must(`qemu-io -c 'read -P 7 1M 64M' ${pool}/copy/disk0.qcow2`);
 });

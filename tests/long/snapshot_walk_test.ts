@@ -1,17 +1,22 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /**
- * Random steps with snapshots, under leases. VIRTX_TEST_STEPS sets their number, VIRTX_TEST_SEED their
- * course.
+ * Random steps with snapshots, under leases. VIRTX_TEST_STEPS and VIRTX_TEST_GUEST_STEPS set their number,
+ * VIRTX_TEST_SEED their course.
  */
 import assert from "node:assert/strict";
+import { createHash } from "node:crypto";
 import { print } from "../../scripts/progress.ts";
+import { CliHost } from "../lab/support/cli_host.ts";
 import { LabCluster } from "../lab/support/lab_cluster.ts";
 import { untilJoined } from "../lab/support/leased_lab.ts";
+import { ServingGuest } from "../lab/support/serving_guest.ts";
 import { TestLab } from "../lab/support/test_lab.ts";
 import { seededRandom } from "../support/virtual_time.ts";
 import { type Content, KnownVm } from "./support/known_vm.ts";
 
 const STEPS = Number(Deno.env.get("VIRTX_TEST_STEPS") ?? 500);
+/** A Linux guest takes far longer for each step. */
+const GUEST_STEPS = Number(Deno.env.get("VIRTX_TEST_GUEST_STEPS") ?? 50);
 const SEED = Number(Deno.env.get("VIRTX_TEST_SEED") ?? 1);
 
 Deno.test("each revert gives the data of its moment, clones are independent, and no file is left", async () => {
@@ -72,4 +77,46 @@ Deno.test("each revert gives the data of its moment, clones are independent, and
     assert.deepEqual(await vm.snapshots(), [...moments.keys()]);
   }
   await vm.flatten();
+});
+
+Deno.test("a Linux guest finds exactly the steps on its disk that have led to its state", async () => {
+  await using lab = await TestLab.up({ hosts: 2 });
+  await using cluster = await LabCluster.start(lab);
+  const [one, two] = [await CliHost.set(cluster, 1), await CliHost.set(cluster, 2)];
+  await using guest = await ServingGuest.start(one, "--disk size=32MiB");
+  const random = seededRandom(SEED);
+  const pick = <T>(among: readonly T[]) => among[Math.floor(random() * among.length)] as T;
+  /** Step n writes its number to sector n. The guest reads all of them past its cache. */
+  const READ = `echo 3 > /proc/sys/vm/drop_caches; head -c ${
+    512 * (GUEST_STEPS + 1)
+  } /dev/vdb | tr -d '[:cntrl:]' | md5sum`;
+  const sumOf = (steps: readonly number[]) =>
+    createHash("md5").update(steps.map((n) => `${n},`).join("")).digest("hex");
+  const moments = new Map<string, readonly number[]>();
+  let [cli, written] = [one, [] as readonly number[]];
+
+  for (let n = 1; n <= GUEST_STEPS; n++) {
+    await guest.run(`echo ${n}, | dd of=/dev/vdb seek=${n} conv=fsync`);
+    written = [...written, n];
+    const kind = pick([
+      ...moments.size < 6 ? ["take", "take", "take"] : [],
+      ...moments.size > 0 ? ["revert", "revert", "delete", "delete"] : [],
+      "migrate",
+    ]);
+    print(`Seed ${SEED}, step ${n} of the guest: ${kind}\n`);
+    const name = kind === "take" ? `s${n}` : pick([...moments.keys()]);
+    if (kind === "take") {
+      await cli.must(`virtx snapshot create web1 ${name} ${random() < 0.8 ? "--memory" : ""}`);
+      moments.set(name, written);
+    } else if (kind === "migrate") {
+      await cli.must("virtx vm migrate web1");
+      cli = cli === one ? two : one;
+    } else {
+      await cli.must(`virtx snapshot ${kind} web1 ${name} --yes`);
+      if (kind === "revert") written = moments.get(name) ?? [];
+      else moments.delete(name);
+    }
+    if (kind === "revert" || kind === "migrate") await guest.follow(cli.host);
+    assert.equal(await guest.run(READ), `${sumOf(written)} -`, kind);
+  }
 });

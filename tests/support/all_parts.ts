@@ -14,6 +14,7 @@ import type { HaUseCases } from "../../lib/ha/use_cases.ts";
 import type { ConsoleUseCases } from "../../lib/vm/guest/consoles.ts";
 import type { ScreenUseCases } from "../../lib/vm/guest/screens.ts";
 import type { UsageUseCases } from "../../lib/api/routes/usage.ts";
+import type { DiskUseCases } from "../../lib/vm/interfaces/disk_use_cases.ts";
 import type {
   HostUseCases,
   IscsiSessionUseCases,
@@ -22,7 +23,6 @@ import type {
   PoolUseCases,
   TrashUseCases,
 } from "../../lib/vm/interfaces/use_cases.ts";
-import type { DiskUseCases } from "../../lib/vm/interfaces/disk_use_cases.ts";
 import type { VolumePoolUseCases } from "../../lib/vm/interfaces/volume_pools.ts";
 
 /** The parts that add operations to the API, for tests of its surface. No operation is carried out. */

@@ -66,6 +66,11 @@ export class ScriptedPeers implements MigrationPeers {
     return Promise.resolve();
   }
 
+  copies(_host: string, _vm: string, step: string): Promise<void> {
+    this.done.push(step);
+    return Promise.resolve();
+  }
+
   discard(): Promise<void> {
     this.done.push("discard");
     this.there = "absent";

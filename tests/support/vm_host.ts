@@ -35,6 +35,7 @@ const NO_PEERS: MigrationPeers = {
   seeArrival: alone,
   resume: alone,
   discard: alone,
+  copies: alone,
 };
 
 function alone(host: string): Promise<never> {

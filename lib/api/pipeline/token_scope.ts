@@ -68,6 +68,8 @@ function isVisible<Query extends z.ZodObject, Body extends z.ZodType>(
   // A VM that nobody has is not found. A client that waits for the end of a VM relies on that.
   const vm = isOfVm ? inventory.vm(input.uuid) : undefined;
   if (vm !== undefined && !hosts.includes(vm.host)) return false;
+  // Backups outlast their VM, and then belong to no host.
+  if (vm === undefined && path.startsWith("/vms/{uuid}/backups")) return false;
   if (isOfHost && !hosts.includes(input.uuid)) return false;
   if (namedHost === undefined) return isOfVm || isOfHost || isFiltered;
   const named = namedHost(input);

@@ -1,9 +1,14 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import * as z from "../../wire/zod.ts";
-import { DomainStatusSchema, MigrationVerdictSchema, parseTargetCheck } from "../../wire/migrations.ts";
+import {
+  COPY_STEPS,
+  DomainStatusSchema,
+  MigrationVerdictSchema,
+  parseTargetCheck,
+} from "../../wire/migrations.ts";
 import type { MigrationTargetUseCases } from "../../vm/interfaces/use_cases.ts";
 import type { Endpoints } from "../pipeline/endpoints.ts";
-import { ARRIVAL_PATH, CHECK_PATH } from "../../peers/http_migrations.ts";
+import { ARRIVAL_PATH, CHECK_PATH, COPIES_PATH } from "../../peers/http_migrations.ts";
 import { respondEmpty, respondJson } from "../../http/respond.ts";
 import { Uuid } from "../../wire/fields.ts";
 
@@ -70,6 +75,23 @@ export function addMigrationOperations(endpoints: Endpoints, vms: MigrationTarge
     failures: ["conflict", "unavailable", "timeout", "refused"],
   }, async ({ uuid }) => {
     await vms.discardLeftover(uuid);
+    return respondEmpty(204);
+  });
+
+  endpoints.add({
+    id: "MigrationCopies",
+    access: "peer",
+    method: "post",
+    path: COPIES_PATH,
+    tag: "Between hosts",
+    summary: "Create, keep or remove the files for the local disks of a migration",
+    description: "The source's record of the migration names the disks. Only unfinished copies are removed.",
+    body: { schema: z.object({ step: z.enum(COPY_STEPS) }).openapi("MigrationCopyStep") },
+    answers: { 204: { description: "It is done" } },
+    timeoutClass: "storage",
+    failures: ["conflict", "storage", "unavailable", "timeout", "refused"],
+  }, async ({ uuid, body }) => {
+    await vms.arrivingDisks(uuid, body.step);
     return respondEmpty(204);
   });
 }

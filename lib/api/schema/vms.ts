@@ -105,6 +105,7 @@ const Disk = z.strictObject({
     description: `How the host caches it; none by default. writeback rules out high availability. ${KEPT}`,
   }),
   iothread: flag(`On virtio-blk: whether it has an I/O thread of its own, as by default. ${KEPT}`).optional(),
+  readonly: flag(`The guest only reads the file, and other VMs can do the same. ${KEPT}`).optional(),
   detect_zeroes: flag(`Zeros that the guest writes take no space. ${KEPT}`).optional(),
   serial: text(`The serial number that the guest sees; empty: none. ${KEPT}`).optional(),
   image: text("Only in requests: a new file gets the content of the image with this name (GET /images)")
@@ -378,6 +379,9 @@ export const VmMigrateOptionsSchema = z.strictObject({
     }),
   bandwidth: int32("The bandwidth limit, MiB/s; 0 for none").default(0),
   connections: int16("The number of parallel connections for memory; 0 means 1", 64).default(0),
+  copy_disks: flag(
+    "Copy the disks in local pools to the same paths on the target. The old files go into the trash",
+  ).optional(),
 }).openapi("VmMigrateOptions") satisfies z.ZodType<model.VmMigrateOptions>;
 
 export const VmImportOptionsSchema = z.strictObject({

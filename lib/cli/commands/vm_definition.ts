@@ -62,7 +62,7 @@ const DEFINITION_FLAGS: readonly Flag[] = [
     summary:
       "size=20GiB creates a disk, path=/vms/ds/x.qcow2 uses an existing one; also: pool=fast, bus=, device=cdrom, " +
       "prov=thick, iops=500, bandwidth=100MiB, discard=yes, cache=writeback, detect_zeroes=yes, " +
-      "iothread=no, serial=, image=",
+      "iothread=no, serial=, image=, readonly=yes (to share it with other VMs)",
   },
   {
     name: "cdrom",
@@ -300,6 +300,28 @@ export const VM_DEFINITION_COMMANDS: readonly Command[] = [
       summary: "Another name and another format",
     }],
     load: () => import("../run/vm_move_disk.ts"),
+  },
+  {
+    path: ["vm", "disks"],
+    summary: "Show what the disks of VMs take on the storage",
+    description: "The largest come first. Without a name or a selector, the disks of all VMs are measured.",
+    arguments: [VMS],
+    flags: [SELECTOR_FLAG],
+    examples: [{ command: "virtx vm disks", summary: "What fills the storage?" }],
+    load: () => import("../run/vm_disks.ts"),
+  },
+  {
+    path: ["vm", "sparsify"],
+    summary: "Free the space of zeros in thin disks",
+    description:
+      "The VM must be off. All data of its disks is read once, and no further space is needed. It blocks " +
+      "nothing: it ends when the VM is started or changed, and what it has freed stays free.\n\n" +
+      "Files that a guest has deleted are no zeros. To free those, give the disk discard=yes, and use virtx " +
+      "vm guest trim while the VM runs.",
+    arguments: [VMS],
+    flags: [SELECTOR_FLAG, ...WAIT_FLAGS],
+    examples: [{ command: "virtx vm sparsify web2", summary: "After an import, for example" }],
+    load: () => import("../run/vm_sparsify.ts"),
   },
   {
     path: ["vm", "import"],

@@ -193,6 +193,9 @@ export const VM_RUN_COMMANDS: readonly Command[] = [
       "A running VM keeps running while it moves (live migration). Of a VM that is off, only the " +
       "definition moves. Without --host, the best suitable host is chosen. --dry-run shows the answer " +
       "of each host, and exits with 1 if none can take the VM. Ctrl-C asks whether to cancel.\n\n" +
+      "With --copy-disks, a running VM takes the disks along that are on its host's own file systems. That " +
+      "takes as long as sending their data, and slows the guest's writes down. --bandwidth then limits each " +
+      "disk, too. The VM cannot be changed meanwhile, and the old files go into the trash.\n\n" +
       "A host of openSUSE/virtx (the prototype) cannot be checked completely; the dry run shows the " +
       "rest as warnings. Such a host is only chosen if you name it, or if no other host can take the " +
       "VM.\n\n" +
@@ -219,6 +222,7 @@ export const VM_RUN_COMMANDS: readonly Command[] = [
         value: "<number>",
         summary: "The number of parallel connections for the memory",
       },
+      { name: "copy-disks", summary: "Take the disks in local pools along" },
       { name: "abort", summary: "Abort the current migration" },
       { name: "dry-run", summary: "Only show which hosts could take it, and why others cannot" },
       MIGRATE_SELECTOR,

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { DiskDevice, DiskManagement, DiskProvisioning } from "../../model/enums.ts";
+import { DiskManagement, DiskProvisioning } from "../../model/enums.ts";
 import { VirtxError } from "../../model/error.ts";
 import { isLunPath } from "../../model/iscsi.ts";
 import { IMAGES_ROOT, isBelow } from "../../model/paths.ts";
-import { allDisks, type Disk, type Vmdef } from "../../model/vm.ts";
+import { allDisks, type Disk, isWritten, type Vmdef } from "../../model/vm.ts";
 import { isVolume, volumeAt, volumePoolPath } from "../../model/volume.ts";
 import { given } from "../../std/given.ts";
 import { unlessEmpty } from "./cloud_init.ts";
@@ -21,7 +21,7 @@ export function copyDefinition(def: Vmdef, name: string): Vmdef {
   const taken = new Set(allDisks(def).map(({ path }) => path));
   const impossible: string[] = [];
   const [osdisk = def.osdisk, ...disks] = allDisks(def).map((disk): Disk => {
-    if (disk.man !== DiskManagement.managed) return disk;
+    if (disk.man !== DiskManagement.managed || disk.readonly) return shared(disk);
     const path = copiedPath(disk, def.name, name, taken);
     if (path === undefined || disk.size === 0) {
       impossible.push(disk.path);
@@ -44,14 +44,14 @@ export function copyDefinition(def: Vmdef, name: string): Vmdef {
 }
 
 /**
- * Derives the definition of a clone. Each disk but CDs is copied, also one that virtxd does not manage.
+ * Derives the definition of a clone. Each disk that it writes to is copied, also an unmanaged one.
  * @param pool the path of the pool for the copies. By default each is beside the directory of its original
  * @throws VirtxError invalid: a disk is no image file
  */
 export function cloneDefinition(def: Vmdef, name: string, pool?: string): Vmdef {
   const taken = new Set(allDisks(def).map(({ path }) => path));
   const [osdisk = def.osdisk, ...disks] = allDisks(def).map((disk): Disk => {
-    if (disk.device === DiskDevice.cdrom) return disk;
+    if (!isWritten(disk)) return shared(disk);
     const parts = disk.path.split("/").slice(0, -1);
     const isOwnDirectory = parts.at(-1) === def.name && isBelow(parts.join("/"), IMAGES_ROOT);
     const beside = (isOwnDirectory ? parts.slice(0, -1) : parts).join("/");
@@ -64,6 +64,13 @@ export function cloneDefinition(def: Vmdef, name: string, pool?: string): Vmdef 
     return copyOfDisk(disk, disk.path.endsWith(".raw") ? path.replace(/qcow2$/, "raw") : path);
   });
   return { ...withOwnIdentity(def, name), osdisk, disks };
+}
+
+/** A disk as another VM gets it. A read-only one exists, and is not that VM's to delete. */
+export function shared(disk: Disk): Disk {
+  return disk.readonly
+    ? { ...disk, man: DiskManagement.unmanaged, prov: DiskProvisioning.none, size: 0 }
+    : disk;
 }
 
 /** A new managed disk with the content and the settings of another one. */

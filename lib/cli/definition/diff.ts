@@ -158,8 +158,9 @@ const NETS: Kind<Net> = {
 };
 
 /** How the host reads and writes a disk, in words. */
-export function cachingWords({ cache = "none", detect_zeroes, iothread }: Partial<Disk>): Words {
+export function cachingWords({ cache = "none", detect_zeroes, iothread, readonly }: Partial<Disk>): Words {
   return {
+    ...(readonly && { "access": "read-only" }),
     ...(iothread === false && { "iothread": "no I/O thread" }),
     ...(cache !== "none" && { "cache": `cache ${cache}` }),
     ...(detect_zeroes && { "detection of zeros": "detects zeros" }),

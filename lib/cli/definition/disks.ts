@@ -32,6 +32,7 @@ const DISK_KEYS = {
   iops: [],
   bandwidth: [],
   discard: [],
+  readonly: ["read-only"],
   cache: [],
   iothread: [],
   detect_zeroes: ["detect-zeroes"],
@@ -61,6 +62,7 @@ export function readDisk(field: Field): DiskDraft {
     given: givenOf({
       ...{ path: path && normaliseIscsi(path), size, device, bus, man, prov, iops, bandwidth },
       discard: table?.get("discard")?.flag(),
+      readonly: table?.get("readonly")?.flag(),
       cache: readChoice(table?.get("cache"), DISK_CACHES),
       iothread: table?.get("iothread")?.flag(),
       detect_zeroes: table?.get("detect_zeroes")?.flag(),
@@ -130,6 +132,7 @@ export function completeDisk(given: Partial<Disk> & { readonly path: string }): 
     ...(given.iops && { iops: given.iops }),
     ...(given.bandwidth && { bandwidth: given.bandwidth }),
     ...(given.discard && { discard: true }),
+    ...(given.readonly && { readonly: true }),
     ...(given.cache && given.cache !== "none" && { cache: given.cache }),
     ...(given.iothread === false && { iothread: false }),
     ...(given.detect_zeroes && { detect_zeroes: true }),

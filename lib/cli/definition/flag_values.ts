@@ -39,7 +39,7 @@ const SWITCHES: ReadonlyMap<string, boolean> = new Map(
 /** Gives the values of a disk or an interface the types that they have in a file. */
 function typed(table: Readonly<Record<string, string>>): Readonly<Record<string, unknown>> {
   const valueOf = (key: string, text: string) => {
-    if (/^(discard|linked|iothread|detect.zeroes)$/.test(key)) return SWITCHES.get(text) ?? text;
+    if (/^(discard|read-?only|linked|iothread|detect.zeroes)$/.test(key)) return SWITCHES.get(text) ?? text;
     if (key === "trunk") return text === "none" ? [] : text.split("+").map(numeric);
     return ["iops", "vlan", "mtu", "queues"].includes(key) ? numeric(text) : text;
   };

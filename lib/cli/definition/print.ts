@@ -108,7 +108,7 @@ function diskTree(disk: Disk): unknown {
     ...(disk.bandwidth && { bandwidth: sizeText(disk.bandwidth) }),
     ...given({ cache: disk.cache, detect_zeroes: disk.detect_zeroes, iothread: disk.iothread }),
     ...given({ discard: disk.discard, serial: disk.serial, image: disk.image, source: disk.source }),
-    ...given({ linked: disk.linked, backup: disk.backup }),
+    ...given({ readonly: disk.readonly, linked: disk.linked, backup: disk.backup }),
   };
 }
 

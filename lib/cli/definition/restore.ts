@@ -5,8 +5,8 @@ import { DiskDevice, DiskManagement, DiskProvisioning } from "../../model/enums.
 import { VirtxError } from "../../model/error.ts";
 import { type Image, IMAGE_FIELD } from "../../model/image.ts";
 import { IMAGES_ROOT, isBelow } from "../../model/paths.ts";
-import { allDisks, type Disk, type Vmdef } from "../../model/vm.ts";
-import { withOwnIdentity } from "./copy.ts";
+import { allDisks, type Disk, isWritten, type Vmdef } from "../../model/vm.ts";
+import { shared, withOwnIdentity } from "./copy.ts";
 import { completeDisk, directoryIn, newPath } from "./disks.ts";
 
 /**
@@ -16,8 +16,8 @@ import { completeDisk, directoryIn, newPath } from "./disks.ts";
  */
 export function restoredDefinition(backup: Backup, name: string | undefined, pool?: string): Vmdef {
   const { vmdef } = backup;
-  const known = allDisks(vmdef).filter(({ path, device }) =>
-    device === DiskDevice.cdrom || backup.disks.some((disk) => disk.path === path)
+  const known = allDisks(vmdef).filter((disk) =>
+    !isWritten(disk) || backup.disks.some(({ path }) => path === disk.path)
   );
   // Other tools may have given the guest a disk that its definition lacks.
   const others = backup.disks.filter(({ path }) => known.every((disk) => disk.path !== path));
@@ -107,11 +107,11 @@ function asNewFile(disk: Disk): Disk {
   return { ...disk, device: DiskDevice.disk, man: DiskManagement.managed, prov: DiskProvisioning.thin };
 }
 
-/** Gives each disk but CDs a new file in the directory of the VM. */
+/** Gives each disk that is written to or restored a new file in the directory of the VM. */
 function withNewFiles(def: Vmdef, all: readonly Disk[], pool: string | undefined): Vmdef {
   const taken = new Set<string>();
   const [osdisk = def.osdisk, ...disks] = all.map((disk) => {
-    if (disk.device === DiskDevice.cdrom) return disk;
+    if (!isWritten(disk) && disk.backup === undefined) return shared(disk);
     const path = newPath(disk, def.name, taken, pool);
     if (path === undefined) {
       throw new VirtxError("invalid", `No directory can have the name ${JSON.stringify(def.name)}`);

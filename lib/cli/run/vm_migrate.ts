@@ -62,6 +62,7 @@ function options(vm: VmItem, host: string, input: Input): VmMigrateOptions {
       deadline: deadline === undefined ? 0 : Math.ceil(parseDuration(deadline, "--deadline") / 1000),
       bandwidth: sizeOf(input.string("bandwidth"), "--bandwidth") ?? 0,
       connections: countOf(input.string("connections"), "--connections") ?? 0,
+      ...input.flag("copy-disks") && { copy_disks: true },
     }),
   };
 }

@@ -49,7 +49,7 @@ export async function printMigration(
       ...te > 0
         ? [["Took", span(te - ts)] as const]
         : [["Time left", timeleft > 0 ? span(timeleft) : "-"] as const],
-      ["Memory", `${percent(total - remaining, total)} of ${amount(total)}, ${amount(transferred)} sent`],
+      ["Data", `${percent(total - remaining, total)} of ${amount(total)}, ${amount(transferred)} sent`],
       ...rate > 0 ? [["Rate", `${amount(rate)}/s`] as const] : [],
       ["Downtime", `${downtime} ms`],
       ...throttle > 0 ? [["Slowed down by", `${throttle} %`] as const] : [],

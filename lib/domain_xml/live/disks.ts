@@ -149,6 +149,10 @@ export function* changedDisk(
     const what = `change the serial number or the discarding of "${path}"`;
     yield { key: `settings of ${key}`, field, what, remedy: AT_START };
   }
+  if (live.disk.readonly !== disk.readonly) {
+    const what = `make "${path}" ${disk.readonly ? "read-only" : "writable"}`;
+    yield { key: `access to ${key}`, field, what, remedy: AT_START };
+  }
   const hasThread = (of: XmlElement) => attribute(child(of, "driver"), "iothread") !== undefined;
   const isRetuned = live.disk.cache !== disk.cache || live.disk.detect_zeroes !== disk.detect_zeroes ||
     (live.disk.bus === disk.bus && hasThread(live.node) !== hasThread(node));

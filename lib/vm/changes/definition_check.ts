@@ -212,7 +212,10 @@ export class DefinitionChecker {
     const { diskUsers, owners } = this.#o;
     const gained = gainedDisks(def, old, plan);
     const existing = gained.filter(({ isMade }) => !isMade).map(({ path }) => path);
-    const found = await diskUsers.find(existing, vm, { bases: mayBeBases !== undefined });
+    const read = newlyRead(def, old);
+    const found = await diskUsers.find([...existing, ...read.map(({ path }) => path)], vm, {
+      bases: mayBeBases !== undefined,
+    });
     const obstacles: DefinitionObstacle[] = [];
     const refuse = (field: string, message: string) =>
       obstacles.push({ code: "disk_in_use", field, message });
@@ -224,7 +227,18 @@ export class DefinitionChecker {
       const owner = description === undefined ? await owners.recorded(path, vm) : { description, isVm: true };
       const clone = found.base.get(path);
       if (owner !== undefined) refuse(field, belongsTo(path, owner));
-      else if (clone !== undefined && !mayBeBases?.includes(path)) refuse(field, baseOfClone(path, clone));
+      else if (mayBeBases?.includes(path)) continue;
+      else if (clone !== undefined) refuse(field, baseOfClone(path, clone));
+      else if (found.read.has(path)) {
+        refuse(field, `disk "${path}" is read by ${found.read.get(path)}; it can only be shared as readonly`);
+      }
+    }
+    // If another host gives it a writer at this instant, QEMU's locks keep the two guests from running
+    // together.
+    for (const { field, path } of read) {
+      const writer = found.write.get(path);
+      if (writer === undefined || mayBeBases?.includes(path)) continue;
+      refuse(field, `disk "${path}" is written by ${writer}; make it readonly there first`);
     }
     return obstacles;
   }
@@ -362,10 +376,19 @@ interface GainedDisk {
 }
 
 function gainedDisks(def: Vmdef, old: Vmdef | undefined, { provision }: DiskPlan): readonly GainedDisk[] {
-  const had = new Set(old === undefined ? [] : allDisks(old).map(({ path }) => path));
+  const had = new Set(old && allDisks(old).filter(({ readonly }) => !readonly).map(({ path }) => path));
   const made = new Set(provision.map(({ disk }) => disk.path));
-  return namedDisks(def).filter(([, disk]) => isExclusive(disk) && !had.has(disk.path))
+  return namedDisks(def).filter(([, disk]) =>
+    made.has(disk.path) || (isExclusive(disk) && !had.has(disk.path))
+  )
     .map(([name, { path }]) => ({ field: `${name}.path`, path, isMade: made.has(path) }));
+}
+
+/** The read-only disks that a VM would get. */
+function newlyRead(def: Vmdef, old: Vmdef | undefined): readonly Omit<GainedDisk, "isMade">[] {
+  const had = new Set(old && allDisks(old).map(({ path }) => path));
+  return namedDisks(def).filter(([, { path, readonly }]) => readonly && !had.has(path))
+    .map(([name, { path }]) => ({ field: `${name}.path`, path }));
 }
 
 /**

@@ -16,7 +16,7 @@ export interface Growth extends Disk {
 
 /** Whether a disk is of the kind that virtxd enlarges. */
 export function canGrow(disk: Disk): boolean {
-  return ownsStorage(disk) && isBelow(disk.path, IMAGES_ROOT);
+  return ownsStorage(disk) && !disk.readonly && isBelow(disk.path, IMAGES_ROOT);
 }
 
 /**

@@ -15,11 +15,12 @@ import type { DefinitionObstacle } from "./obstacles.ts";
 /** Without its layers, the file of a disk has old data. So it can neither leave its VM nor be replaced. */
 export function layerObstacles(xml: string, old: Vmdef, def: Vmdef): readonly DefinitionObstacle[] {
   const stays = ({ path }: Disk) =>
-    allDisks(def).some((one) => one.path === path && one.device === DiskDevice.disk);
+    allDisks(def).some((one) => one.path === path && one.device === DiskDevice.disk && !one.readonly);
   return layeredDisks(xml, old).filter((disk) => !stays(disk)).map(({ path }) => ({
     code: "conflict",
     field: "vmdef.disks",
-    message: `disk "${path}" has snapshots, so it cannot be moved, replaced or removed; delete them first`,
+    message:
+      `disk "${path}" has snapshots, so it cannot be moved, replaced, shared or removed; delete them first`,
   }));
 }
 

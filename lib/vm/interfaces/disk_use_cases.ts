@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { BackedUpDisk, Backup, BackupOptions, Extent } from "../../model/backup.ts";
+import type { DiskUsage } from "../../model/disk_usage.ts";
 import type { Image } from "../../model/image.ts";
 import type { SnapshotList, SnapshotOptions } from "../../model/snapshot.ts";
 import type { OperationControl } from "../operations/operation_handle.ts";
@@ -43,9 +44,17 @@ export interface TemplateUseCases {
   dependents(name: string): Promise<readonly { readonly uuid: string; readonly name: string }[]>;
 }
 
+/** The space that the disks of this host's VMs take. */
+export interface DiskSpaceUseCases {
+  usage(uuid: string): Promise<readonly DiskUsage[]>;
+  /** Frees the space of zeros in the thin files of a VM that is off. Tells how many MiB that was. */
+  sparsify(uuid: string, control?: OperationControl): Promise<{ readonly freed: number }>;
+}
+
 /** Few hosts need these all the time, so their code is loaded by the first call. */
 export interface DiskUseCases {
   snapshots(): Promise<SnapshotUseCases>;
   backups(): Promise<BackupUseCases>;
   templates(): Promise<TemplateUseCases>;
+  space(): Promise<DiskSpaceUseCases>;
 }

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { MigrationVerdict } from "../../model/vm.ts";
-import type { DomainStatus, TargetCheck } from "../../wire/migrations.ts";
+import type { CopyStep, DomainStatus, TargetCheck } from "../../wire/migrations.ts";
 
 /**
  * The requests of migrations to other hosts. All throw a VirtxError if they fail. After `unreachable`,
@@ -31,4 +31,6 @@ export interface MigrationPeers {
    * guest (`conflict`).
    */
   discard(host: string, vm: string, signal: AbortSignal): Promise<void>;
+  /** Makes the host create, keep or remove the files for the local disks in the migration's record. */
+  copies(host: string, vm: string, step: CopyStep, signal: AbortSignal): Promise<void>;
 }

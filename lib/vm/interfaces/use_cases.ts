@@ -25,7 +25,7 @@ import type { LunView } from "../../storage/luns.ts";
 import type { IscsiNode } from "../../storage/open_iscsi.ts";
 import type { TrashedState } from "../../storage/trash_entries.ts";
 import type { Precondition } from "../local/definition_tag.ts";
-import type { DomainStatus, TargetCheck } from "../../wire/migrations.ts";
+import type { CopyStep, DomainStatus, TargetCheck } from "../../wire/migrations.ts";
 import type { OperationControl } from "../operations/operation_handle.ts";
 
 /** What is known of hosts that are away and of their VMs, and the removal of such a host. */
@@ -185,6 +185,11 @@ export interface MigrationTargetUseCases {
    * @throws VirtxError conflict: it runs here, or does not come from a migration
    */
   discardLeftover(uuid: string): Promise<void>;
+  /**
+   * Creates, keeps or removes the files into which the VM's local disks are copied.
+   * @throws VirtxError conflict: the migration is not at that step
+   */
+  arrivingDisks(uuid: string, step: CopyStep): Promise<void>;
 }
 
 /** A pool of files, with the VMs of this host that use it. */

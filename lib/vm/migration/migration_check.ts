@@ -26,7 +26,7 @@ export interface TargetCheckerOptions {
   readonly equipment: Pick<Equipment, "lacks">;
   readonly hostSettings: Pick<HostSettingsRecords, "of">;
   readonly inventory: Pick<Inventory, "host">;
-  readonly storage: Pick<Storage, "id" | "identify" | "iscsi" | "refusal" | "leases">;
+  readonly storage: Pick<Storage, "id" | "identify" | "iscsi" | "refusal" | "leases" | "arriving">;
   readonly iscsiLogins: Pick<IscsiLogins, "provide">;
   /** Knows the disks of this host's VMs only. The source checks those of other hosts. */
   readonly localDisks: Pick<DiskUsers, "users">;
@@ -102,6 +102,9 @@ export class TargetChecker {
   /** The owner of an iSCSI disk is found by its identity, so that comes first. */
   async #disks(request: TargetCheck, obstacles: Obstacles): Promise<void> {
     await Promise.all(request.disks.map((disk) => this.#disk(disk, obstacles)));
+    for (const why of await this.#o.storage.arriving.objections(request.vm, request.copies ?? [])) {
+      obstacles.require(false, "disk_copy", why);
+    }
     await this.#disksFree(request, obstacles);
     if (!request.live || obstacles.found.some(({ soft }) => !soft)) return;
     await this.#o.iscsiLogins.provide(request.disks.map(({ path }) => path).filter(isIscsi));
@@ -170,9 +173,9 @@ export class TargetChecker {
    * Checks that no other VM uses the disks. The block devices of a guest that runs are left out, see
    * {@link DiskOwners.requireOwn}.
    */
-  async #disksFree({ vm, disks, live }: TargetCheck, obstacles: Obstacles): Promise<void> {
+  async #disksFree({ vm, disks, copies = [], live }: TargetCheck, obstacles: Obstacles): Promise<void> {
     const { localDisks, owners } = this.#o;
-    const paths = disks.map(({ path }) => path).filter((path) => !live || !isLunPath(path));
+    const paths = [...disks, ...copies].map(({ path }) => path).filter((path) => !live || !isLunPath(path));
     const users = await localDisks.users(paths, vm);
     for (const path of paths) {
       const user = users.get(path) ?? (await owners.recorded(path, vm))?.description;

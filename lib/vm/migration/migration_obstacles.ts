@@ -49,6 +49,8 @@ export const OBSTACLES = {
   disk_missing: "a disk is not visible there, or not allowed",
   disk_other: "another file or device has the disk's path there",
   disk_size: "a disk has another size there",
+  disk_local: "a disk is in a local pool, and is not to be copied",
+  disk_copy: "a local disk cannot be copied there: its pool is missing or full, or its path is taken",
   disk_fence: "the host cannot register with a LUN that is fenced",
   disk_taken: "another VM has the disk",
   network: "a libvirt network is missing or inactive",

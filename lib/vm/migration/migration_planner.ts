@@ -6,7 +6,7 @@ import { isDefect } from "../../diagnostics/defect.ts";
 import { enumName, HostState, MigrationType } from "../../model/enums.ts";
 import { errorMessage, VirtxError } from "../../model/error.ts";
 import { virtxdAway } from "../../model/host_condition.ts";
-import type { MigrationObstacle, MigrationVerdict, VmMigrateOptions } from "../../model/vm.ts";
+import type { LocalDisk, MigrationObstacle, MigrationVerdict, VmMigrateOptions } from "../../model/vm.ts";
 import { needText } from "../../model/needs.ts";
 import { isVolume } from "../../model/volume.ts";
 import { compareVerdicts, overload } from "../../placement/ranking.ts";
@@ -40,6 +40,8 @@ export interface MigrationPlan {
   readonly autostart: boolean;
   /** The name with which the target logs in to the VM's iSCSI disks, if it has any. */
   readonly initiator: string | undefined;
+  /** The disks that are copied along. */
+  readonly copied: readonly LocalDisk[];
 }
 
 /** How long a host may take to check a VM: it looks at every disk. And to activate its volumes besides. */
@@ -83,12 +85,12 @@ export class MigrationPlanner {
       const ready = await this.#verdict(best.host, { ...request.check, follows: true });
       if (!ready.fits) throw this.#refusal(verb, [ready], options);
     }
-    const { unlocked, autostart } = request;
-    return { target: best.host, unlocked, autostart, initiator: best.initiator };
+    const { unlocked, autostart, copied } = request;
+    return { target: best.host, unlocked, autostart, copied, initiator: best.initiator };
   }
 
-  #describe(uuid: string, definition: string, { migration_type }: VmMigrateOptions) {
-    return describeForTarget(this.#o, uuid, definition, migration_type === MigrationType.live);
+  #describe(uuid: string, definition: string, { migration_type, copy_disks }: VmMigrateOptions) {
+    return describeForTarget(this.#o, uuid, definition, migration_type === MigrationType.live, copy_disks);
   }
 
   async #ask(
@@ -121,6 +123,7 @@ export class MigrationPlanner {
         ...tied,
         ...kept(verdict),
         ...untold,
+        ...leftLocal(request, verdict),
         ...this.#unconfirmedLeases(request, verdict),
         ...unconfirmedNeeds(check, verdict),
         ...overload(verdict.load),
@@ -262,6 +265,15 @@ function adding(verdict: MigrationVerdict, added: readonly MigrationObstacle[]):
 
 function against(code: ObstacleCode, message: string): MigrationObstacle {
   return { code, message };
+}
+
+/** Tells what to do about local disks that a host lacks. A bind mount looks local, but may be shared. */
+function leftLocal({ uncopied }: MigrationRequest, { obstacles }: MigrationVerdict): MigrationObstacle[] {
+  const lacking = obstacles.filter(({ code }) => code === "disk_missing" || code === "disk_other");
+  if (!uncopied.some((path) => lacking.some(({ message }) => message.includes(path)))) return [];
+  return [
+    against("disk_local", "a running VM can take its local disks along (virtx vm migrate --copy-disks)"),
+  ];
 }
 
 /** A host that knows nothing of needs would take a VM that cannot start there. */

@@ -33,22 +33,22 @@ export const NO_MIGRATION: MigrationInfo = {
 
 /** Converts libvirt's figures of a running or finished job to the units of the API. */
 export function progressOf(job: DomainJob, downtimelimit: number): MigrationInfo["progress"] {
-  const { dataTotal = 0, dataProcessed = 0, dataRemaining = 0, memoryRate = 0, memoryDirtyRate = 0 } = job;
+  const { dataTotal = 0, dataProcessed = 0, dataRemaining = 0, timeElapsedMs, memoryDirtyRate = 0 } = job;
+  // Local disks are sent before the memory, and libvirt tells no rate for them.
+  const rate = job.memoryRate || (timeElapsedMs ? 1_000 * dataProcessed / timeElapsedMs : 0);
   const expected = expectedDowntimeMs(job);
   return {
     total: Math.round(dataTotal / MIB),
     transferred: Math.round(dataProcessed / MIB),
     remaining: Math.round(dataRemaining / MIB),
-    rate: memoryRate / MIB,
+    rate: rate / MIB,
     dirtyrate: memoryDirtyRate / MIB,
     iteration: job.iteration ?? 0,
     downtime: Math.round(job.downtimeMs ?? (Number.isFinite(expected) ? expected : 0)),
     downtimelimit,
     // What the guest writes in the meantime has to be sent as well. That is a geometric series, which
     // converges only if the guest writes more slowly than its memory is sent.
-    timeleft: memoryRate > memoryDirtyRate
-      ? Math.round(1_000 * dataRemaining / (memoryRate - memoryDirtyRate))
-      : 0,
+    timeleft: rate > memoryDirtyRate ? Math.round(1_000 * dataRemaining / (rate - memoryDirtyRate)) : 0,
     throttle: job.autoConvergeThrottle ?? 0,
   };
 }

@@ -9,11 +9,13 @@ import { VirtxError } from "../../model/error.ts";
 import { countedMiB } from "../../model/hardware.ts";
 import { isKeptNet } from "../../model/kept.ts";
 import { DEVICES_ROOT, IMAGES_ROOT, isBelow, seedPath } from "../../model/paths.ts";
-import { allDisks, vcpus } from "../../model/vm.ts";
+import { COPIES_NEED } from "../../model/needs.ts";
+import { allDisks, type LocalDisk, vcpus } from "../../model/vm.ts";
 import type { Storage } from "../../storage/storage.ts";
 import { Seed } from "../guest/seed.ts";
 import { localVariables } from "../../domain_xml/variables.ts";
 import type { TargetCheck } from "../../wire/migrations.ts";
+import { localDisksIn, measureLocalDisks } from "./disk_copies.ts";
 import { diskPlaces } from "./disk_places.ts";
 
 /** The description of a VM with which other hosts are asked to take it. */
@@ -26,6 +28,9 @@ export interface MigrationRequest {
   readonly unlocked: boolean;
   /** Its disks that cannot be compared between the hosts; see {@link diskPlaces}. */
   readonly unseen: readonly string[];
+  /** Its disks in local pools that are copied along, and the paths of those that are not. */
+  readonly copied: readonly LocalDisk[];
+  readonly uncopied: readonly string[];
   /** Why it cannot leave this host, one text for each reason. */
   readonly bound: readonly string[];
   /** Whether libvirt starts it with its host. */
@@ -43,6 +48,7 @@ export async function describeForTarget(
   uuid: string,
   definition: string,
   live: boolean,
+  copiesDisks = false,
 ): Promise<MigrationRequest> {
   const { hypervisor, storage } = o;
   const xml = live ? await hypervisor.liveXml(uuid) : definition;
@@ -56,6 +62,8 @@ export async function describeForTarget(
   );
   const nets = [...def.nets, ...next.nets.filter(({ name }) => def.nets.every((net) => net.name !== name))];
   const named = new Set([...disks, ...files].map(({ path }) => path));
+  const copied = copiesDisks ? await measureLocalDisks(storage, xml, def) : [];
+  for (const { path } of copied) named.delete(path);
   const { comparable, unseen } = await diskPlaces(o, [...named], platform);
   const paths = [...comparable, ...(Seed.isAttached(uuid, xml) ? [seedPath(uuid)] : [])];
   const [version, cpu, kept, variables, identified] = await Promise.all([
@@ -67,7 +75,9 @@ export async function describeForTarget(
   ]);
   // A guest lists all features of its CPU, and those are compared anyway.
   const ofGuest = live ? needsInXml(xml).filter((need) => !need.startsWith("feature:")) : [];
-  const needs = [...new Set([...ofGuest, ...needsInXml(definition)])];
+  const needs = [
+    ...new Set([...copied.length > 0 ? [COPIES_NEED] : [], ...ofGuest, ...needsInXml(definition)]),
+  ];
   return {
     check: {
       vm: uuid,
@@ -84,6 +94,7 @@ export async function describeForTarget(
       hugepages: def.memory.hp,
       cpu,
       disks: identified,
+      ...(copied.length > 0 && { copies: copied.map(({ path, neededMiB }) => ({ path, neededMiB })) }),
       devices: platform.devices,
       objects: platform.objects,
       nets: nets.filter((net) => !isKeptNet(net)).map(({ name, nettype }) => ({ name, nettype })),
@@ -98,11 +109,15 @@ export async function describeForTarget(
       ...variables ? [variables] : [],
     ],
     unseen,
+    copied,
+    uncopied: copiesDisks ? [] : localDisksIn(storage, xml),
     autostart: kept.autostart,
-    // Only files have those locks. What is neither a file nor a device has no path in the model.
-    unlocked: disks.some(({ path, device }) =>
-      device !== DiskDevice.cdrom && (isBelow(path, DEVICES_ROOT) || !path.startsWith("/"))
-    ),
+    // Only files that both hosts open have those locks. What is neither a file nor a device has no path in
+    // the model.
+    unlocked: copied.length > 0 ||
+      disks.some(({ path, device }) =>
+        device !== DiskDevice.cdrom && (isBelow(path, DEVICES_ROOT) || !path.startsWith("/"))
+      ),
   };
 }
 

@@ -56,7 +56,7 @@ export class MigrationRun {
 
   /** Updates state and progress from libvirt's job. */
   progress(job: DomainJob, progress: MigrationInfo["progress"]): void {
-    const hasBegun = (job.memoryTotal ?? 0) > 0;
+    const hasBegun = (job.dataTotal ?? 0) > 0 || (job.memoryTotal ?? 0) > 0;
     const state = this.cancelled ? this.info.state : hasBegun ? MigrationState.active : MigrationState.setup;
     this.info = { ...this.info, progress, state };
   }
@@ -131,6 +131,7 @@ export function migrationOf(record: MigrationRecord, address: string): Migration
       ...(convergence.includes("postcopy") && { postCopy: true }),
       ...(connections > 0 && { parallelConnections: connections }),
       ...(bandwidth > 0 && { bandwidthMiBps: bandwidth }),
+      ...(record.copies && { copiedDisks: record.copies.disks.map(({ target }) => target) }),
     },
   };
 }

@@ -10,11 +10,14 @@ import type { MigrationRecords } from "../../registry/migration_record.ts";
 import type { Registry } from "../../registry/registry.ts";
 import type { Clock } from "../../std/clock.ts";
 import type { FaultHook } from "../../std/fault.ts";
+import type { Storage } from "../../storage/storage.ts";
 import type { DomainStatus } from "../../wire/migrations.ts";
 import type { Variables } from "../changes/variables.ts";
 import type { DesiredStates } from "../guest/desired_states.ts";
 import type { OperationLog } from "../operations/operation_log.ts";
 import type { VmHolders } from "../ownership/vm_holders.ts";
+import type { LocalVms } from "../local/local_vms.ts";
+import { discardOriginals } from "./disk_copies.ts";
 import { domainStatus } from "./domain_status.ts";
 import type { MigrationPeers } from "../interfaces/migration_peers.ts";
 import { migrationOf, type MigrationRun, type MigrationRuns } from "./migration_run.ts";
@@ -24,6 +27,8 @@ import { type Settlement, settlementOf } from "./migration_settlement.ts";
 export interface MigrationSettlerOptions {
   readonly hypervisor: Hypervisor;
   readonly monitor: HostMonitor;
+  readonly storage: Pick<Storage, "mark" | "discard">;
+  readonly vms: Pick<LocalVms, "nameOf">;
   readonly registry: Registry;
   readonly records: Pick<MigrationRecords, "remove">;
   readonly holders: Pick<VmHolders, "migrated">;
@@ -33,7 +38,10 @@ export interface MigrationSettlerOptions {
   readonly variables: Pick<Variables, "leave">;
   readonly clock: Clock;
   readonly log: Logger;
-  /** Fault points: `migrate.` followed by recorded, begun, ended, released, resumed, handed or settled. */
+  /**
+   * Fault points: `migrate.` followed by recorded, begun, prepared, ended, released, resumed, handed or
+   * settled.
+   */
   readonly fault?: FaultHook | undefined;
 }
 
@@ -129,11 +137,24 @@ export class MigrationSettler {
     await variables.leave(vm, await registry.read(vm));
     await registry.handOver(vm, target);
     await this.#faultPoint("handed");
+    await this.#leaveDisks(run);
     if (run.isAbandoned) return await this.#close(run, MigrationState.failed, TARGET_DIED);
     await this.#seeArrival(vm, target);
     await this.#close(run, MigrationState.completed, "");
     this.#runs.forgetLast(vm); // from now on the target answers questions about it
     this.#o.log.info("VM migrated", { vm, target, ms: run.info.te - run.info.ts });
+  }
+
+  /** The copies of local disks become the VM's disks. A target that is lost is not waited for. */
+  async #leaveDisks({ record, hasStayed }: MigrationRun): Promise<void> {
+    const { peers, storage, vms } = this.#o;
+    const { vm, target, copies } = record;
+    // After a failure the files here are the current ones, wherever the VM has gone since.
+    if (copies === undefined || hasStayed) return;
+    if (peers.address(target) !== undefined) {
+      await peers.copies(target, vm, "keep", AbortSignal.timeout(PEER_TIMEOUT_MS));
+    }
+    await discardOriginals(storage, record, vms.nameOf(vm));
   }
 
   /** Makes sure that clients see the VM on the target once they are told of the end. */
@@ -178,6 +199,7 @@ export class MigrationSettler {
     if (leftover === "unknown") {
       throw new VirtxError("unavailable", "the target may still have a part of the VM");
     }
+    if (run.record.copies) await peers.copies(target, vm, "remove", AbortSignal.timeout(PEER_TIMEOUT_MS));
     await this.#o.holders.migrated(vm, { from: target, to: run.record.source });
     await this.#close(run, run.info.state, run.info.reason);
     return false;

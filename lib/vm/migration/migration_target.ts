@@ -11,7 +11,7 @@ import { domainStatus } from "./domain_status.ts";
 import { orRefusal } from "./libvirt_check.ts";
 import { TargetChecker, type TargetCheckerOptions } from "./migration_check.ts";
 import type { ObstacleCode } from "./migration_obstacles.ts";
-import type { DomainStatus, TargetCheck } from "../../wire/migrations.ts";
+import type { CopyStep, DomainStatus, TargetCheck } from "../../wire/migrations.ts";
 import type { MigrationPeers } from "../interfaces/migration_peers.ts";
 import { ignoreNotFound } from "../../libvirt/ignore_not_found.ts";
 import { localVariables } from "../../domain_xml/variables.ts";
@@ -87,10 +87,12 @@ export class MigrationTarget {
     if (presence !== "paused") {
       throw new VirtxError("conflict", `Cannot resume VM ${vm} after its migration: it is ${presence} here`);
     }
-    const source = await this.#sourceOf("resume", vm, ({ held, running }, there) => {
+    const { source, copies } = await this.#recordOf("resume", vm, ({ held, running }, there) => {
       if (!held || !running) return "its migration does not hold it here";
       return there.presence === "absent" ? undefined : `it is ${there.presence} at its source`;
     });
+    // From now on they have the only current data, whatever the source does.
+    for (const { path } of copies?.disks ?? []) await this.#o.storage.arriving.keep(vm, path);
     await this.#o.hypervisor.resume(vm);
     this.#o.log.info("resumed a VM that has arrived", { vm, source });
   }
@@ -109,7 +111,7 @@ export class MigrationTarget {
     const live: readonly DomainStatus["presence"][] = presence === "incoming"
       ? ["running", "paused", "off"]
       : ["running"];
-    const source = await this.#sourceOf("discard", vm, (_record, there) => {
+    const { source } = await this.#recordOf("discard", vm, (_record, there) => {
       if (there.migrating) return "its migration is under way";
       return live.includes(there.presence) ? undefined : `it is ${there.presence} at its source`;
     });
@@ -122,22 +124,36 @@ export class MigrationTarget {
     log.info("discarded what a migration left", { vm, presence, source });
   }
 
+  /** Creates or removes the files for local disks while only the source has the VM, or keeps them after. */
+  async copies(vm: string, step: CopyStep): Promise<void> {
+    const { arriving } = this.#o.storage;
+    const { presence } = await this.look(vm);
+    const { copies } = await this.#recordOf(`${step} the disks of`, vm, (_record, there) => {
+      if (step === "keep") return there.presence === "absent" ? undefined : "it is still at its source";
+      if (presence !== "absent") return `it is ${presence} here`;
+      return there.presence === "absent" || there.migrating ? "it may have left its source" : undefined;
+    });
+    for (const disk of copies?.disks ?? []) {
+      await (step === "create" ? arriving.create(vm, disk) : arriving[step](vm, disk.path));
+    }
+  }
+
   /**
-   * The source of the VM's migration to this host, according to its record.
+   * The record of the VM's migration to this host.
    * @param objection returns why the record, or the status of the VM on the source, forbids the request
    * @throws VirtxError conflict: there is no such host
    */
-  async #sourceOf(
+  async #recordOf(
     verb: string,
     vm: string,
     objection: (record: MigrationRecord, there: DomainStatus) => string | undefined,
-  ): Promise<string> {
+  ): Promise<MigrationRecord> {
     const { migrations, monitor, peers, log } = this.#o;
     let reason = "no host has a record of a migration of it to this one";
     for (const record of await migrations.leadingTo(monitor.uuid, vm)) {
       const there = await peers.look(record.source, vm, AbortSignal.timeout(SOURCE_TIMEOUT_MS));
       const found = objection(record, there);
-      if (found === undefined) return record.source;
+      if (found === undefined) return record;
       reason = `${found}, host ${record.source}`;
     }
     log.warn("refused what only the source of a migration may ask", { vm, asked: verb, reason });

@@ -15,6 +15,7 @@ import {
   type VmMigrateOptions,
 } from "../../model/vm.ts";
 import type { Clock } from "../../std/clock.ts";
+import type { Storage } from "../../storage/storage.ts";
 import type { Variables } from "../changes/variables.ts";
 import type { IscsiLogins } from "../guest/iscsi_logins.ts";
 import type { PowerOffs } from "../guest/power_off.ts";
@@ -28,6 +29,7 @@ import { readable } from "../local/readable.ts";
 import type { BegunMigration } from "../interfaces/use_cases.ts";
 import type { BackupRuns } from "../local/backup_runs.ts";
 import type { VmWork } from "../changes/work.ts";
+import { beginCopies } from "./disk_copies.ts";
 import type { Migrations } from "./migrations.ts";
 import type { MigrationPlanner } from "./migration_planner.ts";
 import { lastMigration, remainder } from "./migration_progress.ts";
@@ -37,6 +39,7 @@ export interface MigrationUseCasesOptions {
   readonly hypervisor: Hypervisor;
   readonly monitor: HostMonitor;
   readonly inventory: Inventory;
+  readonly storage: Storage;
   readonly vms: LocalVms;
   readonly work: VmWork;
   readonly planner: MigrationPlanner;
@@ -90,7 +93,9 @@ export class MigrationUseCases {
       await owners.requireOwn(domain, "migrate", { running: isLive });
       const verb = `migrate VM "${name}"`;
       if (!isLive) await this.#o.guestLeases.requireIdle(domain, verb);
-      const { target, unlocked, autostart, initiator } = await planner.plan(uuid, domain.xml, options, verb);
+      const { target, unlocked, autostart, initiator, copied } = await planner
+        .plan(uuid, domain.xml, options, verb);
+      const copies = await beginCopies(this.#o.storage, uuid, copied);
       unlessCancelled(control, `Cannot ${verb}`);
       // The VM may have changed while other hosts were asked.
       const now = await vms.require(uuid, "migrate", migratable(options));
@@ -109,6 +114,7 @@ export class MigrationUseCases {
           held: unlocked,
           startedAt: clock(),
           options: { ...options, host: target },
+          ...copies && { copies },
         }, {
           autostart,
           rewrite: initiator === undefined ? undefined : this.#o.iscsiLogins.forHost(initiator),

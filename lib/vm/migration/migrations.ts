@@ -38,6 +38,8 @@ const FOLLOW_MS = 500, SETTLE_MS = 1_000;
 const LEFTOVER_MS = 3_000;
 /** The interval after a defect. */
 const DEFECT_MS = 60_000;
+/** How long the target may take to create the files for local disks. Thick ones can be slow. */
+const CREATION_TIMEOUT_MS = 600_000;
 /** How long an abort waits for the migration to end. */
 const ABORT_TIMEOUT_MS = 25_000;
 
@@ -65,7 +67,7 @@ const ABORT_TIMEOUT_MS = 25_000;
  * find out whether that happened. If the connection breaks at that moment, only QEMU's lock on each image
  * file prevents a second guest. Block devices have no such lock. So a guest with a writable block device is
  * kept paused on the target until libvirt has ended the one here. If the connection breaks then, one guest
- * runs here and a paused one is there, which is removed.
+ * runs here and a paused one is there, which is removed. The same holds for a guest whose disks are copied.
  */
 export class Migrations implements AsyncDisposable {
   readonly #o: MigrationsOptions;
@@ -253,7 +255,8 @@ export class Migrations implements AsyncDisposable {
     const { hypervisor, log } = this.#o;
     const { record } = run;
     let outcome: MigrationOutcome | undefined;
-    const moving = hypervisor.migrations.run(record.vm, options, run.abort.signal)
+    const moving = this.#createCopies(run)
+      .then(() => hypervisor.migrations.run(record.vm, options, run.abort.signal))
       .then((ended) => {
         outcome = ended;
       }, (error) => {
@@ -270,6 +273,14 @@ export class Migrations implements AsyncDisposable {
     if (!over) return; // virtxd ends, but libvirt continues
     await this.#faultPoint("ended");
     await this.#settleEventually(run, outcome === "completed");
+  }
+
+  /** libvirt only copies into files that exist. */
+  async #createCopies({ record: { vm, target, copies }, abort }: MigrationRun): Promise<void> {
+    if (copies === undefined) return;
+    const signal = AbortSignal.any([abort.signal, AbortSignal.timeout(CREATION_TIMEOUT_MS)]);
+    await this.#o.peers.copies(target, vm, "create", signal);
+    await this.#faultPoint("prepared");
   }
 
   /** Updates the progress, and does what is needed for the migration to end. */

@@ -9,7 +9,7 @@ import { VirtxError } from "../../model/error.ts";
 import type { MigrationVerdict } from "../../model/vm.ts";
 import { domainStatus } from "./domain_status.ts";
 import { checkLibvirt } from "./libvirt_check.ts";
-import type { DomainStatus, TargetCheck } from "../../wire/migrations.ts";
+import type { CopyStep, DomainStatus, TargetCheck } from "../../wire/migrations.ts";
 import { Obstacles, verdictOf } from "./migration_obstacles.ts";
 import type { MigrationPeers } from "../interfaces/migration_peers.ts";
 import { DISCARDABLE } from "./migration_target.ts";
@@ -133,6 +133,11 @@ export class MixedPeers implements MigrationPeers {
       if (presence !== "off") await libvirt.destroy(vm, { graceful: false }).catch(ignoreNotFound);
       await libvirt.undefine(vm, { keepVariables }).catch(ignoreNotFound);
     });
+  }
+
+  /** A host of the prototype is never the target of copies. */
+  copies(host: string, vm: string, step: CopyStep, signal: AbortSignal): Promise<void> {
+    return this.#o.peers.copies(host, vm, step, signal);
   }
 
   #asking<T>(host: string, task: (libvirt: AskedHost) => Promise<T>): Promise<T> {

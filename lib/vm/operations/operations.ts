@@ -44,6 +44,7 @@ const CANCELLABLE: readonly string[] = [
   "VmExportOva",
   "VmBackup",
   "VmTemplate",
+  "VmSparsify",
   "SnapshotDelete",
 ];
 

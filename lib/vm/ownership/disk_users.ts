@@ -32,8 +32,11 @@ export interface DiskHolders {
   held(wanted: readonly string[], except: string): Promise<readonly HeldDisk[]>;
 }
 
-/** For each use, the disks that VMs have, with a description of one such VM. `any` includes backing files. */
-export type FoundUsers = Readonly<Record<HeldDisk["use"], ReadonlyMap<string, string>>>;
+/**
+ * For each use, the disks that VMs have, with a description of one such VM. `any` includes backing files.
+ * `read` has those that a VM has as a read-only disk or a CD.
+ */
+export type FoundUsers = Readonly<Record<HeldDisk["use"] | "read", ReadonlyMap<string, string>>>;
 
 /** Dependencies of {@link DiskUsers}. */
 export interface DiskUsersOptions {
@@ -81,7 +84,10 @@ export class DiskUsers {
    */
   async find(paths: readonly string[], except: string, { bases = false } = {}): Promise<FoundUsers> {
     const { sources, storage, clones } = this.#o;
-    const found = { own: new Map(), write: new Map(), any: new Map(), base: new Map(), perhaps: new Map() };
+    const found = {
+      ...{ own: new Map(), write: new Map(), any: new Map() },
+      ...{ read: new Map(), base: new Map(), perhaps: new Map() },
+    };
     if (paths.length === 0) return found;
     const held = (await Promise.all(sources.map((source) => source.held(paths, except)))).flat();
     if (bases && clones !== undefined) {
@@ -104,6 +110,7 @@ export class DiskUsers {
     const others = new Set(held.map(({ path }) => path));
     const same = Map.groupBy(await storage.sameFiles(paths, others), ({ other }) => other);
     const note = (path: string, use: HeldDisk["use"], user: string) => {
+      if (use === "any") found.read.set(path, user);
       for (const one of use === "base" || use === "perhaps" ? [use, "any"] as const : COUNTS_AS[use]) {
         if (!found[one].has(path)) found[one].set(path, user);
       }

@@ -2,11 +2,10 @@
 import { ifReadable } from "../../domain_xml/if_readable.ts";
 import { textOfDisk } from "../../domain_xml/iscsi.ts";
 import { type DiskUse, heldDisks, mayName, writableDisks } from "../../domain_xml/writable_disks.ts";
-import { DiskDevice } from "../../model/enums.ts";
 import { isIscsi, isLunPath } from "../../model/iscsi.ts";
 import { DEVICES_ROOT, IMAGES_ROOT, isBelow } from "../../model/paths.ts";
 import type { Hypervisor } from "../../libvirt/hypervisor.ts";
-import type { Disk } from "../../model/vm.ts";
+import { type Disk, isWritten } from "../../model/vm.ts";
 import { isVolume } from "../../model/volume.ts";
 import type { Registry } from "../../registry/registry.ts";
 import type { Storage } from "../../storage/storage.ts";
@@ -67,11 +66,11 @@ export function isCommon(path: string): boolean {
 }
 
 /**
- * Whether only one VM may have the disk. CD-ROMs are read-only, so those may be shared. A disk without a path
- * is not on our storage.
+ * Whether only one VM may have the disk. Those that are only read may be shared. A disk without a path is not
+ * on our storage.
  */
 export function isExclusive(disk: Disk): boolean {
-  return disk.device !== DiskDevice.cdrom && (disk.path.startsWith("/") || isIscsi(disk.path));
+  return isWritten(disk) && (disk.path.startsWith("/") || isIscsi(disk.path));
 }
 
 /**

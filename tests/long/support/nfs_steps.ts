@@ -127,6 +127,26 @@ export const NFS_STEPS: Readonly<Record<string, (hosts: KernelHosts) => Promise<
     assert.equal(await owners(hosts, "ds/base.raw ds/clone.qcow2 ds/nvram/*"), QEMU_USER);
   },
 
+  async "layers and backups work for QEMU's user, and the server copies a clone"({ one }) {
+    await one.virtx("vm kill db --yes");
+    await one.virtx("ha disable db");
+    await one.virtx("vm start db");
+    for (
+      const line of ["snapshot create db a", "vm backup db", "snapshot delete db a --yes", "vm kill db --yes"]
+    ) {
+      await one.virtx(line);
+    }
+    assert.equal(await one.guest.must("ls /vms/ds/db"), "disk.raw\n");
+    await one.virtx("vm clone db copy");
+    await one.guest.must(`cmp ${EXPORTED}/${IMAGE} ${EXPORTED}/ds/copy/disk0.raw`);
+    assert.match(await one.guest.must("cat /proc/self/mountstats"), /^\s*COPY: [1-9]/m);
+    await one.guest.must(
+      "head -c 1M /dev/zero | dd of=/vms/ds/copy/disk0.raw bs=1M seek=2 conv=notrunc,fsync",
+    );
+    await one.virtx("vm sparsify copy");
+    assert.match(await one.guest.must("cat /proc/self/mountstats"), /^\s*DEALLOCATE: [1-9]/m);
+  },
+
   async "the doctor names a harmful option, and advises a shorter lease time"({ one }) {
     const { stdout } = await one.guest.run(`mkdir -p /vms/ds/soft /vms/other
       mount -t nfs4 -o vers=4.2,soft 192.0.2.1:/other /vms/ds/soft; /san/bin/virtxd doctor -o json`);

@@ -54,6 +54,13 @@ Deno.test("libvirt gets the certificates of its host, and uses new ones when the
   await Deno.writeTextFile(path, "an administrator's");
   assert.equal(await certificates.update(libvirt), false);
   assert.ok(health.conditions[0]?.reason.includes(path));
+
+  // Its own new files are written meanwhile, and it has to read them later.
+  held.replace({ ...(await securedHost({ authority })).credentials, qemu: held.current.qemu });
+  assert.equal(await certificates.update(libvirt), false);
+  await Deno.remove(path);
+  assert.ok(await certificates.update(libvirt));
+  assert.equal(updates, 4);
 });
 
 Deno.test("libvirt refuses removed hosts as soon as the list of their certificates is there", async () => {

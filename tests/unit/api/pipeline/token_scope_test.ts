@@ -9,6 +9,7 @@ import type { Vmdef } from "../../../../lib/model/vm.ts";
 import { isInScope, type VmScope } from "../../../../lib/model/vm_scope.ts";
 import { settlesWithin } from "../../../../lib/std/timeout.ts";
 import { until } from "../../../../scripts/lab/until.ts";
+import { ALL_PARTS } from "../../../support/all_parts.ts";
 import { ApiCluster, type ApiHost } from "../../../support/api_cluster.ts";
 import { apiFixture } from "../../../support/api_fixture.ts";
 import { EventReader } from "../../../support/event_reader.ts";
@@ -117,7 +118,7 @@ async function withTokenForHost(scope: VmScope = {}) {
   await using held = new AsyncDisposableStack();
   const hosts = held.use(await AccessHosts.create());
   const { access } = held.use(await hosts.open({ isSigner: true }));
-  const cluster = held.use(await ApiCluster.start(2, { access }));
+  const cluster = held.use(await ApiCluster.start(2, { access, disks: ALL_PARTS.disks }));
   const [a, b] = [cluster.host(0), cluster.host(1)];
   const vms: string[] = [];
   for (const [at, host] of [a, b].entries()) {
@@ -168,6 +169,7 @@ Deno.test("a token for a host shows and changes nothing of others, whichever hos
     const refused: readonly (readonly [string, string, unknown?])[] = [
       ["GET", `/vms/${foreign}`],
       ["GET", `/vms/${foreign}/runstate`],
+      ["GET", `/vms/${numberedUuid(99)}/backups`],
       ["GET", `/hosts/${b.uuid}`],
       ["GET", `/hosts/${b.uuid}/domains?name=x`],
       ["GET", `/operations?host=${b.uuid}`],

@@ -23,4 +23,7 @@ Deno.test("a disk that stays with a guest keeps its lease", () => {
 Deno.test("the memory of a guest is counted as the kind that it has", () => {
   const memory = { ...SMALL_VMDEF.memory, hp: !SMALL_VMDEF.memory.hp };
   assert.match(refused(SMALL_VMDEF, { ...SMALL_VMDEF, memory }), /hugepages/);
+  const huge = { ...SMALL_VMDEF, memory: { ...SMALL_VMDEF.memory, hp: true } };
+  assert.match(refused(huge, { ...huge, hugepage_size: 1_024 }), /hugepages/);
+  assert.equal(refused({ ...huge, hugepage_size: 1_024 }, huge), "", "a request without the size keeps it");
 });

@@ -1,0 +1,116 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import { VirtxError } from "../model/error.ts";
+import { isBelow } from "../model/paths.ts";
+import type { LocalDisk } from "../model/vm.ts";
+import { isForSeveralHosts } from "../posix/mounts.ts";
+import { onStorage } from "../posix/storage_error.ts";
+import type { Tree } from "../posix/tree.ts";
+import type { FaultHook } from "../std/fault.ts";
+import type { CreatedDisk } from "./created_disk.ts";
+import { Creation, tempPathOf } from "./creation.ts";
+import { ImageFiles } from "./image_files.ts";
+import { locateImage, nameBelowRoot } from "./location.ts";
+import type { PoolRoom } from "./pool_room.ts";
+import type { Pools } from "./pools.ts";
+import type { QemuImg } from "./qemu_img.ts";
+
+/** Dependencies of {@link ArrivingDisks}. */
+export interface ArrivingDisksOptions {
+  /** /vms/ds */
+  readonly tree: Tree;
+  readonly pools: Pools;
+  readonly room: PoolRoom;
+  readonly qemuImg: QemuImg;
+  /** See {@link Creation}. */
+  readonly fault: FaultHook;
+}
+
+/**
+ * The files into which a live migration copies disks from a local pool of another host. Each has the path
+ * that it had there, and a second name until its guest has arrived (see {@link Creation}). That name only
+ * depends on the VM. So it tells at any later time that the copy is unfinished, without any record.
+ */
+export class ArrivingDisks {
+  readonly #o: ArrivingDisksOptions;
+  readonly #creation: Creation;
+
+  constructor(options: ArrivingDisksOptions) {
+    this.#o = options;
+    this.#creation = new Creation(options.tree, options.fault);
+  }
+
+  /** Whether a path is in a pool whose file system only this host can use. */
+  isLocal(path: string): boolean {
+    return [...this.#o.pools.mounted()].some(([at, mount]) => isBelow(path, at) && !isForSeveralHosts(mount));
+  }
+
+  /** Whether an unfinished copy for this VM has the path. */
+  async isUnfinished(vm: string, path: string): Promise<boolean> {
+    if (!this.isLocal(path)) return false;
+    const { tree } = this.#o;
+    const [file, temp] = [tree.at(nameBelowRoot(path)), tree.at(nameBelowRoot(namesOf(vm, path).temp))];
+    return await onStorage(
+      `Cannot look at disk "${path}"`,
+      async () => await tree.files.lstat(temp) !== undefined && await new ImageFiles(tree).isOne(file, temp),
+    );
+  }
+
+  /** Why these disks of a VM cannot be copied to this host. Changes nothing. */
+  async objections(
+    vm: string,
+    disks: readonly Pick<LocalDisk, "path" | "neededMiB">[],
+  ): Promise<readonly string[]> {
+    const { tree, room } = this.#o;
+    const found: string[] = [];
+    const needed = new Map<string, number>();
+    for (const { path, neededMiB } of disks) {
+      await onStorage(`Cannot copy disk "${path}"`, async () => {
+        const { name, directory } = locateImage(path);
+        if (!this.isLocal(path)) return void found.push(`no local pool is mounted here for disk "${path}"`);
+        const exists = (await tree.missing(directory)).length === 0 && await tree.files.lstat(tree.at(name));
+        if (exists && !await this.isUnfinished(vm, path)) found.push(`a file "${path}" exists here already`);
+        const pool = await room.poolOf(path);
+        needed.set(pool, (needed.get(pool) ?? 0) + neededMiB);
+      });
+    }
+    for (const [pool, mib] of needed) {
+      if (mib <= await room.spareMiB(pool)) continue;
+      found.push(
+        `its disks in pool ${pool} need ${mib} MiB, and only ${await room.freeMiB(pool)} MiB are free`,
+      );
+    }
+    return found;
+  }
+
+  /** Creates the empty file, instead of an earlier unfinished one. It replaces no other file. */
+  async create(vm: string, { path, bytes, thick }: LocalDisk): Promise<void> {
+    await this.remove(vm, path);
+    const image = { format: locateImage(path).format, sizeMiB: bytes / 2 ** 20, thick };
+    await onStorage(
+      `Cannot create disk "${path}"`,
+      () => this.#creation.create(namesOf(vm, path), (path) => this.#o.qemuImg.create({ ...image, path })),
+    );
+  }
+
+  /** Makes the copy an ordinary disk. May be repeated. */
+  async keep(vm: string, path: string): Promise<void> {
+    await onStorage(`Cannot keep disk "${path}"`, () => this.#creation.commit(this.#local(vm, path)));
+  }
+
+  /** Removes the copy if it is unfinished, and no other file. May be repeated. */
+  async remove(vm: string, path: string): Promise<void> {
+    await onStorage(`Cannot remove the copy of disk "${path}"`, async () => {
+      await this.#creation.undo(this.#local(vm, path));
+      await new ImageFiles(this.#o.tree).prune(locateImage(path).directory);
+    });
+  }
+
+  #local(vm: string, path: string): CreatedDisk {
+    if (this.isLocal(path)) return namesOf(vm, path);
+    throw new VirtxError("storage", "no local pool is mounted there on this host");
+  }
+}
+
+function namesOf(vm: string, path: string): CreatedDisk {
+  return { path, temp: tempPathOf(path, `arriving-${vm}`), directories: [] };
+}

@@ -1,0 +1,91 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import { plainImageProblem } from "../domain_xml/disk_files.ts";
+import { parseAllDisks } from "../domain_xml/parse.ts";
+import { readTree } from "../domain_xml/snapshots.ts";
+import { OFF } from "../model/desired_state.ts";
+import type { DiskUsage } from "../model/disk_usage.ts";
+import { DiskDevice, DiskProvisioning } from "../model/enums.ts";
+import { VirtxError } from "../model/error.ts";
+import { IMAGES_ROOT, isBelow } from "../model/paths.ts";
+import { filesOfDisk } from "../model/snapshot_tree.ts";
+import { isWritten } from "../model/vm.ts";
+import { onStorage } from "../posix/storage_error.ts";
+import { toMiB } from "../storage/image.ts";
+import type { DiskSpaceUseCases } from "./interfaces/disk_use_cases.ts";
+import { type OperationControl, unlessCancelled } from "./operations/operation_handle.ts";
+import { LayeredVm } from "./snapshots/layered_vm.ts";
+import type { SnapshotsOptions } from "./snapshots/snapshots.ts";
+
+/** Tells what the disks of this host's VMs take on the storage, and gives back what they do not need. */
+export class DiskSpace implements DiskSpaceUseCases {
+  constructor(private readonly o: SnapshotsOptions) {}
+
+  async usage(uuid: string): Promise<readonly DiskUsage[]> {
+    const { vms, storage } = this.o;
+    const verb = "measure the disks of";
+    const xml = vms.find(uuid, verb).xml ?? await vms.askDefinition(uuid, verb);
+    return await onStorage(`Cannot ${vms.what(uuid, verb)}`, () => {
+      const tree = readTree(xml);
+      const disks = parseAllDisks(xml).filter(({ path, device }) =>
+        path !== "" && device !== DiskDevice.cdrom
+      );
+      return Promise.all(disks.map(async ({ path }) => {
+        const { capacity = 0, allocation = 0 } = await storage.measure(path).catch(unlessUnknown) ?? {};
+        const snapshots = await this.#physicalMiB(filesOfDisk(tree, path));
+        return { path, size: toMiB(capacity), physical: toMiB(allocation) + snapshots, snapshots };
+      }));
+    });
+  }
+
+  async sparsify(uuid: string, control?: OperationControl): Promise<{ readonly freed: number }> {
+    const { vms, work, turns, storage: { layers }, cloneBases, requireNoBackup, log } = this.o;
+    const what = vms.what(uuid, "sparsify");
+    return await work.onStorage(uuid, "sparsify", async () => {
+      requireNoBackup(uuid, what);
+      await using vm = await LayeredVm.open(this.o, uuid, "sparsify", OFF);
+      // The new time of a backing file would look like damage to its clones.
+      await cloneBases.requireNone(vm.domain, "sparsify");
+      return await onStorage(`Cannot ${what}`, async () => {
+        const files = thinFiles(vm.domain.xml, control);
+        const progress = { total: await this.#physicalMiB(files), done: 0, rate: 0, timeleft: 0 };
+        control?.follow(() => ({ ...progress, done: Math.min(Math.floor(progress.done), progress.total) }));
+        for (const file of files) {
+          for await (const mib of layers.sparsify(file)) {
+            progress.done += mib;
+            unlessCancelled(control, "not all is done");
+            if (!work.isClosing && !turns.isAwaited(uuid)) continue;
+            throw new VirtxError("cancelled", "another operation goes first; try again");
+          }
+        }
+        const freed = Math.max(0, progress.total - await this.#physicalMiB(files));
+        log.info("disks sparsified", { vm: uuid, mib: freed });
+        return { freed };
+      });
+    }, { signal: control?.signal });
+  }
+
+  async #physicalMiB(files: readonly string[]): Promise<number> {
+    const sizes = await Promise.all(files.map((file) => this.o.storage.layers.physicalMiB(file)));
+    return sizes.reduce((sum, mib) => sum + mib, 0);
+  }
+}
+
+/** The files of the thin disks that a VM writes to, with their layers. It warns about the other disks. */
+function thinFiles(xml: string, control: OperationControl | undefined): readonly string[] {
+  const { thin = [], other = [] } = Object.groupBy(parseAllDisks(xml).filter(isWritten), ({ path, prov }) => {
+    const isPlain = isBelow(path, IMAGES_ROOT) && plainImageProblem(xml, path) === undefined;
+    return isPlain && prov !== DiskProvisioning.thick ? "thin" : "other";
+  });
+  if (other.length > 0) {
+    control?.warn(`no thin files, and left as they are: ${other.map(({ path }) => path).join(", ")}`);
+  }
+  const tree = readTree(xml);
+  return thin.flatMap((
+    { path },
+  ) => [path, ...filesOfDisk(tree, path).filter((file) => file.endsWith(".qcow2"))]);
+}
+
+/** A disk that is missing, or that only libvirt reaches, does not hide the others. */
+function unlessUnknown(error: unknown): undefined {
+  if (!(error instanceof VirtxError) || (error.kind !== "invalid" && error.kind !== "denied")) throw error;
+}

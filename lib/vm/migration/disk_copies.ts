@@ -1,0 +1,83 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+/** The source's part in a live migration that takes local disks along. */
+import { layersOver, plainImageProblem } from "../../domain_xml/disk_files.ts";
+import { guestTarget } from "../../domain_xml/live/plan.ts";
+import { writableDisks } from "../../domain_xml/writable_disks.ts";
+import { DiskProvisioning } from "../../model/enums.ts";
+import { VirtxError } from "../../model/error.ts";
+import { allDisks, type LocalDisk, type Vmdef } from "../../model/vm.ts";
+import { onStorage } from "../../posix/storage_error.ts";
+import type { DiskCopies, MigrationRecord } from "../../registry/migration_record.ts";
+import { toMiB } from "../../storage/image.ts";
+import type { Storage } from "../../storage/storage.ts";
+
+/** The files in local pools that a VM writes to. */
+export function localDisksIn(storage: Pick<Storage, "arriving">, xml: string): readonly string[] {
+  return writableDisks(xml).filter((path) => storage.arriving.isLocal(path));
+}
+
+/**
+ * Measures the local disks of a guest.
+ * @throws VirtxError conflict: one cannot be copied
+ */
+export async function measureLocalDisks(
+  storage: Pick<Storage, "arriving" | "layers">,
+  live: string,
+  def: Vmdef,
+): Promise<readonly LocalDisk[]> {
+  const disks: LocalDisk[] = [];
+  for (const path of localDisksIn(storage, live)) {
+    await onStorage(`Cannot migrate VM "${def.name}" with disk "${path}"`, async () => {
+      const problem = layersOver(live, path).length > 0
+        ? "has snapshots; delete them first"
+        : plainImageProblem(live, path);
+      if (problem !== undefined) throw new VirtxError("conflict", `it ${problem}`);
+      const { bytes, physicalMiB, format, bases } = await storage.layers.content([path]);
+      if (bases) {
+        throw new VirtxError("conflict", "it is linked to an image; virtx vm move-disk makes it complete");
+      }
+      const thick = allDisks(def).some((one) => one.path === path && one.prov === DiskProvisioning.thick);
+      // QEMU writes the holes of a raw disk as zeros, unless the disk discards.
+      const neededMiB = thick || format === "raw" ? toMiB(bytes) : physicalMiB;
+      disks.push({ path, target: guestTarget(live, path) ?? "", bytes, thick, neededMiB });
+    });
+  }
+  return disks;
+}
+
+/** What the record of a migration says about these disks. Undefined if there are none. */
+export async function beginCopies(
+  storage: Pick<Storage, "arriving" | "mark">,
+  vm: string,
+  disks: readonly LocalDisk[],
+): Promise<DiskCopies | undefined> {
+  if (disks.length === 0) return undefined;
+  const marked = disks.map(async (disk) => {
+    await storage.arriving.keep(vm, disk.path); // the host that it came from may never have said so
+    const { inode = "", born } = await storage.mark(disk.path) ?? {};
+    return { ...disk, inode, born };
+  });
+  return { id: crypto.randomUUID(), disks: await Promise.all(marked) };
+}
+
+/**
+ * Moves the files that a guest has left into the trash. They are outdated, and a start with them would lose
+ * what the guest has written since. Other files at their paths stay. May be repeated.
+ * @param name of the VM
+ * @throws VirtxError storage
+ */
+export async function discardOriginals(
+  storage: Pick<Storage, "mark" | "discard">,
+  { vm, source, copies }: MigrationRecord,
+  name: string,
+): Promise<void> {
+  if (copies === undefined) return;
+  const files = [];
+  for (const { path, inode, born } of copies.disks) {
+    const mark = await storage.mark(path);
+    if (mark?.inode === inode && mark.born === born) files.push({ path, mark });
+  }
+  const removal = { id: copies.id, vm, name, host: source, xml: undefined, files, now: false };
+  const { failures } = await storage.discard(removal);
+  if (failures.length > 0) throw new VirtxError("storage", failures.join("; "));
+}

@@ -1,0 +1,123 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+/** Live migration that takes disks along from a pool that each host has for itself. */
+import assert from "node:assert/strict";
+import { ageRecords } from "../lab/support/age_records.ts";
+import { CliHost } from "../lab/support/cli_host.ts";
+import { LabCluster } from "../lab/support/lab_cluster.ts";
+import { secureLab } from "../lab/support/secured_hosts.ts";
+import { ServingGuest } from "../lab/support/serving_guest.ts";
+import { TestLab } from "../lab/support/test_lab.ts";
+import { Writer } from "../lab/support/writer.ts";
+import { dependentSteps } from "../support/dependent_steps.ts";
+import { seededRandom } from "../support/virtual_time.ts";
+import { KnownVm } from "./support/known_vm.ts";
+
+const POOL = "/vms/ds/local";
+/** All files of VMs in the pool, also hidden ones. */
+const FILES = `find ${POOL} -name .virtxd -prune -o -type f -printf '%f\\n' | sort`;
+const BOTH = /^a.qcow2\nb.raw\n$/, NONE = /^$/;
+
+async function mountPool(lab: TestLab, n: number): Promise<void> {
+  await lab.host(n).exec(["sh", "-c", `mkdir -p ${POOL} /srv/local && mount --bind /srv/local ${POOL}`]);
+}
+
+Deno.test("a guest that writes takes its local disk along, encrypted", async () => {
+  await using lab = await TestLab.up({ hosts: 2 });
+  await secureLab(lab);
+  for (const n of [1, 2]) await mountPool(lab, n);
+  await using cluster = await LabCluster.start(lab);
+  const [one, two] = [await CliHost.set(cluster, 1), await CliHost.set(cluster, 2)];
+  await using guest = await ServingGuest.start(one, `--disk ${POOL}/web1/data.qcow2,size=10GiB`);
+  await guest.run("yes | dd of=/dev/vdb bs=1M count=24 seek=100 iflag=fullblock conv=fsync");
+  const writer = await Writer.start(guest, "/dev/vdb");
+  assert.match((await one.sh("virtx vm migrate web1")).stderr, /virtx vm migrate --copy-disks/);
+
+  await one.must("virtx vm migrate web1 --copy-disks --bandwidth 1MiB --no-wait");
+  await one.shows("virtx vm get web1 --migration", /Rate/);
+  await one.must("virtx vm migrate web1 --abort");
+  await two.shows(FILES, NONE);
+
+  await one.must("virtx vm migrate web1 --copy-disks");
+  await guest.follow(two.host);
+  await writer.stopAndCheck();
+  assert.equal(await guest.run("dd if=/dev/vdb bs=1M count=24 skip=100 2>/dev/null | grep -c y"), "12582912");
+  assert.deepEqual([await one.must(FILES), await two.must(FILES)], ["", "data.qcow2\n"]);
+  assert.match(await one.must("virtx trash list"), /web1/);
+  assert.ok(Number.parseInt(await two.must(`du -m ${POOL}/web1/data.qcow2`)) < 64, "the copy is thin");
+});
+
+Deno.test("no fault in a migration with local disks loses data, or leaves a copy that could be used", async (t) => {
+  const step = dependentSteps(t);
+  await using lab = await TestLab.up({ hosts: 2 });
+  await mountPool(lab, 1);
+  await using cluster = await LabCluster.start(lab);
+  const desks = [await CliHost.set(cluster, 1), await CliHost.set(cluster, 2)];
+  const vm = await KnownVm.start(cluster, seededRandom(1), `${POOL}/known`);
+  const other = () => desks[2 - vm.at] as CliHost;
+  const migrate = vm.line("vm migrate --copy-disks");
+  const refusal = async () => (await vm.desk.sh(migrate)).stderr;
+  /** Waits until one host has the guest and its files, and the other one nothing. */
+  const settled = async () => {
+    await vm.desk.shows("ls /vms/xml/*/.migrations/*.json", NONE);
+    if ((await vm.desk.sh(`virsh domstate ${vm.uuid}`)).code !== 0) vm.at = 3 - vm.at;
+    assert.match(await vm.desk.must(`virsh domstate ${vm.uuid}`), /running/);
+    assert.match(await vm.desk.must(FILES), BOTH);
+    assert.match(await other().must(FILES), NONE);
+    await vm.check("after the migration");
+    await vm.write();
+  };
+
+  await step("it is refused without the pool, with a file in the way, and with snapshots", async () => {
+    assert.match(await refusal(), /no local pool is mounted here/);
+    await mountPool(lab, 2);
+    await other().must(`mkdir ${POOL}/known && echo precious > ${POOL}/known/b.raw`);
+    assert.match(await refusal(), /b.raw" exists here already/);
+    assert.equal(await other().must(`cat ${POOL}/known/b.raw && rm ${POOL}/known/b.raw`), "precious\n");
+    await vm.must("snapshot create a");
+    assert.match(await refusal(), /it has snapshots; delete them first/);
+    await vm.flatten();
+    await vm.write();
+  });
+
+  await step("a paused guest stays paused, and its copies are kept", async () => {
+    await vm.must("vm pause");
+    await vm.desk.must(migrate);
+    assert.match(await other().must(`virsh domstate ${vm.uuid}`), /paused/);
+    await vm.must("vm resume");
+    await settled();
+  });
+
+  const points = [
+    ...["begun", "prepared", "ended", "resumed", "handed"].map((at) => ["source", `migrate.${at}`]),
+    ["source", "trash.renamed"],
+    ...["reserved", "linked", "committed"].map((at) => ["target", `arriving.${at}`]),
+  ];
+  for (const [whose, point = ""] of points) {
+    await step(`virtxd of the ${whose} is killed at ${point}`, async () => {
+      const n = whose === "source" ? vm.at : 3 - vm.at;
+      await cluster.startDaemon(n, { env: { VIRTX_TEST_STOP_AT: point } });
+      await vm.desk.must(`${migrate} > /dev/null 2>&1 &`);
+      await cluster.daemon(n).says("halted at a fault point");
+      await cluster.killDaemon(n);
+      await cluster.startDaemon(n);
+      await settled();
+    });
+  }
+
+  await step("the source dies in the copy: the target does not take the VM over", async () => {
+    await cluster.startDaemon(vm.at, { env: { VIRTX_TEST_STOP_AT: "migrate.prepared" } });
+    await vm.desk.must(`${migrate} > /dev/null 2>&1 &`);
+    await cluster.daemon(vm.at).says("halted at a fault point");
+    await lab.host(vm.at).crash();
+    await other().shows("virtx host list", /failed/);
+    await ageRecords(other().host);
+    await other().shows(`virtx vm register ${vm.uuid} --host virt${3 - vm.at} --yes 2>&1`, /unfinished copy/);
+    await lab.lab.boot(lab.host(vm.at));
+    await mountPool(lab, vm.at);
+    await cluster.startDaemon(vm.at);
+    await CliHost.set(cluster, vm.at);
+    await other().shows(FILES, NONE);
+    await vm.must("vm start");
+    await settled();
+  });
+});
