@@ -1,8 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { VirtxError } from "../model/error.ts";
-import { isBelow } from "../model/paths.ts";
 import type { LocalDisk } from "../model/vm.ts";
-import { isForSeveralHosts } from "../posix/mounts.ts";
 import { onStorage } from "../posix/storage_error.ts";
 import type { Tree } from "../posix/tree.ts";
 import type { FaultHook } from "../std/fault.ts";
@@ -39,14 +37,9 @@ export class ArrivingDisks {
     this.#creation = new Creation(options.tree, options.fault);
   }
 
-  /** Whether a path is in a pool whose file system only this host can use. */
-  isLocal(path: string): boolean {
-    return [...this.#o.pools.mounted()].some(([at, mount]) => isBelow(path, at) && !isForSeveralHosts(mount));
-  }
-
   /** Whether an unfinished copy for this VM has the path. */
   async isUnfinished(vm: string, path: string): Promise<boolean> {
-    if (!this.isLocal(path)) return false;
+    if (!this.#o.pools.isLocal(path)) return false;
     const { tree } = this.#o;
     const [file, temp] = [tree.at(nameBelowRoot(path)), tree.at(nameBelowRoot(namesOf(vm, path).temp))];
     return await onStorage(
@@ -66,7 +59,9 @@ export class ArrivingDisks {
     for (const { path, neededMiB } of disks) {
       await onStorage(`Cannot copy disk "${path}"`, async () => {
         const { name, directory } = locateImage(path);
-        if (!this.isLocal(path)) return void found.push(`no local pool is mounted here for disk "${path}"`);
+        if (!this.#o.pools.isLocal(path)) {
+          return void found.push(`no local pool is mounted here for disk "${path}"`);
+        }
         const exists = (await tree.missing(directory)).length === 0 && await tree.files.lstat(tree.at(name));
         if (exists && !await this.isUnfinished(vm, path)) found.push(`a file "${path}" exists here already`);
         const pool = await room.poolOf(path);
@@ -106,7 +101,7 @@ export class ArrivingDisks {
   }
 
   #local(vm: string, path: string): CreatedDisk {
-    if (this.isLocal(path)) return namesOf(vm, path);
+    if (this.#o.pools.isLocal(path)) return namesOf(vm, path);
     throw new VirtxError("storage", "no local pool is mounted there on this host");
   }
 }

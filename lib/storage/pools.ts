@@ -54,6 +54,11 @@ export class Pools {
     return new Map(mounts.map((mount) => [`${IMAGES_ROOT}${mount.path.slice(root.length)}`, mount]));
   }
 
+  /** Whether a path is in a pool whose file system only this host can use. */
+  isLocal(path: string): boolean {
+    return [...this.mounted()].some(([at, mount]) => isBelow(path, at) && !isForSeveralHosts(mount));
+  }
+
   /**
    * Whether two files are on one file system that copies data without this host: on its server, or by
    * sharing blocks.

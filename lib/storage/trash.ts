@@ -40,7 +40,7 @@ export interface KnownVms {
 export interface TrashOptions {
   /** /vms/ds */
   readonly tree: Tree;
-  readonly pools: Pick<Pools, "requireRight">;
+  readonly pools: Pick<Pools, "requireRight" | "isLocal">;
   /** This host's UUID. */
   readonly hostUuid: string;
   /** How long deleted files can be restored, or 0 for not at all. */
@@ -76,7 +76,7 @@ export class Trash {
 
   constructor(options: TrashOptions) {
     this.#o = options;
-    this.#entries = new TrashEntries(options.tree, options.pools);
+    this.#entries = new TrashEntries(options.tree, options.pools, options.hostUuid);
     this.#images = new ImageFiles(options.tree);
     this.#claims = new TrashClaims(options);
     this.#removal = new TrashRemoval({
@@ -189,7 +189,7 @@ export class Trash {
         throw new VirtxError("conflict", `${errorMessage(error)}; with force everything in it is removed`);
       });
       const located = info && await this.#entries.there(id, directory, info);
-      if (info && located && !force) await this.#entries.requirePools(info, located);
+      if (info && located && !force) await this.#entries.requirePools(id, info, located);
       const files = located ?? await this.#entries.numbered(directory);
       const foreign = force ? [] : files.filter(({ isForeign }) => isForeign);
       for (const file of files) if (!foreign.includes(file)) await this.#files.unlink(file.trashed);

@@ -60,11 +60,13 @@ export interface Located extends TrashedFile {
 /** Reads and writes the entries of the trash. */
 export class TrashEntries {
   readonly #tree: Tree;
-  readonly #pools: Pick<Pools, "requireRight">;
+  readonly #pools: Pick<Pools, "requireRight" | "isLocal">;
+  readonly #host: string;
   readonly #images: ImageFiles;
 
   /** @param tree /vms/ds */
-  constructor(tree: Tree, pools: Pick<Pools, "requireRight">) {
+  constructor(tree: Tree, pools: Pick<Pools, "requireRight" | "isLocal">, hostUuid: string) {
+    this.#host = hostUuid;
     this.#tree = tree;
     this.#pools = pools;
     this.#images = new ImageFiles(tree);
@@ -125,7 +127,7 @@ export class TrashEntries {
   ): Promise<{ readonly info: TrashInfo; readonly files: readonly Located[] }> {
     const info = await this.#requireInfo(directory);
     const files = await this.there(id, directory, info);
-    await this.requirePools(info, files);
+    await this.requirePools(id, info, files);
     return { info, files };
   }
 
@@ -133,7 +135,7 @@ export class TrashEntries {
    * Makes sure that all file systems of an entry are mounted. Otherwise its files only seem to be missing.
    * @throws VirtxError conflict; storage: another one is mounted in the place of one
    */
-  async requirePools(info: TrashInfo, there: readonly TrashedFile[]): Promise<void> {
+  async requirePools(id: string, info: TrashInfo, there: readonly TrashedFile[]): Promise<void> {
     for (const { n, path, pool } of info.files) {
       if (pool === "" || there.some((file) => file.n === n)) continue;
       const [own, root] = await Promise.all(
@@ -145,6 +147,15 @@ export class TrashEntries {
         throw new VirtxError("conflict", `no file system is mounted at "${pathOf(pool)}" on this host`);
       }
       await this.#pools.requireRight(path);
+      if (info.host !== this.#host && this.#pools.isLocal(path)) {
+        const isHere = (await this.#tree.missing(`${pool}/${entryName(id)}`)).length === 0;
+        if (!isHere) {
+          throw new VirtxError(
+            "conflict",
+            `"${path}" is in a local pool of host ${info.host}; ask that host`,
+          );
+        }
+      }
     }
   }
 

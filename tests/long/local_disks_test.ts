@@ -9,6 +9,8 @@ import { ServingGuest } from "../lab/support/serving_guest.ts";
 import { TestLab } from "../lab/support/test_lab.ts";
 import { Writer } from "../lab/support/writer.ts";
 import { dependentSteps } from "../support/dependent_steps.ts";
+import { LoopDevice } from "../support/loop_device.ts";
+import { run } from "../support/run.ts";
 import { seededRandom } from "../support/virtual_time.ts";
 import { KnownVm } from "./support/known_vm.ts";
 
@@ -17,14 +19,29 @@ const POOL = "/vms/ds/local";
 const FILES = `find ${POOL} -name .virtxd -prune -o -type f -printf '%f\\n' | sort`;
 const BOTH = /^a.qcow2\nb.raw\n$/, NONE = /^$/;
 
-async function mountPool(lab: TestLab, n: number): Promise<void> {
-  await lab.host(n).exec(["sh", "-c", `mkdir -p ${POOL} /srv/local && mount --bind /srv/local ${POOL}`]);
+/** A file system for each of two hosts. Dispose them after the lab. */
+class Drives implements AsyncDisposable {
+  readonly #held = new AsyncDisposableStack();
+  readonly #devices = new Map<number, LoopDevice>();
+
+  async mount(lab: TestLab, n: number): Promise<void> {
+    const device = this.#devices.get(n) ?? this.#held.use(await LoopDevice.create(400));
+    if (!this.#devices.has(n)) await run("mkfs.ext4", "-q", device.path);
+    this.#devices.set(n, device);
+    const node = `rm -f /dev/drive && mknod /dev/drive b 7 ${device.path.slice("/dev/loop".length)}`;
+    await lab.host(n).exec(["sh", "-c", `${node} && mkdir -p ${POOL} && mount /dev/drive ${POOL}`]);
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    await this.#held.disposeAsync();
+  }
 }
 
 Deno.test("a guest that writes takes its local disk along, encrypted", async () => {
+  await using drives = new Drives();
   await using lab = await TestLab.up({ hosts: 2 });
   await secureLab(lab);
-  for (const n of [1, 2]) await mountPool(lab, n);
+  for (const n of [1, 2]) await drives.mount(lab, n);
   await using cluster = await LabCluster.start(lab);
   const [one, two] = [await CliHost.set(cluster, 1), await CliHost.set(cluster, 2)];
   await using guest = await ServingGuest.start(one, `--disk ${POOL}/web1/data.qcow2,size=10GiB`);
@@ -43,19 +60,33 @@ Deno.test("a guest that writes takes its local disk along, encrypted", async () 
   assert.equal(await guest.run("dd if=/dev/vdb bs=1M count=24 skip=100 2>/dev/null | grep -c y"), "12582912");
   assert.deepEqual([await one.must(FILES), await two.must(FILES)], ["", "data.qcow2\n"]);
   assert.match(await one.must("virtx trash list"), /web1/);
+  assert.match((await two.sh("virtx trash empty --all --yes")).stderr, /is in a local pool of host/);
+  await one.must("virtx trash empty --all --yes");
+  assert.equal(await one.must(`find ${POOL} -type f -size +1M`), "");
   assert.ok(Number.parseInt(await two.must(`du -m ${POOL}/web1/data.qcow2`)) < 64, "the copy is thin");
 });
 
 Deno.test("no fault in a migration with local disks loses data, or leaves a copy that could be used", async (t) => {
   const step = dependentSteps(t);
+  await using drives = new Drives();
   await using lab = await TestLab.up({ hosts: 2 });
-  await mountPool(lab, 1);
+  await drives.mount(lab, 1);
   await using cluster = await LabCluster.start(lab);
   const desks = [await CliHost.set(cluster, 1), await CliHost.set(cluster, 2)];
   const vm = await KnownVm.start(cluster, seededRandom(1), `${POOL}/known`);
   const other = () => desks[2 - vm.at] as CliHost;
   const migrate = vm.line("vm migrate --copy-disks");
   const refusal = async () => (await vm.desk.sh(migrate)).stderr;
+  const haltAt = async (n: number, point: string) => {
+    await cluster.startDaemon(n, { env: { VIRTX_TEST_STOP_AT: point } });
+    await vm.desk.shows(`${migrate} --dry-run && echo fits`, /^fits$/m);
+    await vm.desk.must(`${migrate} > said 2>&1 &`);
+    await cluster.daemon(n).says("halted at a fault point").catch(async (error) =>
+      assert.fail(
+        `${error}\n${await vm.desk.must("cat said")}${cluster.daemon(n).process.output.slice(-3_000)}`,
+      )
+    );
+  };
   /** Waits until one host has the guest and its files, and the other one nothing. */
   const settled = async () => {
     await vm.desk.shows("ls /vms/xml/*/.migrations/*.json", NONE);
@@ -69,7 +100,7 @@ Deno.test("no fault in a migration with local disks loses data, or leaves a copy
 
   await step("it is refused without the pool, with a file in the way, and with snapshots", async () => {
     assert.match(await refusal(), /no local pool is mounted here/);
-    await mountPool(lab, 2);
+    await drives.mount(lab, 2);
     await other().must(`mkdir ${POOL}/known && echo precious > ${POOL}/known/b.raw`);
     assert.match(await refusal(), /b.raw" exists here already/);
     assert.equal(await other().must(`cat ${POOL}/known/b.raw && rm ${POOL}/known/b.raw`), "precious\n");
@@ -95,9 +126,7 @@ Deno.test("no fault in a migration with local disks loses data, or leaves a copy
   for (const [whose, point = ""] of points) {
     await step(`virtxd of the ${whose} is killed at ${point}`, async () => {
       const n = whose === "source" ? vm.at : 3 - vm.at;
-      await cluster.startDaemon(n, { env: { VIRTX_TEST_STOP_AT: point } });
-      await vm.desk.must(`${migrate} > /dev/null 2>&1 &`);
-      await cluster.daemon(n).says("halted at a fault point");
+      await haltAt(n, point);
       await cluster.killDaemon(n);
       await cluster.startDaemon(n);
       await settled();
@@ -105,15 +134,13 @@ Deno.test("no fault in a migration with local disks loses data, or leaves a copy
   }
 
   await step("the source dies in the copy: the target does not take the VM over", async () => {
-    await cluster.startDaemon(vm.at, { env: { VIRTX_TEST_STOP_AT: "migrate.prepared" } });
-    await vm.desk.must(`${migrate} > /dev/null 2>&1 &`);
-    await cluster.daemon(vm.at).says("halted at a fault point");
+    await haltAt(vm.at, "migrate.prepared");
     await lab.host(vm.at).crash();
     await other().shows("virtx host list", /failed/);
     await ageRecords(other().host);
     await other().shows(`virtx vm register ${vm.uuid} --host virt${3 - vm.at} --yes 2>&1`, /unfinished copy/);
     await lab.lab.boot(lab.host(vm.at));
-    await mountPool(lab, vm.at);
+    await drives.mount(lab, vm.at);
     await cluster.startDaemon(vm.at);
     await CliHost.set(cluster, vm.at);
     await other().shows(FILES, NONE);

@@ -12,8 +12,8 @@ import { toMiB } from "../../storage/image.ts";
 import type { Storage } from "../../storage/storage.ts";
 
 /** The files in local pools that a VM writes to. */
-export function localDisksIn(storage: Pick<Storage, "arriving">, xml: string): readonly string[] {
-  return writableDisks(xml).filter((path) => storage.arriving.isLocal(path));
+export function localDisksIn(storage: Pick<Storage, "pools">, xml: string): readonly string[] {
+  return writableDisks(xml).filter((path) => storage.pools.isLocal(path));
 }
 
 /**
@@ -21,7 +21,7 @@ export function localDisksIn(storage: Pick<Storage, "arriving">, xml: string): r
  * @throws VirtxError conflict: one cannot be copied
  */
 export async function measureLocalDisks(
-  storage: Pick<Storage, "arriving" | "layers">,
+  storage: Pick<Storage, "pools" | "layers">,
   live: string,
   def: Vmdef,
 ): Promise<readonly LocalDisk[]> {
