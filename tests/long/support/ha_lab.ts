@@ -224,7 +224,7 @@ export class HaLab implements AsyncDisposable {
       this.writers.push({ uuid, written });
       await this.protect(uuid);
     }
-    await this.settled();
+    if (writers.length > 0) await this.settled(); // hosts are only watched once a VM needs that
   }
 
   async #attach(host: LabHost, n: number): Promise<void> {

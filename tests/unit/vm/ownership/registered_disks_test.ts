@@ -105,18 +105,22 @@ Deno.test("a disk that a VM of another host has by now is kept when its VM here 
     assert.deepEqual(await shared.names(), ["web.qcow2"]);
   }));
 
-Deno.test("a disk that another host's VM shares or only reads can be used here, too, but is not deleted", () =>
+Deno.test("a disk that another host's VM shares or only reads is not deleted, and gets no writer if it is read", () =>
   withOtherHost(async ({ host: { vms, shared }, theirs, registry }) => {
     const xml = await registry.read(theirs) ?? "";
     const uses = {
-      shareable: xml.replace("</disk>", "<shareable/></disk>"),
       readonly: xml.replace("</disk>", "<readonly/></disk>"),
       cdrom: xml.replace("device='disk'", "device='cdrom'"),
+      shareable: xml.replace("</disk>", "<shareable/></disk>"),
     };
     for (const [use, definition] of Object.entries(uses)) {
       assert.notEqual(definition, xml);
       await registry.write(theirs, definition);
-      const mine = await vms.create({ vmdef: { ...WEB, osdisk: FOUND }, host: "" });
+      const create = (readonly: boolean) =>
+        vms.create({ vmdef: { ...WEB, osdisk: { ...FOUND, readonly } }, host: "" });
+      const isRead = use !== "shareable";
+      await assert.rejects(create(!isRead), isRead ? /is read by VM "web"/ : /is written by VM "web"/);
+      const mine = await create(isRead);
       const { warning } = await vms.delete(mine, { deletestorage: true, now: true });
       const kept = `^disk "${OS_DISK.path}" is kept: it belongs to VM "web" \\(${theirs}\\) of host `;
       assert.match(warning ?? "", new RegExp(kept), use);
