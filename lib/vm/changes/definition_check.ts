@@ -236,7 +236,8 @@ export class DefinitionChecker {
     // If another host gives it a writer at this instant, QEMU's locks keep the two guests from running
     // together.
     for (const { field, path } of read) {
-      const writer = found.write.get(path);
+      // A VM that is deleting the disk has its record, too.
+      const writer = found.write.get(path) ?? (await owners.recorded(path, vm))?.description;
       if (writer === undefined || mayBeBases?.includes(path)) continue;
       refuse(field, `disk "${path}" is written by ${writer}; make it readonly there first`);
     }

@@ -118,9 +118,9 @@ Deno.test("a disk that another host's VM shares or only reads is not deleted, an
       await registry.write(theirs, definition);
       const create = (readonly: boolean) =>
         vms.create({ vmdef: { ...WEB, osdisk: { ...FOUND, readonly } }, host: "" });
-      const isRead = use !== "shareable";
-      await assert.rejects(create(!isRead), isRead ? /is read by VM "web"/ : /is written by VM "web"/);
-      const mine = await create(isRead);
+      if (use === "readonly") await assert.rejects(create(false), /is read by VM "web"/);
+      if (use === "shareable") await assert.rejects(create(true), /is written by VM "web"/);
+      const mine = await create(use !== "shareable");
       const { warning } = await vms.delete(mine, { deletestorage: true, now: true });
       const kept = `^disk "${OS_DISK.path}" is kept: it belongs to VM "web" \\(${theirs}\\) of host `;
       assert.match(warning ?? "", new RegExp(kept), use);
