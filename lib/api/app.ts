@@ -45,6 +45,7 @@ import { addDefaultsOperations, type DefaultsUseCases } from "./routes/defaults.
 import { addDumpOperation, type DumpUseCase } from "./routes/dumps.ts";
 import { addDeviceOperations } from "./routes/devices.ts";
 import { addDiskOperations } from "./routes/disks.ts";
+import { addDiscoveryOperation } from "./routes/discovery.ts";
 import { addDrainOperations } from "./routes/drains.ts";
 import { addPlacementOperations, type SchedulingUseCases } from "./routes/placement.ts";
 import { addIscsiOperations } from "./routes/iscsi.ts";
@@ -289,6 +290,12 @@ export function createApp(o: ApiOptions): Api {
   }
   if (trash) addTrashOperations(endpoints, { trash, storage });
   addServiceOperations(endpoints, { ...o, metrics });
+  addDiscoveryOperation(endpoints, { inventory, hostUuid, memberOf });
+  metrics.gauge(
+    "virtxd_event_streams",
+    "Clients and hosts that follow the events of this host",
+    () => feed.streams,
+  );
   if (o.audit) addAuditOperations(endpoints, { trail: o.audit.trail, hostUuid });
   addTokenOperations(endpoints, { access: o.access, signer, clock: o.clock });
   addSessionOperations(endpoints, { sessions, access: o.access });

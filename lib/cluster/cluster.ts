@@ -173,6 +173,7 @@ export class Cluster implements Disposable {
     this.#replication = this.#held.use(
       new Replication({
         ...options,
+        metrics,
         origin,
         requests,
         peers: () => hostHealth.answering(this.#peers),

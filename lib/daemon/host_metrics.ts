@@ -1,8 +1,10 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import type { Sample } from "../diagnostics/metrics.ts";
-import type { LocalDomain } from "../host/monitor.ts";
+import { cpuUsage } from "node:process";
+import type { Labelled, Sample } from "../diagnostics/metrics.ts";
+import { addVmMetrics, vmLabels } from "../host/vm_metrics.ts";
 import { HostState, Runstate } from "../model/enums.ts";
 import type { Hostresource } from "../model/host.ts";
+import type { MigrationInfo } from "../model/vm.ts";
 import { Sockets } from "../posix/sockets.ts";
 import type { OtherHosts } from "./cluster.ts";
 import type { LocalHost } from "./local_host.ts";
@@ -12,10 +14,8 @@ import type { SharedStorage } from "./shared_storage.ts";
 import type { StartContext } from "./start_context.ts";
 import type { VmManagement } from "./vm_management.ts";
 
-/** How many VMs have figures of their own. Each one costs Prometheus as many time series. */
-const VMS_MAX = 2_000;
-/** Characters of a VM's name that are told. Other tools may have given it a long one. */
-const NAME_MAX = 128;
+/** The buckets of the durations of operations, in seconds. */
+const DURATIONS_S = [1, 5, 15, 60, 300, 1_800];
 const MIB = 1024 * 1024;
 
 /** Adds what is known of this host, its VMs and its cluster. Nothing is measured for it. */
@@ -50,6 +50,7 @@ export function addHostMetrics(
   addOperations(held, context, parts);
   addResources(context, parts);
   addVms(context, parts);
+  addPools(context, parts);
   addProcess(held, context);
 }
 
@@ -74,7 +75,7 @@ function addDependencies(
 
 function addOperations(
   held: AsyncDisposableStack,
-  { metrics }: StartContext,
+  { metrics, clock }: StartContext,
   { operations }: VmManagement,
 ): void {
   metrics.gauge(
@@ -88,8 +89,29 @@ function addOperations(
     "state",
     ["completed", "failed", "cancelled"],
   );
-  held.use(operations.watch(({ state }) => {
-    if (state !== "running") ended.add(state);
+  metrics.gauge(
+    "virtxd_operation_age_seconds",
+    "For how long the oldest running operation of a kind has run",
+    () => {
+      const running = operations.list({ state: "running", limit: Infinity });
+      const oldest = new Map(running.map(({ op, started }) => [op, started])); // it comes last
+      return Array.from(
+        oldest,
+        ([operation, started]) => ({ labels: { operation }, value: (clock() - started) / 1000 }),
+      );
+    },
+  );
+  const durations = metrics.histogram(
+    "virtxd_operation_duration_seconds",
+    "How long operations took, by kind and outcome",
+    ["operation", "state"],
+    DURATIONS_S,
+  );
+  held.use(operations.watch((operation) => {
+    const { op, state } = operation;
+    if (state === "running") return;
+    ended.add(state);
+    durations.observe(Math.max(0, operation.ended - operation.started) / 1000, [op, state]);
   }));
 }
 
@@ -108,6 +130,12 @@ function addResources({ metrics }: StartContext, { inventory, hostUuid }: LocalH
   add("memory_bytes", "Memory without hugepages", ({ memory }) => memory.total * MIB);
   add("memory_used_bytes", "Memory in use, caches included", ({ memory }) => memory.used * MIB);
   add("memory_reserved_bytes", "Memory of all VMs, running or not", ({ memory }) => memory.reservedvms * MIB);
+  add(
+    "memory_available_bytes",
+    "Memory that is left for more VMs; negative if they have more than there is",
+    ({ memory }) => memory.availablevms * MIB,
+  );
+  add("hugepages_reserved_bytes", "Hugepages of all VMs, running or not", ({ hp }) => hp.reservedvms * MIB);
   add("hugepages_bytes", "Memory for hugepages", ({ hp }) => hp.total * MIB);
   add("hugepages_used_bytes", "Hugepages in use", ({ hp }) => hp.used * MIB);
 }
@@ -122,38 +150,71 @@ function ratio(part: number, { total }: Hostresource): number {
   return total > 0 ? part / total : 0;
 }
 
-function addVms({ metrics }: StartContext, { monitor }: LocalHost): void {
+function addVms({ metrics, config }: StartContext, { monitor, vms }: LocalHost & VmManagement): void {
   metrics.gauge(
     "virtxd_vms",
     "VMs of this host by state",
     () => countStates(Runstate, Array.from(monitor.domains(), ({ runstate }) => runstate)),
   );
-  const ofEach = (read: (vm: LocalDomain) => number) => () =>
-    Iterator.from(monitor.domains()).take(VMS_MAX).map((vm): Sample => ({
-      labels: { uuid: vm.uuid, name: vm.summary.name.slice(0, NAME_MAX) },
-      value: read(vm),
-    }));
-  metrics.total(
-    "virtxd_vm_cpu_seconds_total",
-    "CPU time since the VM was started here; 0 if it is off",
-    ofEach(({ uuid }) => monitor.cpuSeconds(uuid)),
-  );
-  metrics.gauge("virtxd_vm_vcpus", "Virtual CPUs", ofEach(({ summary }) => summary.vcpus));
+  addVmMetrics(metrics, monitor, config.metricsLabels);
   metrics.gauge(
-    "virtxd_vm_memory_bytes",
-    "Memory of the VM",
-    ofEach(({ stats }) => stats.memory_capacity * MIB),
+    "virtxd_sample_age_seconds",
+    "Age of the figures of the host and its VMs",
+    () => monitor.usage.timing.ageMs / 1000,
   );
   metrics.gauge(
-    "virtxd_vm_memory_used_bytes",
-    "Memory of the host that the VM uses, without hugepages",
-    ofEach(({ stats }) => stats.memory_used * MIB),
+    "virtxd_sample_duration_seconds",
+    "How long it took to get them",
+    () => monitor.usage.timing.tookMs / 1000,
   );
+  const migrations = function* (): Generator<Labelled<MigrationInfo["progress"]>> {
+    for (const vm of monitor.domains()) {
+      const progress = vms.migrationProgress(vm.uuid);
+      if (progress !== undefined) yield [vmLabels(vm), progress];
+    }
+  };
+  metrics.table("virtxd_migration", migrations, [
+    [
+      "remaining_bytes",
+      "What a migration from this host still has to send",
+      ({ remaining }) => remaining * MIB,
+    ],
+    ["sent_bytes_per_second", "How fast it sends", ({ rate }) => rate * MIB],
+    [
+      "dirtied_bytes_per_second",
+      "How fast the guest writes to its memory",
+      ({ dirtyrate }) => dirtyrate * MIB,
+    ],
+    [
+      "downtime_seconds",
+      "How long the guest would stand still if it switched now",
+      ({ downtime }) => downtime / 1000,
+    ],
+    ["throttle_ratio", "Share of CPU time that is withheld from the guest", ({ throttle }) => throttle / 100],
+  ]);
+}
+
+function addPools({ metrics }: StartContext, { poolWatch }: SharedStorage): void {
+  metrics.table("virtxd_pool", () => poolWatch.list().map((pool) => [{ path: pool.path }, pool] as const), [
+    ["up", "Whether this host can use a pool of files", ({ fault }) => Number(fault === undefined)],
+    ["capacity_bytes", "Its size", ({ figures }) => figures && figures.capacity * MIB],
+    ["free_bytes", "Its free space", ({ figures }) => figures && figures.free * MIB],
+    ["latency_seconds", "How long its last answer took", ({ figures }) => figures && figures.latency / 1000],
+  ]);
 }
 
 /** The names are those that Prometheus' own libraries use. */
 function addProcess(held: AsyncDisposableStack, { metrics }: StartContext): void {
   const sockets = held.use(Sockets.open());
+  metrics.total("process_cpu_seconds_total", "CPU time of virtxd", () => {
+    const { user, system } = cpuUsage();
+    return (user + system) / 1e6;
+  });
+  metrics.gauge(
+    "process_start_time_seconds",
+    "When virtxd started, as Unix time",
+    () => performance.timeOrigin / 1000,
+  );
   metrics.gauge("process_resident_memory_bytes", "Memory of virtxd", () => Deno.memoryUsage().rss);
   metrics.gauge("process_open_fds", "Open file descriptors of virtxd", () => sockets.descriptors().length);
   metrics.gauge("process_max_fds", "File descriptors that virtxd may have", () => sockets.descriptorLimit);

@@ -123,6 +123,12 @@ export const SETTINGS = {
     default: 15_000,
     help: "How often the resource use of the host and its VMs is measured.",
   }),
+  metricsLabels: setting({
+    group: "virtualization",
+    type: list(text("field", "the name of a custom field", /^[^\0,]{1,64}$/)),
+    default: [],
+    help: "Custom fields of VMs that /metrics shows as labels of virtxd_vm_info.",
+  }),
   blockDevices: setting({
     group: "storage",
     type: list(

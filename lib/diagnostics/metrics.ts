@@ -1,4 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import { delay } from "../std/delay.ts";
+import { TextBuffer } from "./text_buffer.ts";
+
 /** The media type of Prometheus' text format, which {@link Metrics.text} returns. */
 export const METRICS_TYPE = "text/plain; version=0.0.4; charset=utf-8";
 
@@ -18,13 +21,19 @@ export interface Sample {
 /** Returns the current value, or several with different labels. Must be quick. */
 export type Reading = () => number | Iterable<Sample>;
 
+/**
+ * A figure that each row of a table has, unless `read` returns undefined. A counter's name ends in
+ * `_total`.
+ */
+export type Column<Row> = readonly [name: string, help: string, read: (row: Row) => number | undefined];
+
+/** A row of a table with its labels. */
+export type Labelled<Row> = readonly [labels: Labels, row: Row];
+
 type MetricType = "gauge" | "counter" | "histogram";
 
-interface Family {
-  readonly type: MetricType;
-  readonly help: string;
-  readonly read: Reading;
-}
+/** How long writing may block the main thread before other work gets its turn, in ms. */
+const SLICE_MS = 8;
 
 /**
  * The figures of this host for monitoring. Their names follow Prometheus' conventions: `virtxd_` or
@@ -33,16 +42,18 @@ interface Family {
  * A figure that exists already is read when somebody asks for the text. Events are counted when they happen.
  */
 export class Metrics {
-  readonly #families = new Map<string, Family>();
+  /** What writes each figure or table, by its name. It yields wherever it may pause. */
+  readonly #writers = new Map<string, (out: TextBuffer) => Iterable<void>>();
+  #lastLength = 0;
 
   /** Adds a figure that can rise and fall. */
   gauge(name: string, help: string, read: Reading): void {
-    this.#families.set(name, { type: "gauge", help, read });
+    this.#add(name, "gauge", help, read);
   }
 
   /** Adds a figure that only grows, and that is kept elsewhere. */
   total(name: string, help: string, read: Reading): void {
-    this.#families.set(name, { type: "counter", help, read });
+    this.#add(name, "counter", help, read);
   }
 
   /**
@@ -69,13 +80,83 @@ export class Metrics {
    */
   histogram(name: string, help: string, labels: readonly string[], bounds: readonly number[]): Histogram {
     const histogram = new Histogram(labels, bounds);
-    this.#families.set(name, { type: "histogram", help, read: () => histogram.samples() });
+    this.#add(name, "histogram", help, () => histogram.samples());
     return histogram;
+  }
+
+  /**
+   * Adds several figures of many things, such as disks. The labels of each are only written out once.
+   * @param prefix of the names of all columns
+   */
+  table<Row>(prefix: string, rows: () => Iterable<Labelled<Row>>, columns: readonly Column<Row>[]): void {
+    this.#writers.set(prefix, function* (out) {
+      const parts = new TextBuffer();
+      const labelled = Array.from(
+        rows(),
+        ([labels, row]) => ({ labels: parts.add(`${labelsText(labels)} `), row }),
+      );
+      for (const [suffix, help, read] of columns) {
+        yield;
+        const name = `${prefix}_${suffix}`;
+        out.add(headText(name, name.endsWith("_total") ? "counter" : "gauge", help));
+        const start = parts.add(name);
+        for (const { labels, row } of labelled) {
+          const value = read(row);
+          if (value !== undefined) out.addLine(start, labels, value);
+        }
+      }
+    });
+  }
+
+  /**
+   * Adds the states of many things: for each a figure with the label `state` that is 1, and 0 for the others.
+   * @param states their names and codes
+   */
+  stateSet(
+    name: string,
+    help: string,
+    states: readonly (readonly [string, number])[],
+    rows: () => Iterable<Labelled<number>>,
+  ): void {
+    this.#writers.set(name, function* (out) {
+      const parts = new TextBuffer();
+      const ends = states.map(([state, code]) => ({ end: parts.add(`,state="${state}"} `), code }));
+      out.add(headText(name, "gauge", help));
+      for (const [labels, present] of rows()) {
+        const start = parts.add(name + labelsText(labels).slice(0, -1));
+        for (const { end, code } of ends) out.addLine(start, end, Number(code === present));
+      }
+      yield;
+    });
   }
 
   /** All figures in Prometheus' text format, version 0.0.4. */
   text(): string {
-    return Array.from(this.#families, ([name, family]) => familyText(name, family)).join("");
+    const out = new TextBuffer();
+    for (const write of this.#writers.values()) Array.from(write(out));
+    return new TextDecoder().decode(out.bytes);
+  }
+
+  /** The same as UTF-8. It is written in slices, because 1,000 VMs make several megabytes. */
+  async bytes(): Promise<Uint8Array<ArrayBuffer>> {
+    const out = new TextBuffer(Math.ceil(1.1 * this.#lastLength));
+    let sliceStart = performance.now();
+    for (const write of this.#writers.values()) {
+      for (const _pause of write(out)) {
+        if (performance.now() - sliceStart < SLICE_MS) continue;
+        await delay(0);
+        sliceStart = performance.now();
+      }
+    }
+    this.#lastLength = out.bytes.length;
+    return out.bytes;
+  }
+
+  #add(name: string, type: MetricType, help: string, read: Reading): void {
+    this.#writers.set(name, function* (out) {
+      out.add(headText(name, type, help) + samplesText(name, read()));
+      yield;
+    });
   }
 }
 
@@ -160,10 +241,13 @@ export class Histogram {
   }
 }
 
-function familyText(name: string, { type, help, read }: Family): string {
-  const values = read();
+function headText(name: string, type: MetricType, help: string): string {
+  return `# HELP ${name} ${help}\n# TYPE ${name} ${type}\n`;
+}
+
+function samplesText(name: string, values: ReturnType<Reading>): string {
   const samples = typeof values === "number" ? [{ value: values }] : values;
-  let text = `# HELP ${name} ${help}\n# TYPE ${name} ${type}\n`;
+  let text = "";
   for (const { suffix = "", labels, value } of samples) {
     text += `${name}${suffix}${labels ? labelsText(labels) : ""} ${numberText(value)}\n`;
   }
@@ -171,12 +255,15 @@ function familyText(name: string, { type, help, read }: Family): string {
 }
 
 function labelsText(labels: Labels): string {
-  return `{${Object.entries(labels).map(([name, value]) => `${name}="${escape(value)}"`).join(",")}}`;
+  let text = "";
+  for (const name in labels) text += `${text && ","}${name}="${escape(labels[name] ?? "")}"`;
+  return `{${text}}`;
 }
 
 const ESCAPES: Readonly<Record<string, string>> = { "\\": "\\\\", '"': '\\"', "\n": "\\n" };
 
 function escape(value: string): string {
+  if (!/[\\"\n]/.test(value)) return value;
   return value.replace(/[\\"\n]/g, (character) => ESCAPES[character] ?? character);
 }
 

@@ -18,7 +18,10 @@ export function hasConsole(xml: string): boolean {
   return devices?.children.some((device) => attribute(device, "type") === "pty") ?? false;
 }
 
-/** Makes the first serial port append its output to a file. One that another tool has connected stays as it is. */
+/**
+ * Makes the first serial port append its output to a file. One that another tool has connected stays as it
+ * is.
+ */
 export function withSerialLog(xml: string, file: string): string {
   const document = XmlDocument.parse(xml, "domain");
   const port = document.root.child("devices")?.child("serial");

@@ -25,7 +25,9 @@ export function withClosedScreens(xml: string): string {
   return closing(xml, () => true);
 }
 
-/** The same for a screen that is as an earlier virtxd or the prototype has made it. Others stay as they are. */
+/**
+ * The same for a screen that is as an earlier virtxd or the prototype has made it. Others stay as they are.
+ */
 export function withOwnScreenClosed(xml: string): string {
   return closing(
     xml,

@@ -30,7 +30,9 @@ export interface UsageSample {
   readonly domain: (uuid: string) => Pick<LocalDomain, "runstate" | "stats"> | undefined;
 }
 
-/** What this host and its guests use, now and in the last hour. It is all in memory, and never asks libvirt. */
+/**
+ * What this host and its guests use, now and in the last hour. It is all in memory, and never asks libvirt.
+ */
 export class HostUsage {
   readonly #clock: Clock;
   readonly #intervalMs: number;

@@ -401,7 +401,9 @@ export class Domain implements Disposable {
     return this.#do((domain) => this.#libvirt.virDomainOpenConsole(domain, null, stream, flags));
   }
 
-  /** virStreamNew: a stream on the domain's connection whose calls wait for data. The caller has to free it. */
+  /**
+   * virStreamNew: a stream on the domain's connection whose calls wait for data. The caller has to free it.
+   */
   newStream(): Promise<Deno.PointerObject> {
     return this.#connection.pointer((c) => Promise.resolve(this.#libvirt.virStreamNew(c, 0)));
   }

@@ -437,7 +437,8 @@ const SYMBOLS = {
   },
   // int virDomainOpenGraphicsFD(virDomainPtr dom, unsigned int idx, unsigned int flags);
   virDomainOpenGraphicsFD: { parameters: ["pointer", "u32", "u32"], result: "i32", nonblocking: true },
-  // char *virDomainScreenshot(virDomainPtr domain, virStreamPtr stream, unsigned int screen, unsigned int flags);
+  // char *virDomainScreenshot(virDomainPtr domain, virStreamPtr stream, unsigned int screen,
+  //     unsigned int flags);
   virDomainScreenshot: {
     parameters: ["pointer", "pointer", "u32", "u32"],
     result: "pointer",

@@ -12,6 +12,7 @@ import type { HostRecords } from "../registry/host_record.ts";
 import type { HostSettingsRecords } from "../registry/host_settings.ts";
 import type { Journal } from "../registry/journal.ts";
 import type { LunRecords } from "../registry/lun_record.ts";
+import type { MigrationInfo } from "../model/vm.ts";
 import type { MigrationRecords } from "../registry/migration_record.ts";
 import type { DiskRecords, VmRecords } from "../registry/ownership.ts";
 import type { Registry } from "../registry/registry.ts";
@@ -331,6 +332,11 @@ export class VmService implements VmUseCases, MigrationTargetUseCases, AsyncDisp
   storageReturned(): void {
     this.#registrySync.recheck();
     this.#settlement.retryLater();
+  }
+
+  /** How far the migration is that takes a VM from this host, if there is one. Does not ask libvirt. */
+  migrationProgress(vm: string): MigrationInfo["progress"] | undefined {
+    return this.#migrations.isUnderWay(vm) ? this.#migrations.info(vm)?.progress : undefined;
   }
 
   /** Whether a change or a migration of the VM is still open on this host. */

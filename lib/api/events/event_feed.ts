@@ -99,6 +99,11 @@ export class EventFeed implements Disposable {
     this.#held.use(o.ha?.watch((event) => this.#push(haEvent(event))));
   }
 
+  /** How many streams are open. */
+  get streams(): number {
+    return this.#streams.size;
+  }
+
   /** Ends all streams. */
   [Symbol.dispose](): void {
     this.#ended = true;

@@ -8,6 +8,7 @@ import { type DocsPage, renderDocs } from "../docs/docs_page.ts";
 import type { Endpoints } from "../pipeline/endpoints.ts";
 import { problemResponse } from "../../http/problem.ts";
 import { JSON_TYPE, respond, respondEmpty, respondJson } from "../../http/respond.ts";
+import { SingleFlight } from "../../std/single_flight.ts";
 import { text } from "../../wire/fields.ts";
 import { ViewQuery } from "../schema/queries.ts";
 
@@ -83,6 +84,7 @@ export function addServiceOperations(
     return problemResponse(new VirtxError("unavailable", `virtxd is not ready: ${why}`), exchange.id);
   });
 
+  const scrapes = new SingleFlight(() => o.metrics.bytes());
   endpoints.add({
     id: "Metrics",
     access: "viewer",
@@ -95,7 +97,7 @@ export function addServiceOperations(
     answers: {
       200: { description: "Prometheus' text format 0.0.4", schema: z.string(), type: METRICS_TYPE },
     },
-  }, () => respond(200, o.metrics.text(), METRICS_TYPE));
+  }, async () => respond(200, await scrapes.run(), METRICS_TYPE));
 
   endpoints.add({
     id: "LogLevelGet",

@@ -94,6 +94,30 @@ const VM_VIEW_COMMANDS: readonly Command[] = [
     load: () => import("../run/vm_watch.ts"),
   },
   {
+    path: ["vm", "top"],
+    summary: "Watch what guests use of CPU, memory, disks and network",
+    description:
+      "Shows all guests, the busiest first, or the last hour of one VM. 100 % is one whole CPU. Hosts measure " +
+      "every 15 s by default, and keep the samples in memory until the VM moves. On a terminal, updates in " +
+      "place until Ctrl-C; to a pipe, prints once.",
+    arguments: [{ ...VM, optional: true, summary: "Only this VM, with its last hour" }],
+    flags: [
+      { name: "interval", value: "<time>", summary: "The time between updates (default: 5s)" },
+      { name: "once", summary: "Print it once, also on a terminal" },
+      {
+        name: "sort",
+        value: "<key>",
+        choices: ["cpu", "memory", "disk", "network", "name"],
+        summary: "Sort by cpu (the default), memory, disk, network or name",
+      },
+    ],
+    examples: [
+      { command: "virtx vm top --sort disk", summary: "Which guest keeps the storage busy?" },
+      { command: "virtx vm top web1", summary: "The last hour of web1" },
+    ],
+    load: () => import("../run/vm_top.ts"),
+  },
+  {
     path: ["vm", "wait"],
     summary: "Wait until VMs are in a state",
     description: "Exits with 75 if that takes longer than --timeout.",
@@ -150,10 +174,13 @@ const ORDER: readonly string[] = [
   "resume",
   "migrate",
   "console",
+  "screen",
+  "screenshot",
   "send-key",
   "ssh",
   "guest",
   "watch",
+  "top",
   "wait",
   "log",
   "dump",

@@ -30,11 +30,12 @@ const REPLACEMENTS: Readonly<Record<string, string>> = {
   "≥": ">=",
   "≤": "<=",
   "−": "-",
+  ...Object.fromEntries(Array.from("▁▂▃▄▅▆▇█", (bar, at) => [bar, "_.:-=+*#".charAt(at)])),
 };
 
 /** Replaces the special characters of our own texts by ASCII. Other characters stay. */
 export function asciiSigns(text: string): string {
-  return text.replace(/[━─…→×✓✗·–—“”‘’≥≤−]/g, (sign) => REPLACEMENTS[sign] ?? sign);
+  return text.replace(/[━─…→×✓✗·–—“”‘’≥≤−▁-█]/g, (sign) => REPLACEMENTS[sign] ?? sign);
 }
 
 /** The text in ASCII. Characters without a replacement become their code point: "\u{65e5}". */

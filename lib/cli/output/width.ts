@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /**
- * Characters that take one column each: ASCII, Latin letters without the soft hyphen, the ellipsis, and
- * lines.
+ * Characters that take one column each: ASCII, Latin letters without the soft hyphen, the ellipsis,
+ * lines and bars.
  */
-const NARROW = /^[\x20-\x7e\u00a1-\u00ac\u00ae-\u024f\u2026\u2500-\u257f]*$/;
+const NARROW = /^[\x20-\x7e\u00a1-\u00ac\u00ae-\u024f\u2026\u2500-\u2588]*$/;
 
 /** Returns how many columns of a terminal a text takes. */
 export type Measure = (text: string) => number;

@@ -3,6 +3,7 @@ import { inBackground } from "../../std/background.ts";
 import { logFailure } from "../../diagnostics/defect.ts";
 import { errorMessage, isInvalid } from "../../model/error.ts";
 import type { Logger } from "../../diagnostics/log.ts";
+import type { Counter, Metrics } from "../../diagnostics/metrics.ts";
 import type { StateSource } from "./state_source.ts";
 import type { OriginState, Vector, Want } from "../../wire/origins.ts";
 import type { Replicas, Witness } from "./replicas.ts";
@@ -43,6 +44,7 @@ export interface AntiEntropyOptions {
   readonly onNonsense?: (host: string, reason: string) => void;
   readonly timers: Timers;
   readonly random: Random;
+  readonly metrics: Metrics;
   readonly log: Logger;
 }
 
@@ -53,6 +55,8 @@ export interface AntiEntropyOptions {
  */
 export class AntiEntropy implements Disposable {
   readonly #o: AntiEntropyOptions;
+  readonly #comparisons: Counter<"same" | "different" | "failed">;
+  #repairs = 0;
   readonly #met = new Map<string, Peer>();
   #meeting: Disposable | undefined;
   #round: Disposable | undefined;
@@ -60,6 +64,17 @@ export class AntiEntropy implements Disposable {
 
   constructor(options: AntiEntropyOptions) {
     this.#o = options;
+    this.#comparisons = options.metrics.counter(
+      "virtxd_cluster_comparisons_total",
+      "How often this host has compared what it knows with another one, by what they found",
+      "result",
+      ["same", "different", "failed"],
+    );
+    options.metrics.total(
+      "virtxd_cluster_repairs_total",
+      "States of hosts that this one has requested because a comparison showed that it had missed news",
+      () => this.#repairs,
+    );
   }
 
   /** The time of the last comparison on the clock of the timers, or undefined if there was none. */
@@ -109,7 +124,9 @@ export class AntiEntropy implements Disposable {
       const theirs = await requests.vector(peer, source.vector().digest);
       if (theirs) await this.#catchUp(peer, theirs, askedAt);
       this.#lastComparison = timers.now();
+      this.#comparisons.add(theirs ? "different" : "same");
     } catch (error) {
+      this.#comparisons.add("failed");
       if (isInvalid(error)) this.#o.onNonsense?.(peer.uuid, errorMessage(error));
       logFailure(log, "debug", "cannot compare states with a host", error, { host: peer.uuid });
     }
@@ -120,6 +137,7 @@ export class AntiEntropy implements Disposable {
     const { requests, replicas, merge, timers, onShared } = this.#o;
     const ask = async (wants: readonly Want[]) => {
       const at = timers.now();
+      this.#repairs += wants.length;
       merge(await requests.states(peer, wants), peer, at);
     };
     let batch: Want[] = [];

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { logFailure } from "../../diagnostics/defect.ts";
 import type { Logger } from "../../diagnostics/log.ts";
+import type { Metrics } from "../../diagnostics/metrics.ts";
 import type { Clock } from "../../std/clock.ts";
 import type { Random, Timers } from "../../std/timers.ts";
 import type { OriginState, Vector, Want } from "../../wire/origins.ts";
@@ -41,6 +42,7 @@ export interface ReplicationOptions {
   readonly clock: Clock;
   readonly timers: Timers;
   readonly random: Random;
+  readonly metrics: Metrics;
   readonly log: Logger;
 }
 

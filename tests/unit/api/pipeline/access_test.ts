@@ -147,6 +147,7 @@ Deno.test("no operation can be called by a name that somebody else's DNS may poi
  * The operations that leave out what a user may not see, or have nothing of hosts. Think before you add one.
  */
 const FILTERED = [
+  "PrometheusTargets",
   "HostSettingsList",
   "VmList",
   "HostList",
@@ -194,6 +195,7 @@ Deno.test("a token for another host is good for no operation that shows or chang
         if (response.status === 200 && FILTERED.includes(operationId)) {
           filtered.push(operationId);
           if (operationId === "Events") await response.body?.cancel();
+          else if (operationId === "PrometheusTargets") assert.deepEqual(await response.json(), []);
           else assert.deepEqual((await response.json()).items ?? [], [], operationId);
           continue;
         }

@@ -1,0 +1,107 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import type { Column, Labelled, Labels, Metrics } from "../diagnostics/metrics.ts";
+import type { BlockStats, NetStats } from "../libvirt/stats.ts";
+import { Runstate } from "../model/enums.ts";
+import type { HostMonitor, LocalDomain } from "./monitor.ts";
+import type { GuestCounters } from "./usage.ts";
+
+/** How many VMs have figures of their own. A guest with one disk and one interface has 33 time series. */
+const VMS_MAX = 2_000;
+/** Characters of a label that are told. Other tools may have given a VM a long name. */
+const LABEL_MAX = 128;
+const MIB = 1024 * 1024;
+
+/** The states that a VM of this host can have. */
+const STATES = Object.entries(Runstate).filter(([, state]) =>
+  state !== Runstate.none && state !== Runstate.deleted
+);
+
+const DISKS: readonly Column<BlockStats>[] = [
+  ["read_bytes_total", "What a guest has read from a disk", ({ io }) => io?.readBytes],
+  ["written_bytes_total", "What it has written", ({ io }) => io?.writtenBytes],
+  ["reads_completed_total", "Its requests to read", ({ io }) => io?.reads],
+  ["writes_completed_total", "Its requests to write", ({ io }) => io?.writes],
+  ["flushes_completed_total", "Its requests to flush", ({ io }) => io?.flushes],
+  ["read_time_seconds_total", "The time that reads took", ({ io }) => io && io.readNs / 1e9],
+  ["write_time_seconds_total", "The time that writes took", ({ io }) => io && io.writeNs / 1e9],
+  ["flush_time_seconds_total", "The time that flushes took", ({ io }) => io && io.flushNs / 1e9],
+  ["capacity_bytes", "The size that the guest sees", ({ capacity }) => capacity],
+  ["allocation_bytes", "The highest offset that was written in its image", ({ allocation }) => allocation],
+  ["physical_bytes", "The space that it takes on the storage", ({ physical }) => physical],
+];
+
+const INTERFACES = ([["receive", "rx"], ["transmit", "tx"]] as const).flatMap((
+  [verb, way],
+): Column<NetStats>[] => [
+  [`${verb}_bytes_total`, `Bytes that a guest could ${verb}`, (net) => net[`${way}Bytes`]],
+  [`${verb}_packets_total`, `Packets that it could ${verb}`, ({ packets }) => packets?.[way].all],
+  [`${verb}_errs_total`, `Packets that it failed to ${verb}`, ({ packets }) => packets?.[way].errors],
+  [`${verb}_drop_total`, `Packets to ${verb} that were dropped`, ({ packets }) => packets?.[way].dropped],
+]);
+
+/** The labels that name a VM. */
+export function vmLabels({ uuid, summary }: LocalDomain): Labels {
+  return { uuid, name: summary.name.slice(0, LABEL_MAX) };
+}
+
+/**
+ * Adds the figures of each VM of this host, from its latest sample. Only guests have disks and interfaces.
+ * @param custom the names of the custom fields that become labels of virtxd_vm_info
+ */
+export function addVmMetrics(
+  metrics: Metrics,
+  monitor: Pick<HostMonitor, "domains" | "cpuSeconds" | "usage">,
+  custom: readonly string[],
+): void {
+  const vms = () => Iterator.from(monitor.domains()).take(VMS_MAX);
+  const devices =
+    <Device extends BlockStats | NetStats>(of: (guest: GuestCounters) => readonly Device[]) => () =>
+      vms().flatMap((vm) => {
+        const guest = monitor.usage.counters(vm.uuid);
+        const labels = vmLabels(vm);
+        return (guest ? of(guest) : []).flatMap((row): Labelled<Device>[] =>
+          row.name === undefined ? [] : [[{ ...labels, device: row.name }, row]]
+        );
+      });
+  const customLabels = ({ summary }: LocalDomain) =>
+    Object.fromEntries(custom.map((name) => [
+      `custom_${name.replaceAll(/\W/g, "_")}`,
+      summary.custom.find((field) => field.name === name)?.value.slice(0, LABEL_MAX) ?? "",
+    ]));
+
+  metrics.gauge(
+    "virtxd_vm_info",
+    "Always 1; the labels have the custom fields that the setting metrics-labels names",
+    () => vms().map((vm) => ({ labels: { ...vmLabels(vm), ...customLabels(vm) }, value: 1 })),
+  );
+  metrics.stateSet(
+    "virtxd_vm_state",
+    "1 for the state of a VM, and 0 for all others",
+    STATES,
+    () => vms().map((vm) => [vmLabels(vm), vm.runstate]),
+  );
+  metrics.table("virtxd_vm", () => vms().map((vm): Labelled<LocalDomain> => [vmLabels(vm), vm]), [
+    [
+      "cpu_seconds_total",
+      "CPU time since the VM was started here; 0 if it is off",
+      ({ uuid }) => monitor.cpuSeconds(uuid),
+    ],
+    ["vcpus", "Virtual CPUs", ({ summary }) => summary.vcpus],
+    ["memory_bytes", "Memory of the VM", ({ stats }) => stats.memory_capacity * MIB],
+    [
+      "memory_used_bytes",
+      "Memory of the host that the VM uses, without hugepages",
+      ({ stats }) => stats.memory_used * MIB,
+    ],
+    [
+      "memory_guest_used_bytes",
+      "What the guest says that it needs, if it has a driver for its balloon",
+      ({ uuid }) => {
+        const kib = monitor.usage.counters(uuid)?.usedKiB;
+        return kib && kib * 1024;
+      },
+    ],
+  ]);
+  metrics.table("virtxd_vm_disk", devices(({ disks }) => disks), DISKS);
+  metrics.table("virtxd_vm_network", devices(({ nets }) => nets), INTERFACES);
+}
