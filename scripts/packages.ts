@@ -40,7 +40,12 @@ const UNFINISHED = "/var/lib/misc/virtxd-installing";
  * @throws Error if this is not Debian on amd64
  */
 export async function ensurePackages(progress: Progress, more: readonly string[] = []): Promise<void> {
-  const missing = await missingPackages([...await packagesHere(), ...more]);
+  await ensureOnly(progress, [...await packagesHere(), ...more]);
+}
+
+/** Like {@link ensurePackages}, but without the packages of the lab. */
+export async function ensureOnly(progress: Progress, names: readonly string[]): Promise<void> {
+  const missing = await missingPackages(names);
   try {
     if (await exists(UNFINISHED)) {
       await progress.step("Finish an installation of Debian packages that was cut off", () => install([]));

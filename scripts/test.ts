@@ -130,7 +130,7 @@ const WAITING = [
 /**
  * Files that install a new Debian. They share a cache of packages, which only one of them can use at a time.
  */
-const INSTALLING = /\/(fresh\/.*|long\/(demo|host|packages|sudo)_test\.ts)$/;
+const INSTALLING = /\/(fresh\/.*|long\/(demo|distribution|host|packages|sudo)_test\.ts)$/;
 
 /** Files that fail beside other work: emulated hosts that emulate guests, and a limit for answer times. */
 const ALONE = /\/long\/(kernel_hosts|nfs_hosts|crowd)_test\.ts$/;

@@ -6,7 +6,7 @@ import { respond, takeCompressible } from "./respond.ts";
 type Bytes = Uint8Array<ArrayBuffer>;
 
 /** How much is compressed before other work gets its turn. That takes about a millisecond. */
-const PIECE_BYTES = 256 * 1024;
+const PIECE_BYTES = 128 * 1024;
 /**
  * How many bodies are compressed at a time. Further ones are sent as they are, so that none waits in memory.
  */
@@ -14,7 +14,7 @@ const AT_ONCE_MAX = 4;
 
 /**
  * Compresses long answers with gzip. Level 1 takes a sixth of the time of the usual level, and still leaves
- * only a fifth of a list.
+ * only a quarter of a list.
  */
 export class Compression {
   /** By the body. A cached list is the same body as long as its entity tag is, so it is compressed once. */
@@ -49,8 +49,7 @@ export class Compression {
 /** Whether the client accepts gzip (RFC 9110 §12.5.3), and can deal with it. */
 function wantsGzip(headers: Headers): boolean {
   const accepted = headers.get("accept-encoding") ?? "";
-  // Go asks like this by itself, unpacks the answer and then knows no length. The prototype's client needs
-  // one.
+  // Go asks like this by itself, and then hides the length of the answer. The prototype's client needs it.
   if (accepted === "gzip" && headers.get("user-agent")?.startsWith("Go-http-client/")) return false;
   return accepted.split(",").some((coding) => {
     const [name, weight = "q=1"] = coding.toLowerCase().split(";").map((part) => part.trim());

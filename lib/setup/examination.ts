@@ -57,7 +57,7 @@ export interface HostPlan {
   readonly address: string;
   /** The text of virtxd's configuration file. */
   readonly settings: string;
-  /** The text of its unit, or undefined if an administrator's unit stays. */
+  /** The text of its unit, or undefined if that of an administrator or of the package stays. */
   readonly unit: string | undefined;
   /** The text of Serf's unit, or undefined if there is another one, which stays. */
   readonly serfUnit: string | undefined;

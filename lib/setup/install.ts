@@ -60,7 +60,7 @@ async function examine(program: string): Promise<void> {
   const settings = singleHostSettings(await readIfAny(DEFAULT_CONFIG_PATH) ?? "");
   problems.add(...settings.problems);
   const unit = await planUnit(program, false);
-  if (unit.text !== undefined) problems.add(...unit.problems);
+  if (unit.text !== undefined || unit.isPackaged) problems.add(...unit.problems);
   else {
     problems.add({
       what: "An administrator has written a unit for virtxd",

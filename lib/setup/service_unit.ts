@@ -4,12 +4,11 @@ import type { Problem } from "./problems.ts";
 
 /** The unit that virtxd makes. */
 export const UNIT_PATH = "/etc/systemd/system/virtxd.service";
+/** Where the package of virtxd has its executable and its unit. */
+export const PACKAGED_PROGRAM = "/usr/bin/virtxd";
+export const PACKAGED_UNIT_PATH = "/usr/lib/systemd/system/virtxd.service";
 /** Where systemd looks for units, the strongest first. */
-const UNIT_PATHS = [
-  UNIT_PATH,
-  "/usr/local/lib/systemd/system/virtxd.service",
-  "/usr/lib/systemd/system/virtxd.service",
-];
+const UNIT_PATHS = [UNIT_PATH, "/usr/local/lib/systemd/system/virtxd.service", PACKAGED_UNIT_PATH];
 
 /** How units begin that virtxd made, and may make again. */
 export const UNIT_MARK = "# Written by virtxd init, which replaces this file.";
@@ -74,6 +73,11 @@ WantedBy=multi-user.target
 `;
 }
 
+const PACKAGED_MARK = "# Part of the package virtxd.";
+
+/** The unit of the package. Hosts of a cluster use it as it is, so that an upgrade renews it. */
+export const PACKAGED_UNIT = serviceUnit(PACKAGED_PROGRAM).replace(UNIT_MARK, PACKAGED_MARK);
+
 /** Whether virtxd has made a unit, so that it may also remove it. */
 export function isOurUnit(unit: string): boolean {
   return unit.startsWith(UNIT_MARK);
@@ -90,10 +94,15 @@ const UNFIT = /^\/(home|root|run|tmp|var\/tmp)\//;
 
 /** What has to be done about the unit. */
 export interface UnitPlan {
-  /** The text to write to {@link UNIT_PATH}, or undefined if an administrator's unit stays. */
+  /** The text to write to {@link UNIT_PATH}, or undefined if another unit stays. */
   readonly text: string | undefined;
+  /** Set if that is the package's, and not an administrator's. */
+  readonly isPackaged?: true;
   readonly problems: readonly Problem[];
 }
+
+/** The paths by which the package's executable is found. /bin is a link to /usr/bin. */
+const PACKAGED_NAMES = [PACKAGED_PROGRAM, "/bin/virtxd"];
 
 /** In an administrator's unit. */
 const INSECURE = /^(ExecStart=.*)\s--insecure\b/m;
@@ -111,7 +120,9 @@ export async function planUnit(
   for (const path of paths) {
     const unit = await readIfAny(path);
     if (unit === undefined) continue;
-    if (isOurUnit(unit)) break;
+    const isPackaged = unit.startsWith(PACKAGED_MARK);
+    if (isPackaged && PACKAGED_NAMES.includes(program)) return { text: undefined, isPackaged, problems: [] };
+    if (isPackaged || isOurUnit(unit)) break;
     if (!INSECURE.test(unit)) return { text: undefined, problems: [] };
     if (replaceInsecure) return { text: unit.replace(INSECURE, "$1"), problems: [] };
     const problem = {

@@ -58,6 +58,16 @@ const VM_VIEW_COMMANDS: readonly Command[] = [
     load: () => import("../run/vm_list.ts"),
   },
   {
+    path: ["vm", "inventory"],
+    summary: "Print the VMs as an inventory of Ansible",
+    description:
+      "Prints JSON with the groups host_HOST, state_STATE, and custom_NAME_VALUE for each custom field. " +
+      "ansible_host is the first address of the guest, if one is known. Ansible needs a script that " +
+      "calls this command. The package has one: /usr/share/virtxd/ansible/inventory.sh.",
+    examples: [{ command: "virtx vm inventory", summary: "What Ansible gets" }],
+    load: () => import("../run/vm_inventory.ts"),
+  },
+  {
     path: ["vm", "get"],
     summary: "Show everything about a VM",
     description:

@@ -17,6 +17,10 @@ export interface FreshRootOptions {
   readonly at?: string;
   /** What is installed beside the README's nodejs, npm and ca-certificates. */
   readonly packages?: readonly string[];
+  /** Leaves those three out. */
+  readonly isWithoutNode?: boolean;
+  /** A directory of this machine, which it has as /opt/given. */
+  readonly given?: string;
   readonly env?: Readonly<Record<string, string>>;
 }
 
@@ -33,7 +37,8 @@ const LAST_LINES = 15;
 
 /** Runs a shell script in the project's directory on a Debian that is new, and shows what it prints. */
 export async function inFreshRoot(options: FreshRootOptions, script: string): Promise<FreshRun> {
-  const packages = ["nodejs", "npm", "ca-certificates", ...options.packages ?? []].join(" ");
+  const node = options.isWithoutNode ? [] : ["nodejs", "npm", "ca-certificates"];
+  const packages = [...node, ...options.packages ?? []].join(" ");
   await Deno.mkdir(CACHE, { recursive: true });
   const child = new Deno.Command("sh", {
     args: [
@@ -42,6 +47,7 @@ export async function inFreshRoot(options: FreshRootOptions, script: string): Pr
       ...["--cache", CACHE, "--packages", packages],
       ...(options.as === undefined ? [] : ["--as", options.as]),
       ...(options.at === undefined ? [] : ["--at", options.at]),
+      ...(options.given === undefined ? [] : ["--with", options.given]),
       ...[options.suite, "sh", "-c", script],
     ],
     // The build server's CI=true is not for the machine of a newcomer, who asks for no tests on a new Debian.

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { planSettings, singleHostSettings } from "../../../lib/setup/daemon_settings.ts";
 import { foreignSerfSettings, serfSettings } from "../../../lib/setup/serf_settings.ts";
 import { planSerfUnit, serfUnit } from "../../../lib/setup/serf_unit.ts";
-import { isOutdatedUnit, planUnit, serviceUnit } from "../../../lib/setup/service_unit.ts";
+import { isOutdatedUnit, PACKAGED_UNIT, planUnit, serviceUnit } from "../../../lib/setup/service_unit.ts";
 import { run } from "../../../scripts/command.ts";
 import { TempDir } from "../../support/temp_dir.ts";
 
@@ -108,6 +108,21 @@ Deno.test("virtxd makes its unit, and leaves an administrator's alone", async ()
     text: "[Service]\nExecStart=/usr/bin/virtxd --listen 10.0.0.1:8080\n",
     problems: [],
   });
+});
+
+Deno.test("the unit of the package is used for the package's executable, and not for another", async () => {
+  await using dir = await TempDir.create();
+  const paths = [dir.at("etc"), dir.at("usr")];
+  await Deno.writeTextFile(dir.at("usr"), PACKAGED_UNIT);
+  assert.deepEqual(await planUnit("/usr/bin/virtxd", false, paths), {
+    text: undefined,
+    isPackaged: true,
+    problems: [],
+  });
+  assert.equal((await planUnit("/opt/virtxd", false, paths)).text, serviceUnit("/opt/virtxd"));
+  // A host that was alone has a unit that hides the package's, and starts no Serf.
+  await Deno.writeTextFile(dir.at("etc"), serviceUnit("/usr/bin/virtxd", { isAlone: true }));
+  assert.equal((await planUnit("/usr/bin/virtxd", false, paths)).text, serviceUnit("/usr/bin/virtxd"));
 });
 
 Deno.test("the unit of virtxd allows no memory dumps, because they would have its keys", () => {

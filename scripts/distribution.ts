@@ -1,0 +1,34 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+/**
+ * Builds the executable, and from it a .deb and an .rpm package in dist/. The second needs rpmbuild, which is
+ * installed if it is missing.
+ */
+import { must, run } from "./command.ts";
+import { layOut } from "./distribution/contents.ts";
+import { buildDeb } from "./distribution/deb.ts";
+import { buildRpm } from "./distribution/rpm.ts";
+import { ensureOnly } from "./packages.ts";
+import { ROOT } from "./paths.ts";
+import { printedProgress as progress } from "./progress.ts";
+import { handingBack } from "./root.ts";
+
+const dist = `${ROOT}/dist`;
+
+if ((await run(["sh", "-c", "command -v rpmbuild"])).code !== 0) await ensureOnly(progress, ["rpm"]);
+await progress.step(
+  "build the executable",
+  () => must([Deno.execPath(), "run", "--allow-all", `${ROOT}/scripts/build.ts`], { timeoutMs: 900_000 }),
+);
+
+await using _files = handingBack();
+await using held = new AsyncDisposableStack();
+const work = await Deno.makeTempDir({ dir: dist, prefix: "package-" });
+held.defer(() => Deno.remove(work, { recursive: true }));
+const root = `${work}/root`;
+await progress.step("collect the files", () => layOut(root));
+// The first only reads the files, and the second adds a directory to them.
+const rpm = await progress.step("rpmbuild", () => buildRpm(root, work, dist));
+const deb = await progress.step("dpkg-deb", () => buildDeb(root, dist));
+for (const path of [deb, rpm]) {
+  progress.note(`built ${path}: ${((await Deno.stat(path)).size / 1e6).toFixed(1)} MB`);
+}

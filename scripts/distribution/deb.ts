@@ -1,0 +1,46 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import project from "../../deno.json" with { type: "json" };
+import { must } from "../command.ts";
+import { AFTER_INSTALLATION, BEFORE_REMOVAL, DESCRIPTION, SUMMARY } from "./contents.ts";
+
+const ARCH = { x86_64: "amd64", aarch64: "arm64" }[Deno.build.arch];
+
+/** The name of the package's file. */
+export const DEB_NAME = `virtxd_${project.version}_${ARCH}.deb`;
+
+/**
+ * Makes the package for Debian, and returns its path.
+ * @param root has the files, and gets the directory DEBIAN
+ */
+export async function buildDeb(root: string, directory: string): Promise<string> {
+  const kiB = parseInt(await must(["du", "--summarize", "--apparent-size", "-k", root]));
+  // A host needs what is recommended. A machine that only has the command line does not.
+  const control = `Package: virtxd
+Version: ${project.version}
+Architecture: ${ARCH}
+Maintainer: The authors of virtxd
+Section: admin
+Priority: optional
+Installed-Size: ${kiB}
+Depends: libc6, libgcc-s1
+Recommends: libvirt-daemon-system (>= 9), qemu-system-${ARCH === "amd64" ? "x86" : "arm"}, qemu-utils, serf
+Description: ${[SUMMARY, ...DESCRIPTION].join("\n ")}
+`;
+  const script = (action: string, commands: string) =>
+    `#!/bin/sh\nset -e\n[ "$1" = ${action} ] || exit 0\n${commands}\n`;
+  const sums = await must(["find", "usr", "-type", "f", "-exec", "md5sum", "{}", "+"], { cwd: root });
+  const files = {
+    control,
+    md5sums: sums,
+    postinst: script("configure", AFTER_INSTALLATION),
+    prerm: script("remove", BEFORE_REMOVAL),
+  };
+  await must(["mkdir", "--mode=755", `${root}/DEBIAN`]);
+  for (const [name, text] of Object.entries(files)) {
+    await Deno.writeTextFile(`${root}/DEBIAN/${name}`, text);
+    await Deno.chmod(`${root}/DEBIAN/${name}`, text.startsWith("#!") ? 0o755 : 0o644);
+  }
+  const path = `${directory}/${DEB_NAME}`;
+  await must(["dpkg-deb", "--build", "--root-owner-group", "-Zgzip", root, path], { timeoutMs: 600_000 });
+  return path;
+}
