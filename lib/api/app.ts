@@ -237,7 +237,7 @@ export function createApp(o: ApiOptions): Api {
   addRunstateOperations(endpoints, { vms, tracking });
   addGuestOperations(endpoints, { vms, clock: o.clock });
   const isPrototype = (host: string) => cluster?.member(host)?.peer.prototype ?? false;
-  addInventoryOperations(endpoints, { ...o, memberOf, isPrototype, unsure });
+  addInventoryOperations(endpoints, { ...o, forwarder, memberOf, isPrototype, unsure });
   addEventOperations(endpoints, feed);
   addOperationOperations(endpoints, { operations, inventory, hostUuid, forwarder, others });
   const { trash, storage } = o;

@@ -18,7 +18,13 @@ const bench: Bench = async () => {
   const hosts = Array.from({ length: HOSTS }, () => crypto.randomUUID());
   const entries = Array.from({ length: VMS }, (_, at) => {
     const ts = Date.now() - Math.trunc(Math.random() * 1e9);
-    const vm = vmInfo({ uuid: crypto.randomUUID(), name: `web${at}`, host: hosts[at % HOSTS] ?? "", memory: 2048, ts });
+    const vm = vmInfo({
+      uuid: crypto.randomUUID(),
+      name: `web${at}`,
+      host: hosts[at % HOSTS] ?? "",
+      memory: 2048,
+      ts,
+    });
     return toVmEntry(vm, HostState.active, false);
   });
   const { bytes } = new ListBody(entries, "]}", (vm) => completeVm(renderVm(vm), Date.now(), []));

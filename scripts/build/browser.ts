@@ -6,13 +6,15 @@ import { must } from "../command.ts";
 import { packagesIn } from "./components.ts";
 
 /** The scripts that browsers load. What they import by `import()` becomes files of its own. */
-const SCRIPTS = ["lib/page/page.tsx", "lib/page/live/worker.ts"];
+const SCRIPTS = ["lib/page/page.tsx", "lib/page/live/worker.ts", "lib/page/docs/docs.tsx"];
 
 /** The files that are only made smaller. `npm:` names a file in a package of deno.json. */
 const FILES = [
   "lib/page/page.html",
   "lib/page/icon.svg",
   "lib/page/page.css",
+  "lib/page/docs/docs.html",
+  "lib/page/docs/docs.css",
   "npm:@xterm/xterm/css/xterm.css",
   "npm:uplot/dist/uPlot.min.css",
 ];

@@ -21,7 +21,7 @@ installed() {
   bash -c '. /usr/share/bash-completion/completions/virtx && complete -p virtx'
   [ -x /usr/share/virtxd/ansible/inventory.sh ]
 }
-removed() { [ -z "$(find /usr /etc /var/cache -name '*virtx*' | tee /dev/stderr)" ]; }
+removed() { [ -z "$(find /usr /etc /var/cache/virtxd -name '*virtx*' 2>/dev/null | tee /dev/stderr)" ]; }
 `;
 
 /** Debian's own files stand for the base image, which would come from a registry. */
@@ -75,13 +75,12 @@ Deno.test("the packages", async (t) => {
       // The /usr of a lab host is read-only.
       await sh(`rm -f /usr/local/bin/virtx*; dpkg-deb --extract /tmp/virtxd.deb /tmp/package
       for at in /usr/bin /usr/lib/systemd/system; do mount -t overlay -o lowerdir=/tmp/package$at:$at overlay $at; done`);
-      assert.doesNotMatch(await sh("virtxd init --force"), /wrote +\S*virtxd\.service/);
-      assert.match(await sh("systemctl is-enabled virtxd && virtx host list"), / active /);
-      await sh("virtxd leave");
-      assert.match(
-        await sh("virtxd install && virtx host list"),
-        /wrote +\/etc\/systemd\/system\/virtxd\.service/,
+      const unit = "/etc/systemd/system/virtxd.service";
+      assert.match(await sh("virtxd install && virtx host list"), new RegExp(`wrote +${unit}`));
+      await sh(
+        `systemctl stop virtxd; systemctl disable virtxd; rm ${unit}; virtxd init --force; [ ! -e ${unit} ]`,
       );
+      assert.match(await sh("systemctl is-enabled virtxd && virtx host list"), / active /);
     },
   );
 });

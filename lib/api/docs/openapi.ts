@@ -93,7 +93,7 @@ export function referenceTo(name: string): string {
 }
 
 /** The name of the shape that a schema refers to, if it does. */
-function shapeNameOf({ $ref }: Schema): string | undefined {
+export function shapeNameOf({ $ref }: Schema): string | undefined {
   return $ref?.slice(SHAPES.length);
 }
 

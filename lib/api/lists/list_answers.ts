@@ -81,13 +81,34 @@ export class ListAnswers<Query, Entry extends { readonly uuid: string }> {
     return response;
   }
 
+  /**
+   * Returns a page whose items have something that must be asked for. It is not cached.
+   * @param ask gets the entries, and returns what makes the additional fields of each
+   */
+  async answerWith(
+    request: Request,
+    query: Query,
+    ask: (entries: readonly Entry[]) => Promise<(entry: Entry) => object>,
+  ): Promise<Response> {
+    const { search, render, complete } = this.#source;
+    const { items, next } = search(query);
+    const fieldsOf = await ask(items);
+    const list = new ListBody(items, tailOf(next), (entry) => {
+      const more = JSON.stringify(fieldsOf(entry)).slice(1, -1);
+      return complete(render(entry, query) + (more && `,${more}`), entry, query);
+    });
+    return this.#page(request.url, list, next);
+  }
+
   #respond(url: string, query: Query, version: number, view: string): Response {
-    const mark = url.indexOf("?");
-    const text = mark < 0 ? "" : url.slice(mark + 1);
-    const { list, next } = this.#body(`${view}?${text}`, query, version);
+    const { list, next } = this.#body(`${view}?${queryOf(url)}`, query, version);
+    return this.#page(url, list, next);
+  }
+
+  #page(url: string, list: ListBody<Entry>, next: string | undefined): Response {
     const response = respond(200, list.bytes, JSON_TYPE);
     if (next !== undefined) {
-      const parameters = new URLSearchParams(text);
+      const parameters = new URLSearchParams(queryOf(url));
       parameters.set("cursor", next);
       response.headers.set("link", `<${this.#source.path}?${parameters}>; rel="next"`);
     }
@@ -112,11 +133,10 @@ export class ListAnswers<Query, Entry extends { readonly uuid: string }> {
   #make(query: Query, version: number, now: number, before: Body<Entry> | undefined): Body<Entry> {
     const { search, complete, isSpecial } = this.#source;
     const { items, next } = search(query);
-    const tail = next === undefined ? "]}" : `],"next":${JSON.stringify(next)}}`;
     const render = isSpecial?.(query) ? this.#source.render : this.#renderOnce;
     const list = new ListBody(
       items,
-      tail,
+      tailOf(next),
       (entry) => complete(render(entry, query), entry, query),
       before?.list,
     );
@@ -154,6 +174,16 @@ export class ListAnswers<Query, Entry extends { readonly uuid: string }> {
       bytes -= list.bytes.length;
     }
   }
+}
+
+function queryOf(url: string): string {
+  const mark = url.indexOf("?");
+  return mark < 0 ? "" : url.slice(mark + 1);
+}
+
+/** The JSON after the last item. */
+function tailOf(next: string | undefined): string {
+  return next === undefined ? "]}" : `],"next":${JSON.stringify(next)}}`;
 }
 
 /** Whether If-None-Match names the tag, by weak comparison (RFC 9110 §8.8.3.2). */

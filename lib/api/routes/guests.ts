@@ -5,8 +5,9 @@ import { ADDRESS_SOURCES, type AgentTask, type GuestInfo } from "../../model/gue
 import { textProblem } from "../../model/rules.ts";
 import type { Clock } from "../../std/clock.ts";
 import type { VmUseCases } from "../../vm/interfaces/use_cases.ts";
-import { flag, int64, text, Uuid } from "../../wire/fields.ts";
+import { flag, int64, text } from "../../wire/fields.ts";
 import * as z from "../../wire/zod.ts";
+import { AddressesSchema } from "../lists/list_addresses.ts";
 import type { Endpoints } from "../pipeline/endpoints.ts";
 
 const FAILURES: readonly ErrorKind[] = ["conflict", "refused", "unavailable", "timeout"];
@@ -48,10 +49,6 @@ const GuestInfoSchema = z.object({
       "Who knows the addresses: the agent, the host's table of neighbours, or libvirt's DHCP server",
   }),
 }).openapi("GuestInfo") satisfies z.ZodType<GuestInfo>;
-
-const AddressesSchema = z.object({
-  items: z.array(z.object({ uuid: Uuid, addresses: z.array(text("An IP address")) })),
-}).openapi("GuestAddresses");
 
 const PasswordSchema = z.strictObject({
   user: User,

@@ -1,11 +1,12 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import type { HostEntry, Inventory, VmEntry } from "../../cluster/inventory/inventory.ts";
+import type { HostEntry, VmEntry } from "../../cluster/inventory/inventory.ts";
 import { type HostQuery, searchHosts, searchVms, type VmQuery } from "../../cluster/inventory/search.ts";
 import type { Clock } from "../../std/clock.ts";
 import { unknownHost, unknownVm } from "../../model/error_texts.ts";
 import { visibleHosts } from "../../model/principal.ts";
 import type { Endpoints } from "../pipeline/endpoints.ts";
 import { HOST_FILTER, VM_FILTER } from "../../wire/filter_body.ts";
+import { addressesOf, type AddressSources } from "../lists/list_addresses.ts";
 import { ListAnswers } from "../lists/list_answers.ts";
 import { completeHost, completeVm, type MemberOf, renderHost, renderVm } from "../lists/list_items.ts";
 import type { Answer } from "../pipeline/operation.ts";
@@ -23,11 +24,10 @@ const PAGES =
 const NOT_MODIFIED: Answer = { description: "The list has not changed since If-None-Match" };
 const LIST_HEADERS = { ETag: "For If-None-Match", Link: "The next page, if there is one (RFC 8288)" };
 
-/** Operations that read only the inventory (protocol.md §1): lists, hosts, and run states. */
+/** Operations that read the inventory (protocol.md §1): lists, hosts, and run states. */
 export function addInventoryOperations(
   endpoints: Endpoints,
-  o: {
-    readonly inventory: Inventory;
+  o: AddressSources & {
     readonly memberOf: MemberOf;
     /** Whether the host runs the prototype. */
     readonly isPrototype: (host: string) => boolean;
@@ -76,8 +76,12 @@ export function addInventoryOperations(
     isFiltered: true,
   }, ({ request, query, exchange }) => {
     const hosts = visibleHosts(exchange.principal);
-    const isFull = query.fields === "full";
-    return vms.answer(request, { ...toVmQuery(query), hosts, isFull }, hosts?.join());
+    const wanted = { ...toVmQuery(query), hosts, isFull: query.fields === "full" };
+    if (query.addresses !== "true") return vms.answer(request, wanted, hosts?.join());
+    return vms.answerWith(request, wanted, async (entries) => {
+      const addresses = await addressesOf(entries, o, request.signal);
+      return (vm) => ({ addresses: addresses(vm) });
+    });
   });
 
   endpoints.add({

@@ -4,7 +4,7 @@ import { VirtxError } from "../../model/error.ts";
 import { visibleHosts } from "../../model/principal.ts";
 import { LOG_LEVELS, type LogLevel } from "../../diagnostics/log.ts";
 import { type Metrics, METRICS_TYPE } from "../../diagnostics/metrics.ts";
-import { type DocsPage, renderDocs } from "../docs/docs_page.ts";
+import { respondFile } from "../browser/files.ts";
 import type { Endpoints } from "../pipeline/endpoints.ts";
 import { problemResponse } from "../../http/problem.ts";
 import { JSON_TYPE, respond, respondEmpty, respondJson } from "../../http/respond.ts";
@@ -126,21 +126,19 @@ export function addServiceOperations(
 
   // Made on demand, since most daemons are never asked for it.
   let document: Uint8Array<ArrayBuffer> | undefined;
-  const describe = async () =>
-    (await import("../docs/document.ts")).documentOf(endpoints.described(), o.version);
-  endpoints.add(
-    {
-      id: "OpenApi",
-      access: "public",
-      method: "get",
-      path: "/openapi.json",
-      tag: "Service",
-      summary: "Get the OpenAPI 3.1 document of this API",
-      answers: { 200: { description: "The document", schema: z.looseObject({ openapi: z.string() }) } },
-    },
-    async () =>
-      respond(200, document ??= new TextEncoder().encode(JSON.stringify(await describe())), JSON_TYPE),
-  );
+  endpoints.add({
+    id: "OpenApi",
+    access: "public",
+    method: "get",
+    path: "/openapi.json",
+    tag: "Service",
+    summary: "Get the OpenAPI 3.1 document of this API",
+    answers: { 200: { description: "The document", schema: z.looseObject({ openapi: z.string() }) } },
+  }, async () => {
+    const { documentOf } = await import("../docs/document.ts");
+    document ??= new TextEncoder().encode(JSON.stringify(documentOf(endpoints.described(), o.version)));
+    return respond(200, document, JSON_TYPE);
+  });
 
   endpoints.add({
     id: "Root",
@@ -156,7 +154,6 @@ export function addServiceOperations(
     return response;
   });
 
-  let docs: DocsPage | undefined;
   endpoints.add({
     id: "Docs",
     access: "public",
@@ -165,10 +162,5 @@ export function addServiceOperations(
     tag: "Service",
     summary: "Get the documentation as a web page",
     answers: { 200: { description: "The page", schema: z.string(), type: "text/html" } },
-  }, async () => {
-    docs ??= await renderDocs(await describe() as never, o);
-    const response = respond(200, docs.page, "text/html; charset=utf-8");
-    response.headers.set("content-security-policy", docs.policy);
-    return response;
-  });
+  }, ({ request }) => respondFile(request, "docs.html"));
 }

@@ -85,6 +85,9 @@ export const VmFieldsParameter = z.enum(["full"]).optional().openapi({
 
 export const VmListQuery = z.strictObject({
   fields: VmFieldsParameter,
+  addresses: z.enum(["true", "false"]).optional().openapi({
+    description: "true: each VM has `addresses` as well. Its host is asked for them, which can take seconds",
+  }),
   name: filter("Part of the name"),
   host: Uuid.optional().openapi({ description: "UUID of the host" }),
   runstate: enumerated(Runstate, "State"),
@@ -122,7 +125,7 @@ export const HostListQuery = z.strictObject({
 
 /** Converts the parameters of VmList for the search in the inventory. */
 export function toVmQuery(
-  { cursor, view: _answering, fields: _shown, ...query }: z.output<typeof VmListQuery>,
+  { cursor, view: _answering, fields: _shown, addresses: _asked, ...query }: z.output<typeof VmListQuery>,
 ): VmQuery {
   const { "custom.name": name, "custom.value": value, ...rest } = query;
   return { ...rest, after: cursor, custom: name === undefined ? undefined : { name, value } };

@@ -301,6 +301,9 @@ export const VmListSchema = z.object({
       memory: int32("Memory, MiB. Missing if unknown, as on hosts of earlier versions").optional(),
       customs: z.array(z.object({ name: text("Name"), value: text("Value") })).optional()
         .openapi({ description: "All custom fields. Only with fields=full" }),
+      addresses: z.array(text("An IP address")).optional().openapi({
+        description: "Of its guest, as in HostAddresses. Only with addresses=true, and if its host answers",
+      }),
       otherhosts: z.array(Uuid).optional().openapi({
         description: "Other hosts on which the VM is defined as well, although it must be on one only",
       }),

@@ -104,7 +104,7 @@ Deno.test("an id is taken over if it is harmless, and made for all that is logge
 
 Deno.test("answers with text in them are not kept and not guessed at", async () => {
   const { call } = apiFixture();
-  for (const path of ["/healthz", "/nowhere", `/vms/${UUID}`, "/docs"]) {
+  for (const path of ["/healthz", "/nowhere", `/vms/${UUID}`]) {
     const { headers } = await call("GET", path);
     assert.equal(headers.get("x-content-type-options"), "nosniff");
     assert.equal(headers.get("cache-control"), "no-store");
@@ -147,7 +147,7 @@ Deno.test("OPTIONS tells what a path allows", async () => {
 
 Deno.test("HEAD answers as GET does, without the body", async () => {
   const { call } = apiFixture();
-  for (const path of ["/vms", "/healthz", "/openapi.json", "/docs"]) {
+  for (const path of ["/vms", "/healthz", "/openapi.json"]) {
     const [get, head] = [await call("GET", path), await call("HEAD", path)];
     assert.equal(head.status, 200);
     assert.equal(head.body, null);
@@ -159,14 +159,13 @@ Deno.test("HEAD answers as GET does, without the body", async () => {
   assert.equal((await call("HEAD", `/vms/${UUID}`)).status, 404);
 });
 
-Deno.test("a host that lets everybody in says so in its answers and its documentation, and others do not", async () => {
+Deno.test("a host that lets everybody in says so in its answers, and others do not", async () => {
   for (const isInsecure of [true, false]) {
     const { call } = apiFixture({ isInsecure });
-    for (const path of ["/vms", "/healthz", "/nowhere", "/docs"]) {
+    for (const path of ["/vms", "/healthz", "/nowhere"]) {
       const answer = await call("GET", path);
       assert.equal(answer.headers.get("x-virtx-insecure"), isInsecure ? "1" : null, path);
-      const text = await answer.text();
-      if (path === "/docs") assert.equal(text.includes("Everybody who reaches this host"), isInsecure);
+      await answer.body?.cancel();
     }
   }
 });

@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { HostState, Runstate } from "../../../lib/model/enums.ts";
 import { LOCAL_USER } from "../../../lib/model/principal.ts";
 import type { VmInfo } from "../../../lib/model/vm.ts";
+import { ApiCluster } from "../../support/api_cluster.ts";
 import { type ApiFixture, apiFixture, HERE } from "../../support/api_fixture.ts";
 import { hostEntry, numberedUuid, vmInfo } from "../../support/vm_info.ts";
 
@@ -317,4 +318,28 @@ Deno.test("the number of a host's VMs is never from an earlier answer", async ()
   const after = await fixture.call("GET", "/hosts");
   assert.notEqual(after.headers.get("etag"), before.headers.get("etag"));
   assert.equal((await after.json()).items[0].fields.vms, 1);
+});
+
+Deno.test("addresses come from the host of each VM, and are missing if that does not answer", async () => {
+  await using cluster = await ApiCluster.start(3);
+  for (const [at, host] of cluster.hosts.entries()) {
+    host.inventory.putVm(vmInfo({ uuid: numberedUuid(at), name: `vm${at}`, host: host.uuid }));
+    // Each host also lies about the VMs of the others.
+    const addresses = [`10.0.0.${at}`, "<script>"];
+    host.vms.addresses = () =>
+      Promise.resolve([0, 1, 2].map((vm) => ({ uuid: numberedUuid(vm), addresses })));
+  }
+  const [first, last] = [cluster.host(0), cluster.host(2)];
+  last.inventory.putVm(
+    vmInfo({ uuid: numberedUuid(3), name: "vm3", host: last.uuid, runstate: Runstate.poweroff }),
+  );
+  cluster.gossip();
+  await last.stop();
+  const response = await first.call("GET", "/vms?addresses=true");
+  const { items } = await response.json();
+  const found = items.map(({ fields }: { fields: { addresses?: string[] } }) => fields.addresses);
+  assert.deepEqual(found, [["10.0.0.0"], ["10.0.0.1"], undefined, []]);
+  assert.equal(response.headers.get("etag"), null);
+  const page = await first.call("GET", "/vms?addresses=true&limit=1");
+  assert.match(page.headers.get("link") ?? "", /addresses=true&limit=1&cursor=/);
 });

@@ -135,22 +135,3 @@ Deno.test("the document has the patterns of headers and cursors, and a different
 Deno.test("the example of the documentation can be sent as it is", async () => {
   assert.equal((await apiFixture().call("POST", "/vms", VM_CREATE_EXAMPLE)).status, 201);
 });
-
-Deno.test("the documentation page shows every operation and shape, and loads nothing", async () => {
-  const response = await apiFixture().call("GET", "/docs");
-  assert.match(
-    response.headers.get("content-security-policy") ?? "",
-    /^default-src 'none'; style-src 'sha256-[^']+';/,
-  );
-  const page = await response.text();
-  assert.doesNotMatch(page, />[^<]*Problemany|<\/a>any/);
-  assert.match(page, /\$API\/vms/);
-  for (const item of Object.values((await openApi()).paths)) {
-    for (const { operationId } of Object.values(item)) {
-      assert.ok(page.includes(`id="${operationId}"`), operationId);
-    }
-  }
-  assert.doesNotMatch(page, /<script|<link|<img|src=|@import|url\(/i);
-  const targets = [...page.matchAll(/href="#([^"]+)"/g)].map(([, id]) => id);
-  assert.deepEqual(targets.filter((id) => !page.includes(`id="${id}"`)), []);
-});

@@ -56,7 +56,6 @@ Deno.test("every answer with a body states its length in bytes and is neither ch
       "/hosts",
       "/healthz",
       "/openapi.json",
-      "/docs",
       "/nowhere",
     ]
   ) {

@@ -1,0 +1,92 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import assert from "node:assert/strict";
+import type { Page } from "playwright-core";
+import { operationsOf } from "../../lib/api/docs/openapi.ts";
+import { LabCluster } from "../lab/support/lab_cluster.ts";
+import { TestLab } from "../lab/support/test_lab.ts";
+import { ApiCluster } from "../support/api_cluster.ts";
+import { Browser, signIn } from "./support/browser.ts";
+import { button, sees } from "./support/page_lab.ts";
+
+const answerIn = (page: Page) => page.getByRole("group", { name: "The answer" });
+
+Deno.test("the documentation can be searched, read and tried", async (t) => {
+  await using lab = await TestLab.up({ hosts: 1 });
+  await using cluster = await LabCluster.start(lab);
+  await using browser = await Browser.start();
+  const page = await (await browser.person(`https://${lab.host().address}:8080`)).newPage();
+  const open = (place: string) => page.goto(`/docs#${place}`);
+  const names = async () => (await cluster.vms(1)).map(({ fields }) => fields.name);
+
+  await t.step("anybody can read it, and search for a field by keys", async () => {
+    await open("");
+    await sees(page, "The API of virtxd");
+    await browser.inspect(page, "docs-overview");
+    await page.keyboard.press("/");
+    await page.keyboard.type("lastrunstate");
+    await page.keyboard.press("Enter");
+    await page.getByRole("heading", { name: "List the VMs of the cluster" }).waitFor();
+    await sees(page, "first, and then come back");
+    await button(page, "Send").click();
+    await sees(page, "Status 401");
+  });
+
+  await t.step("numbers have their names, and errors their codes", async () => {
+    await open("shape-Runstate");
+    await page.getByRole("row", { name: "4 running" }).waitFor();
+    await open("shape-ErrorCode");
+    await page.getByRole("row", { name: /^wrong_state 422/ }).waitFor();
+    await browser.inspect(page, "docs-errors");
+  });
+
+  await t.step("with a session, a dry run is sent at once, and a change after a question", async () => {
+    const user = { name: "ann", role: "operator", expires: Date.now() + 3_600_000 };
+    await page.goto("/ui/");
+    await signIn(page, (await cluster.daemon(1).json<{ token: string }>("POST", "/tokens", user)).token);
+    await open("VmCreate");
+    await sees(page, "It is sent as ann (operator).");
+    await page.getByLabel("dry_run").selectOption("true");
+    await button(page, "Send").click();
+    await sees(answerIn(page), '"fits": true');
+    await page.getByText(/^\d+ fields$/).first().click();
+    await browser.inspect(page, "docs-create");
+    await page.getByLabel("dry_run").selectOption("");
+    await button(page, "Send").dblclick();
+    await sees(page, "This changes the real cluster.");
+    assert.deepEqual(await names(), []);
+    await button(page, "Yes, send it").click();
+    await sees(page, "Status 201");
+    assert.deepEqual(await names(), ["web1"]);
+  });
+
+  await t.step("events are shown as they come, until they are stopped", async () => {
+    await open("Events");
+    await button(page, "Send").click();
+    await sees(answerIn(page), "retry:");
+    const [{ uuid } = assert.fail()] = await cluster.vms(1);
+    await (await cluster.daemon(1).fetch(`/vms/${uuid}`, { method: "DELETE" })).body?.cancel();
+    await sees(answerIn(page), `{"uuid":"${uuid}","removed":true}`);
+    await button(page, "Stop").click();
+    await button(page, "Stop").waitFor({ state: "detached" });
+  });
+
+  await t.step("each operation has a page that fits a phone", async () => {
+    await page.setViewportSize({ width: 375, height: 740 });
+    for (
+      const { operationId, summary } of operationsOf(await cluster.daemon(1).json("GET", "/openapi.json"))
+    ) {
+      await page.evaluate(`location.hash = "${operationId}"`);
+      await page.getByRole("heading", { name: summary, exact: true }).waitFor();
+      assert.ok(await page.evaluate("document.documentElement.scrollWidth <= innerWidth"), operationId);
+    }
+  });
+
+  await t.step("a host that lets everybody in says so", async () => {
+    await using insecure = await ApiCluster.start(1, { isInsecure: true });
+    const other = await (await browser.person(insecure.host(0).url)).newPage();
+    await other.goto("/docs#VmList");
+    await sees(other, "Everybody who reaches this host controls all VMs");
+  });
+
+  browser.assertBlameless();
+});
