@@ -23,6 +23,8 @@ export const OWN_DIRECTORIES = [SHARE, DOCUMENTS];
 /** Files of the project, by their place in the package. */
 const COPIES: Readonly<Record<string, string>> = {
   [PACKAGED_PROGRAM]: EXECUTABLE,
+  [`${SHARE}/alerts.yml`]: `${ROOT}/lib/diagnostics/alerts.yml`,
+  [`${SHARE}/dashboard.json`]: `${ROOT}/lib/diagnostics/dashboard.json`,
   [`${SHARE}/ansible/inventory.sh`]: `${ROOT}/scripts/distribution/ansible/inventory.sh`,
   [`${SHARE}/ansible/vm.yml`]: `${ROOT}/scripts/distribution/ansible/vm.yml`,
   [`${DOCUMENTS}/virtxd.cdx.json`]: `${EXECUTABLE}.cdx.json`,

@@ -20,6 +20,8 @@ installed() {
   man virtxd | grep -q 'vm migrate'
   bash -c '. /usr/share/bash-completion/completions/virtx && complete -p virtx'
   [ -x /usr/share/virtxd/ansible/inventory.sh ]
+  grep -q 'alert:' /usr/share/virtxd/alerts.yml
+  grep -q '"panels"' /usr/share/virtxd/dashboard.json
 }
 removed() { [ -z "$(find /usr /etc /var/cache/virtxd -name '*virtx*' 2>/dev/null | tee /dev/stderr)" ]; }
 `;
@@ -58,7 +60,7 @@ Deno.test("the packages", async (t) => {
       # The database of rpm does not know Debian's packages.
       rpm --install --nodeps /opt/given/${RPM_NAME}; installed
       rpm --upgrade --replacepkgs --nodeps /opt/given/${RPM_NAME}; installed; rpm --verify --nodeps virtxd
-      rpm --erase virtxd; removed
+      rpm --erase virtxd; removed; groupdel virtx
       ${CONTAINER}`,
       );
       assert.equal(code, 0, end);
