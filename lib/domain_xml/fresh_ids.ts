@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import { serialLogPath } from "../model/paths.ts";
 import { XmlDocument } from "./document.ts";
 import { child, element, trimmedText } from "./element.ts";
 import { readXml } from "./read.ts";
@@ -57,7 +58,7 @@ export function withUuid(xml: string, uuid: string): string {
 export function withFreshIds(xml: string, uuid: string, variables: string): string {
   const document = XmlDocument.parse(withUuid(xml, uuid), "domain");
   const { root } = document;
-  const name = root.child("name");
+  const [name, oldLog] = [root.child("name"), serialLogPath(domainIds(xml).uuid ?? "")];
   if (!root.child("title")) {
     root.insertAfter(root.child("genid") ?? root.child("uuid"), element("title", {}, trimmedText(name)));
   }
@@ -65,6 +66,7 @@ export function withFreshIds(xml: string, uuid: string, variables: string): stri
   if (root.child("genid")) root.put(root.child("genid"), element("genid"));
   for (const device of root.child("devices")?.children ?? []) {
     if (device.name === "interface") device.remove(device.child("mac"));
+    if (device.child("log")?.attributes.get("file") === oldLog) device.remove(device.child("log"));
   }
   const fresh = document.print();
   return variablesFile(fresh) === undefined ? fresh : withVariablesFile(fresh, variables);

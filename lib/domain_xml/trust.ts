@@ -1,7 +1,14 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { IMAGES_ROOT, isBelow, LOCAL_VARIABLES_ROOT, SHARED_ROOT, VARIABLES_ROOT } from "../model/paths.ts";
+import {
+  IMAGES_ROOT,
+  isBelow,
+  LOCAL_VARIABLES_ROOT,
+  serialLogPath,
+  SHARED_ROOT,
+  VARIABLES_ROOT,
+} from "../model/paths.ts";
 import { pathProblem } from "../model/rules.ts";
-import { attribute, trimmedText, type XmlElement } from "./element.ts";
+import { attribute, children, trimmedText, type XmlElement } from "./element.ts";
 import { isKeptOwner } from "./image_owners.ts";
 import { isMisplacedSecret } from "./iscsi.ts";
 import { isPlaceholder } from "./mappings.ts";
@@ -122,6 +129,11 @@ function isAllowed(
 ): boolean {
   if (of.name === "partition") return true; // a control group, not a file
   if (pathProblem(path) !== undefined) return false;
+  // Whoever defines the XML of a running guest keeps the log that virtxd has given it.
+  if (of.name === "log") {
+    const [uuid, ...others] = children(ancestors[0], "uuid");
+    return others.length === 0 && path === serialLogPath(trimmedText(uuid));
+  }
   if (of.name === "emulator") return reach.emulators.includes(path);
   if (of.name === "loader" || key === "template") return FIRMWARE_ROOTS.some((root) => isBelow(path, root));
   const within = [...ancestors, of].map(({ name }) => name);

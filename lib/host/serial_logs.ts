@@ -1,11 +1,9 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import { SERIAL_LOGS_ROOT, serialLogPath } from "../model/paths.ts";
 import { isUuid } from "../model/uuid.ts";
 import { unlessMissing } from "../posix/unless_missing.ts";
 import { concatBytes } from "../std/bytes.ts";
 
-/** libvirt's own directory for the logs of guests. SELinux lets virtlogd write nowhere else. */
-const DIRECTORY = "/var/log/libvirt/qemu";
-const SUFFIX = "-console.virtx";
 const UUID_LENGTH = 36;
 
 /** How much of the latest output can be read, in bytes. */
@@ -22,13 +20,13 @@ const ARRIVAL_MS = 600_000;
 export class SerialLogs {
   readonly #directory: string;
 
-  constructor(directory = DIRECTORY) {
+  constructor(directory = SERIAL_LOGS_ROOT) {
     this.#directory = directory;
   }
 
-  /** The file of a VM. It is the same on all hosts, so a guest can migrate. */
+  /** The file of a VM. */
   path(uuid: string): string {
-    return `${this.#directory}/${uuid}${SUFFIX}`;
+    return serialLogPath(uuid, this.#directory);
   }
 
   /** The latest output, at most {@link SERIAL_LOG_BYTES}. Empty if there is none. */
@@ -45,7 +43,7 @@ export class SerialLogs {
   async tidy(isHere: (uuid: string) => boolean, now: number): Promise<void> {
     for (const { name } of await unlessMissing(Array.fromAsync(Deno.readDir(this.#directory))) ?? []) {
       const [uuid, path] = [name.slice(0, UUID_LENGTH), `${this.#directory}/${name}`];
-      if (!isUuid(uuid) || !name.startsWith(SUFFIX, UUID_LENGTH)) continue;
+      if (!isUuid(uuid) || !path.startsWith(this.path(uuid))) continue;
       const file = await unlessMissing(Deno.stat(path));
       if (file === undefined) continue;
       if (!isHere(uuid) && now - (file.mtime?.getTime() ?? now) > ARRIVAL_MS) {

@@ -38,6 +38,14 @@ export function variablesPath(uuid: string): string {
   return `${VARIABLES_ROOT}/${uuid}.fd`;
 }
 
+/** libvirt's own directory for the logs of guests. SELinux lets virtlogd write nowhere else. */
+export const SERIAL_LOGS_ROOT = "/var/log/libvirt/qemu";
+
+/** The log of a VM's serial console. It is the same on all hosts, so a guest can migrate. */
+export function serialLogPath(uuid: string, root = SERIAL_LOGS_ROOT): string {
+  return `${root}/${uuid}-console.virtx`;
+}
+
 /** Whether a path lies below a directory. Both must be normalised. */
 export function isBelow(path: string, directory: string): boolean {
   return path.startsWith(`${directory}/`);

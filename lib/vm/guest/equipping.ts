@@ -5,9 +5,9 @@ import { withOwnScreenClosed } from "../../domain_xml/screens.ts";
 import { showDomain } from "../../domain_xml/show.ts";
 import type { Equipment } from "../../host/equipment.ts";
 import type { DefinedDomain } from "../../host/monitor.ts";
-import { SerialLogs } from "../../host/serial_logs.ts";
 import type { Hypervisor } from "../../libvirt/hypervisor.ts";
 import { VirtxError } from "../../model/error.ts";
+import { serialLogPath } from "../../model/paths.ts";
 
 /** Turns a definition into the XML of one start. */
 type Adapt = (definition: string) => string;
@@ -59,7 +59,7 @@ export async function equipConsoles(
   uuid: string,
 ): Promise<Adapt | undefined> {
   if (hypervisor.driver !== "QEMU" || (await hypervisor.kept(uuid)).managedSave) return undefined;
-  return (xml) => withSerialLog(withOwnScreenClosed(xml), new SerialLogs().path(uuid));
+  return (xml) => withSerialLog(withOwnScreenClosed(xml), serialLogPath(uuid));
 }
 
 /** Applies those that are given, one after the other. Undefined if none is. */
