@@ -8,12 +8,14 @@
  *     deno task lab down
  */
 import { parseArgs } from "node:util";
+import { guestImage } from "./guest/image.ts";
 import type { LabHost } from "./lab/host.ts";
 import { Lab, type LabOptions } from "./lab/lab.ts";
 import { RealHost } from "./lab/real_host.ts";
 import { statusReport } from "./lab/report.ts";
 import { labNames } from "./lab/state.ts";
 import { ensurePackages, FRESH_ROOT_PACKAGES } from "./packages.ts";
+import { ROOT } from "./paths.ts";
 import { print, printedProgress, seconds } from "./progress.ts";
 import { throughSudo } from "./root.ts";
 
@@ -26,10 +28,15 @@ const USAGE = `deno task lab COMMAND [--name LAB]
                                       they are not namespaces but virtual machines with Debian's own kernel
                                       and systemd; without KVM they take minutes to boot. With --sanlock
                                       they have sanlock, for leases; --watchdog adds an emulated watchdog
+  page                                prints the address of a secure lab's web page and a token for it, and
+                                      adds a small Linux as an image for new VMs
   down [--all]                        ends a lab, or all of them, and removes their files
   status                              shows what runs
   exec HOST PROGRAM [ARGUMENTS]       runs a program on a host
   logs HOST [--lines N] [--follow]    shows the logs of libvirtd, QEMU, Serf and virtxd on a host`;
+
+/** The name of the lab's guest among the images. */
+const IMAGE = "tiny-linux";
 
 /** Logs of a host, by what writes them. */
 const LOGS = [
@@ -61,6 +68,20 @@ async function up(options: Omit<LabOptions, "progress">): Promise<void> {
   print(
     `Lab ${lab.name} is up with ${lab.hosts.length} host(s) after ${seconds(performance.now() - begin)}\n`,
   );
+}
+
+/** Prepares all that somebody needs to try the page. */
+async function page(lab: Lab): Promise<void> {
+  const host = lab.host("virt1");
+  if (!(await host.exec(["virtx", "image", "list", "--output", "name"])).split("\n").includes(IMAGE)) {
+    const path = `/vms/ds/${IMAGE}.qcow2`;
+    await host.install(await guestImage(`${ROOT}/.lab/cache`, printedProgress), path);
+    await host.exec(["virtx", "image", "add", IMAGE, path]);
+  }
+  const name = `visitor-${Date.now().toString(36)}`;
+  const token = await host.exec(["virtx", "token", "create", name, "--role", "admin", "--expires", "1d"]);
+  print(`Open https://${host.address}:8080/ and sign in with\n\n  ${token.trim()}\n\n`);
+  print("The browser warns first, because the lab has a certificate authority of its own.\n");
 }
 
 async function down(names: readonly string[]): Promise<void> {
@@ -137,6 +158,8 @@ async function main([command = "", ...args]: readonly string[]): Promise<void> {
         sanlock,
         watchdog,
       });
+    case "page":
+      return await page(await theLab(name));
     case "down":
       return await down(values.all ? await labNames() : [name]);
     case "status":

@@ -8,6 +8,9 @@ import { asRoot, NoRoot } from "./root.ts";
 /** The packages for creating a new Debian, see fresh_root.sh, and for connecting to one that was booted. */
 export const FRESH_ROOT_PACKAGES = ["debootstrap", "git", "openssh-client"] as const;
 
+/** The packages for the tests of the page. The fonts make its screenshots the same on all machines. */
+export const BROWSER_PACKAGES = ["chromium", "fonts-dejavu-core", "fonts-inter"] as const;
+
 /** Packages are missing, and this user may not install them. The message contains the command to run. */
 export class PackagesMissing extends Error {
   override readonly name = "PackagesMissing";

@@ -24,7 +24,7 @@ import { pathToFileURL } from "node:url";
 import { forEachConcurrently } from "../lib/std/concurrently.ts";
 import { must } from "./command.ts";
 import { guestImage } from "./guest/image.ts";
-import { ensurePackages, FRESH_ROOT_PACKAGES } from "./packages.ts";
+import { BROWSER_PACKAGES, ensurePackages, FRESH_ROOT_PACKAGES } from "./packages.ts";
 import { ROOT } from "./paths.ts";
 import { print, printedProgress as progress, seconds } from "./progress.ts";
 import { asRoot, handBack } from "./root.ts";
@@ -222,8 +222,11 @@ async function joined(part: string, scratch: string): Promise<string> {
   return module;
 }
 
-/** Tests that need nothing from outside; the others download packages. */
-const NEED_NO_NETWORK = /^tests\/(unit|lab)\b/;
+/**
+ * Tests that need nothing from outside; the others download packages. Those in a browser must not see the
+ * machine's network: Chromium drops its connections whenever another lab adds an interface to it.
+ */
+const NEED_NO_NETWORK = /^tests\/((unit|lab)\b|long\/page_)/;
 
 /** Types have been checked before. */
 async function runProcess(path: string, { printed } = { printed: true }): Promise<Outcome> {
@@ -344,7 +347,11 @@ async function script(): Promise<number> {
     const changed = Deno.args.includes("--changed");
     const paths = wanted(Deno.args.filter((arg) => arg !== "--changed"));
     const fresh = paths.some((path) => /^(debians|fresh|long)\b/.test(path));
-    await ensurePackages(progress, fresh ? FRESH_ROOT_PACKAGES : []);
+    const hasBrowser = paths.some((path) => /^long(\/page_|\/?$)/.test(path));
+    await ensurePackages(progress, [
+      ...fresh ? FRESH_ROOT_PACKAGES : [],
+      ...hasBrowser ? BROWSER_PACKAGES : [],
+    ]);
     await asRoot([]); // sudo asks now, rather than when all is built
     try {
       return await main(paths, { changed });

@@ -8,12 +8,12 @@ import { cluster, clusterChange, reconnect } from "./live/store.ts";
 import { Empty, Heading, Note, type Parent } from "./parts/basics.tsx";
 import { Icon } from "./parts/icon.tsx";
 import { useKeys } from "./parts/keys.ts";
-import { lazy } from "./parts/lazy.tsx";
-import { Overlays, showDialog, tell } from "./parts/overlays.tsx";
+import { lazy, loadStyles } from "./parts/lazy.tsx";
+import { closeDialog, Overlays, showDialog, tell } from "./parts/overlays.tsx";
 import { ClusterScreen } from "./screens/cluster.tsx";
 
 /** The first screen is small. The others come after it, and together, since they share most of their code. */
-const others = () => import("./others.ts");
+const others = async () => (await Promise.all([import("./others.ts"), loadStyles("others.css")]))[0];
 const Login = lazy(async () => (await others()).Login);
 const Vms = lazy(async () => (await others()).VmsScreen);
 const Vm = lazy(async () => (await others()).VmScreen);
@@ -37,6 +37,7 @@ export function App() {
   useObserved(clusterChange);
   const [section = "", uuid = "", tab = ""] = useObserved(place).pathname.split("/").slice(2);
   const { state } = cluster.link;
+  useLayoutEffect(() => void (state === "signed-out" && closeDialog()), [state]);
   if (state === "connecting") return null;
   const isConsole = section === "vms" && (tab === "screen" || tab === "serial");
   return (

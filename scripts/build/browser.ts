@@ -13,6 +13,7 @@ const FILES = [
   "lib/page/page.html",
   "lib/page/icon.svg",
   "lib/page/page.css",
+  "lib/page/others.css",
   "lib/page/docs/docs.html",
   "lib/page/docs/docs.css",
   "npm:@xterm/xterm/css/xterm.css",

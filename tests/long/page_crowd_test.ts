@@ -13,7 +13,7 @@ Deno.test("10,000 VMs with 100 changes a second", async (t) => {
     await page.evaluate(`document.getElementById("vms").scrollTop = 5000 * 48 + 7`);
     await rowOf(page, "vm5003").waitFor();
     await press(page, "ArrowDown", "ArrowDown", "ArrowDown", "Space");
-    await sees(page, "1 chosen");
+    await sees(page, "1 selected");
     const look = async () => ({
       place: await rowOf(page, "vm5003").boundingBox(),
       focus: await page.evaluate(`document.activeElement.getAttribute("aria-activedescendant")`),

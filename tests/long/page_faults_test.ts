@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-/** The page tells the truth when hosts, the browser or the session fail. The steps' durations are its delays. */
+/** The page stays true when hosts, the browser or the session fail. The steps' durations are its delays. */
 import assert from "node:assert/strict";
 import { delay } from "../../lib/std/delay.ts";
+import { GuestConsole } from "../../scripts/lab/guest_console.ts";
 import { dependentSteps } from "../support/dependent_steps.ts";
 import { signIn } from "./support/browser.ts";
 import { button, pageLab, press, rowOf, sees } from "./support/page_lab.ts";
@@ -10,12 +11,12 @@ Deno.test("the page stays true", async (t) => {
   const step = dependentSteps(t);
   await using lab = await pageLab();
   const { browser, cluster } = lab;
-  const create = async (name: string, n: number) => {
-    const osdisk = { path: `/vms/ds/${crypto.randomUUID()}.qcow2`, man: 1, prov: 1, size: 16 };
-    const vmdef = { name, cpudef: { model: "maximum" }, memory: { total: 64 }, osdisk };
+  const create = async (name: string, n: number, image = "") => {
+    const osdisk = { path: `/vms/ds/${crypto.randomUUID()}.qcow2`, man: 1, prov: 1, size: 64, image };
+    const vmdef = { name, cpudef: { model: "maximum" }, memory: { total: 128 }, osdisk };
     return await cluster.daemon(n).json<string>("POST", "/vms", { vmdef, host: "" });
   };
-  const web1 = await create("web1", 3);
+  const web1 = await create("web1", 3, "tiny-linux");
   const page = await lab.signedIn(2, "ann", "operator");
   await page.goto("/ui/vms");
 
@@ -40,10 +41,26 @@ Deno.test("the page stays true", async (t) => {
     assert.equal(await page.locator("main img").count(), 0);
   });
 
+  await step("a migration shows its progress, and can be cancelled", async () => {
+    // Memory that the guest has not written to is sent at once.
+    await using terminal = await GuestConsole.open(cluster.host(3), web1);
+    await terminal.up();
+    await cluster.daemon(1).json("POST", `/vms/${web1}/runstate/migrate`, {
+      migration_type: 1,
+      bandwidth: 1,
+    });
+    await page.getByRole("link", { name: "Operations" }).click();
+    const migration = page.getByRole("row").filter({ hasText: "Migrate web1" });
+    await sees(migration, /Running \d+ %/);
+    await button(migration, "Cancel").click();
+    await sees(migration, /^Cancelled$/);
+    await page.goBack();
+  });
+
   await step("a viewer is offered no change", async () => {
     const viewer = await lab.signedIn(1, "vic", "viewer");
     await viewer.goto(`/ui/vms/${web1}`);
-    await sees(viewer, "64 MiB");
+    await sees(viewer, "128 MiB");
     assert.equal(await viewer.getByRole("main").getByRole("button").count(), 0);
     await press(viewer, "X");
     await sees(viewer, "it needs the role operator");
@@ -64,6 +81,15 @@ Deno.test("the page stays true", async (t) => {
     await sees(rowOf(page, "afterwards"), "Off");
     await sees(page, /^Live$/);
     assert.equal(await page.evaluate("globalThis.isSame"), true);
+  });
+
+  await step("a host that is silent, as one without power, is noticed", async () => {
+    using _silent = cluster.freezeDaemon(2);
+    await sees(page, "Not live");
+  });
+  await step("the page is live again when it speaks", async () => {
+    await sees(page, /^Live$/);
+    await sees(rowOf(page, "web1"), /^Running$/);
   });
 
   await step("the power of another host fails", () => cluster.host(3).crash());

@@ -10,6 +10,7 @@ import { button, pageLab, press, rowOf, sees, tabTo } from "./support/page_lab.t
 
 /** Waits until the guest's screen is connected, and has something else than black on it. */
 async function seesPicture(page: Page): Promise<void> {
+  await page.locator("main.open").waitFor();
   const isLit = `(() => {
     const canvas = document.querySelector(".open canvas:not(.last)");
     if (!canvas?.width) return false;
@@ -55,6 +56,10 @@ Deno.test("a newcomer does all jobs in a browser", async (t) => {
 
   await step("mouse: a VM is created and started, after the form has told what is wrong", async () => {
     await page.getByRole("link", { name: "New VM" }).click();
+    await sees(page, "Give the VM a name");
+    assert.equal(await page.locator("[aria-invalid=true]").count(), 0);
+    await button(page, "Create VM").click();
+    await sees(page, "Fill this in");
     await page.getByLabel("Name").fill("web1");
     await page.getByLabel("Memory").fill("128");
     await sees(page, "Must have a unit");
@@ -77,9 +82,9 @@ Deno.test("a newcomer does all jobs in a browser", async (t) => {
     await sees(serial.locator(".xterm-rows"), "guest up");
     await serial.reload();
     await sees(serial.locator(".xterm-rows"), "guest up");
-    await run(serial, "echo $((6 * 7))", /guest ran: 42/);
+    await run(serial, "echo $((40 + 2))", /guest ran: 42/);
     await browser.inspect(serial, "serial");
-    await run(serial, "cat < /dev/tty1 > /run/typed 2>&1 & echo $((6 * 8))", /guest ran: 48/);
+    await run(serial, "cat < /dev/tty1 > /run/typed 2>&1 & echo $((40 + 8))", /guest ran: 48/);
   });
 
   await step(
@@ -131,7 +136,7 @@ Deno.test("a newcomer does all jobs in a browser", async (t) => {
     await sees(screen, "on virt3");
     await seesPicture(screen);
     await serial.locator("main.open").waitFor();
-    await run(serial, "echo $((6 * 9))", /guest ran: 54/);
+    await run(serial, "echo $((50 + 4))", /guest ran: 54/);
   });
 
   await step("mouse: an edit tells what comes now, and what at the next start", async () => {
@@ -159,7 +164,7 @@ Deno.test("a newcomer does all jobs in a browser", async (t) => {
     await button(page, "Save changes").click();
     await sees(page, "Nothing was saved");
     late.resolve();
-    await sees(page, "Description: added (Our shop)");
+    await sees(page, 'Description: none → "Our shop"');
     await page.unrouteAll();
     assert.ok(await button(page, "Save changes").isDisabled());
     await browser.inspect(page, "conflict");
@@ -176,7 +181,11 @@ Deno.test("a newcomer does all jobs in a browser", async (t) => {
     await button(page, "Restart").click();
     await button(dialog, "Restart web1").click();
     await sees(page, "web1 was restarted");
-    assert.deepEqual((await lab.vm("web1")).pending, []);
+    await until(
+      "nothing to be pending",
+      async () => (await lab.vm("web1")).pending?.length === 0 || undefined,
+      120_000,
+    );
     await seesPicture(screen);
     await until(
       "the second boot",
@@ -225,7 +234,7 @@ Deno.test("a newcomer does all jobs in a browser", async (t) => {
     await sees(heading, "Off");
   });
 
-  await step("keys: edit, start, screen, migrate, restart and shut down", async () => {
+  await step("keys: edit, start, consoles, migrate and restart", async () => {
     await press(page, "e");
     await tabTo(page, page.getByLabel("Memory"));
     await page.keyboard.type("128M");
@@ -297,7 +306,7 @@ Deno.test("a newcomer does all jobs in a browser", async (t) => {
     await press(page, "/");
     await page.keyboard.type("web state=running");
     await press(page, "Enter", "Control+a");
-    await sees(page, "2 chosen");
+    await sees(page, "2 selected");
     await press(page, "x");
     await tabTo(page, button(dialog, "Shut down 2 VMs"));
     await press(page, "Enter");
@@ -319,11 +328,11 @@ Deno.test("a newcomer does all jobs in a browser", async (t) => {
 
   await step("mouse: all VMs of a search are migrated and started, shut down, and forced off", async () => {
     await page.getByRole("searchbox").fill("web");
-    await page.getByLabel("Choose all").check();
+    await page.getByLabel("Select all").check();
     await button(page, "Migrate").click();
     await button(dialog, "Migrate 2 VMs").click();
     await sees(page, "2 VMs were migrated");
-    await button(page, "Choose none").click();
+    await button(page, "Clear selection").click();
     await button(rowOf(page, "web1"), "Start").click();
     await button(rowOf(page, "web1"), "Shut down").click();
     await button(dialog, "Shut down web1").click();
@@ -340,11 +349,11 @@ Deno.test("a newcomer does all jobs in a browser", async (t) => {
   await step("mouse: disks are only deleted after the name was typed", async () => {
     await button(page, "More").click();
     await button(page, "Delete").click();
-    await dialog.getByLabel("Also delete its 1 disk").check();
+    await dialog.getByLabel("Also delete its disk").check();
     assert.ok(await button(dialog, "Delete web2").isDisabled());
     await dialog.getByLabel("to confirm").fill("web2");
     await browser.inspect(page, "delete");
-    await button(dialog, "Delete web2 and its 1 disk").click();
+    await button(dialog, "Delete web2 and its disk").click();
     await sees(page, "web2 was deleted");
     const disks = await cluster.host(1).exec(["sh", "-c", "ls /vms/ds/*/disk0.qcow2"]);
     assert.equal(disks, "/vms/ds/db1/disk0.qcow2\n/vms/ds/web1/disk0.qcow2\n");

@@ -173,8 +173,10 @@ export function whyNot(action: Action, vms: readonly VmRow[]): string {
   if (!cluster.isLive) return "the page is not live";
   if (!cluster.may("operator")) return "it needs the role operator";
   if (action === ACTIONS.migrate && cluster.hosts.size < 2) return "there is no other host";
-  if (vm === undefined) return "choose a VM first";
-  if (vms.length > 1) return action.tab ? "it is for one VM at a time" : "no chosen VM is in a state for it";
+  if (vm === undefined) return "select a VM first";
+  if (vms.length > 1) {
+    return action.tab ? "it is for one VM at a time" : "no selected VM is in a state for it";
+  }
   if (vm.runstate === Runstate.none) return "its state is unknown";
   return action.advice ?? `it is ${stateWord(vm.runstate)}`;
 }

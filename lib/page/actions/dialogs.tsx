@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { useLayoutEffect, useRef, useState } from "preact/hooks";
-import { counted, nameList } from "../../cli/output/human.ts";
-import { OFF } from "../../model/desired_state.ts";
+import { nameList } from "../../cli/output/human.ts";
+import { Runstate } from "../../model/enums.ts";
 import { allDisks, type MigrationVerdict, ownsStorage, type Vm } from "../../model/vm.ts";
 import { useAnswer } from "../live/answers.ts";
 import { ask } from "../live/api.ts";
@@ -13,7 +13,7 @@ import { Note, type Parent } from "../parts/basics.tsx";
 import { CommandLine, vmWords } from "../parts/command_line.tsx";
 import { Check, DialogButtons, Field, Form } from "../parts/forms.tsx";
 import { closeDialog, Dialog } from "../parts/overlays.tsx";
-import { capitalised } from "../parts/states.tsx";
+import { capitalised, stateWord } from "../parts/states.tsx";
 import { type Change, changeEach, migrationBody, namesOf } from "./requests.ts";
 
 interface Chosen {
@@ -61,7 +61,9 @@ export function DeleteDialog({ vms }: Chosen) {
   const { value } = useAnswer(only, (signal) => ask<Vm>("GET", `/vms/${only}`, { signal }));
   const disks = value && allDisks(value.def).filter(ownsStorage);
   const names = namesOf(vms);
-  const its = `${only ? "its" : "their"} ${disks ? counted(disks.length, "disk") : "disks"}`;
+  const its = `${only ? "its" : "their"} ${
+    disks?.length === 1 ? "disk" : `${disks?.length ?? ""} disks`.trim()
+  }`;
   const isReady = !withDisks || typed.trim() === names;
   const remove: Change = async ({ uuid }) => {
     const outcome = await carryOut("DELETE", `/vms/${uuid}`, { body: { deletestorage: withDisks } });
@@ -135,7 +137,7 @@ export function MigrateDialog({ vms }: Chosen) {
           {only === undefined
             ? "Each one moves to the best other host for it. Those that run go on running."
             : `It is on ${cluster.hostName(only.host)}, and ${
-              OFF.includes(only.runstate) ? "stays off" : "is not shut down"
+              only.runstate === Runstate.running ? "keeps running" : `stays ${stateWord(only.runstate)}`
             } while it moves.`}
         </p>
         {error && <Note tone="bad">{error}</Note>}
@@ -178,8 +180,10 @@ function Verdict(
       <input type="radio" name="host" disabled={!fits} checked={isChosen} onChange={() => pick(host)} />
       <span>
         <strong>{name}</strong>
-        {fits && <span class="muted">load afterwards {Math.round(load * 100)} %</span>}
-        {obstacles.map(({ message }) => <span key={message} class="muted">{capitalised(message)}</span>)}
+        {obstacles.length === 0 && <span class="muted">Its load would be {Math.round(load * 100)} %</span>}
+        {obstacles.filter(({ soft }) => fits || !soft).map(({ message }) => (
+          <span key={message} class="muted">{capitalised(message)}</span>
+        ))}
       </span>
       <span class={`badge ${!fits ? "bad" : obstacles.length > 0 ? "warn" : "good"}`}>
         {!fits ? "Cannot" : obstacles.length > 0 ? "Possible" : isBest ? "Best" : "Fits"}

@@ -121,9 +121,9 @@ const GENERAL = [
   ["1 – 4", "Cluster, VMs, Hosts, Operations"],
   ["↑ ↓", "Move in the list"],
   ["Enter", "Open the VM"],
-  ["Space", "Choose the VM"],
-  ["Ctrl A", "Choose all of the search"],
-  ["Esc", "Choose none, or close"],
+  ["Space", "Select the VM"],
+  ["Ctrl A", "Select all of the search"],
+  ["Esc", "Clear the selection, or close"],
   ["?", "This list"],
 ];
 

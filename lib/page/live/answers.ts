@@ -33,7 +33,8 @@ export function useAnswer<T>(
   const key = question === undefined ? undefined : JSON.stringify(question);
   const [answer, setAnswer] = useState<Answer<T> & { readonly key?: string }>({});
   useEffect(() => {
-    if (key === undefined || !cluster.isLive) return;
+    if (key === undefined) return setAnswer({});
+    if (!cluster.isLive) return;
     const ended = new AbortController();
     const { signal } = ended;
     const repeat = async () => {

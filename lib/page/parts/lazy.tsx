@@ -31,10 +31,14 @@ export function lazy<Props extends object>(
   };
 }
 
-/** Loads a style sheet of the build. */
-export function loadStyles(name: string): Promise<unknown> {
-  return new Promise((onload, onerror) => {
+const loadedStyles = new Set<string>();
+
+/** Loads a style sheet of the build, unless it is there. */
+export async function loadStyles(name: string): Promise<void> {
+  if (loadedStyles.has(name)) return;
+  await new Promise((onload, onerror) => {
     const link = { rel: "stylesheet", href: `/ui/files/${name}`, onload, onerror };
     document.head.append(Object.assign(document.createElement("link"), link));
   });
+  loadedStyles.add(name);
 }

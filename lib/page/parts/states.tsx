@@ -84,6 +84,6 @@ export function VmLink({ uuid }: { readonly uuid: string }) {
 }
 
 /** The name of a host, which leads to it. */
-export function HostLink({ uuid, tabIndex }: { readonly uuid: string; readonly tabIndex?: number }) {
-  return <a href={`/ui/hosts/${uuid}`} tabIndex={tabIndex}>{cluster.hostName(uuid)}</a>;
+export function HostLink({ uuid }: { readonly uuid: string }) {
+  return <a href={`/ui/hosts/${uuid}`}>{cluster.hostName(uuid)}</a>;
 }

@@ -139,7 +139,7 @@ function concernsOf(count: (state: Runstate) => number): readonly ComponentChild
     faulty.length > LINES_MAX && (
       <a href="/ui/hosts">{counted(faulty.length - LINES_MAX, "more host")} with faults</a>
     ),
-    vms("unknown", Runstate.none, "Nobody knows the present state of"),
+    vms("unknown", Runstate.none, "The state is unknown for"),
     vms("crashed", Runstate.crashed, "Crashed:"),
     ...twice.slice(0, LINES_MAX).map(({ uuid }) => (
       <>

@@ -251,7 +251,7 @@ function Fields(
         {allDisks(def).filter(({ device }) => device !== DiskDevice.cdrom).map(({ path, size }) => (
           <div key={path} class={`device ${removed.includes(path) ? "removed" : ""}`}>
             <Field
-              label={path}
+              label={`Size of ${path}`}
               value={sizes[path] ?? formatSize(size)}
               set={(text) =>
                 change({ sizes: { ...sizes, [path]: text === formatSize(size) ? undefined : text } })}

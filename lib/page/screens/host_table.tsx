@@ -29,6 +29,21 @@ export function MemoryMeter({ host: { memorytotal, memoryavailable } }: { readon
   );
 }
 
+/** When it was noticed that a host is away. */
+function Loss({ host: { conditions: [first] } }: { readonly host: HostRow }) {
+  return (
+    <span class="muted">
+      {first
+        ? (
+          <>
+            Lost <Ago time={first.since} />
+          </>
+        )
+        : "–"}
+    </span>
+  );
+}
+
 /** Hosts with their load. Nothing is shown of the load of one that does not answer. */
 export function HostTable(
   { hosts, isFull = false }: { readonly hosts: readonly HostRow[]; readonly isFull?: boolean },
@@ -42,7 +57,7 @@ export function HostTable(
           <th>Host</th>
           <th>State</th>
           <th>CPU</th>
-          <th>Memory reserved</th>
+          <th>Memory taken</th>
           <th>VMs</th>
           {isFull && <th class="spare">System</th>}
           {isFull && <th class="spare">virtxd</th>}
@@ -69,12 +84,8 @@ export function HostTable(
                   </Meter>
                 )}
               </td>
-              <td data-label={answers ? "Memory reserved" : undefined}>
-                {answers ? <MemoryMeter host={host} /> : host.seen > 0 && (
-                  <span class="muted">
-                    Last seen <Ago time={host.seen} />
-                  </span>
-                )}
+              <td data-label={answers ? "Memory taken" : undefined}>
+                {answers ? <MemoryMeter host={host} /> : <Loss host={host} />}
               </td>
               <td data-label="VMs">
                 <a class="count" href={searchPath(`host=${name}`)}>{vms.get(uuid)?.length ?? 0}</a>

@@ -58,7 +58,7 @@ export function HostScreen({ uuid }: { readonly uuid: string }) {
           <Facts
             facts={{
               "Processors": `${cpusOf(host)} × ${cpudef.model} (${cpuarch.arch})`,
-              "Memory reserved": answers && <MemoryMeter host={host} />,
+              "Memory taken": answers && <MemoryMeter host={host} />,
               "Hugepages": answers && hptotal > 0 && `${amount(host.hpavailable)} of ${amount(hptotal)} left`,
               "Networks": networks?.map(networkTitle).join(", "),
               "Tags": settings?.tags?.join(", "),

@@ -86,8 +86,9 @@ function NewVmForm(
   const networks = useNetworks(typed.host || hosts[0]?.uuid);
   const values = { ...defaultsOf(images, networks ?? [], like), ...typed };
   const flags = flagsOf(values, images);
-  const draft = draftOf(flags);
-  const { vmdef } = draft;
+  // Disks are named after the VM, so without a name they would seem to be at fault.
+  const draft = draftOf({ ...flags, name: flags.name || "unnamed" });
+  const vmdef = flags.name ? draft.vmdef : undefined;
   const advice = useAnswer(
     vmdef && !sent?.isBusy ? [vmdef, values.host] : undefined,
     (signal) => advise(vmdef, values.host, signal),
@@ -126,7 +127,9 @@ function NewVmForm(
       setSent((sent) => sent?.failure ? {} : sent);
     },
     // A field that the user has not reached yet is no mistake.
-    problem: values[key] !== "" ? problemOf(draft, flag) : sent && problemOf(draft, flag) && "Fill this in",
+    problem: values[key].trim() !== ""
+      ? problemOf(draft, flag)
+      : sent && (key === "name" || problemOf(draft, flag)) && "Fill this in",
   });
   const { ranking = [], verdict } = advice.value ?? {};
   const hostTitle = (uuid: string, name: string) => {

@@ -3,6 +3,7 @@ import { useEffect } from "preact/hooks";
 import { amount } from "../../cli/output/human.ts";
 import { OFF } from "../../model/desired_state.ts";
 import { DiskDevice, Firmware, Runstate } from "../../model/enums.ts";
+import { type GuestInfo, reachableAddresses } from "../../model/guest.ts";
 import { allDisks, vcpus, type Vm } from "../../model/vm.ts";
 import { ACTIONS, keysFor, targetsOf } from "../actions/actions.tsx";
 import { ActionButtons } from "../actions/buttons.tsx";
@@ -112,6 +113,9 @@ function Overview({ row, vm }: { readonly row: VmRow; readonly vm: Vm }) {
   const { uuid, def, pending = [], runinfo, flaw } = vm;
   const cpus = def.cpudef.online ?? vcpus(def.cpudef);
   const hasGuest = !OFF.includes(row.runstate) && row.runstate !== Runstate.none;
+  const isRunning = row.runstate === Runstate.running;
+  const guest =
+    useJson<GuestInfo>(isRunning ? `/vms/${uuid}/guest` : undefined, { everyMs: DEFINITION_MS }).value;
   return (
     <>
       {flaw && <Note tone="bad">{flaw}</Note>}
@@ -142,6 +146,9 @@ function Overview({ row, vm }: { readonly row: VmRow; readonly vm: Vm }) {
                   {networkTitle(net)} <code>{net.mac}</code>
                 </p>
               )),
+              "Addresses": guest &&
+                reachableAddresses(guest.interfaces, def.nets.map(({ mac }) => mac)).join(", "),
+              "System": guest?.os,
               "VLAN": def.vlanid,
               "Firmware": def.firmware === Firmware.uefi ? "UEFI" : "BIOS",
               "Custom fields": def.custom.map(({ name, value }) => (

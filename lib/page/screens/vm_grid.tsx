@@ -10,16 +10,18 @@ import { go, parameter, setParameter } from "../live/location.ts";
 import type { VmRow } from "../live/messages.ts";
 import { cluster, compareNames } from "../live/store.ts";
 import { Icon } from "../parts/icon.tsx";
-import { activityOf, HostLink, stateWord, VmState } from "../parts/states.tsx";
+import { activityOf, stateWord, VmState } from "../parts/states.tsx";
 
 /** As in the style sheet. Only the rows in the window exist, and this many above and below it. */
 const ROW_PX = 48;
 const SPARE_ROWS = 4;
 
+const STATE_WORDS = new Map(Object.values(Runstate).map((state) => [state, stateWord(state)]));
+
 /** The columns, with what they are sorted by. The list is in the order of names already. */
 const COLUMNS: readonly { id: string; title: string; key?: (vm: VmRow) => string | number }[] = [
   { id: "name", title: "Name" },
-  { id: "state", title: "State", key: ({ runstate }) => stateWord(runstate) },
+  { id: "state", title: "State", key: ({ runstate }) => STATE_WORDS.get(runstate) ?? "" },
   { id: "host", title: "Host", key: ({ host }) => cluster.hostName(host) },
   { id: "vcpus", title: "vCPUs", key: ({ vcpus }) => vcpus },
   { id: "memory", title: "Memory", key: ({ memory = 0 }) => memory },
@@ -113,7 +115,7 @@ export function VmGrid({ vms, chosen, choose, cursor, setCursor }: VmGridProps) 
               checked={areAll}
               onChange={() => choose(new Set(areAll ? [] : vms.map(({ uuid }) => uuid)))}
             />
-            <span class="unseen">Choose all</span>
+            <span class="unseen">Select all</span>
           </label>
         </div>
         {COLUMNS.map(({ id, title }) => (
@@ -226,7 +228,7 @@ class Row extends Component<RowProps> {
             <input
               type="checkbox"
               tabIndex={-1}
-              aria-label={`Choose ${name}`}
+              aria-label={`Select ${name}`}
               checked={isChosen}
               onChange={() => this.props.toggle(uuid)}
             />
@@ -240,7 +242,7 @@ class Row extends Component<RowProps> {
           <VmState vm={vm} />
         </div>
         <div role="gridcell" class="host">
-          <HostLink uuid={vm.host} tabIndex={-1} />
+          <span>{cluster.hostName(vm.host)}</span>
         </div>
         <div role="gridcell" class="vcpus">{vm.vcpus}</div>
         <div role="gridcell" class="memory">{vm.memory ? amount(vm.memory) : "–"}</div>

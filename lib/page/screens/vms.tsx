@@ -67,7 +67,7 @@ export function VmsScreen() {
             type="search"
             aria-label="Search the VMs"
             aria-describedby="search-problem"
-            placeholder="Name, host=…, state=…, custom.owner=…"
+            placeholder="Search by name, host=… or state=…"
             autocomplete="off"
             autocapitalize="off"
             spellcheck={false}
@@ -107,10 +107,10 @@ export function VmsScreen() {
           </p>
         ))}
         {selection.length > 0 && (
-          <div class="bar chosen" role="group" aria-label="Chosen VMs">
+          <div class="bar chosen" role="group" aria-label="Selected VMs">
             <div class="row">
-              <strong role="status">{selection.length} chosen</strong>
-              <button type="button" class="link" onClick={() => choose(new Set())}>Choose none</button>
+              <strong role="status">{selection.length} selected</strong>
+              <button type="button" class="link" onClick={() => choose(new Set())}>Clear selection</button>
             </div>
             <ActionButtons vms={selection} />
           </div>
