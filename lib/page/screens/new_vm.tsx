@@ -57,6 +57,7 @@ export function NewVmScreen() {
   return (
     <>
       <Heading title="New VM" above={<a href="/ui/vms">Virtual machines</a>} />
+      {(images.error ?? like.error) && <Note tone="warn">{images.error ?? like.error}</Note>}
       {cluster.may("operator")
         ? (
           <NewVmForm
@@ -153,9 +154,9 @@ function NewVmForm(
             options={[
               ...images.map(({ name, size }) => [name, `Image ${name} (${amount(size)})`] as const),
               [FROM_CD, "Install from an ISO file"],
-              [EMPTY, "None: an empty disk"],
+              [EMPTY, isLoaded ? "None: an empty disk" : "Looking for images…"],
             ]}
-            hint={images.length === 0 && (
+            hint={isLoaded && images.length === 0 && (
               <>
                 Images that <code>virtx image add</code> has fetched appear here.
               </>
