@@ -134,7 +134,8 @@ Deno.test("operations last as long as what they do, and are cancelled from any h
     assert.match(cancelled.error?.detail ?? "", /^Cannot create disk .*: it was cancelled$/);
     await host.exec(["umount", "/usr/bin/qemu-img"]);
     assert.notEqual((await host.run(["ls", "/vms/ds/slow"])).code, 0);
-    assert.deepEqual((await cluster.vms(2)).map(({ fields }) => fields.name), ["web"]);
+    const listed = (await cluster.vms(2)).map(({ fields }) => [fields.name, Number(fields.memory) > 0]);
+    assert.deepEqual(listed, [["web", true]]); // the other host knows its memory as well
     await web.restsOn(1, Runstate.running);
   });
 });

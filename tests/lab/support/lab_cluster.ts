@@ -18,6 +18,7 @@ export interface Listed {
     readonly cstate?: number;
     readonly host?: string;
     readonly runstate?: number;
+    readonly memory?: number;
     readonly conditions?: readonly { readonly part: string }[];
   };
 }

@@ -100,11 +100,13 @@ Deno.test("large answers that a client does not read keep it from getting others
   const token = await host.token("viewer");
   const name = "x".repeat(50_000);
   for (let at = 2; at < 600; at++) host.inventory.putVm(vmInfo({ uuid: numberedUuid(at), host: HERE, name }));
-  const first = await host.send("/vms", token);
-  const second = await host.send("/vms", token);
+  // Compressed, they would be small.
+  const headers = { "authorization": `Bearer ${token}`, "accept-encoding": "identity" };
+  const list = () => host.send("/vms", token, { headers });
+  const [first, second] = [await list(), await list()];
   assert.deepEqual([first.status, second.status], [200, 200]);
   await eventually("there to be room for a third", async () => {
-    const { status, body } = await host.send("/vms", token);
+    const { status, body } = await list();
     await body?.cancel();
     return status === 200;
   });
