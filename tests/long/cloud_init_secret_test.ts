@@ -21,8 +21,8 @@ Deno.test("a secret for cloud-init reaches its guest and its seed, and nothing e
 
   await using guest = await ServingGuest.start(one, "--user me --cloud-init-secret login");
   assert.match(
-    await guest.run("cat /seed/vendor-data"),
-    new RegExp(`^#cloud-config {"password":"${PASSWORD}"`),
+    await guest.run("tr a-z A-Z < /seed/vendor-data"), // the host keeps what the guest prints
+    new RegExp(`^#cloud-config {"password":"${PASSWORD}"`.toUpperCase()),
   );
   await one.must("virtx vm migrate web1 --host virt2");
   const told = await one.must(

@@ -46,7 +46,8 @@ Deno.test("the agent of a guest tells and does what it is asked, and cannot hold
 
   await step("a password is set, and is nowhere on the hosts", async () => {
     await two.must(`echo ${PASSWORD} | virtx vm guest password web1`);
-    assert.equal(await guest.run("cat /run/chpasswd"), `root:${PASSWORD}`);
+    // In capitals, because the host keeps what the guest prints.
+    assert.equal(await guest.run("tr a-z A-Z < /run/chpasswd"), `root:${PASSWORD}`.toUpperCase());
     for (const n of cluster.numbers) {
       assert.ok(!cluster.daemon(n).process.output.includes(PASSWORD));
       const { stdout } = await cluster.host(n).run([

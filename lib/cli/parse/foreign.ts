@@ -31,7 +31,8 @@ const VM_WORDS: readonly (readonly [words: string, ours: string])[] = [
   ["attach exec terminal tty serial ttyconsole", "vm console"],
   ["logs history journal", "vm log"],
   ["follow", "vm watch"],
-  ["stats domstats", "host top <host>"],
+  ["stats domstats", "vm top"],
+  ["vnc vncdisplay domdisplay viewer", "vm screen"],
 ];
 
 const HOST_WORDS: readonly (readonly [words: string, ours: string])[] = [
@@ -53,7 +54,6 @@ const FIRST_WORDS: readonly (readonly [words: string, ours: string])[] = [
   ["domain domains guest guests instance instances machine machines server servers container", "vm"],
   ["node nodes hypervisor hypervisors", "host"],
   ["task tasks job jobs", "operation"],
-  ["top", "host top"],
   ["nodeinfo", "host get"],
   ["health doctor check", "cluster verify"],
   ["status", "cluster status"],

@@ -144,7 +144,7 @@ Deno.test("words and flags of other tools are answered by what they are here", (
     ["dumpxml web1", "vm export"],
     ["nodes", "host"],
     ["jobs", "operation"],
-    ["top", "host top"],
+    ["top", "vm top"],
     ["vm ls", "vm list"],
     ["vm show web1", "vm get"],
     ["vm shutdown web1", "vm stop"],
