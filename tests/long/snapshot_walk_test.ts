@@ -117,6 +117,6 @@ Deno.test("a Linux guest finds exactly the steps on its disk that have led to it
       else moments.delete(name);
     }
     if (kind === "revert" || kind === "migrate") await guest.follow(cli.host);
-    assert.equal(await guest.run(READ), `${sumOf(written)} -`, kind);
+    assert.equal(await guest.run(READ), `${sumOf(written)}  -`, kind);
   }
 });
