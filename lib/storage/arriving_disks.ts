@@ -7,10 +7,13 @@ import type { FaultHook } from "../std/fault.ts";
 import type { CreatedDisk } from "./created_disk.ts";
 import { Creation, tempPathOf } from "./creation.ts";
 import { ImageFiles } from "./image_files.ts";
-import { locateImage, nameBelowRoot } from "./location.ts";
+import { locateImage, nameBelowRoot, splitName } from "./location.ts";
 import type { PoolRoom } from "./pool_room.ts";
 import type { Pools } from "./pools.ts";
 import type { QemuImg } from "./qemu_img.ts";
+
+/** In the second name of a copy, before the UUID of its VM. */
+const TAG = "arriving-";
 
 /** Dependencies of {@link ArrivingDisks}. */
 export interface ArrivingDisksOptions {
@@ -37,15 +40,27 @@ export class ArrivingDisks {
     this.#creation = new Creation(options.tree, options.fault);
   }
 
-  /** Whether an unfinished copy for this VM has the path. */
-  async isUnfinished(vm: string, path: string): Promise<boolean> {
-    if (!this.#o.pools.isLocal(path)) return false;
-    const { tree } = this.#o;
-    const [file, temp] = [tree.at(nameBelowRoot(path)), tree.at(nameBelowRoot(namesOf(vm, path).temp))];
-    return await onStorage(
-      `Cannot look at disk "${path}"`,
-      async () => await tree.files.lstat(temp) !== undefined && await new ImageFiles(tree).isOne(file, temp),
-    );
+  /** Whether an unfinished copy has the path: one for this VM, or else for any. */
+  async isUnfinished(path: string, vm?: string): Promise<boolean> {
+    const { tree, pools } = this.#o;
+    if (!pools.isLocal(path)) return false;
+    return await onStorage(`Cannot look at disk "${path}"`, async () => {
+      const name = nameBelowRoot(path), { directory, base } = splitName(name);
+      if ((await tree.missing(directory)).length > 0) return false;
+      const seconds = (await tree.files.names(tree.at(directory)))
+        .filter((other) => other.startsWith(`.${base}.${TAG}${vm ?? ""}`));
+      for (const second of seconds) {
+        if (await new ImageFiles(tree).isOne(tree.at(name), tree.at(`${directory}/${second}`))) return true;
+      }
+      return false;
+    });
+  }
+
+  /** Those of a VM's disks that are its unfinished copies. */
+  async unfinishedOf(vm: string, paths: readonly string[]): Promise<readonly string[]> {
+    const found: string[] = [];
+    for (const path of paths) if (await this.isUnfinished(path, vm)) found.push(path);
+    return found;
   }
 
   /** Why these disks of a VM cannot be copied to this host. Changes nothing. */
@@ -63,7 +78,7 @@ export class ArrivingDisks {
           return void found.push(`no local pool is mounted here for disk "${path}"`);
         }
         const exists = (await tree.missing(directory)).length === 0 && await tree.files.lstat(tree.at(name));
-        if (exists && !await this.isUnfinished(vm, path)) found.push(`a file "${path}" exists here already`);
+        if (exists && !await this.isUnfinished(path, vm)) found.push(`a file "${path}" exists here already`);
         const pool = await room.poolOf(path);
         needed.set(pool, (needed.get(pool) ?? 0) + neededMiB);
       });
@@ -107,5 +122,5 @@ export class ArrivingDisks {
 }
 
 function namesOf(vm: string, path: string): CreatedDisk {
-  return { path, temp: tempPathOf(path, `arriving-${vm}`), directories: [] };
+  return { path, temp: tempPathOf(path, TAG + vm), directories: [] };
 }

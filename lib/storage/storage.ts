@@ -265,6 +265,9 @@ export class Storage {
     await onStorage(`Cannot use disk "${path}"`, async () => {
       await this.pools.requireRight(path);
       await this.pools.requireOnePlace(path);
+      if (await this.arriving.isUnfinished(path)) {
+        throw new VirtxError("storage", "it is an unfinished copy from a migration");
+      }
       const { links = 1 } = await this.#files.lstat(this.#tree.at(nameBelowRoot(path))) ?? {};
       if (links === 1 || links - await this.#ownLinks(path) <= 1) return;
       throw new VirtxError(

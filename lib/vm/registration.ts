@@ -66,6 +66,7 @@ export class Registration {
       if (xml !== undefined) {
         await this.#requireNoLunGuest(uuid, xml, []);
         await holders.insist(uuid, "register");
+        await this.#acceptCopies(uuid, xml, control);
         await registry.write(uuid, xml);
         log.info("registry refreshed from libvirt", { vm: uuid });
         return "refreshed";
@@ -171,10 +172,20 @@ export class Registration {
     }
   }
 
+  /**
+   * libvirt only defines a VM here when its copies are complete, but its guest may have gone on elsewhere.
+   */
+  async #acceptCopies(uuid: string, xml: string, control: OperationControl | undefined): Promise<void> {
+    const { arriving } = this.#o.storage;
+    const copies = await arriving.unfinishedOf(uuid, disksOf(xml) ?? []);
+    for (const path of copies) await arriving.keep(uuid, path);
+    if (copies.length === 0) return;
+    control?.warn(`its migration was not settled; its source may have later data of ${copies.join(", ")}`);
+  }
+
   /** @throws VirtxError conflict: the VM's host was lost while it copied a disk to this one */
   async #requireFinished(uuid: string, disks: readonly string[]): Promise<void> {
-    for (const path of disks) {
-      if (!await this.#o.storage.arriving.isUnfinished(uuid, path)) continue;
+    for (const path of await this.#o.storage.arriving.unfinishedOf(uuid, disks)) {
       throw new VirtxError(
         "conflict",
         `disk "${path}" is only an unfinished copy here; its data is on its host`,

@@ -112,6 +112,9 @@ export const DomainStatusSchema = z.object({
   presence: z.enum(["absent", "off", "incoming", "running", "paused", "outgoing", "halved"]),
   persistent: flag("Whether the domain is persistent"),
   migrating: flag("Whether libvirt is migrating the VM"),
+  provisional: z.literal(true).optional().openapi({
+    description: "Its local disks are copies that nobody has accepted yet, so no guest has run with them",
+  }),
 }).openapi("DomainStatus", { description: "The state of a VM in a host's libvirt" });
 
 /** The state of a VM in a host's libvirt. */

@@ -52,7 +52,8 @@ Deno.test("the space of disks", async (t) => {
     for (const vm of ["a", "c", "d"]) {
       assert.match(await cli.must(`virtx vm get ${vm}`), /data.qcow2.*read-only/);
     }
-    await cli.sh("virtx vm kill a --yes && virtx vm delete a --storage --yes");
+    await cli.must("virtx vm kill a b --yes && virtx vm delete b c d --storage --yes");
+    await cli.sh("virtx vm delete a --storage --yes");
     await cli.must(`test -f ${data}`);
   });
 });

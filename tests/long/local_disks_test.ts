@@ -127,6 +127,8 @@ Deno.test("no fault in a migration with local disks loses data, or leaves a copy
     await step(`virtxd of the ${whose} is killed at ${point}`, async () => {
       const n = whose === "source" ? vm.at : 3 - vm.at;
       await haltAt(n, point);
+      // The guest writes at the target now. If that were lost, a start here must not find old data.
+      if (point === "migrate.resumed") assert.match(await vm.desk.must(FILES), NONE);
       await cluster.killDaemon(n);
       await cluster.startDaemon(n);
       await settled();
@@ -147,4 +149,24 @@ Deno.test("no fault in a migration with local disks loses data, or leaves a copy
     await vm.must("vm start");
     await settled();
   });
+
+  await step(
+    "no other VM gets an unfinished copy, and it is removed although its VM was deleted",
+    async () => {
+      const target = 3 - vm.at;
+      await haltAt(target, "arriving.linked");
+      await cluster.killDaemon(target);
+      await vm.desk.shows(
+        `virtx vm kill ${vm.name} --yes && virtx vm delete ${vm.name} --storage --yes && echo gone`,
+        /gone/,
+      );
+      {
+        using _frozen = cluster.freezeDaemon(vm.at);
+        await cluster.startDaemon(target);
+        const thief = `virtx vm create --name thief --host virt${target} --disk ${POOL}/known/a.qcow2`;
+        assert.match((await other().sh(thief)).stderr, /unfinished copy/);
+      }
+      await other().shows(FILES, NONE);
+    },
+  );
 });

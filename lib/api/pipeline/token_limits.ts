@@ -73,7 +73,7 @@ export class TokenLimits {
     }
     const named = uuid || (body as VmCreateOptions).clone_of;
     const vm = [...this.#o.vms()].find((vm) => vm.uuid === named);
-    return Promise.resolve(vm ? this.#o.definitionOf(vm) : {}).then((before) => {
+    return Promise.resolve(vm && this.#o.definitionOf(vm)).then((before) => {
       requireReservedKept(operation.id, definition, before);
       return this.#within(operation, input, handler);
     });

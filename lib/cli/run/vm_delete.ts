@@ -78,7 +78,9 @@ async function showDisks(
   let hasVolumes = false;
   for (const { uuid } of vms.slice(0, SHOWN)) {
     const { def } = await cluster.vm(uuid);
-    const disks = allDisks(def).filter((disk) => ownsStorage(disk) || (wipes && isWipedWithVm(disk)));
+    const disks = allDisks(def).filter((disk) =>
+      (ownsStorage(disk) && !disk.readonly) || (wipes && isWipedWithVm(disk))
+    );
     for (const { path } of disks) err.line(`  ${sanitize(path)}`);
     hasVolumes ||= disks.some(({ path }) => isVolume(path));
   }

@@ -29,7 +29,7 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
   const [osdisk = disk, ...disks] = allDisks(read.def).map((one) =>
     one === disk ? copyOfDisk(disk, path) : one
   );
-  const isDeleted = !input.flag("keep") && ownsStorage(disk);
+  const isDeleted = !input.flag("keep") && ownsStorage(disk) && !disk.readonly;
   const change = {
     ...updating(vm, read, { ...read.def, osdisk, disks }, input, isDeleted),
     title: `Moving ${basename(disk.path)} of ${vm.name}`,

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { ifReadable } from "../../domain_xml/if_readable.ts";
-import { parseAllDisks, parseDomainXml } from "../../domain_xml/parse.ts";
+import { parseDomainXml } from "../../domain_xml/parse.ts";
 import { parseSummary } from "../../domain_xml/summary.ts";
 import { lostLeases } from "../../model/lease_key.ts";
 import type { Change } from "../../registry/change.ts";
@@ -60,13 +60,6 @@ export function lost({ oldXml, newXml }: Change): readonly string[] {
   return oldXml === undefined || after === undefined
     ? []
     : disksOf(oldXml)?.filter((path) => !after.includes(path)) ?? [];
-}
-
-/** The read-only disks that the VM loses. They have a record only if it was asked to delete them. */
-export function lostReadOnly({ oldXml, newXml }: Change): readonly string[] {
-  const [before = [], after = []] = [oldXml, newXml].map((xml) => ifReadable(() => parseAllDisks(xml ?? "")));
-  return before.filter(({ path, readonly }) => readonly && after.every((disk) => disk.path !== path))
-    .map(({ path }) => path);
 }
 
 /** The disks with a lease that ends with the change, see {@link lostLeases}. */

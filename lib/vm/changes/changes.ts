@@ -18,7 +18,7 @@ import type { DiskOwners } from "../ownership/disk_owners.ts";
 import { disksOf } from "../ownership/registered_disks.ts";
 import type { VmHolders } from "../ownership/vm_holders.ts";
 import { type ChangeOutcome, withWarning } from "../interfaces/use_cases.ts";
-import { type ChangePlan, gained, lost, lostReadOnly, named } from "./change_plan.ts";
+import { type ChangePlan, gained, lost, named } from "./change_plan.ts";
 import { DiskRemoval } from "./disk_removal.ts";
 import { provisioned } from "./disks.ts";
 import { LibvirtStep, overtaken } from "./libvirt_step.ts";
@@ -316,9 +316,7 @@ export class Changes {
     if (change.newXml === undefined) await holders.release(change.vm);
     await owners.release(
       change.vm,
-      [...lost(change), ...lostReadOnly(change)].filter((path) =>
-        !others.has(path) && !running.includes(path)
-      ),
+      lost(change).filter((path) => !others.has(path) && !running.includes(path)),
     );
     await this.#faultPoint(change, "released");
     await this.#forget(change);

@@ -100,7 +100,8 @@ export class DefinitionChecker {
     const rooms = await this.#rooms(plan, def);
     const flawed = new Set(obstacles.map(({ field }) => field));
     const aliased = await this.#aliased(
-      gainedDisks(def, old, plan).filter(({ field, isMade }) => !isMade && !flawed.has(field)),
+      [...gainedDisks(def, old, plan).filter(({ isMade }) => !isMade), ...newlyRead(def, old, plan)]
+        .filter(({ field }) => !flawed.has(field)),
       isRestored,
     );
     const here = new Set(taken.map(({ field }) => field));
@@ -212,7 +213,7 @@ export class DefinitionChecker {
     const { diskUsers, owners } = this.#o;
     const gained = gainedDisks(def, old, plan);
     const existing = gained.filter(({ isMade }) => !isMade).map(({ path }) => path);
-    const read = newlyRead(def, old);
+    const read = newlyRead(def, old, plan);
     const found = await diskUsers.find([...existing, ...read.map(({ path }) => path)], vm, {
       bases: mayBeBases !== undefined,
     });
@@ -385,11 +386,13 @@ function gainedDisks(def: Vmdef, old: Vmdef | undefined, { provision }: DiskPlan
     .map(([name, { path }]) => ({ field: `${name}.path`, path, isMade: made.has(path) }));
 }
 
-/** The read-only disks that a VM would get. */
-function newlyRead(def: Vmdef, old: Vmdef | undefined): readonly Omit<GainedDisk, "isMade">[] {
-  const had = new Set(old && allDisks(old).map(({ path }) => path));
-  return namedDisks(def).filter(([, { path, readonly }]) => readonly && !had.has(path))
-    .map(([name, { path }]) => ({ field: `${name}.path`, path }));
+/** The existing disks that a VM would get as read-only ones. */
+function newlyRead(def: Vmdef, old: Vmdef | undefined, { provision }: DiskPlan): readonly GainedDisk[] {
+  const others = new Set(
+    [...old ? allDisks(old) : [], ...provision.map(({ disk }) => disk)].map(({ path }) => path),
+  );
+  return namedDisks(def).filter(([, { path, readonly }]) => readonly && !others.has(path))
+    .map(([name, { path }]) => ({ field: `${name}.path`, path, isMade: false }));
 }
 
 /**

@@ -8,7 +8,7 @@ import { variablesFile } from "../../domain_xml/variables.ts";
 import { readDefinition } from "../../host/definition.ts";
 import type { DefinedDomain, HostMonitor } from "../../host/monitor.ts";
 import { OFF } from "../../model/desired_state.ts";
-import { DiskDevice, Runstate } from "../../model/enums.ts";
+import { Runstate } from "../../model/enums.ts";
 import { errorMessage, isInvalid, VirtxError } from "../../model/error.ts";
 import type { ApplyMode } from "../../model/live_edit.ts";
 import type { Modernization } from "../../model/modernization.ts";
@@ -18,6 +18,7 @@ import {
   type DefinitionPermissions,
   type DefinitionVerdict,
   type Disk,
+  isWritten,
   ownsStorage,
   type Vmdef,
   type VmDeleteOptions,
@@ -402,10 +403,13 @@ export class Updates {
     disks: readonly Disk[],
   ): Promise<{ readonly remove: Removal; readonly kept: string | undefined }> {
     const { log, storage, owners } = this.#o;
-    const paths = disks.map((disk) => disk.path);
+    const paths = disks.filter(({ readonly }) => !readonly).map(({ path }) => path);
     const others = await owners.secure(uuid, paths);
     const remove = new Map<string, FileMark | undefined>();
-    const kept: string[] = [];
+    // Backups and templates name a read-only disk, and have no copy of it.
+    const kept = disks.filter(({ readonly }) => readonly).map(({ path }) =>
+      `disk "${path}" is kept: it is read-only`
+    );
     for (const path of paths) {
       const user = others.get(path);
       if (user !== undefined) {
@@ -446,5 +450,5 @@ function guestMiB({ runstate, stats }: DefinedDomain): number {
 
 /** Whether a deletion with storage keeps this disk, although the guest can write to it. */
 function staysWritten(disk: Disk): boolean {
-  return disk.path !== "" && disk.device !== DiskDevice.cdrom && !ownsStorage(disk);
+  return isWritten(disk) && !ownsStorage(disk);
 }

@@ -60,6 +60,11 @@ export function settlementOf(
       return runsThere ? wait(`it runs at the target, and is ${here.presence} here`) : settlement;
     }
   }
+  // The guest may have gone on here, and only the files here have what it has written then.
+  const isIdleCopy = there?.provisional && (there.presence === "paused" || there.presence === "off");
+  if (isIdleCopy && (here.presence === "off" || here.presence === "paused")) {
+    return { kind: "stayed", resume: false, leftover: "some" };
+  }
   switch (here.presence) {
     case "absent":
       return departed(record, there, completed);

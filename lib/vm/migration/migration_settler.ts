@@ -106,6 +106,7 @@ export class MigrationSettler {
         await this.#faultPoint("released");
         return true;
       case "start":
+        await this.#leaveDisks(run); // first: from the guest's next write on, the files here are outdated
         await peers.resume(target, vm, AbortSignal.timeout(PEER_TIMEOUT_MS));
         await this.#faultPoint("resumed");
         return true;
@@ -119,6 +120,7 @@ export class MigrationSettler {
         return false;
       case "gone":
         log.error("neither host has a VM that was to migrate", { vm, target });
+        await this.#tidyCopies(run);
         await this.#close(run, MigrationState.failed, "neither host has the VM any more");
         return false;
       case "split-brain":
@@ -146,15 +148,25 @@ export class MigrationSettler {
   }
 
   /** The copies of local disks become the VM's disks. A target that is lost is not waited for. */
-  async #leaveDisks({ record, hasStayed }: MigrationRun): Promise<void> {
+  async #leaveDisks({ record, hasStayed, isAbandoned }: MigrationRun): Promise<void> {
     const { peers, storage, vms } = this.#o;
     const { vm, target, copies } = record;
-    // After a failure the files here are the current ones, wherever the VM has gone since.
-    if (copies === undefined || hasStayed) return;
+    // Then no guest has run with the copies, so the files here are the current ones.
+    if (copies === undefined || hasStayed || isAbandoned) return;
     if (peers.address(target) !== undefined) {
       await peers.copies(target, vm, "keep", AbortSignal.timeout(PEER_TIMEOUT_MS));
     }
     await discardOriginals(storage, record, vms.nameOf(vm));
+  }
+
+  /** For a VM that was deleted here after a failure, or has gone on from the target to a third host. */
+  async #tidyCopies({ record, hasStayed }: MigrationRun): Promise<void> {
+    const { peers, storage, registry, vms } = this.#o;
+    const { vm, source, target, copies } = record;
+    if (copies === undefined) return;
+    if (hasStayed) return await peers.copies(target, vm, "remove", AbortSignal.timeout(PEER_TIMEOUT_MS));
+    const isElsewhere = (await registry.everywhere(vm)).some(({ host }) => host !== source);
+    if (isElsewhere) await discardOriginals(storage, record, vms.nameOf(vm));
   }
 
   /** Makes sure that clients see the VM on the target once they are told of the end. */

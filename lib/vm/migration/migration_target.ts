@@ -17,12 +17,13 @@ import { ignoreNotFound } from "../../libvirt/ignore_not_found.ts";
 import { localVariables } from "../../domain_xml/variables.ts";
 import type { GuestVolumes } from "../luns/guest_volumes.ts";
 import type { LunFences } from "../luns/lun_fences.ts";
+import { disksOf } from "../ownership/registered_disks.ts";
 import type { LunGuests } from "../ownership/lun_guests.ts";
 
 /** Dependencies of {@link MigrationTarget}. */
 export interface MigrationTargetOptions extends TargetCheckerOptions {
   readonly hypervisor: Hypervisor;
-  readonly monitor: Pick<HostMonitor, "uuid" | "hasBridge" | "withPresentVms" | "refresh">;
+  readonly monitor: Pick<HostMonitor, "uuid" | "hasBridge" | "withPresentVms" | "refresh" | "domain">;
   readonly registry: Registry;
   readonly lunGuests: Pick<LunGuests, "expect">;
   readonly guestVolumes: Pick<GuestVolumes, "expect">;
@@ -75,9 +76,11 @@ export class MigrationTarget {
 
   /** The status of a VM in this host's libvirt, which the inventory then shows as well. */
   async look(vm: string): Promise<DomainStatus> {
-    const { hypervisor, isLeaving, monitor, log } = this.#o;
+    const { hypervisor, storage, isLeaving, monitor, log } = this.#o;
     await monitor.refresh(vm).catch(unlessDefect(log, "cannot refresh VM", { vm }));
-    return await domainStatus(hypervisor, vm, isLeaving(vm));
+    const status = await domainStatus(hypervisor, vm, isLeaving(vm));
+    const copies = await storage.arriving.unfinishedOf(vm, disksOf(monitor.domain(vm)?.xml ?? "") ?? []);
+    return copies.length > 0 ? { ...status, provisional: true } : status;
   }
 
   /** Resumes a guest that was kept paused here until its source had ended its own copy. */
@@ -87,12 +90,10 @@ export class MigrationTarget {
     if (presence !== "paused") {
       throw new VirtxError("conflict", `Cannot resume VM ${vm} after its migration: it is ${presence} here`);
     }
-    const { source, copies } = await this.#recordOf("resume", vm, ({ held, running }, there) => {
+    const { source } = await this.#recordOf("resume", vm, ({ held, running }, there) => {
       if (!held || !running) return "its migration does not hold it here";
       return there.presence === "absent" ? undefined : `it is ${there.presence} at its source`;
     });
-    // From now on they have the only current data, whatever the source does.
-    for (const { path } of copies?.disks ?? []) await this.#o.storage.arriving.keep(vm, path);
     await this.#o.hypervisor.resume(vm);
     this.#o.log.info("resumed a VM that has arrived", { vm, source });
   }
@@ -100,7 +101,7 @@ export class MigrationTarget {
   /** Removes what a failed migration left here, while the guest is on its source. */
   async discard(vm: string): Promise<void> {
     const { hypervisor, registry, log, isLeaving } = this.#o;
-    const { presence } = await this.look(vm);
+    const { presence, provisional } = await this.look(vm);
     if (presence === "absent") return;
     if (isLeaving(vm) || !DISCARDABLE.includes(presence)) {
       throw new VirtxError("conflict", `Cannot discard VM ${vm}: it is ${presence} here`);
@@ -108,7 +109,7 @@ export class MigrationTarget {
     const phantom = await hypervisor.phantom(vm);
     if (phantom !== undefined) throw new VirtxError("conflict", `Cannot discard VM ${vm}: ${phantom}`);
     // An incoming guest also waits in vain if the guest on the source has ended, or was paused all the time.
-    const live: readonly DomainStatus["presence"][] = presence === "incoming"
+    const live: readonly DomainStatus["presence"][] = presence === "incoming" || provisional
       ? ["running", "paused", "off"]
       : ["running"];
     const { source } = await this.#recordOf("discard", vm, (_record, there) => {
@@ -124,14 +125,14 @@ export class MigrationTarget {
     log.info("discarded what a migration left", { vm, presence, source });
   }
 
-  /** Creates or removes the files for local disks while only the source has the VM, or keeps them after. */
+  /** Creates or removes the files for local disks while the VM is not here, or keeps them afterwards. */
   async copies(vm: string, step: CopyStep): Promise<void> {
     const { arriving } = this.#o.storage;
     const { presence } = await this.look(vm);
     const { copies } = await this.#recordOf(`${step} the disks of`, vm, (_record, there) => {
       if (step === "keep") return there.presence === "absent" ? undefined : "it is still at its source";
       if (presence !== "absent") return `it is ${presence} here`;
-      return there.presence === "absent" || there.migrating ? "it may have left its source" : undefined;
+      return there.migrating ? "its migration is under way" : undefined;
     });
     for (const disk of copies?.disks ?? []) {
       await (step === "create" ? arriving.create(vm, disk) : arriving[step](vm, disk.path));

@@ -230,6 +230,11 @@ export class HaLab implements AsyncDisposable {
   async #attach(host: LabHost, n: number): Promise<void> {
     await this.#storages.get(n)?.server[Symbol.asyncDispose]();
     this.#storages.set(n, await FuseStorage.mount(host));
+    await host.exec([
+      "sh",
+      "-c",
+      "mkdir -p /dev/mapper; mountpoint -q /dev/mapper || mount -t tmpfs lab /dev/mapper",
+    ]);
     for (const [at, lun] of this.#luns.entries()) await lun.map(host, `/dev/mapper/data${at}`);
   }
 

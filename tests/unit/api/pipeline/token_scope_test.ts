@@ -64,6 +64,8 @@ Deno.test("a user whose token is for certain VMs can change only these, and sees
     const { detail } = await (await asUser("PUT", `/vms/${own}`, tuned({ [field]: value }))).json();
     assert.match(detail, new RegExp(`cannot change ${field},`));
   }
+  const reading = tuned({ disks: [disk("/vms/ds/theirs.qcow2", { readonly: true })] });
+  assert.match((await (await asUser("PUT", `/vms/${own}`, reading)).json()).detail, /which disks are shared/);
   const greedy = { ...vmdef("web3", [BLUE]).vmdef, mappings: ["gpu"] };
   assert.equal((await asUser("POST", "/vms", { vmdef: greedy, host: "" })).status, 403);
   assert.equal((await asUser("POST", `/vms/${own}/runstate/boot`)).status, 204);

@@ -54,6 +54,15 @@ Deno.test("nothing is done while libvirt still migrates the guest", () => {
   }
 });
 
+Deno.test("copies with which no guest has run never replace the disks of a VM that is still here", () => {
+  for (const there of ["paused", "off"] as const) {
+    const kindFor = (here: Presence) =>
+      settlementOf(HELD, look(here), { ...look(there), provisional: true }).kind;
+    assert.deepEqual((["off", "paused", "running"] as const).map(kindFor), Array(3).fill("stayed"));
+    assert.equal(kindFor("outgoing"), "release", "it has not run since all was sent");
+  }
+});
+
 /** States on both hosts after a failure, as found in the lab or possible, and the resulting settlement. */
 const CASES: readonly [what: string, here: Presence, there: Presence | undefined, then: string][] = [
   ["the target's libvirtd or QEMU died", "running", "absent", "stayed, left there: none"],

@@ -118,9 +118,15 @@ Deno.test("a disk that another host's VM shares or only reads is not deleted, an
       await registry.write(theirs, definition);
       const create = (readonly: boolean) =>
         vms.create({ vmdef: { ...WEB, osdisk: { ...FOUND, readonly } }, host: "" });
-      if (use === "readonly") await assert.rejects(create(false), /is read by VM "web"/);
       if (use === "shareable") await assert.rejects(create(true), /is written by VM "web"/);
-      const mine = await create(use !== "shareable");
+      else {
+        await assert.rejects(create(false), /is read by VM "web"/);
+        const { warning } = await vms.delete(await create(true), { deletestorage: true, now: true });
+        assert.match(warning ?? "", /is kept: it is read-only/);
+        await registry.remove(theirs);
+      }
+      const mine = await create(false);
+      await registry.write(theirs, definition);
       const { warning } = await vms.delete(mine, { deletestorage: true, now: true });
       const kept = `^disk "${OS_DISK.path}" is kept: it belongs to VM "web" \\(${theirs}\\) of host `;
       assert.match(warning ?? "", new RegExp(kept), use);
