@@ -163,7 +163,8 @@ Deno.test("no fault in a migration with local disks loses data, or leaves a copy
       {
         using _frozen = cluster.freezeDaemon(vm.at);
         await cluster.startDaemon(target);
-        const thief = `virtx vm create --name thief --host virt${target} --disk ${POOL}/known/a.qcow2`;
+        const thief =
+          `virtx vm create --name thief --memory 64MiB --host virt${target} --disk ${POOL}/known/a.qcow2`;
         assert.match((await other().sh(thief)).stderr, /unfinished copy/);
       }
       await other().shows(FILES, NONE);
