@@ -61,6 +61,7 @@ const PREPARATIONS: Readonly<Record<string, readonly string[]>> = {
 const ENDINGS: Readonly<Record<string, string>> = {
   "vm watch": " --timeout 5s",
   "host top": " --once",
+  "vm top": " --once",
 };
 
 /**

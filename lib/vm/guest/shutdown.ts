@@ -2,6 +2,7 @@
 import { unlessDefect } from "../../diagnostics/defect.ts";
 import type { Logger } from "../../diagnostics/log.ts";
 import { hasConnectedAgent } from "../../domain_xml/standard_devices.ts";
+import { DomainState } from "../../libvirt/constants.ts";
 import type { Hypervisor } from "../../libvirt/hypervisor.ts";
 import { ignoreNotFound } from "../../libvirt/ignore_not_found.ts";
 import { settlesWithin } from "../../std/timeout.ts";
@@ -15,7 +16,7 @@ const AGENT_MS = 2_000;
  */
 export async function askToShutDown(
   { hypervisor, log }: {
-    readonly hypervisor: Pick<Hypervisor, "agents" | "liveXml" | "shutdown" | "isActive">;
+    readonly hypervisor: Pick<Hypervisor, "agents" | "liveXml" | "shutdown" | "state">;
     readonly log: Logger;
   },
   uuid: string,
@@ -24,6 +25,8 @@ export async function askToShutDown(
   if (!await hypervisor.liveXml(uuid).then(hasConnectedAgent, aside)) return await hypervisor.shutdown(uuid);
   await settlesWithin(AGENT_MS, hypervisor.agents.run("shut down", uuid, { kind: "shutdown" }).catch(aside));
   await hypervisor.shutdown(uuid).catch(async (error) => {
-    if (await hypervisor.isActive(uuid).catch(ignoreNotFound)) throw error;
+    // A guest that is down is still active until its QEMU has ended.
+    const { state = DomainState.shutoff } = await hypervisor.state(uuid).catch(ignoreNotFound) ?? {};
+    if (state !== DomainState.shutdown && state !== DomainState.shutoff) throw error;
   });
 }
