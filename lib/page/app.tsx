@@ -161,7 +161,7 @@ function LinkNotes() {
   if (state !== "lost") return <>{doubts.map((doubt) => <Note key={doubt} tone="warn">{doubt}</Note>)}</>;
   return (
     <Note tone="bad">
-      <strong>{location.hostname} does not answer.</strong>{" "}
+      <strong>The host of this page, {location.hostname}, does not answer.</strong>{" "}
       {lostAt ? `This is how things were at ${new Date(lostAt).toLocaleTimeString()}. ` : ""}
       The page reconnects by itself. Every other host has this page as well.
     </Note>

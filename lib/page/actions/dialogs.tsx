@@ -59,7 +59,7 @@ export function DeleteDialog({ vms }: Chosen) {
   const [typed, setTyped] = useState("");
   const only = vms.length === 1 ? vms[0]?.uuid : undefined;
   const { value } = useAnswer(only, (signal) => ask<Vm>("GET", `/vms/${only}`, { signal }));
-  const disks = value && allDisks(value.def).filter(ownsStorage);
+  const disks = value && allDisks(value.def).filter((disk) => ownsStorage(disk) && !disk.readonly);
   const names = namesOf(vms);
   const its = `${only ? "its" : "their"} ${
     disks?.length === 1 ? "disk" : `${disks?.length ?? ""} disks`.trim()
@@ -90,7 +90,7 @@ export function DeleteDialog({ vms }: Chosen) {
               label={`Type “${names}” to confirm`}
               value={typed}
               set={setTyped}
-              hint="Image files wait in the trash for a while, if the host has one. Volumes are gone for good."
+              hint="Disks below /vms/ds go to the trash, from which virtx trash restore brings them back, usually for a day. Disks below /dev are gone for good."
             />
           </>
         )}

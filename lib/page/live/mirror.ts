@@ -72,17 +72,24 @@ export class Mirror {
     return news;
   }
 
-  /** Gives up the connection, if there is one, and makes a new one. */
-  connect(): void {
+  /**
+   * Gives up the connection, if there is one, and makes a new one.
+   * @param since when the host was heard last, if the page still counts as live
+   */
+  connect(since = Date.now()): void {
     this.#attempt.abort();
     const attempt = this.#attempt = new AbortController();
     const { signal } = attempt;
-    const heard = { host: Date.now(), stream: Date.now() };
+    const heard = { host: since, stream: Date.now() };
+    const began = Date.now();
     const ended = Promise.race([this.#follow(heard, signal), this.#watch(heard, signal)]);
     inBackground(ended.catch(async (error) => {
       if (signal.aborted) return;
       attempt.abort();
       if (error instanceof ApiError && error.status === 401) return this.#signOut();
+      // A browser drops its connections whenever the computer's network changes. That is no reason for alarm.
+      const hasLasted = this.#link.state === "live" && Date.now() - began > RETRY_MS;
+      if (hasLasted && Date.now() - heard.host < LOST_AFTER_MS / 2) return this.connect(heard.host);
       if (this.#link.state !== "lost") this.#tell({ state: "lost", lostAt: this.#heard });
       await delay(RETRY_MS);
       if (this.#attempt === attempt) this.connect();

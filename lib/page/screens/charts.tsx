@@ -32,7 +32,11 @@ export function Charts({ path, cpus, isHost = false }: { path: string; cpus: num
       format: (value) => `${Math.round(value / cpus)} %`,
       top: 100 * cpus,
     },
-    { title: isHost ? "Memory, with caches" : "Memory of its QEMU", lines: [["memory", ""]], format: amount },
+    {
+      title: isHost ? "Memory, with caches" : "Memory on the host, with overhead",
+      lines: [["memory", ""]],
+      format: amount,
+    },
     { title: `Disks${of}`, lines: [["read", "read"], ["written", "written"]], format: rate },
     { title: `Network${of}`, lines: [["received", "received"], ["sent", "sent"]], format: rate },
   ];

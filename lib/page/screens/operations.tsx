@@ -29,7 +29,7 @@ export function OperationsScreen() {
   });
   return (
     <>
-      <Heading title="Operations" beside={<span class="muted">the latest of a day</span>} />
+      <Heading title="Operations" beside={<span class="muted">of the last 24 hours</span>} />
       <div class="row">
         <div class="search">
           <Icon name="search" />

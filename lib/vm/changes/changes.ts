@@ -15,7 +15,7 @@ import type { FileMark } from "../../storage/file_mark.ts";
 import type { Storage } from "../../storage/storage.ts";
 import { type OperationControl, unlessCancelled } from "../operations/operation_handle.ts";
 import type { DiskOwners } from "../ownership/disk_owners.ts";
-import { disksOf } from "../ownership/registered_disks.ts";
+import { disksOf, mayHold } from "../ownership/registered_disks.ts";
 import type { VmHolders } from "../ownership/vm_holders.ts";
 import { type ChangeOutcome, withWarning } from "../interfaces/use_cases.ts";
 import { type ChangePlan, gained, lost, named } from "./change_plan.ts";
@@ -390,15 +390,28 @@ export class Changes {
 
   /**
    * Drops a change because another host holds the VM by now. Its definition and its disks are not this host's
-   * to change; only the second names of new disks are removed, which marked them as new.
+   * to change; only the second names of new disks are removed, which marked them as new. The half-made copy
+   * of an interrupted move is removed, unless a definition has it.
    */
   async #giveUp(change: Change, holder: string): Promise<void> {
     const { storage, log } = this.#o;
     const { vm, op, created, removed } = change;
-    for (const disk of created) await storage.commit(disk);
-    const kept = [...created.map(({ path }) => path), ...removed].join(", ");
+    const isUseless = change.phase === "prepared" && change.copies === "mirror" &&
+      !await this.#isUsed(change);
+    for (const disk of created) await (isUseless ? storage.undo(disk) : storage.commit(disk));
+    if (isUseless) await this.#o.owners.release(vm, gained(change), change.id);
+    const kept = [...isUseless ? [] : created.map(({ path }) => path), ...removed].join(", ");
     log.warn("gave up a change of a VM that another host has by now", { vm, op, host: holder, kept });
     await this.#forget(change);
+  }
+
+  /** Whether another VM, or the VM itself on any host, has one of the new disks of a change. */
+  async #isUsed({ vm, created }: Change): Promise<boolean> {
+    const { owners, registry } = this.#o;
+    const paths = created.map(({ path }) => path);
+    const own = await registry.everywhere(vm);
+    return own.length === 0 || own.some(({ xml }) => paths.some((path) => mayHold(xml, path, "any"))) ||
+      (await owners.users(paths, vm, "any")).size > 0;
   }
 
   /**
