@@ -129,7 +129,8 @@ export class Desk {
       items?: { id: string; vm: string; name: string; definition: boolean }[];
     };
     const entry = items[choose(items.length)];
-    if (entry === undefined) return "refused";
+    // An entry that is just being made names no VM yet, so the ledger could not tell which one is affected.
+    if (entry === undefined || entry.vm === "") return "refused";
     const vm = this.ledger.vmOf(entry.vm) ?? this.ledger.vms.get(entry.name);
     if (what === "empty") {
       const act = this.#begin(`empty ${entry.id} of "${entry.name}" from the trash`, vm, { forGood: true });
