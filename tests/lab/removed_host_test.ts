@@ -4,6 +4,7 @@ import { knockWithTls } from "../../lib/libvirt/tls_reach.ts";
 import { CredentialStore } from "../../lib/pki/credentials.ts";
 import type { LabHost } from "../../scripts/lab/host.ts";
 import { until } from "../../scripts/lab/until.ts";
+import { watchReload } from "./support/libvirt_reload.ts";
 import { TestLab } from "./support/test_lab.ts";
 
 const PKI = "/var/lib/virtxd/pki";
@@ -27,7 +28,9 @@ Deno.test("a host that somebody has broken into can do nothing on the others wit
   for (const host of [first, second]) assert.deepEqual(await trust(host), [true, true], host.name);
   await broken.exec(["virtx", ...CREATE, "before"], { timeoutMs: TIMEOUT_MS });
 
+  const reloads = await Promise.all([first, second].map(watchReload));
   await second.exec(["virtx", "host", "remove", "virt3", "--force", "--yes"], { timeoutMs: TIMEOUT_MS });
+  await Promise.all(reloads.map((reloaded) => reloaded(REVOKED_MS)));
   await Promise.all([first, second].map((host) => {
     const isRefused = async () => !(await trust(host)).includes(true) || undefined;
     return until(`${host.name} to refuse it`, isRefused, REVOKED_MS, 100);

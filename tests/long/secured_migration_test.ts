@@ -71,11 +71,13 @@ Deno.test("VMs move within a secure cluster, whose hosts renew their certificate
     const before = await serial();
     await two.exec(["rm", `${PKI}/qemu.pem`]);
     await two.exec(["systemctl", "restart", "virtxd"]);
-    await until(
-      "libvirt to have a new certificate",
-      async () => await serial().catch(() => before) !== before || undefined,
-      TIMEOUT_MS,
-    );
+    // Not by TLS: libvirtd 9.0 can crash if it reads new certificates during a handshake.
+    const isLoaded = async () =>
+      /renewed the certificates[^]*libvirt uses the certificates/.test(
+        await two.exec(["cat", "/var/log/virtxd.log"]),
+      );
+    await until("libvirt to have a new certificate", async () => await isLoaded() || undefined, TIMEOUT_MS);
+    assert.notEqual(await serial(), before);
     for (const host of [one, two]) await inOrder(host);
     await virtx(two, "vm", "start", "web1");
     await virtx(two, "vm", "migrate", "web1", "--host", "virt1");
