@@ -214,7 +214,7 @@ export class SimHost {
   /** Adds or changes one of its VMs, as reported by its monitor. */
   put(vm: Partial<VmInfo> = {}): VmInfo {
     const before = vm.uuid === undefined ? this.#define(Runstate.poweroff) : this.vms.get(vm.uuid);
-    const info = { ...(before ?? vmInfo({ host: this.uuid })), ts: this.clock(), ...vm };
+    const info = { ...(before ?? vmInfo({ host: this.uuid, memory: 128 })), ts: this.clock(), ...vm };
     this.vms.set(info.uuid, info);
     if (this.cluster) this.inventory.putVm(info);
     return info;
@@ -243,6 +243,7 @@ export class SimHost {
       host: this.uuid,
       runstate,
       ts: BEGINNING,
+      memory: 128,
       custom: number % 2 ? [] : [{ name: "owner", value: "somebody" }],
     });
     this.vms.set(uuid, info);

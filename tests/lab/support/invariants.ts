@@ -167,12 +167,19 @@ function runstatesOf({ state, reason }: Domain): readonly number[] {
  */
 const VOLATILE = ["seen", "ts", "since", "memoryavailable", "hpavailable", "storage", "runs", "version"];
 
+/** Fields that only agree once no host has the previous version. That lists no `memorytotal`. */
+const NEWER = ["vcpus", "memory", "memorytotal", "hptotal", "cputotal", "vms"];
+
 function equal({ hosts }: Observation): string[] {
+  const isMixed = hosts.some(({ inventory }) =>
+    inventory?.hosts.values().some((host) => !("memorytotal" in host))
+  );
+  const ignored = isMixed ? [...VOLATILE, ...NEWER] : VOLATILE;
   const [first, ...others] = hosts.filter(({ inventory }) => inventory !== undefined);
   if (!first?.inventory) return [];
   return others.flatMap((other) => [
-    ...differences(first, other, "VM", (host) => host.inventory?.vms),
-    ...differences(first, other, "host", (host) => host.inventory?.hosts),
+    ...differences(first, other, "VM", (host) => host.inventory?.vms, ignored),
+    ...differences(first, other, "host", (host) => host.inventory?.hosts, ignored),
   ]);
 }
 
@@ -181,20 +188,21 @@ function differences(
   other: HostObservation,
   what: string,
   listOf: (host: HostObservation) => ReadonlyMap<string, Fields> | undefined,
+  ignored: readonly string[],
 ): string[] {
   const [theirs, others] = [listOf(one), listOf(other)];
   const uuids = new Set([...theirs?.keys() ?? [], ...others?.keys() ?? []]);
   return [...uuids].flatMap((uuid) => {
-    const [mine, yours] = [text(theirs?.get(uuid)), text(others?.get(uuid))];
+    const [mine, yours] = [text(theirs?.get(uuid), ignored), text(others?.get(uuid), ignored)];
     if (mine === yours) return [];
     return [`${one.name} and ${other.name} differ about ${what} ${uuid}:\n    ${mine}\n    ${yours}`];
   });
 }
 
-function text(fields: Fields | undefined): string {
+function text(fields: Fields | undefined, ignored: readonly string[]): string {
   if (!fields) return "not listed";
   const isLeftOut = (key: string, value: unknown) =>
-    VOLATILE.includes(key) || (key === "conditions" && Array.isArray(value) && value.length === 0);
+    ignored.includes(key) || (key === "conditions" && Array.isArray(value) && value.length === 0);
   return JSON.stringify(fields, (key, value) => isLeftOut(key, value) ? undefined : value);
 }
 
