@@ -4,13 +4,13 @@ import { type Backup, BACKUP_DEADLINE_S, BACKUP_NAME, type BackupOptions } from 
 import { VirtxError } from "../../model/error.ts";
 import { EXTRA_DISKS_MAX } from "../../model/limits.ts";
 import { SHARED_ROOT } from "../../model/paths.ts";
-import { ALWAYS_RESPONSIVE, type Responsive } from "../../posix/files.ts";
-import type { BackupUseCases, DiskUseCases } from "../../vm/interfaces/disk_use_cases.ts";
+import { ALWAYS_RESPONSIVE } from "../../posix/files.ts";
+import type { BackupUseCases } from "../../vm/interfaces/disk_use_cases.ts";
 import { flag, int32, int64, text, timestamp, Uuid } from "../../wire/fields.ts";
 import * as z from "../../wire/zod.ts";
 import type { Endpoints } from "../pipeline/endpoints.ts";
 import { onStorage } from "../pipeline/on_storage.ts";
-import type { Tracking } from "../pipeline/tracking.ts";
+import type { DiskRouteOptions } from "./disks.ts";
 import { integer } from "../schema/queries.ts";
 import { VmdefSchema } from "../schema/vms.ts";
 import { ConsistencySchema, ExcludeSchema } from "./snapshots.ts";
@@ -63,7 +63,7 @@ const ExtentsSchema = z.object({
 /** Operations on backups. Only a new one needs the VM's host: any host reads them, also if the VM is gone. */
 export function addBackupOperations(
   endpoints: Endpoints,
-  o: { readonly disks: DiskUseCases; readonly tracking: Tracking; readonly storage?: Responsive | undefined },
+  o: DiskRouteOptions,
 ): void {
   const { disks, tracking, storage = ALWAYS_RESPONSIVE } = o;
   const common = {

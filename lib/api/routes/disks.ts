@@ -19,10 +19,17 @@ const DiskUsageSchema = z.object({
 const DiskUsageListSchema = z.object({ items: z.array(DiskUsageSchema) }).openapi("DiskUsageList");
 const SparsifiedSchema = z.object({ freed: int64("MiB") }).openapi("Sparsified");
 
+/** What the operations on disks, snapshots, backups and templates need. */
+export interface DiskRouteOptions {
+  readonly disks: DiskUseCases;
+  readonly tracking: Tracking;
+  readonly storage?: Responsive | undefined;
+}
+
 /** Operations on the space that the disks of a VM take. */
 export function addDiskOperations(
   endpoints: Endpoints,
-  o: { readonly disks: DiskUseCases; readonly tracking: Tracking; readonly storage?: Responsive | undefined },
+  o: DiskRouteOptions,
 ): void {
   const { disks, tracking, storage = ALWAYS_RESPONSIVE } = o;
   const failures = ["conflict", "storage", "unavailable", "timeout"] as const;

@@ -9,14 +9,15 @@ import {
   type SnapshotList,
   type SnapshotOptions,
 } from "../../model/snapshot.ts";
-import { ALWAYS_RESPONSIVE, type Responsive } from "../../posix/files.ts";
-import type { DiskUseCases, SnapshotUseCases } from "../../vm/interfaces/disk_use_cases.ts";
+import { ALWAYS_RESPONSIVE } from "../../posix/files.ts";
+import type { SnapshotUseCases } from "../../vm/interfaces/disk_use_cases.ts";
 import type { OperationControl } from "../../vm/operations/operation_handle.ts";
 import { flag, int64, text, timestamp } from "../../wire/fields.ts";
 import * as z from "../../wire/zod.ts";
 import type { Endpoints } from "../pipeline/endpoints.ts";
 import { onStorage } from "../pipeline/on_storage.ts";
-import type { TrackedRequest, Tracking } from "../pipeline/tracking.ts";
+import type { DiskRouteOptions } from "./disks.ts";
+import type { TrackedRequest } from "../pipeline/tracking.ts";
 
 export const ConsistencySchema = z.enum(CONSISTENCIES).openapi("Consistency", {
   description:
@@ -59,7 +60,7 @@ const SnapshotOptionsSchema = z.strictObject({
 /** Operations on the snapshots of a VM. */
 export function addSnapshotOperations(
   endpoints: Endpoints,
-  o: { readonly disks: DiskUseCases; readonly tracking: Tracking; readonly storage?: Responsive | undefined },
+  o: DiskRouteOptions,
 ): void {
   const { disks, tracking, storage = ALWAYS_RESPONSIVE } = o;
   const failures = [

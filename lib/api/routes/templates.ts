@@ -1,13 +1,12 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { respondJson } from "../../http/respond.ts";
 import { LABEL, LABEL_RULE } from "../../model/placement_rules.ts";
-import { ALWAYS_RESPONSIVE, type Responsive } from "../../posix/files.ts";
-import type { DiskUseCases } from "../../vm/interfaces/disk_use_cases.ts";
+import { ALWAYS_RESPONSIVE } from "../../posix/files.ts";
 import { text, Uuid } from "../../wire/fields.ts";
 import * as z from "../../wire/zod.ts";
 import type { Endpoints } from "../pipeline/endpoints.ts";
 import { onStorage } from "../pipeline/on_storage.ts";
-import type { Tracking } from "../pipeline/tracking.ts";
+import type { DiskRouteOptions } from "./disks.ts";
 import { ImageSchema } from "./images.ts";
 
 const DependentsSchema = z.object({ items: z.array(z.object({ uuid: Uuid, name: text("Its name") })) })
@@ -16,7 +15,7 @@ const DependentsSchema = z.object({ items: z.array(z.object({ uuid: Uuid, name: 
 /** Operations on images that are made from VMs, and on the VMs that are linked to an image. */
 export function addTemplateOperations(
   endpoints: Endpoints,
-  o: { readonly disks: DiskUseCases; readonly tracking: Tracking; readonly storage?: Responsive | undefined },
+  o: DiskRouteOptions,
 ): void {
   const { disks, tracking, storage = ALWAYS_RESPONSIVE } = o;
   const failures = ["not_found", "storage", "unavailable", "timeout"] as const;
