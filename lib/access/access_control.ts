@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import type { Mode } from "../model/dry_run.ts";
 import { VirtxError } from "../model/error.ts";
 import type { OidcSettings } from "../model/oidc.ts";
 import type { Role, User } from "../model/principal.ts";
@@ -167,9 +168,12 @@ export class AccessControl implements AsyncDisposable {
    * Makes a token. Returns its text, which is not stored anywhere.
    * @throws VirtxError token_exists if the name is taken; see SharedList.change
    */
-  async createToken(request: TokenRequest): Promise<{ readonly text: string; readonly token: StoredToken }> {
+  async createToken(
+    request: TokenRequest,
+    mode?: Mode,
+  ): Promise<{ readonly text: string; readonly token: StoredToken }> {
     const { id, text, hash } = newToken();
-    return { text, token: await this.#add(id, request, { hash }) };
+    return { text, token: await this.#add(id, request, { hash }, mode) };
   }
 
   /**
@@ -179,15 +183,17 @@ export class AccessControl implements AsyncDisposable {
   async registerCertificate(
     request: TokenRequest,
     { fingerprint, validUntil }: ClientCertificate,
+    mode?: Mode,
   ): Promise<StoredToken> {
     const expires = Math.min(request.expires, validUntil);
-    return await this.#add(newTokenId(), { ...request, expires }, { certificate: fingerprint });
+    return await this.#add(newTokenId(), { ...request, expires }, { certificate: fingerprint }, mode);
   }
 
   async #add(
     id: string,
     { name, role, expires, by, scope }: TokenRequest,
     proof: Proof,
+    mode: Mode | undefined,
   ): Promise<StoredToken> {
     const token = { id, name, role, created: this.#clock(), expires, by, ...proof, ...(scope && { scope }) };
     const isRival = (other: StoredToken) =>
@@ -198,7 +204,7 @@ export class AccessControl implements AsyncDisposable {
       if (rival) throw new VirtxError("token_exists", `the token "${rival.name}" has this certificate`);
       const others = this.#withRoom(list.tokens.filter((other) => !isRival(other)));
       return { ...list, tokens: [...others, token] };
-    });
+    }, mode);
     return token;
   }
 
@@ -208,7 +214,7 @@ export class AccessControl implements AsyncDisposable {
    * revoked too.
    * @throws VirtxError no_such_token; see SharedList.change
    */
-  async revokeToken(given: string): Promise<void> {
+  async revokeToken(given: string, mode?: Mode): Promise<void> {
     const ref = idOfToken(given) ?? given;
     await this.#list.change(`Cannot revoke token "${ref}"`, (list) => {
       const isMeant = ({ id, name }: StoredToken) => id === ref || name === ref;
@@ -216,7 +222,7 @@ export class AccessControl implements AsyncDisposable {
         throw new VirtxError("no_such_token", "there is none");
       }
       return { ...list, tokens: list.tokens.filter((token) => !isMeant(token)) };
-    });
+    }, mode);
   }
 
   /** How people log in by OpenID Connect. Undefined if they cannot. */
@@ -228,8 +234,8 @@ export class AccessControl implements AsyncDisposable {
    * Changes how people log in by OpenID Connect.
    * @throws VirtxError see SharedList.change
    */
-  async changeOidc(oidc: OidcSettings | undefined): Promise<void> {
-    await this.#list.change("Cannot change how people log in", (list) => ({ ...list, oidc }));
+  async changeOidc(oidc: OidcSettings | undefined, mode?: Mode): Promise<void> {
+    await this.#list.change("Cannot change how people log in", (list) => ({ ...list, oidc }), mode);
   }
 
   /** Patterns of the block devices that VMs may use on every host. */
@@ -241,25 +247,25 @@ export class AccessControl implements AsyncDisposable {
    * Lets VMs use the block devices of a pattern on every host. May be repeated.
    * @throws VirtxError conflict: there are too many; see SharedList.change
    */
-  async allowDevices(pattern: string): Promise<void> {
+  async allowDevices(pattern: string, mode?: Mode): Promise<void> {
     await this.#list.change(`Cannot allow VMs to use "${pattern}"`, (list) => {
       const { devices = [] } = list;
       if (devices.includes(pattern)) return list;
       if (devices.length < DEVICES_MAX) return { ...list, devices: [...devices, pattern].sort() };
       throw new VirtxError("conflict", `there are ${DEVICES_MAX} patterns already`);
-    });
+    }, mode);
   }
 
   /**
    * Removes a pattern. VMs that run keep the devices.
    * @throws VirtxError not_found; see SharedList.change
    */
-  async forbidDevices(pattern: string): Promise<void> {
+  async forbidDevices(pattern: string, mode?: Mode): Promise<void> {
     await this.#list.change(`Cannot forbid VMs to use "${pattern}"`, (list) => {
       const { devices = [] } = list;
       if (!devices.includes(pattern)) throw new VirtxError("not_found", "it is not in the cluster's list");
       return { ...list, devices: devices.filter((other) => other !== pattern) };
-    });
+    }, mode);
   }
 
   /**

@@ -2,6 +2,7 @@
 import { isDefect } from "../diagnostics/defect.ts";
 import type { Health } from "../diagnostics/health.ts";
 import type { Logger } from "../diagnostics/log.ts";
+import type { Mode } from "../model/dry_run.ts";
 import { errorMessage, VirtxError } from "../model/error.ts";
 import type { AuthorityFile } from "../pki/authority_file.ts";
 import type { CurrentCredentials } from "../pki/current_credentials.ts";
@@ -119,6 +120,7 @@ export class SharedList implements AsyncDisposable {
   async change(
     what: string,
     edit: (list: AccessList, authorityKey: string) => AccessList | Promise<AccessList>,
+    { isDryRun }: Mode = {},
   ): Promise<void> {
     const { authority, credentials } = this.#o;
     using _turn = await this.#changes.lock();
@@ -132,7 +134,7 @@ export class SharedList implements AsyncDisposable {
         const newest = await this.#directory.newest();
         if (newest && newest.number > this.current.number) await this.#acceptIfValid(newest.text);
         const edited = await edit(this.current, signer.key);
-        if (edited === this.current && edited.number > 0) return;
+        if (isDryRun || (edited === this.current && edited.number > 0)) return;
         const number = Math.max(newest?.number ?? 0, edited.number) + 1;
         const list = { ...edited, number };
         const text = signList(list, credentials.current.cluster, signer.key);

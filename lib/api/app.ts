@@ -222,6 +222,7 @@ export function createApp(o: ApiOptions): Api {
     bodies: new BodyReader(o.bodies),
     authentication,
     auditing: o.audit?.auditing,
+    storage: o.storage,
   });
   const tracking = new Tracking(o);
   const feed = new EventFeed({

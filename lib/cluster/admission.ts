@@ -2,6 +2,7 @@
 import { createPublicKey, X509Certificate } from "node:crypto";
 import type { Logger } from "../diagnostics/log.ts";
 import { changeHostUuid } from "../libvirt/host_uuid.ts";
+import type { Peer } from "./members/ports.ts";
 import { HostState } from "../model/enums.ts";
 import { VirtxError } from "../model/error.ts";
 import type { AuthorityFile } from "../pki/authority_file.ts";
@@ -98,12 +99,8 @@ export class Admission {
 
   /** @throws VirtxError unavailable if no live host has the cluster's authority */
   async invite(): Promise<Invitation> {
-    const { authority, invitations, cluster, self } = this.#o;
-    const { certificate } = await authority.read() ?? notHere();
-    const peer = cluster.member(self)?.peer;
-    if (peer === undefined || peer.closed) {
-      throw new VirtxError("unavailable", "Cannot invite a host: this one is not reachable for others yet");
-    }
+    const { invitations } = this.#o;
+    const { certificate, peer } = await this.requireInviting();
     const secret = await invitations.create();
     return {
       token: formatJoinToken({ secret, fingerprint: fingerprintOf(certificate) }),
@@ -112,6 +109,15 @@ export class Admission {
         : formatAddress({ hostname: peer.address, port: peer.port }),
       expires: invitations.clock() + INVITATION_MS,
     };
+  }
+
+  /** The authority and the address for an invitation. @throws VirtxError unavailable */
+  async requireInviting(): Promise<{ readonly certificate: string; readonly peer: Peer }> {
+    const { authority, cluster, self } = this.#o;
+    const { certificate } = await authority.read() ?? notHere();
+    const peer = cluster.member(self)?.peer;
+    if (peer !== undefined && !peer.closed) return { certificate, peer };
+    throw new VirtxError("unavailable", "Cannot invite a host: this one is not reachable for others yet");
   }
 
   /**

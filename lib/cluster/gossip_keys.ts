@@ -2,6 +2,7 @@
 import { logFailure } from "../diagnostics/defect.ts";
 import type { Health } from "../diagnostics/health.ts";
 import type { Logger } from "../diagnostics/log.ts";
+import type { Mode } from "../model/dry_run.ts";
 import { errorMessage, VirtxError } from "../model/error.ts";
 import { issuedAt } from "../pki/host_certificate.ts";
 import type { SerfAgent } from "../serf/agent.ts";
@@ -69,8 +70,10 @@ export class GossipKeys {
    * Replaces the key now.
    * @throws VirtxError unavailable, for example if a host is away: it would not find the cluster again
    */
-  async replace(): Promise<void> {
-    await this.#replace(this.#o.clock());
+  async replace({ isDryRun }: Mode = {}): Promise<void> {
+    if (!isDryRun) return await this.#replace(this.#o.clock());
+    await using agent = await this.#o.agent();
+    await this.#requireRight(agent);
   }
 
   /**

@@ -2,6 +2,7 @@
 import { X509Certificate } from "node:crypto";
 import { isDefect } from "../diagnostics/defect.ts";
 import type { Logger } from "../diagnostics/log.ts";
+import type { Mode } from "../model/dry_run.ts";
 import { errorMessage, isNotFound, VirtxError } from "../model/error.ts";
 import type { Authority } from "../pki/authority.ts";
 import type { AuthorityFile } from "../pki/authority_file.ts";
@@ -120,20 +121,23 @@ export class Recertification {
    * @param isUrgent whether clients get no time to learn the new one
    * @throws VirtxError conflict if a host cannot take part; unavailable
    */
-  async begin(isUrgent: boolean): Promise<void> {
+  async begin(isUrgent: boolean, { isDryRun }: Mode = {}): Promise<void> {
     const { authority, signer, credentials, clock, log } = this.#o;
     using _turn = await this.#turns.lock();
     const signsFrom = isUrgent ? clock() : clock() + CLIENTS_MS;
     const found = await this.#read();
     if (found !== undefined) {
       const { rotation } = found;
-      if (signsFrom < rotation.signsFrom) await authority.rotation.write({ ...rotation, signsFrom });
+      if (signsFrom < rotation.signsFrom && !isDryRun) {
+        await authority.rotation.write({ ...rotation, signsFrom });
+      }
       return;
     }
     const { cluster, trusted, qemu } = credentials.current;
     if (qemu === undefined) throw cannotReplace("unavailable", "QEMU has no certificate on this host yet");
     const lasting = (await this.#tell(trusted)).filter(({ isLasting }) => isLasting);
     if (lasting.length > 0) throw cannotReplace("conflict", listed(lasting.map(({ reason }) => reason)));
+    if (isDryRun) return;
     const next = await signer.found(cluster);
     await authority.rotation.write({ next, before: { hosts: trusted, qemu: qemu.trusted }, signsFrom });
     log.info("the cluster gets a new authority");

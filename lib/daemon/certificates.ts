@@ -114,8 +114,8 @@ export function openCertificates(
   }
   return {
     state: () => recertification.state(),
-    async begin(isUrgent) {
-      await recertification.begin(isUrgent);
+    async begin(isUrgent, mode) {
+      await recertification.begin(isUrgent, mode);
       inBackground(check());
     },
     async adopt(authorities) {

@@ -49,9 +49,9 @@ export function openFencing(
     devices,
     nameOf: presence.nameOf,
     isKnown: (host) => inventory.host(host) !== undefined,
-    async confirmDead(host, by) {
+    async confirmDead(host, by, mode) {
       const { confirmDead } = await import("../fence/confirmation.ts");
-      return await confirmDead({ leases, presence, self, log }, host, by);
+      return await confirmDead({ leases, presence, self, log }, host, by, mode);
     },
   };
 }

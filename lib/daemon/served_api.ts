@@ -74,14 +74,16 @@ export async function serveApi(
     images: {
       list: () => storage.images.list(),
       add: (...args) => storage.images.add(...args),
-      delete: (name) => storage.images.delete(name, (paths) => vms.diskUsers(paths)),
+      checkAdd: (options) => storage.images.checkAdd(options),
+      delete: (name, mode) => storage.images.delete(name, (paths) => vms.diskUsers(paths), mode),
     },
     disks: vms.disks,
     leases: storage.leases,
     fencing: parts.fencing,
     pools: new LocalPools({ watch: parts.poolWatch, monitor, storage: parts.storage }),
     defaults: new DefaultsRecord(parts.tree),
-    dump: (uuid) => vms.dump(uuid, { directory: directories.stateFile(hostUuid, "dumps"), libc: parts.libc }),
+    dump: (uuid, mode) =>
+      vms.dump(uuid, { directory: directories.stateFile(hostUuid, "dumps"), libc: parts.libc }, mode),
     mappings: () => parts.equipment.mappings(),
     luns: vms.luns,
     volumePools: vms.volumePools,

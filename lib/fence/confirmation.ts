@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { Logger } from "../diagnostics/log.ts";
 import type { Leases } from "../lease/leases.ts";
+import type { Mode } from "../model/dry_run.ts";
 import { VirtxError } from "../model/error.ts";
 import type { HostLease } from "../model/lease.ts";
 import { delay } from "../std/delay.ts";
@@ -29,7 +30,12 @@ export interface ConfirmationOptions {
  * @returns that generation
  * @throws VirtxError host_alive; conflict: the host has never used leases; leases_unavailable; storage
  */
-export async function confirmDead(o: ConfirmationOptions, host: string, by: string): Promise<number> {
+export async function confirmDead(
+  o: ConfirmationOptions,
+  host: string,
+  by: string,
+  { isDryRun }: Mode = {},
+): Promise<number> {
   const { leases, presence, self, log } = o;
   if (host === self || await presence.answers(host)) throw alive("it answers");
   await leases.requireReady();
@@ -39,6 +45,7 @@ export async function confirmDead(o: ConfirmationOptions, host: string, by: stri
   }
   if (seen.proof !== undefined) return seen.generation;
   await requireSilence(o, host, seen);
+  if (isDryRun) return seen.generation;
   const isRevoked = await leases.revoke(seen, "administrator") ||
     (await leases.hostLeases()).get(host)?.proof !== undefined;
   if (!isRevoked) throw renews();

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { X509Certificate } from "node:crypto";
+import type { Mode } from "../model/dry_run.ts";
 import { VirtxError } from "../model/error.ts";
 import { type FenceDevice, isSystem, type PowerState } from "../model/fence.ts";
 import { pemBlocks } from "../pki/pem.ts";
@@ -55,7 +56,7 @@ export class FenceDevices {
    * @returns a warning, if there is one
    * @throws VirtxError no_such_host; invalid; as {@link test} and SecretService.set
    */
-  async set(given: FenceDevice, password: string, by: string): Promise<string | undefined> {
+  async set(given: FenceDevice, password: string, by: string, mode?: Mode): Promise<string | undefined> {
     const { service, hosts, presence } = this.#o;
     const device = { ...given, authority: given.authority && certificatesIn(given.authority) };
     const { host, system } = device;
@@ -66,13 +67,13 @@ export class FenceDevices {
       throw new VirtxError("conflict", `the system ${system} is that of host ${presence.nameOf(rival)}`);
     }
     await this.#judge(device, await powerSwitchOf(device, password));
-    return await service.set(secretName(host), { fence: device }, password, by);
+    return await service.set(secretName(host), { fence: device }, password, by, mode);
   }
 
   /** @throws VirtxError not_found; as SecretService.delete */
-  async remove(host: string): Promise<void> {
+  async remove(host: string, mode?: Mode): Promise<void> {
     if (!(await this.list()).some((device) => device.host === host)) throw none();
-    await this.#o.service.delete(secretName(host), true);
+    await this.#o.service.delete(secretName(host), true, mode);
   }
 
   /**

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { OFF } from "../model/desired_state.ts";
+import type { Mode } from "../model/dry_run.ts";
 import { VirtxError } from "../model/error.ts";
 import { DEFAULT_OWNER_POLICY, type HaPolicyChange, type OwnerPolicy } from "../model/ha.ts";
 import { firstRecord } from "../model/ha_record.ts";
@@ -17,10 +18,11 @@ export async function enable(
   parts: HaParts,
   vm: string,
   change: HaPolicyChange,
+  mode: Mode = {},
 ): Promise<string | undefined> {
   const { self, records, restarts, storage: { leases }, monitor, log } = parts;
   const verb = `enable high availability for VM "${vmName(parts, vm)}"`;
-  await restarts.requireOwn(vm, verb);
+  await restarts.requireOwn(vm, verb, mode);
   const { xml, runstate } = await monitor.refresh(vm) ?? {};
   if (xml === undefined || runstate === undefined) {
     throw new VirtxError("vm_busy", `Cannot ${verb}: libvirt does not tell its definition now; try again`);
@@ -39,6 +41,11 @@ export async function enable(
   if (reasons.length > 0) {
     throw new VirtxError("ha_unfit", `Cannot ${verb}: ${reasons.join("; ")}`);
   }
+  const warning = [
+    isOff && "it stays off until it is started",
+    policy.acceptsNoWatchdog && "without a watchdog it can run twice if sanlock is killed",
+  ].filter(Boolean).join("; ") || undefined;
+  if (mode.isDryRun) return warning;
   // sanlock tells nothing right after a join. With 0 the guest is adopted at the next look.
   const hostGeneration = (await leases.knownHosts()).find(({ uuid }) => uuid === self)?.generation ?? 0;
   await records.put(vm, (record) => {
@@ -53,10 +60,7 @@ export async function enable(
     return { ...first, policy, formerHosts, phase: isOff ? "released" : "running" };
   });
   log.info("VM has high availability", { vm, policy: JSON.stringify(policy) });
-  return [
-    isOff && "it stays off until it is started",
-    policy.acceptsNoWatchdog && "without a watchdog it can run twice if sanlock is killed",
-  ].filter(Boolean).join("; ") || undefined;
+  return warning;
 }
 
 /** All reasons why the VM could not be restarted safely. */

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import type { Mode } from "../model/dry_run.ts";
 import { VirtxError } from "../model/error.ts";
 import { unknownHost } from "../model/error_texts.ts";
 import type { EvictedVm } from "../model/ha.ts";
@@ -19,6 +20,7 @@ export async function evict(
   parts: HaParts,
   sight: Sight | undefined,
   { host, seconds, by }: EvictionOrder,
+  { isDryRun }: Mode = {},
 ): Promise<readonly EvictedVm[]> {
   const { records, hostSettings, clock, log } = parts;
   const name = hostName(parts, host);
@@ -56,7 +58,7 @@ export async function evict(
         const { hostGeneration, phase, desired, isDisabled } = record;
         const isRunning = record.host === host && phase === "running" && desired === "running" && !isDisabled;
         refusal = isRunning ? "" : "it does not run there under its lease; see virtx ha status";
-        if (!isRunning || record.eviction?.isBegun) return undefined;
+        if (isDryRun || !isRunning || record.eviction?.isBegun) return undefined;
         const eviction = { host, hostGeneration, by, at: clock(), graceMs: 1_000 * seconds, avoid };
         return { ...record, eviction: { ...eviction, isBegun: false } };
       });
@@ -65,6 +67,8 @@ export async function evict(
     told.push({ uuid, name, refusal });
   }
   const asked = told.filter(({ refusal }) => refusal === "").length;
-  log.warn("high availability: an isolated host is asked to give VMs up", { host, name, by, vms: asked });
+  if (!isDryRun) {
+    log.warn("high availability: an isolated host is asked to give VMs up", { host, name, by, vms: asked });
+  }
   return told.sort(byName);
 }

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import type { Mode } from "../model/dry_run.ts";
 import { VirtxError } from "../model/error.ts";
 import type { EvictedVm, HaEvent, HaFreeze, HaPolicyChange, HaStatus } from "../model/ha.ts";
 import type { CheckDepth } from "../storage/mount.ts";
@@ -53,43 +54,48 @@ export class HaService implements HaUseCases, Disposable {
     return await this.#loop.status();
   }
 
-  async enable(vm: string, change: HaPolicyChange): Promise<string | undefined> {
+  async enable(vm: string, change: HaPolicyChange, mode?: Mode): Promise<string | undefined> {
     const { enable } = await import("./enable.ts");
-    const warning = await enable(this.#o, vm, change);
+    const warning = await enable(this.#o, vm, change, mode);
     await this.#discover();
     return warning;
   }
 
-  async disable(vm: string): Promise<void> {
+  async disable(vm: string, { isDryRun }: Mode = {}): Promise<void> {
     const { records, log } = this.#o;
     await this.#requireStorage(`disable high availability for VM "${vmName(this.#o, vm)}"`);
+    if (isDryRun) return;
     const had = await records.isProtected(vm);
     await records.put(vm, (record) => record && { ...record, isDisabled: true });
     if (had) log.info("VM has no high availability any more", { vm });
   }
 
-  async freeze({ seconds, by, reason }: Parameters<HaUseCases["freeze"]>[0]): Promise<HaFreeze> {
+  async freeze(
+    { seconds, by, reason }: Parameters<HaUseCases["freeze"]>[0],
+    { isDryRun }: Mode = {},
+  ): Promise<HaFreeze> {
     const { records, clock, log } = this.#o;
     await this.#requireStorage("freeze high availability");
     const since = clock();
     const freeze = { since, until: since + 1_000 * seconds, by, reason };
+    if (isDryRun) return freeze;
     await records.setFreeze(freeze);
     log.warn("high availability is frozen", { seconds, by, reason });
     return freeze;
   }
 
-  async thaw(): Promise<void> {
+  async thaw({ isDryRun }: Mode = {}): Promise<void> {
     const { records, log } = this.#o;
     await this.#requireStorage("thaw high availability");
-    if (await records.freeze() === undefined) return;
+    if (isDryRun || await records.freeze() === undefined) return;
     await records.setFreeze(undefined);
     log.info("high availability is thawed");
   }
 
-  async evict(order: EvictionOrder): Promise<readonly EvictedVm[]> {
+  async evict(order: EvictionOrder, mode?: Mode): Promise<readonly EvictedVm[]> {
     const { evict } = await import("./evict.ts");
     await this.#discover();
-    return await evict(this.#o, await this.#loop?.look(), order);
+    return await evict(this.#o, await this.#loop?.look(), order, mode);
   }
 
   watch(watcher: (event: HaEvent) => void): Disposable {

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import type { Mode } from "../model/dry_run.ts";
 import type { EvictedVm, HaEvent, HaFreeze, HaPolicyChange, HaStatus } from "../model/ha.ts";
 
 /** An administrator's request to an isolated host. `seconds` is how long its guests have to shut down. */
@@ -19,19 +20,20 @@ export interface HaUseCases {
    * @returns a warning, if there is one
    * @throws VirtxError `ha_unfit`, with all reasons
    */
-  enable(vm: string, change: HaPolicyChange): Promise<string | undefined>;
+  enable(vm: string, change: HaPolicyChange, mode?: Mode): Promise<string | undefined>;
   /** Does nothing if the VM does not have it. */
-  disable(vm: string): Promise<void>;
+  disable(vm: string, mode?: Mode): Promise<void>;
   freeze(
     order: { readonly seconds: number; readonly by: string; readonly reason: string },
+    mode?: Mode,
   ): Promise<HaFreeze>;
-  thaw(): Promise<void>;
+  thaw(mode?: Mode): Promise<void>;
   /**
    * Asks an isolated host, through the storage, to shut down the guests that other hosts can restart.
    * @returns its VMs that have high availability and should run, by name
    * @throws VirtxError no_such_host; conflict: it is not isolated, or nothing would be restarted now
    */
-  evict(order: EvictionOrder): Promise<readonly EvictedVm[]>;
+  evict(order: EvictionOrder, mode?: Mode): Promise<readonly EvictedVm[]>;
   /** Calls the watcher whenever a host or a VM enters a state, until disposed. */
   watch(watcher: (event: HaEvent) => void): Disposable;
 }

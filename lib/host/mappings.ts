@@ -4,6 +4,7 @@ import { hasDevice, type MappedSource } from "../domain_xml/mappings.ts";
 import type { Hypervisor } from "../libvirt/hypervisor.ts";
 import { ignoreNotFound } from "../libvirt/ignore_not_found.ts";
 import { OFF } from "../model/desired_state.ts";
+import type { Mode } from "../model/dry_run.ts";
 import { VirtxError } from "../model/error.ts";
 import { type Mapping, MAPPING_KINDS, type MappingInfo, sourceProblem } from "../model/mapping.ts";
 import { isBelow } from "../model/paths.ts";
@@ -48,7 +49,7 @@ export class Mappings {
   }
 
   /** Makes or replaces one, for what is at its source now. */
-  async set(mapping: Mapping): Promise<void> {
+  async set(mapping: Mapping, mode?: Mode): Promise<void> {
     await this.#change(`Cannot set mapping "${mapping.name}"`, async (all) => {
       const others = all.filter(({ name }) => name !== mapping.name);
       if (others.length >= MAPPINGS_MAX) {
@@ -60,15 +61,15 @@ export class Mappings {
       );
       if (rival) throw new VirtxError("conflict", `the mapping "${rival.name}" has ${rival.source}`);
       return [...others, { ...mapping, identity: (await this.#o.sources.find(mapping)).identity }];
-    });
+    }, mode);
   }
 
   /** @throws VirtxError not_found */
-  async delete(name: string): Promise<void> {
+  async delete(name: string, mode?: Mode): Promise<void> {
     await this.#change(`Cannot delete mapping "${name}"`, (all) => {
       if (!all.some((one) => one.name === name)) throw new VirtxError("not_found", "this host has none");
       return all.filter((one) => one.name !== name);
-    });
+    }, mode);
   }
 
   /**
@@ -107,13 +108,12 @@ export class Mappings {
   async #change(
     what: string,
     edit: (all: readonly MappingInfo[]) => readonly MappingInfo[] | Promise<readonly MappingInfo[]>,
+    { isDryRun }: Mode = {},
   ): Promise<void> {
     using _turn = await this.#changes.lock();
     try {
-      await replacePrivateFile(
-        this.#o.file,
-        JSON.stringify(await edit(await this.#read()), undefined, 2) + "\n",
-      );
+      const edited = await edit(await this.#read());
+      if (!isDryRun) await replacePrivateFile(this.#o.file, JSON.stringify(edited, undefined, 2) + "\n");
     } catch (error) {
       throw VirtxError.wrap(error, what);
     }

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import type { Mode } from "../model/dry_run.ts";
 import { errorMessage, VirtxError } from "../model/error.ts";
 import {
   deadAfterS,
@@ -341,7 +342,7 @@ export class Leases implements Disposable {
    * @returns the holder, or undefined if the lease was free
    * @throws VirtxError no_such_lease; lease_held: the holder may live; leases_unavailable
    */
-  async break(key: string, off?: string): Promise<LeaseHost | undefined> {
+  async break(key: string, off?: string, { isDryRun }: Mode = {}): Promise<LeaseHost | undefined> {
     const { engine } = await this.#requireMember();
     if (!await this.#directory.has(key)) throw new VirtxError("no_such_lease", "there is no such lease");
     const holder = await this.holder(key);
@@ -351,10 +352,10 @@ export class Leases implements Disposable {
       const isSaidOff = holder.state === "failing" && off === (holder.uuid ?? String(holder.id));
       const [seen] = await engine.hostLeases(this.#directory.lockspace, holder.id, holder.id);
       const isRevoked = isSaidOff && seen?.generation === holder.generation &&
-        await this.revoke(seen, "administrator");
+        (isDryRun || await this.revoke(seen, "administrator"));
       if (!isRevoked) throw await this.#held(key, holder);
     }
-    return await this.underLease([key], () => Promise.resolve(holder));
+    return isDryRun ? holder : await this.underLease([key], () => Promise.resolve(holder));
   }
 
   /** The hosts by their ids, as they were at most {@link IDS_MS} ago. */

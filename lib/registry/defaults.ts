@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import * as z from "zod";
 import type { Defaults, Preset } from "../model/defaults.ts";
+import type { Mode } from "../model/dry_run.ts";
 import { VirtxError } from "../model/error.ts";
 import type { Tree } from "../posix/tree.ts";
 import { byName } from "../std/by_name.ts";
@@ -31,7 +32,7 @@ export class DefaultsRecord {
   }
 
   /** Makes or replaces one. @throws VirtxError conflict: there are too many */
-  async setPreset(preset: Preset): Promise<void> {
+  async setPreset(preset: Preset, mode?: Mode): Promise<void> {
     await this.#change(({ presets }) => {
       const others = presets.filter(({ name }) => name !== preset.name);
       if (others.length < PRESETS_MAX) return { presets: [...others, preset].sort(byName) };
@@ -39,25 +40,26 @@ export class DefaultsRecord {
         "conflict",
         `Cannot set preset "${preset.name}": there are ${PRESETS_MAX} already`,
       );
-    });
+    }, mode);
   }
 
   /** @throws VirtxError not_found */
-  async deletePreset(name: string): Promise<void> {
+  async deletePreset(name: string, mode?: Mode): Promise<void> {
     await this.#change(({ presets }) => {
       const others = presets.filter((preset) => preset.name !== name);
       if (others.length < presets.length) return { presets: others };
       throw new VirtxError("not_found", `Cannot delete preset "${name}": there is none`);
-    });
+    }, mode);
   }
 
   /** @param catalogue its URL, or empty for none */
-  async setCatalogue(catalogue: string): Promise<void> {
-    await this.#change(() => ({ catalogue }));
+  async setCatalogue(catalogue: string, mode?: Mode): Promise<void> {
+    await this.#change(() => ({ catalogue }), mode);
   }
 
   /** @param edit is called again if another host was faster */
-  async #change(edit: (now: Defaults) => Partial<Defaults>): Promise<void> {
+  async #change(edit: (now: Defaults) => Partial<Defaults>, { isDryRun }: Mode = {}): Promise<void> {
+    if (isDryRun) return void edit(await this.read());
     await this.#records.update(KEY, (now) => {
       const before = now?.value ?? NONE;
       return Promise.resolve({ value: { ...before, ...edit(before) } });

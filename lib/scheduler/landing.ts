@@ -39,6 +39,13 @@ export class Landing {
   guard(vms: VmUseCases): VmUseCases {
     const { inventory, hostUuid } = this.#o;
     const isHere = (vm: string) => inventory.claimsOf(hostUuid).has(vm);
+    const admitRegistration = async (uuid: string) => {
+      if (!isHere(uuid)) await this.#admit(`register VM ${uuid}`);
+    };
+    const admitStart = async (uuid: string) => {
+      const vm = inventory.claimsOf(hostUuid).get(uuid);
+      if (vm && OFF.includes(vm.runstate)) await this.#admit(`start VM "${vm.name}"`, vm);
+    };
     return {
       ...vms,
       create: async (options, ...others) => {
@@ -61,29 +68,27 @@ export class Landing {
         if (!isHere(uuid)) await this.#admit("import a VM");
         return await vms.import(options, uuid, control);
       },
-      register: async (uuid, ...others) => {
-        if (!isHere(uuid)) await this.#admit(`register VM ${uuid}`);
-        return await vms.register(uuid, ...others);
-      },
-      boot: async (uuid, ...others) => {
-        const vm = inventory.claimsOf(hostUuid).get(uuid);
-        if (vm && OFF.includes(vm.runstate)) await this.#admit(`start VM "${vm.name}"`, vm);
-        return await vms.boot(uuid, ...others);
+      register: (uuid, ...others) => admitRegistration(uuid).then(() => vms.register(uuid, ...others)),
+      boot: (uuid, ...others) => admitStart(uuid).then(() => vms.boot(uuid, ...others)),
+      check: {
+        ...vms.check,
+        register: (uuid) => admitRegistration(uuid).then(() => vms.check.register(uuid)),
+        boot: (uuid, options) => admitStart(uuid).then(() => vms.check.boot(uuid, options)),
       },
     };
   }
 
   /** The trash for requests of users. A restored VM would be defined here. */
   guardTrash(trash: TrashUseCases): TrashUseCases {
+    const admit = (id: string) => this.#admit(`restore entry ${id} of the trash`);
     return {
       hours: trash.hours,
       list: () => trash.list(),
       empty: (...args) => trash.empty(...args),
       emptyAll: () => trash.emptyAll(),
-      restore: async (id) => {
-        await this.#admit(`restore entry ${id} of the trash`);
-        return await trash.restore(id);
-      },
+      checkEmpty: (...args) => trash.checkEmpty(...args),
+      restore: (id) => admit(id).then(() => trash.restore(id)),
+      checkRestore: (id) => admit(id).then(() => trash.checkRestore(id)),
     };
   }
 

@@ -2,6 +2,7 @@
 import { showDomain } from "../domain_xml/show.ts";
 import { ifReadable } from "../domain_xml/if_readable.ts";
 import { iscsiDisks } from "../domain_xml/iscsi.ts";
+import type { Mode } from "../model/dry_run.ts";
 import { parseIscsi } from "../model/iscsi.ts";
 import type { Inventory } from "../cluster/inventory/inventory.ts";
 import type { Logger } from "../diagnostics/log.ts";
@@ -72,11 +73,13 @@ export class SecretService {
     binding: Pick<SecretInfo, "chap" | "fence" | "cloud_init">,
     value: string,
     by: string,
+    mode: Mode = {},
   ): Promise<string | undefined> {
     const { secrets, clock, log } = this.#o;
     const wasThere = secrets.items.some((item) => item.name === name);
     const users = wasThere ? (await this.#users()).get(name) ?? [] : [];
-    await secrets.writer.set({ name, ...binding, changed: clock(), by }, value);
+    await secrets.writer.set({ name, ...binding, changed: clock(), by }, value, mode);
+    if (mode.isDryRun) return undefined;
     log.info("secret set", { name, portal: binding.chap?.portal, device: binding.fence?.address, by });
     const isAwaited = () => this.#lacking().some(({ cstate }) => cstate === HostState.active);
     for (let waited = 0; waited < READERS_MS && isAwaited(); waited += LOOK_MS) await delay(LOOK_MS);
@@ -93,14 +96,14 @@ export class SecretService {
   }
 
   /** @param force whether it is also deleted if VMs need it */
-  async delete(name: string, force: boolean): Promise<void> {
+  async delete(name: string, force: boolean, mode: Mode = {}): Promise<void> {
     const users = force ? [] : (await this.#users()).get(name) ?? [];
     if (users.length > 0) {
       const why = `${listed(users)} could not start or migrate without it; force deletes it all the same`;
       throw new VirtxError("conflict", `Cannot delete secret "${name}": ${why}`);
     }
-    await this.#o.secrets.writer.delete(name);
-    this.#o.log.info("secret deleted", { name });
+    await this.#o.secrets.writer.delete(name, mode);
+    if (!mode.isDryRun) this.#o.log.info("secret deleted", { name });
   }
 
   /** See SecretWriter.addReader. */

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { AccessList } from "../access/signed_list.ts";
 import type { SharedList } from "../access/shared_list.ts";
+import type { Mode } from "../model/dry_run.ts";
 import { VirtxError } from "../model/error.ts";
 import { peerText, type SecretInfo } from "../model/secret.ts";
 import { RECORD_FORMATS } from "../model/versions.ts";
@@ -42,7 +43,7 @@ export class SecretWriter {
    * Makes or replaces a secret.
    * @throws VirtxError conflict: another one is bound there, or there are too many
    */
-  async set(secret: SecretInfo, value: string): Promise<void> {
+  async set(secret: SecretInfo, value: string, mode?: Mode): Promise<void> {
     const { name, chap, fence } = secret;
     await this.#change(`Cannot set secret "${name}"`, ({ items, readers, values }) => {
       const others = items.filter((other) => other.name !== name);
@@ -60,16 +61,16 @@ export class SecretWriter {
       const bindings = { chap: chap && { ...chap }, fence: fence && { ...fence } };
       const item = { ...secret, ...bindings, write: crypto.randomUUID() };
       return { items: [...others, item], readers, values: new Map(readable(values)).set(name, value) };
-    });
+    }, mode);
   }
 
   /** @throws VirtxError not_found */
-  async delete(name: string): Promise<void> {
+  async delete(name: string, mode?: Mode): Promise<void> {
     await this.#change(`Cannot delete secret "${name}"`, (opened) => {
       const items = opened.items.filter((other) => other.name !== name);
       if (items.length === opened.items.length) throw new VirtxError("not_found", "there is none");
       return { ...opened, items };
-    });
+    }, mode);
   }
 
   /**
@@ -96,7 +97,11 @@ export class SecretWriter {
   }
 
   /** @param edit returns what it gets if there is nothing to change */
-  async #change(what: string, edit: (opened: Opened, list: AccessList) => Opened): Promise<void> {
+  async #change(
+    what: string,
+    edit: (opened: Opened, list: AccessList) => Opened,
+    mode: Mode = {},
+  ): Promise<void> {
     const { list: shared, credentials, key } = this.#o;
     await shared.change(what, async (list, authorityKey) => {
       const authority = authorityKeyPair(authorityKey);
@@ -109,6 +114,7 @@ export class SecretWriter {
       const readers = stored?.authority === authority.x ? readersIn(list) : [];
       const opened = { items: stored?.items ?? [], readers, values };
       const edited = edit(opened, list);
+      if (mode.isDryRun) return list; // what follows may make a key for this host
       const { secrets: _, ...without } = list;
       if (edited.items.length === 0) return stored === undefined ? list : without;
       if (edited.values === undefined) return { ...list, secrets: { ...stored, items: edited.items } };
@@ -134,7 +140,7 @@ export class SecretWriter {
         encrypted: await encrypt(new Map(kept), [authority.x, ...all.map((reader) => reader.key)]),
       };
       return { ...list, secrets };
-    });
+    }, mode);
   }
 }
 

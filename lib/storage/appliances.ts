@@ -86,11 +86,7 @@ export class Appliances {
     const { tree, workshop, room, qemuImg } = this.#o;
     const { files } = tree;
     const name = nameBelowRoot(path);
-    const taken = () => new VirtxError("conflict", "that file exists");
-    if (await room.poolOf(path) !== "") {
-      throw new VirtxError("invalid", "it must be in the pool of /vms itself");
-    }
-    if (await files.lstat(tree.at(name))) throw taken();
+    await this.requireFree(path);
     await using bench = await workshop.open();
     const made = [];
     for (const [at, content] of disks.entries()) {
@@ -134,6 +130,15 @@ export class Appliances {
     await files.syncDirectory(parentOf(tree.at(name)));
   }
 
+  /** Makes sure that a new archive can have a path. @throws VirtxError invalid, conflict */
+  async requireFree(path: string): Promise<void> {
+    const { tree, room } = this.#o;
+    if (await room.poolOf(path) !== "") {
+      throw new VirtxError("invalid", "it must be in the pool of /vms itself");
+    }
+    if (await tree.files.lstat(tree.at(nameBelowRoot(path)))) throw taken();
+  }
+
   async #find(
     path: string,
     what: string,
@@ -146,4 +151,8 @@ export class Appliances {
     if (entry === undefined) throw new VirtxError("invalid", `it is no archive with ${what}`);
     return { file, entry };
   }
+}
+
+function taken(): VirtxError {
+  return new VirtxError("conflict", "that file exists");
 }

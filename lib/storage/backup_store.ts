@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import * as z from "zod";
 import { type Backup, BACKUP_CHAIN_MAX, BACKUP_NAME, type Extent } from "../model/backup.ts";
+import type { Mode } from "../model/dry_run.ts";
 import { VirtxError } from "../model/error.ts";
 import { IMAGES_ROOT, OWN_DIRECTORY, SHARED_ROOT } from "../model/paths.ts";
 import { CONSISTENCIES } from "../model/snapshot.ts";
@@ -281,11 +282,12 @@ export class BackupStore {
   }
 
   /** Deletes a backup for good. @throws VirtxError conflict: another one builds on it */
-  async delete(backup: StoredBackup): Promise<void> {
+  async delete(backup: StoredBackup, { isDryRun }: Mode = {}): Promise<void> {
     const needs = ({ manifest }: StoredBackup) =>
       manifest.disks.some(({ parent }) => parent?.id === backup.manifest.id);
     const child = (await this.list(backup.vm, [backup.pool])).find(needs);
     if (child) throw new VirtxError("conflict", `backup ${child.name} builds on it; delete that first`);
+    if (isDryRun) return;
     await this.#directory(backup).remove(MANIFEST);
     await this.discard(backup);
   }

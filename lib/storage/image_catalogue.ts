@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import type { Mode } from "../model/dry_run.ts";
 import { isInvalid, VirtxError } from "../model/error.ts";
 import {
   CATALOGUE_ROOT,
@@ -123,7 +124,7 @@ export class ImageCatalogue {
   /** Adds the template of a VM. The errors only give the reason. @throws VirtxError as {@link add} */
   async addTemplate(name: string, { def, disks, variables, check, signal }: TemplateParts): Promise<Image> {
     const { tree: { files }, workshop, room, qemuImg } = this.#o;
-    if (await this.#exists(name)) throw taken();
+    await this.requireFree(name);
     await using made = await workshop.open();
     const references = disks.map((_, index) => index === 0 ? name : `${name}/${index}`);
     for (const [index, content] of disks.entries()) {
@@ -146,7 +147,7 @@ export class ImageCatalogue {
   async add({ name, from, checksum }: ImageAddOptions, addition: Addition = {}): Promise<Image> {
     const { tree: { files }, workshop, room, qemuImg } = this.#o;
     return await onStorage(`Cannot add image "${name}" from ${withoutSecrets(from)}`, async () => {
-      if (await this.#exists(name)) throw taken();
+      await this.requireFree(name);
       await using fetched = await workshop.open();
       const file = await this.#fetch(fetched, from, checksum, addition);
       const before = await stateOf(files, file);
@@ -167,6 +168,23 @@ export class ImageCatalogue {
       await files.sync(path);
       return await this.#publish(made, name, withoutSecrets(from));
     });
+  }
+
+  /** The dry run of {@link add}. It downloads nothing. */
+  async checkAdd({ name, from }: ImageAddOptions): Promise<void> {
+    const { files } = this.#o.tree;
+    await onStorage(`Cannot add image "${name}" from ${withoutSecrets(from)}`, async () => {
+      await this.requireFree(name);
+      if (!isBelow(from, IMAGES_ROOT)) return;
+      const file = await this.#plainFile(from);
+      await stateOf(files, file);
+      await onlyDiskIn(files, file);
+    });
+  }
+
+  /** @throws VirtxError duplicate: an image has the name */
+  async requireFree(name: string): Promise<void> {
+    if (await this.#exists(name)) throw taken();
   }
 
   async #publish(made: Bench, name: string, from: string): Promise<Image> {
@@ -194,11 +212,12 @@ export class ImageCatalogue {
   async delete(
     name: string,
     usersOf: (paths: readonly string[]) => Promise<ReadonlyMap<string, string>>,
+    { isDryRun }: Mode = {},
   ): Promise<void> {
     const { tree, workshop, trash } = this.#o;
     await onStorage(`Cannot delete image "${name}"`, async () => {
       const directory = await this.#require(name);
-      await tree.files.write(`${directory}/${DELETING}`, new Uint8Array(), PRIVATE_FILE);
+      if (!isDryRun) await tree.files.write(`${directory}/${DELETING}`, new Uint8Array(), PRIVATE_FILE);
       try {
         const disks = (await tree.files.names(directory)).filter((file) => file.endsWith(".qcow2"));
         const paths = disks.map((file) => `${CATALOGUE_ROOT}/${name}/${file}`);
@@ -218,9 +237,10 @@ export class ImageCatalogue {
           throw new VirtxError("conflict", "a disk is being made from it; try again later");
         }
       } catch (error) {
-        await tree.files.unlink(`${directory}/${DELETING}`);
+        if (!isDryRun) await tree.files.unlink(`${directory}/${DELETING}`);
         throw error;
       }
+      if (isDryRun) return;
       await using bin = await workshop.open();
       await tree.files.rename(directory, bin.directory);
       await tree.files.syncDirectory(tree.at(DIRECTORY));
@@ -235,14 +255,7 @@ export class ImageCatalogue {
     { signal, progress }: Addition,
   ): Promise<string> {
     const { tree, room } = this.#o;
-    if (isBelow(from, IMAGES_ROOT)) {
-      await tree.missing(splitName(nameBelowRoot(from)).directory); // it refuses symbolic links
-      if ((await findLayers(tree, from)).length > 0) {
-        const why = "it lacks what was written after a snapshot; make a template of its VM instead";
-        throw new VirtxError("conflict", why);
-      }
-      return tree.at(nameBelowRoot(from));
-    }
+    if (isBelow(from, IMAGES_ROOT)) return await this.#plainFile(from);
     const file = await bench.file("download");
     const { download } = await import("./download.ts");
     await download({
@@ -254,6 +267,17 @@ export class ImageCatalogue {
       signal,
     });
     return file;
+  }
+
+  /** Returns the real path of a file of the storage that has no layers. */
+  async #plainFile(path: string): Promise<string> {
+    const { tree } = this.#o;
+    await tree.missing(splitName(nameBelowRoot(path)).directory); // it refuses symbolic links
+    if ((await findLayers(tree, path)).length > 0) {
+      const why = "it lacks what was written after a snapshot; make a template of its VM instead";
+      throw new VirtxError("conflict", why);
+    }
+    return tree.at(nameBelowRoot(path));
   }
 
   async #describe(name: string): Promise<Image> {

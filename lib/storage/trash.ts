@@ -184,25 +184,38 @@ export class Trash {
    */
   async empty(id: string, { force = false } = {}): Promise<void> {
     await this.#claiming(id, "empty", async (directory) => {
-      const info = await this.#entries.info(directory).catch((error) => {
-        if (force) return undefined;
-        throw new VirtxError("conflict", `${errorMessage(error)}; with force everything in it is removed`);
-      });
-      const located = info && await this.#entries.there(id, directory, info);
-      if (info && located && !force) await this.#entries.requirePools(id, info, located);
-      const files = located ?? await this.#entries.numbered(directory);
-      const foreign = force ? [] : files.filter(({ isForeign }) => isForeign);
+      const { info, files, foreign } = await this.#emptiable(id, directory, force);
       for (const file of files) if (!foreign.includes(file)) await this.#files.unlink(file.trashed);
       await this.#o.fault("emptied");
-      if (foreign.length > 0) {
-        const paths = foreign.map(({ path }) => `"${path}"`).join(", ");
-        throw new VirtxError(
-          "conflict",
-          `what was at ${paths} is not what was deleted; restore it, or empty it with force`,
-        );
-      }
+      requireNoForeign(foreign);
       await this.#forget(id, directory, info);
     });
+  }
+
+  /** The dry run of {@link restore}, as far as the files go. */
+  async checkRestore(id: string): Promise<void> {
+    await onStorage(`Cannot restore ${id} of the trash`, async () => {
+      await this.#requireFree((await this.#entries.whole(id, await this.#claims.unclaimed(id))).files);
+    });
+  }
+
+  /** The dry run of {@link empty}. */
+  async checkEmpty(id: string, force: boolean): Promise<void> {
+    await onStorage(`Cannot empty ${id} of the trash`, async () => {
+      requireNoForeign((await this.#emptiable(id, await this.#claims.unclaimed(id), force)).foreign);
+    });
+  }
+
+  /** The files of an entry that is to be emptied, and those of them that have to stay. */
+  async #emptiable(id: string, directory: string, force: boolean) {
+    const info = await this.#entries.info(directory).catch((error) => {
+      if (force) return undefined;
+      throw new VirtxError("conflict", `${errorMessage(error)}; with force everything in it is removed`);
+    });
+    const located = info && await this.#entries.there(id, directory, info);
+    if (info && located && !force) await this.#entries.requirePools(id, info, located);
+    const files = located ?? await this.#entries.numbered(directory);
+    return { info, files, foreign: force ? [] : files.filter(({ isForeign }) => isForeign) };
   }
 
   /**
@@ -397,6 +410,15 @@ export class Trash {
   get #files(): Files {
     return this.#o.tree.files;
   }
+}
+
+function requireNoForeign(foreign: readonly { readonly path: string }[]): void {
+  if (foreign.length === 0) return;
+  const paths = foreign.map(({ path }) => `"${path}"`).join(", ");
+  throw new VirtxError(
+    "conflict",
+    `what was at ${paths} is not what was deleted; restore it, or empty it with force`,
+  );
 }
 
 function taken(path: string): VirtxError {

@@ -159,6 +159,13 @@ export class TrashClaims {
     }
   }
 
+  /** Returns the directory of an entry that could be claimed now. @throws VirtxError as {@link run} */
+  async unclaimed(id: string): Promise<string> {
+    if (!isUuid(id)) throw new VirtxError("invalid", "that is not the id of an entry");
+    if ((await this.#tree.missing(entryName(id))).length > 0) throw await this.#refusal(id);
+    return entryName(id);
+  }
+
   async #refusal(id: string): Promise<VirtxError> {
     const claim = (await this.#claims()).find((claim) => claim.id === id);
     if (claim === undefined && await this.#files.lstat(this.#tree.at(entryName(id))) !== undefined) {

@@ -4,6 +4,7 @@ import { parseAllDisks } from "../domain_xml/parse.ts";
 import { readTree } from "../domain_xml/snapshots.ts";
 import { OFF } from "../model/desired_state.ts";
 import type { DiskUsage } from "../model/disk_usage.ts";
+import type { Mode } from "../model/dry_run.ts";
 import { DiskDevice, DiskProvisioning } from "../model/enums.ts";
 import { VirtxError } from "../model/error.ts";
 import { IMAGES_ROOT, isBelow } from "../model/paths.ts";
@@ -37,14 +38,19 @@ export class DiskSpace implements DiskSpaceUseCases {
     });
   }
 
-  async sparsify(uuid: string, control?: OperationControl): Promise<{ readonly freed: number }> {
+  async sparsify(
+    uuid: string,
+    control?: OperationControl,
+    { isDryRun }: Mode = {},
+  ): Promise<{ readonly freed: number }> {
     const { vms, work, turns, storage: { layers }, cloneBases, requireNoBackup, log } = this.o;
     const what = vms.what(uuid, "sparsify");
     return await work.onStorage(uuid, "sparsify", async () => {
       requireNoBackup(uuid, what);
-      await using vm = await LayeredVm.open(this.o, uuid, "sparsify", OFF);
+      await using vm = await LayeredVm.open(this.o, uuid, "sparsify", OFF, { isDryRun });
       // The new time of a backing file would look like damage to its clones.
       await cloneBases.requireNone(vm.domain, "sparsify");
+      if (isDryRun) return { freed: 0 };
       return await onStorage(`Cannot ${what}`, async () => {
         const files = thinFiles(vm.domain.xml, control);
         const progress = { total: await this.#physicalMiB(files), done: 0, rate: 0, timeleft: 0 };
@@ -61,7 +67,7 @@ export class DiskSpace implements DiskSpaceUseCases {
         log.info("disks sparsified", { vm: uuid, mib: freed });
         return { freed };
       });
-    }, { signal: control?.signal });
+    }, { signal: control?.signal, isDryRun });
   }
 
   async #physicalMiB(files: readonly string[]): Promise<number> {

@@ -6,8 +6,11 @@ import { lockedScreensWarning } from "../domain_xml/secrets.ts";
 import type { HostMonitor } from "../host/monitor.ts";
 import type { Hypervisor } from "../libvirt/hypervisor.ts";
 import { ignoreNotFound } from "../libvirt/ignore_not_found.ts";
+import { DRY_RUN } from "../model/dry_run.ts";
 import { VirtxError } from "../model/error.ts";
 import { unknownVm } from "../model/error_texts.ts";
+import { vmLeaseKey } from "../model/lease_key.ts";
+import { onStorage } from "../posix/storage_error.ts";
 import type { VmRecords } from "../registry/ownership.ts";
 import type { RecordedDefinition, Registry } from "../registry/registry.ts";
 import type { Storage } from "../storage/storage.ts";
@@ -58,7 +61,7 @@ export class Registration {
 
   /** See VmUseCases.register. */
   async register(uuid: string, control?: OperationControl): Promise<"refreshed" | "defined" | "locked"> {
-    const { hypervisor, monitor, registry, vms, work, migrations, shared, holders, log } = this.#o;
+    const { hypervisor, monitor, registry, vms, work, migrations, holders, log } = this.#o;
     let back: { readonly ended: Promise<void> } | undefined;
     const outcome = await work.onStorage(uuid, "register", async () => {
       back = await migrations.takeBack(uuid, "register");
@@ -71,18 +74,7 @@ export class Registration {
         log.info("registry refreshed from libvirt", { vm: uuid });
         return "refreshed";
       }
-      const recorded = await registry.everywhere(uuid);
-      const trusted = recorded.filter(({ verdict }) => verdict?.flaw === undefined);
-      const chosen = await this.#choose(uuid, trusted.length > 0 ? trusted : recorded);
-      shared.require(chosen.xml, { ...chosen, from: "registry" });
-      const hosts = recorded.map(({ host }) => host);
-      await this.#requireNoLunGuest(uuid, chosen.xml, hosts);
-      await this.#o.iscsiLogins.preflight({ uuid, xml: chosen.xml }, "register");
-      await this.#o.lunHosts.requireTakeOver(
-        { uuid, xml: chosen.xml },
-        { from: chosen.host, differences: this.#o.knownDevices.differences(chosen.xml) },
-        vms.what(uuid, "register"),
-      );
+      const { chosen, hosts } = await this.#definable(uuid);
       const warnings = chosen.host === monitor.uuid ? [] : [...leftBehind(chosen.xml)];
       await this.#takeOver(uuid, chosen.xml, hosts);
       await vms.refresh(uuid);
@@ -96,6 +88,45 @@ export class Registration {
     });
     await back?.ended;
     return outcome;
+  }
+
+  /** The dry run of {@link register}. Returns a warning of what would stay on another host. */
+  async check(uuid: string): Promise<string | undefined> {
+    const { hypervisor, monitor, storage, vms, work, holders } = this.#o;
+    return await work.onStorage(uuid, "register", async () => {
+      const xml = await hypervisor.definition(uuid).catch(ignoreNotFound);
+      if (xml !== undefined) {
+        await this.#requireNoLunGuest(uuid, xml, []);
+        await holders.insist(uuid, "register", undefined, DRY_RUN);
+        return undefined;
+      }
+      const { chosen, hosts } = await this.#definable(uuid);
+      await holders.take(uuid, "register", hosts, DRY_RUN);
+      await onStorage(`Cannot ${vms.what(uuid, "register")}`, async () => {
+        await storage.leases.requireFree([vmLeaseKey(uuid)]);
+        await this.#requireFinished(uuid, disksOf(chosen.xml) ?? []);
+        await this.#requireUnused(uuid, disksOf(chosen.xml) ?? []);
+      });
+      return chosen.host !== monitor.uuid && leftBehind(chosen.xml).join("; ") || undefined;
+    }, DRY_RUN);
+  }
+
+  /** The registry's definition that this host may use, and all hosts that have registered the VM. */
+  async #definable(uuid: string) {
+    const { registry, vms, shared, iscsiLogins, lunHosts, knownDevices } = this.#o;
+    const recorded = await registry.everywhere(uuid);
+    const trusted = recorded.filter(({ verdict }) => verdict?.flaw === undefined);
+    const chosen = await this.#choose(uuid, trusted.length > 0 ? trusted : recorded);
+    shared.require(chosen.xml, { ...chosen, from: "registry" });
+    const hosts = recorded.map(({ host }) => host);
+    await this.#requireNoLunGuest(uuid, chosen.xml, hosts);
+    await iscsiLogins.preflight({ uuid, xml: chosen.xml }, "register");
+    await lunHosts.requireTakeOver(
+      { uuid, xml: chosen.xml },
+      { from: chosen.host, differences: knownDevices.differences(chosen.xml) },
+      vms.what(uuid, "register"),
+    );
+    return { chosen, hosts };
   }
 
   /** @throws VirtxError see LunGuests.requireNone */

@@ -5,6 +5,7 @@ import type { HostMonitor } from "../host/monitor.ts";
 import { DomainState } from "../libvirt/constants.ts";
 import type { Hypervisor } from "../libvirt/hypervisor.ts";
 import { ignoreNotFound } from "../libvirt/ignore_not_found.ts";
+import type { Mode } from "../model/dry_run.ts";
 import { MigrationState, MigrationType, Runstate } from "../model/enums.ts";
 import { VirtxError } from "../model/error.ts";
 import type { Guard } from "../model/lease.ts";
@@ -85,10 +86,10 @@ export class Restarts {
   }
 
   /** @throws VirtxError unless the VM is this host's; see {@link VmHolders.require} */
-  async requireOwn(vm: string, verb: string): Promise<void> {
+  async requireOwn(vm: string, verb: string, mode: Mode = {}): Promise<void> {
     const { vms, work, holders } = this.#o;
     vms.find(vm, verb);
-    await work.onStorage(vm, verb, () => holders.require(vm, verb));
+    await work.onStorage(vm, verb, () => holders.require(vm, verb, mode), mode);
   }
 
   /** See {@link GuestLeases.guardOf}. */

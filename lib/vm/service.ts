@@ -6,6 +6,7 @@ import type { Logger } from "../diagnostics/log.ts";
 import type { Equipment } from "../host/equipment.ts";
 import type { HostMonitor } from "../host/monitor.ts";
 import type { Hypervisor } from "../libvirt/hypervisor.ts";
+import { DRY_RUN, type Mode } from "../model/dry_run.ts";
 import type { BaseRecords } from "../registry/base_record.ts";
 import type { HaRecords } from "../registry/ha_records.ts";
 import type { HostRecords } from "../registry/host_record.ts";
@@ -78,7 +79,7 @@ import { Registration } from "./registration.ts";
 import { RegistrySync } from "./ownership/registry_sync.ts";
 import { VmHolders } from "./ownership/vm_holders.ts";
 import { VmTurns } from "./local/turns.ts";
-import type { LunUseCases, MigrationTargetUseCases, VmUseCases } from "./interfaces/use_cases.ts";
+import type { LunUseCases, MigrationTargetUseCases, VmChecks, VmUseCases } from "./interfaces/use_cases.ts";
 import { VmDetails } from "./vm_details.ts";
 import { VmWork } from "./changes/work.ts";
 
@@ -436,12 +437,13 @@ export class VmService implements VmUseCases, MigrationTargetUseCases, AsyncDisp
   }
 
   /** See dumpCore. Few hosts ever need the code, so it is loaded late. */
-  async dump(uuid: string, place: DumpPlace): Promise<string> {
+  async dump(uuid: string, place: DumpPlace, mode?: Mode): Promise<string> {
     const { dumpCore } = await import("./guest/core_dump.ts");
     return await dumpCore(
       { ...this.#o, guests: this.#guests, vms: this.#vms, work: this.#work },
       uuid,
       place,
+      mode,
     );
   }
 
@@ -499,6 +501,24 @@ export class VmService implements VmUseCases, MigrationTargetUseCases, AsyncDisp
     this.#migrationUseCases.targets(...args);
   readonly migration: VmUseCases["migration"] = (...args) => this.#migrationUseCases.info(...args);
   readonly abortMigration: VmUseCases["abortMigration"] = (...args) => this.#migrationUseCases.abort(...args);
+
+  readonly check: VmChecks = {
+    boot: (...args) => this.#guests.checkBoot(...args),
+    shutdown: (uuid, options) =>
+      this.#desired.checkStop(uuid, () => this.#guests.checkShutdown(uuid, options)),
+    pause: (uuid) => this.#guests.checkPause(uuid),
+    resume: (uuid) => this.#guests.checkResume(uuid),
+    signal: (...args) => this.#guests.checkSignal(...args),
+    rescan: async (uuid) => void await this.#rescans.rescan(uuid, DRY_RUN),
+    askAgent: (...args) => this.#agents.check(...args),
+    delete: async (uuid, ...others) => {
+      this.#backupRuns.requireNone(uuid, this.#vms.what(uuid, "delete"));
+      return await this.#updates.checkDelete(uuid, ...others);
+    },
+    register: (uuid) => this.#registration.check(uuid),
+    exportOva: (uuid, path) => this.#creations.exportOva(uuid, path, undefined, DRY_RUN),
+    abortMigration: (uuid) => this.#migrationUseCases.abort(uuid, DRY_RUN),
+  };
 
   readonly checkTarget: MigrationTargetUseCases["checkTarget"] = (...args) => this.#target.check(...args);
   readonly lookAt: MigrationTargetUseCases["lookAt"] = (...args) => this.#target.look(...args);

@@ -22,7 +22,12 @@ import { allDisks, vcpus } from "../../lib/model/vm.ts";
 import { type Precondition, requireTag } from "../../lib/vm/local/definition_tag.ts";
 import { NO_MIGRATION } from "../../lib/vm/migration/migration_progress.ts";
 import { type OperationControl, unlessCancelled } from "../../lib/vm/operations/operation_handle.ts";
-import type { BegunMigration, ChangeOutcome, VmUseCases } from "../../lib/vm/interfaces/use_cases.ts";
+import type {
+  BegunMigration,
+  ChangeOutcome,
+  VmChecks,
+  VmUseCases,
+} from "../../lib/vm/interfaces/use_cases.ts";
 import { type AgentTask, type GuestInfo, NO_REPORT, type VmAddresses } from "../../lib/model/guest.ts";
 import { unwiped } from "../../lib/vm/changes/disks.ts";
 import { requireValidChange } from "../../lib/vm/changes/valid_change.ts";
@@ -68,6 +73,20 @@ export class MemoryVms implements VmUseCases {
   gate: Promise<void> = Promise.resolve();
   /** The result of migrations. Undefined if none can start. */
   migrationEnd: Promise<{ host: string }> | undefined;
+
+  readonly check: VmChecks = {
+    boot: (uuid) => this.#check(uuid, Runstate.poweroff),
+    shutdown: (uuid) => this.#check(uuid, Runstate.running),
+    pause: (uuid) => this.#check(uuid, Runstate.running),
+    resume: (uuid) => this.#check(uuid, Runstate.paused),
+    signal: (uuid) => this.#check(uuid, Runstate.running),
+    rescan: (uuid) => this.#check(uuid, Runstate.running),
+    askAgent: (uuid) => this.#check(uuid, Runstate.running),
+    delete: (uuid) => this.#check(uuid, Runstate.poweroff).then(() => this.outcome.warning),
+    register: (uuid) => this.#begin().then(() => void this.#find(uuid)),
+    exportOva: () => this.readOva(),
+    abortMigration: (uuid) => this.#check(uuid, Runstate.migrating),
+  };
 
   constructor(inventory: Inventory, host: string) {
     this.#inventory = inventory;
@@ -251,6 +270,11 @@ export class MemoryVms implements VmUseCases {
   async #begin(control?: OperationControl): Promise<void> {
     await orCancelled(this.gate, control);
     if (this.obstacle) throw this.obstacle;
+  }
+
+  async #check(uuid: string, state: Runstate): Promise<void> {
+    await this.#begin();
+    this.#require(uuid, state);
   }
 
   async #change(uuid: string, from: Runstate, to: Runstate): Promise<void> {

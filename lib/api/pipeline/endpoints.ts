@@ -2,8 +2,10 @@
 import type { RouteConfig } from "@asteasolutions/zod-to-openapi";
 import { Hono } from "hono";
 import type * as z from "zod";
+import { withDryRun } from "./dry_run.ts";
 import { type BodyReader, NO_BODY } from "../../http/body.ts";
 import { problemResponse } from "../../http/problem.ts";
+import { ALWAYS_RESPONSIVE, type Responsive } from "../../posix/files.ts";
 import { UUID_PATTERN } from "../../wire/fields.ts";
 import type { Auditing } from "./auditing.ts";
 import type { Authentication } from "./authentication.ts";
@@ -47,6 +49,7 @@ export class Endpoints {
   readonly #bodies: BodyReader;
   readonly #authentication: Authentication;
   readonly #auditing: Auditing | undefined;
+  readonly #storage: Responsive;
 
   constructor(
     o: {
@@ -57,6 +60,7 @@ export class Endpoints {
       readonly bodies: BodyReader;
       readonly authentication: Authentication;
       readonly auditing?: Auditing | undefined;
+      readonly storage?: Responsive | undefined;
     },
   ) {
     this.#routing = o.routing;
@@ -66,6 +70,7 @@ export class Endpoints {
     this.#bodies = o.bodies;
     this.#authentication = o.authentication;
     this.#auditing = o.auditing;
+    this.#storage = o.storage ?? ALWAYS_RESPONSIVE;
     this.#app.notFound((c) => this.#paths.answer(c.req.raw));
     this.#app.onError((error, c) => {
       c.env.failure = error;
@@ -74,9 +79,10 @@ export class Endpoints {
   }
 
   add<Query extends z.ZodObject, Body extends z.ZodType>(
-    operation: Operation<Query, Body>,
-    handler: OperationHandler<Query, Body>,
+    declared: Operation<Query, Body>,
+    change: OperationHandler<Query, Body>,
   ): void {
+    const [operation, handler] = withDryRun(declared, change, this.#storage);
     const { method, path } = operation;
     this.#descriptions.push(() => describeOperation(operation));
     this.#paths.add(path, method);

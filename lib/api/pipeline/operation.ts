@@ -90,6 +90,12 @@ export interface Operation<Query extends z.ZodObject, Body extends z.ZodType> {
    * result as well. Changes of VMs do not need it.
    */
   readonly catchUp?: () => Promise<void>;
+  /**
+   * Checks a change instead of the handler, if the request has `dry_run=true`. It throws what the change
+   * would throw. If it returns a text, that is a warning; other results are ignored. Operations whose dry run
+   * has an answer of its own do without it.
+   */
+  readonly dryRun?: (input: Input<Query, Body>) => unknown;
   /** Whether it is carried out as an operation that can be looked up. See Tracking. */
   readonly tracked?: boolean;
   /** What a request is about, if its path does not say it. For the audit trail. */

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { BYTES_TYPE, respond, respondEmpty, respondJson } from "../../http/respond.ts";
 import { type Backup, BACKUP_DEADLINE_S, BACKUP_NAME, type BackupOptions } from "../../model/backup.ts";
+import { DRY_RUN } from "../../model/dry_run.ts";
 import { VirtxError } from "../../model/error.ts";
 import { EXTRA_DISKS_MAX } from "../../model/limits.ts";
 import { SHARED_ROOT } from "../../model/paths.ts";
@@ -107,6 +108,7 @@ export function addBackupOperations(
     takesSpace: true,
     timeoutClass: "storage",
     failures: [...common.failures, "refused", "cancelled"],
+    dryRun: async ({ uuid, body }) => (await disks.backups()).checkTake(uuid, body),
   }, (input) =>
     tracking.answer(input, {
       run: async (uuid, control) => await (await disks.backups()).take(uuid, input.body, control),
@@ -124,6 +126,7 @@ export function addBackupOperations(
     description: "It is gone for good. No other backup may build on it.",
     query: z.strictObject({ name: Name }),
     answers: { 204: { description: "It is deleted" } },
+    dryRun: async ({ uuid, query }) => (await disks.backups()).delete(uuid, query.name, DRY_RUN),
   }, async ({ uuid, query }) => {
     await use("delete a backup", (backups) => backups.delete(uuid, query.name));
     return respondEmpty(204);

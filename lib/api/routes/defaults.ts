@@ -2,6 +2,7 @@
 import { invalidRequest } from "../../http/body.ts";
 import { respondEmpty, respondJson } from "../../http/respond.ts";
 import { catalogueProblem, type Defaults, PRESET_FLAGS } from "../../model/defaults.ts";
+import { DRY_RUN } from "../../model/dry_run.ts";
 import type { FieldIssue } from "../../model/error.ts";
 import { LABEL, LABEL_RULE } from "../../model/placement_rules.ts";
 import { Issues } from "../../model/rules.ts";
@@ -67,9 +68,10 @@ export function addDefaultsOperations(
       rules: checkPreset,
       example: { flags: { cpus: ["2"], memory: ["4GiB"] } },
     },
+    dryRun: ({ name, body: { flags } }) => defaults.setPreset({ name: presetName(name), flags }, DRY_RUN),
   }, ({ name, body: { flags } }) => {
-    if (!LABEL.test(name)) throw invalidRequest([{ field: "name", message: LABEL_RULE }]);
-    return change("set a preset", () => defaults.setPreset({ name, flags }));
+    const preset = { name: presetName(name), flags };
+    return change("set a preset", () => defaults.setPreset(preset));
   });
 
   endpoints.add({
@@ -79,6 +81,7 @@ export function addDefaultsOperations(
     path: "/defaults/presets/{name}",
     summary: "Delete a preset",
     failures: ["not_found", ...failures],
+    dryRun: ({ name }) => defaults.deletePreset(name, DRY_RUN),
   }, ({ name }) => change("delete a preset", () => defaults.deletePreset(name)));
 
   endpoints.add({
@@ -96,7 +99,14 @@ export function addDefaultsOperations(
       example: { url: "https://cloud-images.ubuntu.com/releases" },
     },
     target: ({ body }) => body.url,
+    dryRun: ({ body }) => defaults.setCatalogue(body.url, DRY_RUN),
   }, ({ body }) => change("name the catalogue", () => defaults.setCatalogue(body.url)));
+}
+
+/** @throws VirtxError invalid */
+function presetName(name: string): string {
+  if (LABEL.test(name)) return name;
+  throw invalidRequest([{ field: "name", message: LABEL_RULE }]);
 }
 
 function checkPreset({ flags }: { readonly flags: object }): readonly FieldIssue[] {

@@ -2,6 +2,7 @@
 import { invalidRequest } from "../../http/body.ts";
 import { respondEmpty, respondJson } from "../../http/respond.ts";
 import { DEVICE_PATTERN_RULE, devicePattern } from "../../model/device_pattern.ts";
+import { DRY_RUN, type Mode } from "../../model/dry_run.ts";
 import { AllowedDevicesSchema } from "../../wire/devices.ts";
 import type { Endpoints } from "../pipeline/endpoints.ts";
 import { type AccessUseCases, requireSecured } from "./tokens.ts";
@@ -19,6 +20,10 @@ export function addDeviceOperations(
   const catchUp = async () => await o.access?.refresh();
   const path = "/devices/allowed/{name}";
   const failures = ["unimplemented", "storage", "unavailable", "timeout"] as const;
+  const allow = (name: string, mode?: Mode) =>
+    requireSecured(o.access, "allow a block device on all hosts").allowDevices(patternIn(name), mode);
+  const forbid = (name: string, mode?: Mode) =>
+    requireSecured(o.access, "forbid a block device").forbidDevices(patternIn(name), mode);
 
   endpoints.add({
     id: "AllowedDeviceList",
@@ -45,8 +50,9 @@ export function addDeviceOperations(
     at: o.signer,
     catchUp,
     failures: ["conflict", ...failures],
+    dryRun: ({ name }) => allow(name, DRY_RUN),
   }, async ({ name }) => {
-    await requireSecured(o.access, "allow a block device on all hosts").allowDevices(patternIn(name));
+    await allow(name);
     return respondEmpty(204);
   });
 
@@ -62,8 +68,9 @@ export function addDeviceOperations(
     at: o.signer,
     catchUp,
     failures: ["not_found", ...failures],
+    dryRun: ({ name }) => forbid(name, DRY_RUN),
   }, async ({ name }) => {
-    await requireSecured(o.access, "forbid a block device").forbidDevices(patternIn(name));
+    await forbid(name);
     return respondEmpty(204);
   });
 }

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { respondJson } from "../../http/respond.ts";
 import type { DiskUsage } from "../../model/disk_usage.ts";
+import { DRY_RUN } from "../../model/dry_run.ts";
 import { ALWAYS_RESPONSIVE, type Responsive } from "../../posix/files.ts";
 import type { DiskUseCases } from "../../vm/interfaces/disk_use_cases.ts";
 import { int64, text } from "../../wire/fields.ts";
@@ -64,6 +65,7 @@ export function addDiskOperations(
     tracked: true,
     timeoutClass: "storage",
     failures: [...failures, "cancelled"],
+    dryRun: async ({ uuid }) => (await disks.space()).sparsify(uuid, undefined, DRY_RUN),
   }, (input) =>
     tracking.answer(input, {
       run: async (uuid, control) => await (await disks.space()).sparsify(uuid, control),

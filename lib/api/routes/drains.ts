@@ -75,6 +75,7 @@ export function addDrainOperations(endpoints: Endpoints, { scheduler }: Scheduli
     at: ({ uuid }) => uuid,
     answers: { 202: { description: "The host takes VMs again", schema: ReportSchema } },
     failures,
+    dryRun: drains,
   }, async ({ query, exchange: { principal = ANYONE } }) => {
     return respondJson(202, await (await drains()).resume(query.bringback !== "false", nameOf(principal)));
   });

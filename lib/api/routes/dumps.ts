@@ -1,11 +1,12 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { respondJson } from "../../http/respond.ts";
+import { DRY_RUN, type Mode } from "../../model/dry_run.ts";
 import { text } from "../../wire/fields.ts";
 import type { Endpoints } from "../pipeline/endpoints.ts";
 import type { Tracking } from "../pipeline/tracking.ts";
 
 /** Writes the memory of a guest to a file of this host, and returns its path. */
-export type DumpUseCase = (uuid: string) => Promise<string>;
+export type DumpUseCase = (uuid: string, mode?: Mode) => Promise<string>;
 
 /** It is for admins, because the memory has the keys of the guest, and takes the host's own disk. */
 export function addDumpOperation(endpoints: Endpoints, dump: DumpUseCase, tracking: Tracking): void {
@@ -24,6 +25,7 @@ export function addDumpOperation(endpoints: Endpoints, dump: DumpUseCase, tracki
       tracked: true,
       timeoutClass: "storage",
       failures: ["conflict", "refused", "storage", "unavailable", "timeout"],
+      dryRun: async ({ uuid }) => void await dump(uuid, DRY_RUN),
     },
     (input) =>
       tracking.answer(input, { run: (uuid) => dump(uuid), answer: (path) => respondJson(201, path) }),

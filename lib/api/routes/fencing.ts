@@ -1,7 +1,9 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import type * as z from "zod";
 import type { FenceDevices } from "../../fence/devices.ts";
 import { respondEmpty, respondJson } from "../../http/respond.ts";
 import { addWarning } from "../../http/warning.ts";
+import { DRY_RUN, type Mode } from "../../model/dry_run.ts";
 import { VirtxError } from "../../model/error.ts";
 import { nameOf } from "../../model/principal.ts";
 import { onStorage } from "../../posix/storage_error.ts";
@@ -20,7 +22,7 @@ export interface FencingUseCases {
   /** Undefined if the cluster is not secured. */
   readonly devices: Pick<FenceDevices, "list" | "set" | "remove" | "test"> | undefined;
   /** See fence/confirmation.ts. */
-  confirmDead(host: string, by: string): Promise<number>;
+  confirmDead(host: string, by: string, mode?: Mode): Promise<number>;
   isKnown(host: string): boolean;
   nameOf(host: string): string;
 }
@@ -49,6 +51,22 @@ export function addFencingOperations(
       const why = "this cluster is not secured, so it cannot keep passwords; virtx cluster secure secures it";
       throw new VirtxError("unimplemented", why);
     });
+  const confirmDead = (host: string, by: string, mode?: Mode) =>
+    onStorage(`Cannot confirm that host ${fencing.nameOf(host)} is dead`, () => {
+      if (!fencing.isKnown(host)) throw new VirtxError("no_such_host", "there is no such host");
+      return fencing.confirmDead(host, by, mode);
+    });
+  const setDevice = (
+    host: string,
+    { password, system = host, poweron = false, ...rest }: z.output<typeof FenceDeviceOptionsSchema>,
+    by: string,
+    mode?: Mode,
+  ) =>
+    withDevices(
+      "set",
+      host,
+      (devices) => devices.set({ host, system, poweron, ...rest }, password, by, mode),
+    );
 
   endpoints.add({
     id: "HostConfirmDead",
@@ -64,12 +82,9 @@ export function addFencingOperations(
       "io_timeout of the leases.",
     answers: { 200: { description: "The host's leases are free", schema: DeathSchema } },
     failures,
+    dryRun: ({ uuid }) => confirmDead(uuid, "", DRY_RUN),
   }, async ({ uuid, exchange: { principal } }) => {
-    const generation = await onStorage(`Cannot confirm that host ${fencing.nameOf(uuid)} is dead`, () => {
-      if (!fencing.isKnown(uuid)) throw new VirtxError("no_such_host", "there is no such host");
-      return fencing.confirmDead(uuid, principal ? nameOf(principal) : "");
-    });
-    return respondJson(200, { generation });
+    return respondJson(200, { generation: await confirmDead(uuid, principal ? nameOf(principal) : "") });
   });
 
   endpoints.add({
@@ -105,13 +120,10 @@ export function addFencingOperations(
       catchUp,
       target: ({ uuid, body }) => `${fencing.nameOf(uuid)} (${uuid}) at ${body.address}`,
       failures: deviceFailures,
+      dryRun: ({ uuid, body }) => setDevice(uuid, body, "", DRY_RUN),
     },
-    async (
-      { uuid, body: { password, system = uuid, poweron = false, ...rest }, exchange: { principal } },
-    ) => {
-      const device = { host: uuid, system, poweron, ...rest };
-      const by = principal ? nameOf(principal) : "";
-      const warning = await withDevices("set", uuid, (devices) => devices.set(device, password, by));
+    async ({ uuid, body, exchange: { principal } }) => {
+      const warning = await setDevice(uuid, body, principal ? nameOf(principal) : "");
       return addWarning(respondEmpty(204), warning);
     },
   );
@@ -127,6 +139,7 @@ export function addFencingOperations(
     at,
     catchUp,
     failures: [...failures, "unimplemented"],
+    dryRun: ({ uuid }) => withDevices("remove", uuid, (devices) => devices.remove(uuid, DRY_RUN)),
   }, async ({ uuid }) => {
     await withDevices("remove", uuid, (devices) => devices.remove(uuid));
     return respondEmpty(204);

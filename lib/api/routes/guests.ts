@@ -96,6 +96,7 @@ export function addGuestOperations(
     description: NEEDS_AGENT,
     body: { schema: PasswordSchema, example: { user: "root", password: "correct horse" } },
     answers,
+    dryRun: ({ uuid, body }) => vms.check.askAgent(uuid, { kind: "password", ...body }),
   }, ({ uuid, body }) => run(uuid, { kind: "password", ...body }));
 
   endpoints.add({
@@ -106,6 +107,7 @@ export function addGuestOperations(
     description: NEEDS_AGENT,
     body: { schema: KeysSchema, example: { user: "root", keys: ["ssh-ed25519 AAAAC3Nza… me@example.org"] } },
     answers,
+    dryRun: ({ uuid, body }) => vms.check.askAgent(uuid, { kind: "sshkeys", ...body }),
   }, ({ uuid, body }) => run(uuid, { kind: "sshkeys", ...body }));
 
   endpoints.add({
@@ -115,6 +117,7 @@ export function addGuestOperations(
     summary: "Trim the file systems of a VM",
     description: `Disks with discard then give their free blocks back to the storage. ${NEEDS_AGENT}`,
     answers,
+    dryRun: ({ uuid }) => vms.check.askAgent(uuid, { kind: "trim" }),
   }, ({ uuid }) => run(uuid, { kind: "trim" }));
 
   endpoints.add({
@@ -139,5 +142,6 @@ export function addGuestOperations(
     summary: "Set the clock of a VM",
     description: `It gets the time of its host, which it lacks after a long pause. ${NEEDS_AGENT}`,
     answers,
+    dryRun: ({ uuid }) => vms.check.askAgent(uuid, { kind: "time", now: clock() }),
   }, ({ uuid }) => run(uuid, { kind: "time", now: clock() }));
 }

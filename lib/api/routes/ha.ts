@@ -2,6 +2,7 @@
 import type { HaUseCases } from "../../ha/use_cases.ts";
 import { respondEmpty, respondJson } from "../../http/respond.ts";
 import { addWarning } from "../../http/warning.ts";
+import { DRY_RUN } from "../../model/dry_run.ts";
 import { nameOf } from "../../model/principal.ts";
 import { ALWAYS_RESPONSIVE, type Responsive } from "../../posix/files.ts";
 import type { Endpoints } from "../pipeline/endpoints.ts";
@@ -78,6 +79,7 @@ export function addHaOperations(
     at: "vm",
     answers: { 204: { description: "The VM has it" } },
     failures,
+    dryRun: ({ uuid, body }) => ha.enable(uuid, toPolicyChange(body), DRY_RUN),
   }, async ({ uuid, body }) => {
     const warning = await onStorage(
       storage,
@@ -97,6 +99,7 @@ export function addHaOperations(
     description: "Any host answers, also while the VM's host is away. A guest that runs goes on.",
     answers: { 204: { description: "The VM does not have it" } },
     failures,
+    dryRun: ({ uuid }) => ha.disable(uuid, DRY_RUN),
   }, async ({ uuid }) => {
     await onStorage(storage, "disable high availability", () => ha.disable(uuid));
     return respondEmpty(204);
@@ -116,6 +119,7 @@ export function addHaOperations(
     body: { schema: HaEvictOptionsSchema, optional: true, example: { seconds: 60 } },
     answers: { 200: { description: "The requests are written", schema: HaEvictionSchema } },
     failures,
+    dryRun: async ({ uuid: host, body }) => refusals(await ha.evict({ host, ...body, by: "" }, DRY_RUN)),
   }, async ({ uuid: host, body: { seconds }, exchange: { principal } }) => {
     const evict = () => ha.evict({ host, seconds, by: principal ? nameOf(principal) : "" });
     return respondJson(200, { items: await onStorage(storage, "evict the VMs of a host", evict) });
@@ -133,6 +137,7 @@ export function addHaOperations(
     body: { schema: HaFreezeOptionsSchema, example: { seconds: 1800, reason: "new switch" } },
     answers: { 200: { description: "It is frozen", schema: HaFreezeSchema } },
     failures,
+    dryRun: ({ body }) => ha.freeze({ ...body, by: "" }, DRY_RUN),
   }, async ({ body, exchange: { principal } }) => {
     const freeze = () => ha.freeze({ ...body, by: principal ? nameOf(principal) : "" });
     return respondJson(200, await onStorage(storage, "freeze high availability", freeze));
@@ -148,10 +153,17 @@ export function addHaOperations(
     description: "VMs that should run and do not are restarted now.",
     answers: { 204: { description: "It is not frozen" } },
     failures,
+    dryRun: () => ha.thaw(DRY_RUN),
   }, async () => {
     await onStorage(storage, "thaw high availability", () => ha.thaw());
     return respondEmpty(204);
   });
+}
+
+/** The VMs that would stay, in one text. */
+function refusals(vms: readonly { readonly name: string; readonly refusal: string }[]): string | undefined {
+  return vms.flatMap(({ name, refusal }) => refusal ? `VM "${name}" stays: ${refusal}` : []).join("; ") ||
+    undefined;
 }
 
 function found(items: readonly { readonly uuid: string }[], uuid: string): Response {

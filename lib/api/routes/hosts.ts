@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import { DRY_RUN } from "../../model/dry_run.ts";
 import * as z from "../../wire/zod.ts";
 import { ALWAYS_RESPONSIVE, type Responsive } from "../../posix/files.ts";
 import { isDefect, logFailure } from "../../diagnostics/defect.ts";
@@ -52,6 +53,9 @@ export function addHostOperations(
   },
 ): void {
   const { hosts, storage = ALWAYS_RESPONSIVE, access, remover, isActive, self, log } = o;
+  /** Whether the request revokes the certificate of a host that is active. */
+  const isExpelled = (uuid: string, force: string | undefined) =>
+    force === "true" && access !== undefined && uuid !== self && isActive(uuid);
   const remove = async (uuid: string, force: boolean, until = access?.revocationTime(uuid)) => {
     await onStorage(storage, `remove host ${uuid}`, () => hosts.remove(uuid, { force }));
     return access && await revoke(access, uuid, until);
@@ -94,12 +98,16 @@ export function addHostOperations(
       204: { description: "The host is removed. The other hosts learn it within a minute" },
     },
     failures: ["not_found", "conflict", "storage", "unavailable", "timeout"],
+    dryRun: ({ uuid, query: { force, leaving } }) => {
+      if (leaving === "true" || isExpelled(uuid, force)) return;
+      return hosts.remove(uuid, { force: force === "true", ...DRY_RUN });
+    },
   }, async ({ uuid, query: { force, leaving } }) => {
     if (leaving === "true") {
       inBackground(removeLater(uuid, force === "true"));
       return respondEmpty(202);
     }
-    if (force === "true" && access !== undefined && uuid !== self && isActive(uuid)) {
+    if (access !== undefined && isExpelled(uuid, force)) {
       // Somebody may have broken into it, so this comes first.
       const until = access.revocationTime(uuid);
       await access.revokeHost(uuid, until);

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { respondEmpty, respondJson } from "../../http/respond.ts";
+import { DRY_RUN, type Mode } from "../../model/dry_run.ts";
 import type { FieldIssue } from "../../model/error.ts";
 import { type Image, type ImageAddOptions, imageNameProblem, parseChecksum } from "../../model/image.ts";
 import { IMAGES_ROOT, isBelow, isOwn } from "../../model/paths.ts";
@@ -14,7 +15,9 @@ import type { Tracking } from "../pipeline/tracking.ts";
 import { VmdefSchema } from "../schema/vms.ts";
 
 /** What the API does with images. */
-export type ImageUseCases = Pick<ImageCatalogue, "list" | "add"> & { delete(name: string): Promise<void> };
+export type ImageUseCases = Pick<ImageCatalogue, "list" | "add" | "checkAdd"> & {
+  delete(name: string, mode?: Mode): Promise<void>;
+};
 
 export const ImageSchema = z.object({
   name: text("Its name, for the field image of a new disk"),
@@ -84,6 +87,7 @@ export function addImageOperations(
     target: ({ body }) => body.name,
     tracked: true,
     failures: [...failures, "duplicate", "conflict", "cancelled", "unreachable"],
+    dryRun: ({ body }) => images.checkAdd(body),
   }, (input) =>
     tracking.answer(input, {
       run: (_id, control) =>
@@ -106,6 +110,7 @@ export function addImageOperations(
       "It is gone for good. VMs with copies of it keep them. It is refused while a disk is linked to it.",
     answers: { 204: { description: "It is deleted" } },
     failures: [...failures, "not_found", "conflict"],
+    dryRun: ({ name }) => images.delete(name, DRY_RUN),
   }, async ({ name }) => {
     await onStorage(storage, "delete an image", () => images.delete(name));
     return respondEmpty(204);

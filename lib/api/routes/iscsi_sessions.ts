@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { respondEmpty } from "../../http/respond.ts";
+import { DRY_RUN } from "../../model/dry_run.ts";
 import { isIscsiName, parsePortal } from "../../model/iscsi.ts";
+import { ONLY_THE_REQUEST } from "../pipeline/dry_run.ts";
 import type { IscsiSessionUseCases } from "../../vm/interfaces/use_cases.ts";
 import * as z from "../../wire/zod.ts";
 import type { Endpoints } from "../pipeline/endpoints.ts";
@@ -40,6 +42,7 @@ export function addIscsiSessionOperations(endpoints: Endpoints, sessions: IscsiS
       "portal, if there is one, and keeps it in a file that only root can read.",
     body: NODE,
     answers: { 204: { description: "It is logged in. Its LUNs appear a moment later" } },
+    dryRun: ONLY_THE_REQUEST,
   }, async ({ body }) => {
     await sessions.login(nodeOf(body));
     return respondEmpty(204);
@@ -51,6 +54,7 @@ export function addIscsiSessionOperations(endpoints: Endpoints, sessions: IscsiS
     path: "/hosts/{uuid}/iscsi/rescan",
     summary: "Make the kernel of a host look for new LUNs and sizes at its iSCSI targets",
     answers: { 204: { description: "It has looked" } },
+    dryRun: ONLY_THE_REQUEST,
   }, async () => {
     await sessions.rescan();
     return respondEmpty(204);
@@ -65,6 +69,7 @@ export function addIscsiSessionOperations(endpoints: Endpoints, sessions: IscsiS
       "It is refused while the host or one of its VMs has a LUN of the target, even if the VM is off.",
     body: NODE,
     answers: { 204: { description: "It is logged out, and does not log in after a boot" } },
+    dryRun: ({ body }) => sessions.logout(nodeOf(body), DRY_RUN),
   }, async ({ body }) => {
     await sessions.logout(nodeOf(body));
     return respondEmpty(204);

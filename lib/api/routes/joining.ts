@@ -2,6 +2,7 @@
 import type { Admission } from "../../cluster/admission.ts";
 import type { GossipKeys } from "../../cluster/gossip_keys.ts";
 import { respond, respondEmpty, respondJson } from "../../http/respond.ts";
+import { DRY_RUN, type Mode } from "../../model/dry_run.ts";
 import {
   AUTHORITY_PATH,
   CertificateRequestSchema,
@@ -26,10 +27,17 @@ const PEM_CHAIN = "application/pem-certificate-chain";
 /** Operations by which new hosts join the cluster. */
 export function addJoinOperations(
   endpoints: Endpoints,
-  admission: Pick<Admission, "trusted" | "admittingHost" | "invite" | "admit" | "renew" | "revoked">,
+  admission: Pick<
+    Admission,
+    "trusted" | "admittingHost" | "invite" | "requireInviting" | "admit" | "renew" | "revoked"
+  >,
   gossipKeys: Pick<GossipKeys, "replace"> | undefined,
 ): void {
   const at = () => admission.admittingHost;
+  const replaceKey = async (mode?: Mode) => {
+    if (gossipKeys === undefined) throw new VirtxError("unavailable", "This host has no Serf agent");
+    await gossipKeys.replace(mode);
+  };
   endpoints.add({
     id: "ClusterAuthority",
     access: "public",
@@ -52,6 +60,7 @@ export function addJoinOperations(
     answers: { 200: { description: "The invitation", schema: InvitationSchema } },
     at,
     failures: ["unavailable"],
+    dryRun: () => admission.requireInviting(),
   }, async () => respondJson(200, await admission.invite()));
 
   endpoints.add({
@@ -82,9 +91,9 @@ export function addJoinOperations(
     at,
     answers: { 204: { description: "All hosts use the new key, and have forgotten the old one" } },
     failures: ["unavailable", "timeout"],
+    dryRun: () => replaceKey(DRY_RUN),
   }, async () => {
-    if (gossipKeys === undefined) throw new VirtxError("unavailable", "This host has no Serf agent");
-    await gossipKeys.replace();
+    await replaceKey();
     return respondEmpty(204);
   });
 

@@ -2,6 +2,7 @@
 import { invalidRequest } from "../../http/body.ts";
 import { respondJson } from "../../http/respond.ts";
 import type { Leases } from "../../lease/leases.ts";
+import { DRY_RUN, type Mode } from "../../model/dry_run.ts";
 import { deadAfterS } from "../../model/lease.ts";
 import { isLeaseKey } from "../../model/lease_key.ts";
 import { ALWAYS_RESPONSIVE, type Responsive } from "../../posix/files.ts";
@@ -31,6 +32,10 @@ export function addLeaseOperations(
   const answering = <T>(what: string, task: () => Promise<T>) =>
     onStorage(storage, what, () => explained(`Cannot ${what}`, task));
   const failures = ["storage", "unavailable", "timeout"] as const;
+  const breakLease = async (key: string, off: string | undefined, mode?: Mode) => {
+    if (!isLeaseKey(key)) throw invalidRequest([{ field: "name", message: "must be the key of a lease" }]);
+    return await answering(`break lease ${key}`, () => leases.break(key, off, mode));
+  };
 
   endpoints.add({
     id: "LeaseList",
@@ -83,9 +88,6 @@ export function addLeaseOperations(
       hostisoff === undefined ? name : `${name}, on the word that host ${hostisoff} is off`,
     answers: { 200: { description: "The lease is free", schema: BrokenLeaseSchema } },
     failures: ["not_found", "conflict", ...failures],
-  }, async ({ name, body: { hostisoff } }) => {
-    if (!isLeaseKey(name)) throw invalidRequest([{ field: "name", message: "must be the key of a lease" }]);
-    const holder = await answering(`break lease ${name}`, () => leases.break(name, hostisoff));
-    return respondJson(200, { holder });
-  });
+    dryRun: ({ name, body }) => breakLease(name, body.hostisoff, DRY_RUN),
+  }, async ({ name, body }) => respondJson(200, { holder: await breakLease(name, body.hostisoff) }));
 }

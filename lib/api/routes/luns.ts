@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { respondEmpty } from "../../http/respond.ts";
+import { DRY_RUN, type Mode } from "../../model/dry_run.ts";
 import { VirtxError } from "../../model/error.ts";
 import { isIscsi } from "../../model/iscsi.ts";
 import { lunId, NOT_ALLOWED } from "../../model/pool.ts";
@@ -28,6 +29,14 @@ export function addLunOperations(
 ): void {
   const { luns, tracking, inventory } = o;
   const failures = ["not_found", "conflict", "storage", "unavailable"] as const;
+  const known = (host: string) => {
+    if (inventory.host(host) !== undefined) return host;
+    throw new VirtxError("no_such_host", `Cannot name the host of a LUN: host ${host} is not known`);
+  };
+  const fence = async (id: string, isOn: boolean, exchange: Exchange, mode?: Mode) => {
+    const lun = await find(o, exchange, id, "fence");
+    await luns.fence(pathHere(o, lun, "fence"), isOn, lun.vms, mode);
+  };
 
   endpoints.add({
     id: "StorageAssign",
@@ -43,11 +52,9 @@ export function addLunOperations(
     body: { schema: AssignmentSchema, example: { host: "7a1de39b-2b7a-4d0f-9d5c-3c1b0f6f7a10" } },
     answers: { 204: { description: "It belongs to that host" } },
     failures,
+    dryRun: ({ uuid, body: { host } }) => luns.assign(uuid, known(host), DRY_RUN),
   }, async ({ uuid, body: { host } }) => {
-    if (inventory.host(host) === undefined) {
-      throw new VirtxError("no_such_host", `Cannot name the host of a LUN: host ${host} is not known`);
-    }
-    await luns.assign(uuid, host);
+    await luns.assign(uuid, known(host));
     return respondEmpty(204);
   });
 
@@ -61,6 +68,7 @@ export function addLunOperations(
     description: "Where no lease guards it, it then stays on the host that has its VM.",
     answers: { 204: { description: "No host is named for it" } },
     failures,
+    dryRun: ({ uuid }) => luns.assign(uuid, undefined, DRY_RUN),
   }, async ({ uuid }) => {
     await luns.assign(uuid, undefined);
     return respondEmpty(204);
@@ -80,9 +88,9 @@ export function addLunOperations(
     answers: { 204: { description: "It is switched" } },
     at: ({ body }) => body.host,
     failures,
-  }, async ({ uuid, body: { fence }, exchange }) => {
-    const lun = await find(o, exchange, uuid, "fence");
-    await luns.fence(pathHere(o, lun, "fence"), fence, lun.vms);
+    dryRun: ({ uuid, body, exchange }) => fence(uuid, body.fence, exchange, DRY_RUN),
+  }, async ({ uuid, body, exchange }) => {
+    await fence(uuid, body.fence, exchange);
     return respondEmpty(204);
   });
 
@@ -103,6 +111,8 @@ export function addLunOperations(
     tracked: true,
     timeoutClass: "storage",
     failures: [...failures, "cancelled", "timeout"],
+    dryRun: async ({ uuid, body, exchange }) =>
+      luns.checkWipe(uuid, pathToWipe(o, await find(o, exchange, uuid, "wipe")), body),
   }, async (input) => {
     const lun = await find(o, input.exchange, input.uuid, "wipe");
     return await tracking.answer(input, {

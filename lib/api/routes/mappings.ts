@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { Mappings } from "../../host/mappings.ts";
 import { respondEmpty, respondJson } from "../../http/respond.ts";
+import { DRY_RUN } from "../../model/dry_run.ts";
 import { MAPPING_KINDS, MAPPING_NAME, MAPPING_NAME_RULE, sourceProblem } from "../../model/mapping.ts";
 import { text } from "../../wire/fields.ts";
 import * as z from "../../wire/zod.ts";
@@ -57,6 +58,7 @@ export function addMappingOperations(endpoints: Endpoints, mappings: MappingUseC
     },
     answers: { 204: { description: "It is stored on that host, in the place of one with that name" } },
     target: ({ uuid, body }) => `${body.name} for ${body.source} on ${uuid}`,
+    dryRun: async ({ body }) => (await mappings()).set(body, DRY_RUN),
   }, async ({ body }) => {
     await (await mappings()).set(body);
     return respondEmpty(204);
@@ -72,6 +74,7 @@ export function addMappingOperations(endpoints: Endpoints, mappings: MappingUseC
     query: z.strictObject({ name: FIELDS.name }),
     answers: { 204: { description: "No VM starts with it there any more" } },
     target: ({ uuid, query }) => `${query.name} on ${uuid}`,
+    dryRun: async ({ query }) => (await mappings()).delete(query.name, DRY_RUN),
   }, async ({ query }) => {
     await (await mappings()).delete(query.name);
     return respondEmpty(204);

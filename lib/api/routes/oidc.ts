@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { respondEmpty, respondJson } from "../../http/respond.ts";
+import { DRY_RUN } from "../../model/dry_run.ts";
 import { VirtxError } from "../../model/error.ts";
 import type { OidcSettings } from "../../model/oidc.ts";
 import { OidcClientSchema, OidcSchema } from "../../wire/oidc.ts";
@@ -71,6 +72,7 @@ export function addOidcOperations(
     catchUp,
     target: ({ body }) => body.issuer,
     failures: ["unimplemented", "storage", "unavailable", "timeout"],
+    dryRun: ({ body }) => requireSecured(o.access, "let people log in").changeOidc(body, DRY_RUN),
   }, async ({ body }) => {
     await requireSecured(o.access, "let people log in").changeOidc(body);
     return respondEmpty(204);
@@ -88,6 +90,7 @@ export function addOidcOperations(
     at: o.signer,
     catchUp,
     failures: ["unimplemented", "storage", "unavailable", "timeout"],
+    dryRun: () => requireSecured(o.access, "remove the issuer").changeOidc(undefined, DRY_RUN),
   }, async () => {
     await requireSecured(o.access, "remove the issuer").changeOidc(undefined);
     return respondEmpty(204);

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import { DRY_RUN } from "../../model/dry_run.ts";
 import * as z from "../../wire/zod.ts";
 import type { HostEntry, Inventory } from "../../cluster/inventory/inventory.ts";
 import { HostState } from "../../model/enums.ts";
@@ -94,6 +95,7 @@ export function addOperationOperations(endpoints: Endpoints, o: OperationLookup)
     isOwn: async ({ uuid, request }, { name }) => await starterOf(o, uuid, request.signal) === name,
     answers: { 200: { description: "The cancelled operation", schema: TrackedOperationSchema } },
     failures: ["conflict", "timeout"],
+    dryRun: ({ uuid }) => operations.cancel(uuid, DRY_RUN),
   }, async ({ uuid }) => respondJson(200, toOperationJson(await operations.cancel(uuid))));
 
   endpoints.add({

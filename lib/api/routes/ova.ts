@@ -94,6 +94,7 @@ export function addOvaOperations(
     tracked: true,
     timeoutClass: "storage",
     failures: [...failures, "cancelled"],
+    dryRun: ({ uuid, body }) => vms.check.exportOva(uuid, body.path),
   }, (input) =>
     tracking.answer(input, {
       run: (uuid, control) => vms.exportOva(uuid, input.body.path, control),

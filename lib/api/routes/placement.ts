@@ -41,6 +41,10 @@ export function addPlacementOperations(
 ): void {
   const { scheduler, hostSettings, inventory, storage = ALWAYS_RESPONSIVE } = o;
   const failures = ["storage", "unavailable", "timeout"] as const;
+  const known = (host: string) => {
+    if (inventory.host(host)) return host;
+    throw new VirtxError("no_such_host", `Cannot change the settings of host ${host}: it is not known`);
+  };
   const advised = async (what: string, ask: (advisor: Scheduler["advisor"]) => Promise<unknown>) =>
     respondJson(200, await onStorage(storage, what, async () => await ask((await scheduler()).advisor)));
 
@@ -153,9 +157,9 @@ export function addPlacementOperations(
     body: { schema: HostSettingsChangeSchema, example: { tags: ["ssd"], failuredomain: "rack1" } },
     answers: { 204: { description: "All hosts use them from now on" } },
     failures: ["not_found", "conflict", ...failures],
+    dryRun: ({ uuid }) => hostSettings.of(known(uuid)),
   }, async ({ uuid, body: { tags, failuredomain } }) => {
-    const what = `change the settings of host ${uuid}`;
-    if (!inventory.host(uuid)) throw new VirtxError("no_such_host", `Cannot ${what}: it is not known`);
+    const what = `change the settings of host ${known(uuid)}`;
     const change = {
       ...tags && { tags: [...new Set(tags)].sort() },
       ...failuredomain !== undefined && { failureDomain: failuredomain || undefined },

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { respondEmpty, respondJson } from "../../http/respond.ts";
+import { DRY_RUN, type Mode } from "../../model/dry_run.ts";
 import { VirtxError } from "../../model/error.ts";
 import { SHARED_ROOT } from "../../model/paths.ts";
 import { poolId } from "../../model/pool.ts";
@@ -58,6 +59,7 @@ export function addPoolCheckOperations(endpoints: Endpoints, o: PoolChecking): v
     target: ({ body }) => body.path,
     answers: { 200: { description: "It is a pool. Some hosts may not be checked", schema: PoolCheckSchema } },
     failures: ["conflict", "storage"],
+    dryRun: ({ body: { path } }) => requireSound(o, path),
   }, async ({ body: { path } }) => respondJson(200, { uuid: poolId(path), path, hosts: await add(o, path) }));
 
   endpoints.add({
@@ -90,6 +92,7 @@ export function addPoolCheckOperations(endpoints: Endpoints, o: PoolChecking): v
     query: ForgetQuery,
     answers: { 204: { description: "It is no pool any more" } },
     failures: ["not_found", "conflict", "storage"],
+    dryRun: ({ uuid, query, exchange }) => forget(o, exchange, uuid, query.force === "true", DRY_RUN),
   }, async ({ uuid, query, exchange }) => {
     await forget(o, exchange, uuid, query.force === "true");
     return respondEmpty(204);
@@ -112,26 +115,36 @@ async function check(o: PoolChecking, path: string): Promise<HostVerdict[]> {
   return await checkPool(path, hostsOf(o));
 }
 
-async function add(o: PoolChecking, path: string): Promise<HostVerdict[]> {
+/** Checks a pool that is to be added. @throws VirtxError conflict: that has failed on a host */
+async function requireSound(o: PoolChecking, path: string): Promise<HostVerdict[]> {
   const verdicts = await check(o, path);
   const failed = verdicts.filter(({ verdict }) => verdict === "failed");
-  if (failed.length > 0) {
-    const issues = failed.flatMap(({ name, problems }) =>
-      problems.map((problem) => ({ field: "path", message: `on ${name}: ${problem}` }))
-    );
-    const names = listed(failed.map(({ name }) => name));
-    throw new VirtxError("conflict", `Cannot add pool ${path}: its check has failed on ${names}`, { issues });
-  }
+  if (failed.length === 0) return verdicts;
+  const issues = failed.flatMap(({ name, problems }) =>
+    problems.map((problem) => ({ field: "path", message: `on ${name}: ${problem}` }))
+  );
+  const names = listed(failed.map(({ name }) => name));
+  throw new VirtxError("conflict", `Cannot add pool ${path}: its check has failed on ${names}`, { issues });
+}
+
+async function add(o: PoolChecking, path: string): Promise<HostVerdict[]> {
+  const verdicts = await requireSound(o, path);
   // The check has shown that all hosts have the same storage, so one can record it for all.
   const [problem] = (await o.probe({ step: "add", path, check: crypto.randomUUID() })).problems;
   if (problem !== undefined) throw new VirtxError("storage", `Cannot add pool ${path}: ${problem}`);
   return verdicts;
 }
 
-async function forget(o: PoolChecking, exchange: Exchange, uuid: string, force: boolean): Promise<void> {
+async function forget(
+  o: PoolChecking,
+  exchange: Exchange,
+  uuid: string,
+  force: boolean,
+  mode: Mode = {},
+): Promise<void> {
   const list = await collect(o, exchange);
   const ofVolumes = list.lvm.find((pool) => pool.uuid === uuid);
-  if (ofVolumes !== undefined) return await forgetVolumePool(o, ofVolumes, force);
+  if (ofVolumes !== undefined) return await forgetVolumePool(o, ofVolumes, force, mode);
   const { pool: { path, vms, hosts }, missing } = find(list, uuid, "forget");
   const refuse = (why: string) => new VirtxError("conflict", `Cannot forget pool ${path}: ${why}`);
   if (path === SHARED_ROOT) throw refuse("the cluster keeps its records there");
@@ -148,6 +161,7 @@ async function forget(o: PoolChecking, exchange: Exchange, uuid: string, force: 
     const names = listed(missing.map(({ name }) => name).sort());
     throw refuse(`it is not known whether ${names} uses it; try again later, or force it`);
   }
+  if (mode.isDryRun) return;
   const step = { step: "forget", path, check: crypto.randomUUID() } as const;
   const [problem] = (await o.probe(step)).problems;
   if (problem !== undefined) throw new VirtxError("storage", `Cannot forget pool ${path}: ${problem}`);

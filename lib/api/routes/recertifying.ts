@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { respondEmpty, respondJson } from "../../http/respond.ts";
+import { DRY_RUN, type Mode } from "../../model/dry_run.ts";
 import {
   AUTHORITIES_PATH,
   AuthoritiesSchema,
@@ -19,7 +20,7 @@ export interface RecertificationUseCases {
    * @param isUrgent whether clients get no time to learn the new authority
    * @throws VirtxError conflict, unavailable
    */
-  begin(isUrgent: boolean): Promise<void>;
+  begin(isUrgent: boolean, mode?: Mode): Promise<void>;
   /**
    * Has this host trust exactly these authorities, and get its certificates from the first of them.
    * @throws VirtxError unavailable if it cannot yet
@@ -53,6 +54,7 @@ export function addRecertificationOperations(
     at: signer,
     answers: { 200: { description: "What the hosts do first", schema: RecertificationSchema } },
     failures: ["conflict", "unavailable", "timeout"],
+    dryRun: ({ query: { now } }) => recertification.begin(now === "true", DRY_RUN),
   }, async ({ query: { now } }) => {
     await recertification.begin(now === "true");
     return respondJson(200, await recertification.state());

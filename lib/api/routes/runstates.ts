@@ -59,6 +59,7 @@ export function addRunstateOperations(
     starts: true,
     tracked: true,
     failures: [...FAILURES, "storage"],
+    dryRun: ({ uuid, body }) => vms.check.boot(uuid, body),
   }, (input) =>
     tracking.answer(input, {
       run: (uuid, control) => vms.boot(uuid, input.body, control),
@@ -82,6 +83,7 @@ export function addRunstateOperations(
     at: "vm",
     tracked: true,
     failures: FAILURES,
+    dryRun: ({ uuid, body }) => vms.check.shutdown(uuid, body),
   }, (input) =>
     tracking.answer(input, {
       run: (uuid) => vms.shutdown(uuid, input.body),
@@ -99,6 +101,7 @@ export function addRunstateOperations(
     at: "vm",
     tracked: true,
     failures: FAILURES,
+    dryRun: ({ uuid }) => vms.check.pause(uuid),
   }, (input) => tracking.answer(input, { run: (uuid) => vms.pause(uuid), answer: respondDone }));
 
   endpoints.add({
@@ -112,6 +115,7 @@ export function addRunstateOperations(
     at: "vm",
     tracked: true,
     failures: FAILURES,
+    dryRun: ({ uuid }) => vms.check.resume(uuid),
   }, (input) => tracking.answer(input, { run: (uuid) => vms.resume(uuid), answer: respondDone }));
 
   const signalling = {
@@ -133,6 +137,7 @@ export function addRunstateOperations(
     description:
       "The guest boots again at once, in the same QEMU. What it has not written to its disks is lost.",
     tracked: true,
+    dryRun: ({ uuid }) => vms.check.signal(uuid, { kind: "reset" }),
   }, (input) => signal(input, { kind: "reset" }));
 
   endpoints.add({
@@ -142,6 +147,7 @@ export function addRunstateOperations(
     summary: "Interrupt a VM",
     description: "A non-maskable interrupt. A guest that is set up for it crashes, and writes a dump.",
     tracked: true,
+    dryRun: ({ uuid }) => vms.check.signal(uuid, { kind: "nmi" }),
   }, (input) => signal(input, { kind: "nmi" }));
 
   endpoints.add({
@@ -150,6 +156,7 @@ export function addRunstateOperations(
     path: "/vms/{uuid}/runstate/keys",
     summary: "Press keys in a VM",
     body: { schema: KeyPressSchema, example: { keys: ["ctrl", "alt", "delete"] } },
+    dryRun: ({ uuid, body }) => vms.check.signal(uuid, { kind: "keys", ...body }),
   }, ({ uuid, body }) => vms.signal(uuid, { kind: "keys", ...body }).then(respondDone));
 
   endpoints.add({
@@ -164,6 +171,7 @@ export function addRunstateOperations(
     answers: { 200: { description: "The guest sees the present sizes", schema: RescanSchema } },
     at: "vm",
     failures: FAILURES,
+    dryRun: ({ uuid }) => vms.check.rescan(uuid),
   }, async ({ uuid }) => respondJson(200, { items: await vms.rescan(uuid) }));
 
   endpoints.add({
@@ -241,6 +249,7 @@ export function addRunstateOperations(
     at: "vm",
     tracked: true,
     failures: FAILURES,
+    dryRun: ({ uuid }) => vms.check.abortMigration(uuid),
   }, (input) => tracking.answer(input, { run: (uuid) => vms.abortMigration(uuid), answer: respondDone }));
 }
 

@@ -2,6 +2,7 @@
 import { invalidRequest } from "../../http/body.ts";
 import { respondEmpty, respondJson } from "../../http/respond.ts";
 import { addWarning } from "../../http/warning.ts";
+import { DRY_RUN } from "../../model/dry_run.ts";
 import { VirtxError } from "../../model/error.ts";
 import { nameOf } from "../../model/principal.ts";
 import { canonicalPortal, peerText } from "../../model/secret.ts";
@@ -84,19 +85,11 @@ export function addSecretOperations(
     catchUp,
     target: ({ name, body }) => `${name} for ${peerText(body.chap)}`,
     failures,
+    dryRun: ({ name, body: { value, chap } }) =>
+      required("set a secret").set(checked(name), bindingOf(chap), value, "", DRY_RUN),
   }, async ({ name, body: { value, chap }, exchange: { principal } }) => {
-    const secrets = required("set a secret");
-    const binding = {
-      ...chap,
-      portal: canonicalPortal(chap.portal) ?? "",
-      target: chap.target?.toLowerCase(),
-    };
-    const warning = await secrets.set(
-      checked(name),
-      { chap: binding },
-      value,
-      principal ? nameOf(principal) : "",
-    );
+    const by = principal ? nameOf(principal) : "";
+    const warning = await required("set a secret").set(checked(name), bindingOf(chap), value, by);
     return addWarning(respondEmpty(204), warning);
   });
 
@@ -115,6 +108,8 @@ export function addSecretOperations(
     at,
     catchUp,
     failures,
+    dryRun: ({ name, body: { value } }) =>
+      required("set a secret").set(checked(name), { cloud_init: true }, value, "", DRY_RUN),
   }, async ({ name, body: { value }, exchange: { principal } }) => {
     const by = principal ? nameOf(principal) : "";
     const warning = await required("set a secret").set(checked(name), { cloud_init: true }, value, by);
@@ -134,6 +129,8 @@ export function addSecretOperations(
     at,
     catchUp,
     failures: ["not_found", ...failures],
+    dryRun: ({ name, query }) =>
+      required("delete a secret").delete(checked(name), query.force === "true", DRY_RUN),
   }, async ({ name, query }) => {
     await required("delete a secret").delete(checked(name), query.force === "true");
     return respondEmpty(204);
@@ -156,6 +153,12 @@ export function addSecretOperations(
     await secrets.addReader(principal.uuid, key);
     return respondEmpty(204);
   });
+}
+
+function bindingOf(chap: z.output<typeof SecretSetOptionsSchema>["chap"]) {
+  return {
+    chap: { ...chap, portal: canonicalPortal(chap.portal) ?? "", target: chap.target?.toLowerCase() },
+  };
 }
 
 /** @throws VirtxError invalid */

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { respondEmpty, respondJson } from "../../http/respond.ts";
+import { VirtxError } from "../../model/error.ts";
 import { SECURE_PATH, type SecureRequest, SecureRequestSchema } from "../../wire/joining.ts";
 import * as z from "../../wire/zod.ts";
 import type { Endpoints } from "../pipeline/endpoints.ts";
@@ -61,6 +62,12 @@ export function addSecuringOperations(
     body: { schema: SecureRequestSchema },
     answers: { 202: { description: "The host joins, and virtxd is restarted" } },
     failures: ["unavailable"],
+    dryRun: async ({ body }) => {
+      const problems = await securing.problems(body.address, self());
+      if (problems.length > 0) {
+        throw new VirtxError("conflict", `Cannot secure this host: ${problems.join("; ")}`);
+      }
+    },
   }, async ({ body }) => {
     await securing.join(body);
     return respondEmpty(202);

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import { ONLY_THE_REQUEST } from "../pipeline/dry_run.ts";
 import * as z from "../../wire/zod.ts";
 import { VirtxError } from "../../model/error.ts";
 import { visibleHosts } from "../../model/principal.ts";
@@ -119,6 +120,7 @@ export function addServiceOperations(
     description: "Until the next start of virtxd.",
     body: { schema: LogLevelSchema, example: { level: "debug" } },
     answers: { 204: { description: "The level is set" } },
+    dryRun: ONLY_THE_REQUEST,
   }, ({ body }) => {
     o.logLevel.set(body.level);
     return respondEmpty(204);

@@ -113,6 +113,7 @@ export function addSnapshotOperations(
     body: { schema: SnapshotOptionsSchema, example: { name: "before-upgrade" } },
     answers: { 204: { description: "It is taken" } },
     takesSpace: true,
+    dryRun: async ({ uuid, body }) => (await disks.snapshots()).check.take(uuid, body),
   }, (input) => change(input, (snapshots, uuid, control) => snapshots.take(uuid, input.body, control)));
 
   endpoints.add(
@@ -127,6 +128,7 @@ export function addSnapshotOperations(
         "snapshots stay. VmBoot can then go on from the snapshot's memory.",
       body: { schema: Named.openapi("SnapshotName"), example: { name: "before-upgrade" } },
       answers: { 204: { description: "Its disks are those of the snapshot" } },
+      dryRun: async ({ uuid, body }) => (await disks.snapshots()).check.revert(uuid, body.name),
     },
     (input) => change(input, (snapshots, uuid, control) => snapshots.revert(uuid, input.body.name, control)),
   );
@@ -143,6 +145,7 @@ export function addSnapshotOperations(
         "on the VM, and goes on later by itself.",
       query: Named,
       answers: { 204: { description: "It is deleted" } },
+      dryRun: async ({ uuid, query }) => (await disks.snapshots()).check.delete(uuid, query.name),
     },
     (input) => change(input, (snapshots, uuid, control) => snapshots.delete(uuid, input.query.name, control)),
   );
@@ -155,5 +158,6 @@ export function addSnapshotOperations(
     summary: "Forget the snapshots of a VM",
     description: "For a VM whose layers other tools have merged or removed. No file is changed.",
     answers: { 204: { description: "It has no snapshots" } },
+    dryRun: async ({ uuid }) => (await disks.snapshots()).check.forget(uuid),
   }, (input) => change(input, (snapshots, uuid, control) => snapshots.forget(uuid, control)));
 }

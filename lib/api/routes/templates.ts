@@ -41,6 +41,7 @@ export function addTemplateOperations(
     tracked: true,
     timeoutClass: "storage",
     failures: [...failures, "conflict", "duplicate", "cancelled"],
+    dryRun: async ({ uuid, body }) => (await disks.templates()).checkMake(uuid, body.name),
   }, (input) =>
     tracking.answer(input, {
       run: async (uuid, control) => await (await disks.templates()).make(uuid, input.body.name, control),

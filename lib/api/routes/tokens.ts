@@ -1,7 +1,9 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import type * as z from "zod";
 import type { AccessControl } from "../../access/access_control.ts";
 import type { StoredToken } from "../../access/signed_list.ts";
 import { respondEmpty, respondJson } from "../../http/respond.ts";
+import { DRY_RUN, type Mode } from "../../model/dry_run.ts";
 import { errorMessage, isInvalid, VirtxError } from "../../model/error.ts";
 import { nameOf } from "../../model/principal.ts";
 import { type ClientCertificate, readClientCertificate } from "../../pki/client_certificate.ts";
@@ -68,6 +70,17 @@ export function addTokenOperations(
 ): void {
   const required = (what: string) => requireSecured(o.access, what);
   const catchUp = async () => await o.access?.refresh();
+  const create = async (body: z.output<typeof TokenCreateOptionsSchema>, exchange: Exchange, mode?: Mode) => {
+    const access = required(`create token "${body.name}"`);
+    requireFuture(body.expires, o.clock());
+    const request = { ...body, by: senderOf(exchange) };
+    if (body.certificate !== undefined) {
+      const certificate = certificateIn(body.certificate, o.clock());
+      return toJson(await access.registerCertificate(request, certificate, mode));
+    }
+    const { text, token } = await access.createToken(request, mode);
+    return { ...toJson(token), token: text };
+  };
 
   endpoints.add({
     id: "TokenCreate",
@@ -87,17 +100,8 @@ export function addTokenOperations(
     catchUp,
     target: ({ body }) => body.name,
     failures: ["conflict", "unimplemented", "storage", "unavailable", "timeout"],
-  }, async ({ body, exchange }) => {
-    const access = required(`create token "${body.name}"`);
-    requireFuture(body.expires, o.clock());
-    const request = { ...body, by: senderOf(exchange) };
-    if (body.certificate !== undefined) {
-      const certificate = certificateIn(body.certificate, o.clock());
-      return respondJson(201, toJson(await access.registerCertificate(request, certificate)));
-    }
-    const { text, token } = await access.createToken(request);
-    return respondJson(201, { ...toJson(token), token: text });
-  });
+    dryRun: ({ body, exchange }) => create(body, exchange, DRY_RUN),
+  }, async ({ body, exchange }) => respondJson(201, await create(body, exchange)));
 
   endpoints.add({
     id: "TokenList",
@@ -122,6 +126,7 @@ export function addTokenOperations(
     at: o.signer,
     catchUp,
     failures: ["unimplemented", "storage", "unavailable", "timeout"],
+    dryRun: ({ name }) => required(`revoke token "${name}"`).revokeToken(name, DRY_RUN),
   }, async ({ name }) => {
     await required(`revoke token "${name}"`).revokeToken(name);
     return respondEmpty(204);

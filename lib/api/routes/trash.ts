@@ -56,6 +56,7 @@ export function addTrashOperations(
     answers: { 200: { description: "The entry is restored", schema: RestoredVmSchema } },
     at: ({ body }) => body.host,
     failures: ["not_found", "conflict", "refused", "storage", "unavailable", "timeout"],
+    dryRun: ({ uuid }) => trash.checkRestore(uuid),
   }, async ({ uuid }) => {
     return respondJson(200, await answering(`restore ${uuid}`, () => trash.restore(uuid)));
   });
@@ -70,6 +71,7 @@ export function addTrashOperations(
     query: TrashEmptyQuery,
     answers: { 204: { description: "The entry is removed" } },
     failures: ["not_found", "conflict", "storage", "unavailable", "timeout"],
+    dryRun: ({ uuid, query: { force } }) => trash.checkEmpty(uuid, { force: force === "true" }),
   }, async ({ uuid, query: { force } }) => {
     await answering(`empty ${uuid}`, () => trash.empty(uuid, { force: force === "true" }));
     return respondEmpty(204);
@@ -87,5 +89,6 @@ export function addTrashOperations(
       "wanted to delete.",
     answers: { 200: { description: "What was removed and what was kept", schema: EmptiedTrashSchema } },
     failures: ["storage", "unavailable", "timeout"],
+    dryRun: () => trash.list(),
   }, async () => respondJson(200, await answering("empty the trash", () => trash.emptyAll())));
 }

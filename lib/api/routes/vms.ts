@@ -284,6 +284,7 @@ export function addVmOperations(
       tracked: true,
       timeoutClass: "storage",
       failures: ["stale", "cancelled", "conflict", "refused", "unavailable", "timeout", "storage"],
+      dryRun: ({ uuid, body, request }) => vms.check.delete(uuid, body, readIfMatch(request.headers)),
     },
     (input) =>
       tracking.answer(input, {
@@ -348,6 +349,7 @@ export function addVmOperations(
     at: ({ body }) => body.host,
     tracked: true,
     failures: ["conflict", "refused", "unavailable", "timeout", "storage"],
+    dryRun: ({ uuid }) => vms.check.register(uuid),
   }, (input) =>
     tracking.answer(input, {
       run: (uuid, control) => vms.register(uuid, control),

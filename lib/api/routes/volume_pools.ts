@@ -1,9 +1,11 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { respondEmpty, respondJson } from "../../http/respond.ts";
+import { DRY_RUN, type Mode } from "../../model/dry_run.ts";
 import { VirtxError } from "../../model/error.ts";
 import { isIscsi } from "../../model/iscsi.ts";
 import { NOT_ALLOWED, poolId } from "../../model/pool.ts";
 import { isPoolName, POOL_NAME_RULE, volumeAt, volumePoolPath } from "../../model/volume.ts";
+import type { Exchange } from "../pipeline/exchange.ts";
 import { listed } from "../../std/listed.ts";
 import type { VolumePoolUseCases } from "../../vm/interfaces/volume_pools.ts";
 import { type HostVerdict, PoolCheckSchema } from "../../wire/pool_checks.ts";
@@ -45,15 +47,9 @@ export function addVolumePoolOperations(endpoints: Endpoints, o: VolumePooling):
       "repeated.",
     body: { schema: AdditionSchema, example: { name: "fast" } },
     answers: { 200: { description: "It is a pool. Some hosts may not be checked", schema: PoolCheckSchema } },
+    dryRun: ({ uuid, body: { name }, exchange }) => addLun(o, exchange, uuid, name, DRY_RUN),
   }, async ({ uuid, body: { name }, exchange }) => {
-    const list = await collect(o, exchange, undefined, { withPooledLuns: true });
-    const lun = list.luns.find((each) => each.uuid === uuid);
-    if (lun === undefined) {
-      const why = "no host that answers has it; virtx storage list shows the LUNs";
-      throw new VirtxError("no_such_pool", `Cannot add LUN ${uuid}: ${why}`);
-    }
-    const hosts = verdicts(o, lun, list, name);
-    await o.volumePools.add(name, lun.hosts.find(({ host }) => host === o.hostUuid)?.source ?? lun.path);
+    const hosts = await addLun(o, exchange, uuid, name);
     await collect(o, exchange); // a host begins to watch a pool when it lists it
     const path = volumePoolPath(name);
     return respondJson(200, { uuid: poolId(path), path, hosts });
@@ -68,14 +64,37 @@ export function addVolumePoolOperations(endpoints: Endpoints, o: VolumePooling):
     description: "It cannot be restored.",
     query: VolumeQuery,
     answers: { 204: { description: "It is deleted" } },
+    dryRun: ({ uuid, query: { name } }) => deleteVolume(o, uuid, name, DRY_RUN),
   }, async ({ uuid, query: { name } }) => {
-    const pool = (await o.volumePools.list()).find((each) => poolId(volumePoolPath(each.name)) === uuid);
-    if (pool === undefined) {
-      throw new VirtxError("no_such_pool", `Cannot delete a volume of pool ${uuid}: there is no such pool`);
-    }
-    await o.volumePools.deleteVolume(pool.name, name);
+    await deleteVolume(o, uuid, name);
     return respondEmpty(204);
   });
+}
+
+async function addLun(
+  o: VolumePooling,
+  exchange: Exchange,
+  id: string,
+  name: string,
+  mode?: Mode,
+): Promise<HostVerdict[]> {
+  const list = await collect(o, exchange, undefined, { withPooledLuns: true });
+  const lun = list.luns.find(({ uuid }) => uuid === id);
+  if (lun === undefined) {
+    const why = "no host that answers has it; virtx storage list shows the LUNs";
+    throw new VirtxError("no_such_pool", `Cannot add LUN ${id}: ${why}`);
+  }
+  const hosts = verdicts(o, lun, list, name);
+  await o.volumePools.add(name, lun.hosts.find(({ host }) => host === o.hostUuid)?.source ?? lun.path, mode);
+  return hosts;
+}
+
+async function deleteVolume(o: VolumePooling, id: string, name: string, mode?: Mode): Promise<void> {
+  const pool = (await o.volumePools.list()).find((each) => poolId(volumePoolPath(each.name)) === id);
+  if (pool === undefined) {
+    throw new VirtxError("no_such_pool", `Cannot delete a volume of pool ${id}: there is no such pool`);
+  }
+  await o.volumePools.deleteVolume(pool.name, name, mode);
 }
 
 /** Forgets a pool of volumes. @throws VirtxError conflict: VMs have disks there; see VolumePoolUseCases */
@@ -83,13 +102,14 @@ export async function forgetVolumePool(
   o: PoolLookup,
   { path, vms }: PoolJson,
   force: boolean,
+  mode: Mode,
 ): Promise<void> {
   const { pool } = volumeAt(path);
   if (vms.length > 0) {
     const names = listed(vms.map((vm) => o.inventory.vm(vm)?.name ?? vm));
     throw new VirtxError("conflict", `Cannot forget pool ${pool}: VMs have disks there: ${names}`);
   }
-  await o.volumePools?.forget(pool, force);
+  await o.volumePools?.forget(pool, force, mode);
 }
 
 /**

@@ -13,6 +13,7 @@ import {
   type Extent,
 } from "../../model/backup.ts";
 import { OFF } from "../../model/desired_state.ts";
+import { DRY_RUN, type Mode } from "../../model/dry_run.ts";
 import { Runstate } from "../../model/enums.ts";
 import { VirtxError } from "../../model/error.ts";
 import { IMAGES_ROOT, SHARED_ROOT } from "../../model/paths.ts";
@@ -92,6 +93,25 @@ export class Backups implements BackupUseCases {
     return made;
   }
 
+  async checkTake(uuid: string, { pool, exclude }: BackupOptions): Promise<void> {
+    const { hypervisor, vms, work, runs, store, holders, clock } = this.#o;
+    const verb = "back up", what = vms.what(uuid, verb);
+    runs.requireNone(uuid, what);
+    const original = await hypervisor.isActive(uuid)
+      ? undefined
+      : await Original.read(this.#o, uuid, verb, true);
+    await work.onStorage(uuid, verb, async () => {
+      await vms.require(uuid, verb, original ? OFF : [Runstate.running]);
+      await holders.require(uuid, verb, DRY_RUN);
+      await onStorage(`Cannot ${what}`, async () => {
+        const paths = chosenDisks(original?.xml ?? await hypervisor.liveXml(uuid), exclude);
+        const place = await store.plan(uuid, pool, clock());
+        // Only QEMU can tell how much of a guest's disks it would copy.
+        if (original) await this.#measured(original, place, paths);
+      });
+    }, DRY_RUN);
+  }
+
   /** Ends what the mark of a backup stands for, and removes it. Needs the VM's lock. May be repeated. */
   async close(uuid: string): Promise<void> {
     const { hypervisor, store, vms } = this.#o;
@@ -111,12 +131,12 @@ export class Backups implements BackupUseCases {
     await vms.refresh(uuid);
   }
 
-  async delete(vm: string, name: string): Promise<void> {
+  async delete(vm: string, name: string, mode: Mode = {}): Promise<void> {
     const { store, runs, vms, log } = this.#o;
     const what = vms.what(vm, `delete backup ${name} of`);
     runs.requireNone(vm, what);
-    await onStorage(`Cannot ${what}`, async () => store.delete(await store.find(vm, name)));
-    log.info("backup deleted", { vm, name });
+    await onStorage(`Cannot ${what}`, async () => store.delete(await store.find(vm, name), mode));
+    if (!mode.isDryRun) log.info("backup deleted", { vm, name });
   }
 
   async extents(disk: BackedUpDisk, offset: number, since?: string) {
@@ -225,10 +245,16 @@ export class Backups implements BackupUseCases {
     await this.#requireRoom(place, mib);
   }
 
-  async #beginOffline(original: Original, place: BackupPlace, paths: readonly string[]) {
-    const { store } = this.#o;
+  /** Measures the disks of a VM that is off, and requires room for them. */
+  async #measured(original: Original, place: BackupPlace, paths: readonly string[]) {
     const contents = await original.contents(paths);
     await this.#requireRoom(place, contents.reduce((sum, one) => sum + one.physicalMiB, 0));
+    return contents;
+  }
+
+  async #beginOffline(original: Original, place: BackupPlace, paths: readonly string[]) {
+    const { store } = this.#o;
+    const contents = await this.#measured(original, place, paths);
     const files: string[] = [];
     for (const [index, { bytes }] of contents.entries()) {
       files.push(await store.createImage(place, index, bytes));

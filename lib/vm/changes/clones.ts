@@ -77,7 +77,7 @@ export class Original {
         files.map(async (path) => `${path} ${await o.storage.modifiedAt(path)}`),
       );
       return new Original(o, xml, check, times.join());
-    });
+    }, { isDryRun });
   }
 
   /** What the guest would see of these disks. @throws VirtxError conflict: one is no plain image file */

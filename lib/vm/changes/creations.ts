@@ -5,6 +5,7 @@ import { parseDomainXml } from "../../domain_xml/parse.ts";
 import type { HostMonitor } from "../../host/monitor.ts";
 import type { Hypervisor } from "../../libvirt/hypervisor.ts";
 import { ignoreNotFound } from "../../libvirt/ignore_not_found.ts";
+import type { Mode } from "../../model/dry_run.ts";
 import { Firmware } from "../../model/enums.ts";
 import { type FieldIssue, VirtxError } from "../../model/error.ts";
 import { SHARED_ROOT } from "../../model/paths.ts";
@@ -167,8 +168,8 @@ export class Creations {
   }
 
   /** See VmUseCases.exportOva. Few hosts ever need the code, so it is loaded late. */
-  async exportOva(uuid: string, path: string, control?: OperationControl): Promise<void> {
-    await (await import("./ova.ts")).exportOva(this.#o, uuid, path, control);
+  async exportOva(uuid: string, path: string, control?: OperationControl, mode?: Mode): Promise<void> {
+    await (await import("./ova.ts")).exportOva(this.#o, uuid, path, control, mode);
   }
 
   async import(options: VmImportOptions, uuid: string, control?: OperationControl): Promise<string> {

@@ -151,6 +151,14 @@ export class DeletedVms implements TrashUseCases {
     this.#o.log.info("the trash is emptied as asked", { entry: id });
   }
 
+  async checkRestore(id: string): Promise<void> {
+    await this.#o.trash.checkRestore(id);
+  }
+
+  async checkEmpty(id: string, { force }: { readonly force?: boolean | undefined }): Promise<void> {
+    await this.#o.trash.checkEmpty(id, force === true);
+  }
+
   async emptyAll(): Promise<EmptiedTrash> {
     const emptied: string[] = [];
     const left: { id: string; reason: string }[] = [];

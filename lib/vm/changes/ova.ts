@@ -2,6 +2,7 @@
 /** Turns OVA files into definitions, and VMs into OVA files. */
 import { printOvf, readOvf } from "../../domain_xml/ovf.ts";
 import { parseDomainXml } from "../../domain_xml/parse.ts";
+import type { Mode } from "../../model/dry_run.ts";
 import { DiskDevice, DiskManagement, DiskProvisioning } from "../../model/enums.ts";
 import { VirtxError } from "../../model/error.ts";
 import { NAME_MAX } from "../../model/limits.ts";
@@ -60,12 +61,14 @@ export async function exportOva(
   uuid: string,
   path: string,
   control?: OperationControl,
+  { isDryRun }: Mode = {},
 ): Promise<void> {
-  const original = await Original.read(o, uuid, "export");
+  const original = await Original.read(o, uuid, "export", isDryRun);
   const { def } = parseDomainXml(original.xml);
   await onStorage(`Cannot export VM "${def.name}" to "${path}"`, async () => {
     const written = allDisks(def).filter(({ device }) => device !== DiskDevice.cdrom);
     const disks = await original.contents(written.map(({ path }) => path));
+    if (isDryRun) return await o.storage.appliances.requireFree(path);
     const describe = (files: Parameters<typeof printOvf>[1]) => printOvf(def, files);
     await o.storage.appliances.write(path, {
       disks,

@@ -36,6 +36,16 @@ export class Templates implements TemplateUseCases {
     );
   }
 
+  async checkMake(uuid: string, name: string): Promise<void> {
+    const { storage, vms } = this.o;
+    const verb = `make template "${name}" of`;
+    const original = await Original.read(this.o, uuid, verb, true);
+    await onStorage(`Cannot ${vms.what(uuid, verb)}`, async () => {
+      await original.contents(writtenDisks(original.xml));
+      await storage.images.requireFree(name);
+    });
+  }
+
   async dependents(image: string): Promise<readonly { readonly uuid: string; readonly name: string }[]> {
     const { storage, monitor, registry } = this.o;
     return await onStorage(`Cannot tell which VMs need image "${image}"`, async () => {

@@ -8,6 +8,7 @@ import { variablesFile } from "../../domain_xml/variables.ts";
 import { readDefinition } from "../../host/definition.ts";
 import type { DefinedDomain, HostMonitor } from "../../host/monitor.ts";
 import { OFF } from "../../model/desired_state.ts";
+import { DRY_RUN, type Mode } from "../../model/dry_run.ts";
 import { Runstate } from "../../model/enums.ts";
 import { errorMessage, isInvalid, VirtxError } from "../../model/error.ts";
 import type { ApplyMode } from "../../model/live_edit.ts";
@@ -68,7 +69,7 @@ export interface UpdatesOptions extends GuestEditOptions {
   readonly owners: DiskOwners;
   readonly holders: VmHolders;
   readonly variables: Pick<Variables, "putAway">;
-  readonly wipes: Pick<LunWipes, "wipe">;
+  readonly wipes: Pick<LunWipes, "wipe" | "check">;
   /** Whether the `prov` of a new LUN is honoured. */
   readonly wipesLuns?: boolean | undefined;
   /** @throws VirtxError vm_busy: the VM is being backed up */
@@ -229,9 +230,10 @@ export class Updates {
   }
 
   /** Makes sure that no other host has taken the VM. */
-  async #requireHeld({ uuid, runstate }: DefinedDomain, verb: string): Promise<void> {
+  async #requireHeld({ uuid, runstate }: DefinedDomain, verb: string, mode: Mode = {}): Promise<void> {
     const { holders } = this.#o;
-    await (OFF.includes(runstate) ? holders.requireIdle(uuid, verb) : holders.requireLeasedGuest(uuid, verb));
+    if (OFF.includes(runstate)) await holders.requireIdle(uuid, verb, mode);
+    else await holders.requireLeasedGuest(uuid, verb, mode);
   }
 
   /** See VmUseCases.modernize. */
@@ -252,7 +254,7 @@ export class Updates {
           steps.some(({ needsOff }) => needsOff) ? OFF : CHANGEABLE,
         );
         await this.#requireNoSavedMemory(uuid, verb);
-        await this.#requireHeld(domain, verb);
+        await this.#requireHeld(domain, verb, { isDryRun });
         return domain;
       };
       if (isDryRun) {
@@ -302,18 +304,10 @@ export class Updates {
     precondition?: Precondition,
     control?: OperationControl,
   ): Promise<ChangeOutcome> {
-    const { vms, work, holders, changes, log, clock } = this.#o;
+    const { vms, work, changes, log, clock } = this.#o;
     return await work.onStorage(uuid, "delete", async () => {
       const started = clock();
-      const domain = await vms.require(uuid, "delete", OFF);
-      await holders.requireIdle(uuid, "delete");
-      if (deletestorage) await holders.requireSole(uuid);
-      await this.#requireTag(uuid, precondition, "delete");
-      const { def } = readable(domain, "delete");
-      // Saved memory contains data that the guest has not written to its disks yet. So it may only be deleted
-      // together with all of these disks.
-      const isAllDeleted = deletestorage && !allDisks(def).some(staysWritten);
-      if (!isAllDeleted) await this.#requireNoSavedMemory(uuid, "delete");
+      const { domain, def } = await this.#requireDeletable(uuid, deletestorage, precondition);
       await vms.endCrashed(domain);
       const own = deletestorage
         ? allDisks(def).filter((disk) => ownsStorage(disk) && !(wipe && isWipedWithVm(disk)))
@@ -355,6 +349,42 @@ export class Updates {
       const left = wipe ? unmanagedDevices(def) : deletestorage ? unwiped(allDisks(def)) : undefined;
       return withWarning(outcome ?? {}, left);
     });
+  }
+
+  /** The dry run of {@link delete}. Returns a warning of disks that would be kept for another VM. */
+  async checkDelete(
+    uuid: string,
+    { deletestorage, wipe, wiperate }: VmDeleteOptions,
+    precondition?: Precondition,
+  ): Promise<string | undefined> {
+    const { work, owners, wipes } = this.#o;
+    return await work.onStorage(uuid, "delete", async () => {
+      const { domain: { xml }, def } = await this.#requireDeletable(
+        uuid,
+        deletestorage,
+        precondition,
+        DRY_RUN,
+      );
+      if (wipe) await wipes.check(deletionWipes(uuid, { def, xml }, wipe, wiperate));
+      const own = deletestorage ? allDisks(def).filter(ownsStorage).map(({ path }) => path) : [];
+      const kept = [...await owners.users(own, uuid, "any")];
+      return kept.map(([path, user]) => `disk "${path}" is kept: it belongs to ${user}`).join("; ") ||
+        undefined;
+    }, DRY_RUN);
+  }
+
+  async #requireDeletable(uuid: string, withStorage: boolean, precondition: Precondition, mode: Mode = {}) {
+    const { vms, holders } = this.#o;
+    const domain = await vms.require(uuid, "delete", OFF);
+    await holders.requireIdle(uuid, "delete", mode);
+    if (withStorage) await holders.requireSole(uuid);
+    await this.#requireTag(uuid, precondition, "delete");
+    const { def } = readable(domain, "delete");
+    // Saved memory contains data that the guest has not written to its disks yet. So it may only be deleted
+    // together with all of these disks.
+    const isAllDeleted = withStorage && !allDisks(def).some(staysWritten);
+    if (!isAllDeleted) await this.#requireNoSavedMemory(uuid, "delete");
+    return { domain, def };
   }
 
   /**

@@ -57,7 +57,7 @@ export class VmWork implements AsyncDisposable {
     uuid: string,
     verb: string,
     task: () => Promise<T>,
-    options: Pick<TurnOptions, "signal"> = {},
+    options: Pick<TurnOptions, "signal" | "isDryRun"> = {},
   ): Promise<T> {
     return await this.exclusively(uuid, verb, async () => {
       await this.requireStorage(this.#o.vms.what(uuid, verb));

@@ -66,6 +66,14 @@ export class Agents {
     });
   }
 
+  /** The dry run of {@link run}. It asks the agent something harmless. */
+  async check(uuid: string, { kind }: AgentTask): Promise<void> {
+    const { vms } = this.#o;
+    await vms.require(uuid, VERBS[kind], [Runstate.running]);
+    const { noagent } = await this.info(uuid);
+    if (noagent) throw new VirtxError("no_guest_agent", `Cannot ${vms.what(uuid, VERBS[kind])}: ${noagent}`);
+  }
+
   async #info(uuid: string): Promise<GuestInfo> {
     const { hypervisor: { agents }, vms, log } = this.#o;
     await vms.require(uuid, "look into", [Runstate.running]);

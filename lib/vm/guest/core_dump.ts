@@ -2,6 +2,7 @@
 import type { Logger } from "../../diagnostics/log.ts";
 import { parseDomainXml } from "../../domain_xml/parse.ts";
 import type { Hypervisor } from "../../libvirt/hypervisor.ts";
+import type { Mode } from "../../model/dry_run.ts";
 import { Runstate } from "../../model/enums.ts";
 import { VirtxError } from "../../model/error.ts";
 import type { Libc } from "../../posix/libc.ts";
@@ -38,6 +39,7 @@ export async function dumpCore(
   o: CoreDumpOptions,
   uuid: string,
   { directory, libc }: DumpPlace,
+  { isDryRun }: Mode = {},
 ): Promise<string> {
   const { hypervisor, vms, work, clock, log } = o;
   return await work.exclusively(uuid, "dump", async () => {
@@ -50,9 +52,10 @@ export async function dumpCore(
       throw new VirtxError("no_space", `Cannot ${vms.what(uuid, "dump")}: ${why}`);
     }
     const path = `${directory}/${uuid}.${clock()}.core`;
+    if (isDryRun) return path;
     await o.guests.whilePaused(domain, () => hypervisor.dump(uuid, path));
     await vms.refresh(uuid);
     log.info("the memory of a guest is dumped", { vm: uuid, path });
     return path;
-  }, { onGuest: true });
+  }, { onGuest: true, isDryRun });
 }

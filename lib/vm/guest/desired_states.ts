@@ -134,6 +134,12 @@ export class DesiredStates {
     }
   }
 
+  /** The dry run of {@link stop}. */
+  async checkStop(vm: string, check: () => Promise<void>): Promise<void> {
+    const isOff = OFF.some((runstate) => runstate === this.#o.monitor.domain(vm)?.runstate);
+    if (!isOff || !await this.isWantedHere(vm)) await check();
+  }
+
   /** Records the stops that the storage did not take when they were asked for. */
   async catchUp(): Promise<void> {
     for (const vm of [...this.#unrecorded]) if (!this.#underWay.has(vm)) await this.#recordStop(vm);

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import { DRY_RUN, type Mode } from "../../model/dry_run.ts";
 import { requireContainedFiles } from "../ownership/contained_files.ts";
 import type { Equipment } from "../../host/equipment.ts";
 import { adaptingAll, equip, equipConsoles } from "./equipping.ts";
@@ -108,7 +109,7 @@ export class Guests {
     control?: OperationControl,
     lastCheck?: () => Promise<void>,
   ): Promise<void> {
-    const { hypervisor, storage, vms, holders, cloneBases, owners, knownDevices, lunGuests } = this.#o;
+    const { hypervisor, storage, vms, knownDevices, lunGuests } = this.#o;
     await this.#requireStorageToBoot(uuid, options);
     if (OFF.includes(vms.find(uuid, "start").runstate)) {
       await this.#o.runs.giveWay(uuid, { to: "a start", waits: false });
@@ -123,16 +124,7 @@ export class Guests {
       if (domain.xml.includes(variablesPath(uuid))) await storage.variables.prepare();
       await this.#o.iscsiLogins.preflight(domain, "start");
       await lunGuests.expect(writtenDevices(domain.xml));
-      await this.#o.desired.requireCurrent(uuid);
-      await holders.requireIdle(uuid, "start");
-      await cloneBases.requireNone(domain);
-      knownDevices.requireSame(domain, "start");
-      await owners.requireOwn(domain, "start");
-      await onStorage(
-        `Cannot ${vms.what(uuid, "start")}`,
-        () => requireKnownLayers(storage.layers, domain.xml),
-      );
-      await this.#o.lunHosts.admit(domain, vms.what(uuid, "start"));
+      await this.#requireOwn(domain);
       await knownDevices.take(domain);
       await this.#o.iscsiLogins.adopt(domain);
       const start = () =>
@@ -152,6 +144,44 @@ export class Guests {
     });
   }
 
+  /** The dry run of {@link boot}. */
+  async checkBoot(uuid: string, options: VmBootOptions): Promise<void> {
+    const { hypervisor, storage, vms, iscsiLogins, guestLeases } = this.#o;
+    await this.#requireStorageToBoot(uuid, options);
+    await this.#check(uuid, "start", OFF, async (domain) => {
+      const what = vms.what(uuid, "start");
+      await this.#continuing(domain, options);
+      await this.#bootingOnce(domain, options);
+      await equip(this.#o, domain, what);
+      await iscsiLogins.preflight(domain, "start");
+      await this.#requireOwn(domain, DRY_RUN);
+      await guestLeases.requireFree(domain, what);
+      const chains = await requireContainedFiles(
+        { hypervisor, reach: storage.reach },
+        domain,
+        `Cannot ${what}`,
+      );
+      // A real start leaves this to libvirt. That makes the UEFI variables if they are missing.
+      for (const path of chains.keys()) {
+        if (path === variablesPath(uuid) || await storage.modifiedAt(path) !== undefined) continue;
+        throw new VirtxError("conflict", `Cannot ${what}: "${path}" does not exist`);
+      }
+    });
+  }
+
+  /** Makes sure that this host may start the VM with its disks, and records that. */
+  async #requireOwn(domain: DefinedDomain, mode: Mode = {}): Promise<void> {
+    const { storage, vms, desired, holders, cloneBases, knownDevices, owners, lunHosts } = this.#o;
+    const what = vms.what(domain.uuid, "start");
+    await desired.requireCurrent(domain.uuid);
+    await holders.requireIdle(domain.uuid, "start", mode);
+    await cloneBases.requireNone(domain);
+    knownDevices.requireSame(domain, "start");
+    await owners.requireOwn(domain, "start", mode);
+    await onStorage(`Cannot ${what}`, () => requireKnownLayers(storage.layers, domain.xml));
+    await lunHosts.admit(domain, what, mode);
+  }
+
   /**
    * @param options force: 0 asks the guest; 1 ends its QEMU with SIGTERM; 2 ends it with
    * SIGKILL if needed
@@ -159,6 +189,27 @@ export class Guests {
   async shutdown(uuid: string, { force }: VmShutdownOptions): Promise<void> {
     if (force !== 0) return await this.#powerOff(uuid, force === 1);
     await this.#operate("VmShutdown", uuid, "stop", [Runstate.running], () => askToShutDown(this.#o, uuid));
+  }
+
+  /** The dry run of {@link shutdown}. By force, it waits neither for libvirt nor for other operations. */
+  async checkShutdown(uuid: string, { force }: VmShutdownOptions): Promise<void> {
+    if (force === 0) return await this.#check(uuid, "stop", [Runstate.running]);
+    const { vms, work } = this.#o;
+    const verb = force === 1 ? "stop" : "kill";
+    if (force === 1) work.requireService(vms.what(uuid, verb));
+    vms.requireState(uuid, verb, vms.find(uuid, verb).runstate, ACTIVE);
+  }
+
+  async checkSignal(uuid: string, { kind }: GuestSignal): Promise<void> {
+    await this.#check(uuid, SIGNAL_VERBS[kind], [Runstate.running]);
+  }
+
+  async checkPause(uuid: string): Promise<void> {
+    await this.#check(uuid, "pause", this.#pausable(uuid));
+  }
+
+  async checkResume(uuid: string): Promise<void> {
+    await this.#check(uuid, "resume", [Runstate.paused], (domain) => this.#requireOwnGuest(domain, DRY_RUN));
   }
 
   /** See VmUseCases.signal. */
@@ -173,10 +224,18 @@ export class Guests {
   }
 
   async pause(uuid: string): Promise<void> {
-    const { hypervisor, monitor } = this.#o;
-    // A guest that an I/O error has paused can be paused as well. The record of that keeps it so.
-    const allowed = monitor.ioPauses.has(uuid) ? [Runstate.running, Runstate.paused] : [Runstate.running];
-    await this.#operate("VmPause", uuid, "pause", allowed, () => hypervisor.suspend(uuid));
+    await this.#operate(
+      "VmPause",
+      uuid,
+      "pause",
+      this.#pausable(uuid),
+      () => this.#o.hypervisor.suspend(uuid),
+    );
+  }
+
+  /** A guest that an I/O error has paused can be paused as well. The record of that keeps it so. */
+  #pausable(uuid: string): readonly Runstate[] {
+    return this.#o.monitor.ioPauses.has(uuid) ? [Runstate.running, Runstate.paused] : [Runstate.running];
   }
 
   async resume(uuid: string): Promise<void> {
@@ -229,12 +288,11 @@ export class Guests {
 
   async #resume(domain: DefinedDomain): Promise<void> {
     const { uuid, xml } = domain;
-    const { hypervisor, holders, vms } = this.#o;
+    const { hypervisor, vms } = this.#o;
     const before = await hypervisor.state(uuid);
     const isAfterError = isPausedByIoError(before.state, before.reason);
     const resume = async () => {
-      if (isGuarded(xml)) await holders.requireLeasedGuest(uuid, "resume");
-      else await holders.requireOwnGuest(uuid, "resume");
+      await this.#requireOwnGuest(domain);
       if (isAfterError) await regainImages(this.#o, uuid, vms.what(uuid, "resume"));
       await this.#o.guestLeases.resume(domain, () => hypervisor.resume(uuid));
     };
@@ -245,6 +303,12 @@ export class Guests {
     await this.#o.guestVolumes.requireSame(domain, vms.what(uuid, "resume"));
     const hasNfs = heldDisks(xml).some((path) => this.#o.storage.isOnNfs(path));
     await resumeAfterIoError(hypervisor, uuid, { resume, what: vms.what(uuid, "resume"), hasNfs });
+  }
+
+  async #requireOwnGuest({ uuid, xml }: DefinedDomain, mode: Mode = {}): Promise<void> {
+    const { holders } = this.#o;
+    if (isGuarded(xml)) await holders.requireLeasedGuest(uuid, "resume", mode);
+    else await holders.requireOwnGuest(uuid, "resume", mode);
   }
 
   /**
@@ -291,6 +355,20 @@ export class Guests {
         await registrySync.publish(uuid);
       }
     }, { onGuest: true });
+  }
+
+  /** The dry run of an operation on a guest. */
+  async #check(
+    uuid: string,
+    verb: string,
+    allowed: readonly Runstate[],
+    check?: (domain: DefinedDomain) => Promise<void>,
+  ): Promise<void> {
+    const { vms, work } = this.#o;
+    await work.exclusively(uuid, verb, async () => {
+      const domain = await vms.require(uuid, verb, allowed);
+      await check?.(domain);
+    }, DRY_RUN);
   }
 
   /** What starts the guest from the memory of a snapshot, if that is asked for. */

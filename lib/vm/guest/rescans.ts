@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { rawLuns } from "../../domain_xml/raw_luns.ts";
 import type { Hypervisor } from "../../libvirt/hypervisor.ts";
+import type { Mode } from "../../model/dry_run.ts";
 import { Runstate } from "../../model/enums.ts";
 import { VirtxError } from "../../model/error.ts";
 import { toMiB } from "../../storage/image.ts";
@@ -32,7 +33,7 @@ export class Rescans {
   }
 
   /** See VmUseCases.rescan. It writes to no disk, and may be repeated after any failure. */
-  async rescan(uuid: string): Promise<readonly RescannedDisk[]> {
+  async rescan(uuid: string, { isDryRun }: Mode = {}): Promise<readonly RescannedDisk[]> {
     const { hypervisor, vms, work, iscsiLogins, knownDevices, registrySync } = this.#o;
     const verb = "rescan the LUNs of";
     return await work.exclusively(uuid, verb, async () => {
@@ -41,11 +42,12 @@ export class Rescans {
       await iscsiLogins.preflight({ uuid, xml }, verb);
       knownDevices.requireSame(domain, verb);
       const disks: RescannedDisk[] = [];
+      if (isDryRun) return disks;
       for (const [name, path] of rawLuns(xml)) disks.push(await this.#grow(uuid, name, path, verb));
       await knownDevices.take(domain); // from now on, a start refuses the old size
       await registrySync.publish(uuid);
       return disks;
-    }, { onGuest: true });
+    }, { onGuest: true, isDryRun });
   }
 
   async #grow(uuid: string, name: string, path: string, verb: string): Promise<RescannedDisk> {

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { BackedUpDisk, Backup, BackupOptions, Extent } from "../../model/backup.ts";
 import type { DiskUsage } from "../../model/disk_usage.ts";
+import type { Mode } from "../../model/dry_run.ts";
 import type { Image } from "../../model/image.ts";
 import type { SnapshotList, SnapshotOptions } from "../../model/snapshot.ts";
 import type { OperationControl } from "../operations/operation_handle.ts";
@@ -15,6 +16,8 @@ export interface SnapshotUseCases {
   delete(uuid: string, name: string, control?: OperationControl): Promise<void>;
   /** Drops the list of snapshots after other tools have merged their layers. It deletes no file. */
   forget(uuid: string, control?: OperationControl): Promise<void>;
+  /** Their dry runs. */
+  readonly check: Pick<SnapshotUseCases, "take" | "revert" | "delete" | "forget">;
 }
 
 /** Backups. Only {@link take} needs the VM's host. */
@@ -22,7 +25,9 @@ export interface BackupUseCases {
   /** Those of one VM, or of all, also of VMs that are deleted. The oldest first. */
   list(vm?: string): Promise<readonly Backup[]>;
   take(uuid: string, options: BackupOptions, control?: OperationControl): Promise<Backup>;
-  delete(vm: string, name: string): Promise<void>;
+  /** The dry run of {@link take}. */
+  checkTake(uuid: string, options: BackupOptions): Promise<void>;
+  delete(vm: string, name: string, mode?: Mode): Promise<void>;
   /** What has data from an offset on, or has changed since another backup. `next` is where to go on. */
   extents(
     disk: BackedUpDisk,
@@ -40,6 +45,8 @@ export interface BackupUseCases {
 export interface TemplateUseCases {
   /** Copies a VM of this host that is off into a new image. */
   make(uuid: string, name: string, control?: OperationControl): Promise<Image>;
+  /** The dry run of {@link make}. */
+  checkMake(uuid: string, name: string): Promise<void>;
   /** The VMs of all hosts that have a disk that is linked to an image. */
   dependents(name: string): Promise<readonly { readonly uuid: string; readonly name: string }[]>;
 }
@@ -48,7 +55,7 @@ export interface TemplateUseCases {
 export interface DiskSpaceUseCases {
   usage(uuid: string): Promise<readonly DiskUsage[]>;
   /** Frees the space of zeros in the thin files of a VM that is off. Tells how many MiB that was. */
-  sparsify(uuid: string, control?: OperationControl): Promise<{ readonly freed: number }>;
+  sparsify(uuid: string, control?: OperationControl, mode?: Mode): Promise<{ readonly freed: number }>;
 }
 
 /** Few hosts need these all the time, so their code is loaded by the first call. */

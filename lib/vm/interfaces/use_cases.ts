@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import type { Mode } from "../../model/dry_run.ts";
 import type {
   DefinitionPermissions,
   DefinitionVerdict,
@@ -44,7 +45,7 @@ export interface HostUseCases {
    * @param options force: remove it although VMs are registered there; their files stay
    * @throws VirtxError not_found; conflict: it is active, or has VMs; storage, unavailable
    */
-  remove(host: string, options: { readonly force: boolean }): Promise<void>;
+  remove(host: string, options: Mode & { readonly force: boolean }): Promise<void>;
 }
 
 /** What remains to be said after a successful change to a VM. */
@@ -76,6 +77,7 @@ export interface BegunMigration {
  * A client that disconnects does not stop a change half-way; only a cancellation through the control does.
  */
 export interface VmUseCases {
+  readonly check: VmChecks;
   /**
    * Provisions, defines and registers a VM. Warns of what may surprise, for example that it cannot start on
    * this host.
@@ -172,6 +174,24 @@ export interface VmUseCases {
   abortMigration(uuid: string): Promise<void>;
 }
 
+/**
+ * The dry runs of the {@link VmUseCases} with the same names. Each throws what the change would throw before
+ * it begins, and changes nothing. A text is a warning.
+ */
+export interface VmChecks {
+  boot(uuid: string, options: VmBootOptions): Promise<void>;
+  shutdown(uuid: string, options: VmShutdownOptions): Promise<void>;
+  pause(uuid: string): Promise<void>;
+  resume(uuid: string): Promise<void>;
+  signal(uuid: string, signal: GuestSignal): Promise<void>;
+  rescan(uuid: string): Promise<void>;
+  askAgent(uuid: string, task: AgentTask): Promise<void>;
+  delete(uuid: string, options: VmDeleteOptions, precondition?: Precondition): Promise<string | undefined>;
+  register(uuid: string): Promise<string | undefined>;
+  exportOva(uuid: string, path: string): Promise<void>;
+  abortMigration(uuid: string): Promise<void>;
+}
+
 /** What other hosts may ask of this one about migrations to it; see MigrationPeers. */
 export interface MigrationTargetUseCases {
   /** Whether this host can take a VM, and otherwise every obstacle. */
@@ -252,15 +272,17 @@ export interface LunUseCases {
   /** Returns a function that tells the state of a LUN, or undefined if the storage has not answered soon. */
   states(): Promise<(lun: Pick<UsedLun, "name" | "vms">) => LunState | undefined>;
   /** Names the one host that may use a LUN without a lease, or none. */
-  assign(id: string, host: string | undefined): Promise<void>;
+  assign(id: string, host: string | undefined, mode?: Mode): Promise<void>;
   /**
    * Switches its fence on or off.
    * @param path leads to the LUN on this host
    * @param vms those that have it, on any host
    */
-  fence(path: string, isOn: boolean, vms: readonly string[]): Promise<void>;
+  fence(path: string, isOn: boolean, vms: readonly string[], mode?: Mode): Promise<void>;
   /** @param path leads to the LUN on this host */
   wipe(id: string, path: string, options: WipeOptions, control?: OperationControl): Promise<void>;
+  /** The dry run of {@link wipe}. */
+  checkWipe(id: string, path: string, options: WipeOptions): Promise<void>;
 }
 
 /** The sessions of this host's kernel with iSCSI targets. Each method may be repeated. */
@@ -268,7 +290,7 @@ export interface IscsiSessionUseCases {
   login(node: IscsiNode): Promise<void>;
   rescan(): Promise<void>;
   /** @throws VirtxError conflict: this host or one of its VMs has a LUN of the target */
-  logout(node: IscsiNode): Promise<void>;
+  logout(node: IscsiNode, mode?: Mode): Promise<void>;
 }
 
 /** The files that one change deleted, as far as they are known. */
@@ -323,4 +345,7 @@ export interface TrashUseCases {
   empty(id: string, options: { readonly force?: boolean | undefined }): Promise<void>;
   /** Empties every entry that needs no force. */
   emptyAll(): Promise<EmptiedTrash>;
+  /** The dry runs of {@link restore} and {@link empty}. */
+  checkRestore(id: string): Promise<void>;
+  checkEmpty(id: string, options: { readonly force?: boolean | undefined }): Promise<void>;
 }

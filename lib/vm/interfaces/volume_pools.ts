@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import type { Mode } from "../../model/dry_run.ts";
 import type { PoolFault, PoolWarning } from "../../model/pool.ts";
 import type { DatedReport } from "../../storage/group_reports.ts";
 
@@ -23,13 +24,13 @@ export interface VolumePoolUseCases {
    * @param path leads to the LUN on this host
    * @throws VirtxError denied; disk_in_use; duplicate; conflict; leases_unavailable
    */
-  add(name: string, path: string): Promise<void>;
+  add(name: string, path: string, mode?: Mode): Promise<void>;
   /**
    * Makes the LUN of a pool without volumes an ordinary LUN again.
    * @param force leaves the LUN as it is, with its volumes. It need not be there
    * @throws VirtxError no_such_pool; conflict
    */
-  forget(name: string, force: boolean): Promise<void>;
+  forget(name: string, force: boolean, mode?: Mode): Promise<void>;
   /** Deletes a volume that no VM has. @throws VirtxError not_found; disk_in_use; lease_held */
-  deleteVolume(pool: string, name: string): Promise<void>;
+  deleteVolume(pool: string, name: string, mode?: Mode): Promise<void>;
 }

@@ -72,6 +72,15 @@ export class GuestLeases {
   }
 
   /**
+   * Makes sure that no host holds a lease that a start would need.
+   * @throws VirtxError lease_held, which names the holder
+   */
+  async requireFree({ uuid, xml }: DefinedDomain, what: string): Promise<void> {
+    const { storage } = this.#o;
+    await onStorage(`Cannot ${what}`, () => storage.leases.requireFree(planLeases(uuid, xml, storage).keys));
+  }
+
+  /**
    * Resumes a paused guest, which takes its leases again. Needs the VM's lock.
    * @throws VirtxError as {@link start}
    */

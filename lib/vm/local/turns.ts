@@ -7,6 +7,7 @@ interface Turn {
   readonly vm: string;
   /** Whether it works on the running guest, so that a forced power-off makes it pointless. */
   readonly onGuest: boolean;
+  readonly isDryRun: boolean;
   readonly giveUp: AbortController;
   /** A forced power-off of the guest; resolves if it succeeds. */
   cutOffBy: Promise<void> | undefined;
@@ -18,6 +19,8 @@ export interface TurnOptions {
   readonly what: string;
   /** Whether a forced power-off of the guest makes it pointless. */
   readonly onGuest?: boolean | undefined;
+  /** No operation gives way to a dry run. */
+  readonly isDryRun?: boolean | undefined;
   /** Ends the wait for the turn. */
   readonly signal?: AbortSignal | undefined;
 }
@@ -45,10 +48,10 @@ export class VmTurns {
   async run<T>(
     vm: string,
     task: () => Promise<T>,
-    { what, onGuest = false, signal }: TurnOptions,
+    { what, onGuest = false, isDryRun = false, signal }: TurnOptions,
   ): Promise<T> {
     const giveUp = new AbortController();
-    const turn: Turn = { vm, onGuest, giveUp, cutOffBy: undefined };
+    const turn: Turn = { vm, onGuest, isDryRun, giveUp, cutOffBy: undefined };
     const timer = setTimeout(() => giveUp.abort(this.#busy(vm)), this.#timeoutMs);
     const leave = () => giveUp.abort(signal?.reason);
     signal?.addEventListener("abort", leave);
@@ -81,7 +84,7 @@ export class VmTurns {
 
   /** Whether an operation waits for the one that is running on a VM. */
   isAwaited(vm: string): boolean {
-    return [...this.#turns].filter((turn) => turn.vm === vm).length > 1;
+    return [...this.#turns].filter((turn) => turn.vm === vm && !turn.isDryRun).length > 1;
   }
 
   /**

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { ChapSecrets } from "../../model/chap.ts";
+import type { Mode } from "../../model/dry_run.ts";
 import { VirtxError } from "../../model/error.ts";
 import { KeyedMutex } from "../../std/mutex.ts";
 import type { IscsiNode, OpenIscsi } from "../../storage/open_iscsi.ts";
@@ -39,7 +40,7 @@ export class IscsiSessions implements IscsiSessionUseCases {
     });
   }
 
-  async logout(node: IscsiNode): Promise<void> {
+  async logout(node: IscsiNode, { isDryRun }: Mode = {}): Promise<void> {
     const { initiator, storage, users } = this.#o;
     await this.#change(node, "log out of", async () => {
       const devices = initiator.devices(node.target);
@@ -47,7 +48,7 @@ export class IscsiSessions implements IscsiSessionUseCases {
         throw new VirtxError("disk_in_use", `its LUN "${path}" belongs to ${user}`);
       }
       for (const path of devices) await storage.requireFreeDevice(path);
-      await initiator.logout(node);
+      if (!isDryRun) await initiator.logout(node);
     });
   }
 

@@ -2,6 +2,7 @@
 import { ifReadable } from "../../domain_xml/if_readable.ts";
 import { parseDomainXml } from "../../domain_xml/parse.ts";
 import type { Leases } from "../../lease/leases.ts";
+import type { Mode } from "../../model/dry_run.ts";
 import { DiskDevice } from "../../model/enums.ts";
 import { VirtxError } from "../../model/error.ts";
 import { lunLeaseKey } from "../../model/lease_key.ts";
@@ -46,7 +47,12 @@ export class LunFences {
    * @param definitions those of the VMs that have it
    * @throws VirtxError conflict: it cannot be fenced
    */
-  async set(path: string, isOn: boolean, definitions: readonly string[] = []): Promise<void> {
+  async set(
+    path: string,
+    isOn: boolean,
+    definitions: readonly string[] = [],
+    { isDryRun }: Mode = {},
+  ): Promise<void> {
     const { lunRecords, storage } = this.#o;
     const name = storage.worldWideName(path);
     if (name === undefined || !isBelow(path, DEVICES_ROOT)) {
@@ -61,7 +67,7 @@ export class LunFences {
       );
     }
     // Without a fence, a reservation is not virtxd's. With one, a guest may depend on the registration.
-    if (isOn === (await this.fenced([path])).length > 0) return;
+    if (isDryRun || isOn === (await this.fenced([path])).length > 0) return;
     await this.#on({ path, name }, isOn ? register : clear);
     await changeLun(lunRecords, lunId(name), () => ({ fence: isOn || undefined }));
   }

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { leasesIn } from "../../domain_xml/leases.ts";
+import type { Mode } from "../../model/dry_run.ts";
 import { VirtxError } from "../../model/error.ts";
 import { lunLeaseKey } from "../../model/lease_key.ts";
 import { lunId } from "../../model/pool.ts";
@@ -56,12 +57,12 @@ export class LunHosts {
    * LUNs is the VM's from now on.
    * @throws VirtxError conflict: a LUN belongs to another host
    */
-  async admit(vm: Definition, what: string): Promise<void> {
+  async admit(vm: Definition, what: string, { isDryRun }: Mode = {}): Promise<void> {
     const { host, lunRecords } = this.#o;
     const luns = await this.#lunsOf(vm);
     requireNone(this.#objections(await this.#unleased(vm, luns, false), host, host), what);
     for (const { name, record } of luns) {
-      if (record.wipe) await changeLun(lunRecords, lunId(name), () => ({ wipe: undefined }));
+      if (record.wipe && !isDryRun) await changeLun(lunRecords, lunId(name), () => ({ wipe: undefined }));
     }
   }
 

@@ -3,6 +3,7 @@ import { unlessDefect } from "../../diagnostics/defect.ts";
 import type { Logger } from "../../diagnostics/log.ts";
 import { leasesIn } from "../../domain_xml/leases.ts";
 import type { HostMonitor } from "../../host/monitor.ts";
+import type { Mode } from "../../model/dry_run.ts";
 import { Runstate } from "../../model/enums.ts";
 import { lunLeaseKey } from "../../model/lease_key.ts";
 import { lunId } from "../../model/pool.ts";
@@ -75,16 +76,17 @@ export class LunService implements LunUseCases {
     };
   }
 
-  async assign(id: string, host: string | undefined): Promise<void> {
+  async assign(id: string, host: string | undefined, { isDryRun }: Mode = {}): Promise<void> {
     await this.#o.work.requireStorage("name the host of a LUN");
+    if (isDryRun) return;
     await this.#o.lunHosts.assign(id, host);
     this.#o.log.info("the host of a LUN was named", { lun: id, host });
   }
 
-  async fence(path: string, isOn: boolean, vms: readonly string[]): Promise<void> {
+  async fence(path: string, isOn: boolean, vms: readonly string[], mode: Mode = {}): Promise<void> {
     await this.#o.work.requireStorage(`change the fence of LUN "${path}"`);
     const recorded = await Promise.all(vms.map((vm) => this.#o.registry.everywhere(vm)));
-    await this.#o.fences.set(path, isOn, recorded.flat().map(({ xml }) => xml));
+    await this.#o.fences.set(path, isOn, recorded.flat().map(({ xml }) => xml), mode);
   }
 
   async wipe(id: string, path: string, options: WipeOptions, control?: OperationControl): Promise<void> {
@@ -92,6 +94,11 @@ export class LunService implements LunUseCases {
     await work.requireStorage(`wipe LUN "${path}"`);
     const request = { ...options, subject: id, luns: [{ path, mode: options.mode }] };
     await work.awaited(wipes.wipe(request, control));
+  }
+
+  async checkWipe(id: string, path: string, options: WipeOptions): Promise<void> {
+    await this.#o.work.requireStorage(`wipe LUN "${path}"`);
+    await this.#o.wipes.check({ ...options, subject: id, luns: [{ path, mode: options.mode }] });
   }
 
   async #readAll(): Promise<Recorded | undefined> {

@@ -115,6 +115,21 @@ export class LunWipes implements Disposable {
     await this.#run(luns, request.rate, control);
   }
 
+  /** The dry run of {@link wipe}. It opens no LUN, so it only knows the partitions that the kernel shows. */
+  async check({ luns, subject, partitioned }: WipeRequest): Promise<void> {
+    const { devices, leases } = this.#o.storage;
+    for (const lun of luns) {
+      try {
+        const name = await this.#nameHere(lun);
+        await this.requireUnused(lun.path, name, subject);
+        await leases.requireFree(keysOf(name, lun.path));
+        if (!partitioned && !isOfGuest(lun) && devices.isPartitioned(lun.path)) throw divided(name);
+      } catch (error) {
+        throw VirtxError.wrap(error, `Cannot wipe LUN "${lun.path}"`);
+      }
+    }
+  }
+
   /** Frees the LUNs of wipes that no longer run on this host. Their records tell that they are unfinished. */
   async recover(): Promise<void> {
     const { lunRecords, host, log } = this.#o;
@@ -149,12 +164,7 @@ export class LunWipes implements Disposable {
     { subject, partitioned }: WipeRequest,
   ): Promise<HeldLun> {
     const { storage: { devices, leases }, owners, host, log, fault } = this.#o;
-    const name = devices.wipeableName(path);
-    if (was !== undefined && !isSameDevice(was.identity, devices.find(path)?.identity ?? "")) {
-      const before = worldWideName(was.identity) ?? "another device";
-      throw new VirtxError("conflict", `it is ${name} here, and was ${before} ${whenKnown(was)}`);
-    }
-    await this.#requireHere(name);
+    const name = await this.#nameHere({ path, was });
     const id = crypto.randomUUID();
     const claim = new WipeClaim(this.#o, { id, name, subject, host, running: true });
     let lun: HeldLun | undefined = undefined;
@@ -169,14 +179,12 @@ export class LunWipes implements Disposable {
     claim.replaced(await owners.takeForWipe(subject, path, { id, lun: lunId(name) }));
     await fault?.("wipe.taken");
     await this.requireUnused(path, name, subject);
-    const keys = [lunLeaseKey(name), leaseKey(path) ?? ""].filter(isLeaseKey);
+    const keys = keysOf(name, path);
     await leases.requireFree(keys);
     await this.#o.fences.join([path]);
     const device = held.use(await devices.open(path, name, { exclusive: true }));
-    const isOfGuest = was !== undefined && !was.isNew;
-    if (!partitioned && !isOfGuest && (devices.isPartitioned(path) || await isDivided(device))) {
-      const how = `virtx storage wipe ${name} --partitioned`;
-      throw new VirtxError("conflict", `it has partitions or LVM volumes; if they are to go, say so: ${how}`);
+    if (!partitioned && !isOfGuest({ was }) && (devices.isPartitioned(path) || await isDivided(device))) {
+      throw divided(name);
     }
     const bytes = await device.bytes();
     await claim.begin();
@@ -184,11 +192,19 @@ export class LunWipes implements Disposable {
     return lun = { path, mode, device, bytes, claim, keys, outcome: "untouched" };
   }
 
-  /** @throws VirtxError conflict: no lease guards the LUN, and another host is named for it */
-  async #requireHere(name: string): Promise<void> {
+  /**
+   * The world-wide name of a LUN that this host may wipe.
+   * @throws VirtxError conflict: it is another one; or no lease guards it, and another host is named for it
+   */
+  async #nameHere({ path, was }: Omit<LunToWipe, "mode">): Promise<string> {
     const { lunRecords, storage, host, hostName } = this.#o;
+    const name = storage.devices.wipeableName(path);
+    if (was !== undefined && !isSameDevice(was.identity, storage.devices.find(path)?.identity ?? "")) {
+      const before = worldWideName(was.identity) ?? "another device";
+      throw new VirtxError("conflict", `it is ${name} here, and was ${before} ${whenKnown(was)}`);
+    }
     const named = (await lunRecords.read(lunId(name)))?.value?.host ?? host;
-    if (named === host || await storage.leases.areUsed()) return;
+    if (named === host || await storage.leases.areUsed()) return name;
     throw new VirtxError("conflict", `it belongs to host ${hostName(named)}; wipe it there`);
   }
 
@@ -239,6 +255,19 @@ export class LunWipes implements Disposable {
       log.info("LUN wiped", { path, mode, mib: Math.ceil(bytes / MIB) });
     }
   }
+}
+
+function keysOf(name: string, path: string): readonly string[] {
+  return [lunLeaseKey(name), leaseKey(path) ?? ""].filter(isLeaseKey);
+}
+
+function isOfGuest({ was }: Pick<LunToWipe, "was">): boolean {
+  return was !== undefined && !was.isNew;
+}
+
+function divided(name: string): VirtxError {
+  const how = `virtx storage wipe ${name} --partitioned`;
+  return new VirtxError("conflict", `it has partitions or LVM volumes; if they are to go, say so: ${how}`);
 }
 
 function again(name: string): string {

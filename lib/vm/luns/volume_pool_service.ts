@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { VolumePoolUseCases, VolumePoolView } from "../interfaces/volume_pools.ts";
+import type { Mode } from "../../model/dry_run.ts";
 import { VolumePoolWatch, type VolumePoolWatchOptions } from "./volume_pool_watch.ts";
 import type { VolumePools, VolumePoolsOptions } from "./volume_pools.ts";
 
@@ -23,16 +24,19 @@ export class VolumePoolService implements VolumePoolUseCases {
     return await this.watch.list();
   }
 
-  async add(name: string, path: string): Promise<void> {
-    await this.#change(`add pool ${name}`, (pools) => pools.add(name, path));
+  async add(name: string, path: string, mode?: Mode): Promise<void> {
+    await this.#change(`add pool ${name}`, (pools) => pools.add(name, path, mode));
   }
 
-  async forget(name: string, force: boolean): Promise<void> {
-    await this.#change(`forget pool ${name}`, (pools) => pools.forget(name, force));
+  async forget(name: string, force: boolean, mode?: Mode): Promise<void> {
+    await this.#change(`forget pool ${name}`, (pools) => pools.forget(name, force, mode));
   }
 
-  async deleteVolume(pool: string, name: string): Promise<void> {
-    await this.#change(`delete a volume of pool ${pool}`, (pools) => pools.deleteVolume(pool, name));
+  async deleteVolume(pool: string, name: string, { isDryRun }: Mode = {}): Promise<void> {
+    await this.#change(
+      `delete a volume of pool ${pool}`,
+      (pools) => isDryRun ? pools.checkDeleteVolume(pool, name) : pools.deleteVolume(pool, name),
+    );
   }
 
   async #change(what: string, task: (pools: VolumePools) => Promise<void>): Promise<void> {

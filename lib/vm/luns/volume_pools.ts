@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { logFailure } from "../../diagnostics/defect.ts";
 import type { Logger } from "../../diagnostics/log.ts";
+import type { Mode } from "../../model/dry_run.ts";
 import { isAway, VirtxError } from "../../model/error.ts";
 import { deviceKey, lunLeaseKey } from "../../model/lease_key.ts";
 import { poolId } from "../../model/pool.ts";
@@ -19,7 +20,7 @@ import type { LunWipes } from "./lun_wipes.ts";
 export interface VolumePoolsOptions {
   readonly storage: Pick<Storage, "volumes" | "volumePools" | "devices" | "leases">;
   readonly diskRecords: DiskRecords;
-  readonly owners: Pick<DiskOwners, "take" | "secure" | "release">;
+  readonly owners: Pick<DiskOwners, "take" | "secure" | "release" | "users">;
   readonly wipes: Pick<LunWipes, "requireUnused">;
   readonly log: Logger;
   readonly fault?: FaultHook | undefined;
@@ -37,7 +38,7 @@ export class VolumePools {
   }
 
   /** See VolumePoolUseCases.add. */
-  async add(name: string, path: string): Promise<void> {
+  async add(name: string, path: string, { isDryRun }: Mode = {}): Promise<void> {
     const { storage, owners, wipes, log, fault } = this.#o;
     await onStorage(`Cannot add LUN "${path}" as pool ${name}`, async () => {
       const { groups, mappings } = await storage.volumes();
@@ -48,8 +49,10 @@ export class VolumePools {
       await storage.leases.requireReady();
       await mappings.requireUsable();
       await wipes.requireUnused(path, pool.lun, poolOwner(name));
-      const before = await storage.volumePools.change(name, (now) => now ?? pool) ?? pool;
+      const before = (isDryRun ? known : await storage.volumePools.change(name, (now) => now ?? pool)) ??
+        pool;
       if (before.lun !== pool.lun) throw new VirtxError("duplicate", `LUN ${before.lun} has that name`);
+      if (isDryRun) return;
       await fault?.("pool.recorded");
       await groups.change(pool, async (lvm, { ready }) => {
         if (ready) return;
@@ -72,21 +75,20 @@ export class VolumePools {
   }
 
   /** See VolumePoolUseCases.forget. */
-  async forget(name: string, force: boolean): Promise<void> {
+  async forget(name: string, force: boolean, { isDryRun }: Mode = {}): Promise<void> {
     const { storage, log, fault } = this.#o;
     await onStorage(`Cannot forget pool ${name}`, async () => {
       const pool = await storage.volumePools.find(name);
       if (pool === undefined) throw new VirtxError("no_such_pool", "there is no such pool");
-      await (await storage.volumes()).groups.change(pool, async (lvm, { ready }) => {
+      const { groups } = await storage.volumes();
+      if (isDryRun) return requireNoVolumes(force || !pool.ready ? undefined : await groups.report(pool));
+      await groups.change(pool, async (lvm, { ready }) => {
         // A pool that is half added or half forgotten may have no group.
         const report = force ? undefined : await lvm.report().catch((error) => {
           if (!ready && error instanceof VirtxError && error.kind === "storage") return undefined;
           throw error;
         });
-        if (report !== undefined && report.volumes.length > 0) {
-          const names = listed(report.volumes.map((volume) => volume.name));
-          throw new VirtxError("conflict", `it has volumes: ${names}; virtx storage delete deletes them`);
-        }
+        requireNoVolumes(report);
         await storage.volumePools.change(name, (now) => now && { ...now, ready: false });
         await fault?.("pool.closed");
         if (report !== undefined) await lvm.removeGroup();
@@ -117,6 +119,19 @@ export class VolumePools {
     log.info("volume deleted", { path });
   }
 
+  /** The dry run of {@link deleteVolume}. */
+  async checkDeleteVolume(pool: string, name: string): Promise<void> {
+    const { storage, owners } = this.#o;
+    const path = volumePath({ pool, name });
+    await onStorage(`Cannot delete volume "${path}"`, async () => {
+      const { groups } = await storage.volumes();
+      const { volumes } = await groups.report(await groups.require(pool));
+      const user = (await owners.users([path], "", "any")).get(path);
+      if (user !== undefined) throw new VirtxError("disk_in_use", `it belongs to ${user}`);
+      if (!volumes.some((one) => one.name === name)) throw new VirtxError("not_found", "it does not exist");
+    });
+  }
+
   /** Removes the records of a pool. VMs can have its LUN again. */
   async #drop({ name, lun }: VolumePoolRecord): Promise<void> {
     await this.#o.diskRecords.update(
@@ -136,6 +151,14 @@ export class VolumePools {
       logFailure(log, "info", "the lease of a former pool stays", error, { pool: name });
     }
   }
+}
+
+function requireNoVolumes(
+  report: { readonly volumes: readonly { readonly name: string }[] } | undefined,
+): void {
+  if (report === undefined || report.volumes.length === 0) return;
+  const names = listed(report.volumes.map((volume) => volume.name));
+  throw new VirtxError("conflict", `it has volumes: ${names}; virtx storage delete deletes them`);
 }
 
 /** Makes the volume group of a pool, unless the LUN has it: from an earlier attempt, or after `force`. */

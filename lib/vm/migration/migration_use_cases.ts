@@ -6,6 +6,7 @@ import { operationsOf } from "../../domain_xml/parse.ts";
 import type { HostMonitor } from "../../host/monitor.ts";
 import type { Hypervisor } from "../../libvirt/hypervisor.ts";
 import { OFF } from "../../model/desired_state.ts";
+import type { Mode } from "../../model/dry_run.ts";
 import { MigrationState, MigrationType, Runstate } from "../../model/enums.ts";
 import { isAway, VirtxError } from "../../model/error.ts";
 import {
@@ -187,9 +188,9 @@ export class MigrationUseCases {
     return lastMigration(record, { here: monitor.uuid, job, isLeaving });
   }
 
-  async abort(uuid: string): Promise<void> {
+  async abort(uuid: string, mode?: Mode): Promise<void> {
     this.#o.vms.find(uuid, "abort the migration of");
-    await this.#o.migrations.abort(uuid);
+    await this.#o.migrations.abort(uuid, mode);
   }
 }
 

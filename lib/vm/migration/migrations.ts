@@ -3,6 +3,7 @@ import type { Inventory } from "../../cluster/inventory/inventory.ts";
 import { isDefect, logFailure, unlessDefect } from "../../diagnostics/defect.ts";
 import { operationsOf } from "../../domain_xml/parse.ts";
 import type { MigrationOptions, MigrationOutcome } from "../../libvirt/migration.ts";
+import type { Mode } from "../../model/dry_run.ts";
 import { MigrationState } from "../../model/enums.ts";
 import { errorMessage, VirtxError } from "../../model/error.ts";
 import type { Operation } from "../../model/operation.ts";
@@ -165,12 +166,13 @@ export class Migrations implements AsyncDisposable {
    * Aborts a migration and waits for its end.
    * @throws VirtxError conflict: there is none, or it ended otherwise; timeout
    */
-  async abort(vm: string): Promise<void> {
+  async abort(vm: string, { isDryRun }: Mode = {}): Promise<void> {
     const run = this.#runs.underWay(vm);
     const what = `Cannot ${this.#o.vms.what(vm, "abort the migration of")}`;
     if (run === undefined) {
       throw new VirtxError("not_migrating", `${what}: none is under way`);
     }
+    if (isDryRun) return;
     run.cancelled = true;
     run.info = { ...run.info, state: MigrationState.cancelling };
     this.#o.log.info("aborting a migration", { vm });

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import type { Mode } from "../../model/dry_run.ts";
 import type { Clock } from "../../std/clock.ts";
 import { inBackground } from "../../std/background.ts";
 import { isDefect, logFailure } from "../../diagnostics/defect.ts";
@@ -175,7 +176,7 @@ export class Operations implements Disposable {
    * Cancels an operation and waits for its end. What it has done is undone.
    * @throws VirtxError not_found; conflict: it cannot be cancelled, has ended, or ended otherwise; timeout
    */
-  async cancel(id: string): Promise<TrackedOperation> {
+  async cancel(id: string, { isDryRun }: Mode = {}): Promise<TrackedOperation> {
     const what = `Cannot cancel operation ${id}`;
     const entry = this.#entries.get(id);
     if (!entry) throw new VirtxError("no_such_operation", `${what}: no host knows it, or it is too long ago`);
@@ -184,6 +185,7 @@ export class Operations implements Disposable {
     if (!CANCELLABLE.includes(op) && await running.course.progress() === undefined) {
       throw new VirtxError("operation_not_cancellable", `${what}: ${op} cannot be cancelled`);
     }
+    if (isDryRun) return entry.operation;
     this.#o.log.info("cancelling an operation", { operation: id, op, vm: entry.operation.vm });
     running.course.cancel();
     if (!await settlesWithin(CANCEL_TIMEOUT_MS, running.done)) {

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { DiskUse } from "../../domain_xml/writable_disks.ts";
 import type { DefinedDomain, HostMonitor } from "../../host/monitor.ts";
+import type { Mode } from "../../model/dry_run.ts";
 import { isLunPath } from "../../model/iscsi.ts";
 import { deviceKey, imageKey } from "../../model/lease_key.ts";
 import { VirtxError } from "../../model/error.ts";
@@ -101,7 +102,7 @@ export class DiskOwners {
   async requireOwn(
     { uuid, xml }: DefinedDomain,
     verb: string,
-    { running = false, isDryRun = false } = {},
+    { running = false, isDryRun }: Mode & { readonly running?: boolean } = {},
   ): Promise<void> {
     const own = (disksOf(xml) ?? []).filter((path) => !running || !isLunPath(path));
     try {

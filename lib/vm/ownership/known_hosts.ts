@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { Cluster } from "../../cluster/cluster.ts";
 import type { Inventory } from "../../cluster/inventory/inventory.ts";
+import type { Mode } from "../../model/dry_run.ts";
 import type { Timers } from "../../std/timers.ts";
 import { inBackground } from "../../std/background.ts";
 import { logFailure, logPeriodicFailure } from "../../diagnostics/defect.ts";
@@ -122,7 +123,7 @@ export class KnownHosts implements HostUseCases, Disposable {
     return await this.#vms.get(host, vm, "host_away");
   }
 
-  async remove(host: string, { force }: { readonly force: boolean }): Promise<void> {
+  async remove(host: string, { force, isDryRun }: Mode & { readonly force: boolean }): Promise<void> {
     const { cluster, inventory, records, machines, bases, registry, refusal, log } = this.#o;
     const name = this.#nameOf(host);
     const what = `remove host "${name}"`;
@@ -138,6 +139,7 @@ export class KnownHosts implements HostUseCases, Disposable {
     const isRemoved = now !== undefined && now.value === undefined;
     if (left.length > 0 && !force && !isRemoved) throw this.#hasVms(host, what, left);
     this.#requireAway(host, what); // it may have come back in the meantime
+    if (isDryRun) return;
     await records.update(host, (now) => {
       const isFree = now !== undefined && now.value === undefined;
       return Promise.resolve(isFree ? undefined : { value: undefined });

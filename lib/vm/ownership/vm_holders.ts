@@ -3,6 +3,7 @@ import type { Inventory } from "../../cluster/inventory/inventory.ts";
 import type { HostMonitor } from "../../host/monitor.ts";
 import type { Hypervisor } from "../../libvirt/hypervisor.ts";
 import { logFailure } from "../../diagnostics/defect.ts";
+import type { Mode } from "../../model/dry_run.ts";
 import { Runstate } from "../../model/enums.ts";
 import { VirtxError } from "../../model/error.ts";
 import type { Logger } from "../../diagnostics/log.ts";
@@ -67,28 +68,25 @@ export class VmHolders {
    * @throws VirtxError `conflict`, which names the other host and the way out: that host has the VM, or has
    * had it and there is a saved memory here; `unavailable`: it cannot be found out now
    */
-  async require(vm: string, verb: string, { isDryRun = false } = {}): Promise<void> {
+  async require(vm: string, verb: string, mode: Mode = {}): Promise<void> {
     const what = `${verb} VM "${this.#o.vmName(vm)}"`;
-    const check = async (now: Generation<VmRecord> | undefined) => {
+    await this.#become(vm, async (now) => {
       if (now?.value !== undefined) await this.#requireOutOfDate(vm, now.value.host, what);
       if (now !== undefined) await this.#requireNoOldMemory(vm, now.value?.host, what);
-    };
-    if (!isDryRun) return void await this.#become(vm, check);
-    const now = await this.#o.records.read(vm);
-    if (now?.value?.host !== this.#o.monitor.uuid) await check(now);
+    }, mode);
   }
 
   /**
    * Does the same for a VM that is off here. In addition, no other host may run it, or have it while there is
    * a saved memory here, whatever is recorded: a host that writes no records may have taken it over.
    */
-  async requireIdle(vm: string, verb: string, { isDryRun = false } = {}): Promise<void> {
+  async requireIdle(vm: string, verb: string, mode: Mode = {}): Promise<void> {
     const what = `${verb} VM "${this.#o.vmName(vm)}"`;
     for (const host of this.#mayHave(vm, [])) {
       const found = await this.#requireNoGuest(vm, host, what);
       if (found !== "absent") await this.#requireNoOldMemory(vm, host, what);
     }
-    await this.require(vm, verb, { isDryRun });
+    await this.require(vm, verb, mode);
   }
 
   /**
@@ -122,7 +120,7 @@ export class VmHolders {
    * @throws VirtxError `conflict`: another host has it, or is about to; `unavailable`: it cannot be found out
    * now
    */
-  async take(vm: string, verb: string, others: readonly string[] = []): Promise<Held> {
+  async take(vm: string, verb: string, others: readonly string[] = [], mode: Mode = {}): Promise<Held> {
     const what = `${verb} VM "${this.#o.vmName(vm)}"`;
     const before = await this.#become(vm, async (now) => {
       const holder = now?.value?.host;
@@ -134,7 +132,7 @@ export class VmHolders {
           throw this.#early(host, now.ageMs, what);
         }
       }
-    }, { anew: true });
+    }, { ...mode, anew: true });
     return { giveBack: () => this.#set(vm, (host) => host === this.#o.monitor.uuid, before?.value) };
   }
 
@@ -143,7 +141,7 @@ export class VmHolders {
    * runs elsewhere, or has run there and there is a saved memory here.
    * @param target where it was migrating to: that host may not have its definition yet
    */
-  async insist(vm: string, verb: string, target?: string): Promise<void> {
+  async insist(vm: string, verb: string, target?: string, mode: Mode = {}): Promise<void> {
     const what = `${verb} VM "${this.#o.vmName(vm)}"`;
     const found = target === undefined ? undefined : await this.#look(vm, target, what);
     if (target !== undefined && found !== undefined && found !== "absent") {
@@ -152,7 +150,7 @@ export class VmHolders {
     await this.#become(vm, async (now) => {
       if (now?.value !== undefined) await this.#requireNoGuest(vm, now.value.host, what);
       if (now !== undefined) await this.#requireNoOldMemory(vm, now.value?.host, what);
-    });
+    }, mode);
   }
 
   /**
@@ -160,8 +158,8 @@ export class VmHolders {
    * now.
    * @throws VirtxError as {@link require}
    */
-  async requireOwnGuest(vm: string, verb: string): Promise<void> {
-    if (this.#mayHave(vm, []).size > 0) await this.require(vm, verb);
+  async requireOwnGuest(vm: string, verb: string, mode: Mode = {}): Promise<void> {
+    if (this.#mayHave(vm, []).size > 0) await this.require(vm, verb, mode);
   }
 
   /**
@@ -169,7 +167,7 @@ export class VmHolders {
    * another host may have taken the VM over, run it, and even deleted it.
    * @throws VirtxError as {@link require}
    */
-  async requireLeasedGuest(vm: string, verb: string): Promise<void> {
+  async requireLeasedGuest(vm: string, verb: string, mode: Mode = {}): Promise<void> {
     const what = `${verb} VM "${this.#o.vmName(vm)}"`;
     await this.#become(vm, async (now) => {
       if (now === undefined) return;
@@ -179,7 +177,7 @@ export class VmHolders {
         `Cannot ${what}: another host has deleted it, so its disks may have changed or belong to another VM; ` +
           `kill it, or if it is sure that they have not, virsh resume ${vm}`,
       );
-    });
+    }, mode);
   }
 
   /**
@@ -239,15 +237,15 @@ export class VmHolders {
   async #become(
     vm: string,
     check: (now: Generation<VmRecord> | undefined) => Promise<void>,
-    { anew = false } = {},
+    { anew = false, isDryRun }: Mode & { readonly anew?: boolean } = {},
   ): Promise<Generation<VmRecord> | undefined> {
     const { records, monitor, log, hostName } = this.#o;
     const before = await records.update(vm, async (now) => {
       if (now?.value?.host === monitor.uuid && !anew) return undefined;
       await check(now);
-      return { value: { vm, host: monitor.uuid } };
+      return isDryRun ? undefined : { value: { vm, host: monitor.uuid } };
     });
-    if (before?.value && before.value.host !== monitor.uuid) {
+    if (!isDryRun && before?.value && before.value.host !== monitor.uuid) {
       log.info("took over the record of a VM", { vm, from: hostName(before.value.host) });
     }
     return before;

@@ -4,6 +4,7 @@ import { chainsIn, readTree, withTree } from "../../domain_xml/snapshots.ts";
 import type { DefinedDomain } from "../../host/monitor.ts";
 import type { Hypervisor } from "../../libvirt/hypervisor.ts";
 import { OFF } from "../../model/desired_state.ts";
+import type { Mode } from "../../model/dry_run.ts";
 import type { Runstate } from "../../model/enums.ts";
 import { VirtxError } from "../../model/error.ts";
 import { vmLeaseKey } from "../../model/lease_key.ts";
@@ -44,6 +45,7 @@ export class LayeredVm implements AsyncDisposable {
     /** As it was at the beginning. */
     readonly domain: DefinedDomain,
     private readonly lease: AsyncDisposable | undefined,
+    private readonly mode: Mode,
   ) {}
 
   /** @throws VirtxError conflict: it is in another state, or another host or VM has it or its disks */
@@ -52,6 +54,7 @@ export class LayeredVm implements AsyncDisposable {
     uuid: string,
     verb: string,
     allowed: readonly Runstate[],
+    mode: Mode = {},
   ): Promise<LayeredVm> {
     const { hypervisor, storage, vms, holders, owners, desired } = o;
     const domain = { ...await vms.require(uuid, verb, allowed), xml: await hypervisor.definition(uuid) };
@@ -59,13 +62,17 @@ export class LayeredVm implements AsyncDisposable {
     const refuse = (why: string) => new VirtxError("conflict", `${cannot}: ${why}`);
     if (await desired.isLeftOver(uuid)) throw refuse("another host has restarted it");
     if (!await hypervisor.isPersistent(uuid)) throw refuse("it has a guest, but no definition");
-    await (isOff ? holders.requireIdle(uuid, verb) : holders.require(uuid, verb));
-    await owners.requireOwn(domain, verb, { running: true });
+    await (isOff ? holders.requireIdle(uuid, verb, mode) : holders.require(uuid, verb, mode));
+    await owners.requireOwn(domain, verb, { ...mode, running: true });
     // That memory would go on with the files of then.
     if ((await hypervisor.kept(uuid)).managedSave) throw refuse("it has a saved memory; start it first");
+    if (mode.isDryRun) {
+      if (isOff) await onStorage(cannot, () => storage.leases.requireFree([vmLeaseKey(uuid)]));
+      return new LayeredVm(o, domain, undefined, mode);
+    }
     await vms.endCrashed(domain);
     const hold = () => storage.leases.hold([vmLeaseKey(uuid)], uuid);
-    return new LayeredVm(o, domain, isOff ? await onStorage(cannot, hold) : undefined);
+    return new LayeredVm(o, domain, isOff ? await onStorage(cannot, hold) : undefined, mode);
   }
 
   get uuid(): string {
@@ -101,7 +108,7 @@ export class LayeredVm implements AsyncDisposable {
       );
     }
     await requireKnownLayers(storage.layers, xml);
-    await registry.write(this.uuid, xml);
+    if (!this.mode.isDryRun) await registry.write(this.uuid, xml);
     return { xml, live, tree, chains, used };
   }
 

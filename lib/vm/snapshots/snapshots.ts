@@ -6,6 +6,7 @@ import { markChange } from "../../domain_xml/marks.ts";
 import { chainsIn, continuedXml, readTree, withNewGeneration } from "../../domain_xml/snapshots.ts";
 import type { DefinedDomain } from "../../host/monitor.ts";
 import { OFF } from "../../model/desired_state.ts";
+import { DRY_RUN, type Mode } from "../../model/dry_run.ts";
 import { Runstate } from "../../model/enums.ts";
 import { errorMessage, VirtxError } from "../../model/error.ts";
 import { layerId, type SnapshotList, type SnapshotOptions } from "../../model/snapshot.ts";
@@ -19,7 +20,7 @@ import type { SnapshotUseCases } from "../interfaces/disk_use_cases.ts";
 import type { VmTurns } from "../local/turns.ts";
 import type { OperationControl } from "../operations/operation_handle.ts";
 import { LayeredVm, type LayeredVmOptions } from "./layered_vm.ts";
-import { takeSnapshot, withNewTops } from "./taking.ts";
+import { checkSnapshot, takeSnapshot, withNewTops } from "./taking.ts";
 import { ALL, QUICK, Tidying, URGENT } from "./tidying.ts";
 
 /** Dependencies of {@link Snapshots}. */
@@ -118,14 +119,7 @@ export class Snapshots implements SnapshotUseCases {
 
   async forget(uuid: string, control?: OperationControl): Promise<void> {
     await this.#change(uuid, "forget the snapshots of", STEADY, control, async (vm) => {
-      const chains = chainsIn(vm.domain.xml);
-      const layered = [...chains].find(([, chain]) => chain.length > 1);
-      if (layered !== undefined) {
-        const why =
-          `disk "${layered[0]}" still has their layers; delete the snapshots, or merge the layers ` +
-          "first (virsh blockcommit --active --pivot)";
-        throw new VirtxError("conflict", why);
-      }
+      requireNoLayers(vm);
       // Layers that the definition does not mention would keep the VM from starting.
       const { hypervisor, storage: { layers } } = this.#o;
       const left = await Promise.all(imageDisks(vm.domain.xml).map((disk) => layers.over(disk)));
@@ -135,6 +129,15 @@ export class Snapshots implements SnapshotUseCases {
       control?.warn("their files stay beside the disks, with .layer- in their names");
     });
   }
+
+  readonly check: SnapshotUseCases["check"] = {
+    take: (uuid, options) =>
+      this.#change(uuid, "take a snapshot of", STEADY, DRY_RUN, (vm) => checkSnapshot(this.#o, vm, options)),
+    revert: (uuid, name) => this.#change(uuid, "revert", OFF, DRY_RUN, (vm) => requireSnapshot(vm, name)),
+    delete: (uuid, name) =>
+      this.#change(uuid, "delete a snapshot of", STEADY, DRY_RUN, (vm) => requireSnapshot(vm, name)),
+    forget: (uuid) => this.#change(uuid, "forget the snapshots of", STEADY, DRY_RUN, requireNoLayers),
+  };
 
   /** Goes on with what a crash, another host or another operation has left. */
   async tidy(uuid: string): Promise<void> {
@@ -189,15 +192,15 @@ export class Snapshots implements SnapshotUseCases {
     uuid: string,
     verb: string,
     allowed: readonly Runstate[],
-    control: OperationControl | undefined,
-    task: (vm: LayeredVm) => Promise<void>,
+    { signal, isDryRun }: Mode & { readonly signal?: AbortSignal } = {},
+    task: (vm: LayeredVm) => Promise<void> | void,
   ): Promise<void> {
     const { vms, work, requireNoBackup } = this.#o;
     await work.onStorage(uuid, verb, async () => {
       requireNoBackup(uuid, vms.what(uuid, verb));
-      await using vm = await LayeredVm.open(this.#o, uuid, verb, allowed);
-      await onStorage(`Cannot ${vms.what(uuid, verb)}`, () => task(vm));
-    }, { signal: control?.signal });
+      await using vm = await LayeredVm.open(this.#o, uuid, verb, allowed, { isDryRun });
+      await onStorage(`Cannot ${vms.what(uuid, verb)}`, async () => await task(vm));
+    }, { signal, isDryRun });
   }
 
   /** A merge gives way to any other operation on the VM, and is begun again later. */
@@ -230,6 +233,20 @@ export class Snapshots implements SnapshotUseCases {
       return errorMessage(error).replace("not now: ", "");
     }
   }
+}
+
+function requireNoLayers({ domain }: LayeredVm): void {
+  const [disk] = [...chainsIn(domain.xml)].find(([, chain]) => chain.length > 1) ?? [];
+  if (disk === undefined) return;
+  throw new VirtxError(
+    "conflict",
+    `disk "${disk}" still has their layers; delete the snapshots, or merge the layers ` +
+      "first (virsh blockcommit --active --pivot)",
+  );
+}
+
+async function requireSnapshot(vm: LayeredVm, name: string): Promise<void> {
+  find((await vm.look()).tree, name);
 }
 
 function find(tree: trees.SnapshotTree, name: string): trees.SnapshotRecord {

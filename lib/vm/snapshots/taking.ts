@@ -63,6 +63,14 @@ export async function takeSnapshot(
   if (hasLocalTpm(state.xml) && !memory) control?.warn("the state of its TPM is not in the snapshot");
 }
 
+/** The dry run of {@link takeSnapshot}. */
+export async function checkSnapshot(o: Options, vm: LayeredVm, options: SnapshotOptions): Promise<void> {
+  const state = await vm.look();
+  const [disk = ""] = await chosenDisks(o, vm.uuid, state, options);
+  if (!options.memory) return;
+  await o.storage.layers.requireRoom(disk, parseDomainXml(state.live ?? "").def.memory.total);
+}
+
 /** Creates an empty layer over each of these. Returns the tree with them as tops, which is not saved yet. */
 export async function withNewTops(
   { storage: { layers }, fault }: LayeredVmOptions,

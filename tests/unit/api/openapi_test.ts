@@ -82,7 +82,21 @@ Deno.test("a change that has no dry run refuses the parameter, before anything i
     .filter(({ method, parameters = [] }) =>
       method !== "GET" && !parameters.some(({ name }) => name === "dry_run")
     );
-  assert.ok(changes.length > 40);
+  // The others change nothing, or only the sender's own membership or session.
+  assert.deepEqual(
+    changes.filter(({ tags }) => !tags?.includes("Between hosts")).map((one) => one.operationId),
+    [
+      "IscsiDiscover",
+      "StorageCheck",
+      "PlacementRank",
+      "PlacementPlan",
+      "PlacementRebalancing",
+      "SessionBegin",
+      "SessionEnd",
+      "FenceDeviceTest",
+      "HostJoin",
+    ],
+  );
   for (const { operationId, method, path, requestBody } of changes) {
     const url = `${path.replace(/\{\w+\}/, numberedUuid(1))}?dry_run=true`;
     const response = await call(method, url, requestBody?.content["application/json"]?.example);

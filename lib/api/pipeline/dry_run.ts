@@ -1,0 +1,46 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import { respondEmpty } from "../../http/respond.ts";
+import { addWarning } from "../../http/warning.ts";
+import { onStorage } from "./on_storage.ts";
+import type { Responsive } from "../../posix/files.ts";
+import * as z from "../../wire/zod.ts";
+import type { Operation, OperationHandler } from "./operation.ts";
+
+const PARAMETER = {
+  dry_run: z.enum(["true", "false"]).optional().openapi({
+    description: "true: only check it, and change nothing. The answer is 204, or the error of the change",
+  }),
+};
+const ONLY_PARAMETER = z.strictObject(PARAMETER);
+
+const PASSED = "With dry_run: nothing speaks against it";
+
+/** The dry run of a change of which nothing can be checked but the request and its sender. */
+export const ONLY_THE_REQUEST = (): void => {};
+
+/**
+ * Gives an operation the parameter `dry_run`, if it has {@link Operation.dryRun}. A dry run never reaches the
+ * handler.
+ * @param storage the client of a dry run that waits for the storage is answered when that hangs
+ */
+export function withDryRun<Query extends z.ZodObject, Body extends z.ZodType>(
+  operation: Operation<Query, Body>,
+  handler: OperationHandler<Query, Body>,
+  storage: Responsive,
+): readonly [Operation<Query, Body>, OperationHandler<Query, Body>] {
+  const { dryRun, answers } = operation;
+  if (dryRun === undefined) return [operation, handler];
+  // The handler does not read the parameter, so its type need not have it.
+  const query = (operation.query?.extend(PARAMETER) ?? ONLY_PARAMETER) as unknown as Query;
+  const description = answers[204] ? `${answers[204].description}. ${PASSED}` : PASSED;
+  return [
+    { ...operation, query, answers: { ...answers, 204: { ...answers[204], description } } },
+    async (input) => {
+      if (input.query.dry_run !== "true") return await handler(input);
+      const check = async () => await dryRun(input);
+      const needsStorage = operation.failures?.includes("storage");
+      const warning = await (needsStorage ? onStorage(storage, "make a dry run", check) : check());
+      return addWarning(respondEmpty(204), typeof warning === "string" ? warning : undefined);
+    },
+  ];
+}

@@ -1,0 +1,258 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+/** Each request is sent as a dry run, and then for real. The first must change nothing, and predict the second. */
+import assert from "node:assert/strict";
+import { DiskManagement, DiskProvisioning } from "../../lib/model/enums.ts";
+import { poolId } from "../../lib/model/pool.ts";
+import { LabCluster } from "../lab/support/lab_cluster.ts";
+import { untilJoined } from "../lab/support/leased_lab.ts";
+import { Lun } from "../lab/support/lun.ts";
+import { TestLab } from "../lab/support/test_lab.ts";
+import { BMC_PASSWORD, BMC_USER, emptyMachine, RedfishBmc } from "../support/bmc.ts";
+import { dependentSteps } from "../support/dependent_steps.ts";
+import { disk, SMALL_VMDEF } from "../support/vmdef_examples.ts";
+
+/** Prints all that a request could change on a host. It leaves out what changes by itself, like leases. */
+const STATE = `
+find /vms /var/lib/virtxd /etc/libvirt/qemu -type f \\
+  -not -path '/vms/lock/*' -not -path '*/audit/*' -not -path '*/alive/*' -not -path '*/ha/hosts/*' \\
+  -not -name '*.tmp' | sort | xargs -r cksum 2> /dev/null
+virsh list --all`;
+
+/** Dry runs with an answer of their own have their own tests. */
+const PARAMETER = /^true: only check it/;
+
+Deno.test("a dry run changes nothing, and is refused like its change", async (t) => {
+  await using lun = await Lun.create(64, "naa.600140500000000000000000000000d7");
+  await using lab = await TestLab.up({ hosts: 2, sanlock: true });
+  for (const n of [1, 2]) await lun.map(lab.host(n), "/dev/mapper/data");
+  await using cluster = await LabCluster.start(lab, { args: ["--block-devices", "/dev/mapper/*"] });
+  await untilJoined(cluster);
+  const [one, two, nobody] = [cluster.uuid(1), cluster.uuid(2), crypto.randomUUID()];
+  const step = dependentSteps(t);
+  const state = async () =>
+    (await Promise.all([1, 2].map((n) => lab.host(n).run(["sh", "-c", STATE])))).flatMap(({ stdout }) =>
+      stdout.split("\n")
+    );
+  const asked = new Set<string>();
+
+  /** Host 2 is asked, so most requests are forwarded. */
+  async function send(request: string, body: unknown) {
+    const [method = "", path = ""] = request.split(" ");
+    const headers = { "content-type": "application/json" };
+    const response = await cluster.daemon(2).fetch(path, {
+      method,
+      headers,
+      body: JSON.stringify(body ?? null),
+    });
+    const text = await response.text();
+    const answer = text === "" ? undefined : JSON.parse(text);
+    const refusal = response.ok ? undefined : `${answer.code}: ${answer.detail}`;
+    return { status: response.status, answer, refusal, operation: response.headers.get("x-virtx-operation") };
+  }
+
+  /** Returns why the dry run is refused, if it is. */
+  async function dry(request: string, body?: unknown): Promise<string | undefined> {
+    asked.add(request.replace(/\?.*/, ""));
+    const before = await state();
+    const { status, refusal } = await send(
+      `${request}${request.includes("?") ? "&" : "?"}dry_run=true`,
+      body,
+    );
+    const changed = new Set(before).symmetricDifference(new Set(await state()));
+    assert.deepEqual([...changed], [], request);
+    if (refusal === undefined) assert.equal(status, 204, request);
+    return refusal;
+  }
+
+  async function passes(request: string, body?: unknown) {
+    assert.equal(await dry(request, body), undefined, request);
+    const real = await send(request, body);
+    assert.equal(real.refusal, undefined, request);
+    return real;
+  }
+
+  async function fails(request: string, body: unknown, reason: RegExp): Promise<void> {
+    const refusal = await dry(request, body);
+    assert.match(refusal ?? `${request} passes`, reason);
+    assert.equal((await send(request, body)).refusal, refusal);
+  }
+
+  /** For a change that cannot be repeated. */
+  async function passesOnce(request: string, body: unknown, reason: RegExp) {
+    const real = await passes(request, body);
+    await fails(request, body, reason);
+    return real;
+  }
+
+  const thin = { man: DiskManagement.managed, prov: DiskProvisioning.thin, size: 8 };
+  const vmdef = { ...SMALL_VMDEF, osdisk: disk("/vms/ds/small.qcow2", thin) };
+  const uuid = await cluster.daemon(1).json<string>("POST", "/vms", { vmdef, host: one });
+  const vm = `/vms/${uuid}`;
+  await cluster.agreed();
+
+  await step("run states", async () => {
+    await fails(`POST ${vm}/runstate/reset`, null, /wrong_state/);
+    await lab.host(1).exec(["mv", "/vms/ds/small.qcow2", "/vms/ds/away"]);
+    assert.match(await dry(`POST ${vm}/runstate/boot`) ?? "", /"\/vms\/ds\/small.qcow2" does not exist/);
+    await lab.host(1).exec(["mv", "/vms/ds/away", "/vms/ds/small.qcow2"]);
+    await fails(`POST ${vm}/runstate/boot`, { snapshot: "none" }, /no_such_snapshot/);
+    await passesOnce(`POST ${vm}/runstate/boot`, null, /wrong_state/);
+    await passesOnce(`POST ${vm}/runstate/pause`, null, /wrong_state/);
+    await passesOnce(`DELETE ${vm}/runstate/pause`, null, /wrong_state/);
+    for (const signal of ["reset", "nmi", "rescan"]) await passes(`POST ${vm}/runstate/${signal}`);
+    await passes(`POST ${vm}/runstate/keys`, { keys: ["a"] });
+    await passes(`POST ${vm}/dump`);
+    await fails(`DELETE ${vm}/runstate/migrate`, null, /not_migrating/);
+    await fails(`POST ${vm}/guest/password`, { user: "root", password: "secret" }, /no_guest_agent/);
+    await fails(`POST ${vm}/guest/sshkeys`, { user: "root", keys: ["key"] }, /no_guest_agent/);
+    for (const task of ["trim", "time"]) await fails(`POST ${vm}/guest/${task}`, null, /no_guest_agent/);
+    await fails(`DELETE ${vm}`, null, /wrong_state/);
+    await fails(`POST ${vm}/disks/sparsify`, null, /wrong_state/);
+    await fails(`POST /leases/${uuid}/break`, null, /lease_held/);
+  });
+
+  await step("snapshots and backups", async () => {
+    await passesOnce(`POST ${vm}/snapshots`, { name: "a", memory: true }, /duplicate/);
+    await fails(`POST ${vm}/snapshots/revert`, { name: "a" }, /wrong_state/);
+    await fails(`POST ${vm}/snapshots/forget`, null, /still has their layers/);
+    await fails(`POST ${vm}/backups`, { pool: "/vms/ds/none" }, /no_such_pool/);
+    const first = await passes(`POST ${vm}/backups`), second = await passes(`POST ${vm}/backups`);
+    await fails(`DELETE ${vm}/backups?name=${first.answer.name}`, null, /builds on it/);
+    await passesOnce(`DELETE ${vm}/backups?name=${second.answer.name}`, null, /no_such_backup/);
+    await fails(`DELETE /operations/${first.operation}`, null, /operation_ended/);
+    await passesOnce(`DELETE ${vm}/runstate/boot`, { force: 2 }, /wrong_state/);
+    await passes(`POST ${vm}/snapshots/revert`, { name: "a" });
+    await passesOnce(`DELETE ${vm}/snapshots?name=a`, null, /no_such_snapshot/);
+    await passes(`POST ${vm}/snapshots/forget`);
+    await passes(`POST ${vm}/backups`);
+    await passes(`POST ${vm}/disks/sparsify`);
+    await passes(`POST /leases/${uuid}/break`);
+  });
+
+  await step("images and defaults", async () => {
+    await passesOnce(`POST ${vm}/template`, { name: "gold" }, /duplicate/);
+    await passesOnce(`POST ${vm}/ova`, { path: "/vms/ds/small.ova" }, /that file exists/);
+    await fails("POST /images", { name: "none", from: "/vms/ds/none.qcow2" }, /does not exist/);
+    await passesOnce("POST /images", { name: "plain", from: "/vms/ds/small.qcow2" }, /duplicate/);
+    await passesOnce("DELETE /images/plain", null, /no_such_image/);
+    await passes("PUT /defaults/presets/big", { flags: { cpus: ["4"] } });
+    await passesOnce("DELETE /defaults/presets/big", null, /there is none/);
+    await passes("PUT /defaults/catalogue", { url: "https://images.example.org" });
+  });
+
+  await step("registration and the trash", async () => {
+    await passes(`PUT ${vm}/register`, { host: one });
+    await fails(`PUT ${vm}/register`, { host: two }, /vm_on_other_host/);
+    await lab.host(1).exec(["virsh", "undefine", uuid]);
+    await passes(`PUT ${vm}/register`, { host: one });
+    const entry = async () =>
+      (await cluster.daemon(1).json<{ items: { id: string }[] }>("GET", "/trash")).items[0]?.id;
+    await passes(`DELETE ${vm}`, { deletestorage: true });
+    await lab.host(1).exec(["touch", "/vms/ds/small.qcow2"]);
+    await fails(`POST /trash/${await entry()}/restore`, { host: one }, /move it away first/);
+    await lab.host(1).exec(["rm", "/vms/ds/small.qcow2"]);
+    await passesOnce(`POST /trash/${await entry()}/restore`, { host: one }, /no_such_trash_entry/);
+    await passes(`DELETE ${vm}`, { deletestorage: true });
+    await passesOnce(`DELETE /trash/${await entry()}`, null, /no_such_trash_entry/);
+    await passes("DELETE /trash");
+  });
+
+  await step("storage", async () => {
+    const path = `/storage/${lun.id}`, pool = `/storage/${poolId("/dev/virtxd.fast")}`;
+    await fails(`PUT ${path}/host`, { host: nobody }, /no_such_host/);
+    await passes(`PUT ${path}/host`, { host: one });
+    await passes(`DELETE ${path}/host`);
+    await passes(`PUT ${path}/fence`, { fence: false });
+    await lun.fill();
+    assert.equal(await dry(`POST ${path}/wipe`, { mode: "zero" }), undefined);
+    assert.equal(await lun.filledMiB(), lun.mib);
+    await passes(`POST ${path}/wipe`, { mode: "zero" });
+    await passes(`POST ${path}/pool`, { name: "fast" });
+    await fails(`POST ${path}/wipe`, { mode: "zero" }, /disk_in_use/);
+    await fails(`DELETE ${pool}/volumes?name=none`, null, /it does not exist/);
+    await passesOnce(`DELETE ${pool}`, null, /no_such_pool/);
+    await fails("POST /storage", { path: "/vms/ds/none" }, /its check has failed/);
+    await passes(`PUT /devices/allowed/${lun.name}`);
+    await passesOnce(`DELETE /devices/allowed/${lun.name}`, null, /not in the cluster's list/);
+    // These hosts have no open-iscsi.
+    const node = { portal: "192.0.2.5", target: "iqn.2026-01.org.example:disks" };
+    for (const verb of ["login", "logout"]) await dry(`POST /hosts/${one}/iscsi/${verb}`, node);
+    await dry(`POST /hosts/${one}/iscsi/rescan`);
+  });
+
+  await step("access and secrets", async () => {
+    const token = { name: "ci", role: "viewer", expires: Date.now() + 3_600_000 };
+    await passesOnce("POST /tokens", token, /token_exists/);
+    await passesOnce("DELETE /tokens/ci", null, /no_such_token/);
+    const issuer = "https://id.example.org";
+    await passes("PUT /oidc", {
+      issuer,
+      keys: `${issuer}/keys`,
+      client: "virtx",
+      claim: "groups",
+      roles: { viewer: ["a"], operator: [], admin: [] },
+    });
+    await passes("DELETE /oidc");
+    const secret = { value: "correct-horse-16", chap: { portal: "192.0.2.5:3260", user: "virtx" } };
+    await passes("PUT /secrets/san", secret);
+    await fails("PUT /secrets/other", secret, /set that one/);
+    await passes("PUT /secrets/seed/cloud-init", { value: "#cloud-config\n" });
+    await passesOnce("DELETE /secrets/san", null, /there is none/);
+    await passes("POST /cluster/invitations");
+  });
+
+  await step("hosts", async () => {
+    await passes(`PUT /hosts/${one}/settings`, { tags: ["ssd"] });
+    await fails(`PUT /hosts/${nobody}/settings`, { tags: ["ssd"] }, /no_such_host/);
+    await lab.host(1).exec(["mkdir", "-p", "/srv/share"]);
+    await passes(`POST /hosts/${one}/mappings`, { name: "share", kind: "directory", source: "/srv/share" });
+    await passesOnce(`DELETE /hosts/${one}/mappings?name=share`, null, /this host has none/);
+    await using bmc = await RedfishBmc.start([emptyMachine(two)], {
+      hostname: lab.host(1).address.replace(/\d+$/, "1"),
+    });
+    const device = {
+      address: bmc.address,
+      fingerprint: bmc.fingerprint,
+      user: BMC_USER,
+      password: BMC_PASSWORD,
+    };
+    await fails(`PUT /hosts/${two}/fence-device`, { ...device, password: "wrong" }, /password/);
+    await passes(`PUT /hosts/${two}/fence-device`, device);
+    await passesOnce(`DELETE /hosts/${two}/fence-device`, null, /no fence device/);
+    await fails(`POST /hosts/${one}/confirm-dead`, null, /host_alive/);
+    await fails(`DELETE /hosts/${one}`, null, /active/);
+    assert.equal(await dry(`DELETE /hosts/${two}?force=true`), undefined);
+    await dry("POST /cluster/gossip-key");
+    assert.equal(await dry("POST /cluster/recertification"), undefined);
+    assert.equal(await dry("PUT /loglevel", { level: "debug" }), undefined);
+    assert.deepEqual(await cluster.daemon(2).json("GET", "/loglevel"), { level: "info" });
+    assert.equal(await dry(`DELETE /hosts/${one}/drain`), undefined);
+  });
+
+  await step("high availability", async () => {
+    const other = await cluster.daemon(1).json<string>("POST", "/vms", { vmdef, host: one });
+    await cluster.agreed();
+    await fails(`PUT /vms/${other}/ha`, null, /ha_unfit/);
+    await passes(`PUT /vms/${other}/ha`, { nowatchdog: true });
+    await fails(`POST /hosts/${one}/ha/evict`, null, /not isolated/);
+    await passes("PUT /ha/freeze", { seconds: 600, reason: "test" });
+    await passes("DELETE /ha/freeze");
+    await passes(`DELETE /vms/${other}/ha`);
+  });
+
+  await step("no operation is left out", async () => {
+    type Paths = Record<string, Record<string, { parameters?: { description?: string }[] }>>;
+    const { paths } = await cluster.daemon(1).json<{ paths: Paths }>("GET", "/openapi.json");
+    const all = Object.entries(paths).flatMap(([path, item]) =>
+      Object.entries(item)
+        .filter(([, { parameters = [] }]) =>
+          parameters.some(({ description = "" }) => PARAMETER.test(description))
+        )
+        .map(([method]) => `${method.toUpperCase()} ${path}`)
+    );
+    const isAsked = (operation: string) =>
+      [...asked].some((request) => new RegExp(`^${operation.replace(/\{\w+\}/, "[^/]+")}$`).test(request));
+    assert.ok(all.length > 60);
+    assert.deepEqual(all.filter((operation) => !isAsked(operation)), []);
+  });
+});
