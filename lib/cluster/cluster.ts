@@ -191,6 +191,7 @@ export class Cluster implements Disposable {
     this.#untold = new UntoldHosts({ self, inventory, members, replicas, prototypes, isAway, timers });
     const { seal } = options;
     this.#receiver = new Receiver({
+      clock,
       metrics,
       origin,
       sealed: seal && new SealedRecords({

@@ -2,7 +2,7 @@
 import { cpuUsage } from "node:process";
 import type { Labelled, Sample } from "../diagnostics/metrics.ts";
 import { addVmMetrics, vmLabels } from "../host/vm_metrics.ts";
-import { HostState, Runstate } from "../model/enums.ts";
+import { enumName, HostState, Runstate } from "../model/enums.ts";
 import type { Hostresource } from "../model/host.ts";
 import type { MigrationInfo } from "../model/vm.ts";
 import { Sockets } from "../posix/sockets.ts";
@@ -17,8 +17,9 @@ import type { VmManagement } from "./vm_management.ts";
 /** The buckets of the durations of operations, in seconds. */
 const DURATIONS_S = [1, 5, 15, 60, 300, 1_800];
 const MIB = 1024 * 1024;
+const TICK_MS = 1_000;
 
-/** Adds what is known of this host, its VMs and its cluster. Nothing is measured for it. */
+/** Adds what is known of this host, its VMs and its cluster. A request for them measures nothing. */
 export function addHostMetrics(
   held: AsyncDisposableStack,
   context: StartContext,
@@ -52,6 +53,7 @@ export function addHostMetrics(
   addVms(context, parts);
   addPools(context, parts);
   addProcess(held, context);
+  addStalls(held, context);
 }
 
 function addDependencies(
@@ -70,6 +72,17 @@ function addDependencies(
     "virtxd_cluster_hosts",
     "Hosts of the cluster by state, as this host sees them",
     () => countStates(HostState, Array.from(inventory.hosts(), ({ cstate }) => cstate)),
+  );
+  // A series for each pair of 1,000 hosts would be a million.
+  metrics.gauge(
+    "virtxd_cluster_host_away",
+    "Always 1, for each host that is not active as this host sees it",
+    () =>
+      Iterator.from(inventory.hosts()).filter(({ cstate }) => cstate !== HostState.active)
+        .map(({ def, cstate }) => ({
+          labels: { host: def.name, state: enumName(HostState, cstate) },
+          value: 1,
+        })),
   );
 }
 
@@ -218,6 +231,23 @@ function addProcess(held: AsyncDisposableStack, { metrics }: StartContext): void
   metrics.gauge("process_resident_memory_bytes", "Memory of virtxd", () => Deno.memoryUsage().rss);
   metrics.gauge("process_open_fds", "Open file descriptors of virtxd", () => sockets.descriptors().length);
   metrics.gauge("process_max_fds", "File descriptors that virtxd may have", () => sockets.descriptorLimit);
+}
+
+/** Measures how late a timer is. One tick a second costs nothing, and misses no stall of a second. */
+function addStalls(held: AsyncDisposableStack, { metrics }: StartContext): void {
+  const stalls = metrics.histogram(
+    "virtxd_main_thread_stall_seconds",
+    "How long work had to wait for the main thread, sampled once a second",
+    [],
+    [0.005, 0.02, 0.1, 0.5, 2.5],
+  );
+  let due = performance.now() + TICK_MS;
+  let timer = setTimeout(function tick() {
+    stalls.observe(Math.max(0, performance.now() - due) / 1_000, []);
+    due = performance.now() + TICK_MS;
+    timer = setTimeout(tick, TICK_MS);
+  }, TICK_MS);
+  held.defer(() => clearTimeout(timer));
 }
 
 /** How often each state occurs, including those that do not. */

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import type { Counter, Metrics } from "../../diagnostics/metrics.ts";
+import type { Counter, Histogram, Metrics } from "../../diagnostics/metrics.ts";
 import { errorMessage } from "../../model/error.ts";
+import type { Clock } from "../../std/clock.ts";
 import {
   claimedSpeaker,
   decodeRecord,
@@ -31,6 +32,7 @@ export interface ReceiverOptions {
   /** Called for a record that cannot be decoded, with its alleged sender. */
   readonly onNonsense: (from: string | undefined, reason: string) => void;
   readonly metrics: Metrics;
+  readonly clock: Clock;
 }
 
 /** Whether a record of another host counts. */
@@ -40,6 +42,7 @@ type Verdict = "accepted" | "refused";
 export class Receiver {
   readonly #o: ReceiverOptions;
   readonly #verdicts: Counter<Verdict>;
+  readonly #delays: Histogram;
 
   constructor(options: ReceiverOptions) {
     this.#o = options;
@@ -48,6 +51,12 @@ export class Receiver {
       "Records of other hosts that Serf delivered; refused ones are forged, damaged or of strangers",
       "result",
       ["accepted", "refused"],
+    );
+    this.#delays = options.metrics.histogram(
+      "virtxd_gossip_event_delay_seconds",
+      "From a change of a VM's state on another host to its arrival here, by the clocks of both hosts",
+      [],
+      [0.1, 0.25, 0.5, 1, 2.5, 5, 15],
     );
   }
 
@@ -72,7 +81,7 @@ export class Receiver {
   }
 
   #take(name: string, payload: Uint8Array): Verdict | undefined {
-    const { origin: own, member, isDismissed, budget, replicas, prototypes, onNonsense } = this.#o;
+    const { origin: own, member, isDismissed, budget, replicas, prototypes, onNonsense, clock } = this.#o;
     let record: GossipRecord | undefined;
     try {
       record = decodeRecord(name, payload);
@@ -90,6 +99,7 @@ export class Receiver {
       return undefined;
     }
     if (!sender || isDismissed(uuid)) return "refused";
+    if (record.kind === "event") this.#delays.observe(Math.max(0, clock() - record.event.ts) / 1_000, []);
     if (origin) replicas.receive(uuid, { ...record, origin });
     else if (sender.peer.prototype) prototypes.receive(record);
     return "accepted";

@@ -28,15 +28,21 @@ Deno.test("records of other hosts are counted as accepted or refused", () => {
     onLaterEpoch() {},
     onNonsense() {},
     metrics,
+    clock: () => 301,
   });
   receiver.receive(RECORD_NAMES.event, eventOf(OTHER));
   receiver.receive(RECORD_NAMES.event, eventOf(SELF));
   receiver.receive(RECORD_NAMES.event, eventOf(STRANGER));
   receiver.receive(RECORD_NAMES.event, new Uint8Array([1, 2, 3]));
   receiver.receive("deploy", new Uint8Array([1, 2, 3]));
-  assert.deepEqual(metrics.text().split("\n").slice(2), [
-    'virtxd_gossip_records_total{result="accepted"} 1',
-    'virtxd_gossip_records_total{result="refused"} 2',
-    "",
-  ]);
+  assert.deepEqual(
+    metrics.text().split("\n").filter((line) => /^virtxd.*(result|0\.25|0\.5|_count)/.test(line)),
+    [
+      'virtxd_gossip_records_total{result="accepted"} 1',
+      'virtxd_gossip_records_total{result="refused"} 2',
+      'virtxd_gossip_event_delay_seconds_bucket{le="0.25"} 0',
+      'virtxd_gossip_event_delay_seconds_bucket{le="0.5"} 1',
+      "virtxd_gossip_event_delay_seconds_count{} 1",
+    ],
+  );
 });
