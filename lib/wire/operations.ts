@@ -31,6 +31,7 @@ const ProgressSchema = z.object({
   rate: z.number().openapi({ description: "MiB/s; 0: not known" }),
   timeleft: z.int().openapi({ description: "Milliseconds; 0: not known" }),
   waitsfor: text("What has to happen before it goes on. Missing if it does not wait").optional(),
+  target: Uuid.optional().openapi({ description: "The host to which a migration leads" }),
 }).openapi("OperationProgress");
 
 export const TrackedOperationSchema = z.object({

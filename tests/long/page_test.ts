@@ -46,7 +46,7 @@ Deno.test("a newcomer does all jobs in a browser", async (t) => {
       await sees(page, "This token is not valid");
       await browser.inspect(page, "login");
       await signIn(page, await lab.tokenOf("ann", "operator"));
-      await sees(page, "Nothing needs attention");
+      await sees(page, "Hosts active");
       assert.equal(
         await page.evaluate("document.cookie + localStorage.length + sessionStorage.length"),
         "00",
@@ -171,6 +171,7 @@ Deno.test("a newcomer does all jobs in a browser", async (t) => {
     await button(page, "Add my changes").click();
     await button(page, "Save changes").click();
     await sees(page, "These changes wait for its next start");
+    await sees(page.getByRole("definition").filter({ hasText: "192 MiB" }), "At the next start");
     const { def } = await lab.vm("web1");
     assert.deepEqual([def.description, def.memory.total, def.disks.length], ["Our shop", 192, 1]);
   });
@@ -283,6 +284,8 @@ Deno.test("a newcomer does all jobs in a browser", async (t) => {
     await browser.inspect(page, "host");
     await menu("Operations");
     await sees(page.getByRole("row").filter({ hasText: "Failed" }), /has changed/);
+    await sees(page, "Migrate web1 to virt3");
+    await sees(page, "Add image");
     await browser.inspect(page, "operations");
     await press(page, "?");
     await sees(dialog, "Force off");
@@ -292,6 +295,28 @@ Deno.test("a newcomer does all jobs in a browser", async (t) => {
     await rowOf(page, "db1").getByRole("checkbox").check();
     await browser.inspect(page, "vms");
   });
+
+  await step(
+    "mouse: an admin is told what stays before a drain, and ends the maintenance again",
+    async () => {
+      const admin = await lab.signedIn(2, "eve", "admin");
+      await admin.goto(`/ui/hosts/${cluster.uuid(3)}`);
+      await button(admin, "Drain for maintenance").click();
+      await sees(admin.getByRole("listitem").filter({ hasText: /db1.*br7/ }), /^Stays$/);
+      await browser.inspect(admin, "drain");
+      await button(admin, "Cancel").click();
+      const vms = await cluster.vms(1);
+      const idle = [1, 2].find((n) => vms.every(({ fields }) => fields.host !== cluster.uuid(n))) ?? 1;
+      await admin.goto(`/ui/hosts/${cluster.uuid(idle)}`);
+      await button(admin, "Drain for maintenance").click();
+      await button(admin, `Drain virt${idle}`).click();
+      await sees(admin, "It is in maintenance");
+      await button(admin, "End the maintenance").click();
+      await button(admin, `Resume virt${idle}`).click();
+      await button(admin, "Drain for maintenance").waitFor();
+      await admin.context().close();
+    },
+  );
 
   await step("keys: the palette shows the command, and carries it out", async () => {
     await press(page, "Control+k");

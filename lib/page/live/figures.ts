@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import type { VmAddresses } from "../../model/guest.ts";
 import type { HostFigures } from "../../model/usage.ts";
 import { forEachConcurrently } from "../../std/concurrently.ts";
 import { useAnswer } from "./answers.ts";
@@ -15,17 +16,23 @@ const PARALLEL = 2, PATIENCE_MS = 4_000;
  * undefined if it does not tell any now.
  */
 export function useFigures(hosts: readonly string[]): (host: string) => HostFigures | undefined {
+  return useOfHosts(hosts, "figures");
+}
+
+/** The same for the IP addresses of their guests. */
+export function useAddresses(hosts: readonly string[]) {
+  return useOfHosts<{ readonly items: readonly VmAddresses[] }>(hosts, "addresses");
+}
+
+function useOfHosts<T>(hosts: readonly string[], what: string): (host: string) => T | undefined {
   const asked = [...new Set(hosts)].filter((host) => cluster.answers(host)).sort();
   const { value } = useAnswer(asked, async (ended) => {
-    const figures = new Map<string, HostFigures | undefined>();
+    const answers = new Map<string, T | undefined>();
     await forEachConcurrently(PARALLEL, asked, async (host) => {
       const signal = AbortSignal.any([ended, AbortSignal.timeout(PATIENCE_MS)]);
-      figures.set(
-        host,
-        await ask<HostFigures>("GET", `/hosts/${host}/figures`, { signal }).catch(() => undefined),
-      );
+      answers.set(host, await ask<T>("GET", `/hosts/${host}/${what}`, { signal }).catch(() => undefined));
     });
-    return figures;
+    return answers;
   }, { everyMs: FIGURES_MS, afterMs: 100 });
   return (host) => cluster.answers(host) ? value?.get(host) : undefined;
 }

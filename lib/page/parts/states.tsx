@@ -68,13 +68,29 @@ export function OperationState({ operation }: { readonly operation: Operation })
 
 /** An operation by the name of its button or command: "Migrate". */
 export function operationTitle({ op }: Operation): string {
-  return op === "VmUpdate" ? "Edit" : capitalised(operationWord(op));
+  return TITLES[op] ?? capitalised(operationWord(op).replace(/^(\w+)-(\w+)$/, "$2 $1"));
 }
 
-/** What is being done to a VM, if anything: "Migrate 42 %". */
+/** Others are turned round, so that "image-add" becomes "Add image". */
+const TITLES: Readonly<Record<string, string>> = {
+  VmUpdate: "Edit",
+  VmShutdown: "Shut down",
+  VmMigrateAbort: "Abort migration",
+  VmImportOva: "Import OVA",
+  VmExportOva: "Export OVA",
+  SnapshotRevert: "Revert to snapshot",
+};
+
+/** Where a migration leads, or has led: " to virt2". Empty for other operations. */
+export function targetText({ op, progress, result }: Operation): string {
+  const target: unknown = op === "VmMigrate" && (Object(result).host ?? progress?.target);
+  return typeof target === "string" ? ` to ${cluster.hostName(target)}` : "";
+}
+
+/** What is being done to a VM, if anything: "Migrate to virt2 42 %". */
 export function activityOf(vm: string): string | undefined {
   const operation = cluster.underWay.find((one) => one.vm === vm);
-  return operation && operationTitle(operation) + progressText(operation);
+  return operation && operationTitle(operation) + targetText(operation) + progressText(operation);
 }
 
 /** The name of a VM, which leads to it if it exists. */

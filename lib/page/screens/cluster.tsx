@@ -2,18 +2,29 @@
 import type { ComponentChildren } from "preact";
 import { amount, counted } from "../../cli/output/human.ts";
 import { isInOrder } from "../../client/words.ts";
+import type { HostRow } from "../live/messages.ts";
 import { HostState, Runstate } from "../../model/enums.ts";
 import { searchPath } from "../live/location.ts";
 import type { Operation } from "../live/messages.ts";
 import { cluster } from "../live/store.ts";
 import { Ago, Card, Heading } from "../parts/basics.tsx";
 import { Icon } from "../parts/icon.tsx";
-import { capitalised, HostLink, OperationState, operationTitle, VmLink } from "../parts/states.tsx";
-import { HostTable } from "./host_table.tsx";
+import {
+  capitalised,
+  HostLink,
+  OperationState,
+  operationTitle,
+  targetText,
+  VmLink,
+} from "../parts/states.tsx";
+import { HostTable, useLoads } from "./host_table.tsx";
+import { listed } from "../../std/listed.ts";
 
 const HOUR_MS = 3_600_000;
 const HOSTS_MAX = 12;
 const LINES_MAX = 6;
+/** Above this share of its processors, the guests of a host wait for them. */
+const BUSY = 0.9;
 
 /** Leads to the form for a new VM, if the user may create one. */
 export function NewVmButton() {
@@ -35,7 +46,9 @@ export function ClusterScreen() {
   const running = count(Runstate.running) + count(Runstate.migrating);
   const total = active.reduce((sum, host) => sum + host.memorytotal, 0);
   const left = active.reduce((sum, host) => sum + Math.max(0, host.memoryavailable), 0);
-  const concerns = concernsOf(count);
+  const shown = hosts.slice(0, HOSTS_MAX);
+  const loadOf = useLoads(shown);
+  const concerns = concernsOf(count, shown.filter((host) => (loadOf(host) ?? 0) > BUSY));
   const recent = [...new Set([...cluster.underWay, ...cluster.latest.slice(0, LINES_MAX)])].slice(
     0,
     LINES_MAX,
@@ -74,7 +87,7 @@ export function ClusterScreen() {
           </p>
         )}
       <Card title="Hosts" more={hosts.length > HOSTS_MAX && <a href="/ui/hosts">All {hosts.length} hosts</a>}>
-        <HostTable hosts={hosts.slice(0, HOSTS_MAX)} />
+        <HostTable hosts={shown} loadOf={loadOf} />
       </Card>
       <Card title="Latest operations" more={<a href="/ui/operations">All operations</a>}>
         <ul class="lines">
@@ -107,6 +120,7 @@ function OperationLine({ operation }: { readonly operation: Operation }) {
     <li>
       <p>
         {operationTitle(operation)} <VmLink uuid={operation.vm} />
+        {targetText(operation)}
       </p>
       <span class="muted">
         <Ago time={operation.started} />
@@ -117,7 +131,10 @@ function OperationLine({ operation }: { readonly operation: Operation }) {
 }
 
 /** What somebody should look at, a sentence each. */
-function concernsOf(count: (state: Runstate) => number): readonly ComponentChildren[] {
+function concernsOf(
+  count: (state: Runstate) => number,
+  busy: readonly HostRow[],
+): readonly ComponentChildren[] {
   const vms = (word: string, state: Runstate, sentence: string) =>
     count(state) > 0 && (
       <>
@@ -139,6 +156,7 @@ function concernsOf(count: (state: Runstate) => number): readonly ComponentChild
     faulty.length > LINES_MAX && (
       <a href="/ui/hosts">{counted(faulty.length - LINES_MAX, "more host")} with faults</a>
     ),
+    busy.length > 0 && `The processors of ${listed(busy.map(({ name }) => name))} are almost fully used.`,
     vms("unknown", Runstate.none, "The state is unknown for"),
     vms("crashed", Runstate.crashed, "Crashed:"),
     ...twice.slice(0, LINES_MAX).map(({ uuid }) => (

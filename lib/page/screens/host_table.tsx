@@ -44,11 +44,22 @@ function Loss({ host: { conditions: [first] } }: { readonly host: HostRow }) {
   );
 }
 
+/** Tells which share of its processors a host uses, if that is known. */
+type LoadOf = (host: HostRow) => number | undefined;
+
+/** Fetches the loads of these hosts regularly. */
+export function useLoads(hosts: readonly HostRow[]): LoadOf {
+  const figures = useFigures(hosts.map(({ uuid }) => uuid));
+  return (host) => {
+    const cpu = figures(host.uuid)?.host.cpu;
+    return cpu && cpu / 100 / cpusOf(host);
+  };
+}
+
 /** Hosts with their load. Nothing is shown of the load of one that does not answer. */
 export function HostTable(
-  { hosts, isFull = false }: { readonly hosts: readonly HostRow[]; readonly isFull?: boolean },
+  { hosts, loadOf, isFull = false }: { hosts: readonly HostRow[]; loadOf: LoadOf; isFull?: boolean },
 ) {
-  const loads = useFigures(hosts.map(({ uuid }) => uuid));
   const vms = Map.groupBy(cluster.vms.values(), ({ host }) => host);
   return (
     <table class="hosts">
@@ -66,8 +77,7 @@ export function HostTable(
       <tbody>
         {hosts.map((host) => {
           const { uuid, name } = host;
-          const cpu = loads(uuid)?.host.cpu;
-          const load = cpu && cpu / 100 / cpusOf(host);
+          const load = loadOf(host);
           const answers = cluster.answers(uuid);
           return (
             <tr key={uuid}>

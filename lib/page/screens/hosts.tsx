@@ -1,14 +1,18 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import { useState } from "preact/hooks";
 import { amount, counted } from "../../cli/output/human.ts";
 import type { HostSettings } from "../../model/host_settings.ts";
-import { useJson } from "../live/answers.ts";
+import { MaintenanceButton } from "../actions/maintenance.tsx";
+import { useAnswer } from "../live/answers.ts";
+import { ask } from "../live/api.ts";
+import { FIGURES_MS } from "../live/figures.ts";
 import { searchPath } from "../live/location.ts";
 import { cluster } from "../live/store.ts";
 import { Ago, Card, Empty, Heading, Note } from "../parts/basics.tsx";
 import { capitalised, HostBadge, VmLink, VmState } from "../parts/states.tsx";
 import { Charts, Facts } from "./facts.tsx";
 import { networkTitle, useNetworks } from "./form_parts.tsx";
-import { cpusOf, HostTable, MemoryMeter, versionOf } from "./host_table.tsx";
+import { cpusOf, HostTable, MemoryMeter, useLoads, versionOf } from "./host_table.tsx";
 
 const VMS_MAX = 8;
 
@@ -18,7 +22,7 @@ export function HostsScreen() {
     <>
       <Heading title="Hosts" beside={<span class="muted">{counted(cluster.hosts.size, "host")}</span>} />
       <div class="card">
-        <HostTable hosts={cluster.hostsByName} isFull />
+        <HostTable hosts={cluster.hostsByName} loadOf={useLoads(cluster.hostsByName)} isFull />
       </div>
     </>
   );
@@ -31,8 +35,13 @@ export function HostScreen({ uuid }: { readonly uuid: string }) {
   const host = cluster.hosts.get(uuid);
   const answers = cluster.answers(uuid);
   const networks = useNetworks(answers ? uuid : undefined);
-  const settings = useJson<{ items: readonly SettingsItem[] }>("/placement/hosts").value?.items
-    .find((item) => item.host === uuid);
+  const [changes, setChanges] = useState(0);
+  const all = useAnswer(
+    changes,
+    (signal) => ask<{ items: readonly SettingsItem[] }>("GET", "/placement/hosts", { signal }),
+    { everyMs: FIGURES_MS },
+  ).value;
+  const settings = all?.items.find((item) => item.host === uuid);
   const above = <a href="/ui/hosts">Hosts</a>;
   if (host === undefined) {
     return (
@@ -46,7 +55,15 @@ export function HostScreen({ uuid }: { readonly uuid: string }) {
   const { cpudef, cpuarch, hptotal } = host;
   return (
     <>
-      <Heading title={host.name} above={above} beside={<HostBadge host={host} />} />
+      <Heading title={host.name} above={above} beside={<HostBadge host={host} />}>
+        {all && (
+          <MaintenanceButton
+            host={host}
+            isOn={!!settings?.maintenance}
+            changed={() => setChanges(Date.now())}
+          />
+        )}
+      </Heading>
       {host.conditions.map(({ part, reason, since }) => (
         <Note key={part} tone="bad">
           {capitalised(reason)}. This began <Ago time={since} />.

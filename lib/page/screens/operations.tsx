@@ -8,7 +8,14 @@ import { cluster } from "../live/store.ts";
 import { Ago, Empty, Heading, Note } from "../parts/basics.tsx";
 import { Icon } from "../parts/icon.tsx";
 import { tell } from "../parts/overlays.tsx";
-import { capitalised, HostLink, OperationState, operationTitle, VmLink } from "../parts/states.tsx";
+import {
+  capitalised,
+  HostLink,
+  OperationState,
+  operationTitle,
+  targetText,
+  VmLink,
+} from "../parts/states.tsx";
 
 const STATES = ["", "running", "failed", "completed"];
 /** How many are shown at first, and how many more by each click. */
@@ -108,7 +115,8 @@ function Row({ operation }: { readonly operation: Operation }) {
   return (
     <tr>
       <th scope="row">
-        {operationTitle(operation)} {op.startsWith("Vm") && <VmLink uuid={vm} />}
+        {operationTitle(operation)} {/^(Vm|Snapshot)/.test(op) && <VmLink uuid={vm} />}
+        {targetText(operation)}
         {remark && <p class={operation.state === "failed" ? "problem" : "hint"}>{remark}</p>}
         {error?.errors?.map(({ field, message }) => <p key={field} class="problem">{field} {message}</p>)}
       </th>

@@ -114,6 +114,9 @@ function Overview({ row, vm }: { readonly row: VmRow; readonly vm: Vm }) {
   const cpus = def.cpudef.online ?? vcpus(def.cpudef);
   const hasGuest = !OFF.includes(row.runstate) && row.runstate !== Runstate.none;
   const isRunning = row.runstate === Runstate.running;
+  // The definition is shown, which is not what the guest has while a change waits.
+  const later = (field: string) =>
+    pending.some((one) => one.field.startsWith(field)) && <span class="badge warn">At the next start</span>;
   const guest =
     useJson<GuestInfo>(isRunning ? `/vms/${uuid}/guest` : undefined, { everyMs: DEFINITION_MS }).value;
   return (
@@ -133,8 +136,10 @@ function Overview({ row, vm }: { readonly row: VmRow; readonly vm: Vm }) {
           <Facts
             facts={{
               "Description": def.description,
-              "Processors": `${cpus} × ${def.cpudef.model}`,
-              "Memory": amount(def.memory.total) + (def.memory.hp ? " in hugepages" : ""),
+              "Processors": <>{cpus} × {def.cpudef.model} {later("cpudef")}</>,
+              "Memory": (
+                <>{amount(def.memory.total)}{def.memory.hp && " in hugepages"} {later("memory.total")}</>
+              ),
               "Disks": allDisks(def).map(({ path, size, device }) => (
                 <p key={path}>
                   {device === DiskDevice.cdrom ? "CD-ROM" : size > 0 && amount(size)}{" "}

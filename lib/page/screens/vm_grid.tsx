@@ -5,7 +5,7 @@ import { amount } from "../../cli/output/human.ts";
 import { Runstate } from "../../model/enums.ts";
 import { type Action, ACTIONS, perform, targetsOf } from "../actions/actions.tsx";
 import { isAwaited } from "../actions/requests.ts";
-import { useFigures } from "../live/figures.ts";
+import { useAddresses, useFigures } from "../live/figures.ts";
 import { go, parameter, setParameter } from "../live/location.ts";
 import type { VmRow } from "../live/messages.ts";
 import { cluster, compareNames } from "../live/store.ts";
@@ -50,9 +50,12 @@ export interface VmGridProps {
 export function VmGrid({ vms, chosen, choose, cursor, setCursor }: VmGridProps) {
   const grid = useRef<HTMLDivElement>(null);
   const { first, rows, scrolled } = useWindow(grid, vms);
-  const figures = useFigures(
-    rows.filter(({ runstate }) => runstate === Runstate.running).map(({ host }) => host),
-  );
+  const hosts = rows.filter(({ runstate }) => runstate === Runstate.running).map(({ host }) => host);
+  const [figures, addresses] = [useFigures(hosts), useAddresses(hosts)];
+  const addressOf = ({ uuid, host, runstate }: VmRow) =>
+    runstate === Runstate.running
+      ? addresses(host)?.items.find((one) => one.uuid === uuid)?.addresses[0]
+      : undefined;
   const loads = ({ uuid, host, runstate, vcpus }: VmRow) => {
     const cpu = runstate === Runstate.running
       ? figures(host)?.items.find((one) => one.uuid === uuid)?.cpu
@@ -131,6 +134,7 @@ export function VmGrid({ vms, chosen, choose, cursor, setCursor }: VmGridProps) 
           </div>
         ))}
         <div role="columnheader" class="load">CPU</div>
+        <div role="columnheader" class="address">Address</div>
         <div role="columnheader" class="quick">
           <span class="unseen">Actions</span>
         </div>
@@ -144,6 +148,7 @@ export function VmGrid({ vms, chosen, choose, cursor, setCursor }: VmGridProps) 
             isChosen={chosen.has(vm.uuid)}
             isCursor={vm.uuid === cursor}
             load={loads(vm)}
+            address={addressOf(vm)}
             activity={activityOf(vm.uuid) ?? (isAwaited(vm.uuid) ? "Waiting" : undefined)}
             context={`${cluster.isLive} ${cluster.hostName(vm.host)} ${cluster.may("operator")}`}
             toggle={toggle}
@@ -191,6 +196,7 @@ interface RowProps {
   readonly isChosen: boolean;
   readonly isCursor: boolean;
   readonly load: number | undefined;
+  readonly address: string | undefined;
   readonly activity: string | undefined;
   /** All else of the cluster that the row depends on. */
   readonly context: string;
@@ -208,7 +214,7 @@ class Row extends Component<RowProps> {
   }
 
   render() {
-    const { vm, number, isChosen, isCursor, load, activity } = this.props;
+    const { vm, number, isChosen, isCursor, load, address, activity } = this.props;
     const { uuid, name } = vm;
     const open = ({ target }: MouseEvent) => {
       const isOnControl = target instanceof Element && target.closest("a, button, label");
@@ -247,6 +253,7 @@ class Row extends Component<RowProps> {
         <div role="gridcell" class="vcpus">{vm.vcpus}</div>
         <div role="gridcell" class="memory">{vm.memory ? amount(vm.memory) : "–"}</div>
         <div role="gridcell" class="load">{load === undefined ? "–" : `${Math.round(load * 100)} %`}</div>
+        <div role="gridcell" class="address" title={address}>{address ?? "–"}</div>
         <div role="gridcell" class="quick">
           {QUICK.filter((action) => targetsOf(action, [vm]).length > 0).map((action) => (
             <button

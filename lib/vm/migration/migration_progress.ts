@@ -56,9 +56,9 @@ export function progressOf(job: DomainJob, downtimelimit: number): MigrationInfo
 /**
  * The progress of a migration in the form that all operations have, or undefined before its first figures.
  */
-export function remainder({ progress }: MigrationInfo = NO_MIGRATION): OperationProgress | undefined {
+export function remainder({ progress, target }: MigrationInfo = NO_MIGRATION): OperationProgress | undefined {
   const { total, remaining, rate, timeleft } = progress;
-  return total === 0 ? undefined : { total, done: Math.max(0, total - remaining), rate, timeleft };
+  return total === 0 ? undefined : { total, done: Math.max(0, total - remaining), rate, timeleft, target };
 }
 
 /** What the VM's current host knows about a migration that another host carried out. */

@@ -12,6 +12,8 @@ export interface OperationProgress {
   readonly timeleft: number;
   /** What has to happen before it goes on, as the end of "It waits for …". Undefined if it does not wait. */
   readonly waitsfor?: string;
+  /** The UUID of the host to which a migration leads. */
+  readonly target?: string;
 }
 
 /** Returns the current progress, or undefined if it is unknown now. */

@@ -1,0 +1,94 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import type { Drain, DrainedVm, DrainState } from "../../model/drain.ts";
+import { useAnswer } from "../live/answers.ts";
+import { ask, messageOf, request } from "../live/api.ts";
+import type { HostRow } from "../live/messages.ts";
+import { cluster } from "../live/store.ts";
+import { Note } from "../parts/basics.tsx";
+import { CommandLine } from "../parts/command_line.tsx";
+import { DialogButtons, Form } from "../parts/forms.tsx";
+import { closeDialog, Dialog, showDialog, tell } from "../parts/overlays.tsx";
+import { capitalised } from "../parts/states.tsx";
+
+/** The outcomes of which an administrator should know beforehand. */
+const WARNINGS: Readonly<Partial<Record<DrainState, string>>> = {
+  restarted: "Is restarted",
+  stopped: "Is shut down",
+  stayed: "Stays",
+};
+
+interface MaintenanceProps {
+  readonly host: HostRow;
+  /** Called when the host has accepted the request. */
+  readonly changed: () => void;
+}
+
+/** Begins or ends the maintenance of a host, if the user may. */
+export function MaintenanceButton({ isOn, ...props }: MaintenanceProps & { readonly isOn: boolean }) {
+  if (!cluster.isLive || !cluster.may("admin") || !cluster.answers(props.host.uuid)) return null;
+  const show = () => showDialog(() => isOn ? <ResumeDialog {...props} /> : <DrainDialog {...props} />);
+  return (
+    <button type="button" onClick={show}>{isOn ? "End the maintenance" : "Drain for maintenance"}</button>
+  );
+}
+
+function send(method: "POST" | "DELETE", { host, changed }: MaintenanceProps, done: string): void {
+  closeDialog();
+  request(method, `/hosts/${host.uuid}/drain`).then(
+    () => [changed(), tell("good", `${host.name} ${done}.`)],
+    (error) => tell("bad", messageOf(error)),
+  );
+}
+
+/** Shows by a dry run what becomes of each VM. Those that do not simply move come first. */
+function DrainDialog(props: MaintenanceProps) {
+  const { uuid, name } = props.host;
+  const { value, error } = useAnswer(
+    uuid,
+    (signal) => ask<Pick<Drain, "vms">>("POST", `/hosts/${uuid}/drain?dry_run=true`, { signal }),
+  );
+  const vms = value?.vms.toSorted((a, b) => Number(b.state in WARNINGS) - Number(a.state in WARNINGS));
+  return (
+    <Dialog title={`Drain ${name}?`}>
+      <Form submit={() => send("POST", props, "is being drained")}>
+        <p>Its VMs move to other hosts. It takes no VMs until you end the maintenance.</p>
+        {error
+          ? <Note tone="bad">{error}</Note>
+          : !vms && <p class="muted waiting">Asking the other hosts…</p>}
+        {vms?.length === 0 && <p class="muted">It has no VMs.</p>}
+        <ul class="steps">{vms?.map((vm) => <Outcome key={vm.vm} {...vm} />)}</ul>
+        <CommandLine words={["host", "drain", name]} />
+        <DialogButtons>
+          <button type="submit" class="primary" disabled={!vms}>Drain {name}</button>
+        </DialogButtons>
+      </Form>
+    </Dialog>
+  );
+}
+
+function Outcome({ name, state, host, reason }: DrainedVm) {
+  const warning = WARNINGS[state];
+  return (
+    <li>
+      <p>{name}{reason && <span class="hint">{capitalised(reason)}</span>}</p>
+      <span class={`badge ${warning ? "warn" : "good"}`}>
+        {warning ?? (state === "moved" ? `Moves to ${cluster.hostName(host)}` : capitalised(state))}
+      </span>
+    </li>
+  );
+}
+
+function ResumeDialog(props: MaintenanceProps) {
+  const { name } = props.host;
+  return (
+    <Dialog title={`End the maintenance of ${name}?`}>
+      <Form submit={() => send("DELETE", props, "takes VMs again")}>
+        <p>The VMs that the drain has moved come back, and those that it has shut down are started.</p>
+        <CommandLine words={["host", "resume", name]} />
+        <DialogButtons>
+          <button type="submit" class="primary" autofocus>Resume {name}</button>
+        </DialogButtons>
+      </Form>
+    </Dialog>
+  );
+}
