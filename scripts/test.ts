@@ -12,6 +12,8 @@
  *                                    depends on all of lib/
  *     deno task test fresh           on a new Debian that is made for the purpose
  *     deno task test long            those that take too long for every day: tests/long and tests/fresh
+ *     deno task test long --resume   the same without the files that have passed since the last run without
+ *                                    --resume. On two processors all of them take about five hours
  *     deno task test debians         `deno task test` on a new Debian 12 and 13, as root and as a user
  *     deno task test campaign        ten minutes of random requests, other tools and failures, and the tests
  *                                    of its checker
@@ -30,6 +32,7 @@ import { print, printedProgress as progress, seconds } from "./progress.ts";
 import { asRoot, handBack } from "./root.ts";
 import { changedFiles, readSources, testsOf } from "./test/changed.ts";
 import { readCounts, type TestCounts } from "./test/junit.ts";
+import { PassedParts } from "./test/passed_parts.ts";
 import { failuresIn, heard, onlyWaited, summary } from "./test/transcript.ts";
 
 /** What came of a step. */
@@ -39,6 +42,9 @@ interface Outcome extends TestCounts {
   /** Whether all that failed is that something took too long. */
   readonly onlyWaited?: boolean;
 }
+
+/** Set for `long`. */
+let passedParts: PassedParts | undefined;
 
 const NOTHING_RUN: Outcome = { passed: 0, failed: 0, failures: [] };
 
@@ -164,11 +170,17 @@ async function runConcurrently(parts: readonly string[], lanes: number): Promise
 
 /** Runs tests beside others: one line tells how they went, and they are quoted only where they failed. */
 async function runBeside(part: string): Promise<Outcome> {
+  const before = passedParts?.before(part);
+  if (before !== undefined) {
+    print(`  ${part.padEnd(48)} has passed ${before}\n`);
+    return NOTHING_RUN;
+  }
   const began = performance.now();
   const outcome = await runProcess(part, { printed: false });
   const { passed, failed, failures } = outcome;
   print(`  ${part.padEnd(48)} ${passed} passed, ${failed} failed, ${seconds(performance.now() - began)}\n`);
   for (const failure of failures) print(`\n${failure}\n`);
+  if (failed === 0) await passedParts?.add(part);
   return outcome;
 }
 
@@ -345,7 +357,17 @@ async function main(paths: readonly string[], { changed }: { readonly changed: b
 async function script(): Promise<number> {
   try {
     const changed = Deno.args.includes("--changed");
-    const paths = wanted(Deno.args.filter((arg) => arg !== "--changed"));
+    const paths = wanted(Deno.args.filter((arg) => arg !== "--changed" && arg !== "--resume"));
+    if (paths.includes("long")) {
+      const commit = await must(["git", "-C", ROOT, "describe", "--always", "--dirty"]).catch(() =>
+        "no commit"
+      );
+      const resumes = Deno.args.includes("--resume");
+      passedParts = await PassedParts.open(`${ROOT}/.lab/long-passed.txt`, {
+        commit: commit.trim(),
+        resumes,
+      });
+    }
     const fresh = paths.some((path) => /^(debians|fresh|long)\b/.test(path));
     const hasBrowser = paths.some((path) => /^long(\/page_|\/?$)/.test(path));
     await ensurePackages(progress, [
