@@ -35,7 +35,11 @@ Deno.test("a VM is neither lost nor started twice, whatever happens around the d
       await virtx(ha, home, `virtx vm migrate db1 --host virt${other} --bandwidth 1MiB --no-wait`);
       const isUnderWay = async () => (await ha.runsOn(uuid)).length === 2 || undefined;
       await until("the migration to begin", isUnderWay, HA_PATIENCE_MS);
-      if (end === "source") return await restarts(ha, () => ha.host(home).crash());
+      if (end === "source") {
+        await ha.host(home).crash();
+        // On a busy machine the guest may have arrived just before. It then goes on without a restart.
+        return await untilShown(cluster, other, uuid, { state: "running", host: cluster.uuid(other) });
+      }
       await ha.host(other).crash();
       await untilShown(cluster, home, cluster.uuid(other), { state: "fenced" });
     });

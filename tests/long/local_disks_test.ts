@@ -150,6 +150,23 @@ Deno.test("no fault in a migration with local disks loses data, or leaves a copy
     await settled();
   });
 
+  await step("the source dies after the copy: an administrator can accept the copies", async () => {
+    const [source, target] = [vm.at, other()];
+    await haltAt(source, "migrate.ended");
+    await lab.host(source).crash();
+    await target.shows("virtx host list", /failed/);
+    await ageRecords(target.host);
+    const register = `virtx vm register ${vm.uuid} --host virt${3 - source} --yes 2>&1`;
+    await target.shows(register, /may have later data/);
+    assert.match(await target.must(FILES), BOTH);
+    await target.must(`virtx vm resume ${vm.uuid}`);
+    await lab.lab.boot(lab.host(source));
+    await drives.mount(lab, source);
+    await cluster.startDaemon(source);
+    await CliHost.set(cluster, source);
+    await settled();
+  });
+
   await step(
     "no other VM gets an unfinished copy, and it is removed although its VM was deleted",
     async () => {

@@ -174,7 +174,13 @@ Deno.test("the fence of an iSCSI disk is refused for its own reason", async () =
   const unused = () => assert.fail("nothing is changed");
   const { call } = apiFixture({
     pools: poolsOf([], undefined, [lun("600a01", { path, refusal: undefined })]),
-    luns: { states: () => Promise.resolve(() => undefined), assign: unused, fence: unused, wipe: unused },
+    luns: {
+      states: () => Promise.resolve(() => undefined),
+      assign: unused,
+      fence: unused,
+      wipe: unused,
+      checkWipe: unused,
+    },
   });
   const { detail } = await (await call("PUT", `/storage/${lunId("600a01")}/fence`, { fence: true })).json();
   assert.match(detail, /^Cannot fence .*a fence needs the kernel's/);

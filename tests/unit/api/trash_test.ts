@@ -26,6 +26,8 @@ const ENTRY: TrashedVm = {
 /** A trash with one entry, which records its calls. */
 function trashOf(asked: unknown[]): TrashUseCases {
   return {
+    checkRestore: () => Promise.resolve(),
+    checkEmpty: () => Promise.resolve(),
     hours: 24,
     list: () => Promise.resolve([ENTRY]),
     restore(id) {

@@ -148,6 +148,9 @@ Deno.test("a file with a second name is no new disk, unless virtxd itself has gi
   const [problem = "", ...others] = await found();
   assert.match(problem, /^vmdef\.osdisk\.path: Cannot use disk ".*there\.raw": it has another name/);
   assert.deepEqual(others, []);
+  // A VM may write to it by the other name.
+  const reader = { ...DB1, osdisk: { ...osdisk, readonly: true } };
+  assert.deepEqual(told((await vms.checkCreate({ vmdef: reader, host: "" })).obstacles), [problem]);
   await Deno.remove(shared.at("/vms/ds/second.raw"));
   const vm = await vms.create({ vmdef: { ...DB1, osdisk }, host: "" });
   await Deno.link(file, shared.at("/vms/ds/second.raw"));

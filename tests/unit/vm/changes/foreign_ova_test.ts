@@ -28,6 +28,7 @@ Deno.test("an OVA is only imported if its manifest is true", async () => {
     ["openssl md5 disk > a.mf", /no SHA-1/],
   ] as const;
   for (const [flaw, why] of flaws) await assert.rejects(make(flaw), why);
+  await assert.rejects(host.storage.images.add({ name: "a", from: OVA, checksum: "" }), /no SHA-1/);
   assert.deepEqual(await host.shared.names(), ["a.ova"]);
   await make("echo text > b.ovf && sha256sum --tag b.ovf >> a.mf");
 });
