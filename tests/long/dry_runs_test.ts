@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-/** Each request is sent as a dry run, and then for real. The first must change nothing, and predict the second. */
+/** Each request is sent as a dry run, which must change nothing, and then for real, with the same outcome. */
 import assert from "node:assert/strict";
 import { DiskManagement, DiskProvisioning } from "../../lib/model/enums.ts";
 import { poolId } from "../../lib/model/pool.ts";
@@ -11,7 +11,10 @@ import { BMC_PASSWORD, BMC_USER, emptyMachine, RedfishBmc } from "../support/bmc
 import { dependentSteps } from "../support/dependent_steps.ts";
 import { disk, SMALL_VMDEF } from "../support/vmdef_examples.ts";
 
-/** Prints all that a request could change on a host. It leaves out what changes by itself, like leases. Of the registry it only has the sizes, because its files are signed anew in the background. */
+/**
+ * Prints all that a request could change on a host. It leaves out what changes by itself, like leases. Of the
+ * registry it only has the sizes, because its files are signed anew in the background.
+ */
 const STATE = `
 find /vms /var/lib/virtxd /etc/libvirt/qemu -type f \\
   -not -path '/vms/lock/*' -not -path '*/audit/*' -not -path '*/alive/*' -not -path '*/ha/hosts/*' \\

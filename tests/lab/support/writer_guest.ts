@@ -2,18 +2,19 @@
 import { until } from "../../../scripts/lab/until.ts";
 
 /**
- * A guest that notices a second writer on its disk. It takes a random id, and up to 18 times a second writes
+ * A guest that notices a second writer on its disk. It takes a random id, and about four times a second writes
  * a marker to sector 1: its id, the next number of a sequence, and how many guests have started. Before each
  * write it reads the marker back. If the id is not its own any more, it copies that marker to sector 2, which
  * nothing clears. So a guest that follows another one leaves no trace there, and two at once do.
+ * The firmware polls the disk, so 18 writes a second would take a third of a processor.
  */
 const CODE = "31c08ed88ed0bc007c" + // xor ax, ax; mov ds, ax; mov ss, ax; mov sp, 7c00h
   "0f316689c5" + // rdtsc; mov ebp, eax: the id
-  "b442e82b0066ff060880" + // mov ah, READ; call marker; inc dword [STARTS]
+  "b442e82e0066ff060880" + // mov ah, READ; call marker; inc dword [STARTS]
   "66892e008066ff060480" + // again: mov [ID], ebp; inc dword [SEQUENCE]
-  "b443e81700fbf4" + // mov ah, WRITE; call marker; sti; hlt: until the next tick of the clock
-  "b442e8100066392e008074e3" + // mov ah, READ; call marker; cmp [ID], ebp; je again
-  "b443b102e80400ebda" + // mov ah, WRITE; mov cl, 2; call sector; jmp again
+  "b443e81a00fbf4f4f4f4" + // mov ah, WRITE; call marker; sti; 4 times hlt: until the next tick of the clock
+  "b442e8100066392e008074e0" + // mov ah, READ; call marker; cmp [ID], ebp; je again
+  "b443b102e80400ebd7" + // mov ah, WRITE; mov cl, 2; call sector; jmp again
   "b101" + // marker: mov cl, 1
   "6660660fb6c9" + // sector: pushad; movzx ecx, cl
   "666a006651666800800000666810000100" + // push the address packet: one sector, number ecx, at 8000h
