@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { withholdSecrets } from "../domain_xml/secrets.ts";
+import { unstartableXml } from "../domain_xml/unstartable.ts";
 import { VirtxError } from "../model/error.ts";
 import { type GuestSignal, KEY_CODES } from "../model/keys.ts";
 import { formatUuid, isUuid } from "../model/uuid.ts";
@@ -157,7 +158,37 @@ export class Domain implements Disposable {
   async replaceDefinition(before: string, xml: string): Promise<string | undefined> {
     if (await this.definitionWithSecrets() !== before) return undefined;
     using _domain = await defineDomain(this.#connection, xml, before);
+    if (await this.definitionWithSecrets() === before && await this.#hasLeftoverXml()) {
+      await this.#dropLeftoverXml();
+      using _again = await defineDomain(this.#connection, xml, before);
+    }
     return await this.definition();
+  }
+
+  /**
+   * Whether a domain that is off still has the XML of a start beside its definition. libvirt leaves it so if
+   * its first checks refuse a start with own XML (seen in 9.0). It then accepts new definitions without
+   * keeping them, and a plain start uses the wrong XML.
+   */
+  async #hasLeftoverXml(): Promise<boolean> {
+    if (await this.isActive()) return false;
+    return await this.#xml(XmlFlag.secure) !== await this.definitionWithSecrets() && !await this.isActive();
+  }
+
+  /**
+   * libvirt tidies up after a start that fails later than those checks. So this makes one, with a disk that
+   * cannot exist. To undefine the domain would do as well, but a crash could then lose it.
+   * @throws VirtxError conflict: that has not helped
+   */
+  async #dropLeftoverXml(): Promise<void> {
+    for (const type of ["qemu", "kvm"]) {
+      await this.#create(unstartableXml({ type, name: this.name, uuid: this.uuid })).catch(() => {});
+      if (!await this.#hasLeftoverXml()) return;
+    }
+    throw new VirtxError(
+      "conflict",
+      "libvirt keeps no new definition of it since a start failed; restart libvirt",
+    );
   }
 
   /** virDomainGetXMLDesc: the running domain or the definition, with passwords, as a migration sends it. */
@@ -280,6 +311,16 @@ export class Domain implements Disposable {
 
   /** virDomainCreateXML: starts the guest with this XML. The definition stays as it is. */
   async startWith(xml: string): Promise<void> {
+    try {
+      await this.#create(xml);
+    } catch (error) {
+      // The reason of the start counts. If this fails as well, the next definition tries again.
+      await this.#hasLeftoverXml().then((has) => has ? this.#dropLeftoverXml() : undefined).catch(() => {});
+      throw error;
+    }
+  }
+
+  async #create(xml: string): Promise<void> {
     const text = cString(xml);
     const pointer = await this.#connection.pointer((c) => this.#libvirt.virDomainCreateXML(c, text, 0));
     this.#libvirt.virDomainFree(pointer);
