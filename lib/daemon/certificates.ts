@@ -116,7 +116,7 @@ export function openCertificates(
     state: () => recertification.state(),
     async begin(isUrgent, mode) {
       await recertification.begin(isUrgent, mode);
-      inBackground(check());
+      if (!mode?.isDryRun) inBackground(check());
     },
     async adopt(authorities) {
       using _turn = await turns.lock();

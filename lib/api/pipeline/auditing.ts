@@ -82,10 +82,16 @@ export class Auditing implements Disposable {
     throw new VirtxError("audit_unavailable", `Cannot ${purposeOf(exchange)}: ${failure}`);
   }
 
+  /** Has a dry run recorded when it is answered. Those of admins may try passwords of fence devices. */
+  beginDryRun(exchange: Exchange): void {
+    this.#begun.add(exchange);
+  }
+
   /** Call this when a request is answered. */
   end(exchange: Exchange, status: number): void {
     const isFirst = this.#visits.isFirst(exchange);
-    const isPermittedRead = exchange.readsOnly && !REFUSED.has(status);
+    const isDryRun = exchange.readsOnly && this.#begun.has(exchange);
+    const isPermittedRead = exchange.readsOnly && !isDryRun && !REFUSED.has(status);
     if (isPermittedRead && !isFirst) return;
     const wasCarriedOut = this.#begun.has(exchange) || status < 400;
     const refusals = exchange.principal === undefined ? this.#strangers : this.#others;
@@ -93,6 +99,7 @@ export class Auditing implements Disposable {
     const event = eventOf(exchange);
     const notes = [
       isPermittedRead && "the first request with this token from there in an hour",
+      isDryRun && "a dry run",
       exchange.failure?.message,
       exchange.forwardedTo && `forwarded to ${exchange.forwardedTo}`,
       this.#strangers.takeUntold(),

@@ -149,16 +149,19 @@ export class Endpoints {
    * Wraps a handler so that a change is recorded before it is carried out, and after all of it was checked.
    */
   #audited<Query extends z.ZodObject, Body extends z.ZodType>(
-    { target }: Operation<Query, Body>,
+    { target, access }: Operation<Query, Body>,
     handler: OperationHandler<Query, Body>,
   ): OperationHandler<Query, Body> {
     const auditing = this.#auditing;
     if (auditing === undefined) return handler;
     return (input) => {
       const { exchange, name } = input;
-      if (exchange.readsOnly) return handler(input);
+      const isTried = access === "admin" && input.query.dry_run === "true";
+      if (exchange.readsOnly && !isTried) return handler(input);
       exchange.target = target?.(input) ?? (name || undefined);
-      return auditing.begin(exchange).then(() => handler(input));
+      if (!isTried) return auditing.begin(exchange).then(() => handler(input));
+      auditing.beginDryRun(exchange);
+      return handler(input);
     };
   }
 

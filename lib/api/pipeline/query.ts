@@ -21,6 +21,8 @@ export function readQuery<Query extends z.ZodObject>(
   const mark = url.indexOf("?");
   // No parameter has a default, so there is nothing to check.
   if (mark < 0) return NO_QUERY as z.output<Query>;
+  // A request that is forwarded would lose what follows, such as dry_run (RFC 9112 §3.2).
+  if (url.includes("#")) issues.push({ field: "", message: 'must not have a "#" in its URL' });
   const given = new Map<string, string>();
   for (const [name, value] of new URLSearchParams(url.slice(mark + 1))) {
     const field = name.slice(0, 64);

@@ -127,6 +127,18 @@ Deno.test("VmMigrate without a target answers 501, without a body 400; VmMigrate
   assert.equal((await fixture.call("DELETE", path)).status, 422);
 });
 
+Deno.test("a dry run is answered like its change, and no fragment hides it", async () => {
+  const fixture = apiFixture();
+  const path = `/vms/${await createVm(fixture)}`;
+  const status = async (method: string, rest: string) => (await fixture.call(method, path + rest)).status;
+  assert.equal(await status("POST", "/runstate/boot?dry_run=true"), 204);
+  assert.equal(await status("POST", "/runstate/pause?dry_run=true"), 422);
+  assert.equal(await status("DELETE", "?dry_run=true"), 204);
+  assert.equal(await status("DELETE", "#?dry_run=true"), 400);
+  assert.equal(await status("DELETE", "?dry_run=false"), 204);
+  assert.equal(await status("GET", ""), 404);
+});
+
 Deno.test("VmRunstateGet answers for another host's VM too", async () => {
   const fixture = apiFixture();
   fixture.inventory.putVm(vmInfo({ uuid: numberedUuid(7), host: OTHER_HOST, runstate: Runstate.paused }));

@@ -87,6 +87,13 @@ Deno.test("a change is recorded before it is carried out and when it is answered
     assert.match(fourth ?? "", /^ci VmPause on a VM 422 .*"small" is in state/);
   }));
 
+Deno.test("a dry run of what only admins may do is recorded as one", () =>
+  audited(async ({ ask, told }) => {
+    assert.equal((await ask("boss", "PUT", "/loglevel?dry_run=true", { level: "debug" })).status, 204);
+    await until("the entry", async () => (await told()).length > 0 || undefined, 60_000);
+    assert.match((await told()).join("\n"), /^boss LogLevelSet 204 .*a dry run.*$/);
+  }));
+
 Deno.test("the first read with a token from an address is recorded, unless another entry has told of it", () =>
   audited(async ({ app, ask, told, trail }) => {
     const read = async (token: string, from: string) => {
