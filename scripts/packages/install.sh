@@ -41,7 +41,7 @@ files_of_recorded() {
 
 # Takes the links away by which systemd and sysv-rc start the services of the recorded packages.
 disable_services() {
-  files_of_recorded | sed -nE 's#^(/usr)?/lib/systemd/system/([^/]+\.(service|socket|timer|path|target))$#\2#p' |
+  files_of_recorded | sed -nE 's#^(/usr)?/lib/systemd/system/([^/]+\.(service|socket|timer|path|target|slice))$#\2#p' |
     while read -r unit; do
       [ ! -d /etc/systemd/system ] || find /etc/systemd/system -type l -lname "*/$unit" -delete
     done
