@@ -27,7 +27,7 @@ export async function isRunning(process: ProcessIdentity): Promise<boolean> {
   return await startTime(process.pid) === process.startTime;
 }
 
-/** Whether the process has ended between open and read: ESRCH. */
+/** Whether the process has ended between open and read: ESRCH. The runtime gives that error no code. */
 function isNoSuchProcess(error: unknown): boolean {
-  return error instanceof Error && "code" in error && error.code === "ESRCH";
+  return error instanceof Error && error.message.includes("(os error 3)");
 }
