@@ -113,8 +113,7 @@ Deno.test("a full clone shares the blocks of its original on a file system that 
   await using cluster = await LabCluster.start(lab);
   await run("mkfs.xfs", "-q", device.path);
   const cli = await CliHost.set(cluster), pool = "/vms/ds/xfs";
-  const number = (await run("stat", "-c", "0x%t 0x%T", device.path)).trim();
-  await cli.must(`mknod /dev/xfs b ${number} && mkdir ${pool} && mount /dev/xfs ${pool}`);
+  await cli.must(`mkdir ${pool} && mount ${device.path} ${pool}`);
   await cli.must(`virtx vm create --name big --memory 64MiB --disk ${pool}/big/disk0.qcow2,size=1GiB`);
   await cli.must(`qemu-io -c 'write -P 7 1M 64M' ${pool}/big/disk0.qcow2`);
   const usedMiB = async () => Number(await cli.must(`df -m --output=used ${pool} | tail -1`));

@@ -28,8 +28,7 @@ class Drives implements AsyncDisposable {
     const device = this.#devices.get(n) ?? this.#held.use(await LoopDevice.create(400));
     if (!this.#devices.has(n)) await run("mkfs.ext4", "-q", device.path);
     this.#devices.set(n, device);
-    const node = `rm -f /dev/drive && mknod /dev/drive b 7 ${device.path.slice("/dev/loop".length)}`;
-    await lab.host(n).exec(["sh", "-c", `${node} && mkdir -p ${POOL} && mount /dev/drive ${POOL}`]);
+    await lab.host(n).exec(["sh", "-c", `mkdir -p ${POOL} && mount ${device.path} ${POOL}`]);
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
