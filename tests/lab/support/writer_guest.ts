@@ -2,11 +2,11 @@
 import { until } from "../../../scripts/lab/until.ts";
 
 /**
- * A guest that notices a second writer on its disk. It takes a random id, and about four times a second writes
- * a marker to sector 1: its id, the next number of a sequence, and how many guests have started. Before each
- * write it reads the marker back. If the id is not its own any more, it copies that marker to sector 2, which
- * nothing clears. So a guest that follows another one leaves no trace there, and two at once do.
- * The firmware polls the disk, so 18 writes a second would take a third of a processor.
+ * A guest that notices a second writer on its disk. It takes a random id, and about four times a second
+ * writes a marker to sector 1: its id, the next number of a sequence, and how many guests have started.
+ * Before each write it reads the marker back. If the id is not its own any more, it copies that marker to
+ * sector 2, which nothing clears. So a guest that follows another one leaves no trace there, and two at once
+ * do. The firmware polls the disk, so 18 writes a second would take a third of a processor.
  */
 const CODE = "31c08ed88ed0bc007c" + // xor ax, ax; mov ds, ax; mov ss, ax; mov sp, 7c00h
   "0f316689c5" + // rdtsc; mov ebp, eax: the id
