@@ -172,10 +172,10 @@ Deno.test("a dry run changes nothing, and is refused like its change", async (t)
     assert.equal(await dry(`POST ${path}/wipe`, { mode: "zero" }), undefined);
     assert.equal(await lun.filledMiB(), lun.mib);
     await passes(`POST ${path}/wipe`, { mode: "zero" });
-    await passes(`POST ${path}/pool`, { name: "fast" });
-    await fails(`POST ${path}/wipe`, { mode: "zero" }, /disk_in_use/);
-    await fails(`DELETE ${pool}/volumes?name=none`, null, /it does not exist/);
-    await passesOnce(`DELETE ${pool}`, null, /no_such_pool/);
+    // Pools on LUNs need device-mapper. Their dry runs pass in kernel_hosts_test.ts.
+    await fails(`POST /storage/${nobody}/pool`, { name: "fast" }, /no_such_/);
+    await fails(`DELETE ${pool}/volumes?name=none`, null, /no_such_pool/);
+    await fails(`DELETE ${pool}`, null, /no_such_pool/);
     await fails("POST /storage", { path: "/vms/ds/none" }, /its check has failed/);
     await passes(`PUT /devices/allowed/${lun.name}`);
     await passesOnce(`DELETE /devices/allowed/${lun.name}`, null, /not in the cluster's list/);

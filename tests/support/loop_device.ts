@@ -2,9 +2,24 @@
 import { run } from "./run.ts";
 import { TempDir } from "./temp_dir.ts";
 
+/**
+ * Removes the device $1 and its directory $2 when its input ends. So it also does that if the test is killed.
+ */
+const CLEANUP = `
+cat
+if mountpoint -q "$2/mount"; then umount --lazy "$2/mount"; fi
+losetup --detach "$1"
+rm -r "$2"`;
+
 /** A block device of the given size, backed by a sparse file. Needs root. */
 export class LoopDevice implements AsyncDisposable {
-  private constructor(readonly path: string, readonly backing: string, readonly dir: TempDir) {}
+  readonly #cleanup: Deno.ChildProcess;
+
+  private constructor(readonly path: string, readonly backing: string, readonly dir: TempDir) {
+    // A session of its own keeps Ctrl-C away from it.
+    const args = ["sh", "-ec", CLEANUP, "sh", path, dir.path];
+    this.#cleanup = new Deno.Command("setsid", { args, stdin: "piped" }).spawn();
+  }
 
   static async create(sizeMiB: number): Promise<LoopDevice> {
     const dir = await TempDir.create();
@@ -39,8 +54,8 @@ export class LoopDevice implements AsyncDisposable {
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
-    await run("losetup", "--detach", this.path);
-    await this.dir[Symbol.asyncDispose]();
+    await this.#cleanup.stdin.close();
+    if (!(await this.#cleanup.status).success) throw new Error(`cannot remove ${this.path}`);
   }
 }
 

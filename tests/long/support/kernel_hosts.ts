@@ -175,6 +175,16 @@ export class KernelHost {
     return stdout;
   }
 
+  /** Sends a change as a dry run, which must pass. @param request the method and the path */
+  async dryRun(request: string, body: unknown = null): Promise<void> {
+    const [method = "", path = ""] = request.split(" ");
+    const url = new URL(path, this.url);
+    url.searchParams.set("dry_run", "true");
+    const headers = { "content-type": "application/json" };
+    const answer = await fetch(url, { method, headers, body: JSON.stringify(body) });
+    assert.equal(answer.status, 204, await answer.text());
+  }
+
   /** Migrates a VM. An emulated host may miss the time that it has for its check, and is then asked again. */
   async migrate(vm: string, to: KernelHost): Promise<void> {
     await until(`${to.name} to take ${vm}`, async () => {

@@ -15,12 +15,14 @@ import {
 } from "./kernel_hosts.ts";
 import { delay } from "../../../lib/std/delay.ts";
 import { lunLeaseKey } from "../../../lib/model/lease_key.ts";
+import { lunId, poolId } from "../../../lib/model/pool.ts";
 
 const MIB = 2 ** 20;
 /** The metadata comes first on the LUN, and its copy last. */
 const FIRST_VOLUME_AT = 16 * MIB, COPY_MIB = 16;
 const CAPACITY = POOL_LUN.mib - FIRST_VOLUME_AT / MIB - COPY_MIB;
 const LUN_PATH = `/dev/disk/by-id/wwn-0x${POOL_LUN.name}`;
+const POOL = `/storage/${poolId("/dev/virtxd.san")}`;
 const WEB = "/dev/virtxd.san/web.disk0";
 /** An answer of /readyz that does not name the pool. */
 const IN_ORDER = /^(?!.*pool san)/s;
@@ -77,8 +79,9 @@ export const VOLUME_STEPS: Readonly<Record<string, (hosts: KernelHosts) => Promi
     const add = `storage add ${POOL_LUN.name} --name san`;
     await one.guest.must(`mkswap ${LUN_PATH}`);
     await one.refuses(add, /it has to be empty.*swap signature/);
-    assert.doesNotMatch(await one.virtx("storage list"), /virtxd\.san/);
     await one.guest.must(`wipefs --all ${LUN_PATH}`);
+    await one.dryRun(`POST /storage/${lunId(POOL_LUN.name)}/pool`, { name: "san" });
+    assert.doesNotMatch(await one.virtx("storage list"), /virtxd\.san/);
     await one.virtx(add);
     await two.virtx(add);
     await two.shows("storage list", new RegExp(`/dev/virtxd.san +ok +lvm +${CAPACITY} MiB +${CAPACITY} MiB`));
@@ -237,6 +240,8 @@ export const VOLUME_STEPS: Readonly<Record<string, (hosts: KernelHosts) => Promi
     await two.virtx("vm delete b --yes");
     await one.refuses(create("b", 3, one), /it exists already/);
     await one.refuses("storage forget san", /VMs have disks there: web/);
+    await one.dryRun(`DELETE ${POOL}/volumes?name=b.disk0`);
+    assert.equal(await volumes(one), "b.disk0,web.disk0");
     await one.virtx("storage delete san/b.disk0 --yes");
     assert.equal(await volumes(one), "web.disk0");
   },
@@ -274,6 +279,8 @@ export const VOLUME_STEPS: Readonly<Record<string, (hosts: KernelHosts) => Promi
   },
 
   async "a pool that is forgotten is an ordinary LUN again"({ one, directory }) {
+    await one.dryRun(`DELETE ${POOL}`);
+    await one.shows("storage list", /virtxd\.san +ok/);
     await killAt(one, "pool.closed", "storage forget san");
     await one.refuses(create("late", 1, one), /not completely added or forgotten/);
     await one.virtx("storage forget san");
