@@ -63,7 +63,7 @@ export const BROKEN_RULES: readonly BrokenRule[] = [
     replacements: [
       {
         file: "lib/vm/ownership/vm_holders.ts",
-        find: "return { value: { vm, host: monitor.uuid } };",
+        find: "return isDryRun ? undefined : { value: { vm, host: monitor.uuid } };",
         put: "return undefined;",
       },
       {

@@ -82,7 +82,7 @@ Deno.test("the OpenAPI document has every operation of the protocol, with its su
       return [operationId, method.toUpperCase(), path, ...successes].join(" ");
     })
   );
-  // Any change can be answered with 202, if the client prefers that.
+  // Any change can be answered with 202, if the client prefers that. A dry run is answered with 204.
   const contract = [
     "VmCreate POST /vms 201 202 2XX",
     "VmList GET /vms 200",
@@ -97,7 +97,7 @@ Deno.test("the OpenAPI document has every operation of the protocol, with its su
     "VmMigrate POST /vms/{uuid}/runstate/migrate 200 202",
     "VmMigrateGet GET /vms/{uuid}/runstate/migrate 200",
     "VmMigrateAbort DELETE /vms/{uuid}/runstate/migrate 202 204",
-    "VmRegister PUT /vms/{uuid}/register 200 201 202",
+    "VmRegister PUT /vms/{uuid}/register 200 201 202 204",
     "HostList GET /hosts 200",
     "HostGet GET /hosts/{uuid} 200",
   ];

@@ -8,11 +8,11 @@ Deno.test("tasks that are due together run together, whenever they were added, u
   const runs = { half: [] as number[], whole: [] as number[], later: [] as number[] };
   // The first task runs at each beat, so it counts them.
   const note = (name: keyof typeof runs) => () => void runs[name].push(runs.half.length);
-  using _half = regularly(500, note("half"));
-  const whole = regularly(1_000, note("whole"));
+  using _half = regularly(1_000, note("half"));
+  const whole = regularly(2_000, note("whole"));
   await delay(270);
   const earlier = runs.whole.length; // on a busy machine
-  using _later = regularly(1_000, note("later"));
+  using _later = regularly(2_000, note("later"));
   await until("two runs", () => runs.later.length >= 2 || undefined, 60_000);
   whole[Symbol.dispose]();
   const together = [...runs.later];
@@ -31,12 +31,12 @@ Deno.test("a task that fails keeps no other from running, and is reported", asyn
   addEventListener("error", onError);
   try {
     const failure = new Error("a defect");
-    using _failing = regularly(500, () => {
+    using _failing = regularly(1_000, () => {
       throw failure;
     });
     const { promise, resolve } = Promise.withResolvers<void>();
-    using _other = regularly(500, resolve);
-    await Promise.all([promise, delay(600)]);
+    using _other = regularly(1_000, resolve);
+    await Promise.all([promise, delay(1_100)]);
     assert.equal(await reported.promise, failure);
   } finally {
     removeEventListener("error", onError);
@@ -47,7 +47,7 @@ Deno.test("a period that is no multiple of the beat is kept", async () => {
   let count = 0;
   {
     using _often = regularly(20, () => void count++);
-    await until("ten runs", () => count >= 10 || undefined, 4_000); // ten beats would take 5 s
+    await until("ten runs", () => count >= 10 || undefined, 4_000); // ten beats would take 10 s
   }
   const before = count;
   await delay(100);
