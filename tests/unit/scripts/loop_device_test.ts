@@ -13,6 +13,6 @@ Deno.test("a test that is killed leaves no loop device behind", async () => {
   const { stdout } = await new Deno.Command(Deno.execPath(), { args: ["eval", test] }).output();
   const backing = new TextDecoder().decode(stdout).trim();
   assert.match(backing, /\/backing$/);
-  await until("its file to be removed", () => Promise.resolve(!existsSync(backing) || undefined));
+  await until("its file to be removed", () => !existsSync(backing) || undefined, 30_000);
   assert.ok(!(await run("losetup", "--list")).includes(backing));
 });
