@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { cpuUsage } from "node:process";
-import type { Labelled, Sample } from "../diagnostics/metrics.ts";
+import { type Labelled, labelsText, type Sample } from "../diagnostics/metrics.ts";
 import { addVmMetrics, vmLabels } from "../host/vm_metrics.ts";
 import { enumName, HostState, Runstate } from "../model/enums.ts";
 import type { Hostresource } from "../model/host.ts";
@@ -183,7 +183,7 @@ function addVms({ metrics, config }: StartContext, { monitor, vms }: LocalHost &
   const migrations = function* (): Generator<Labelled<MigrationInfo["progress"]>> {
     for (const vm of monitor.domains()) {
       const progress = vms.migrationProgress(vm.uuid);
-      if (progress !== undefined) yield [vmLabels(vm), progress];
+      if (progress !== undefined) yield [labelsText(vmLabels(vm)), progress];
     }
   };
   metrics.table("virtxd_migration", migrations, [
@@ -208,7 +208,8 @@ function addVms({ metrics, config }: StartContext, { monitor, vms }: LocalHost &
 }
 
 function addPools({ metrics }: StartContext, { poolWatch }: SharedStorage): void {
-  metrics.table("virtxd_pool", () => poolWatch.list().map((pool) => [{ path: pool.path }, pool] as const), [
+  const pools = () => poolWatch.list().map((pool) => [labelsText({ path: pool.path }), pool] as const);
+  metrics.table("virtxd_pool", pools, [
     ["up", "Whether this host can use a pool of files", ({ fault }) => Number(fault === undefined)],
     ["capacity_bytes", "Its size", ({ figures }) => figures && figures.capacity * MIB],
     ["free_bytes", "Its free space", ({ figures }) => figures && figures.free * MIB],

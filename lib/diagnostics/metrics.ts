@@ -27,8 +27,8 @@ export type Reading = () => number | Iterable<Sample>;
  */
 export type Column<Row> = readonly [name: string, help: string, read: (row: Row) => number | undefined];
 
-/** A row of a table with its labels. */
-export type Labelled<Row> = readonly [labels: Labels, row: Row];
+/** A row of a table with its labels, from {@link labelsText}. */
+export type Labelled<Row> = readonly [labels: string, row: Row];
 
 type MetricType = "gauge" | "counter" | "histogram";
 
@@ -91,10 +91,7 @@ export class Metrics {
   table<Row>(prefix: string, rows: () => Iterable<Labelled<Row>>, columns: readonly Column<Row>[]): void {
     this.#writers.set(prefix, function* (out) {
       const parts = new TextBuffer();
-      const labelled = Array.from(
-        rows(),
-        ([labels, row]) => ({ labels: parts.add(`${labelsText(labels)} `), row }),
-      );
+      const labelled = Array.from(rows(), ([labels, row]) => ({ labels: parts.add(`{${labels}} `), row }));
       for (const [suffix, help, read] of columns) {
         yield;
         const name = `${prefix}_${suffix}`;
@@ -123,7 +120,7 @@ export class Metrics {
       const ends = states.map(([state, code]) => ({ end: parts.add(`,state="${state}"} `), code }));
       out.add(headText(name, "gauge", help));
       for (const [labels, present] of rows()) {
-        const start = parts.add(name + labelsText(labels).slice(0, -1));
+        const start = parts.add(`${name}{${labels}`);
         for (const { end, code } of ends) out.addLine(start, end, Number(code === present));
       }
       yield;
@@ -249,15 +246,16 @@ function samplesText(name: string, values: ReturnType<Reading>): string {
   const samples = typeof values === "number" ? [{ value: values }] : values;
   let text = "";
   for (const { suffix = "", labels, value } of samples) {
-    text += `${name}${suffix}${labels ? labelsText(labels) : ""} ${numberText(value)}\n`;
+    text += `${name}${suffix}${labels ? `{${labelsText(labels)}}` : ""} ${numberText(value)}\n`;
   }
   return text;
 }
 
-function labelsText(labels: Labels): string {
+/** Labels as they stand between the braces. Two such texts are joined by a comma. */
+export function labelsText(labels: Labels): string {
   let text = "";
   for (const name in labels) text += `${text && ","}${name}="${escape(labels[name] ?? "")}"`;
-  return `{${text}}`;
+  return text;
 }
 
 const ESCAPES: Readonly<Record<string, string>> = { "\\": "\\\\", '"': '\\"', "\n": "\\n" };

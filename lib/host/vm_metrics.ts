@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import type { Column, Labelled, Labels, Metrics } from "../diagnostics/metrics.ts";
+import { type Column, type Labelled, type Labels, labelsText, type Metrics } from "../diagnostics/metrics.ts";
 import type { BlockStats, NetStats } from "../libvirt/stats.ts";
 import { Runstate } from "../model/enums.ts";
 import type { HostMonitor, LocalDomain } from "./monitor.ts";
@@ -54,15 +54,18 @@ export function addVmMetrics(
   custom: readonly string[],
 ): void {
   const vms = () => Iterator.from(monitor.domains()).take(VMS_MAX);
-  const devices =
-    <Device extends BlockStats | NetStats>(of: (guest: GuestCounters) => readonly Device[]) => () =>
-      vms().flatMap((vm) => {
+  /** Each scrape needs the labels of a VM four times. */
+  const texts = new WeakMap<LocalDomain, string>();
+  const labelsOf = (vm: LocalDomain) => texts.getOrInsertComputed(vm, () => labelsText(vmLabels(vm)));
+  const devices = <Device extends BlockStats | NetStats>(of: (guest: GuestCounters) => readonly Device[]) =>
+    function* (): Generator<Labelled<Device>> {
+      for (const vm of vms()) {
         const guest = monitor.usage.counters(vm.uuid);
-        const labels = vmLabels(vm);
-        return (guest ? of(guest) : []).flatMap((row): Labelled<Device>[] =>
-          row.name === undefined ? [] : [[{ ...labels, device: row.name }, row]]
-        );
-      });
+        for (const row of guest ? of(guest) : []) {
+          if (row.name !== undefined) yield [`${labelsOf(vm)},${labelsText({ device: row.name })}`, row];
+        }
+      }
+    };
   const customLabels = ({ summary }: LocalDomain) =>
     Object.fromEntries(custom.map((name) => [
       `custom_${name.replaceAll(/\W/g, "_")}`,
@@ -78,9 +81,9 @@ export function addVmMetrics(
     "virtxd_vm_state",
     "1 for the state of a VM, and 0 for all others",
     STATES,
-    () => vms().map((vm) => [vmLabels(vm), vm.runstate]),
+    () => vms().map((vm) => [labelsOf(vm), vm.runstate]),
   );
-  metrics.table("virtxd_vm", () => vms().map((vm): Labelled<LocalDomain> => [vmLabels(vm), vm]), [
+  metrics.table("virtxd_vm", () => vms().map((vm): Labelled<LocalDomain> => [labelsOf(vm), vm]), [
     [
       "cpu_seconds_total",
       "CPU time since the VM was started here; 0 if it is off",
