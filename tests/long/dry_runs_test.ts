@@ -3,6 +3,7 @@
 import assert from "node:assert/strict";
 import { DiskManagement, DiskProvisioning } from "../../lib/model/enums.ts";
 import { poolId } from "../../lib/model/pool.ts";
+import { until } from "../../scripts/lab/until.ts";
 import { LabCluster } from "../lab/support/lab_cluster.ts";
 import { untilJoined } from "../lab/support/leased_lab.ts";
 import { Lun } from "../lab/support/lun.ts";
@@ -200,6 +201,11 @@ Deno.test("a dry run changes nothing, and is refused like its change", async (t)
     await passes("DELETE /oidc");
     const secret = { value: "correct-horse-16", chap: { portal: "192.0.2.5:3260", user: "virtx" } };
     await passes("PUT /secrets/san", secret);
+    // The first secret makes the other host add its key to the access list.
+    const readers = async (n: number) =>
+      (await lab.host(n).exec(["cat", "/var/lib/virtxd/access.json"])).match(/\\"removal\\":/g)?.length;
+    const isRead = async () => await readers(1) === 2 && await readers(2) === 2 || undefined;
+    await until("both hosts to read the secrets", isRead, 120_000);
     await fails("PUT /secrets/other", secret, /set that one/);
     await passes("PUT /secrets/seed/cloud-init", { value: "#cloud-config\n" });
     await passesOnce("DELETE /secrets/san", null, /there is none/);

@@ -127,7 +127,8 @@ Deno.test("a certificate is of no use without its key, neither in the handshake 
   key.fill(1, 10, 20);
   const { stdout, stderr } = await ask();
   assert.equal(stdout, "");
-  assert.match(stderr, /alert decrypt error/);
+  // The connection may end before openssl has read the alert.
+  assert.match(stderr, /alert decrypt error|unexpected eof/);
 });
 
 Deno.test("only the first certificate of a client counts, whatever follows it", async () => {
