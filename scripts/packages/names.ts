@@ -48,6 +48,7 @@ const SPLIT_OFF = [
   "libvirt-daemon-driver-storage",
   "libvirt-daemon-plugin-sanlock",
   "util-linux-extra", // pivot_root
+  "virtiofsd",
 ];
 
 /** Packages that have another name since Debian 13. */

@@ -34,7 +34,7 @@ Deno.test("a client that does not read is disconnected; memory does not grow, an
   await until(
     "the console to end",
     () => Promise.resolve(/console ended.*4003/.test(daemon.process.output) || undefined),
-    300_000,
+    900_000, // an emulated serial port is slow
   );
   const grown = await rss() - before;
   assert.ok(grown < 24, `${grown} MiB`);

@@ -99,6 +99,7 @@ Deno.test("a release without a number, as Debian unstable is, has the packages o
     "libvirt-daemon-driver-storage",
     "libvirt-daemon-plugin-sanlock",
     "util-linux-extra",
+    "virtiofsd",
   ]);
   assert.deepEqual(inRelease("VERSION_CODENAME=forky"), newest);
 });
