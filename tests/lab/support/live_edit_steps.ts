@@ -71,7 +71,10 @@ export async function editGuest(step: ReturnType<typeof dependentSteps>, guest: 
 
   await step("a CPU comes, and without KVM it stays until the next start", async () => {
     await update("--cpus 2");
-    await guest.shows("cat /sys/devices/system/cpu/present", /^0-1$/);
+    // Newer kernels only keep room for more CPUs under a hypervisor that they know, which TCG is not.
+    const hasRoom = (await guest.run("cat /sys/devices/system/cpu/possible")) !== "0";
+    if (hasRoom) await guest.shows("cat /sys/devices/system/cpu/present", /^0-1$/);
+    else await guest.shows("dmesg | grep lapic", /Unable to map lapic/);
     assert.match(await cli.must("virtx vm update web1 --cpus 1"), /at its next start.*without KVM/);
     await update("--cpus 2");
   });
