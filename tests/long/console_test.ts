@@ -31,11 +31,13 @@ Deno.test("a client that does not read is disconnected; memory does not grow, an
   const rss = () => residentMiB(daemon.process.pid);
   const before = await rss();
   await socket.send(new TextEncoder().encode(`\ncount ${LINES}\n`));
-  await until(
-    "the console to end",
-    () => Promise.resolve(/console ended.*4003/.test(daemon.process.output) || undefined),
-    900_000, // an emulated serial port is slow
-  );
+  const ended = async () => {
+    const line = /console ended.*/.exec(daemon.process.output)?.[0];
+    // It answers no pings, so it has to type, or it is disconnected before the buffers are full.
+    if (line === undefined) await socket.send(new TextEncoder().encode("\n"));
+    return line;
+  };
+  assert.match(await until("the console to end", ended, 900_000, 2_000), /4003/);
   const grown = await rss() - before;
   assert.ok(grown < 24, `${grown} MiB`);
   socket.abandon("it was cut off");
