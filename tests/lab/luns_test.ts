@@ -138,6 +138,7 @@ Deno.test("a LUN is one VM's, on one host, and remains the one that it was", asy
       message: /may run on host virt2, which nobody reaches, but which has used the storage \d+ s ago/,
     });
     await two.exec(["virsh", "destroy", vm]);
+    await cluster.killDaemon(2); // or it would renew its sign of life
     await one.exec(["touch", "-d", "1 minute ago", `/vms/.virtxd/alive/${cluster.uuid(2)}`]);
     await assert.rejects(register(), { kind: "conflict", message: /belongs to host virt2 alone/ });
     await lun.assign(cluster, 1);
