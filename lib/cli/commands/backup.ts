@@ -2,9 +2,9 @@
 import type { Argument, Command } from "../core/command.ts";
 import { VM, WAIT_FLAGS, YES_FLAG } from "./common.ts";
 
-const OF_VM: Argument = { ...VM, summary: "Its name or UUID, also if it was deleted" };
-const BACKUP: Argument = { name: "backup", summary: "Its name in the list", kind: "word" };
-const LATEST: Argument = { ...BACKUP, summary: "Its name in the list (default: the latest)", optional: true };
+const OF_VM: Argument = { ...VM, summary: "Name or UUID, even of a deleted VM" };
+const BACKUP: Argument = { name: "backup", summary: "The backup name, from backup list", kind: "word" };
+const LATEST: Argument = { ...BACKUP, summary: "The backup name (default: the latest)", optional: true };
 
 /** The command that makes a backup is `vm backup`. */
 export const BACKUP_COMMANDS: readonly Command[] = [
@@ -27,7 +27,7 @@ export const BACKUP_COMMANDS: readonly Command[] = [
     arguments: [OF_VM, LATEST],
     flags: [
       { name: "name", value: "<name>", summary: "The name of the new VM" },
-      { name: "pool", value: "<pool>", kind: "storage", summary: "Put its disks into this pool of files" },
+      { name: "pool", value: "<pool>", kind: "storage", summary: "Put its disks in this file pool" },
       {
         name: "host",
         value: "<host>",
@@ -35,7 +35,7 @@ export const BACKUP_COMMANDS: readonly Command[] = [
         summary: "The host of the new VM (default: the best one)",
       },
       { name: "start", summary: "Start the new VM" },
-      { name: "dry-run", summary: "Change nothing, and let the host check it" },
+      { name: "dry-run", summary: "Validate the request without changing anything" },
       YES_FLAG,
       ...WAIT_FLAGS,
     ],
@@ -47,7 +47,7 @@ export const BACKUP_COMMANDS: readonly Command[] = [
   },
   {
     path: ["backup", "download"],
-    summary: "Copy a backup to this machine",
+    summary: "Download a backup to this machine",
     description:
       "The new directory gets the definition as vm.yaml, and a sparse raw image of each disk. Only the parts " +
       "with data are sent.",
@@ -57,8 +57,8 @@ export const BACKUP_COMMANDS: readonly Command[] = [
   },
   {
     path: ["backup", "delete"],
-    summary: "Delete backups for good",
-    description: "A backup on which another one builds can only go with that, or after it.",
+    summary: "Delete backups permanently",
+    description: "The base of an incremental backup can only be deleted with it or after it.",
     arguments: [OF_VM, { ...BACKUP, many: true, optional: true }],
     flags: [{ name: "all", summary: "All backups of the VM" }, YES_FLAG],
     examples: [{ command: "virtx backup delete web2 --all --yes", summary: "Without asking" }],

@@ -24,31 +24,31 @@ import { TRASH_COMMANDS } from "./trash.ts";
 import { VM_COMMANDS } from "./vm.ts";
 
 const NOUNS: readonly Noun[] = [
-  { name: "vm", summary: "Virtual machines: create, run, move and watch them", commands: VM_COMMANDS },
+  { name: "vm", summary: "Virtual machines: create, run, migrate and monitor them", commands: VM_COMMANDS },
   {
     name: "host",
     summary: "The hosts of the cluster, and their free capacity",
     commands: [...HOST_COMMANDS, ...HOST_MAINTENANCE_COMMANDS],
   },
-  { name: "placement", summary: "Which hosts could have a VM, and why", commands: PLACEMENT_COMMANDS },
-  { name: "ha", summary: "High availability: restart VMs whose host is lost", commands: HA_COMMANDS },
+  { name: "placement", summary: "Which hosts can run a VM, and why", commands: PLACEMENT_COMMANDS },
+  { name: "ha", summary: "High availability: automatic failover and restart of VMs", commands: HA_COMMANDS },
   {
     name: "operation",
-    summary: "Changes that were requested, and their results",
+    summary: "Tasks and their results",
     commands: OPERATION_COMMANDS,
   },
   {
     name: "storage",
-    summary: "Where the disks of VMs are: capacity, health, hosts and VMs",
+    summary: "Storage pools and LUNs: capacity, health and usage",
     commands: STORAGE_COMMANDS,
   },
   {
     name: "snapshot",
-    summary: "Earlier states of a VM, to which it can return",
+    summary: "VM snapshots and rollback",
     commands: SNAPSHOT_COMMANDS,
   },
-  { name: "backup", summary: "Copies of VMs that outlive them", commands: BACKUP_COMMANDS },
-  { name: "image", summary: "Disk images from which VMs are made", commands: IMAGE_COMMANDS },
+  { name: "backup", summary: "VM backup and restore", commands: BACKUP_COMMANDS },
+  { name: "image", summary: "Disk images and templates", commands: IMAGE_COMMANDS },
   { name: "preset", summary: "Named flags for new VMs", commands: PRESET_COMMANDS },
   { name: "lease", summary: "Which host may run a VM or write to a disk", commands: LEASE_COMMANDS },
   {
@@ -61,8 +61,8 @@ const NOUNS: readonly Noun[] = [
     summary: "Passwords for iSCSI disks (CHAP) and for cloud-init",
     commands: SECRET_COMMANDS,
   },
-  { name: "token", summary: "Access to the cluster over the network", commands: TOKEN_COMMANDS },
-  { name: "event", summary: "Changes in the cluster, as they happen", commands: EVENT_COMMANDS },
+  { name: "token", summary: "API tokens, with roles, scopes and quotas", commands: TOKEN_COMMANDS },
+  { name: "event", summary: "Live cluster events", commands: EVENT_COMMANDS },
   {
     name: "cluster",
     summary: "The cluster as a whole",
@@ -70,10 +70,14 @@ const NOUNS: readonly Noun[] = [
   },
   {
     name: "config",
-    summary: "Profiles of this client, each with the servers to ask",
+    summary: "Client profiles",
     commands: CONFIG_COMMANDS,
   },
-  { name: "oidc", summary: "The issuer whose people can log in (OpenID Connect)", commands: OIDC_COMMANDS },
+  {
+    name: "oidc",
+    summary: "Single sign-on with an identity provider (OpenID Connect)",
+    commands: OIDC_COMMANDS,
+  },
 ];
 
 export const CATALOGUE: Catalogue = {

@@ -5,13 +5,12 @@ import { YES_FLAG } from "./common.ts";
 export const CLUSTER_COMMANDS: readonly Command[] = [
   {
     path: ["cluster", "status"],
-    summary: "Show the state of the cluster on one page",
+    summary: "Show a summary of the cluster's health",
     description:
       "Shows hosts and VMs by state, free capacity, running operations, problems, and hosts with an " +
-      "earlier version or the prototype, which ignore some of virtxd's records on the shared storage; and how far " +
-      "the cluster's authority is replaced, if it is. " +
-      "Exits with 1 if a host has failed or does not answer, if its virtxd, libvirt or storage is " +
-      "away, or if hosts use different storages.",
+      "earlier version or openSUSE/virtx, which ignore some of virtxd's records on the shared storage; " +
+      "and the progress of a CA rotation. Exits with 1 if a host has failed or does not respond, if its " +
+      "virtxd, libvirt or storage is unreachable, or if hosts use different shared storage.",
     examples: [
       { command: "virtx cluster status", summary: "The whole cluster" },
       { command: "virtx cluster status -o json", summary: "For monitoring" },
@@ -47,51 +46,55 @@ export const CLUSTER_COMMANDS: readonly Command[] = [
   },
   {
     path: ["cluster", "backup"],
-    summary: "Save what a secure cluster cannot make again if its first host is lost",
+    summary: "Back up the cluster CA and keys, for disaster recovery",
     description:
-      "For root on the host that began the cluster. The file has the cluster's authority, the keys of Serf and " +
-      "the list of who has access, encrypted with a passphrase, which is read from standard input or asked for. " +
-      "virtxd init --restore uses it on another host.",
+      "Run it as root on the CA host, where virtxd init created the cluster. The file holds the CA, the " +
+      "Serf keys and the access list, encrypted with a passphrase, which is read from standard input or " +
+      "prompted for. virtxd init --restore uses it on another host.",
     arguments: [{ name: "file", summary: "A new file, or - for standard output", kind: "file" }],
     examples: [{ command: "virtx cluster backup cluster.backup", summary: "Asks for a passphrase" }],
     load: () => import("../run/cluster_backup.ts"),
   },
   {
     path: ["cluster", "secure"],
-    summary: "Make an insecure cluster a secure one",
+    summary: "Convert an insecure cluster to a secure one",
     description:
-      "For root on a host of a cluster that runs with --insecure. That host becomes the first one of the secure " +
-      "cluster. All hosts are examined first, and then change together while VMs keep running. If one cannot, all " +
-      "become what they were. Hosts of the prototype have to leave before.",
+      "Run it as root on a host of a cluster that runs with --insecure. That host becomes the CA host. All " +
+      "hosts are checked first, then switch together while VMs keep running. If one fails, all roll " +
+      "back. openSUSE/virtx hosts must leave first.",
     flags: [YES_FLAG],
     examples: [{ command: "virtx cluster secure", summary: "After virtxd was upgraded on all hosts" }],
     load: () => import("../run/cluster_secure.ts"),
   },
   {
     path: ["cluster", "rekey"],
-    summary: "Replace the key that encrypts what hosts tell each other by Serf",
+    summary: "Rotate the Serf gossip encryption key",
     description:
-      "For a secure cluster. This happens by itself after a host was removed. All hosts have to be active.",
+      "For a secure cluster. This happens automatically after a host was removed. All hosts have to be " +
+      "active.",
     examples: [{ command: "virtx cluster rekey", summary: "Every host gets a new key" }],
     load: () => import("../run/cluster_rekey.ts"),
   },
   {
     path: ["cluster", "recertify"],
-    summary: "Replace the authority of a secure cluster, and the certificates of all hosts",
+    summary: "Rotate the cluster CA and all host certificates",
     description:
-      "Nobody has to do this, unless somebody may have got the authority's key. VMs and requests go on meanwhile. " +
-      "The hosts trust the new authority as well, then get certificates of it, and in the end forget the old one. A " +
-      "host that is away is waited for, until it is back or removed; virtx cluster status names it. People and " +
-      "programs elsewhere have a week to learn the new authority, which virtx does by itself.",
+      "Only needed if the CA key may be compromised. VMs and requests are not interrupted. The hosts first " +
+      "trust the new CA too, then get certificates from it, and finally drop the old one. The rotation " +
+      "waits for an unreachable host until it returns or is removed; virtx cluster status names it. " +
+      "Remote clients have a week to fetch the new CA certificate, which virtx does automatically.",
     flags: [
       {
         name: "now",
-        summary: "Do not wait a week; who has not learnt the new authority has to log in again",
+        summary: "Do not wait a week; clients without the new CA certificate must log in again",
       },
     ],
     examples: [
-      { command: "virtx cluster recertify", summary: "Begin, or see when the new authority is used" },
-      { command: "virtx cluster recertify --now", summary: "Also if it has begun without this" },
+      {
+        command: "virtx cluster recertify",
+        summary: "Start the rotation, or see when the new CA takes over",
+      },
+      { command: "virtx cluster recertify --now", summary: "Also speeds up a rotation in progress" },
     ],
     load: () => import("../run/cluster_recertify.ts"),
   },
@@ -100,7 +103,7 @@ export const CLUSTER_COMMANDS: readonly Command[] = [
 export const EVENT_COMMANDS: readonly Command[] = [
   {
     path: ["event", "tail"],
-    summary: "Follow the changes in the cluster",
+    summary: "Follow cluster events",
     description:
       "Prints one line for each change of a host, a VM or an operation, until Ctrl-C. If the server " +
       "fails, another one is asked, and missed changes are reported.",

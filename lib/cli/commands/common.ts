@@ -15,7 +15,7 @@ export const COMMON_FLAGS: readonly Flag[] = [
     value: "<format>",
     summary: "Output format: table, wide, json, yaml, name, or template={field} {field}",
   },
-  { name: "no-headers", summary: "Print tables without their heading" },
+  { name: "no-headers", summary: "Omit table headers" },
   { name: "no-color", summary: "Print without colours (as with NO_COLOR=1, or to a pipe)" },
   { name: "quiet", short: "q", summary: "Print only the result, and errors" },
   { name: "timeout", value: "<time>", summary: "Give up after this long: 30s, 5m, 1h" },
@@ -25,7 +25,7 @@ export const COMMON_FLAGS: readonly Flag[] = [
 /** Flags of commands that change something. */
 export const WAIT_FLAGS: readonly Flag[] = [
   { name: "wait", summary: "Return when it is done (the default)" },
-  { name: "no-wait", summary: "Return as soon as it has begun, and print the id of the operation" },
+  { name: "no-wait", summary: "Return once it has started, and print the operation id" },
 ];
 
 export const SELECTOR_FLAG: Flag = {
@@ -40,7 +40,7 @@ export const EXCLUDE_FLAG: Flag = {
   name: "exclude",
   value: "<disk>",
   repeat: true,
-  summary: "Leave out this disk: its path, or the name of its file",
+  summary: "Exclude this disk (path or file name)",
 };
 
 export const YES_FLAG: Flag = { name: "yes", short: "y", summary: "Do not ask for confirmation" };
@@ -48,14 +48,14 @@ export const YES_FLAG: Flag = { name: "yes", short: "y", summary: "Do not ask fo
 /** The VM that a command is about. */
 export const VM: Argument = {
   name: "vm",
-  summary: "Name or UUID, or the beginning of either; or host/name",
+  summary: "Name or UUID, or a prefix of either; or host/name",
   kind: "vm",
 };
 
 /** The VMs that a command is about, unless --selector selects them. */
 export const VMS: Argument = {
   name: "vm",
-  summary: "Names or UUIDs, or the beginnings of either; or host/name; or use --selector",
+  summary: "Names or UUIDs, or prefixes of either; or host/name; or use --selector",
   kind: "vm",
   many: true,
   optional: true,
@@ -63,12 +63,12 @@ export const VMS: Argument = {
 
 export const HOST: Argument = {
   name: "host",
-  summary: "Name or UUID, or the beginning of either",
+  summary: "Name or UUID, or a prefix of either",
   kind: "host",
 };
 
 export const OPERATION: Argument = {
   name: "operation",
-  summary: "Its id, or a unique beginning of it",
+  summary: "Its id, or a unique prefix of it",
   kind: "operation",
 };

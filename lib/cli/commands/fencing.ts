@@ -6,13 +6,13 @@ import { HOST, YES_FLAG } from "./common.ts";
 export const FENCING_COMMANDS: readonly Command[] = [
   {
     path: ["host", "confirm-dead"],
-    summary: "Give your word that a host is switched off",
+    summary: "Confirm that a host is powered off (manual fencing)",
     description:
       "Its leases become free at once, so its VMs need not wait until they expire. Those with high " +
-      "availability start on other hosts. Make sure that the host is off, not only frozen or cut off: if its " +
-      "guests run after all, two guests destroy a disk.\n\n" +
-      "The word is refused while the host answers or renews its leases, and stops counting when the host " +
-      "comes back. The audit trail records it.",
+      "availability start on other hosts. Make sure that the host is off, not only frozen or cut off: if " +
+      "its guests are still running, two writers corrupt their disks.\n\n" +
+      "The confirmation is refused while the host answers or renews its leases, and lapses when the host " +
+      "comes back. The audit log records it.",
     arguments: [HOST],
     flags: [YES_FLAG],
     examples: [{
@@ -23,30 +23,30 @@ export const FENCING_COMMANDS: readonly Command[] = [
   },
   {
     path: ["host", "fence", "set"],
-    summary: "Tell the cluster how to switch a host off",
+    summary: "Configure a host's fence device",
     description:
       "A fence device is the management controller of a host (iDRAC, iLO, XClarity, any BMC). When it says " +
-      "that the host is off, the host's VMs start elsewhere without waiting for their leases. The power is only " +
-      "cut if a host with such VMs neither answers nor renews its leases.\n\n" +
-      "Asks for the password, or reads it from standard input or a file. Nobody can read it back. The device " +
-      "is asked at once, and has to tell the UUID of the host. Without --fingerprint or --ca, the refusal shows " +
-      "the fingerprint of a Redfish device. IPMI needs ipmitool on all hosts.",
+      "that the host is off, the host's VMs start elsewhere without waiting for their leases. The power " +
+      "is only cut if a host with such VMs neither answers nor renews its leases.\n\n" +
+      "Asks for the password, or reads it from standard input or a file. Nobody can read it back. The " +
+      "device is queried at once, and must report the host's UUID. Without --fingerprint or --ca, the " +
+      "refusal shows the fingerprint of a Redfish device. IPMI needs ipmitool on all hosts.",
     arguments: [HOST, {
       name: "address",
       summary: "redfish://HOST[:PORT] or ipmi://HOST[:PORT]",
       kind: "word",
     }],
     flags: [
-      { name: "user", value: "<name>", summary: "An operator of the device (required)" },
+      { name: "user", value: "<name>", summary: "A BMC user with operator rights (required)" },
       { name: "file", value: "<file>", kind: "file", summary: "Read the password from this file" },
       { name: "fingerprint", value: "<sha256>", summary: "Redfish: trust the certificate with this SHA-256" },
-      { name: "ca", value: "<file>", kind: "file", summary: "Redfish: trust certificates of this authority" },
+      { name: "ca", value: "<file>", kind: "file", summary: "Redfish: trust certificates signed by this CA" },
       {
         name: "system",
         value: "<uuid>",
         summary: "What dmidecode -s system-uuid shows on the host, if libvirt has another UUID for it",
       },
-      { name: "power-on", summary: "Switch the host on again after its power was cut" },
+      { name: "power-on", summary: "Power the host on again after fencing" },
     ],
     examples: [
       {
@@ -75,7 +75,7 @@ export const FENCING_COMMANDS: readonly Command[] = [
   },
   {
     path: ["host", "fence", "remove"],
-    summary: "Forget the fence device of a host",
+    summary: "Remove a host's fence device",
     arguments: [HOST],
     examples: [{ command: "virtx host fence remove virt2", summary: "Its VMs wait for their leases again" }],
     load: () => import("../run/host_fence_remove.ts"),

@@ -50,15 +50,15 @@ export const GENERAL_COMMANDS: readonly Command[] = [
   PLAN_COMMAND,
   {
     path: ["audit"],
-    summary: "Show who changed what, and who was refused",
+    summary: "Show the audit log: who changed what, and who was denied",
     description:
-      "Each host records every change, with the user, the address and the result, and every request that was " +
-      "refused because of who sent it. Of reads it records the first one with a token from an address in an hour. " +
-      "RESULT is begun if virtxd ended before the answer. Exits with 1 if a trail " +
+      "Each host records every change, with the user, the address and the result, and every request that " +
+      "was refused because of who sent it. Of reads it records the first one with a token from an " +
+      "address in an hour. RESULT is begun if virtxd ended before the answer. Exits with 1 if a log " +
       "cannot be read, or if --check finds that it was changed.",
     flags: [
       { name: "vm", value: "<vm>", kind: "vm", summary: "Only entries about this VM" },
-      { name: "host", value: "<host>", kind: "host", summary: "Only the trail of this host" },
+      { name: "host", value: "<host>", kind: "host", summary: "Only this host's log" },
       { name: "who", value: "<name>", summary: "Only entries of this user: the name of a token, or local" },
       { name: "operation", value: "<name>", summary: "Only this operation of the API: VmDelete" },
       { name: "limit", value: "<number>", summary: "The maximum number (default: 100)" },
@@ -69,7 +69,7 @@ export const GENERAL_COMMANDS: readonly Command[] = [
       { command: "virtx audit --vm web1", summary: "Who did what to web1" },
       {
         command: "virtx audit --operation VmDelete --check",
-        summary: "All deletions, and whether the trails are whole",
+        summary: "All deletions, and whether the logs are intact",
       },
     ],
     load: () => import("../run/audit.ts"),
@@ -78,20 +78,21 @@ export const GENERAL_COMMANDS: readonly Command[] = [
     path: ["login"],
     summary: "Log in, to use a secure cluster from this machine",
     description:
-      "If the cluster has an OpenID Connect issuer, you log in there, in a browser on any machine. Otherwise you need " +
-      "a token: virtx token create makes one on a host, and prints the fingerprint of the cluster's authority. The " +
-      "token is read from standard input, or asked for. It is stored with the cluster's certificate in the profile " +
-      "that has this server, or in a new one, or in that of --profile; from then on its servers are asked by TLS.\n\n" +
-      "A client certificate can stand for the token, if virtx token create --certificate has registered it. The " +
-      "profile then gets a copy of it and of its key.",
+      "If the cluster has an OpenID Connect identity provider, you log in there, in a browser on any " +
+      "machine. Otherwise you need a token: virtx token create makes one on a host, and prints the " +
+      "fingerprint of the cluster CA. The token is read from standard input, or asked for. It is stored " +
+      "with the cluster's certificate in the profile that has this server, or in a new one, or in that " +
+      "of --profile; from then on its servers are reached over TLS.\n\n" +
+      "A client certificate can replace the token, if virtx token create --certificate has registered " +
+      "it. The profile then gets a copy of it and of its key.",
     arguments: [{ name: "server", summary: "A host of the cluster: host or host:port", kind: "word" }],
     flags: [
       {
         name: "fingerprint",
         value: "<fingerprint>",
-        summary: "The SHA-256 of the certificate of the cluster's authority, instead of asking you about it",
+        summary: "The SHA-256 fingerprint of the cluster CA; skips the trust prompt",
       },
-      { name: "with-token", summary: "Ask for a token, also if the cluster has an issuer" },
+      { name: "with-token", summary: "Use a token even if the cluster has an identity provider" },
       {
         name: "certificate",
         value: "<file>",
@@ -106,7 +107,7 @@ export const GENERAL_COMMANDS: readonly Command[] = [
       },
     ],
     examples: [
-      { command: "virtx login virt1", summary: "Asks what it needs" },
+      { command: "virtx login virt1", summary: "Log in interactively" },
       { command: 'cat token | virtx login virt1 --fingerprint "$FINGERPRINT"', summary: "In scripts" },
     ],
     load: () => import("../run/login.ts"),
@@ -118,7 +119,8 @@ export const GENERAL_COMMANDS: readonly Command[] = [
       "It runs the code that decides on each host against a model of sanlock, in virtual time. It needs no " +
       "cluster, and changes nothing. A scenario in YAML has hosts, VMs and events, such as power-cut, " +
       "network-cut and storage-cut. The timeline marks these with >. A start takes 3 s in the model, and " +
-      "the boot of the guest is not counted. Exits with 1 if a promise is broken, as without a watchdog.",
+      "the boot of the guest is not counted. Exits with 1 if a safety guarantee is violated, as without " +
+      "a watchdog.",
     arguments: [{
       name: "file",
       summary: "The scenario, or - for standard input",
@@ -139,7 +141,7 @@ export const GENERAL_COMMANDS: readonly Command[] = [
   },
   {
     path: ["completion"],
-    summary: "Print a script for your shell that completes commands, flags and names",
+    summary: "Print a shell completion script",
     description: "Install it for your shell:\n\n" +
       "bash: virtx completion bash > /etc/bash_completion.d/virtx\n\n" +
       "zsh: virtx completion zsh > /usr/local/share/zsh/site-functions/_virtx\n\n" +

@@ -14,11 +14,11 @@ export const HA_COMMANDS: readonly Command[] = [
   },
   {
     path: ["ha", "enable"],
-    summary: "Have VMs restarted after a crash or the loss of their host",
+    summary: "Enable failover: restart VMs after a crash or a host failure",
     description:
-      "This needs leases (virtxd init --leases), a watchdog, and another host that reaches all of " +
-      "the VM. If something is missing, you are told all of it. A VM that is stopped on purpose stays off. " +
-      "Type it again to change a setting; the others are kept.",
+      "This needs leases (virtxd init --leases), a watchdog, and another host that reaches all the VM's " +
+      "resources. Every missing requirement is reported. A VM that is stopped on purpose stays off. Run " +
+      "it again to change a setting; the others are kept.",
     arguments: [VMS],
     flags: [
       SELECTOR_FLAG,
@@ -31,32 +31,32 @@ export const HA_COMMANDS: readonly Command[] = [
       {
         name: "priority",
         value: "<number>",
-        summary: "If room is short, a higher priority wins (default 0)",
+        summary: "If capacity is short, a higher priority wins (default 0)",
       },
       { name: "order", value: "<number>", summary: "VMs with a lower number start first (default 0)" },
       {
         name: "max-restarts",
         value: "<number>",
-        summary: "How often in a row it is restarted after a crash (default 3)",
+        summary: "Maximum consecutive restarts after a crash (default 3)",
       },
       {
         name: "max-host-losses",
         value: "<number>",
-        summary: "After so many hosts in a row have died under it, it goes to no other (default 2)",
+        summary: "Stop failover after this many consecutive hosts have died under it (default 2)",
       },
       {
         name: "accept-no-watchdog",
         summary: "Accept hosts without a watchdog: if sanlock is killed there, the VM can run twice",
       },
-      { name: "require-watchdog", summary: "Take that back" },
+      { name: "require-watchdog", summary: "Undo --accept-no-watchdog" },
     ],
     examples: [{ command: "virtx ha enable web1 --priority 10", summary: "Restart web1, before other VMs" }],
     load: () => import("../run/ha_enable.ts"),
   },
   {
     path: ["ha", "disable"],
-    summary: "Stop restarting VMs",
-    description: "Guests that run go on. This also works while the host of a VM is away.",
+    summary: "Disable failover and automatic restarts for VMs",
+    description: "Running guests keep running. This also works while a VM's host is unreachable.",
     arguments: [VMS],
     flags: [SELECTOR_FLAG],
     examples: [{ command: "virtx ha disable web1", summary: "Leave web1 off if its host is lost" }],
@@ -64,11 +64,11 @@ export const HA_COMMANDS: readonly Command[] = [
   },
   {
     path: ["ha", "evict"],
-    summary: "Have an isolated host shut its guests down, so that others start them",
+    summary: "Shut down an isolated host's guests, so that they fail over",
     description:
-      "A host that has only lost its network keeps its guests, although nobody may reach them. This asks it " +
-      "through the shared storage to give them up. It concerns VMs that have high availability and fit on " +
-      "another host, and exits with 1 if one does not fit. ha status shows how far it has got.",
+      "A host that has only lost its network keeps its guests, although nobody may reach them. This asks " +
+      "it through the shared storage to give them up. It concerns VMs that have high availability and " +
+      "fit on another host, and exits with 1 if one does not fit. ha status shows the progress.",
     arguments: [HOST],
     flags: [
       {
@@ -83,10 +83,10 @@ export const HA_COMMANDS: readonly Command[] = [
   },
   {
     path: ["ha", "freeze"],
-    summary: "Restart no VM in the whole cluster for a time",
+    summary: "Suspend failover and restarts in the whole cluster for a time",
     description:
-      "The freeze ends by itself. Then VMs that were lost meanwhile are restarted. sanlock still " +
-      "ends the guests of a host that loses the storage, and the watchdog still resets it.",
+      "The freeze expires automatically. Then VMs that were lost meanwhile are restarted. sanlock still " +
+      "kills the guests of a host that loses the storage, and the watchdog still resets it.",
     flags: [
       { name: "for", value: "<time>", summary: "How long: 30m, 2h; at most 7 days (default 1h)" },
       { name: "reason", value: "<text>", summary: "What it is for, shown by ha status" },

@@ -4,10 +4,14 @@ import { HOST } from "./common.ts";
 
 /** Flags for the finer points of a machine; see ../definition/hardware.ts. */
 export const MACHINE_FLAGS: readonly Flag[] = [
-  { name: "cpu-pin", value: "<cpus>", summary: "Run it only on these CPUs of the host: 2-5,8; or none" },
-  { name: "cpu-shares", value: "<weight>", summary: "Its weight against other guests: 2 to 10000, or none" },
-  { name: "cpu-quota", value: "<percent>", summary: "Its most processor time: 150 is 1.5 CPUs; or none" },
-  { name: "cpu-features", value: "<list>", summary: "Changes of its CPU model: +aes,-hle; or none" },
+  { name: "cpu-pin", value: "<cpus>", summary: "Pin it to these host CPUs: 2-5,8; or none" },
+  {
+    name: "cpu-shares",
+    value: "<weight>",
+    summary: "CPU weight relative to other guests: 2 to 10000, or none",
+  },
+  { name: "cpu-quota", value: "<percent>", summary: "CPU time limit: 150 is 1.5 CPUs; or none" },
+  { name: "cpu-features", value: "<list>", summary: "CPU flags to add or remove: +aes,-hle; or none" },
   { name: "hugepage-size", value: "<size>", summary: "1GiB for hugepages of that size, or none" },
   {
     name: "video",
@@ -26,18 +30,18 @@ export const MACHINE_FLAGS: readonly Flag[] = [
     name: "map",
     value: "<mapping>",
     repeat: true,
-    summary: "All devices and directories that it gets of its host (host mapping list), or none",
+    summary: "Passthrough: all its resource mappings (host mapping list), or none",
   },
   { name: "cloud-init-secret", value: "<name>", summary: "cloud-init: a secret (secret set), or none" },
 ];
 
-const NAME = { name: "name", summary: "The name by which VMs ask for it", kind: "word" } as const;
+const NAME = { name: "name", summary: "The name that VMs refer to", kind: "word" } as const;
 
 /** The commands below `virtx host mapping`. */
 export const MAPPING_COMMANDS: readonly Command[] = [
   {
     path: ["host", "mapping", "set"],
-    summary: "Offer a device or a directory of a host to VMs",
+    summary: "Map a host device or directory for passthrough",
     description:
       "A VM asks for it by vm create --map. It can then start on each host with a mapping of that name, and " +
       "move there while it is off. It does not start if another guest has the device, or if something else is " +
@@ -62,15 +66,15 @@ export const MAPPING_COMMANDS: readonly Command[] = [
   },
   {
     path: ["host", "mapping", "list"],
-    summary: "List the devices and directories that hosts offer",
+    summary: "List the resource mappings for passthrough",
     arguments: [{ ...HOST, optional: true, summary: "Only those of this host" }],
     examples: [{ command: "virtx host mapping list", summary: "Those of all active hosts" }],
     load: () => import("../run/host_mapping_list.ts"),
   },
   {
     path: ["host", "mapping", "delete"],
-    summary: "Stop offering a device or a directory",
-    description: "Guests that run keep it.",
+    summary: "Remove a resource mapping",
+    description: "Running guests keep it.",
     arguments: [HOST, NAME],
     examples: [{ command: "virtx host mapping delete virt1 gpu", summary: "No VM starts with it there" }],
     load: () => import("../run/host_mapping_delete.ts"),

@@ -32,7 +32,7 @@ export const HOST_COMMANDS: readonly Command[] = [
       { command: "virtx host list", summary: "All hosts, by name" },
       {
         command: "virtx host list --state active --memory 1GiB",
-        summary: "Hosts with room for a VM of 1 GiB",
+        summary: "Hosts with capacity for a VM of 1 GiB",
       },
     ],
     load: () => import("../run/host_list.ts"),
@@ -75,8 +75,8 @@ export const HOST_COMMANDS: readonly Command[] = [
     path: ["host", "invite"],
     summary: "Invite a host to a secure cluster",
     description:
-      "Prints the command by which the new host joins. It is for one host, and valid for 15 minutes. " +
-      "The host that began the cluster with virtxd init has to be active, because it admits the others.",
+      "Prints the join command for the new host. It is single-use and valid for 15 minutes. The CA host, " +
+      "where virtxd init created the cluster, must be active.",
     examples: [
       { command: "virtx host invite", summary: "The command to type on the new host" },
       { command: "virtx host invite -o json", summary: "For scripts" },
@@ -87,21 +87,22 @@ export const HOST_COMMANDS: readonly Command[] = [
     path: ["host", "remove"],
     summary: "Remove a host that will not come back",
     description:
-      "A host that is away stays in all lists with its VMs until you remove it, even if Serf has " +
-      "forgotten it (gone). Before you remove an active host, stop virtxd there, and make the host leave " +
-      "Serf. If somebody has broken into it, use --force at once. Let other hosts take over its registered " +
-      "VMs with vm register --host. Nothing is deleted on the shared storage. If the host comes back, it is " +
-      "listed again; in a secure cluster it has to join again first. Hosts with an earlier version list it until Serf forgets it.",
+      "An unreachable host stays in all lists with its VMs until you remove it, even if Serf has forgotten " +
+      "it (gone). Before you remove an active host, stop virtxd there, and make the host leave Serf. If " +
+      "it is compromised, use --force at once. Let other hosts take over its registered VMs with vm " +
+      "register --host. Nothing is deleted on the shared storage. If the host comes back, it is listed " +
+      "again; in a secure cluster it has to join again first. Hosts with an earlier version list it " +
+      "until Serf forgets it.",
     arguments: [{
       ...HOST,
-      summary: "Name or UUID, or the beginning of either; the full UUID if it was removed before",
+      summary: "Name or UUID, or a prefix of either; the full UUID if it was removed before",
     }],
     flags: [
       {
         name: "force",
         summary:
-          "Also with registered VMs: they disappear from the lists, but their files and disks stay. In a " +
-          "secure cluster also if it is active: within 5 s no other host accepts it any more",
+          "Even with registered VMs: they disappear from the lists, but their files and disks stay. In a " +
+          "secure cluster even if it is active: within 5 s no other host accepts it any more",
       },
       YES_FLAG,
     ],

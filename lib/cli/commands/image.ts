@@ -26,7 +26,7 @@ export const IMAGE_COMMANDS: readonly Command[] = [
       {
         name: "checksum",
         value: "<digest>",
-        summary: "For a URL: the SHA-256 or SHA-512 that its makers publish",
+        summary: "For a URL: the published SHA-256 or SHA-512",
       },
       { name: "catalogue", summary: "<from> is a name or an alias in the catalogue, which has the checksum" },
       ARCH,
@@ -44,7 +44,7 @@ export const IMAGE_COMMANDS: readonly Command[] = [
   },
   {
     path: ["image", "delete"],
-    summary: "Delete an image for good",
+    summary: "Delete an image permanently",
     description:
       "VMs with copies of it keep them. It is refused while a disk is linked to it, except in the trash.",
     arguments: [{ name: "name", summary: "Its name", kind: "image" }],
@@ -54,11 +54,11 @@ export const IMAGE_COMMANDS: readonly Command[] = [
   },
   {
     path: ["image", "catalogue", "set"],
-    summary: "Name the catalogue from which images are added",
+    summary: "Set the image catalogue",
     description:
       "It is a server in simplestreams form. This client reads its lists by https, and trusts their checksums; " +
       "their signatures are not checked. A host fetches the image.",
-    arguments: [{ name: "url", summary: "Where streams/v1/index.json is below; or none", kind: "word" }],
+    arguments: [{ name: "url", summary: "The base URL of streams/v1/index.json, or none", kind: "word" }],
     examples: [{
       command: "virtx image catalogue set https://images.linuxcontainers.org",
       summary: "The images of many distributions",

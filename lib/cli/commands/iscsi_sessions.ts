@@ -20,7 +20,7 @@ const load = (verb: "login" | "rescan" | "logout") => async () =>
 export const ISCSI_SESSION_COMMANDS: readonly Command[] = [
   {
     path: ["storage", "iscsi", "login"],
-    summary: "Log the kernels of all hosts in to an iSCSI target",
+    summary: "Log all hosts in to an iSCSI target (kernel initiator)",
     description:
       "Its LUNs then are block devices of the hosts, also after a boot; virtx storage allow gives them to " +
       "VMs. The hosts need open-iscsi. For multipath, log in at each portal. Disks with an iscsi:// path need " +
@@ -32,14 +32,14 @@ export const ISCSI_SESSION_COMMANDS: readonly Command[] = [
   },
   {
     path: ["storage", "iscsi", "rescan"],
-    summary: "Make the kernels of all hosts look for new LUNs and sizes at their iSCSI targets",
+    summary: "Rescan iSCSI sessions on all hosts for new and resized LUNs",
     flags: [HOSTS],
     examples: [{ command: "virtx storage iscsi rescan", summary: "After a LUN was added or enlarged" }],
     load: load("rescan"),
   },
   {
     path: ["storage", "iscsi", "logout"],
-    summary: "Log the kernels of all hosts out of an iSCSI target",
+    summary: "Log all hosts out of an iSCSI target",
     description: "A host refuses while it or one of its VMs has a LUN of the target, even if the VM is off.",
     arguments: NODE,
     flags: [HOSTS],

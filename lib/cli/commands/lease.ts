@@ -15,9 +15,9 @@ export const LEASE_COMMANDS: readonly Command[] = [
     path: ["lease", "break"],
     summary: "Free leases that their holder cannot release",
     description:
-      "An expired lease needs no breaking. Use this if you have switched a host off, and cannot wait " +
-      "until its leases expire. If its guest runs after all, two guests destroy the disk. The lease of a host " +
-      "that renews it is never broken. The audit trail records your word.",
+      "An expired lease needs no breaking. Use this if you have switched a host off, and cannot wait until " +
+      "its leases expire. If its guest is still running, two writers corrupt the disk. The lease of a " +
+      "host that renews it is never broken. The audit log records your confirmation.",
     arguments: [{
       name: "lease",
       summary: "Keys, or names of VMs for all their leases",
@@ -29,7 +29,7 @@ export const LEASE_COMMANDS: readonly Command[] = [
       value: "<host>",
       kind: "host",
       summary:
-        "Your word that this host, which holds them, is off. Like host confirm-dead, it frees all its leases",
+        "Confirm that this host, which holds them, is off. Like host confirm-dead, it frees all its leases",
     }],
     examples: [
       {

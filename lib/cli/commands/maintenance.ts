@@ -8,7 +8,7 @@ const DRAIN_FLAGS: readonly Flag[] = [
     name: "shutdown",
     summary: "Shut down guests that cannot migrate live, and start them elsewhere if possible",
   },
-  { name: "force", summary: "Power off a guest that may be shut down and does not obey within 3 minutes" },
+  { name: "force", summary: "Power off a guest that may be shut down and does not stop within 3 minutes" },
   {
     name: "postcopy",
     summary: "Allow post-copy for guests that write too fast; a failure then loses the guest",
@@ -16,14 +16,14 @@ const DRAIN_FLAGS: readonly Flag[] = [
   {
     name: "deadline",
     value: "<time>",
-    summary: "Begin nothing after this long, and give up migrations (default: 30m)",
+    summary: "After this long, start nothing new and abort migrations (default: 30m)",
   },
-  { name: "parallel", value: "<number>", summary: "Migrations at the same time (default: 2)" },
-  { name: "per-target", value: "<number>", summary: "Migrations at the same time to one host (default: 1)" },
-  { name: "bandwidth", value: "<size>", summary: "The most that each migration sends in a second" },
+  { name: "parallel", value: "<number>", summary: "Concurrent migrations (default: 2)" },
+  { name: "per-target", value: "<number>", summary: "Concurrent migrations per target host (default: 1)" },
+  { name: "bandwidth", value: "<size>", summary: "Bandwidth limit per migration, per second" },
 ];
 
-const NO_WAIT: Flag = { name: "no-wait", summary: "Return as soon as it has begun" };
+const NO_WAIT: Flag = { name: "no-wait", summary: "Return once it has started" };
 
 export const HOST_MAINTENANCE_COMMANDS: readonly Command[] = [
   {
@@ -49,14 +49,15 @@ export const HOST_MAINTENANCE_COMMANDS: readonly Command[] = [
   },
   {
     path: ["host", "drain"],
-    summary: "Take a host out of service, and move its VMs away",
+    summary: "Put a host into maintenance mode, and migrate its VMs off it",
     description:
-      "The host takes and starts no VMs until host resume. Guests migrate live; if one writes too fast, it may " +
-      "pause for up to 5 s, and is slowed down. The host carries the drain out by itself, also if this command or " +
-      "virtxd ends. On a terminal it first shows what would happen, and asks. Exits with 1 if a guest is still " +
-      "on the host, or if a VM did not start again.\n\n" +
-      "The custom field virtx.drain of a VM allows more or less than the flags: postcopy; restart (shut it down if " +
-      "another host can start it); shutdown (also if it then stays off until the resume); keep-running (never).",
+      "The host takes and starts no VMs until host resume. Guests migrate live; if one writes too fast, it " +
+      "may pause for up to 5 s, and is throttled. The host continues the drain even if this command or " +
+      "virtxd ends. On a terminal it first shows what would happen, and asks. Exits with 1 if a guest is " +
+      "still on the host, or if a VM did not start again.\n\n" +
+      "The custom field virtx.drain of a VM allows more or less than the flags: postcopy; restart (shut " +
+      "it down if another host can start it); shutdown (also if it then stays off until the resume); " +
+      "keep-running (never).",
     arguments: [HOST],
     flags: [
       {
@@ -68,7 +69,7 @@ export const HOST_MAINTENANCE_COMMANDS: readonly Command[] = [
       ...DRAIN_FLAGS,
       { name: "reboot", summary: "Reboot the host if no guest is left, and resume it afterwards" },
       { name: "dry-run", summary: "Only show what would become of each VM" },
-      { name: "status", summary: "Only show the last drain or resume, and follow it if it is under way" },
+      { name: "status", summary: "Only show the last drain or resume, and follow it if it is in progress" },
       NO_WAIT,
       YES_FLAG,
     ],
@@ -83,9 +84,9 @@ export const HOST_MAINTENANCE_COMMANDS: readonly Command[] = [
     path: ["host", "resume"],
     summary: "Put a drained host back into service",
     description:
-      "Ends a drain that is under way, brings back the VMs that it has moved, and starts those that it " +
-      "has shut down. A VM that has been moved again since, or cannot migrate live, stays where it is. Exits with 1 " +
-      "if a VM did not start.",
+      "Ends a drain in progress, brings back the VMs that it has moved, and starts those that it has shut " +
+      "down. A VM that has been moved again since, or cannot migrate live, stays where it is. Exits with " +
+      "1 if a VM did not start.",
     arguments: [HOST],
     flags: [{ name: "stay", summary: "Leave the VMs on their new hosts" }, NO_WAIT],
     examples: [{ command: "virtx host resume virt2", summary: "As it was before the drain" }],
@@ -96,18 +97,18 @@ export const HOST_MAINTENANCE_COMMANDS: readonly Command[] = [
 export const CLUSTER_MAINTENANCE_COMMANDS: readonly Command[] = [
   {
     path: ["cluster", "rebalance"],
-    summary: "Show migrations that mend broken rules and even out the load",
+    summary: "Show migrations that fix rule violations and balance the load",
     description:
       "Shows the cost and the gain of each move, and moves nothing without --apply. A host's load is the " +
       "greater of its shares of reserved memory and of used CPU. The setting rebalance-interval of virtxd does " +
       "this regularly.",
     flags: [
-      { name: "apply", summary: "Carry the moves out, one after the other" },
-      { name: "moves", value: "<number>", summary: "The most migrations (default: 10)" },
+      { name: "apply", summary: "Run the migrations, one at a time" },
+      { name: "moves", value: "<number>", summary: "Maximum number of migrations (default: 10)" },
       {
         name: "gain",
         value: "<percent>",
-        summary: "The fall in a host's load that is worth a move (default: 5)",
+        summary: "Minimum drop in a host's load that justifies a migration (default: 5)",
       },
       YES_FLAG,
     ],
@@ -119,7 +120,7 @@ export const CLUSTER_MAINTENANCE_COMMANDS: readonly Command[] = [
   },
   {
     path: ["cluster", "reboot"],
-    summary: "Reboot the hosts one after the other, while their VMs run on",
+    summary: "Do a rolling reboot of the hosts while their VMs keep running",
     description:
       "Each host is drained as for an upgrade, reboots, and gets its VMs back before the next one begins. " +
       "It stops at the first host that cannot be emptied or does not come back; that host stays in maintenance. The " +
@@ -137,14 +138,15 @@ export const CLUSTER_MAINTENANCE_COMMANDS: readonly Command[] = [
 export const PLACEMENT_COMMANDS: readonly Command[] = [
   {
     path: ["placement", "explain"],
-    summary: "Show which hosts could have a VM, the best one first, and why not",
+    summary: "Rank the hosts for a VM, and explain why others are excluded",
     description:
       "Checks memory, CPUs, networks, storage, maintenance and the VM's rules. vm migrate --dry-run also " +
-      "compares processors and devices.\n\n" +
-      "Rules are custom fields (vm create --custom), each with names that are separated by commas. VMs with the " +
-      "same name in virtx.affinity must share a host, and in virtx.anti-affinity must not; virtx.soft-affinity and " +
-      "virtx.soft-anti-affinity are kept if possible. VMs with the same name in virtx.spread are spread over the " +
-      "failure domains. virtx.host-tags names the tags that the host must have; see host set.",
+      "compares CPUs and devices.\n\n" +
+      "Rules are custom fields (vm create --custom), each with names that are separated by commas. VMs " +
+      "with the same name in virtx.affinity must share a host, and in virtx.anti-affinity must not; " +
+      "virtx.soft-affinity and virtx.soft-anti-affinity are kept if possible. VMs with the same name in " +
+      "virtx.spread are spread over the failure domains. virtx.host-tags names the tags that the host " +
+      "must have; see host set.",
     arguments: [VM],
     examples: [{ command: "virtx placement explain web1", summary: "Each host with its reasons" }],
     load: () => import("../run/placement_explain.ts"),
@@ -163,7 +165,7 @@ export const PLAN_COMMAND: Command = {
       value: "<host|number>",
       kind: "host",
       repeat: true,
-      summary: "This host, or so many hosts, whichever are worst",
+      summary: "This host, or this many hosts, whichever are worst",
     },
     { name: "add", value: "<vms>", repeat: true, summary: "New VMs: '20x(4cpu,16GiB)'" },
   ],
@@ -171,7 +173,7 @@ export const PLAN_COMMAND: Command = {
     { command: "virtx plan --lose virt2", summary: "Would the others take its VMs?" },
     {
       command: "virtx plan --lose 1 --add '2x(1cpu,128MiB)'",
-      summary: "Is there room for two more, and still for a failure?",
+      summary: "Is there capacity for two more, and still for a failure?",
     },
   ],
   load: () => import("../run/plan.ts"),

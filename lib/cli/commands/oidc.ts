@@ -5,20 +5,21 @@ const valueFor = (role: string): Flag => ({
   name: role,
   value: "<value>",
   repeat: true,
-  summary: `Who has this value in the claim gets the role ${role}`,
+  summary: `Users with this claim value get the role ${role}`,
 });
 
 export const OIDC_COMMANDS: readonly Command[] = [
   {
     path: ["oidc", "set"],
-    summary: "Let people use the cluster with accounts that they have at an OpenID Connect issuer",
+    summary: "Set up single sign-on (SSO) with an OpenID Connect identity provider",
     description:
-      "First register virtx there, as a public client that may use the device flow. From then on virtx login sends " +
-      "people to the issuer. A claim in its tokens decides the role, and who has none of the values gets no access. " +
-      "This replaces earlier settings, on all hosts within 5 s. Tokens of virtx token create stay valid.",
+      "First register virtx there, as a public client that may use the device flow. From then on virtx " +
+      "login sends users to the identity provider. A claim in its tokens decides the role, and users " +
+      "with none of the values get no access. This replaces earlier settings, on all hosts within 5 s. " +
+      "Tokens of virtx token create stay valid.",
     arguments: [{ name: "issuer", summary: "Its URL", kind: "word" }],
     flags: [
-      { name: "client", value: "<id>", summary: "The id that virtx has at the issuer (default: virtx)" },
+      { name: "client", value: "<id>", summary: "The client id at the identity provider (default: virtx)" },
       { name: "claim", value: "<name>", summary: "The claim that decides the role (default: groups)" },
       valueFor("viewer"),
       valueFor("operator"),
@@ -27,7 +28,7 @@ export const OIDC_COMMANDS: readonly Command[] = [
     examples: [
       {
         command: "virtx oidc set https://id.example.org --viewer staff --operator dev --admin ops",
-        summary: "Roles by the groups of people",
+        summary: "Assign roles by group",
       },
       {
         command: "virtx oidc set https://id.example.org --claim email --admin ada@example.org",
@@ -38,15 +39,15 @@ export const OIDC_COMMANDS: readonly Command[] = [
   },
   {
     path: ["oidc", "show"],
-    summary: "Show the issuer, and whom it gives which role",
-    examples: [{ command: "virtx oidc show", summary: "Where people log in" }],
+    summary: "Show the identity provider and its role mapping",
+    examples: [{ command: "virtx oidc show", summary: "Where users log in" }],
     load: () => import("../run/oidc_show.ts"),
   },
   {
     path: ["oidc", "remove"],
-    summary: "Refuse the people of the issuer",
-    description: "Within 5 s no host accepts them any more, and their open consoles end.",
-    examples: [{ command: "virtx oidc remove", summary: "Only tokens of the cluster are left" }],
+    summary: "Remove the identity provider",
+    description: "Within 5 s all hosts reject its users and close their consoles.",
+    examples: [{ command: "virtx oidc remove", summary: "Only API tokens remain valid" }],
     load: () => import("../run/oidc_remove.ts"),
   },
 ];

@@ -37,7 +37,7 @@ export const OPERATION_COMMANDS: readonly Command[] = [
   {
     path: ["operation", "wait"],
     summary: "Wait until operations have ended, and show their results",
-    arguments: [{ ...OPERATION, many: true, summary: "Their ids, or unique beginnings of them" }],
+    arguments: [{ ...OPERATION, many: true, summary: "Their ids, or unique prefixes of them" }],
     examples: [
       {
         command: "virtx operation wait $(virtx vm start web1 --no-wait -q)",
@@ -52,7 +52,7 @@ export const OPERATION_COMMANDS: readonly Command[] = [
     description:
       "After a cancelled migration the VM stays where it is. A cancelled creation is undone. If an " +
       "operation cannot be cancelled, the reason is shown.",
-    arguments: [{ ...OPERATION, many: true, summary: "Their ids, or unique beginnings of them" }],
+    arguments: [{ ...OPERATION, many: true, summary: "Their ids, or unique prefixes of them" }],
     examples: [
       {
         command: "virtx operation cancel $(virtx operation list --state running -o name)",

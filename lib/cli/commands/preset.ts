@@ -12,10 +12,10 @@ export const PRESET_COMMANDS: readonly Command[] = [
   },
   {
     path: ["preset", "set"],
-    summary: "Give a name to flags of vm create",
+    summary: "Save vm create flags as a preset",
     description:
-      "Everybody can then use them by vm create --preset. A flag on that command line replaces the one of the " +
-      "preset. A preset allows nobody anything, and VMs that exist do not change with it.",
+      "Everybody can then use them by vm create --preset. A flag on that command line replaces the one of " +
+      "the preset. A preset grants no permissions, and existing VMs do not change with it.",
     arguments: [{ name: "name", summary: "A new name, or that of the preset to replace", kind: "word" }],
     flags: NEW_VM_FLAGS.filter(({ name }) => PRESET_FLAGS.includes(name)),
     examples: [{

@@ -6,13 +6,13 @@ export const SECRET_COMMANDS: readonly Command[] = [
     path: ["secret", "set"],
     summary: "Store the CHAP password of an iSCSI portal or target, or a secret for cloud-init",
     description:
-      "Asks for the password, or reads it from standard input or a file. Nobody can read it back. All disks " +
-      "at that portal, or at that target of it, log in with it from their next start or migration on. It is " +
-      "sent nowhere else.\n\n" +
-      "A guest that runs keeps the password that it started with. After a new one, migrate or restart it " +
+      "Asks for the password, or reads it from standard input or a file. Nobody can read it back. All " +
+      "disks at that portal, or at that target of it, log in with it from their next start or migration " +
+      "on. It is sent nowhere else.\n\n" +
+      "A running guest keeps the password that it started with. After a new one, migrate or restart it " +
       "before it has to log in again.\n\n" +
-      "With --cloud-init it is for the VMs that name it by --cloud-init-secret. Whoever controls such a guest " +
-      "can read it there.",
+      "With --cloud-init it is for the VMs that name it by --cloud-init-secret. Whoever controls such a " +
+      "guest can read it there.",
     arguments: [{ name: "name", summary: "A new name, or that of the secret to replace", kind: "word" }],
     flags: [
       { name: "portal", value: "<host[:port]>", summary: "The portal, as the disks name it" },
@@ -21,7 +21,7 @@ export const SECRET_COMMANDS: readonly Command[] = [
         value: "<iqn>",
         summary: "Only for this target; otherwise for all, and for discovery",
       },
-      { name: "user", value: "<name>", summary: "The CHAP name" },
+      { name: "user", value: "<name>", summary: "The CHAP user name" },
       {
         name: "cloud-init",
         value: "<kind>",
@@ -53,9 +53,9 @@ export const SECRET_COMMANDS: readonly Command[] = [
   {
     path: ["secret", "delete"],
     summary: "Delete secrets",
-    description: "A secret that VMs use is deleted only with --force. Guests that run keep its value.",
+    description: "A secret that VMs use is deleted only with --force. Running guests keep its value.",
     arguments: [{ name: "secret", summary: "Names", kind: "word", many: true }],
-    flags: [{ name: "force", summary: "Also if VMs cannot start or migrate without it" }],
+    flags: [{ name: "force", summary: "Even if VMs cannot start or migrate without it" }],
     examples: [{ command: "virtx secret delete san", summary: "The secret with the name san" }],
     load: () => import("../run/secret_delete.ts"),
   },

@@ -8,25 +8,26 @@ export const SNAPSHOT_COMMANDS: readonly Command[] = [
   {
     path: ["snapshot", "list"],
     summary: "List the snapshots of a VM",
-    description: "A star marks the one from which the VM's present state comes.",
+    description: "A star marks the parent of the VM's current state.",
     arguments: [VM],
     examples: [{ command: "virtx snapshot list web1", summary: "The oldest first" }],
     load: () => import("../run/snapshot_list.ts"),
   },
   {
     path: ["snapshot", "create"],
-    summary: "Take a snapshot of a VM, also while it runs",
+    summary: "Take a snapshot of a running or stopped VM",
     description:
       "It has the VM's disk files and UEFI variables, but not its definition. A guest with an agent is " +
-      "frozen for that instant. A snapshot lies beside the disks, so it is no backup.\n\n" +
+      "frozen for that instant. A snapshot is stored beside the disks, so it is not a backup.\n\n" +
       "Cost: no data is copied. What the guest writes afterwards takes new space, up to the size of its " +
-      "disks, and each snapshot makes reads a little slower. With --memory, the guest is paused while all its " +
-      "memory is written.\n\n" +
-      "Blocks: its disks cannot grow, move or leave the VM until their snapshots are deleted. The VM can migrate.",
+      "disks, and each snapshot makes reads a little slower. With --memory, the guest is paused while " +
+      "all its memory is written.\n\n" +
+      "Blocks: its disks cannot be resized, moved or detached until their snapshots are deleted. The VM " +
+      "can migrate.",
     arguments: [VM, NAME],
     flags: [
-      { name: "memory", summary: "Also save the guest's memory, so that it can go on from this instant" },
-      { name: "description", value: "<text>", summary: "A note for people" },
+      { name: "memory", summary: "Include the memory state, so that the guest can resume from this instant" },
+      { name: "description", value: "<text>", summary: "A free-text description" },
       EXCLUDE_FLAG,
       ...WAIT_FLAGS,
     ],
@@ -35,11 +36,12 @@ export const SNAPSHOT_COMMANDS: readonly Command[] = [
   },
   {
     path: ["snapshot", "revert"],
-    summary: "Return a VM to a snapshot",
+    summary: "Roll a VM back to a snapshot",
     description:
-      "What the VM has written since its last snapshot is lost for good; take another one first to keep it. " +
-      "All snapshots stay, also later ones, and so does the definition.\n\n" +
-      "A running guest is ended, and started again. If the snapshot has memory, the guest goes on from that.\n\n" +
+      "What the VM has written since its last snapshot is lost permanently; take another one first to keep " +
+      "it. All snapshots stay, also later ones, and so does the definition.\n\n" +
+      "A running guest is powered off and started again. If the snapshot includes memory state, the " +
+      "guest resumes from it.\n\n" +
       "Cost: no disk is copied. Blocks: nothing afterwards.",
     arguments: [VM, NAME],
     flags: [{ name: "no-start", summary: "Leave the VM off" }, YES_FLAG],
@@ -48,11 +50,11 @@ export const SNAPSHOT_COMMANDS: readonly Command[] = [
   },
   {
     path: ["snapshot", "delete"],
-    summary: "Delete a snapshot, also while its VM runs",
+    summary: "Delete a snapshot, even while its VM runs",
     description: "The VM and its other snapshots keep their data.\n\n" +
-      "Cost: what was written after the snapshot is merged into its files, which needs up to that much free " +
-      "space for a while. After the last snapshot, a running guest is paused for a moment.\n\n" +
-      "Blocks: nothing. The merge gives way to other operations on the VM, and goes on later by itself.",
+      "Cost: what was written after the snapshot is merged into its files, which needs up to that much " +
+      "free space for a while. After the last snapshot, a running guest is paused for a moment.\n\n" +
+      "Blocks: nothing. The merge yields to other operations on the VM, and resumes automatically.",
     arguments: [VM, NAME],
     flags: [YES_FLAG, ...WAIT_FLAGS],
     examples: [{ command: "virtx snapshot delete web2 before-upgrade --yes", summary: "Without asking" }],
@@ -60,9 +62,9 @@ export const SNAPSHOT_COMMANDS: readonly Command[] = [
   },
   {
     path: ["snapshot", "forget"],
-    summary: "Drop the list of snapshots that other tools have spoiled",
+    summary: "Discard the metadata of snapshots that were modified externally",
     description:
-      "If virsh has merged or removed the layers of a disk, virtxd no longer touches the VM's snapshots. " +
+      "If virsh has merged or removed the overlays of a disk, virtxd no longer touches the VM's snapshots. " +
       "This makes it a VM without any. No file is changed or deleted.",
     arguments: [VM],
     flags: [YES_FLAG],

@@ -6,23 +6,22 @@ import { ISCSI_SESSION_COMMANDS } from "./iscsi_sessions.ts";
 
 const DEVICES: Argument = {
   name: "lun",
-  summary: "World-wide names, or paths that lead to the same device on every host; * stands for anything",
+  summary: "WWNs, or paths that lead to the same device on every host; * is a wildcard",
   kind: "word",
   many: true,
 };
 
-const LUN: Argument = { name: "lun", summary: "Its world-wide name, its path or its UUID", kind: "storage" };
+const LUN: Argument = { name: "lun", summary: "Its WWN, path or UUID", kind: "storage" };
 
 export const STORAGE_COMMANDS: readonly Command[] = [
   {
     path: ["storage", "list"],
-    summary: "List the pools and the LUNs: where the disks of VMs are",
+    summary: "List storage pools and LUNs",
     description:
-      "Pools are the storage at /vms, each file system that is mounted below /vms/ds, and LUNs that were added. " +
-      "Other LUNs are listed if " +
-      "several hosts reach them, or if VMs may use them; virtx storage allow decides that. HEALTH tells what is " +
-      "wrong, and on which hosts; HOSTS which ones can use it. The figures are the last known, so that the " +
-      "answer comes at once, also while the storage hangs.",
+      "Pools are the storage at /vms, each file system that is mounted below /vms/ds, and LUNs that were " +
+      "added. Other LUNs are listed if several hosts reach them, or if VMs may use them; virtx storage " +
+      "allow decides that. HEALTH shows what is wrong, and on which hosts; HOSTS which ones can use it. " +
+      "The values are cached, so that the answer comes at once, even while the storage hangs.",
     flags: [
       { name: "host", value: "<host>", kind: "host", summary: "Only what this host sees" },
       { name: "path", value: "<text>", summary: "Only pools with this in their path" },
@@ -39,7 +38,7 @@ export const STORAGE_COMMANDS: readonly Command[] = [
     description: "Shows how each host sees it, which VMs have disks there, and harmful mount options.",
     arguments: [{
       name: "pool",
-      summary: "Its path or UUID, or the beginning of either",
+      summary: "Its path or UUID, or a prefix of either",
       kind: "storage",
     }],
     examples: [{ command: "virtx storage get /vms", summary: "The storage that all hosts share" }],
@@ -49,20 +48,21 @@ export const STORAGE_COMMANDS: readonly Command[] = [
     path: ["storage", "add"],
     summary: "Add a file system or a LUN as a pool for disks",
     description:
-      "Mount a file system on every host at the same directory below /vms/ds. It is checked as by virtx storage " +
-      "check, and only added if no host fails. From then on no host takes the empty mount point, or another " +
-      "file system, for the pool. Hosts that are off or have an earlier version are named, and not checked.\n\n" +
-      "A LUN must be allowed and empty. All hosts must reach it, use leases, and have lvm2. Each disk in it is a " +
-      "volume of LVM, which is only active on the host where its VM runs.",
+      "Mount a file system on every host at the same directory below /vms/ds. It is checked as by virtx " +
+      "storage check, and only added if no host fails. From then on no host takes the empty mount point, " +
+      "or another file system, for the pool. Hosts that are off or have an earlier version are named, " +
+      "and not checked.\n\n" +
+      "A LUN must be allowed and empty. All hosts must reach it, use leases, and have lvm2. Each disk in " +
+      "it is an LVM volume, which is only active on the host where its VM runs.",
     arguments: [{
       name: "path",
-      summary: "A mount point, where fast stands for /vms/ds/fast; or the path or world-wide name of a LUN",
+      summary: "A mount point, where fast stands for /vms/ds/fast; or the path or WWN of a LUN",
       kind: "word",
     }],
     flags: [{
       name: "name",
       value: "<name>",
-      summary: "The name of a pool on a LUN. Default: lun- and the end of its world-wide name",
+      summary: "The name of an LVM pool. Default: lun- and the end of its WWN",
     }],
     examples: [
       { command: "virtx storage add /vms/ds/fast", summary: "Then --disk pool=fast uses it" },
@@ -75,7 +75,7 @@ export const STORAGE_COMMANDS: readonly Command[] = [
   },
   {
     path: ["storage", "check"],
-    summary: "Check on every host that the pools of files work, and are shared",
+    summary: "Check on every host that the file pools work, and are shared",
     description:
       "Each host writes a small file, reads it back and locks it. Then it has to find the files and the locks " +
       "of the others. Harmful mount options fail the check, too. WRITE is how long the storage took to store " +
@@ -86,20 +86,21 @@ export const STORAGE_COMMANDS: readonly Command[] = [
   },
   {
     path: ["storage", "forget"],
-    summary: "Forget a pool that is not used any more",
+    summary: "Remove an unused pool",
     description:
       "First move or delete the disks of VMs, and unmount it on every host. Its files are not touched. " +
-      "Afterwards its mount point is an ordinary directory, or another file system can be added there.\n\n" +
-      "A pool on a LUN must have no volumes, and is an ordinary LUN afterwards. With --force the LUN is left as " +
-      "it is, or may be gone; virtx storage add with the same name finds its volumes again.",
+      "Afterwards its mount point is an ordinary directory, or another file system can be added " +
+      "there.\n\n" +
+      "An LVM pool must have no volumes, and is an ordinary LUN afterwards. With --force the LUN is left " +
+      "as it is, or may be gone; virtx storage add with the same name finds its volumes again.",
     arguments: [{ name: "pool", summary: "Its path or UUID", kind: "storage" }],
-    flags: [{ name: "force", summary: "Also if some hosts do not answer" }],
+    flags: [{ name: "force", summary: "Even if some hosts do not respond" }],
     examples: [{ command: "virtx storage forget /vms/ds/fast", summary: "After its last umount" }],
     load: () => import("../run/storage_forget.ts"),
   },
   {
     path: ["storage", "delete"],
-    summary: "Delete a volume that no VM has",
+    summary: "Delete an unused volume",
     description:
       "A volume stays in its pool if its VM is deleted without --storage. virtx storage get POOL lists the " +
       "volumes and their VMs. The trash keeps no volumes.",
@@ -112,11 +113,11 @@ export const STORAGE_COMMANDS: readonly Command[] = [
     path: ["storage", "allow"],
     summary: "Let VMs use LUNs as disks, on every host; or show which ones they may use",
     description:
-      "A LUN is known by its world-wide name, whatever its path is on each host. Use a path only for devices " +
-      "that have no such name and are the same everywhere, as those of DRBD. --block-devices of virtxd allows " +
-      "more on its host alone. What a host has mounted, its VMs never get.\n\n" +
-      "Hosts connect only to iSCSI portals that are allowed: iscsi://PORTAL. The LUNs there need their world-wide " +
-      "names as well, unless the pattern names them: iscsi://PORTAL/TARGET/LUN.",
+      "A LUN is known by its WWN, whatever its path is on each host. Use a path only for devices that have " +
+      "no such name and are the same everywhere, as those of DRBD. --block-devices of virtxd allows more " +
+      "on its host alone. What a host has mounted, its VMs never get.\n\n" +
+      "Hosts connect only to iSCSI portals that are allowed: iscsi://PORTAL. The LUNs there need their " +
+      "WWNs as well, unless the pattern names them: iscsi://PORTAL/TARGET/LUN.",
     arguments: [{ ...DEVICES, optional: true }],
     flags: [YES_FLAG],
     examples: [
@@ -128,7 +129,7 @@ export const STORAGE_COMMANDS: readonly Command[] = [
   },
   {
     path: ["storage", "forbid"],
-    summary: "Take back what storage allow has allowed",
+    summary: "Remove LUNs from the allowlist of storage allow",
     description: "VMs that have such a LUN keep it, but do not migrate any more, and no other VM gets it.",
     arguments: [{ ...DEVICES, summary: "As virtx storage allow shows them" }],
     examples: [{ command: "virtx storage forbid '600a0980*'", summary: "No VM gets these any more" }],
@@ -136,11 +137,12 @@ export const STORAGE_COMMANDS: readonly Command[] = [
   },
   {
     path: ["storage", "assign"],
-    summary: "Name the one host that may use a LUN, where no lease guards it",
+    summary: "Assign a LUN that no lease protects to one host",
     description:
       "Without leases, a LUN or an iSCSI disk belongs to one host: at first the one that has its VM. Name " +
-      "another host before the VM migrates there, or before that host takes it over. A guest that runs " +
-      "continues. With leases any host may take it. GUARD of virtx storage list tells which of the two holds.",
+      "another host before the VM migrates there, or before that host takes it over. A running guest " +
+      "continues. With leases any host may take it. GUARD of virtx storage list shows which of the two " +
+      "holds.",
     arguments: [LUN, { name: "host", summary: "Name or UUID", kind: "host", optional: true }],
     flags: [{ name: "none", summary: "Name no host: the LUN stays where its VM is" }],
     examples: [{ command: "virtx storage assign 600a098038303053 virt2", summary: "Its VM may go to virt2" }],
@@ -148,7 +150,7 @@ export const STORAGE_COMMANDS: readonly Command[] = [
   },
   {
     path: ["storage", "fence"],
-    summary: "Have the storage system refuse writes to a LUN from all hosts but that of its guest",
+    summary: "Fence a LUN with SCSI reservations, so that only its guest's host can write",
     description:
       "This uses persistent reservations, and works from the next start of the VM on. It stops a host that " +
       "was frozen while another one took its VM over. It is not for LUNs that guests share or reserve themselves.",
@@ -171,8 +173,8 @@ export const STORAGE_COMMANDS: readonly Command[] = [
         choices: WIPE_MODES,
         summary: "zero is the default. discard frees the blocks, but the storage system may keep their data",
       },
-      { name: "rate", value: "<size>", summary: "The most that is wiped in a second: 200MiB" },
-      { name: "partitioned", summary: "Also if it has partitions" },
+      { name: "rate", value: "<size>", summary: "Rate limit per second: 200MiB" },
+      { name: "partitioned", summary: "Even if it has partitions" },
       { name: "host", value: "<host>", kind: "host", summary: "The host that wipes it" },
       YES_FLAG,
       ...WAIT_FLAGS,
@@ -188,8 +190,9 @@ export const STORAGE_COMMANDS: readonly Command[] = [
     summary: "List the LUNs of an iSCSI portal, and the VMs that have them",
     description:
       "A host logs in to the portal and to each of its targets, and changes nothing there. PATH is what " +
-      "--disk of a VM takes, once virtx storage allow has allowed it. Each host has its own name as an " +
-      "initiator, which is shown as well: targets that let only some initiators in need those of all hosts.",
+      "--disk of a VM takes, once virtx storage allow has allowed it. Each host has its own initiator " +
+      "name (IQN), which is shown as well: targets that let only some initiators in need those of all " +
+      "hosts.",
     arguments: [{ name: "portal", summary: "Its name or address, perhaps with a port", kind: "word" }],
     flags: [{ name: "host", value: "<host>", kind: "host", summary: "The host that logs in" }],
     examples: [{ command: "virtx storage iscsi discover 10.0.0.5", summary: "The LUNs of a storage system" }],

@@ -5,21 +5,22 @@ import type { Command } from "../core/command.ts";
 export const TOKEN_COMMANDS: readonly Command[] = [
   {
     path: ["token", "create"],
-    summary: "Create a token, with which somebody can use the cluster over the network",
+    summary: "Create an API token for remote access",
     description:
-      "Prints it once; the cluster only stores its hash. A viewer sees everything; an operator also changes " +
-      "VMs; an admin also changes hosts and tokens. virtx login stores the token on another machine.\n\n" +
-      "VMs count for the limits whether they run or not, and whoever made them. What would exceed a limit is " +
-      "refused. Only changes that are made at the same time at several hosts, or that take long, can exceed it " +
-      "together. No VM of the token can be started then until there are fewer. Disks that were kept or are in " +
-      "the trash do not count.",
+      "Prints it once; the cluster only stores its hash. A viewer sees everything; an operator also " +
+      "changes VMs; an admin also changes hosts and tokens. virtx login stores the token on another " +
+      "machine.\n\n" +
+      "VMs count towards the quotas whether they run or not, and whoever made them. What would exceed a " +
+      "quota is refused. Only changes that are made at the same time at several hosts, or that take " +
+      "long, can exceed it together. No VM of the token can be started then until there are fewer. Disks " +
+      "that were kept or are in the trash do not count.",
     arguments: [{ name: "name", summary: "Who will use it, for the log and the operations", kind: "word" }],
     flags: [
       { name: "role", value: "<role>", choices: ROLES, summary: "viewer (the default), operator or admin" },
       {
         name: "vms",
         value: "<name>",
-        summary: "An operator may only change VMs with this name; * stands for anything",
+        summary: "An operator may only change VMs with this name; * is a wildcard",
       },
       {
         name: "custom",
@@ -31,12 +32,13 @@ export const TOKEN_COMMANDS: readonly Command[] = [
         value: "<host>",
         kind: "host",
         repeat: true,
-        summary: "Only for what this host has: nothing of others can be seen or changed; also for viewers",
+        summary:
+          "Restrict it to one host: other hosts' resources cannot be seen or changed; also for viewers",
       },
-      { name: "max-vms", value: "<number>", summary: "How many VMs there may be of those it may change" },
-      { name: "max-vcpus", value: "<number>", summary: "How many vCPUs these VMs may have together" },
-      { name: "max-memory", value: "<size>", summary: "How much memory they may have: 64GiB" },
-      { name: "max-disk", value: "<size>", summary: "How large their managed disks may be: 2TiB" },
+      { name: "max-vms", value: "<number>", summary: "Quota: number of VMs in its scope" },
+      { name: "max-vcpus", value: "<number>", summary: "Quota: total vCPUs of these VMs" },
+      { name: "max-memory", value: "<size>", summary: "Quota: total memory, such as 64GiB" },
+      { name: "max-disk", value: "<size>", summary: "Quota: total size of managed disks, such as 2TiB" },
       {
         name: "certificate",
         value: "<file>",
@@ -46,7 +48,7 @@ export const TOKEN_COMMANDS: readonly Command[] = [
       {
         name: "expires",
         value: "<time>",
-        summary: "How long it is valid: 8h, 30d (the default), at most 366d",
+        summary: "Time until expiry: 8h, 30d (the default), at most 366d",
       },
     ],
     examples: [
@@ -61,7 +63,7 @@ export const TOKEN_COMMANDS: readonly Command[] = [
       {
         command:
           "virtx token create green --role operator --custom team=green --max-vms 10 --max-memory 64GiB",
-        summary: "For a team whose VMs may take no more than that",
+        summary: "For a team with a quota",
       },
       {
         command: "virtx token create watch --host virt1",
@@ -80,7 +82,7 @@ export const TOKEN_COMMANDS: readonly Command[] = [
   {
     path: ["token", "revoke"],
     summary: "Revoke tokens",
-    description: "Within 5 s no host accepts them any more, and their open consoles end.",
+    description: "Within 5 s all hosts reject its users and close their consoles.",
     arguments: [{ name: "token", summary: "Names or ids", kind: "token", many: true }],
     examples: [{ command: "virtx token revoke ci", summary: "The token of ci" }],
     load: () => import("../run/token_revoke.ts"),

@@ -4,7 +4,7 @@ import { YES_FLAG } from "./common.ts";
 
 const ENTRIES: Argument = {
   name: "entry",
-  summary: "Ids, names of VMs, or the beginnings of either",
+  summary: "Ids, names of VMs, or prefixes of either",
   kind: "trash",
   many: true,
 };
@@ -14,8 +14,8 @@ export const TRASH_COMMANDS: readonly Command[] = [
     path: ["trash", "list"],
     summary: "List deleted VMs and disks that can be restored",
     description:
-      "UNTIL is the time after which an entry may be deleted for good, by the clock of the storage. If " +
-      "a new disk needs the room, entries are deleted earlier, the oldest first.",
+      "UNTIL is the end of an entry's retention, by the storage's clock. If a new disk needs the space, " +
+      "entries are deleted earlier, the oldest first.",
     examples: [
       { command: "virtx trash list", summary: "Everything, the oldest first" },
       { command: "virtx trash list -o json", summary: "For scripts" },
@@ -43,7 +43,7 @@ export const TRASH_COMMANDS: readonly Command[] = [
   },
   {
     path: ["trash", "empty"],
-    summary: "Delete for good what is in the trash",
+    summary: "Permanently delete entries from the trash",
     description:
       "On a terminal you are asked to confirm. If the trash holds a different file than the one that " +
       "was to be deleted, that file stays, unless you use --force.",

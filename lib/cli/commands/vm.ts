@@ -12,8 +12,8 @@ const VM_VIEW_COMMANDS: readonly Command[] = [
     path: ["vm", "list"],
     summary: "List the VMs of the cluster",
     description:
-      "Works with any server, also while some hosts are away. If the host of a VM is away, the state " +
-      'of the VM is "unknown", and its last known state is shown beside it.',
+      "Works with any server, even while some hosts are unreachable. If the host of a VM is unreachable, " +
+      'the state of the VM is "unknown", and its last known state is shown beside it.',
     flags: [
       { name: "name", short: "n", value: "<text>", summary: "Only VMs with this in their name" },
       { name: "host", value: "<host>", kind: "host", summary: "Only VMs on this host" },
@@ -38,7 +38,7 @@ const VM_VIEW_COMMANDS: readonly Command[] = [
         name: "ip",
         kind: "address",
         value: "<address>",
-        summary: "Only VMs with this IP address, or one that begins so: 10.0.7.",
+        summary: "Only VMs with this IP address, or prefix: 10.0.7.",
       },
       {
         name: "sort",
@@ -59,7 +59,7 @@ const VM_VIEW_COMMANDS: readonly Command[] = [
   },
   {
     path: ["vm", "inventory"],
-    summary: "Print the VMs as an inventory of Ansible",
+    summary: "Print the VMs as an Ansible inventory",
     description:
       "Prints JSON with the groups host_HOST, state_STATE, and custom_NAME_VALUE for each custom field. " +
       "ansible_host is the first address of the guest, if one is known. Ansible needs a script that " +
@@ -71,14 +71,14 @@ const VM_VIEW_COMMANDS: readonly Command[] = [
     path: ["vm", "get"],
     summary: "Show everything about a VM",
     description:
-      "Shows its definition, state and figures, and the last operation of each kind. -o json and -o " +
-      "yaml print every field. vm export prints only the definition, in the form that vm create reads.",
+      "Shows its definition, state and metrics, and the last operation of each kind. -o json and -o yaml " +
+      "print every field. vm export prints only the definition, in the form that vm create reads.",
     arguments: [VM],
     flags: [
       {
         name: "state",
         formerly: ["runstate"],
-        summary: "Only its state and host; works while the host is away",
+        summary: "Only its state and host; works while the host is unreachable",
       },
       { name: "migration", summary: "Its current migration, or the last one" },
     ],
@@ -105,7 +105,7 @@ const VM_VIEW_COMMANDS: readonly Command[] = [
   },
   {
     path: ["vm", "top"],
-    summary: "Watch what guests use of CPU, memory, disks and network",
+    summary: "Watch the CPU, memory, disk and network usage of guests",
     description:
       "Shows all guests, the busiest first, or the last hour of one VM. 100 % is one whole CPU. Hosts measure " +
       "every 15 s by default, and keep the samples in memory until the VM moves. On a terminal, updates in " +

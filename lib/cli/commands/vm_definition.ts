@@ -39,7 +39,7 @@ const DEFINITION_FLAGS: readonly Flag[] = [
   {
     name: "max-cpus",
     value: "<number>",
-    summary: "Lets --cpus change up to this number while it runs; or none",
+    summary: "Maximum for CPU hotplug with --cpus, or none",
   },
   {
     name: "cpu-model",
@@ -50,7 +50,7 @@ const DEFINITION_FLAGS: readonly Flag[] = [
   {
     name: "max-memory",
     value: "<size>",
-    summary: "Lets --memory grow up to this size while it runs; or none",
+    summary: "Maximum for memory hotplug with --memory, or none",
   },
   { name: "hugepages", summary: "Use hugepages for the memory" },
   { name: "numa-placement", summary: "Let numad place it on the host's NUMA nodes" },
@@ -73,17 +73,17 @@ const DEFINITION_FLAGS: readonly Flag[] = [
     name: "net",
     value: "<net>",
     repeat: true,
-    summary: "bridge=br0 or network=default; also: model=e1000, mac=52:54:00:…, link=down, vlan=10, " +
+    summary: "A NIC: bridge=br0 or network=default; also: model=e1000, mac=52:54:00:…, link=down, vlan=10, " +
       "trunk=20+30, mtu=9000, bandwidth=100MiB, queues=4",
   },
-  { name: "vlan", value: "<id>", summary: "VLAN id of the interfaces without one of their own, or none" },
+  { name: "vlan", value: "<id>", summary: "VLAN id of the NICs without one of their own, or none" },
   {
     name: "network-boot",
     value: "<when>",
     choices: ["first", "last", "none"],
-    summary: "Boot from its first interface: first, last (after its disks), or none",
+    summary: "PXE boot from its first NIC: first, last (after its disks), or none",
   },
-  { name: "tpm", summary: "Give it a TPM 2.0; it can then only change its host while it runs" },
+  { name: "tpm", summary: "Give it a TPM 2.0; it can then only migrate live" },
   { name: "genid", value: "<id>", summary: "Generation id: auto, none, or a UUID" },
   {
     name: "on-io-error",
@@ -102,9 +102,9 @@ const DEFINITION_FLAGS: readonly Flag[] = [
     name: "os",
     value: "<system>",
     choices: ["linux", "windows", "other"],
-    summary: "What runs in it: windows gets local time and Hyper-V's interfaces",
+    summary: "The guest OS: windows gets local time and Hyper-V enlightenments",
   },
-  { name: "description", value: "<text>", summary: "A note for people" },
+  { name: "description", value: "<text>", summary: "A free-text description" },
   { name: "custom", value: "<name=value>", repeat: true, summary: "A custom field" },
   {
     name: "autostart",
@@ -114,9 +114,13 @@ const DEFINITION_FLAGS: readonly Flag[] = [
   },
   { name: "start-order", value: "<number>", summary: "It starts before VMs with a higher number or none" },
   { name: "start-delay", value: "<time>", summary: "How long those wait after its start: 30s" },
-  { name: "backup-every", value: "<time>", summary: "Back it up regularly: 24h, 30m, 7d; or none" },
-  { name: "backup-keep", value: "<number>", summary: "How many of those backups are kept (default: 7)" },
-  { name: "backup-pool", value: "<path>", summary: "The path of the pool for them (default: /vms)" },
+  { name: "backup-every", value: "<time>", summary: "Interval of scheduled backups: 24h, 30m, 7d; or none" },
+  {
+    name: "backup-keep",
+    value: "<number>",
+    summary: "Retention: how many scheduled backups to keep (default: 7)",
+  },
+  { name: "backup-pool", value: "<path>", summary: "The pool path for scheduled backups (default: /vms)" },
   { name: "user", value: "<name>", summary: "cloud-init: the account that gets the keys" },
   {
     name: "ssh-key",
@@ -136,20 +140,20 @@ const DEFINITION_FLAGS: readonly Flag[] = [
 export const NEW_VM_FLAGS: readonly Flag[] = [
   ...DEFINITION_FLAGS,
   { name: "image", value: "<name>", kind: "image", summary: "Its first disk is a copy of this image" },
-  { name: "secure-boot", summary: "UEFI that only starts signed systems; it cannot be changed later" },
+  { name: "secure-boot", summary: "UEFI Secure Boot; cannot be changed later" },
 ];
 
 /** Flags that take something from a VM. */
 const REMOVAL_FLAGS: readonly Flag[] = [
-  { name: "remove-disk", value: "<path>", repeat: true, summary: "Remove this disk from the VM" },
+  { name: "remove-disk", value: "<path>", repeat: true, summary: "Detach this disk from the VM" },
   {
     name: "remove-net",
     value: "<mac>",
     repeat: true,
-    summary: "Remove the network interface with this MAC address, bridge or network",
+    summary: "Remove the NIC with this MAC address, bridge or network",
   },
   { name: "remove-custom", value: "<name>", repeat: true, summary: "Remove this custom field" },
-  { name: "no-tpm", summary: "Remove its TPM; the keys in it may be lost for good" },
+  { name: "no-tpm", summary: "Remove its TPM; the keys in it may be lost permanently" },
 ];
 
 const ON_HOST: Flag = {
@@ -190,7 +194,7 @@ export const VM_DEFINITION_COMMANDS: readonly Command[] = [
         name: "preset",
         value: "<name>",
         kind: "preset",
-        summary: "Take the flags that are not given from it",
+        summary: "Take default flags from this preset",
       },
       ...NEW_VM_FLAGS,
       ON_HOST,
@@ -198,9 +202,9 @@ export const VM_DEFINITION_COMMANDS: readonly Command[] = [
         name: "template",
         value: "<name>",
         kind: "image",
-        summary: "It is a copy of this template, with its disks",
+        summary: "Clone this template, with its disks",
       },
-      { name: "linked", summary: "Copy no data: its disks go on reading the image or the template" },
+      { name: "linked", summary: "Linked clone: its disks are overlays on the image or template" },
       START,
       DUPLICATE_NAME,
       DRY_RUN,
@@ -228,14 +232,14 @@ export const VM_DEFINITION_COMMANDS: readonly Command[] = [
   },
   {
     path: ["vm", "clone"],
-    summary: "Copy a VM that is off, with its disks",
+    summary: "Clone a stopped VM, with its disks",
     description:
       "The clone is made on the same host, and does not depend on the original. It has the same hardware and " +
       "UEFI variables, but its own MAC addresses and generation id, an empty TPM, and no fixed address by " +
       "cloud-init. Flags change it further. It fails if the original runs before its disks are copied.",
     arguments: [VM, { name: "name", summary: "The name of the clone", kind: "word" }],
     flags: [
-      { name: "pool", value: "<pool>", kind: "storage", summary: "Put its disks into this pool of files" },
+      { name: "pool", value: "<pool>", kind: "storage", summary: "Put its disks in this file pool" },
       ...DEFINITION_FLAGS.filter(({ name }) => name !== "name" && name !== "firmware"),
       ...REMOVAL_FLAGS,
       START,
@@ -248,7 +252,7 @@ export const VM_DEFINITION_COMMANDS: readonly Command[] = [
   },
   {
     path: ["vm", "template"],
-    summary: "Make a template of a VM that is off",
+    summary: "Create a template from a stopped VM",
     description:
       "A template is an image with all disks of the VM, its definition and its UEFI variables. It never " +
       "changes, and the VM stays as it is. Every operator can then use it on any host: vm create --template.\n\n" +
@@ -261,18 +265,19 @@ export const VM_DEFINITION_COMMANDS: readonly Command[] = [
   },
   {
     path: ["vm", "backup"],
-    summary: "Back up VMs, also while they run",
+    summary: "Back up running or stopped VMs",
     description:
-      "A backup has the disks at one instant, the definition and the UEFI variables. A guest with an agent is " +
-      "frozen for that instant. Use a pool on other hardware than the disks. virtx backup lists and restores them.\n\n" +
-      "Cost: of a running guest's qcow2 files, only what has changed since the last backup in the pool is " +
-      "copied. Otherwise all is, and you are told why. The guest writes more slowly meanwhile, and waits if " +
-      "the pool hangs.\n\n" +
-      "Blocks: snapshots and changes of disks meanwhile. A migration or a drain waits until the deadline, and " +
-      "then ends the backup. A stop, or the start of a VM that was off, ends it at once.",
+      "A backup has the disks at one instant, the definition and the UEFI variables. A guest with an agent " +
+      "is frozen for that instant. Use a pool on other hardware than the disks. virtx backup lists and " +
+      "restores them.\n\n" +
+      "Cost: backups of a running guest's qcow2 files are incremental, based on the last one in the " +
+      "pool. Otherwise a full backup is made, and the reason is shown. The guest writes more slowly " +
+      "meanwhile, and waits if the pool hangs.\n\n" +
+      "Blocks: snapshots and changes of disks meanwhile. A migration or a drain waits until the " +
+      "deadline, and then ends the backup. A stop, or the start of a VM that was off, ends it at once.",
     arguments: [VMS],
     flags: [
-      { name: "pool", value: "<pool>", kind: "storage", summary: "The pool of files for it (default: /vms)" },
+      { name: "pool", value: "<pool>", kind: "storage", summary: "The target file pool (default: /vms)" },
       { name: "full", summary: "Copy everything" },
       EXCLUDE_FLAG,
       { name: "deadline", value: "<time>", summary: "How long a migration waits for it (default: 1m)" },
@@ -284,11 +289,11 @@ export const VM_DEFINITION_COMMANDS: readonly Command[] = [
   },
   {
     path: ["vm", "move-disk"],
-    summary: "Move a disk file to another pool, also while its VM runs",
+    summary: "Move a disk file to another pool, even while its VM runs",
     description:
-      "The disk is copied, and the VM goes on with the copy. A running guest writes more slowly meanwhile, and " +
-      "is paused for a moment at the end. If the move fails or is cancelled, the VM keeps its old file. " +
-      "Afterwards the old file goes to the trash, if virtxd manages it.",
+      "The disk is copied, and the VM switches to the copy. A running guest writes more slowly meanwhile, " +
+      "and is paused for a moment at the end. If the move fails or is cancelled, the VM keeps its old " +
+      "file. Afterwards the old file goes to the trash, if virtxd manages it.",
     arguments: [
       VM,
       { name: "disk", summary: "Its path, or the name of its file", kind: "word" },
@@ -303,7 +308,7 @@ export const VM_DEFINITION_COMMANDS: readonly Command[] = [
   },
   {
     path: ["vm", "disks"],
-    summary: "Show what the disks of VMs take on the storage",
+    summary: "Show the storage usage of VM disks",
     description: "The largest come first. Without a name or a selector, the disks of all VMs are measured.",
     arguments: [VMS],
     flags: [SELECTOR_FLAG],
@@ -312,12 +317,12 @@ export const VM_DEFINITION_COMMANDS: readonly Command[] = [
   },
   {
     path: ["vm", "sparsify"],
-    summary: "Free the space of zeros in thin disks",
+    summary: "Reclaim zeroed space in thin disks",
     description:
       "The VM must be off. All data of its disks is read once, and no further space is needed. It blocks " +
       "nothing: it ends when the VM is started or changed, and what it has freed stays free.\n\n" +
-      "Files that a guest has deleted are no zeros. To free those, give the disk discard=yes, and use virtx " +
-      "vm guest trim while the VM runs.",
+      "Files that a guest has deleted are not zeroed. To free those, give the disk discard=yes, and use " +
+      "virtx vm guest trim while the VM runs.",
     arguments: [VMS],
     flags: [SELECTOR_FLAG, ...WAIT_FLAGS],
     examples: [{ command: "virtx vm sparsify web2", summary: "After an import, for example" }],
@@ -325,7 +330,7 @@ export const VM_DEFINITION_COMMANDS: readonly Command[] = [
   },
   {
     path: ["vm", "import"],
-    summary: "Take over a VM that another tool made",
+    summary: "Import a VM created by another tool",
     description:
       "VMs that virsh or virt-manager made are listed and can be used without an import. The import " +
       "records the VM, its host and its disks on the shared storage, so that other hosts know them and " +
@@ -376,9 +381,9 @@ export const VM_DEFINITION_COMMANDS: readonly Command[] = [
   },
   {
     path: ["vm", "export-ova"],
-    summary: "Write a VM that is off to an OVA, with its disks",
+    summary: "Export a stopped VM and its disks to an OVA",
     description:
-      "The file has the disks, the CPUs, the memory, the interfaces and the kind of firmware. It lacks UEFI " +
+      "The file has the disks, the CPUs, the memory, the NICs and the kind of firmware. It lacks UEFI " +
       "variables, the TPM, and all other settings: vm export prints those.",
     arguments: [VM, OVA],
     flags: WAIT_FLAGS,
@@ -392,10 +397,10 @@ export const VM_DEFINITION_COMMANDS: readonly Command[] = [
     path: ["vm", "import-ova"],
     summary: "Create a VM from an OVA of VMware, VirtualBox or virtxd",
     description:
-      "The file must be on the shared storage. Its disks are copied, and flags override what it says. A guest " +
-      "from elsewhere may lack the drivers for virtio, so its disks are on SATA. It only gets the " +
-      "interfaces of --net; Windows may need model=e1000. " +
-      "The checksums in the archive are checked, but not its signature.",
+      "The file must be on the shared storage. Its disks are copied, and flags override what it says. A " +
+      "guest from elsewhere may lack the virtio drivers, so its disks are on SATA. It only gets the NICs " +
+      "of --net; Windows may need model=e1000. The checksums in the archive are checked, but not its " +
+      "signature.",
     arguments: [OVA],
     flags: [...DEFINITION_FLAGS, ON_HOST, START, DUPLICATE_NAME, DRY_RUN, ...WAIT_FLAGS],
     examples: [{
@@ -406,14 +411,14 @@ export const VM_DEFINITION_COMMANDS: readonly Command[] = [
   },
   {
     path: ["vm", "update"],
-    summary: "Change a VM, also while it runs",
+    summary: "Change a VM: resize, hotplug or reconfigure",
     description:
       "Changes what the flags say, or replaces the definition by the one in a file. Shows what changes. " +
-      "--disk with the path of a disk that the VM has changes that disk, and --net with a MAC address that " +
-      "interface.\n\n" +
-      "A running guest gets these at once: disk files on virtio, their size and their limits; another CD; " +
-      "interfaces, their network, VLAN and link; less memory; and within --max-cpus and --max-memory other " +
-      "CPUs and more memory. All else follows at its next start, and vm get shows it until then. If the " +
+      "--disk with the path of a disk that the VM has changes that disk, and --net with a MAC address " +
+      "that NIC.\n\n" +
+      "These apply live: hotplug, unplug, resize and limits of virtio disk files; CD changes; NICs, " +
+      "their network, VLAN and link; less memory; and CPU and memory hotplug up to --max-cpus and " +
+      "--max-memory. Everything else applies at its next start, and vm get shows it until then. If the " +
       "guest fails to take a change, nothing changes.",
     arguments: [VM, { name: "file", summary: "The same as --file", kind: "file", optional: true }],
     flags: [
@@ -461,13 +466,13 @@ export const VM_DEFINITION_COMMANDS: readonly Command[] = [
   },
   {
     path: ["vm", "modernize"],
-    summary: "Give old VMs what new ones have",
+    summary: "Upgrade the virtual hardware of older VMs",
     description:
       "This is for VMs of earlier versions and of other tools. From their next start they have a balloon, " +
-      "a channel to their agent, a tablet, random numbers, and spare PCI slots. Their VNC screen " +
-      "has no port any more; see vm screen. Their UEFI variables move " +
-      "from their host to the shared storage, so that high availability can restart them elsewhere; for that " +
-      "a VM must be off. The state of a TPM stays on its host. All steps take effect, or none.",
+      "a guest agent channel, a tablet, an RNG, and spare PCI slots. Their VNC console has no port any " +
+      "more; see vm screen. Their UEFI variables move from their host to the shared storage, so that " +
+      "high availability can restart them elsewhere; for that a VM must be off. The state of a TPM stays " +
+      "on its host. All steps take effect, or none.",
     arguments: [VMS],
     flags: [DRY_RUN, SELECTOR_FLAG, ...WAIT_FLAGS],
     examples: [
@@ -500,25 +505,25 @@ export const VM_DEFINITION_COMMANDS: readonly Command[] = [
   },
   {
     path: ["vm", "delete"],
-    summary: "Delete VMs that are off",
+    summary: "Delete stopped VMs",
     description:
       "Disks and UEFI variables are kept, unless you use --storage. On a terminal you are asked to " +
       "confirm.\n\n" +
-      "Deleted disks go to the trash, and their paths are free at once. virtx trash restore brings " +
-      "back the VM with its disks. The trash keeps them for a day, unless the host is configured " +
-      "otherwise, or until a new disk needs the room. UEFI variables that are not on the shared " +
-      "storage are deleted for good.",
+      "Deleted disks go to the trash, and their paths are free at once. virtx trash restore brings back " +
+      "the VM with its disks. The trash keeps them for a day, unless the host is configured otherwise, " +
+      "or until a new disk needs the space. UEFI variables that are not on the shared storage are " +
+      "deleted permanently.",
     arguments: [VMS],
     flags: [
       DELETE_STORAGE,
-      { name: "now", summary: "With --storage: delete the disks for good, without the trash" },
+      { name: "now", summary: "With --storage: delete the disks permanently, bypassing the trash" },
       {
         name: "wipe",
         value: "<mode>",
         choices: WIPE_MODES,
         summary: "With --storage: destroy the data on its managed LUNs, as virtx storage wipe does",
       },
-      { name: "wipe-rate", value: "<size>", summary: "The most that is wiped in a second: 200MiB" },
+      { name: "wipe-rate", value: "<size>", summary: "Rate limit per second: 200MiB" },
       SELECTOR_FLAG,
       YES_FLAG,
       { name: "dry-run", summary: "Only show which VMs would be deleted" },
@@ -535,20 +540,21 @@ export const VM_DEFINITION_COMMANDS: readonly Command[] = [
   },
   {
     path: ["vm", "register"],
-    summary: "Repair the registration of a VM, or take it over from a host that is away",
+    summary: "Repair the registration of a VM, or take it over from an unreachable host",
     description:
-      "Each VM has a definition in libvirt and a copy of it in the registry on the shared storage. " +
-      "This command writes the copy again, or defines a VM in libvirt that only the registry has, for " +
-      "example after the host was reinstalled.\n\n" +
-      "With --host, another host takes over a VM whose own host is away. If the target of a migration " +
-      "is away and the migration does not end, the VM continues at its source. In both cases first " +
-      "make sure that the VM does not run on the other host: virtxd cannot check that, and asks you.",
+      "Each VM has a definition in libvirt and a copy of it in the registry on the shared storage. This " +
+      "command writes the copy again, or defines a VM in libvirt that only the registry has, for example " +
+      "after the host was reinstalled.\n\n" +
+      "With --host, another host takes over a VM whose own host is unreachable. If the target of a " +
+      "migration is unreachable and the migration does not end, the VM continues at its source. In both " +
+      "cases first make sure that the VM does not run on the other host: virtxd cannot check that, and " +
+      "asks you.",
     arguments: [{ ...VM, summary: "Name or UUID; the full UUID if the cluster does not know the VM" }],
     flags: [{
       name: "host",
       value: "<host>",
       kind: "host",
-      summary: "The host that is to have it (default: its present host)",
+      summary: "The host to register it on (default: its current host)",
     }, YES_FLAG],
     examples: [
       {

@@ -35,12 +35,12 @@ export const VM_GUEST_COMMANDS: readonly Command[] = [
   },
   {
     path: ["vm", "guest", "get"],
-    summary: "Show the addresses, system, users and file systems of a guest",
+    summary: "Show the addresses, OS, users and file systems of a guest",
     description:
-      "qemu-guest-agent in the guest tells them. Without it, you see the addresses that the host has seen. " +
-      "Whoever controls the guest decides what it tells.",
+      "qemu-guest-agent in the guest reports them. Without it, you see the addresses that the host has " +
+      "seen. Whoever controls the guest decides what it reports.",
     arguments: [VM],
-    examples: [{ command: "virtx vm guest get web1", summary: "What does web1 say of itself?" }],
+    examples: [{ command: "virtx vm guest get web1", summary: "Query the guest agent of web1" }],
     load: () => import("../run/vm_guest_get.ts"),
   },
   {
@@ -81,7 +81,7 @@ export const VM_GUEST_COMMANDS: readonly Command[] = [
   },
   {
     path: ["vm", "guest", "trim"],
-    summary: "Give the free blocks of a guest's file systems back to the storage",
+    summary: "Trim a guest's file systems to reclaim storage space",
     description: `This only works for disks with discard=yes. ${NEEDS_AGENT}`,
     arguments: [VM],
     examples: [{ command: "virtx vm guest trim web1", summary: "After much was deleted in web1" }],

@@ -5,7 +5,7 @@ import { SELECTOR_FLAG, VM, VMS, WAIT_FLAGS, YES_FLAG } from "./common.ts";
 const PARALLEL: Flag = {
   name: "parallel",
   value: "<number>",
-  summary: "How many at the same time (default: 8)",
+  summary: "How many to handle concurrently (default: 8)",
 };
 
 const BULK: readonly Flag[] = [SELECTOR_FLAG, PARALLEL];
@@ -61,9 +61,9 @@ export const VM_RUN_COMMANDS: readonly Command[] = [
     path: ["vm", "stop"],
     summary: "Shut VMs down",
     description:
-      "Asks the guest to shut down, by its agent and its power button (ACPI), and waits until it is off. A guest " +
-      "may ignore that: --timeout limits the wait, --force-after ends the guest then, and --force stops it " +
-      "without asking. Several VMs stop in the reverse of their --start-order.",
+      "Asks the guest to shut down, by its agent and its power button (ACPI), and waits until it is off. A " +
+      "guest may ignore that: --timeout limits the wait, --force-after kills the guest then, and --force " +
+      "stops it without asking. Several VMs stop in the reverse of their --start-order.",
     arguments: [VMS],
     flags: [
       {
@@ -120,7 +120,7 @@ export const VM_RUN_COMMANDS: readonly Command[] = [
   },
   {
     path: ["vm", "dump"],
-    summary: "Write the memory of a guest to a file on its host",
+    summary: "Dump a guest's memory to a file on its host",
     description:
       "The guest is paused meanwhile. The file is an ELF core for crash or gdb, in /var/lib/virtxd/dumps. It has " +
       "the keys and passwords of the guest, and stays until root deletes it. If virtxd ends meanwhile, the " +
@@ -149,7 +149,7 @@ export const VM_RUN_COMMANDS: readonly Command[] = [
   },
   {
     path: ["vm", "send-key"],
-    summary: "Press keys on the keyboard of a VM",
+    summary: "Send keystrokes to a VM",
     arguments: [VM, {
       name: "keys",
       summary: "Keys of a US keyboard, one press after the other: enter, f2, ctrl-alt-del, alt-sysrq-s",
@@ -162,7 +162,7 @@ export const VM_RUN_COMMANDS: readonly Command[] = [
   {
     path: ["vm", "pause"],
     summary: "Pause VMs; their memory is kept",
-    description: "A guest that an I/O error has paused is not resumed by itself after this.",
+    description: "A guest that an I/O error has paused is not resumed automatically after this.",
     arguments: [VMS],
     flags: BULK,
     examples: [{ command: "virtx vm pause web1", summary: "Pause web1" }],
@@ -178,7 +178,7 @@ export const VM_RUN_COMMANDS: readonly Command[] = [
   },
   {
     path: ["vm", "rescan"],
-    summary: "Show a running VM that its LUNs have grown",
+    summary: "Notify a running VM that its LUNs were resized",
     description:
       "First enlarge the LUN on its storage system. This works for iSCSI disks, and for block devices " +
       "whose new size the host's kernel knows. The guest then has to enlarge its partitions and file systems.",
@@ -188,20 +188,19 @@ export const VM_RUN_COMMANDS: readonly Command[] = [
   },
   {
     path: ["vm", "migrate"],
-    summary: "Move VMs to another host",
+    summary: "Migrate VMs to another host",
     description:
       "A running VM keeps running while it moves (live migration). Of a VM that is off, only the " +
-      "definition moves. Without --host, the best suitable host is chosen. --dry-run shows the answer " +
-      "of each host, and exits with 1 if none can take the VM. Ctrl-C asks whether to cancel.\n\n" +
-      "With --copy-disks, a running VM takes the disks along that are on its host's own file systems. That " +
-      "takes as long as sending their data, and slows the guest's writes down. --bandwidth then limits each " +
-      "disk, too. The VM cannot be changed meanwhile, and the old files go into the trash.\n\n" +
-      "A host of openSUSE/virtx (the prototype) cannot be checked completely; the dry run shows the " +
-      "rest as warnings. Such a host is only chosen if you name it, or if no other host can take the " +
-      "VM.\n\n" +
-      "The libvirt daemons of the hosts must be able to connect to each other: on port 16514 " +
-      "(without certificates, after virtxd --insecure: 16509), and on ports 49152 to 49215 for the " +
-      "memory of VMs. virtxd doctor tells what is missing.",
+      "definition moves. Without --host, the best suitable host is chosen. --dry-run shows the answer of " +
+      "each host, and exits with 1 if none can take the VM. Ctrl-C asks whether to cancel.\n\n" +
+      "With --copy-disks, a running VM migrates with its local disks. That takes as long as sending " +
+      "their data, and slows the guest's writes down. --bandwidth then limits each disk, too. The VM " +
+      "cannot be changed meanwhile, and the old files go into the trash.\n\n" +
+      "An openSUSE/virtx host cannot be checked completely; the dry run shows the rest as warnings. Such " +
+      "a host is only chosen if you name it, or if no other host can take the VM.\n\n" +
+      "The libvirt daemons of the hosts must be able to connect to each other: on port 16514 (without " +
+      "certificates, after virtxd --insecure: 16509), and on ports 49152 to 49215 for the memory of VMs. " +
+      "virtxd doctor reports what is missing.",
     arguments: [VMS],
     flags: [
       { name: "host", value: "<host>", kind: "host", summary: "The target (default: the best host)" },
@@ -222,11 +221,11 @@ export const VM_RUN_COMMANDS: readonly Command[] = [
         value: "<number>",
         summary: "The number of parallel connections for the memory",
       },
-      { name: "copy-disks", summary: "Take the disks in local pools along" },
+      { name: "copy-disks", summary: "Also migrate disks in local pools" },
       { name: "abort", summary: "Abort the current migration" },
       { name: "dry-run", summary: "Only show which hosts could take it, and why others cannot" },
       MIGRATE_SELECTOR,
-      { ...PARALLEL, summary: "How many at the same time (default: 2)" },
+      { ...PARALLEL, summary: "Concurrent migrations (default: 2)" },
       ...WAIT_FLAGS,
     ],
     examples: [
@@ -234,7 +233,7 @@ export const VM_RUN_COMMANDS: readonly Command[] = [
       { command: "virtx vm migrate web1 --host virt2", summary: "Move it to virt2" },
       {
         command: "virtx vm migrate --selector host=virt1 --deadline 5m",
-        summary: "Move every VM away from virt1",
+        summary: "Migrate every VM off virt1",
       },
     ],
     load: () => import("../run/vm_migrate.ts"),
@@ -273,11 +272,11 @@ export const VM_RUN_COMMANDS: readonly Command[] = [
   },
   {
     path: ["vm", "screen"],
-    summary: "Open a local port at which a VNC viewer shows the screen of a VM",
+    summary: "Forward a VM's VNC console to a local port",
     description:
-      "Prints the address, and passes viewers on to the VM's host until Ctrl-C. Only programs of your own user " +
-      "on this machine get in, and they need no password. Several viewers share the screen. If the VM moves or " +
-      "is started anew, a viewer has to connect again; the port stays.",
+      "Prints the address, and passes viewers on to the VM's host until Ctrl-C. Only programs of your own " +
+      "user on this machine get in, and they need no password. Several viewers share the console. If the " +
+      "VM moves or is restarted, a viewer has to connect again; the port stays.",
     arguments: [VM],
     flags: [
       { name: "port", value: "<number>", summary: "The port of 127.0.0.1 (default: a free one)" },
@@ -288,7 +287,7 @@ export const VM_RUN_COMMANDS: readonly Command[] = [
   },
   {
     path: ["vm", "screenshot"],
-    summary: "Save what the screen of a VM shows",
+    summary: "Save a screenshot of a VM",
     arguments: [VM, { name: "file", summary: "A new PNG file, or - for standard output", kind: "file" }],
     examples: [{ command: "virtx vm screenshot web1 web1.png", summary: "See why web1 does not boot" }],
     load: () => import("../run/vm_screenshot.ts"),

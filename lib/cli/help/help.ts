@@ -83,9 +83,8 @@ class Page {
       ),
       this.#flags("FLAGS", flags),
       this.#paragraph(
-        `The flags of every command (${
-          this.#catalogue.commonFlags.map(({ name }) => `--${name}`).join(", ")
-        }) are told by ` +
+        "The flags of every command " +
+          `(${this.#catalogue.commonFlags.map(({ name }) => `--${name}`).join(", ")}) are listed by ` +
           `${clientHelp(this.#program)}.`,
       ),
     ]);
@@ -177,18 +176,18 @@ function joined(sections: readonly string[]): string {
 /** The life of a VM. */
 export const FIRST_STEPS: readonly Entry[] = [
   ["virtx host list", "The hosts that run VMs"],
-  ["virtx vm create --name web2 --memory 256MiB --disk size=64MiB --net bridge=br0", "Make a VM"],
+  ["virtx vm create --name web2 --memory 256MiB --disk size=64MiB --net bridge=br0", "Create a VM"],
   ["virtx vm start web2", "Start it"],
   ["virtx vm watch", "Watch all VMs; Ctrl-C stops"],
-  ["virtx vm migrate web2", "Move it to another host while it runs"],
+  ["virtx vm migrate web2", "Live-migrate it to another host"],
   ["virtx vm stop web2 --force", "Stop it"],
   ["virtx vm delete web2 --storage", "Delete it with its disk"],
 ];
 
 /** The environment variables that the client reads. */
 export const ENVIRONMENT: readonly Entry[] = [
-  ["VIRTX_API_SERVER", "The server to ask, or several separated by commas, as --server has them"],
-  ["VIRTX_PROFILE", "The profile to use, as --profile has it"],
+  ["VIRTX_API_SERVER", "The server to ask, or several separated by commas, like --server"],
+  ["VIRTX_PROFILE", "The profile to use, like --profile"],
   ["VIRTX_CONFIG", "Another configuration file"],
   ["NO_COLOR", "If it is not empty: no colours"],
   ["VISUAL, EDITOR", "The editor for vm edit; else vi"],
@@ -197,6 +196,6 @@ export const ENVIRONMENT: readonly Entry[] = [
 /** The files that the client uses. */
 export const FILES: readonly Entry[] = [
   ["~/.config/virtx/config.toml", "Profiles; see config set"],
-  ["~/.cache/virtx/", "Names that were completed just now"],
+  ["~/.cache/virtx/", "Cache for shell completion"],
   ["/run/virtxd/virtxd.sock", "This host's own server"],
 ];

@@ -73,8 +73,8 @@ Deno.test("the manual page has every command and flag, and groff has nothing to 
   assert.ok(stdout.replaceAll(/.\x08/g, "").includes("--bandwidth <size>"));
 });
 
-Deno.test("lib/cli/reference.md is what virtx help --markdown prints", async () => {
-  const page = new URL("../../../../lib/cli/reference.md", import.meta.url);
+Deno.test("lib/docs/reference/cli.md is what virtx help --markdown prints", async () => {
+  const page = new URL("../../../../lib/docs/reference/cli.md", import.meta.url);
   if (Deno.env.has("UPDATE_GOLDEN")) await Deno.writeTextFile(page, referencePage(CATALOGUE));
   assert.equal(await Deno.readTextFile(page), referencePage(CATALOGUE));
 });

@@ -81,7 +81,7 @@ Deno.test("all mistakes are reported at once, with what was probably meant", () 
   assert.deepEqual(mistakes("vn", "list"), ['there is no command "vn" (did you mean "vm"?)']);
   assert.deepEqual(mistakes("vm", "lst"), ['there is no vm command "lst" (did you mean "vm list"?)']);
   assert.deepEqual(mistakes("vm", "get"), [
-    "<vm> is missing: name or UUID, or the beginning of either; or host/name",
+    "<vm> is missing: name or UUID, or a prefix of either; or host/name",
   ]);
   assert.deepEqual(mistakes("vm", "list", "--nam", "x", "-Z", "--quiet=1", "--state=runing", "--host"), [
     "vm list has no flag --nam (did you mean --name?)",
