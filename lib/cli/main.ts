@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { Cluster } from "../client/cluster.ts";
+import { prefixGuard } from "./changes/prefix_policy.ts";
 import { CATALOGUE } from "./commands/catalogue.ts";
 import type { Command, Context } from "./core/command.ts";
 import { ExitCode } from "./core/exit_code.ts";
@@ -84,7 +85,7 @@ async function run(command: Command, input: Input, call: Call): Promise<ExitCode
       now: Date.now,
       secureCluster: () => call.secureCluster(out, interrupts.signal),
       cluster: () =>
-        connection.cluster ??= connect(input, call, { signal: interrupts.signal, resources, err }),
+        connection.cluster ??= connect(command, input, call, { signal: interrupts.signal, resources, err }),
     };
     const { run } = await command.load();
     const code = await run(context, input);
@@ -117,6 +118,7 @@ async function learn(cluster: Cluster, input: Input): Promise<void> {
 }
 
 async function connect(
+  command: Command,
   input: Input,
   { program, version }: Call,
   { signal, resources, err }: {
@@ -133,6 +135,7 @@ async function connect(
     version,
     signal,
     renews: true,
+    guard: prefixGuard(command, input, { err, signal }),
     onWarning: (text) => err.line(err.colours.paint(`${program}: ${sanitize(text)}`, "yellow")),
   });
   resources.use(cluster.server);

@@ -1,19 +1,23 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import type { RequestOptions } from "../http/client.ts";
 import type { Backup, Extent } from "../model/backup.ts";
 import { VirtxError } from "../model/error.ts";
 import { normaliseVmdef } from "../model/normalise.ts";
 import type { Vmdef } from "../model/vm.ts";
 import type { Fields } from "../std/fields.ts";
-import type { Cluster } from "./cluster.ts";
-import { findVm } from "./directory.ts";
 import { fieldsOf } from "./fields.ts";
-import { type Named, resolve } from "./resolve.ts";
+import type { Named } from "./resolve.ts";
 import type { Server } from "./server.ts";
 import { readConsistency } from "./snapshots.ts";
 
 /** The backups of one VM or of all, the oldest first. */
-export async function listBackups(server: Server, vm?: string): Promise<readonly Backup[]> {
-  const { body } = await server.request("GET", vm === undefined ? "/backups" : `/vms/${vm}/backups`);
+export async function listBackups(
+  server: Server,
+  vm?: string,
+  options: RequestOptions = {},
+): Promise<readonly Backup[]> {
+  const path = vm === undefined ? "/backups" : `/vms/${vm}/backups`;
+  const { body } = await server.request("GET", path, undefined, options);
   return fieldsOf(body, "the list of backups").list("items").map(readBackup);
 }
 
@@ -35,27 +39,6 @@ export function readBackup(item: Fields): Backup {
     })),
     flaw: item.text("flaw"),
   };
-}
-
-/**
- * The backups of a VM by its name or UUID. A VM that was deleted is found by what its backups say.
- * @throws VirtxError not_found, ambiguous_name
- */
-export async function backupsOf(
-  cluster: Cluster,
-  wanted: string,
-): Promise<{ readonly vm: Named; readonly exists: boolean; readonly backups: readonly Backup[] }> {
-  try {
-    const vm = await findVm(cluster, wanted);
-    return { vm, exists: true, backups: await listBackups(cluster.server, vm.uuid) };
-  } catch (error) {
-    if (!(error instanceof VirtxError) || error.kind !== "not_found") throw error;
-    const all = await listBackups(cluster.server);
-    const names = new Map(all.map(({ vm, vmdef }) => [vm, { uuid: vm, name: vmdef.name }]));
-    const vm = resolve(wanted, [...names.values()], "VM");
-    const exists = (await cluster.vms()).some(({ uuid }) => uuid === vm.uuid); // it may have been renamed
-    return { vm, exists, backups: all.filter((backup) => backup.vm === vm.uuid) };
-  }
 }
 
 /** The backup with a name, or the latest one. @throws VirtxError no_such_backup */

@@ -13,6 +13,7 @@ import { readMigration, readVerdict } from "./migrations.ts";
 import { readOidc } from "./oidc.ts";
 import { type OperationItem, readOperation } from "./operations.ts";
 import { readRecertification, type Recertification } from "./recertification.ts";
+import { type Named, type ObjectKind, type PrefixGuard, resolve, type ResolveOptions } from "./resolve.ts";
 import type { Server } from "./server.ts";
 import { type PoolList, readPoolList } from "./storage.ts";
 import { type NewToken, readNewToken, readToken, type TokenItem, type TokenRequest } from "./tokens.ts";
@@ -59,7 +60,32 @@ const CHANGE_MS = 120_000;
 
 /** The typed client of a virtxd cluster. Failures are VirtxErrors. */
 export class Cluster {
-  constructor(readonly server: Server) {}
+  readonly #guard: PrefixGuard | undefined;
+
+  /** @param guard decides on prefixes of names. Without it, only exact names are found */
+  constructor(readonly server: Server, guard?: PrefixGuard) {
+    this.#guard = guard;
+  }
+
+  /** Finds the object that the user means, under the running command's rule for prefixes. */
+  async resolve<T extends Named>(
+    ref: string,
+    all: readonly T[],
+    what: ObjectKind,
+    options: Omit<ResolveOptions<T>, "guard"> = {},
+  ): Promise<T> {
+    return await resolve(ref, all, what, { ...options, guard: this.#guard });
+  }
+
+  /** Resolves a host. @param hosts all hosts, if they were read already */
+  async findHost(ref: string, hosts?: readonly HostItem[]): Promise<HostItem> {
+    return await this.resolve(ref, hosts ?? await this.hosts(), "host");
+  }
+
+  /** Resolves hosts one by one, since each may need a confirmation. */
+  async findHosts(refs: readonly string[], hosts: readonly HostItem[]): Promise<HostItem[]> {
+    return await Array.fromAsync(refs, (ref) => this.findHost(ref, hosts));
+  }
 
   async vms(query: Query = {}): Promise<readonly VmItem[]> {
     return (await this.vmList(query)).items;
@@ -186,8 +212,8 @@ export class Cluster {
    * @param query `host` selects the host that answers
    * @throws VirtxError not_found if that host runs an earlier version, which has no trash
    */
-  async trash(query: Query = {}): Promise<TrashList> {
-    const { body } = await this.server.request("GET", withQuery("/trash", query));
+  async trash(query: Query = {}, options: RequestOptions = {}): Promise<TrashList> {
+    const { body } = await this.server.request("GET", withQuery("/trash", query), undefined, options);
     const list = fieldsOf(body, "the trash");
     return { hours: list.number("hours"), items: list.list("items").map(readTrashItem) };
   }

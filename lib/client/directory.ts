@@ -1,11 +1,16 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import type { Backup } from "../model/backup.ts";
 import { HostState } from "../model/enums.ts";
 import { isNotFound, VirtxError } from "../model/error.ts";
+import { listBackups } from "./backups.ts";
 import type { Cluster } from "./cluster.ts";
 import { type HostItem, hostNames } from "./hosts.ts";
-import { type Distinction, resolve } from "./resolve.ts";
+import { exactMatch, type Named } from "./resolve.ts";
 import type { VmItem } from "./vms.ts";
 import { runstateWord } from "./words.ts";
+
+/** Hung storage must not block a command that only checks a prefix against deleted VMs. */
+const DELETED_LOOKUP_MS = 5_000;
 
 /** The VMs and hosts of the cluster, read once, to find them by the names that users give. */
 export interface Directory {
@@ -13,11 +18,15 @@ export interface Directory {
   readonly hosts: readonly HostItem[];
   readonly hostName: (uuid: string) => string;
   /**
-   * Finds a VM; see {@link resolve}. host/name works, too, and so does its name in libvirt if no VM is called
-   * so.
+   * Finds a VM; see Cluster.resolve. host/name works, too, and so does its name in libvirt if no VM is called
+   * so. The name of a deleted VM is never taken for a prefix.
    */
-  readonly vm: (ref: string, options?: Pick<Distinction<VmItem>, "isUnasked">) => Promise<VmItem>;
-  readonly host: (ref: string, options?: Pick<Distinction<HostItem>, "isUnasked">) => HostItem;
+  readonly vm: (ref: string) => Promise<VmItem>;
+  /** The same without prefixes. Undefined if no VM is called so. */
+  readonly exactVm: (ref: string) => Promise<VmItem | undefined>;
+  readonly host: (ref: string) => Promise<HostItem>;
+  /** Throws `unavailable` if the VM that was not found may be on a host that is missing from the list. */
+  readonly requireComplete: (ref: string) => void;
 }
 
 /** Reads the lists of VMs and hosts. */
@@ -28,35 +37,48 @@ export async function directoryOf(cluster: Cluster): Promise<Directory> {
     path: ({ host, name }: VmItem) => `${hostName(host)}/${name}`,
     about: ({ runstate }: VmItem) => runstateWord(runstate),
   };
-  return {
-    vms,
-    hosts,
-    hostName,
-    vm: async (ref, options) => {
-      try {
-        return resolve(ref, vms, "VM", { ...distinction, ...options });
-      } catch (error) {
-        if (!isNotFound(error)) throw error;
-        const named = await namedInLibvirt(ref, cluster, hosts);
-        const candidates = vms.filter(({ uuid }) => named.has(uuid)).map((vm) => ({
-          ...vm,
-          name: ref,
-          title: vm.name,
-        }));
-        if (candidates.length > 0) {
-          const { title, ...vm } = resolve(ref, candidates, "VM", {
-            path: distinction.path,
-            about: ({ title, runstate }) => `${title}  ${runstateWord(runstate)}`,
-          });
-          return { ...vm, name: title };
-        }
-        if (incomplete === undefined) throw error;
-        const message = `There is no VM ${JSON.stringify(ref)} that is known; but ${incomplete}`;
-        throw new VirtxError("unavailable", message, { cause: error });
-      }
-    },
-    host: (ref, options) => resolve(ref, hosts, "host", options),
+  const exactVm = async (ref: string) => {
+    const exact = exactMatch(ref, vms, "VM", distinction);
+    if (exact !== undefined) return exact;
+    const named = await namedInLibvirt(ref, cluster, hosts);
+    const candidates = vms.filter(({ uuid }) => named.has(uuid)).map((vm) => ({ ...vm, name: ref, vm }));
+    const about = ({ vm }: { vm: VmItem }) => `${vm.name}  ${runstateWord(vm.runstate)}`;
+    return exactMatch<VmItem & { vm: VmItem }>(ref, candidates, "VM", { path: distinction.path, about })?.vm;
   };
+  const requireComplete = (ref: string) => {
+    if (incomplete === undefined) return;
+    throw new VirtxError(
+      "unavailable",
+      `There is no VM ${JSON.stringify(ref)} that is known; but ${incomplete}`,
+    );
+  };
+  let deleted: Promise<readonly string[]> | undefined;
+  const vm = async (ref: string) => {
+    const elsewhere = async () => {
+      const names = await (deleted ??= deletedNames(cluster, vms));
+      return names.some((name) => ref === name || ref.endsWith(`/${name}`)) ? "it was deleted" : undefined;
+    };
+    try {
+      return await exactVm(ref) ?? await cluster.resolve(ref, vms, "VM", { ...distinction, elsewhere });
+    } catch (error) {
+      if (isNotFound(error)) requireComplete(ref);
+      throw error;
+    }
+  };
+  return { vms, hosts, hostName, vm, exactVm, host: (ref) => cluster.findHost(ref, hosts), requireComplete };
+}
+
+/** The names of deleted VMs that have backups or are in the trash, as far as the server can list those. */
+export async function deletedNames(cluster: Cluster, vms: readonly VmItem[]): Promise<readonly string[]> {
+  const options = { timeoutMs: DELETED_LOOKUP_MS };
+  const none = (error: unknown) => error instanceof VirtxError ? [] : Promise.reject(error);
+  const [trash, backups] = await Promise.all([
+    cluster.trash({}, options).then(({ items }) => items, none),
+    listBackups(cluster.server, undefined, options).catch(none),
+  ]);
+  const existing = new Set(vms.map(({ uuid }) => uuid));
+  return [...trash, ...backups.map(({ vm, vmdef }) => ({ vm, name: vmdef.name }))]
+    .filter(({ vm, name }) => name !== "" && !existing.has(vm)).map(({ name }) => name);
 }
 
 /** The UUIDs of the VMs that have this name in any host's libvirt. Hosts that do not answer are ignored. */
@@ -85,4 +107,29 @@ export async function findVm(
 ): Promise<VmItem & { readonly hostName: (uuid: string) => string }> {
   const directory = await directoryOf(cluster);
   return { ...await directory.vm(ref), hostName: directory.hostName };
+}
+
+/**
+ * Finds a VM, also a deleted or renamed one by the name in its backups, and lists its backups.
+ * @throws VirtxError not_found, ambiguous_name
+ */
+export async function backupsOf(
+  cluster: Cluster,
+  ref: string,
+): Promise<{ readonly vm: Named; readonly exists: boolean; readonly backups: readonly Backup[] }> {
+  const directory = await directoryOf(cluster);
+  const exact = await directory.exactVm(ref);
+  if (exact) return { vm: exact, exists: true, backups: await listBackups(cluster.server, exact.uuid) };
+  directory.requireComplete(ref);
+  const all = await listBackups(cluster.server);
+  const owners = [...new Map(all.map(({ vm, vmdef }) => [vm, { uuid: vm, name: vmdef.name }])).values()];
+  const elsewhere = async () =>
+    (await deletedNames(cluster, directory.vms)).includes(ref) ? "it was deleted" : undefined;
+  const found: Named = exactMatch<Named>(ref, owners, "VM") ??
+    await directory.vm(ref).catch((error) =>
+      isNotFound(error) ? cluster.resolve<Named>(ref, owners, "VM", { elsewhere }) : Promise.reject(error)
+    );
+  const existing = directory.vms.find(({ uuid }) => uuid === found.uuid);
+  const backups = all.filter(({ vm }) => vm === found.uuid);
+  return { vm: existing ?? found, exists: existing !== undefined, backups };
 }

@@ -4,7 +4,6 @@ import { IMAGES_ROOT } from "../model/paths.ts";
 import { volumePoolPath } from "../model/volume.ts";
 import type { Cluster } from "./cluster.ts";
 import { fieldsOf } from "./fields.ts";
-import { resolve } from "./resolve.ts";
 import { type PoolItem, type PoolWarning, readWarnings } from "./storage.ts";
 
 /** A check has three steps, and a host that hangs delays each by half a minute. */
@@ -42,12 +41,13 @@ export function namedPool(name: string, pools: readonly PoolItem[]): PoolItem | 
 }
 
 /**
- * Finds a pool as {@link namedPool} does, a LUN by its world-wide name, or either as {@link resolve} does.
+ * Finds a pool as {@link namedPool} does, a LUN by its world-wide name, or either as Cluster.resolve does.
  * @throws VirtxError not_found, conflict
  */
-export function findPool(ref: string, pools: readonly PoolItem[]): PoolItem {
+export async function findPool(cluster: Cluster, ref: string, pools: readonly PoolItem[]): Promise<PoolItem> {
   return namedPool(ref, pools) ??
-    pools.find((pool) => !isOfFiles(pool) && pool.source === ref) ?? resolve(ref, pools, "pool");
+    pools.find((pool) => !isOfFiles(pool) && pool.source === ref) ??
+    await cluster.resolve(ref, pools, "pool");
 }
 
 /** Whether it is a pool of files, and not a LUN. */

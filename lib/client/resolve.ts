@@ -19,6 +19,8 @@ const MISSING = {
 
 /** The shortest beginning of a UUID that is accepted. Shorter ones are probably typing mistakes. */
 const PREFIX_MIN = 4;
+/** From this length on, the start of a UUID is a short ID. Fewer digits can be a name, such as "db01". */
+const SHORT_ID_MIN = 8;
 /** The most candidates that are listed. */
 const LISTED_MAX = 10;
 
@@ -28,52 +30,83 @@ export interface Distinction<T> {
   readonly path?: (candidate: T) => string;
   /** What is listed beside name and UUID. */
   readonly about?: (candidate: T) => string;
-  /**
-   * Whether the user sees nothing of the one that is found before it is gone. Then its name has to be whole,
-   * since a script that deletes "web1" again must not find "web10". Beginnings of UUIDs are accepted.
-   */
-  readonly isUnasked?: boolean | undefined;
 }
 
 /**
- * Finds the one that a user's reference names: by its name, its UUID, its path, or an unambiguous beginning
- * of any of them. A whole match wins over a beginning, a name over a UUID, and a UUID over a path. An empty
- * reference names nothing: it usually is a variable that a script has not set.
- * @throws VirtxError not_found; conflict, with the candidates, if it is ambiguous
+ * Called before a prefix match is used. Throws to reject it.
+ * @param match `"we" matches VM "web1"`
  */
-export function resolve<T extends Named>(
+export type PrefixGuard = (match: string) => void | Promise<void>;
+
+/** What a reference can name. */
+export type ObjectKind = keyof typeof MISSING;
+
+export interface ResolveOptions<T> extends Distinction<T> {
+  /** Without it, prefixes match nothing: a script that deletes "web1" twice must not find "web10". */
+  readonly guard?: PrefixGuard | undefined;
+  /**
+   * Explains, if the reference is the exact name of something that is no candidate, such as a deleted VM. It
+   * is then no prefix. Only called if a prefix would match.
+   */
+  readonly elsewhere?: () => Promise<string | undefined>;
+}
+
+/**
+ * Finds an object by its name, UUID, path or short ID, in this order. An empty reference names nothing: it
+ * usually is a variable that a script has not set.
+ * @throws VirtxError ambiguous_name, with the candidates
+ */
+export function exactMatch<T extends Named>(
   ref: string,
   all: readonly T[],
-  what: keyof typeof MISSING,
+  what: ObjectKind,
   distinction: Distinction<T> = {},
-): T {
-  const path = (candidate: T) => distinction.path?.(candidate) ?? "";
+): T | undefined {
   const rules: ((candidate: T) => boolean)[] = [
     ({ name }) => name === ref,
     ({ uuid }) => uuid === ref.toLowerCase(),
-    (candidate) => path(candidate) === ref,
-    (candidate) => begins(candidate, ref) || (ref.includes("/") && path(candidate).startsWith(ref)),
+    (candidate) => distinction.path?.(candidate) === ref,
+    ({ uuid }) => ref.length >= SHORT_ID_MIN && uuid.startsWith(ref.toLowerCase()),
   ];
-  if (distinction.isUnasked) rules.splice(-1, 1, ({ uuid }) => beginsUuid(uuid, ref));
   for (const rule of ref === "" ? [] : rules) {
     const found = all.filter(rule);
-    const [only, ...others] = found;
-    if (only !== undefined && others.length === 0) return only;
-    if (only !== undefined) throw ambiguous(ref, found, what, distinction);
+    if (found.length > 1) throw ambiguous(ref, found, what, distinction);
+    if (found.length === 1) return found[0];
   }
-  const near = distinction.isUnasked && ref !== "" ? all.find(({ name }) => name.startsWith(ref)) : undefined;
-  const hint = near === undefined
-    ? ""
-    : `; with --yes or --force the beginning of a name, as of ${JSON.stringify(near.name)}, is not enough`;
-  throw new VirtxError(MISSING[what], `There is no ${what} ${JSON.stringify(ref)}${hint}`);
+  return undefined;
 }
 
-function begins({ name, uuid }: Named, ref: string): boolean {
-  return name.startsWith(ref) || beginsUuid(uuid, ref);
-}
-
-function beginsUuid(uuid: string, ref: string): boolean {
-  return ref.length >= PREFIX_MIN && uuid.startsWith(ref.toLowerCase());
+/**
+ * Finds the object that a user means: the exact match, or else the only prefix match, if the guard allows it.
+ * No other place may match prefixes.
+ * @throws VirtxError not_found; ambiguous_name, with the candidates; what the guard throws
+ */
+export async function resolve<T extends Named>(
+  ref: string,
+  all: readonly T[],
+  what: ObjectKind,
+  options: ResolveOptions<T> = {},
+): Promise<T> {
+  const exact = exactMatch(ref, all, what, options);
+  if (exact !== undefined) return exact;
+  const { path, guard, elsewhere } = options;
+  const missing = (hint = "") =>
+    new VirtxError(MISSING[what], `There is no ${what} ${JSON.stringify(ref)}${hint}`);
+  const found = all.filter((one) =>
+    one.name.startsWith(ref) || (ref.length >= PREFIX_MIN && one.uuid.startsWith(ref.toLowerCase())) ||
+    (ref.includes("/") && path?.(one).startsWith(ref))
+  );
+  const [first] = found;
+  if (ref === "" || first === undefined) throw missing();
+  const other = await elsewhere?.();
+  if (other !== undefined) throw missing(`: ${other}`);
+  const name = JSON.stringify(first.name);
+  if (guard === undefined) {
+    throw missing(`; a prefix is not enough here: if you mean ${name}, write it in full`);
+  }
+  if (found.length > 1) throw ambiguous(ref, found, what, options);
+  await guard(`${JSON.stringify(ref)} matches ${what} ${name}`);
+  return first;
 }
 
 function ambiguous<T extends Named>(

@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { Cluster } from "../../client/cluster.ts";
-import { resolve } from "../../client/resolve.ts";
 import { VirtxError } from "../../model/error.ts";
 import { newNameProblem } from "../../model/validate.ts";
 import type { VmCreateOptions, Vmdef } from "../../model/vm.ts";
@@ -29,7 +28,7 @@ export async function placed(
   input: Input,
 ): Promise<{ readonly host: string; readonly chosen?: string | undefined }> {
   const wanted = input.string("host");
-  if (wanted !== undefined) return { host: resolve(wanted, await cluster.hosts(), "host").uuid };
+  if (wanted !== undefined) return { host: (await cluster.findHost(wanted)).uuid };
   const best = await hostForNewVm(cluster, vmdef);
   return { host: best?.host ?? "", chosen: best?.name };
 }

@@ -1,8 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { Cluster } from "../../client/cluster.ts";
-import { type Directory, directoryOf } from "../../client/directory.ts";
+import { deletedNames, type Directory, directoryOf } from "../../client/directory.ts";
 import type { OperationItem } from "../../client/operations.ts";
-import { type Distinction, resolve } from "../../client/resolve.ts";
 import type { TrashItem } from "../../client/trash.ts";
 import { type VmItem, vmNames } from "../../client/vms.ts";
 import { operationWord } from "../../client/words.ts";
@@ -36,16 +35,16 @@ export async function selectVms(context: Context, input: Input): Promise<Selecti
   }
   const cluster = await context.cluster();
   const directory = await directoryOf(cluster);
-  const isUnasked = input.flag("yes") || input.flag("force");
   if (selector === undefined) {
     const vms = new Map<string, VmItem>();
     for (const name of names) {
-      const vm = await directory.vm(name, { isUnasked });
+      const vm = await directory.vm(name);
       vms.set(vm.uuid, vm);
     }
     return { cluster, directory, vms: [...vms.values()] };
   }
-  const vms = await cluster.vms(parseSelector(selector, (ref) => directory.host(ref, { isUnasked }).uuid));
+  const query = parseSelector(selector, (ref) => ref);
+  const vms = await cluster.vms({ ...query, host: query.host && (await directory.host(query.host)).uuid });
   if (vms.length === 0 && !context.options.quiet) context.err.line(`No VM matches --selector ${selector}.`);
   return { cluster, directory, vms };
 }
@@ -66,7 +65,8 @@ export async function selectOperations(
   const vmName = vmNames({ vms });
   const named = items.map((item) => ({ ...item, uuid: item.id, name: item.id }));
   const about = ({ op, vm, state }: OperationItem) => `${operationWord(op)} of ${vmName(vm)}, ${state}`;
-  return refs.map((ref) => resolve(ref, named, "operation", { about }).uuid);
+  const found = await Array.fromAsync(refs, (ref) => cluster.resolve(ref, named, "operation", { about }));
+  return found.map(({ id }) => id);
 }
 
 /**
@@ -74,12 +74,20 @@ export async function selectOperations(
  * either, each once.
  * @throws VirtxError not_found; conflict if a name is ambiguous
  */
-export function selectTrash(
+export async function selectTrash(
+  cluster: Cluster,
   refs: readonly string[],
   items: readonly TrashItem[],
-  options: Pick<Distinction<TrashItem>, "isUnasked"> = {},
-): readonly (TrashItem & { readonly uuid: string })[] {
+): Promise<readonly (TrashItem & { readonly uuid: string })[]> {
   const named = items.map((item) => ({ ...item, uuid: item.id }));
   const about = ({ deleted }: TrashItem) => `deleted ${instant(deleted)}`;
-  return [...new Set(refs.map((ref) => resolve(ref, named, "entry of the trash", { about, ...options })))];
+  const found = await Array.fromAsync(refs, (ref) => {
+    const elsewhere = async () => {
+      const vms = await cluster.vms();
+      const isVm = vms.some(({ name }) => name === ref) || (await deletedNames(cluster, vms)).includes(ref);
+      return isVm ? "that VM has nothing in the trash" : undefined;
+    };
+    return cluster.resolve(ref, named, "entry of the trash", { about, elsewhere });
+  });
+  return [...new Set(found)];
 }

@@ -20,5 +20,5 @@ export async function selectLun(cluster: Cluster, ref: string): Promise<PoolItem
   const byPath = luns.map((lun) =>
     lun.hosts.some(({ source }) => source === ref) ? { ...lun, name: ref } : lun
   );
-  return resolve(ref, byPath, "LUN", { isUnasked: true, about: ({ source }) => source });
+  return await resolve(ref, byPath, "LUN", { about: ({ source }) => source });
 }

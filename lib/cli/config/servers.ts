@@ -2,6 +2,7 @@
 import { Cluster } from "../../client/cluster.ts";
 import { type Credentials, schemeFor } from "../../client/credentials.ts";
 import { DEFAULT_ENDPOINTS, parseEndpoints } from "../../client/endpoint.ts";
+import type { PrefixGuard } from "../../client/resolve.ts";
 import { Server } from "../../client/server.ts";
 import { readCredentials } from "./credentials.ts";
 import { configPath, configPathIfAny } from "./paths.ts";
@@ -22,6 +23,8 @@ export interface OpenOptions extends ChoiceOptions {
   readonly onWarning: (text: string) => void;
   /** Whether there is time to get a new token from the issuer. */
   readonly renews?: boolean;
+  /** See Cluster. */
+  readonly guard?: PrefixGuard | undefined;
 }
 
 /** The servers to ask, and what decided it. */
@@ -51,6 +54,7 @@ export async function openCluster(o: OpenOptions): Promise<Cluster> {
   };
   return new Cluster(
     new Server({ endpoints, signal: o.signal, headers, credentials, renew, onWarning: o.onWarning }),
+    o.guard,
   );
 }
 

@@ -30,7 +30,7 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
   };
   const hosts = host === undefined
     ? directory.hosts.filter(({ cstate, runs }) => cstate === HostState.active && runs !== "prototype")
-    : [directory.host(host)];
+    : [await directory.host(host)];
   const found: AuditItem[] = [];
   const problems: string[] = [];
   await forEachConcurrently(CONCURRENCY, hosts, async ({ uuid, name }) => {

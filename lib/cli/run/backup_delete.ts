@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { backupsOf, chooseBackup } from "../../client/backups.ts";
+import { chooseBackup } from "../../client/backups.ts";
+import { backupsOf } from "../../client/directory.ts";
 import { VirtxError } from "../../model/error.ts";
 import { confirm } from "../changes/prompt.ts";
 import type { Context } from "../core/command.ts";

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { backupData, backupsOf, chooseBackup } from "../../client/backups.ts";
+import { backupData, chooseBackup } from "../../client/backups.ts";
+import { backupsOf } from "../../client/directory.ts";
 import { UserFiles } from "../../posix/user_files.ts";
 import type { Context } from "../core/command.ts";
 import { ExitCode } from "../core/exit_code.ts";

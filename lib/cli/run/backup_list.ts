@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { backupsOf, listBackups } from "../../client/backups.ts";
+import { listBackups } from "../../client/backups.ts";
+import { backupsOf } from "../../client/directory.ts";
 import type { Backup } from "../../model/backup.ts";
 import type { Context } from "../core/command.ts";
 import { ExitCode } from "../core/exit_code.ts";

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { backupsOf, chooseBackup } from "../../client/backups.ts";
+import { chooseBackup } from "../../client/backups.ts";
+import { backupsOf } from "../../client/directory.ts";
 import { createVm, placed, requireNewName } from "../changes/creation.ts";
 import { changeEach } from "../changes/bulk.ts";
 import { warningOf } from "../changes/change.ts";

@@ -2,7 +2,6 @@
 import { beginDrain, previewDrain } from "../../client/drains.ts";
 import { type HostItem, hostNames } from "../../client/hosts.ts";
 import { hostSettingsIfKnown } from "../../client/placement.ts";
-import { resolve } from "../../client/resolve.ts";
 import { hostStateText, isInOrder } from "../../client/words.ts";
 import { VirtxError } from "../../model/error.ts";
 import { ownAddresses } from "../../posix/this_machine.ts";
@@ -21,7 +20,7 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
   const cluster = await context.cluster();
   const [all, settings] = await Promise.all([cluster.hosts(), hostSettingsIfKnown(cluster)]);
   const hostName = hostNames(all);
-  const named = input.words("host").map((ref) => resolve(ref, all, "host", { isUnasked: input.flag("yes") }));
+  const named = await cluster.findHosts(input.words("host"), all);
   const addresses = ownAddresses().map(({ address }) => address.includes(":") ? `[${address}]` : address);
   const isHere = ({ api }: HostItem) => addresses.includes(URL.parse(api)?.hostname ?? "");
   const hosts = [...new Set(named.length > 0 ? named : all)].sort((a, b) =>

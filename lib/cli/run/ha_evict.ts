@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { evict } from "../../client/ha.ts";
-import { resolve } from "../../client/resolve.ts";
 import { VirtxError } from "../../model/error.ts";
 import { GRACE_MAX_S, GRACE_S } from "../../model/ha.ts";
 import { confirm } from "../changes/prompt.ts";
@@ -16,7 +15,7 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
   if (seconds > GRACE_MAX_S) throw new VirtxError("invalid", "--grace must be at most 1h");
   const cluster = await context.cluster();
   const isUnasked = input.flag("yes");
-  const { uuid, name } = resolve(input.required("host"), await cluster.hosts(), "host", { isUnasked });
+  const { uuid, name } = await cluster.findHost(input.required("host"));
   const question = `Shut down the guests of ${
     sanitize(name)
   }, and power off those that take over ${seconds} s?`;

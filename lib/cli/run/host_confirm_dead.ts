@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { confirmDead } from "../../client/fencing.ts";
-import { resolve } from "../../client/resolve.ts";
 import { confirm } from "../changes/prompt.ts";
 import { Tracker } from "../changes/tracker.ts";
 import type { Context } from "../core/command.ts";
@@ -12,7 +11,7 @@ import { sanitize } from "../output/sanitize.ts";
 export async function run(context: Context, input: Input): Promise<ExitCode> {
   const cluster = await context.cluster();
   const isUnasked = input.flag("yes");
-  const { uuid, name } = resolve(input.required("host"), await cluster.hosts(), "host", { isUnasked });
+  const { uuid, name } = await cluster.findHost(input.required("host"));
   const question = `If a guest still runs on ${
     sanitize(name)
   }, its disks may be destroyed. Is that host off?`;

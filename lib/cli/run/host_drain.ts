@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { beginDrain, drainOf, previewDrain } from "../../client/drains.ts";
 import { hostNames } from "../../client/hosts.ts";
-import { resolve } from "../../client/resolve.ts";
 import { drainOptions, followDrain, printDrain, unlessTooOld } from "../changes/drain.ts";
 import { canAsk, confirm } from "../changes/prompt.ts";
 import type { Context } from "../core/command.ts";
@@ -17,7 +16,7 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
   const cluster = await context.cluster();
   const hosts = await cluster.hosts();
   const isUnasked = input.flag("yes");
-  const host = resolve(input.required("host"), hosts, "host", { isUnasked });
+  const host = await cluster.findHost(input.required("host"), hosts);
   const followed = { context, cluster, host, hostName: hostNames(hosts) };
   const isAsked = !isUnasked && canAsk(context);
   if (!input.flag("status") && (input.flag("dry-run") || isAsked)) {

@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { listFenceDevices, testFenceDevice } from "../../client/fencing.ts";
-import { resolve } from "../../client/resolve.ts";
 import { HostState } from "../../model/enums.ts";
 import { VirtxError } from "../../model/error.ts";
 import { forEachConcurrently } from "../../std/concurrently.ts";
@@ -17,7 +16,7 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
   const cluster = await context.cluster();
   const [hosts, devices] = await Promise.all([cluster.hosts(), listFenceDevices(cluster.server)]);
   const [ref] = input.words("host");
-  const tested = (ref === undefined ? hosts : [resolve(ref, hosts, "host")])
+  const tested = (ref === undefined ? hosts : [await cluster.findHost(ref, hosts)])
     .filter(({ uuid }) => devices.some(({ host }) => host === uuid));
   if (tested.length === 0) {
     const whose = ref === undefined ? "No host has a" : `Host ${ref} has no`;

@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { removeFenceDevice } from "../../client/fencing.ts";
-import { resolve } from "../../client/resolve.ts";
 import { isUuid } from "../../model/uuid.ts";
 import type { Context } from "../core/command.ts";
 import { ExitCode } from "../core/exit_code.ts";
@@ -11,7 +10,7 @@ import { sanitize } from "../output/sanitize.ts";
 export async function run(context: Context, input: Input): Promise<ExitCode> {
   const cluster = await context.cluster();
   const ref = input.required("host");
-  const { uuid, name } = isUuid(ref) ? { uuid: ref, name: ref } : resolve(ref, await cluster.hosts(), "host");
+  const { uuid, name } = isUuid(ref) ? { uuid: ref, name: ref } : await cluster.findHost(ref);
   await removeFenceDevice(cluster.server, uuid);
   if (!context.options.quiet) context.out.line(`${sanitize(name)}: fence device removed`);
   return ExitCode.ok;

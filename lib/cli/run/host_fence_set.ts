@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { setFenceDevice } from "../../client/fencing.ts";
-import { resolve } from "../../client/resolve.ts";
 import { VirtxError } from "../../model/error.ts";
 import { readPassword, readText } from "../changes/password_input.ts";
 import type { Context } from "../core/command.ts";
@@ -13,7 +12,7 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
   const user = input.string("user"), ca = input.string("ca");
   if (user === undefined) throw new VirtxError("invalid", "A fence device needs --user");
   const cluster = await context.cluster();
-  const { uuid, name } = resolve(input.required("host"), await cluster.hosts(), "host");
+  const { uuid, name } = await cluster.findHost(input.required("host"));
   const warning = await setFenceDevice(cluster.server, uuid, {
     address: input.required("address"),
     user,

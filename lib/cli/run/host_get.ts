@@ -2,7 +2,6 @@
 import { haOfHost } from "../../client/ha.ts";
 import { hostSettingsIfKnown } from "../../client/placement.ts";
 import { poolsIfKnown } from "../../client/pools.ts";
-import { resolve } from "../../client/resolve.ts";
 import type { Context } from "../core/command.ts";
 import { ExitCode } from "../core/exit_code.ts";
 import type { Input } from "../core/input.ts";
@@ -14,7 +13,7 @@ import { poolRecord } from "../views/pool_list.ts";
 /** `host get`. */
 export async function run(context: Context, input: Input): Promise<ExitCode> {
   const cluster = await context.cluster();
-  const { uuid } = resolve(input.required("host"), await cluster.hosts(), "host");
+  const { uuid } = await cluster.findHost(input.required("host"));
   const [settings, host, vms, pools, ha] = await Promise.all([
     hostSettingsIfKnown(cluster).then((all) => all.get(uuid) ?? {}),
     cluster.host(uuid),

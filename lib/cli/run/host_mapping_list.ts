@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { fieldsOf } from "../../client/fields.ts";
-import { resolve } from "../../client/resolve.ts";
 import type { Server } from "../../client/server.ts";
 import { HostState } from "../../model/enums.ts";
 import { VirtxError } from "../../model/error.ts";
@@ -17,7 +16,9 @@ const HOSTS_AT_ONCE = 16;
 export async function run(context: Context, input: Input): Promise<ExitCode> {
   const cluster = await context.cluster();
   const [all, ref] = [await cluster.hosts(), input.argument("host")];
-  const hosts = ref ? [resolve(ref, all, "host")] : all.filter(({ cstate }) => cstate === HostState.active);
+  const hosts = ref
+    ? [await cluster.findHost(ref, all)]
+    : all.filter(({ cstate }) => cstate === HostState.active);
   const found = new Map<string, Awaited<ReturnType<typeof mappingsOf>>>();
   await forEachConcurrently(HOSTS_AT_ONCE, hosts, async (host) => {
     try {

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import type { Cluster } from "../../client/cluster.ts";
 import type { HostItem } from "../../client/hosts.ts";
-import { type Named, resolve } from "../../client/resolve.ts";
+import type { Named } from "../../client/resolve.ts";
 import { HostState } from "../../model/enums.ts";
 import { isNotFound } from "../../model/error.ts";
 import { isUuid } from "../../model/uuid.ts";
@@ -15,7 +16,7 @@ import { sanitize } from "../output/sanitize.ts";
 export async function run(context: Context, input: Input): Promise<ExitCode> {
   const cluster = await context.cluster();
   const hosts = await cluster.hosts();
-  const { uuid, name } = find(input.required("host"), hosts, input.flag("yes"));
+  const { uuid, name } = await find(cluster, input.required("host"), hosts);
   const isActive = hosts.some((host) => host.uuid === uuid && host.cstate === HostState.active);
   const force = input.flag("force");
   const vms = force ? " and the VMs that are registered there" : "";
@@ -36,9 +37,9 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
 }
 
 /** Finds a host in the list. A whole UUID is accepted without that, so that a removal can be repeated. */
-function find(ref: string, hosts: readonly HostItem[], isUnasked: boolean): Named {
+async function find(cluster: Cluster, ref: string, hosts: readonly HostItem[]): Promise<Named> {
   try {
-    return resolve(ref, hosts, "host", { isUnasked });
+    return await cluster.findHost(ref, hosts);
   } catch (error) {
     const uuid = ref.toLowerCase();
     if (!isNotFound(error) || !isUuid(uuid)) throw error;

@@ -1,5 +1,4 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { resolve } from "../../client/resolve.ts";
 import { VirtxError } from "../../model/error.ts";
 import { labelsIn } from "../../model/placement_rules.ts";
 import type { Context } from "../core/command.ts";
@@ -14,7 +13,7 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
     throw new VirtxError("invalid", "Say what to set: --tags, --failure-domain, or both");
   }
   const cluster = await context.cluster();
-  const { uuid, name } = resolve(input.required("host"), await cluster.hosts(), "host");
+  const { uuid, name } = await cluster.findHost(input.required("host"));
   const body = { tags: tags === undefined ? undefined : labelsIn(tags), failuredomain };
   await cluster.server.request("PUT", `/hosts/${uuid}/settings`, body);
   if (!context.options.quiet) context.out.line(`${sanitize(name)}: changed`);

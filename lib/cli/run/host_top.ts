@@ -1,5 +1,4 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { resolve } from "../../client/resolve.ts";
 import type { Context } from "../core/command.ts";
 import type { ExitCode } from "../core/exit_code.ts";
 import type { Input } from "../core/input.ts";
@@ -14,7 +13,7 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
     const read = () => hostUsage(cluster, sort);
     return await showTop(context, input, { title: "Hosts", view: HOST_USAGE_VIEW, interval, read });
   }
-  const { uuid, name } = resolve(ref, await cluster.hosts(), "host");
+  const { uuid, name } = await cluster.findHost(ref);
   const read = () => vmUsage(cluster, uuid, sort);
   return await showTop(context, input, { title: `VMs on ${name}`, view: VM_USAGE_VIEW, interval, read });
 }

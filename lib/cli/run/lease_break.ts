@@ -15,12 +15,12 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
   const said = input.string("host-is-off");
   // A holder that is no host of the cluster any more is named as the list shows it.
   const isAsListed = items.some(({ holder }) => holder && (holder.uuid || String(holder.id)) === said);
-  const off = said === undefined || isAsListed ? said : directory.host(said).uuid;
+  const off = said === undefined || isAsListed ? said : (await directory.host(said)).uuid;
   const keys: string[] = [];
   for (const word of input.words("lease")) {
     const isDisk = items.some(({ key, vm }) => key === word && vm !== word);
     const isKnown = isDisk || items.some(({ vm }) => vm === word);
-    const wanted = isKnown ? word : (await directory.vm(word, { isUnasked: true })).uuid;
+    const wanted = isKnown ? word : (await directory.vm(word)).uuid;
     const found = items.filter(({ key, vm }) => (isDisk ? key : vm) === wanted);
     if (found.length === 0) throw new VirtxError("no_such_lease", `VM "${word}" has no leases`);
     keys.push(...found.map(({ key }) => key));

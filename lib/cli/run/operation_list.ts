@@ -13,7 +13,7 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
   const host = input.string("host");
   const list = await cluster.operations({
     vm: vm === undefined ? undefined : (await directory.vm(vm)).uuid,
-    host: host === undefined ? undefined : directory.host(host).uuid,
+    host: host === undefined ? undefined : (await directory.host(host)).uuid,
     state: input.string("state"),
     limit: input.string("limit"),
   });

@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { planCapacity } from "../../client/placement.ts";
-import { resolve } from "../../client/resolve.ts";
 import type { AddedVms, CapacityPlan } from "../../model/capacity.ts";
 import { VirtxError } from "../../model/error.ts";
 import type { Context } from "../core/command.ts";
@@ -17,7 +16,8 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
   const isCount = (text: string) => /^\d{1,2}$/.test(text);
   const cluster = await context.cluster();
   const hosts = await cluster.hosts();
-  const lose = losses.filter((text) => !isCount(text)).map((ref) => resolve(ref, hosts, "host").uuid);
+  const lost = await cluster.findHosts(losses.filter((text) => !isCount(text)), hosts);
+  const lose = lost.map(({ uuid }) => uuid);
   const counted = losses.filter(isCount).reduce((sum, text) => sum + Number(text), 0);
   const plan = await planCapacity(cluster, {
     lose,

@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { Cluster } from "../../client/cluster.ts";
-import { resolve } from "../../client/resolve.ts";
 import type { PoolItem } from "../../client/storage.ts";
 import { VirtxError } from "../../model/error.ts";
 import { lunId } from "../../model/pool.ts";
@@ -21,7 +20,7 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
   }
   const cluster = await context.cluster();
   const lun = await findLun(cluster, input.required("lun"));
-  const host = wanted === undefined ? undefined : resolve(wanted, await cluster.hosts(), "host");
+  const host = wanted === undefined ? undefined : await cluster.findHost(wanted);
   const path = `/storage/${lun.uuid}/host`;
   await (host
     ? cluster.server.request("PUT", path, { host: host.uuid })

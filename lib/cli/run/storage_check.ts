@@ -11,9 +11,9 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
   const all = (await cluster.storage()).items.filter(isOfFiles);
   const wanted = input.argument("pool");
   // All at a time, so that a pool that hangs delays no other.
-  const checks = (wanted === undefined ? all : [findPool(wanted, all)]).map(async ({ uuid, name: path }) =>
-    (await checkPool(cluster, uuid)).map((verdict) => ({ ...verdict, path }))
-  );
+  const checks = (wanted === undefined ? all : [await findPool(cluster, wanted, all)]).map(async (
+    { uuid, name: path },
+  ) => (await checkPool(cluster, uuid)).map((verdict) => ({ ...verdict, path })));
   const verdicts = (await Promise.all(checks)).flat();
   await context.printer.list(VERDICT_VIEW, verdicts);
   return verdicts.every(({ verdict }) => verdict === "ok") ? ExitCode.ok : ExitCode.refused;

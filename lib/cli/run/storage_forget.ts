@@ -8,7 +8,8 @@ import { sanitize } from "../output/sanitize.ts";
 /** `storage forget`. */
 export async function run(context: Context, input: Input): Promise<ExitCode> {
   const cluster = await context.cluster();
-  const { uuid, name, kind } = findPool(
+  const { uuid, name, kind } = await findPool(
+    cluster,
     input.required("pool"),
     (await cluster.storage()).items.filter(isPool),
   );

@@ -15,7 +15,7 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
     directoryOf(cluster),
     cluster.storage(),
   ]);
-  const pool = findPool(input.required("pool"), items);
+  const pool = await findPool(cluster, input.required("pool"), items);
   printMissing(context, missing);
   const { printer } = context;
   const o = { ...directory, now: context.now() };

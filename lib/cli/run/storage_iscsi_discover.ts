@@ -18,7 +18,7 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
   const { host, initiator, items, closed, missing } = await discover(
     cluster.server,
     portal,
-    wanted === undefined ? undefined : directory.host(wanted).uuid,
+    wanted === undefined ? undefined : (await directory.host(wanted)).uuid,
   );
   const vmName = vmNames(directory);
   await context.printer.list({

@@ -1,5 +1,4 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { resolve } from "../../client/resolve.ts";
 import { HostState } from "../../model/enums.ts";
 import { doEach } from "../changes/bulk.ts";
 import type { Context } from "../core/command.ts";
@@ -20,7 +19,7 @@ export function sessionCommand(verb: keyof typeof WORDS) {
   const run = async (context: Context, input: Input): Promise<ExitCode> => {
     const cluster = await context.cluster();
     const all = await cluster.hosts();
-    const named = input.strings("host").map((ref) => resolve(ref, all, "host"));
+    const named = await cluster.findHosts(input.strings("host"), all);
     // Hosts that have failed are asked as well, so that the user learns that they were left out.
     const hosts = named.length > 0 ? named : all.filter(({ cstate }) => cstate !== HostState.left);
     const body = verb === "rescan"

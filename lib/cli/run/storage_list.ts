@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { hostNames } from "../../client/hosts.ts";
-import { resolve } from "../../client/resolve.ts";
 import type { Context } from "../core/command.ts";
 import { ExitCode } from "../core/exit_code.ts";
 import type { Input } from "../core/input.ts";
@@ -11,7 +10,7 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
   const cluster = await context.cluster();
   const hosts = await cluster.hosts();
   const wanted = input.string("host");
-  const host = wanted === undefined ? undefined : resolve(wanted, hosts, "host").uuid;
+  const host = wanted === undefined ? undefined : (await cluster.findHost(wanted, hosts)).uuid;
   const { items, missing } = await cluster.storage({ host, path: input.string("path") });
   printMissing(context, missing);
   const hasLuns = items.some(({ guard }) => guard !== undefined);

@@ -1,5 +1,4 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { resolve } from "../../client/resolve.ts";
 import { changeEach } from "../changes/bulk.ts";
 import { confirm } from "../changes/prompt.ts";
 import { selectLun } from "../changes/select_lun.ts";
@@ -18,7 +17,7 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
   const lun = await selectLun(cluster, input.required("lun"));
   const wanted = input.string("host");
   const host = wanted !== undefined
-    ? resolve(wanted, await cluster.hosts(), "host").uuid
+    ? (await cluster.findHost(wanted)).uuid
     : (lun.guard === "host" ? lun.assigned : undefined) ??
       lun.hosts.find(({ health }) => health === "ok")?.host;
   const question = sanitize(

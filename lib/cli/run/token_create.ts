@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { fingerprintText } from "../../client/authority.ts";
 import type { Cluster } from "../../client/cluster.ts";
-import { resolve } from "../../client/resolve.ts";
 import { HostState } from "../../model/enums.ts";
 import { VirtxError } from "../../model/error.ts";
 import type { VmScope } from "../../model/vm_scope.ts";
@@ -54,7 +53,7 @@ async function scopeIn(input: Input, cluster: Cluster): Promise<VmScope | undefi
   const scope: VmScope = {
     name: input.string("vms"),
     custom: custom === undefined ? undefined : { name: custom.slice(0, at), value: custom.slice(at + 1) },
-    hosts: refs.length > 0 ? refs.map((ref) => resolve(ref, known, "host").uuid) : undefined,
+    hosts: refs.length > 0 ? (await cluster.findHosts(refs, known)).map(({ uuid }) => uuid) : undefined,
     limits: limitsIn(input),
   };
   return Object.values(scope).every((part) => part === undefined) ? undefined : scope;

@@ -15,7 +15,7 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
   if (all === words.length > 0) throw new VirtxError("invalid", "Name entries of the trash, or use --all");
   const cluster = await context.cluster();
   const { items } = await cluster.trash();
-  const vms = selectTrash(all ? items.map(({ id }) => id) : words, items, { isUnasked: input.flag("yes") });
+  const vms = await selectTrash(cluster, all ? items.map(({ id }) => id) : words, items);
   if (vms.length === 0) {
     if (!context.options.quiet) context.err.line("The trash is empty.");
     return ExitCode.ok;

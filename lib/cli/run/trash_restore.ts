@@ -1,5 +1,4 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { directoryOf } from "../../client/directory.ts";
 import type { Restored } from "../../client/trash.ts";
 import { HostState } from "../../model/enums.ts";
 import { doEach } from "../changes/bulk.ts";
@@ -13,10 +12,10 @@ import { counted } from "../output/human.ts";
 export async function run(context: Context, input: Input): Promise<ExitCode> {
   const cluster = await context.cluster();
   const wanted = input.string("host");
-  const given = wanted === undefined ? undefined : (await directoryOf(cluster)).host(wanted).uuid;
+  const given = wanted === undefined ? undefined : (await cluster.findHost(wanted)).uuid;
   // By default a VM is restored on the host that deleted it, because that has its passwords.
   const active = (await cluster.hosts()).filter(({ cstate }) => cstate === HostState.active);
-  const vms = selectTrash(input.words("entry"), (await cluster.trash()).items);
+  const vms = await selectTrash(cluster, input.words("entry"), (await cluster.trash()).items);
   return await doEach({ context, input, cluster, vms }, async (vm, { tracker }) => {
     const host = given ?? active.find(({ uuid }) => uuid === vm.host)?.uuid ?? "";
     const restored = await tracker.request(

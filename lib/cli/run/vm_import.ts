@@ -69,7 +69,7 @@ async function bodyOf(cluster: Cluster, input: Input): Promise<unknown> {
   const newids = input.flag("new-ids");
   const directory = await directoryOf(cluster);
   const named = input.string("host");
-  const host = named === undefined ? "" : directory.host(named).uuid;
+  const host = named === undefined ? "" : (await directory.host(named)).uuid;
   if (domain === undefined) return { host, xml: await readText(file ?? ""), newids };
   if (newids) {
     throw new VirtxError("invalid", "--new-ids needs --file: an existing domain keeps its ids");

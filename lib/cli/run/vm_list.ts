@@ -2,7 +2,6 @@
 import { addressesOf } from "../../client/guest.ts";
 import { hostNames } from "../../client/hosts.ts";
 import { leaseKeys } from "../../client/leases.ts";
-import { resolve } from "../../client/resolve.ts";
 import { pauseReasons } from "../../client/pause_reasons.ts";
 import type { Context } from "../core/command.ts";
 import { ExitCode } from "../core/exit_code.ts";
@@ -19,7 +18,7 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
   const hosts = cluster.hosts();
   const vms = cluster.vms({
     name: input.string("name"),
-    host: wanted === undefined ? undefined : resolve(wanted, await hosts, "host").uuid,
+    host: wanted === undefined ? undefined : (await cluster.findHost(wanted, await hosts)).uuid,
     runstate: runstateQuery(input.string("state")),
     vlanid: input.string("vlanid"),
     "custom.name": input.string("custom-name"),

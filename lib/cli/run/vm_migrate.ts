@@ -24,7 +24,7 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
   const bulk = { context, input, cluster, vms, parallel: PARALLEL };
   if (input.flag("abort")) return await changeEach(bulk, aborting);
   const target = input.string("host");
-  const host = target === undefined ? "" : directory.host(target).uuid;
+  const host = target === undefined ? "" : (await directory.host(target)).uuid;
   if (input.flag("dry-run")) {
     let fits = true;
     for (const vm of vms) {

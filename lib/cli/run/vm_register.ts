@@ -29,7 +29,7 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
   const known = await find(ref, directory);
   const vm: Named = known ?? { uuid: ref.toLowerCase(), name: ref.toLowerCase() };
   const wanted = input.string("host");
-  const host = wanted === undefined ? known?.host ?? "" : directory.host(wanted).uuid;
+  const host = wanted === undefined ? known?.host ?? "" : (await directory.host(wanted)).uuid;
   const question = known === undefined ? unknownQuestion(vm) : riskQuestion(known, host, directory);
   if (question !== undefined && !await confirm(context, question, input.flag("yes"))) return ExitCode.refused;
   await using tracker = await Tracker.start(context, cluster, [vm.name]);

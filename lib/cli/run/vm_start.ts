@@ -15,7 +15,7 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
   const documents = await cloudInit(input);
   const { cluster, directory, vms } = await selectVms(context, input);
   const wanted = input.string("host");
-  const where = { directory, pinned: wanted === undefined ? undefined : directory.host(wanted).uuid };
+  const where = { directory, pinned: wanted === undefined ? undefined : (await directory.host(wanted)).uuid };
   return await doInOrder(
     { context, input, cluster, vms },
     "start",

@@ -223,7 +223,7 @@ Deno.test("several VMs are changed at once, with a line for each result and a co
     assert.equal(refused.code, 4, `${line}: ${refused.stdout}`);
     assert.match(
       refused.stderr,
-      /with --yes or --force the beginning of a name, as of "(web|virt)1", is not enough/,
+      /a prefix is not enough here: if you mean "(web|virt)1", write it in full/,
     );
   }
   const nobody = await api.virtx("vm stop -l name=nothing");

@@ -1,0 +1,60 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import type { PrefixGuard } from "../../client/resolve.ts";
+import { VirtxError } from "../../model/error.ts";
+import type { Command, Context } from "../core/command.ts";
+import type { Input } from "../core/input.ts";
+import { sanitize } from "../output/sanitize.ts";
+import { canAsk, confirm } from "./prompt.ts";
+
+/** Commands that lose no data or setting and stop no guest, even on the wrong object. */
+const HARMLESS: Readonly<Record<string, readonly string[]>> = {
+  vm: [
+    ...["list", "get", "disks", "export", "watch", "top", "wait", "log", "guest get", "screenshot", "screen"],
+    ...["create", "clone", "template", "backup", "export-ova", "import-ova", "dump", "console"],
+    ...["start", "resume", "migrate", "rescan", "sparsify", "guest set-time", "guest trim"],
+  ],
+  host: ["get", "top", "fence test", "mapping list"],
+  placement: ["explain"],
+  ha: ["enable"],
+  operation: ["list", "get", "wait"],
+  storage: ["list", "get", "check", "iscsi discover", "iscsi login", "iscsi rescan"],
+  snapshot: ["list", "create"],
+  backup: ["list", "download"],
+  trash: ["restore"],
+  event: ["tail"],
+  plan: [""],
+  audit: [""],
+};
+
+/** Commands that always ask before they do harm, so a prefix needs no second question. */
+const CONFIRMING: typeof HARMLESS = {
+  vm: ["delete", "kill", "reset"],
+  host: ["remove", "confirm-dead"],
+  ha: ["evict"],
+  snapshot: ["revert", "delete", "forget"],
+  backup: ["restore", "delete"],
+  trash: ["empty"],
+};
+
+/**
+ * How a command treats a name that only matches as a prefix. Undefined if it needs full names. A command that
+ * is not listed above counts as destructive: it asks on a terminal, and refuses in a script.
+ */
+export function prefixGuard(
+  { path: [noun = "", ...words] }: Pick<Command, "path">,
+  input: Input,
+  context: Pick<Context, "err" | "signal">,
+): PrefixGuard | undefined {
+  if (input.flag("yes") || input.flag("force")) return undefined;
+  const verb = words.join(" ");
+
+  const isHarmless = HARMLESS[noun]?.includes(verb) || input.flag("dry-run") ||
+    (noun === "host" && verb === "drain" && input.flag("status"));
+  if (isHarmless) return () => {};
+  if (CONFIRMING[noun]?.includes(verb)) return (match) => context.err.line(sanitize(`${match}.`));
+  if (!canAsk(context)) return undefined;
+  return async (match) => {
+    if (await confirm(context, sanitize(`${match}. Continue?`), false)) return;
+    throw new VirtxError("cancelled", "Nothing was changed");
+  };
+}
