@@ -52,7 +52,11 @@ function isAlike(before: Net, after: Net): boolean {
 type Match<T> = (before: T, after: T, at: number, index: number) => boolean;
 
 /** Each rule is tried on all devices that are left before the next one is. An old device is matched once. */
-function matchDevices<T>(old: readonly T[], wanted: readonly T[], rules: readonly Match<T>[]): number[] {
+export function matchDevices<T>(
+  old: readonly T[],
+  wanted: readonly T[],
+  rules: readonly Match<T>[],
+): number[] {
   const taken = new Set<number>();
   const found = wanted.map(() => -1);
   for (const same of rules) {

@@ -18,7 +18,7 @@ async function must(host: LabHost, line: string): Promise<string> {
   return stdout;
 }
 
-Deno.test("an export makes a second VM beside the first, and both run, with nothing in common on the network", async () => {
+Deno.test("an export makes a second VM beside the first, and both run, with nothing in common on the network", async (t) => {
   await using lab = await TestLab.up({ hosts: 1, certified: true });
   const host = lab.host();
   await using _daemon = await LabDaemon.start(host);
@@ -57,6 +57,24 @@ Deno.test("an export makes a second VM beside the first, and both run, with noth
   const [, uuid] = /^ {2}([0-9a-f-]{36}) {2}virt1\/db1 {2}poweroff$/m.exec(which.stderr) ?? [];
   await must(host, `virtx vm delete ${uuid?.slice(0, 9)} --yes`);
   await must(host, "virtx vm kill virt1/db1 --yes");
+
+  await t.step("the file that made a VM keeps its disks and addresses", async () => {
+    const yaml =
+      "name: app1\nmemory: 128MiB\ngenid: auto\ndisks: [size: 16MiB]\nnets: [bridge: br0]\ncustom: {tier: app}";
+    await must(host, `echo '${yaml}' > app.yaml; virtx vm create -f app.yaml`);
+    const update = (flags = "") => must(host, `virtx vm update app1 app.yaml ${flags} 2>&1`);
+    for (const before of ["true", "virtx vm start app1", "virtx snapshot create app1 one"]) {
+      await must(host, before);
+      assert.match(await update(), /^(No|Nothing) changes\.\n$/, before);
+    }
+    await must(host, "sed -i s/128MiB/192MiB/ app.yaml");
+    assert.match(await update(), /^memory: 128 MiB → 192 MiB\napp1: /);
+    assert.match(await update(), /^(No|Nothing) changes\.\n$/);
+    await must(host, "virtx vm kill app1 --yes && virtx vm update app1 --disk size=32MiB");
+    assert.match((await virtx(host, "virtx vm update app1 app.yaml")).stderr, /leaves out disk .*--yes/);
+    assert.match(await update("--yes"), /disk1\.qcow2: removed/);
+    assert.match(await must(host, "virtx vm update app1 --disk size=32MiB"), /disk2\.qcow2: added/);
+  });
 });
 
 Deno.test("a dry run says what the host, its libvirt and its storage would say, and nothing is written", async () => {

@@ -114,12 +114,20 @@ export function hasAny(flags: DefinitionFlags): boolean {
  * @throws VirtxError invalid, with everything that is wrong
  */
 export async function definitionFile(input: Input, options: ReadOptions = {}): Promise<Vmdef | undefined> {
+  return await (await definitionReader(input))?.(options);
+}
+
+/** The same for a file that is parsed several times: standard input can only be read once. */
+export async function definitionReader(
+  input: Input,
+): Promise<((options: ReadOptions) => Promise<Vmdef>) | undefined> {
   const named = [input.string("file"), input.argument("file")].filter((path) => path !== undefined);
   const [path] = named;
   if (path === undefined) return undefined;
   if (named.length > 1) throw new VirtxError("invalid", "Name one file: by --file, or as an argument");
   const text = await readText(path, /[./]/.test(path) ? "" : `; a VM of that name is made by --name ${path}`);
-  return await parseDefinition(text, formatOf(path, text), path === "-" ? "standard input" : path, options);
+  return (options) =>
+    parseDefinition(text, formatOf(path, text), path === "-" ? "standard input" : path, options);
 }
 
 /**

@@ -12,6 +12,7 @@ import type { Context } from "../core/command.ts";
 import { ExitCode } from "../core/exit_code.ts";
 import type { Input } from "../core/input.ts";
 import { diffDefinitions } from "../definition/diff.ts";
+import { takenPaths } from "../definition/free_paths.ts";
 import { sanitize } from "../output/sanitize.ts";
 import { type Change, warningOf } from "./change.ts";
 
@@ -41,6 +42,30 @@ export function updating(
     done: (result) => `changed${warningOf(result)}`,
     begun: "changing",
   };
+}
+
+/** Builds the definition for an update so that its new disks get paths that are free on the storage. */
+export async function withFreePaths(
+  { cluster, input, vm, read }: {
+    readonly cluster: Cluster;
+    readonly input: Input;
+    readonly vm: Named;
+    readonly read: VmDetails;
+  },
+  define: (taken: ReadonlySet<string>) => Promise<Vmdef>,
+): Promise<Vmdef> {
+  const taken = await takenPaths(read.def, define, async (def) => {
+    if (!read.tag) return []; // a host of the prototype would ignore dry_run and change the VM
+    const { body } = updating(vm, read, def, input);
+    const answer = await cluster.server.request("PUT", `/vms/${vm.uuid}?dry_run=true`, body).catch(
+      (error) => {
+        if (!(error instanceof VirtxError)) throw error; // the update itself reports the others
+      },
+    );
+    const obstacles = answer ? fieldsOf(answer.body, "the verdict on the definition").list("obstacles") : [];
+    return obstacles.map((obstacle) => ({ field: obstacle.text("field") }));
+  });
+  return await define(taken);
 }
 
 /**

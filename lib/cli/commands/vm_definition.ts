@@ -429,6 +429,7 @@ export const VM_DEFINITION_COMMANDS: readonly Command[] = [
       APPLY,
       DUPLICATE_NAME,
       DRY_RUN,
+      { ...YES_FLAG, summary: "Remove what the file leaves out without asking" },
       ...WAIT_FLAGS,
     ],
     examples: [

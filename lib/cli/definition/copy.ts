@@ -3,7 +3,7 @@ import { DiskManagement, DiskProvisioning } from "../../model/enums.ts";
 import { VirtxError } from "../../model/error.ts";
 import { isLunPath } from "../../model/iscsi.ts";
 import { IMAGES_ROOT, isBelow } from "../../model/paths.ts";
-import { allDisks, type Disk, isWritten, type Vmdef } from "../../model/vm.ts";
+import { allDisks, type CloudInit, type Disk, isWritten, type Vmdef } from "../../model/vm.ts";
 import { isVolume, volumeAt, volumePoolPath } from "../../model/volume.ts";
 import { given } from "../../std/given.ts";
 import { unlessEmpty } from "./cloud_init.ts";
@@ -79,9 +79,9 @@ export function copyOfDisk(disk: Disk, path: string): Disk {
   return { ...disk, path, source: disk.path, man: DiskManagement.managed, prov };
 }
 
-/** Leaves out what two VMs cannot both have. */
-export function withOwnIdentity({ cloud_init, ...def }: Vmdef, name: string): Vmdef {
-  const { address: _address, gateway: _gateway, ...shared } = cloud_init ?? {};
+/** Leaves out what two VMs cannot both have. @param own has the IP addresses to use instead */
+export function withOwnIdentity({ cloud_init, ...def }: Vmdef, name: string, own: CloudInit = {}): Vmdef {
+  const shared = given({ ...cloud_init, address: own.address, gateway: own.gateway });
   return {
     ...def,
     ...given({ cloud_init: unlessEmpty(shared) }),

@@ -66,6 +66,8 @@ export interface DefinitionFlags {
   readonly imageSizes?: ReadonlyMap<string, number> | undefined;
   /** `owner=web team`. */
   readonly custom?: readonly string[] | undefined;
+  /** Paths that new disks cannot have, besides those of the VM. */
+  readonly taken?: ReadonlySet<string> | undefined;
   /** Paths of disks to remove. */
   readonly removeDisk?: readonly string[] | undefined;
   /** MAC addresses, bridges or networks of interfaces to remove. */
@@ -258,7 +260,7 @@ class FlagReader {
     const added = completeDisks(
       drafts.filter(({ given }) => given.path === undefined || !known.has(given.path)),
       vmName,
-      base.map(({ path }) => path),
+      [...base.map(({ path }) => path), ...this.#flags.taken ?? []],
     );
     const keepsOsDisk = this.#base !== undefined && !removeDisk?.includes(this.#base.osdisk.path);
     const listed = this.#withMedium([...kept, ...added]);

@@ -12,6 +12,7 @@ import { copyDefinition } from "./copy.ts";
 import { DEFAULT_CPUS, readCpus } from "./cpus.ts";
 import { readCustom } from "./custom.ts";
 import { completeDisk, completeDisks, osDiskFirst, readDisk } from "./disks.ts";
+import type { ExistingVm } from "./existing_vm.ts";
 import { Field, type Table } from "./field.ts";
 import { HARDWARE_KEYS, readHardware } from "./hardware.ts";
 import { Names } from "./names.ts";
@@ -62,6 +63,8 @@ export interface ReadOptions {
   readonly taken?: Iterable<string>;
   /** The current definition of a VM that is changed. Its devices can have properties that new ones cannot. */
   readonly old?: Vmdef;
+  /** Fills in what the text leaves open from that VM, instead of choosing new values. */
+  readonly existing?: ExistingVm;
 }
 
 /**
@@ -126,16 +129,18 @@ class Reader {
 
   read(): Vmdef {
     const table = this.#table;
-    const { name: given, copied } = this.#options;
-    const own = given === undefined ? this.#required("name") : copied && this.#table.get("name");
-    const name = own?.text() ?? given ?? "";
+    const { name: given, copied, existing, old } = this.#options;
+    const fallback = given ?? (existing && old?.name);
+    const own = (fallback === undefined ? this.#required("name") : (copied ?? existing) && table.get("name"))
+      ?.text();
+    const name = (existing && given) ?? own ?? fallback ?? "";
     const description = table.get("description")?.text();
-    return {
+    const def: Vmdef = {
       name,
       cpudef: this.#cpus(),
       memory: this.#memory(),
       numa: { placement: this.#numa() },
-      ...this.#disks(name),
+      ...this.#disks(name, own),
       nets: this.#nets(),
       vlanid: table.get("vlan")?.count() ?? 0,
       firmware: table.get("firmware")?.word(Firmware) ?? Firmware.bios,
@@ -155,6 +160,7 @@ class Reader {
       ...readHardware((key) => table.get(key)),
       custom: this.#custom(),
     };
+    return existing?.complete(def, own) ?? def;
   }
 
   #required(key: Key): Field | undefined {
@@ -220,7 +226,7 @@ class Reader {
   }
 
   /** The OS disk is `osdisk` if it is given, or chosen from the list. */
-  #disks(vmName: string): Pick<Vmdef, "osdisk" | "disks"> {
+  #disks(vmName: string, fileName: string | undefined): Pick<Vmdef, "osdisk" | "disks"> {
     const osField = this.#table.get("osdisk");
     const fields = this.#table.get("disks")?.items() ?? [];
     for (const disk of osField === undefined ? fields : [osField, ...fields]) {
@@ -229,7 +235,9 @@ class Reader {
     const drafts = fields.map(readDisk);
     if (osField === undefined && drafts.length === 0) this.#table.missing(this.#sparse ? "osdisk" : "disks");
     const named = osField === undefined ? [] : [readDisk(osField)];
-    const all = completeDisks([...named, ...drafts], vmName, this.#options.taken ?? [], this.#sparse);
+    const { existing, taken = [] } = this.#options;
+    const listed = [...named, ...drafts];
+    const all = completeDisks(existing?.disks(listed, fileName) ?? listed, vmName, taken, this.#sparse);
     const ordered = named.length > 0 ? all : osDiskFirst(all);
     for (const [position, { naming }] of ordered.entries()) {
       this.#names.add(position === 0 ? "osdisk" : `disks[${position - 1}]`, naming);

@@ -123,6 +123,6 @@ function withNewFiles(def: Vmdef, all: readonly Disk[], pool: string | undefined
 }
 
 /** The name of a disk's file without its extension, and without what a restore has added. */
-function stemOf(path: string): string {
+export function stemOf(path: string): string {
   return path.replace(/.*\//, "").replace(/(\.restored-[0-9a-f]{4})?\.[^.]+$/, "");
 }

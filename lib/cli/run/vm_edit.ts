@@ -2,14 +2,14 @@
 import { findVm } from "../../client/directory.ts";
 import { OFF } from "../../model/desired_state.ts";
 import { errorMessage, VirtxError } from "../../model/error.ts";
-import { allDisks, type Vmdef } from "../../model/vm.ts";
+import type { Vmdef } from "../../model/vm.ts";
 import { reasonOf } from "../../posix/reason.ts";
 import { UserFiles } from "../../posix/user_files.ts";
 import { carryOut } from "../changes/change.ts";
 import { outcomeLine } from "../changes/outcome.ts";
 import { canAsk, confirm } from "../changes/prompt.ts";
 import { Tracker } from "../changes/tracker.ts";
-import { dryRun, showDifferences, showOtherChanges, updating } from "../changes/update.ts";
+import { dryRun, showDifferences, showOtherChanges, updating, withFreePaths } from "../changes/update.ts";
 import { handOver } from "../console/hand_over.ts";
 import type { Context } from "../core/command.ts";
 import { ExitCode } from "../core/exit_code.ts";
@@ -27,7 +27,12 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
   const format = formatFlag(input, context);
   let read = await cluster.vm(vm.uuid);
   for (;;) {
-    const after = await edited(context, read.def, format);
+    const parse = (text: string) =>
+      withFreePaths(
+        { cluster, input, vm, read },
+        (taken) => parseDefinition(text, format, "what you wrote", { taken, old: read.def }),
+      );
+    const after = await edited(context, read.def, format, parse);
     if (after === undefined || !showDifferences(context, read.def, after)) {
       context.err.line("Nothing changes.");
       return ExitCode.ok;
@@ -58,10 +63,14 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
  * Lets the user edit a definition until it is valid. Returns undefined if the user gives up or changes
  * nothing.
  */
-async function edited(context: Context, def: Vmdef, format: Format): Promise<Vmdef | undefined> {
+async function edited(
+  context: Context,
+  def: Vmdef,
+  format: Format,
+  parse: (text: string) => Promise<Vmdef>,
+): Promise<Vmdef | undefined> {
   using files = UserFiles.open();
   const before = await printDefinition(def, format, { comments: true });
-  const taken = allDisks(def).map(({ path }) => path);
   const path = createTemporary(files, context, `virtx-${crypto.randomUUID()}.${format}`, before);
   try {
     for (let text = before;;) {
@@ -69,7 +78,7 @@ async function edited(context: Context, def: Vmdef, format: Format): Promise<Vmd
       const now = await readBack(path);
       if (now === before || now.trim() === "") return undefined;
       try {
-        return await parseDefinition(now, format, "what you wrote", { taken, old: def });
+        return await parse(now);
       } catch (error) {
         if (!(error instanceof VirtxError) || !canAsk(context) || now === text) throw error;
         reportFailure(error, context.program, context.err);

@@ -1,16 +1,13 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { findVm } from "../../client/directory.ts";
-import { VirtxError } from "../../model/error.ts";
-import { allDisks } from "../../model/vm.ts";
 import { carryOut, isNoWait } from "../changes/change.ts";
-import { definitionFile, definitionFlags, hasAny } from "../changes/definition_input.ts";
 import { outcomeLine } from "../changes/outcome.ts";
 import { Tracker } from "../changes/tracker.ts";
 import { dryRun, showDifferences, showOtherChanges, updating } from "../changes/update.ts";
+import { requestedUpdate } from "../changes/update_input.ts";
 import type { Context } from "../core/command.ts";
 import { ExitCode } from "../core/exit_code.ts";
 import type { Input } from "../core/input.ts";
-import { definitionFromFlags } from "../definition/flags.ts";
 
 /** `vm update`. */
 export async function run(context: Context, input: Input): Promise<ExitCode> {
@@ -18,22 +15,14 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
   const vm = await findVm(cluster, input.required("vm"));
   const read = await cluster.vm(vm.uuid);
   const { def } = read;
-  const taken = allDisks(def).map(({ path }) => path);
-  const file = await definitionFile(input, { name: input.string("name"), taken, old: def });
-  const flags = await definitionFlags(input, context);
-  if (file === undefined && !hasAny(flags)) {
-    throw new VirtxError(
-      "invalid",
-      `Nothing to change in ${vm.name}: use --file, or flags such as --memory`,
-    );
-  }
-  const after = definitionFromFlags(flags, file ?? def, def);
+  const { after, confirmRemovals } = await requestedUpdate(context, input, vm, read);
   if (!showDifferences(context, def, after)) {
     if (!context.options.quiet) context.err.line("Nothing changes.");
     return ExitCode.ok;
   }
   const change = updating(vm, read, after, input);
   if (input.flag("dry-run")) return await dryRun(context, cluster, change);
+  if (!await confirmRemovals()) return ExitCode.refused;
   try {
     await using tracker = await Tracker.start(context, cluster, [vm.name]);
     const outcome = await carryOut(change, {

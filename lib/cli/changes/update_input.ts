@@ -1,0 +1,55 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import type { Named } from "../../client/resolve.ts";
+import type { VmDetails } from "../../client/vms.ts";
+import { VirtxError } from "../../model/error.ts";
+import type { Vmdef } from "../../model/vm.ts";
+import type { Context } from "../core/command.ts";
+import type { Input } from "../core/input.ts";
+import { ExistingVm } from "../definition/existing_vm.ts";
+import { definitionFromFlags } from "../definition/flags.ts";
+import { unnamedRemovals, withoutDoneRemovals } from "../definition/removals.ts";
+import { sanitize } from "../output/sanitize.ts";
+import { definitionFlags, definitionReader, hasAny } from "./definition_input.ts";
+import { canAsk, confirm } from "./prompt.ts";
+import { withFreePaths } from "./update.ts";
+
+/** What the file and the flags of `vm update` ask for. */
+export interface RequestedUpdate {
+  readonly after: Vmdef;
+  /** Asks before removing what the file merely leaves out. Returns whether to go on. */
+  readonly confirmRemovals: () => Promise<boolean>;
+}
+
+/** @throws VirtxError invalid */
+export async function requestedUpdate(
+  context: Context,
+  input: Input,
+  vm: Named,
+  read: VmDetails,
+): Promise<RequestedUpdate> {
+  const { def: old } = read;
+  const readFile = await definitionReader(input);
+  const flags = await definitionFlags(input, context);
+  if (readFile === undefined && !hasAny(flags)) {
+    throw new VirtxError("invalid", `Nothing to change in ${vm.name}: use --file, or flags such as --memory`);
+  }
+  const existing = new ExistingVm(old, flags);
+  const after = await withFreePaths({ cluster: await context.cluster(), input, vm, read }, async (taken) => {
+    const base = await readFile?.({ name: flags.name, taken, old, existing }) ?? old;
+    return definitionFromFlags({ ...withoutDoneRemovals(flags, old, base), taken }, base, old);
+  });
+  for (const note of context.options.quiet ? [] : existing.notes) context.err.line(sanitize(note));
+  const confirmRemovals = async (): Promise<boolean> => {
+    // Scripts that edit an export have always removed devices this way, and must keep working.
+    const isScripted = existing.namesItsDisks && !canAsk(context);
+    const removals = readFile ? unnamedRemovals(old, after, flags, isScripted && input.flag("storage")) : [];
+    if (removals.length === 0 || input.flag("yes")) return true;
+    const lacks = sanitize(`The file leaves out ${removals.map(({ what }) => what).join(", ")}.`);
+    if (!isScripted || removals.some(({ losesData }) => losesData)) {
+      return await confirm(context, `${lacks} Remove from ${sanitize(vm.name)}?`, false);
+    }
+    context.err.line(`warning: ${lacks} Removing from ${sanitize(vm.name)}.`);
+    return true;
+  };
+  return { after, confirmRemovals };
+}

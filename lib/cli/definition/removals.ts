@@ -1,0 +1,66 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+/** What a definition file takes away from a VM by leaving it out. */
+import { DiskDevice } from "../../model/enums.ts";
+import { matchDisks, matchNets } from "../../model/same_devices.ts";
+import { allDisks, isCopy, type Net, ownsStorage, type Vmdef } from "../../model/vm.ts";
+import type { DefinitionFlags } from "./flags.ts";
+
+export interface Removal {
+  /** "disk /vms/ds/web1/disk1.qcow2". */
+  readonly what: string;
+  /** The guest loses its data: an empty disk takes the place of its own, or the TPM goes with its keys. */
+  readonly losesData?: boolean;
+}
+
+/**
+ * The removals that no flag names.
+ * @param anyDisk whether a flag allows the removal of all disks
+ */
+export function unnamedRemovals(
+  old: Vmdef,
+  def: Vmdef,
+  flags: DefinitionFlags,
+  anyDisk: boolean,
+): readonly Removal[] {
+  const [diskAt, netAt] = [matchDisks(allDisks(old), allDisks(def)), matchNets(old.nets, def.nets)];
+  const losesData = allDisks(def).some((disk, at) =>
+    diskAt[at] === -1 && ownsStorage(disk) && disk.size > 0 && !isCopy(disk)
+  );
+  const disks = allDisks(old).filter(({ path, device }, at) =>
+    !anyDisk && !diskAt.includes(at) && path !== "" && device !== DiskDevice.cdrom &&
+    !flags.removeDisk?.includes(path)
+  );
+  const nets = old.nets.filter((net, at) =>
+    !netAt.includes(at) && !flags.removeNet?.some((name) => namesOf(net).includes(name))
+  );
+  const custom = old.custom.filter(({ name }) =>
+    def.custom.every((field) => field.name !== name) && !flags.removeCustom?.includes(name)
+  );
+  const mappings = flags.hardware?.mappings ? [] : old.mappings ?? [];
+  const cloudInit = Object.keys(old.cloud_init ?? {})
+    .filter((key) => !(key in { ...def.cloud_init, ...flags.cloudInit }));
+  return [
+    ...disks.map(({ path }) => ({ what: `disk ${path}`, losesData })),
+    ...nets.map(({ mac, name }) => ({ what: `NIC ${mac} on ${name}` })),
+    ...old.tpm && !def.tpm && flags.tpm !== false ? [{ what: "the TPM", losesData: true }] : [],
+    ...mappings.filter((name) => !def.mappings?.includes(name)).map((name) => ({ what: `mapping ${name}` })),
+    ...cloudInit.map((key) => ({ what: `cloud_init.${key}` })),
+    ...custom.map(({ name }) => ({ what: `custom field ${name}` })),
+  ];
+}
+
+/** Drops the --remove flags for what the file has removed already. */
+export function withoutDoneRemovals(flags: DefinitionFlags, old: Vmdef, file: Vmdef): DefinitionFlags {
+  const left = (named: readonly string[] | undefined, namesIn: (def: Vmdef) => readonly string[]) =>
+    named?.filter((name) => namesIn(file).includes(name) || !namesIn(old).includes(name));
+  return {
+    ...flags,
+    removeDisk: left(flags.removeDisk, (def) => allDisks(def).map(({ path }) => path)),
+    removeNet: left(flags.removeNet, ({ nets }) => nets.flatMap(namesOf)),
+    removeCustom: left(flags.removeCustom, ({ custom }) => custom.map(({ name }) => name)),
+  };
+}
+
+function namesOf({ mac, name }: Net): readonly string[] {
+  return [mac, mac.toUpperCase(), name];
+}
