@@ -209,7 +209,7 @@ Deno.test("a newcomer does all jobs in a browser", async (t) => {
     await page.getByLabel("Host").selectOption({ label: "virt3" });
     await page.getByLabel("Network").selectOption({ label: "Bridge br7" });
     await page.getByLabel("System").selectOption({ label: "None: an empty disk" });
-    await sees(page, "--memory 192MiB");
+    await sees(page, '"total": 192');
     await button(page, "Create VM").click();
     await sees(page, "db1 was started");
     await button(page, "Migrate").click();
@@ -228,7 +228,7 @@ Deno.test("a newcomer does all jobs in a browser", async (t) => {
     await press(page, "n");
     await page.locator("input:focus").waitFor();
     await page.keyboard.type("web2");
-    await sees(page, "--memory 192MiB");
+    await sees(page, '"total": 192');
     await tabTo(page, page.getByLabel("Start it afterwards"));
     await press(page, "Space", "Enter");
     await sees(page, "web2 was created");

@@ -9,10 +9,10 @@ import { tell } from "./overlays.tsx";
 const WORDS_MAX = 40;
 
 /** A command of the client, quoted for a shell. */
-export function commandText(words: readonly string[]): string {
+export function commandText(words: readonly string[], input?: string): string {
   const quoted = (word: string) =>
     /^[\w@%+=:,./-]+$/.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`;
-  return ["virtx", ...words.map(quoted)].join(" ");
+  return ["virtx", ...words.map(quoted), ...input ? ["<<<", quoted(input)] : []].join(" ");
 }
 
 /** How a command names VMs: by their names, unless those could mean something else. */
@@ -25,9 +25,11 @@ export function vmWords(vms: readonly VmRow[]): readonly string[] {
   return vms.map(({ name, uuid }) => counts.get(name) === 1 && !/^-|\//.test(name) ? name : uuid);
 }
 
-/** Shows the command that does the same as the page. */
-export function CommandLine({ words }: { readonly words: readonly string[] }) {
-  const text = commandText(words);
+/** Shows the command that does the same as the page. @param input its standard input */
+export function CommandLine(
+  { words, input }: { readonly words: readonly string[]; readonly input?: string },
+) {
+  const text = commandText(words, input);
   // Browsers have a clipboard only for pages that came by TLS.
   const copy = () =>
     inBackground(

@@ -30,6 +30,8 @@ export interface FieldProps {
   /** With these, it is a choice: each value with its text. */
   readonly options?: readonly (readonly [value: string, text: string])[];
   readonly type?: "text" | "number" | "password";
+  /** Makes it a text area of this height. An input would drop line breaks. */
+  readonly rows?: number;
   readonly placeholder?: string;
   readonly autofocus?: boolean;
 }
@@ -54,6 +56,8 @@ export function Field({ label, value, set, hint, problem, options, ...rest }: Fi
             {options.map(([key, text]) => <option key={key} value={key}>{text}</option>)}
           </select>
         )
+        : rest.rows
+        ? <textarea {...common} {...rest as object} spellcheck={false} />
         : (
           <input
             {...common}

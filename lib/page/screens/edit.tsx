@@ -2,6 +2,7 @@
 import { useLayoutEffect, useState } from "preact/hooks";
 import { diffDefinitions, type Difference } from "../../cli/definition/diff.ts";
 import type { DefinitionFlags } from "../../cli/definition/flags.ts";
+import { takenPaths } from "../../cli/definition/free_paths.ts";
 import { formatSize } from "../../cli/output/units.ts";
 import { OFF } from "../../model/desired_state.ts";
 import { DiskDevice } from "../../model/enums.ts";
@@ -28,6 +29,7 @@ import {
   flagWords,
   networkTitle,
   networkWord,
+  nicTitle,
   Objections,
   problemOf,
   sizeWord,
@@ -90,15 +92,28 @@ function LoadedForm(
     if (isOvertaken && changes === NO_CHANGES) accept(latest);
   });
   const flags = flagsOf(changes, seen.def);
-  const draft = draftOf(flags, seen.def);
-  const differences = draft.vmdef ? diffDefinitions(seen.def, draft.vmdef) : [];
-  const isOff = OFF.includes(vm.runstate);
-  const body = draft.vmdef && differences.length > 0
-    ? { vmdef: withRemovedSettings(draft.vmdef, seen.def), ...!isOff && { apply: "now" } }
-    : undefined;
   const path = `/vms/${vm.uuid}`;
+  const bodyOf = (def: Vmdef) => ({
+    vmdef: withRemovedSettings(def, seen.def),
+    ...!OFF.includes(vm.runstate) && { apply: "now" },
+  });
+  const taken = useAnswer(
+    changes.newDisks.length > 0 ? [flags, seen.tag] : undefined,
+    (signal) =>
+      takenPaths(
+        seen.def,
+        (taken) => draftOf({ ...flags, taken }, seen.def).vmdef ?? seen.def,
+        async (def) =>
+          (await ask<DefinitionVerdict>("PUT", `${path}?dry_run=true`, { body: bodyOf(def), signal }))
+            .obstacles,
+      ),
+    { afterMs: TYPING_MS },
+  );
+  const draft = draftOf({ ...flags, taken: taken.value }, seen.def);
+  const differences = draft.vmdef ? diffDefinitions(seen.def, draft.vmdef) : [];
+  const body = draft.vmdef && differences.length > 0 ? bodyOf(draft.vmdef) : undefined;
   const trial = useAnswer(
-    isOvertaken || sent.isBusy ? undefined : body,
+    isOvertaken || sent.isBusy || taken.isOutdated ? undefined : body,
     (signal) => ask<DefinitionVerdict>("PUT", `${path}?dry_run=true`, { body, signal }),
     { afterMs: TYPING_MS },
   );
@@ -244,7 +259,7 @@ function Fields(
       <Field label="vCPUs" type="number" {...field("cpus")} />
       <Field label="Memory" {...field("memory")} />
       <div class="whole">
-        <Field label="Description" {...field("description")} />
+        <Field label="Description" rows={3} {...field("description")} />
       </div>
       <fieldset class="whole">
         <legend>Disks</legend>
@@ -284,7 +299,7 @@ function Fields(
         {def.nets.map((net) => (
           <div key={net.mac} class={`device ${removed.includes(net.mac) ? "removed" : ""}`}>
             <p>
-              {networkTitle(net)} <code>{net.mac}</code>
+              {nicTitle(net)} <code>{net.mac}</code>
             </p>
             {remover(net.mac)}
           </div>

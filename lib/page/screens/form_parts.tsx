@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import { netSettingWords } from "../../cli/definition/diff.ts";
 import { type DefinitionFlags, definitionFromFlags } from "../../cli/definition/flags.ts";
 import { NetType } from "../../model/enums.ts";
 import { type FieldIssue, VirtxError } from "../../model/error.ts";
@@ -25,8 +26,13 @@ export interface Draft {
 
 /** @param base the definition that the flags change */
 export function draftOf(flags: DefinitionFlags, base?: Vmdef): Draft {
+  return drafted(() => definitionFromFlags(flags, base, base));
+}
+
+/** The same for any way to build a definition. */
+export function drafted(define: () => Vmdef): Draft {
   try {
-    return { vmdef: definitionFromFlags(flags, base, base), issues: [] };
+    return { vmdef: define(), issues: [] };
   } catch (error) {
     if (!(error instanceof VirtxError)) throw error;
     return { issues: error.issues };
@@ -74,6 +80,12 @@ export function networkWord({ name, nettype }: Network): string {
 /** "Bridge br0". */
 export function networkTitle({ name, nettype }: Network): string {
   return `${nettype === NetType.bridge ? "Bridge" : "Network"} ${name}`;
+}
+
+/** "Bridge br0, VLAN 20, MTU 9000". */
+export function nicTitle(net: Net): string {
+  const link = net.link === "down" ? ["link down"] : [];
+  return [networkTitle(net), ...Object.values(netSettingWords(net)), ...link].join(", ");
 }
 
 /** The message of a failed request, with the fields at fault. */

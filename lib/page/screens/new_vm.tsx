@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { useLayoutEffect, useState } from "preact/hooks";
+import { diffDefinitions } from "../../cli/definition/diff.ts";
 import type { DefinitionFlags } from "../../cli/definition/flags.ts";
+import { similarDefinition, unrepeatableDevices } from "../../cli/definition/similar.ts";
 import { amount } from "../../cli/output/human.ts";
 import { formatSize } from "../../cli/output/units.ts";
 import { Firmware } from "../../model/enums.ts";
@@ -17,8 +19,9 @@ import { Card, Empty, Heading, Note } from "../parts/basics.tsx";
 import { CommandLine } from "../parts/command_line.tsx";
 import { Check, Field, Form } from "../parts/forms.tsx";
 import { tell } from "../parts/overlays.tsx";
-import { activityOf } from "../parts/states.tsx";
+import { activityOf, capitalised } from "../parts/states.tsx";
 import {
+  drafted,
   draftOf,
   failureText,
   flagWords,
@@ -89,7 +92,13 @@ function NewVmForm(
   const flags = flagsOf(values, images);
   // Disks are named after the VM, so without a name they would seem to be at fault.
   const draft = draftOf({ ...flags, name: flags.name || "unnamed" });
-  const vmdef = flags.name ? draft.vmdef : undefined;
+  const shown = draft.vmdef;
+  const whole = like && shown ? drafted(() => similarDefinition(like, shown)) : draft;
+  const inherited = shown && whole.vmdef
+    ? diffDefinitions(shown, whole.vmdef).filter(({ after }) => after)
+    : [];
+  const leftOut = like ? unrepeatableDevices(like) : [];
+  const vmdef = flags.name ? whole.vmdef : undefined;
   const advice = useAnswer(
     vmdef && !sent?.isBusy ? [vmdef, values.host] : undefined,
     (signal) => advise(vmdef, values.host, signal),
@@ -197,7 +206,12 @@ function NewVmForm(
             <Field label="User" hint="cloud-init in the image creates this account." {...field("user")} />
           )}
           {isImage && (
-            <Field label="Public SSH key" placeholder="ssh-ed25519 AAAA…" {...field("key", "--ssh-key")} />
+            <Field
+              label="Public SSH key"
+              rows={2}
+              placeholder="ssh-ed25519 AAAA…"
+              {...field("key", "--ssh-key")}
+            />
           )}
         </details>
       </div>
@@ -224,6 +238,19 @@ function NewVmForm(
           {sent?.failure ?? advice.error
             ? <Note tone="bad">{sent?.failure ?? advice.error}</Note>
             : <Objections verdict={verdict} />}
+          {whole !== draft &&
+            whole.issues.map(({ field, message }) => (
+              <Note key={field} tone="bad">{capitalised(field.replace("--", ""))} {message}</Note>
+            ))}
+          {leftOut.length > 0 && <Note tone="warn">Cannot be copied: {leftOut.join(", ")}</Note>}
+          {inherited.length > 0 && (
+            <>
+              <p>Also taken from {like?.name}, without the data on its disks:</p>
+              <ul class="steps">
+                {inherited.map(({ field, after }, at) => <li key={at}>{capitalised(field)}: {after}</li>)}
+              </ul>
+            </>
+          )}
           <Check value={start} set={setStart}>Start it afterwards</Check>
           <div class="row">
             <button
@@ -237,10 +264,14 @@ function NewVmForm(
           </div>
           {vmdef && (
             <CommandLine
+              {...inherited.length > 0 && { input: JSON.stringify(vmdef, null, 1).replace(/\n */g, " ") }}
               words={[
-                ...["vm", "create", ...flagWords(flags)],
-                ...values.user && isImage ? ["--user", values.user] : [],
-                ...values.key && isImage ? ["--ssh-key", "KEY-FILE"] : [],
+                ...["vm", "create"],
+                ...inherited.length > 0 ? ["-f", "-"] : [
+                  ...flagWords(flags),
+                  ...values.user && isImage ? ["--user", values.user] : [],
+                  ...values.key && isImage ? ["--ssh-key", "KEY-FILE"] : [],
+                ],
                 ...values.host ? ["--host", cluster.hostName(values.host)] : [],
                 ...start ? ["--start"] : [],
               ]}
@@ -267,7 +298,7 @@ function defaultsOf(images: readonly Image[], networks: readonly Network[], like
     host: "",
     firmware: like?.firmware === Firmware.uefi ? "uefi" : "bios",
     user: like?.cloud_init?.user ?? "",
-    key: like?.cloud_init?.ssh_keys?.[0] ?? "",
+    key: like?.cloud_init?.ssh_keys?.join("\n") ?? "",
   };
 }
 
@@ -284,7 +315,7 @@ function flagsOf(values: Values, images: readonly Image[]): DefinitionFlags {
     firmware: values.firmware === "bios" ? undefined : values.firmware,
     cloudInit: image === undefined
       ? undefined
-      : { user: values.user, ssh_keys: values.key ? [values.key.trim()] : [] },
+      : { user: values.user, ssh_keys: values.key.split("\n").map((key) => key.trim()).filter(Boolean) },
     imageSizes: new Map(images.map(({ name, size }) => [name, size])),
   };
 }

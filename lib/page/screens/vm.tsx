@@ -18,7 +18,7 @@ import { useKeys } from "../parts/keys.ts";
 import { activityOf, HostLink, stateWord, VmState } from "../parts/states.tsx";
 import { EditForm, type TaggedVm } from "./edit.tsx";
 import { Charts, Facts } from "./facts.tsx";
-import { networkTitle } from "./form_parts.tsx";
+import { nicTitle } from "./form_parts.tsx";
 import { OperationTable } from "./operations.tsx";
 
 const THUMBNAIL_MS = 5_000;
@@ -135,7 +135,7 @@ function Overview({ row, vm }: { readonly row: VmRow; readonly vm: Vm }) {
         >
           <Facts
             facts={{
-              "Description": def.description,
+              "Description": def.description && <p class="lines">{def.description}</p>,
               "Processors": <>{cpus} × {def.cpudef.model} {later("cpudef")}</>,
               "Memory": (
                 <>{amount(def.memory.total)}{def.memory.hp && " in hugepages"} {later("memory.total")}</>
@@ -148,7 +148,7 @@ function Overview({ row, vm }: { readonly row: VmRow; readonly vm: Vm }) {
               )),
               "Network": def.nets.map((net) => (
                 <p key={net.mac}>
-                  {networkTitle(net)} <code>{net.mac}</code>
+                  {nicTitle(net)} <code>{net.mac}</code>
                 </p>
               )),
               "Addresses": guest &&
