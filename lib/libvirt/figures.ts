@@ -35,6 +35,7 @@ export class Figures {
   readonly #o: FiguresOptions;
   /** The number of requests that libvirt has not answered yet. */
   #underWay = 0;
+  #stops = 0;
 
   constructor(options: FiguresOptions) {
     this.#o = options;
@@ -54,17 +55,27 @@ export class Figures {
     return await this.#request("queries", (connection) => this.#take(connection, { quiet: true }));
   }
 
+  /**
+   * Call this when libvirt reports that a domain has stopped. It locks a hung domain for the 10 s of its
+   * power-off, so a query can time out behind several of them although libvirt is making progress.
+   */
+  noteStop(): void {
+    this.#stops++;
+  }
+
   async #request(
     lane: "samples" | "queries",
     task: (connection: Connection) => Promise<DomainStats[]>,
   ): Promise<DomainStats[]> {
     const { scheduler, health, log } = this.#o;
+    const stops = this.#stops;
     try {
       const result = await scheduler.use(lane, "get the domains' figures", task);
       if (health?.clear("libvirt")) log.info("libvirt answers again");
       return result;
     } catch (error) {
-      const silent = error instanceof VirtxError && error.kind === "timeout" && lane === "queries";
+      const silent = error instanceof VirtxError && error.kind === "timeout" && lane === "queries" &&
+        this.#stops === stops;
       const reason = "libvirt does not answer requests for the state of its domains";
       if (silent && health?.report("libvirt", { reason, blocking: true })) log.error(reason);
       throw error;

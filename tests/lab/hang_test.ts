@@ -5,6 +5,7 @@ import { DiskManagement, DiskProvisioning, Runstate } from "../../lib/model/enum
 import { VirtxError } from "../../lib/model/error.ts";
 import type { Vm } from "../../lib/model/vm.ts";
 import { forEachConcurrently } from "../../lib/std/concurrently.ts";
+import { delay } from "../../lib/std/delay.ts";
 import type { LabHost } from "../../scripts/lab/host.ts";
 import { until, within } from "../../scripts/lab/until.ts";
 import { dependentSteps } from "../support/dependent_steps.ts";
@@ -148,7 +149,14 @@ Deno.test("guests that hang cost others nothing, are told at /readyz, and powere
       await within(DESTROY_MS, "a power-off", powerOff(daemon, first));
       assert.match(await host.exec(["virsh", "domstate", first]), /shut off/);
       await daemon.until(first, Runstate.poweroff);
-      await forEachConcurrently(ENDS_AT_ONCE, others.slice(1), (uuid) => powerOff(daemon, uuid));
+      // libvirt locks a guest for the 10 s of its end. If the ends overlap, in the order in which libvirt walks
+      // its domains, a query about all of them waits for each in turn and times out. The host stays ready.
+      const walk = await host.exec(["virsh", "domstats", "--state", "--nowait"]);
+      const inOrder = others.slice(1).sort((a, b) => walk.indexOf(a) - walk.indexOf(b));
+      await forEachConcurrently(ENDS_AT_ONCE, inOrder, async (uuid) => {
+        if (inOrder.indexOf(uuid) < ENDS_AT_ONCE) await delay(4_000 * inOrder.indexOf(uuid));
+        await powerOff(daemon, uuid);
+      });
       for (const error of await Promise.all(begun)) {
         // libvirt itself gives up after 30 s if it waits for its own lock. The last one is refused if the
         // healthy VM was changed at the same time.
@@ -157,6 +165,7 @@ Deno.test("guests that hang cost others nothing, are told at /readyz, and powere
           /powered off by force meanwhile$|did not answer for 40 s$|Timed out during operation|cannot wait for another/,
         );
       }
+      assert.doesNotMatch(daemon.process.output, /libvirt does not answer requests for the state/);
       const isWell = async () => (await degraded(daemon)).length === 0 || undefined;
       await until("all to be well", isWell, PATIENCE_MS);
       for (const uuid of others) await daemon.until(uuid, Runstate.poweroff);
