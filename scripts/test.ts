@@ -2,7 +2,7 @@
 /**
  * `deno task test`: installs what the tests need, checks the source, builds the executable, and runs the
  * tests: each as root, all else as the user who calls. The last line is always `N passed, N failed`; exits 1
- * unless all passed.
+ * unless all passed. Skipped tests, and flaky parts that passed only on a retry, are named above it.
  *
  *     deno task test                 tests/unit and tests/lab; also tests/fresh if CI is set
  *     deno task test unit/daemon     those below tests/unit/daemon
@@ -12,8 +12,8 @@
  *                                    depends on all of lib/
  *     deno task test fresh           on a new Debian that is made for the purpose
  *     deno task test long            those that take too long for every day: tests/long and tests/fresh
- *     deno task test long --resume   the same without the files that have passed since the last run without
- *                                    --resume. On two processors all of them take about five hours
+ *     deno task test long --resume   the same without the files that have passed on exactly this source.
+ *                                    On two processors all of them take about five hours
  *     deno task test debians         `deno task test` on a new Debian 12 and 13, as root and as a user
  *     deno task test campaign        ten minutes of random requests, other tools and failures, and the tests
  *                                    of its checker
@@ -31,22 +31,13 @@ import { ROOT } from "./paths.ts";
 import { print, printedProgress as progress, seconds } from "./progress.ts";
 import { asRoot, handBack } from "./root.ts";
 import { changedFiles, readSources, testsOf } from "./test/changed.ts";
-import { readCounts, type TestCounts } from "./test/junit.ts";
-import { PassedParts } from "./test/passed_parts.ts";
-import { failuresIn, heard, onlyWaited, summary } from "./test/transcript.ts";
-
-/** What came of a step. */
-interface Outcome extends TestCounts {
-  /** An account of each test process that failed, to be read at the end. */
-  readonly failures: readonly string[];
-  /** Whether all that failed is that something took too long. */
-  readonly onlyWaited?: boolean;
-}
+import { readCounts, skippedTests } from "./test/junit.ts";
+import { afterRetry, closingLines, NOTHING_RUN, type Outcome, sum } from "./test/outcome.ts";
+import { PassedParts, sourceVersion } from "./test/passed_parts.ts";
+import { failuresIn, heard, onlyWaited } from "./test/transcript.ts";
 
 /** Set for `long`. */
 let passedParts: PassedParts | undefined;
-
-const NOTHING_RUN: Outcome = { passed: 0, failed: 0, failures: [] };
 
 /**
  * Runs a command with a network of its own, of a loopback device alone: with its usual addresses, whatever
@@ -72,14 +63,6 @@ async function overheard(
     heard(child.stderr, printed ? Deno.stderr : undefined),
   ]);
   return { success: (await child.status).success, said: out + err };
-}
-
-function sum(some: Outcome, others: Outcome): Outcome {
-  return {
-    passed: some.passed + others.passed,
-    failed: some.failed + others.failed,
-    failures: [...some.failures, ...others.failures],
-  };
 }
 
 /** A heading, the task's own output, and how long it took. */
@@ -143,12 +126,16 @@ const ALONE = /\/long\/(kernel_hosts|nfs_hosts|crowd)_test\.ts$/;
 
 /**
  * Runs tests, several at a time, and some more of those that mostly wait. A part in which something only took
- * too long is run once more, alone: the others may have kept the machine busy. A wrong answer is never asked
+ * too long is run once more, alone, and is reported as flaky if it then passes. A wrong answer is never asked
  * for again.
  */
 async function runConcurrently(parts: readonly string[], lanes: number): Promise<Outcome> {
   const outcomes = new Map<string, Outcome>();
-  const run = async (part: string) => void outcomes.set(part, await runBeside(part));
+  const run = async (part: string) => {
+    const outcome = await runBeside(part);
+    outcomes.set(part, outcome);
+    if (outcome.failed === 0) await passedParts?.add(part);
+  };
   const { working = [], waiting = [], installing = [], alone = [] } = Object.groupBy(parts, (part) => {
     if (ALONE.test(part)) return "alone";
     if (INSTALLING.test(part)) return "installing";
@@ -163,7 +150,9 @@ async function runConcurrently(parts: readonly string[], lanes: number): Promise
   const again = parts.filter((part) => outcomes.get(part)?.onlyWaited);
   if (again.length > 0 && again.length <= AGAIN_MAX) {
     print("\n  Something took too long. Once more, with the machine to itself:\n");
-    for (const part of again) outcomes.set(part, await runBeside(part));
+    for (const part of again) {
+      outcomes.set(part, afterRetry(part, outcomes.get(part) ?? NOTHING_RUN, await runBeside(part)));
+    }
   }
   return [...outcomes.values()].reduce(sum, NOTHING_RUN);
 }
@@ -180,7 +169,6 @@ async function runBeside(part: string): Promise<Outcome> {
   const { passed, failed, failures } = outcome;
   print(`  ${part.padEnd(48)} ${passed} passed, ${failed} failed, ${seconds(performance.now() - began)}\n`);
   for (const failure of failures) print(`\n${failure}\n`);
-  if (failed === 0) await passedParts?.add(part);
   return outcome;
 }
 
@@ -262,7 +250,8 @@ async function runProcess(path: string, { printed } = { printed: true }): Promis
       { printed },
     );
     const junit = await Deno.readTextFile(report).catch(() => "");
-    const counts = junit === "" ? NOTHING_RUN : readCounts(junit); // it ended before its tests did
+    // No report: it ended before its tests did.
+    const counts = junit === "" ? NOTHING_RUN : { ...readCounts(junit), skipped: skippedTests(junit) };
     if (success && junit !== "") return { ...counts, failures: [] };
     // What is no test can fail as well: a file that cannot be loaded, a leak found at the end.
     const failed = Math.max(1, counts.failed);
@@ -347,11 +336,9 @@ async function testChanged(directories: readonly string[]): Promise<readonly Out
 
 async function main(paths: readonly string[], { changed }: { readonly changed: boolean }): Promise<number> {
   const all = changed ? await testChanged(paths) : await testAll(paths);
-  const { passed, failed, failures } = all.reduce(sum);
-  for (const failure of failures) print(`\n${failure}`);
-  if (failures.length > 0) print(`\n== In short\n${summary(failures)}\n`);
-  print(`\n${passed} passed, ${failed} failed\n`);
-  return failed === 0 ? 0 : 1;
+  const outcome = all.reduce(sum);
+  print(closingLines(outcome));
+  return outcome.failed === 0 ? 0 : 1;
 }
 
 async function script(): Promise<number> {
@@ -359,19 +346,16 @@ async function script(): Promise<number> {
     const changed = Deno.args.includes("--changed");
     const paths = wanted(Deno.args.filter((arg) => arg !== "--changed" && arg !== "--resume"));
     if (paths.includes("long")) {
-      const commit = await must(["git", "-C", ROOT, "describe", "--always", "--dirty"]).catch(() =>
-        "no commit"
-      );
       const resumes = Deno.args.includes("--resume");
       passedParts = await PassedParts.open(`${ROOT}/.lab/long-passed.txt`, {
-        commit: commit.trim(),
+        commit: await sourceVersion(ROOT),
         resumes,
       });
     }
     const fresh = paths.some((path) => /^(debians|fresh|long)\b/.test(path));
-    const hasBrowser = paths.some((path) => /^long(\/page_|\/?$)/.test(path));
+    const hasBrowser = paths.some((path) => /^(lab|long)(\/page_|\/?$)/.test(path));
     await ensurePackages(progress, [
-      ...fresh ? FRESH_ROOT_PACKAGES : [],
+      ...fresh ? FRESH_ROOT_PACKAGES : ["git"],
       ...hasBrowser ? BROWSER_PACKAGES : [],
     ]);
     await asRoot([]); // sudo asks now, rather than when all is built

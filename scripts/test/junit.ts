@@ -20,6 +20,12 @@ export function readCounts(junit: string): TestCounts {
   return { passed: tests.length - failed - skipped, failed };
 }
 
+/** The names of the ignored tests and steps in such a report. */
+export function skippedTests(junit: string): readonly string[] {
+  return [...junit.matchAll(TEST_CASE)].filter(([, , outcome]) => outcome === "skipped")
+    .map(([, name = ""]) => name.replaceAll("&gt;", ">").replaceAll("&apos;", "'"));
+}
+
 /** Steps are reported as tests named "test > step". */
 function isStep(name: string, isTest: (name: string) => boolean): boolean {
   const parts = name.split(" &gt; ");
