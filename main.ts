@@ -15,6 +15,9 @@ if ("WorkerGlobalScope" in globalThis) {
   } else if (globalThis.name === "device") {
     const { serveDevice } = await import("./lib/posix/device_worker.ts");
     serveDevice(scope as DevicePort);
+  } else if (globalThis.name === "self-test") {
+    const { reportEmbeddedFile } = await import("./lib/serve/self_test.ts");
+    await reportEmbeddedFile(scope as MessagePort);
   } else {
     const { serveFiles } = await import("./lib/posix/files_worker.ts");
     serveFiles(scope as WorkerPort);
@@ -22,6 +25,9 @@ if ("WorkerGlobalScope" in globalThis) {
 } else if (Deno.args[0] === PROBE_ARGUMENT) {
   const { serveProbe } = await import("./lib/iscsi/probe.ts");
   await serveProbe();
+} else if (Deno.args[0] === "--self-test") {
+  const { selfTest } = await import("./lib/serve/self_test.ts");
+  await selfTest();
 } else {
   // Everything is done by now. Without this, a forgotten timer or connection would keep the process alive.
   Deno.exit(await main(Deno.args, project.version));

@@ -6,7 +6,7 @@ const CLIENT = "virtx";
 
 /**
  * Environment variables that the runtime obeys everywhere, although they are meant for other programs. They
- * could send the traffic between hosts to a proxy, or make the API listen somewhere else.
+ * could send the traffic between hosts to a proxy, make the API listen somewhere else, or weaken TLS.
  */
 const IGNORED_VARIABLES: readonly string[] = [
   "ALL_PROXY",
@@ -19,6 +19,13 @@ const IGNORED_VARIABLES: readonly string[] = [
   "no_proxy",
   "DENO_SERVE_ADDRESS",
   "DENO_TRUST_PROXY_HEADERS",
+  "DENO_CERT",
+  "DENO_NODE_USE_OPENSSL_CA",
+  "NODE_EXTRA_CA_CERTS",
+  "NODE_OPTIONS",
+  "NODE_TLS_REJECT_UNAUTHORIZED",
+  "NODE_USE_ENV_PROXY",
+  "NODE_USE_SYSTEM_CA",
 ];
 
 /**
@@ -29,6 +36,10 @@ const IGNORED_VARIABLES: readonly string[] = [
  */
 export async function main(args: readonly string[], version: string): Promise<number> {
   for (const name of IGNORED_VARIABLES) Deno.env.delete(name); // before anything connects or listens
+  // An unknown store would fail every request. Requests with credentials use no store at all.
+  if (!/^((system|mozilla),?)*$/.test(Deno.env.get("DENO_TLS_CA_STORE") ?? "")) {
+    Deno.env.delete("DENO_TLS_CA_STORE");
+  }
   const [command, ...rest] = args;
   if (await calledAs() === CLIENT) return await client(args, CLIENT, version);
   if (command === undefined || command.startsWith("-")) return await serve(args, version);

@@ -1,25 +1,31 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /**
- * Builds the executable dist/virtxd: with `deno compile` or, if the runtime for that is not available, as a
- * script that unpacks the Deno runtime of this build. Both are single files that are used in the same way.
+ * `deno task build [--form compiled|self-extracting|auto]`: builds dist/virtxd, with `deno compile` or as a
+ * script that unpacks this Deno runtime. Both are single files that are used in the same way. `auto` compiles
+ * if the runtime for that is available. An executable that fails its smoke test is discarded.
  */
 import { createHash } from "node:crypto";
 import { bundle } from "./build/bundle.ts";
 import { compile } from "./build/compile.ts";
 import { billOfMaterials } from "./build/components.ts";
-import { findDenort } from "./build/denort.ts";
+import { chooseForm } from "./build/form.ts";
 import { replaceFile } from "./build/replace_file.ts";
 import { RUNTIME_FLAGS } from "./build/runtime_flags.ts";
 import { assemble } from "./build/self_extracting.ts";
-import { must } from "./command.ts";
+import { tryDaemon, tryProgram } from "./build/smoke_test.ts";
 import { ROOT } from "./paths.ts";
 import { printedProgress as progress } from "./progress.ts";
 import { handingBack } from "./root.ts";
-import project from "../deno.json" with { type: "json" };
 
 const dist = `${ROOT}/dist`;
 const output = `${dist}/virtxd`;
 const program = `${dist}/bundle`;
+
+const { form, fallback } = await chooseForm(Deno.args, Deno.env).catch((error: Error) => {
+  progress.note(error.message);
+  Deno.exit(1);
+});
+if (fallback !== undefined) progress.note(`  NOTE: building the self-extracting form, because ${fallback}.`);
 
 await using _files = handingBack(); // the user's next build must be able to replace them
 await Deno.mkdir(dist, { recursive: true });
@@ -31,15 +37,10 @@ const components = await progress.step("bundle the program", async () => {
   return await bundle(ROOT, program);
 });
 
-const denort = await progress.step("look for the runtime of deno compile", () => findDenort(Deno.env));
 await replaceFile(output, async (untried) => {
-  if (denort.usable) {
+  if (form === "compiled") {
     await progress.step("deno compile", () => compile(program, untried));
   } else {
-    progress.note(`  NOTE: ${denort.why}.`);
-    progress.note(
-      "  So this is the self-extracting form: a launcher with the Deno runtime and the program behind it.",
-    );
     await progress.step("pack the runtime and the program", () =>
       assemble({
         runtime: Deno.execPath(),
@@ -50,10 +51,9 @@ await replaceFile(output, async (untried) => {
       }));
   }
 
-  await progress.step("try it: virtxd --version", async () => {
-    const said = await must([untried, "--version"], { env: { PATH: "/usr/bin:/bin" } });
-    if (!said.startsWith(`virtxd ${project.version}\n`)) throw new Error(`it says "${said.trim()}"`);
-  });
+  await progress.step("try a Worker, an embedded file, re-execution and virtx", () => tryProgram(untried));
+  const obstacle = await progress.step("try the daemon on libvirt's test driver", () => tryDaemon(untried));
+  if (obstacle !== undefined) progress.note(`  WARNING: the daemon was NOT tried: ${obstacle}.`);
 });
 const sha256 = await sha256Of(output);
 const bill = billOfMaterials(components, sha256);
@@ -63,7 +63,7 @@ await Deno.writeTextFile(
   `${sha256}  virtxd\n${createHash("sha256").update(bill).digest("hex")}  virtxd.cdx.json\n`,
 );
 const { size } = await Deno.stat(output);
-progress.note(`built ${output}: ${(size / 1e6).toFixed(1)} MB`);
+progress.note(`built ${output}: ${(size / 1e6).toFixed(1)} MB, ${form}`);
 
 async function sha256Of(path: string): Promise<string> {
   const hash = createHash("sha256");

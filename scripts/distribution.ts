@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /**
  * Builds the executable, and from it a .deb and an .rpm package in dist/. The second needs rpmbuild, which is
- * installed if it is missing.
+ * installed if it is missing. Takes the flags of build.ts.
  */
 import { must, run } from "./command.ts";
 import { layOut } from "./distribution/contents.ts";
@@ -17,7 +17,10 @@ const dist = `${ROOT}/dist`;
 if ((await run(["sh", "-c", "command -v rpmbuild"])).code !== 0) await ensureOnly(progress, ["rpm"]);
 await progress.step(
   "build the executable",
-  () => must([Deno.execPath(), "run", "--allow-all", `${ROOT}/scripts/build.ts`], { timeoutMs: 900_000 }),
+  () =>
+    must([Deno.execPath(), "run", "--allow-all", `${ROOT}/scripts/build.ts`, ...Deno.args], {
+      timeoutMs: 900_000,
+    }),
 );
 
 await using _files = handingBack();

@@ -30,7 +30,7 @@ const SYSTEM_DIRECTORIES = ["/usr/local/sbin", "/usr/sbin", "/sbin"];
  * locale.
  */
 const KEPT =
-  /^(DENO_.*|NPM_CONFIG_.*|SSL_CERT_(FILE|DIR)|NODE_EXTRA_CA_CERTS|(ALL|FTP|HTTPS?|NO)_PROXY|LANG|LC_.*|TERM|NO_COLOR|CI|VIRTX_TEST_.*)$/i;
+  /^(DENO_.*|NPM_CONFIG_.*|SSL_CERT_(FILE|DIR)|NODE_EXTRA_CA_CERTS|(ALL|FTP|HTTPS?|NO)_PROXY|LANG|LC_.*|TERM|NO_COLOR|CI|VIRTX_(BUILD|TEST)_.*)$/i;
 
 /**
  * Where no proxy is asked for: this machine, and labs (see lab/network.ts). Deno and curl understand

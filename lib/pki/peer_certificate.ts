@@ -30,7 +30,7 @@ export function peerCertificate(socket: TLSSocket): X509Certificate | undefined 
  * and passes on what the server sends.
  */
 export function connectTls(options: ConnectionOptions): TLSSocket {
-  const socket = nodeTls().connect(options);
+  const socket = nodeTls().connect({ rejectUnauthorized: true, ...options }); // whatever the environment says
   return Object.assign(socket, { getPeerCertificate: () => peerCertificate(socket)?.toLegacyObject() ?? {} });
 }
 

@@ -34,6 +34,7 @@ export async function serve(args: readonly string[], version: string): Promise<E
       });
     case "serve":
       return await withConfig(request.flags, async (config) => {
+        (await import("./runtime.ts")).prepareRuntime();
         const { runDaemon } = await import("../daemon/run.ts");
         const { remoteSetup } = await import("../setup/remote_setup.ts");
         const failure = await runDaemon(config.values, version, remoteSetup);

@@ -19,10 +19,6 @@ export const RUNTIME_FLAGS: readonly string[] = [
   // systemctl: reboots a host that is drained; itself: lib/iscsi/probe_command.ts
   "--allow-run=/usr/bin/ipmitool,/usr/bin/qemu-img,/usr/sbin/dmsetup,/usr/sbin/iscsiadm,/usr/sbin/lvm," +
   "/usr/bin/systemctl,/proc/self/exe",
-  // A request's signal aborts when its client disconnects, not at the end of each answer. This cancels
-  // requests that were forwarded to another host. Without the flag, Deno prints a warning into the log at the
-  // first of them.
-  "--unstable-no-legacy-abort",
   "--unstable-net", // a listener with a new certificate takes over without a gap (SO_REUSEPORT)
   "--allow-env", // all of it, because finding a misspelt VIRTXD_ variable takes the list of all
   // V8 lets the young generation grow to 16 MiB before it collects garbage. With a quarter of it, the daemon

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
+import { hasLauncher } from "../../scripts/executable.ts";
 import { until } from "../../scripts/lab/until.ts";
 import { CliHost, DESK } from "./support/cli_host.ts";
 import { LabCluster } from "./support/lab_cluster.ts";
@@ -22,7 +23,9 @@ Deno.test("output that cannot be written is told plainly, and what was asked for
   const unheard = await desk.sh("virtx vm get nope 2> /dev/full");
   assert.equal(unheard.code, 4);
   const closed = await desk.sh("virtx vm list >&-");
-  assert.deepEqual([closed.code, closed.stderr], [74, "virtx: Cannot write the output: it is closed\n"]);
+  // The runtime opens /dev/null in its place, which the program cannot tell from a redirection.
+  const expected = hasLauncher() ? [74, "virtx: Cannot write the output: it is closed\n"] : [0, ""];
+  assert.deepEqual([closed.code, closed.stderr], expected);
 });
 
 Deno.test("a reader that has enough ends what would go on, quietly", async () => {

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { DaemonProcess } from "../support/daemon_process.ts";
 import { UNDER_DEAD_PROXIES } from "./support/dead_proxies.ts";
-import { EXECUTABLE } from "../../scripts/executable.ts";
+import { EXECUTABLE, hasLauncher } from "../../scripts/executable.ts";
 import { run } from "../support/run.ts";
 
 /** Commands that run another one in an unusual environment. */
@@ -27,7 +27,8 @@ const ENVIRONMENTS: Readonly<Record<string, readonly string[]>> = {
     "env",
     ...["HOME", "TMPDIR", "XDG_CACHE_HOME", "XDG_RUNTIME_DIR"].map((name) => `${name}=/proc`),
   ],
-  "a small stack": ["sh", "-c", 'ulimit -S -s 128; exec "$@"', "sh"],
+  // The runtime overflows it before the program starts, so only the launcher can help.
+  ...hasLauncher() && { "a small stack": ["sh", "-c", 'ulimit -S -s 128; exec "$@"', "sh"] },
   "umask 077": ["sh", "-c", 'umask 077; exec "$@"', "sh"],
   "umask 0": ["sh", "-c", 'umask 0; exec "$@"', "sh"],
   "no standard input": ["sh", "-c", 'exec "$@" <&-', "sh"],

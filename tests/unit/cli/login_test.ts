@@ -193,6 +193,13 @@ Deno.test("the token goes to nobody but hosts of its cluster, whatever public au
   await Deno.writeTextFile(home.at("credentials/lab.token"), "vxt_", { mode: 0o600 });
   const refused = await virtx("vm list");
   assert.match(refused.stderr, /its certificate is not trusted; .* virtx login .* --profile NAME/);
+  const extra = home.at("public.pem");
+  const lax = clientAt(home, {
+    DENO_CERT: extra,
+    NODE_EXTRA_CA_CERTS: extra,
+    NODE_TLS_REJECT_UNAUTHORIZED: "0",
+  });
+  assert.match((await lax("vm list")).stderr, /its certificate is not trusted/);
   assert.deepEqual(asked, []);
 });
 
