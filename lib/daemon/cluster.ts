@@ -42,7 +42,7 @@ export async function openCluster(
   const peers = held.use(new PeerClient({ credentials }));
   const serf = await step(
     "is the Serf agent running, with its rpc_addr as in --serf-rpc? For a host on its own: --serf-rpc none",
-    () => openAgent(config, log, signal),
+    () => openAgent({ ...config, insecure: credentials === undefined }, log, signal),
   );
   if (serf) held.use(serf);
   const epochs = new EpochFile(`${directories.run}/${hostUuid}.epoch`, clock);
@@ -90,7 +90,7 @@ export async function openAgent(
   options: Partial<SerfAgentOptions> = {},
 ): Promise<SerfAgent | undefined> {
   if (serfRpc === null) return undefined;
-  const authKey = serfKeyFile === null ? undefined : await readKey(serfKeyFile, insecure);
+  const authKey = serfKeyFile === null ? undefined : await readKey(serfKeyFile, insecure, log);
   return await SerfAgent.open({
     address: formatAddress(serfRpc),
     ...(authKey !== undefined && { authKey }),
@@ -101,12 +101,16 @@ export async function openAgent(
 }
 
 /**
- * @param insecure whether others may read the file as well, which hosts that let everybody in always accepted
+ * @param insecure whether others may read the file as well, which only secured hosts refuse
  */
-async function readKey(path: string, insecure: boolean): Promise<string> {
+async function readKey(path: string, insecure: boolean, log: Logger): Promise<string> {
   let text: string | undefined;
   try {
-    text = insecure ? await Deno.readTextFile(path) : await readPrivateFile(path);
+    text = await readPrivateFile(path).catch((error) => {
+      if (!insecure) throw error;
+      log.warn(errorMessage(error));
+      return Deno.readTextFile(path);
+    });
   } catch (cause) {
     throw new VirtxError("unavailable", `Cannot read the Serf agent's key: ${errorMessage(cause)}`, {
       cause,

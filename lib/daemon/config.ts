@@ -15,6 +15,8 @@ import {
 const PREFIX = "VIRTXD_";
 /** The path of the configuration file. It cannot be set in the file itself. */
 const CONFIG_VARIABLE = `${PREFIX}CONFIG`;
+/** `--socket none` without `--listen` has meant this address since 0.1.0. */
+const WITHOUT_SOCKET = { hostname: "127.0.0.1", port: 8080 } as const;
 
 export type Source = "flag" | "environment" | "file" | "default";
 
@@ -155,9 +157,9 @@ class Loading {
   }
 
   #checkListeners({ listen, socket }: Config, origins: Record<SettingName, Origin>): void {
-    if (listen.length === 0 && socket === null) {
-      this.#problem(origins.listen, "no address and no socket to listen at: nobody could reach virtxd");
-    }
+    if (listen.length > 0 || socket !== null) return;
+    if (origins.listen.source === "default") this.#put("listen", [WITHOUT_SOCKET], origins.socket);
+    else this.#problem(origins.listen, "no address and no socket to listen at: nobody could reach virtxd");
   }
 
   #read(

@@ -57,6 +57,7 @@ export async function serveApi(
     new Auditing({ trail, required: config.auditRequired, operations, health, metrics, log }),
   );
   const { landing, scheduler } = openScheduling(held, context, parts);
+  const isOpen = credentials === undefined && config.listen.length > 0;
   const api = createApp({
     audit: { trail, auditing },
     vms: landing.guard(vms),
@@ -108,15 +109,19 @@ export async function serveApi(
     stale: () => monitor.staleSince,
     storageMiB: () => room.mib(),
     readiness: () => readiness(parts, health),
-    isInsecure: isOpenToAll(config),
+    isInsecure: isOpen,
     logLevel,
     clock,
     log,
     metrics,
   });
-  if (isOpenToAll(config)) {
+  if (isOpen && config.insecure) {
     log.warn("everybody who reaches this host controls all VMs (--insecure)", {
       hint: "virtx cluster secure ends that on all hosts",
+    });
+  } else if (isOpen) {
+    log.warn("every local user controls all VMs: the API is on loopback without authentication", {
+      hint: "use only the unix socket, or run virtxd init to get TLS and tokens",
     });
   }
   const group = await step(
@@ -147,10 +152,6 @@ function lazyPoolProbe(
     const { PoolProbe } = await import("../storage/pool_probe.ts");
     return await (probe ??= new PoolProbe({ tree, watch, pools, fault })).step(step);
   };
-}
-
-function isOpenToAll({ insecure, listen }: Config): boolean {
-  return insecure && listen.length > 0;
 }
 
 /** Where other hosts reach this one by mutual TLS. */

@@ -53,7 +53,7 @@ export const SETTINGS = {
     default: [],
     help:
       "Also serve the API at these addresses: by TLS to those who have a token, which needs virtxd init or join; " +
-      "or with --insecure by plain HTTP.",
+      "otherwise by plain HTTP, which needs --insecure except on loopback.",
   }),
   tlsMinimum: setting({
     group: "listening",
@@ -79,7 +79,8 @@ export const SETTINGS = {
     group: "listening",
     type: optional(absolutePath),
     default: "/run/virtxd/virtxd.sock",
-    help: "Serve this unix socket below /run/virtxd. Whoever may open it controls all VMs.",
+    help: "Serve this unix socket below /run/virtxd. Whoever may open it controls all VMs. " +
+      "With none, --listen defaults to 127.0.0.1:8080.",
   }),
   socketGroup: setting({
     group: "listening",

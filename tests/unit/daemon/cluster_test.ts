@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import type { Cluster } from "../../../lib/cluster/cluster.ts";
 import { Inventory } from "../../../lib/cluster/inventory/inventory.ts";
-import { openCluster } from "../../../lib/daemon/cluster.ts";
+import { openAgent, openCluster } from "../../../lib/daemon/cluster.ts";
 import { type Config, SETTING_NAMES, SETTINGS } from "../../../lib/daemon/settings.ts";
 import { Directories } from "../../../lib/daemon/start_context.ts";
 import { StartFailure } from "../../../lib/daemon/start_failure.ts";
@@ -79,11 +79,11 @@ Deno.test("the agent's key is read from its file, and a wrong file is told", asy
   for (const mode of [0o604, 0o640]) {
     await Deno.chmod(serfKeyFile, mode);
     await assert.rejects(
-      open(held, dir.path, 1, config),
-      refused(/Users other than root .* chmod 600 /, /rpc_addr/),
+      openAgent({ ...DEFAULTS, ...config }, silentLogger, AbortSignal.timeout(60_000)),
+      /Users other than root .* chmod 600 /,
     );
   }
-  await open(held, dir.path, 1, { ...config, insecure: true });
+  await open(held, dir.path, 1, config); // a host without credentials only warns
   await Deno.chmod(serfKeyFile, 0o600);
   const cluster = await open(held, dir.path, 1, config);
   await cluster.start();
