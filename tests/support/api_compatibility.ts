@@ -51,7 +51,8 @@ class Comparison {
   *#operation(old: PlacedOperation, now: PlacedOperation): Generator<Break> {
     const id = old.operationId;
     const access = now["x-virtx-access"];
-    if (ROLES.indexOf(access) > ROLES.indexOf(old["x-virtx-access"])) yield changed(`${id} needs ${access}`);
+    const before = old["x-virtx-access"] ?? access; // the first release had no roles
+    if (ROLES.indexOf(access) > ROLES.indexOf(before)) yield changed(`${id} needs ${access}`);
     for (const parameter of old.parameters ?? []) {
       const place = `${id} parameter ${parameter.name}`;
       const same = now.parameters?.find((other) =>

@@ -1,0 +1,52 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+/**
+ * Records what programs can rely on in a release, for the compatibility tests. Needs root.
+ *
+ *     deno run --allow-all scripts/record_release.ts VERSION COMMIT [EXECUTABLE]
+ *
+ * Without an executable, the commit is built.
+ */
+import { DaemonProcess, daemonStorage } from "../tests/support/daemon_process.ts";
+import { recordCommandLines } from "../tests/support/releases/command_lines.ts";
+import { RECORDINGS } from "../tests/support/releases/recordings.ts";
+import { recordSettings } from "../tests/support/releases/settings.ts";
+import { buildIn, checkOut } from "./checkout.ts";
+import { exists } from "./files.ts";
+import { ROOT } from "./paths.ts";
+
+/** The OpenAPI document of a release. A host only serves the routes of its setup, so the golden file wins. */
+async function apiOf(source: string, executable: string): Promise<unknown> {
+  const golden = `${source}/tests/fixtures/api/openapi.json`;
+  if (await exists(golden)) return JSON.parse(await Deno.readTextFile(golden));
+  await using root = await daemonStorage({ forExecutable: true });
+  await using daemon = DaemonProcess.spawn(root, [], [], executable);
+  return await (await fetch(`${await daemon.ready()}/openapi.json`)).json();
+}
+
+function withoutProse(document: unknown): string {
+  const isProse = (key: string, value: unknown) =>
+    key === "example" || (typeof value === "string" && ["description", "summary"].includes(key));
+  return `${JSON.stringify(document, (key, value) => isProse(key, value) ? undefined : value)}\n`;
+}
+
+async function record(version: string, commit: string, built: string | undefined): Promise<void> {
+  await using source = await checkOut(commit);
+  const executable = await Deno.realPath(built ?? await buildIn(source.directory));
+  const directory = `${RECORDINGS}/${version}`;
+  const write = (file: string, data: unknown) =>
+    Deno.writeTextFile(`${directory}/${file}`, `${JSON.stringify(data, undefined, 1)}\n`);
+  await Deno.mkdir(directory, { recursive: true });
+  await write("release.json", { commit });
+  await Deno.writeTextFile(
+    `${ROOT}/tests/fixtures/api/released/${version}.json`,
+    withoutProse(await apiOf(source.directory, executable)),
+  );
+  await write("commands.json", await recordCommandLines(source.directory, executable));
+  await write("settings.json", await recordSettings(source.directory));
+}
+
+const [version, commit, executable] = Deno.args;
+if (version === undefined || commit === undefined || !/^\d+\.\d+\.\d+[\w.-]*$/.test(version)) {
+  throw new Error("Usage: record_release.ts VERSION COMMIT [EXECUTABLE]");
+}
+await record(version, commit, executable);
