@@ -235,7 +235,7 @@ export class AccessControl implements AsyncDisposable {
    * @throws VirtxError see SharedList.change
    */
   async changeOidc(oidc: OidcSettings | undefined, mode?: Mode): Promise<void> {
-    await this.#list.change("Cannot change how people log in", (list) => ({ ...list, oidc }), mode);
+    await this.#list.change("Cannot change how users log in", (list) => ({ ...list, oidc }), mode);
   }
 
   /** Patterns of the block devices that VMs may use on every host. */

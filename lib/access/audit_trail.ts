@@ -92,7 +92,7 @@ export class AuditTrail implements AsyncDisposable {
       await trail.append({ request: "", note });
       return trail;
     } catch (cause) {
-      const message = `Cannot open the audit trail in ${o.directory}: ${errorMessage(cause)}`;
+      const message = `Cannot open the audit log in ${o.directory}: ${errorMessage(cause)}`;
       throw new VirtxError("unavailable", message, { cause });
     }
   }
@@ -186,7 +186,7 @@ export class AuditTrail implements AsyncDisposable {
     this.#pending = [];
     this.#n = this.#stored.n;
     this.#hash = this.#stored.hash;
-    const error = new VirtxError("storage", `Cannot write the audit trail: ${errorMessage(cause)}`, {
+    const error = new VirtxError("storage", `Cannot write the audit log: ${errorMessage(cause)}`, {
       cause,
     });
     for (const { written } of lost) written.reject(error);

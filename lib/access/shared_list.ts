@@ -127,7 +127,7 @@ export class SharedList implements AsyncDisposable {
     await onStorage(what, async () => {
       const signer = await authority.read();
       if (signer === undefined) {
-        throw new VirtxError("unavailable", "no active host has the key of the cluster's authority");
+        throw new VirtxError("unavailable", "no active host has the key of the cluster CA");
       }
       for (let attempt = 0; attempt < ATTEMPTS; attempt++) {
         // Its writer may not have published it yet. If it is not valid, only its number is taken.

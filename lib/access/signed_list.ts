@@ -158,7 +158,7 @@ export function readSignedList(
   if (signed.format > FORMAT) {
     throw invalid(`it has format ${signed.format}, and this virtxd knows ${FORMAT}`);
   }
-  if (!isSignedBy(trusted, signed)) throw invalid("the cluster's authority has not signed it");
+  if (!isSignedBy(trusted, signed)) throw invalid("the cluster CA has not signed it");
   const list = List.safeParse(parseIfJson(signed.list)).data;
   if (list === undefined) throw invalid("this version cannot read it");
   if (list.cluster !== cluster) throw invalid("it belongs to another cluster");

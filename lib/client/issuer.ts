@@ -31,7 +31,7 @@ export interface IssuerMetadata {
  */
 export async function discoverIssuer(given: string, signal: AbortSignal): Promise<IssuerMetadata> {
   if (!isIssuerUrl(given)) {
-    throw new VirtxError("invalid", `${given} is not an issuer: its URL must begin with https://`);
+    throw new VirtxError("invalid", `${given} is not an identity provider: its URL must begin with https://`);
   }
   const { body } = await askIssuer(withoutSlash(given) + METADATA_PATH, { signal });
   const url = (name: string) => {
@@ -39,7 +39,7 @@ export async function discoverIssuer(given: string, signal: AbortSignal): Promis
     if (value !== undefined && isIssuerUrl(value)) return value;
     throw new VirtxError(
       "invalid",
-      `${given} is not an OpenID Connect issuer: ${METADATA_PATH} has no valid ${name}`,
+      `${given} is not an OpenID Connect identity provider: ${METADATA_PATH} has no valid ${name}`,
     );
   };
   const issuer = url("issuer");

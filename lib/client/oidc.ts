@@ -11,7 +11,7 @@ export function readOidcClient(body: unknown): OidcClient {
 }
 
 export function readOidc(body: unknown): OidcSettings {
-  const fields = fieldsOf(body, "the issuer of the cluster");
+  const fields = fieldsOf(body, "the identity provider of the cluster");
   const roles = fields.object("roles");
   return {
     ...readOidcClient(body),

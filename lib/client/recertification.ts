@@ -22,7 +22,7 @@ const PHASES: Readonly<Record<string, string>> = {
 };
 
 export function readRecertification(value: unknown): Recertification {
-  const fields = fieldsOf(value, "the new authority");
+  const fields = fieldsOf(value, "the new CA");
   return {
     phase: fields.text("phase"),
     waiting: fields.texts("waiting"),

@@ -21,9 +21,11 @@ export const CERTIFICATE_REFUSED =
 /** Headers that warn that an answer is outdated or incomplete, and what each means. */
 const WARNINGS: Readonly<Record<string, (value: string) => string>> = {
   [HEADERS.stale]: (s) =>
-    `libvirt has been away for ${s} s on the host that answers: its VMs are shown in their last known state`,
+    `libvirt has been unreachable for ${s} s on the host that answers: its VMs are shown in their last ` +
+    "known state",
   [HEADERS.clusterStale]: (s) =>
-    `Serf has been away for ${s} s on the host that answers: other hosts are shown in their last known state`,
+    `Serf has been unreachable for ${s} s on the host that answers: other hosts are shown in their last ` +
+    "known state",
   [HEADERS.incomplete]: (why) => `VMs may be missing: ${why}`,
 };
 

@@ -21,7 +21,7 @@ export async function guestsUsage(
   history: number,
 ): Promise<readonly VmUsage[]> {
   const { body } = await server.request("GET", `/hosts/${host}/figures?history=${history}`);
-  return fieldsOf(body, "the figures of a host").list("items").map((item) => ({
+  return fieldsOf(body, "the metrics of a host").list("items").map((item) => ({
     uuid: item.text("uuid"),
     ...byFigure((figure) => item.number(figure)),
     cpuhistory: item.get("cpuhistory", NUMBERS),

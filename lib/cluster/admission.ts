@@ -271,6 +271,6 @@ function mayMeanTheSame(a: string, b: string): boolean {
 function notHere(): never {
   throw new VirtxError(
     "unavailable",
-    "Only the host that began the cluster with virtxd init admits others, and it is away",
+    "Only the CA host admits other hosts, and it is unreachable",
   );
 }

@@ -33,9 +33,9 @@ const CONCURRENCY = 4;
 
 /** What is in the log when a phase is over. */
 const DONE: Readonly<Record<RotationPhase, string>> = {
-  trust: "all hosts trust the new authority, which signs from now on",
-  renew: "all hosts have certificates of the new authority",
-  forget: "all hosts have forgotten the earlier authority",
+  trust: "all hosts trust the new CA, which signs from now on",
+  renew: "all hosts have certificates of the new CA",
+  forget: "all hosts have dropped the old CA",
 };
 
 /** Another host of the cluster. */
@@ -140,7 +140,7 @@ export class Recertification {
     if (isDryRun) return;
     const next = await signer.found(cluster);
     await authority.rotation.write({ next, before: { hosts: trusted, qemu: qemu.trusted }, signsFrom });
-    log.info("the cluster gets a new authority");
+    log.info("the cluster gets a new CA");
   }
 
   /**
@@ -166,7 +166,7 @@ export class Recertification {
       const isNew = waiting.join() !== this.#waiting.join();
       this.#waiting = waiting;
       if (waiting.length > 0) {
-        if (isNew) this.#o.log.warn("the new authority has to wait", { phase, reason: listed(waiting) });
+        if (isNew) this.#o.log.warn("the new CA has to wait", { phase, reason: listed(waiting) });
         return false;
       }
       if (!await this.#proceed(phase)) return true;
@@ -216,7 +216,7 @@ export class Recertification {
     const second = others.find(({ peer }) => peer?.isSigner);
     if (second !== undefined) {
       // It may be in another phase, and hosts get their certificates from either.
-      const reason = `${second.name} has the cluster's authority as well, until one of both hosts leaves`;
+      const reason = `${second.name} has the cluster CA as well, until one of both hosts leaves`;
       return [{ reason, isLasting: true }];
     }
     await forEachConcurrently(CONCURRENCY, others, async (host) => {
@@ -227,7 +227,7 @@ export class Recertification {
   }
 
   async #obstacleAt({ name, peer }: OtherHost, authorities: string): Promise<Obstacle | undefined> {
-    if (peer === undefined) return { reason: `${name} is away`, isLasting: false };
+    if (peer === undefined) return { reason: `${name} is unreachable`, isLasting: false };
     try {
       await this.#o.adopt(peer, authorities);
       return undefined;
@@ -257,5 +257,5 @@ export class Recertification {
 }
 
 function cannotReplace(code: "conflict" | "unavailable", why: string): VirtxError {
-  return new VirtxError(code, `Cannot replace the cluster's authority: ${why}`);
+  return new VirtxError(code, `Cannot rotate the cluster CA: ${why}`);
 }

@@ -79,13 +79,13 @@ export function openCertificates(
     if (!await renewal.renewIfDue(authorities) || !follows(credentials.current, authorities)) {
       throw new VirtxError(
         "unavailable",
-        "Cannot renew the certificates of this host yet; its log tells why",
+        "Cannot renew the certificates of this host yet; its log shows why",
       );
     }
     if (await libvirt?.update(hypervisor) === false) {
       throw new VirtxError(
         "unavailable",
-        "libvirt does not use the new certificates yet; virtxd doctor tells why",
+        "libvirt does not use the new certificates yet; virtxd doctor shows why",
       );
     }
   }

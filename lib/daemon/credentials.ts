@@ -52,7 +52,7 @@ export async function openClientAuthorities(
     new StartFailure(
       "invalid",
       `client-ca "${clientCa}" ${why}`,
-      "give the certificate of the authority that signs those of your people and programs",
+      "give the certificate of the CA that signs those of your users and programs",
     );
   const text = await Deno.readTextFile(clientCa).catch((error) => {
     throw refusal(`cannot be read: ${reasonOf(error)}`);

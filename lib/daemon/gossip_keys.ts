@@ -39,7 +39,8 @@ export function obstacleToKey(known: Known, alive: ReadonlySet<string>): string 
   const present = new Set(running.map(({ uuid }) => uuid));
   const away = hosts.filter(({ uuid }) => !isOut(uuid) && !present.has(uuid)).map(({ def }) => def.name);
   if (away.length > 0) {
-    return `${listed(away)} would miss the new one. Start what is away, or remove it with virtx host remove`;
+    return `${listed(away)} would miss the new one. Start the unreachable hosts, or remove it with virtx ` +
+      "host remove";
   }
   // Only its tags tell whose an agent is, and a removed host can leave them out.
   const strangers = [...alive.difference(new Set(running.map(({ name }) => name)))];

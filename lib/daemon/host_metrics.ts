@@ -33,7 +33,7 @@ export function addHostMetrics(
   );
   metrics.gauge(
     "virtxd_ready",
-    "Whether virtxd can do all of its work, as /readyz tells",
+    "Whether virtxd can do all of its work, as /readyz reports",
     () => Number(readiness(parts, health).ready),
   );
   metrics.gauge("virtxd_faults", "Known faults, which /readyz names", () => {
@@ -43,7 +43,7 @@ export function addHostMetrics(
   if (credentials) {
     metrics.gauge(
       "virtxd_certificate_expiry_timestamp_seconds",
-      "When the certificate of this host ends, as Unix time",
+      "When the certificate of this host expires, as Unix time",
       () => credentials.current.validUntil / 1000,
     );
   }
@@ -93,18 +93,18 @@ function addOperations(
 ): void {
   metrics.gauge(
     "virtxd_operations_running",
-    "Changes of VMs that this host carries out now",
+    "Operations running on this host",
     () => operations.list({ state: "running", limit: Infinity }).length,
   );
   const ended = metrics.counter(
     "virtxd_operations_ended_total",
-    "Changes of VMs that this host has carried out, by their outcome",
+    "Finished operations on this host, by outcome",
     "state",
     ["completed", "failed", "cancelled"],
   );
   metrics.gauge(
     "virtxd_operation_age_seconds",
-    "For how long the oldest running operation of a kind has run",
+    "Age of the oldest running operation of each kind",
     () => {
       const running = operations.list({ state: "running", limit: Infinity });
       const oldest = new Map(running.map(({ op, started }) => [op, started])); // it comes last
@@ -134,10 +134,10 @@ function addResources({ metrics }: StartContext, { inventory, hostUuid }: LocalH
       const resources = inventory.host(hostUuid)?.resources;
       return resources ? [{ value: read(resources) }] : [];
     });
-  add("cpu_used_ratio", "Share of the processors' time that is used", ({ cpu }) => ratio(cpu.used, cpu));
+  add("cpu_used_ratio", "CPU utilization of the host", ({ cpu }) => ratio(cpu.used, cpu));
   add(
     "cpu_reserved_ratio",
-    "Share of the processors that VMs are expected to need; more than 1 is possible",
+    "Expected CPU demand of the VMs, as a share of the host's CPUs; can exceed 1",
     ({ cpu }) => ratio(cpu.reservedvms, cpu),
   );
   add("memory_bytes", "Memory without hugepages", ({ memory }) => memory.total * MIB);
@@ -172,12 +172,12 @@ function addVms({ metrics, config }: StartContext, { monitor, vms }: LocalHost &
   addVmMetrics(metrics, monitor, config.metricsLabels);
   metrics.gauge(
     "virtxd_sample_age_seconds",
-    "Age of the figures of the host and its VMs",
+    "Age of the metrics of the host and its VMs",
     () => monitor.usage.timing.ageMs / 1000,
   );
   metrics.gauge(
     "virtxd_sample_duration_seconds",
-    "How long it took to get them",
+    "Duration of the last sampling of the host and its VMs",
     () => monitor.usage.timing.tookMs / 1000,
   );
   const migrations = function* (): Generator<Labelled<MigrationInfo["progress"]>> {
@@ -192,28 +192,32 @@ function addVms({ metrics, config }: StartContext, { monitor, vms }: LocalHost &
       "What a migration from this host still has to send",
       ({ remaining }) => remaining * MIB,
     ],
-    ["sent_bytes_per_second", "How fast it sends", ({ rate }) => rate * MIB],
+    ["sent_bytes_per_second", "Transfer rate of a migration", ({ rate }) => rate * MIB],
     [
       "dirtied_bytes_per_second",
-      "How fast the guest writes to its memory",
+      "Memory dirty rate of a migrating guest",
       ({ dirtyrate }) => dirtyrate * MIB,
     ],
     [
       "downtime_seconds",
-      "How long the guest would stand still if it switched now",
+      "Expected downtime if the migration switched over now",
       ({ downtime }) => downtime / 1000,
     ],
-    ["throttle_ratio", "Share of CPU time that is withheld from the guest", ({ throttle }) => throttle / 100],
+    ["throttle_ratio", "CPU throttling of a migrating guest", ({ throttle }) => throttle / 100],
   ]);
 }
 
 function addPools({ metrics }: StartContext, { poolWatch }: SharedStorage): void {
   const pools = () => poolWatch.list().map((pool) => [labelsText({ path: pool.path }), pool] as const);
   metrics.table("virtxd_pool", pools, [
-    ["up", "Whether this host can use a pool of files", ({ fault }) => Number(fault === undefined)],
-    ["capacity_bytes", "Its size", ({ figures }) => figures && figures.capacity * MIB],
-    ["free_bytes", "Its free space", ({ figures }) => figures && figures.free * MIB],
-    ["latency_seconds", "How long its last answer took", ({ figures }) => figures && figures.latency / 1000],
+    ["up", "Whether this host can use a file pool", ({ fault }) => Number(fault === undefined)],
+    ["capacity_bytes", "Size of a file pool", ({ figures }) => figures && figures.capacity * MIB],
+    ["free_bytes", "Free space of a file pool", ({ figures }) => figures && figures.free * MIB],
+    [
+      "latency_seconds",
+      "Latency of the last probe of a file pool",
+      ({ figures }) => figures && figures.latency / 1000,
+    ],
   ]);
 }
 
@@ -231,7 +235,7 @@ function addProcess(held: AsyncDisposableStack, { metrics }: StartContext): void
   );
   metrics.gauge("process_resident_memory_bytes", "Memory of virtxd", () => Deno.memoryUsage().rss);
   metrics.gauge("process_open_fds", "Open file descriptors of virtxd", () => sockets.descriptors().length);
-  metrics.gauge("process_max_fds", "File descriptors that virtxd may have", () => sockets.descriptorLimit);
+  metrics.gauge("process_max_fds", "File descriptor limit of virtxd", () => sockets.descriptorLimit);
 }
 
 /** Measures how late a timer is. One tick a second costs nothing, and misses no stall of a second. */

@@ -14,7 +14,7 @@ export function readiness(
   const degraded = conditions.filter(({ blocking }) => !blocking).map(({ reason }) => reason);
   const elsewhere = conditions.filter((condition) => condition.elsewhere).map(({ reason }) => reason);
   if (hypervisor.stuck) reasons.push("libvirt answers no call that changes a VM");
-  if (!hypervisor.connected) reasons.push("libvirt is away");
+  if (!hypervisor.connected) reasons.push("libvirt is unreachable");
   else if (monitor.staleSince !== undefined) reasons.push("catching up with libvirt");
   if (!cluster.caughtUp) reasons.push(`catching up with the other hosts: ${cluster.unsure ?? "soon done"}`);
   else if (cluster.untold.length > 0) degraded.push(untoldReason(cluster.untold));

@@ -44,7 +44,7 @@ export function openRecertification(
       if (hosts.isComplete) return othersOf(parts);
       throw new VirtxError(
         "unavailable",
-        "the host with the authority has just started, and does not know all others yet",
+        "the CA host has just started, and does not know all others yet",
       );
     },
     hasNewcomer: () => admission.hasNewcomer,

@@ -9,7 +9,7 @@ import type { CheckDepth, Mounted, StorageMount } from "../storage/mount.ts";
 /** The delay after a failed attempt. */
 const RETRY_MS = 5_000;
 const CAUSE = "recovery";
-const REASON = "changes that the previous virtxd left unfinished are not settled yet";
+const REASON = "changes that the previous virtxd left unfinished are not recovered yet";
 
 /**
  * Settles what the previous virtxd left unfinished on the storage: during the start, or once the storage is
@@ -66,7 +66,7 @@ export class Recovery implements Mounted, Disposable {
       this.#done = true;
       this.#health.clear(CAUSE);
     } catch (error) {
-      logFailure(this.#log, "warn", "cannot settle unfinished changes yet", error);
+      logFailure(this.#log, "warn", "cannot recover unfinished changes yet", error);
       this.#timer = setTimeout(() => inBackground(this.#again(settle)), RETRY_MS);
     } finally {
       this.#running = false;

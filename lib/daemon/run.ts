@@ -53,7 +53,7 @@ export async function runDaemon(
   const metrics = new Metrics();
   metrics.total(
     "virtxd_defects_total",
-    "Unexpected errors, which are defects of virtxd",
+    "Internal errors in virtxd",
     () => defects.count,
   );
   const log = createLogger({

@@ -125,7 +125,7 @@ export async function serveApi(
     });
   }
   const group = await step(
-    "groupadd --system makes one, and usermod --append --groups puts people into it",
+    "groupadd --system makes one, and usermod --append --groups puts users into it",
     () => socketGroup(config),
   );
   const clients = { isStrict: config.tlsMinimum === "1.3", clientAuthorities: context.clientAuthorities };

@@ -66,7 +66,7 @@ export const SETTINGS = {
     group: "listening",
     type: optional(absolutePath),
     default: null,
-    help: "A file with the authorities whose client certificates can stand for tokens (virtx token create " +
+    help: "A file with the CAs whose client certificates can replace tokens (virtx token create " +
       "--certificate). It implies --tls-minimum 1.3.",
   }),
   hostPort: setting({
@@ -169,7 +169,8 @@ export const SETTINGS = {
     type: switchType,
     default: false,
     help:
-      "Wipe a LUN that a VM gets with a provisioning, as the prototype does: thin discards, thick writes zeros.",
+      "Wipe a LUN that a VM gets with a provisioning, as openSUSE/virtx does: thin discards, thick writes " +
+      "zeros.",
   }),
   provisionConcurrency: setting({
     group: "storage",
@@ -187,7 +188,8 @@ export const SETTINGS = {
     group: "storage",
     type: integer(0, 8_760),
     default: 24,
-    help: "How many hours deleted disks can be restored, unless a new disk needs the room; 0: not at all.",
+    help: "Trash retention: hours for which deleted disks can be restored, unless a new disk needs the " +
+      "space; 0: no trash.",
   }),
   logLevel: setting({
     group: "operation",
@@ -205,13 +207,13 @@ export const SETTINGS = {
     group: "operation",
     type: switchType,
     default: false,
-    help: "Refuse changes that cannot be recorded in the audit trail, for example because the disk is full.",
+    help: "Refuse changes that cannot be recorded in the audit log, for example because the disk is full.",
   }),
   rebalanceInterval: setting({
     group: "operation",
     type: duration(0, 86_400_000),
     default: 0,
-    help: "How often this host gives VMs away as virtx cluster rebalance would; 0s: never.",
+    help: "How often this host migrates VMs as virtx cluster rebalance would; 0s: never.",
   }),
   rebalanceMoves: setting({
     group: "operation",

@@ -29,14 +29,14 @@ groups:
         expr: increase(virtxd_defects_total[1h]) > 0
         labels: { severity: warning }
         annotations:
-          summary: "virtxd on {{ $labels.instance }} has met a defect"
+          summary: "virtxd on {{ $labels.instance }} had an internal error"
           description: "Report it with the lines of journalctl -u virtxd."
       - alert: VirtxdFiguresOld
         expr: virtxd_sample_age_seconds > 300
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: "The figures of {{ $labels.instance }} are more than five minutes old"
+          summary: "The metrics of {{ $labels.instance }} are more than five minutes old"
           description: "Run virtxd doctor on that host. Raise this limit if its sample-interval is longer."
       - alert: VirtxdCertificateEnds
         expr: virtxd_certificate_expiry_timestamp_seconds - time() < 7 * 86400
@@ -49,7 +49,7 @@ groups:
         expr: increase(virtxd_audit_write_failures_total[15m]) > 0
         labels: { severity: warning }
         annotations:
-          summary: "{{ $labels.instance }} cannot write its audit trail"
+          summary: "{{ $labels.instance }} cannot write its audit log"
           description: "Check the disk of /var/lib/virtxd."
       - alert: VirtxdHostFailed
         expr: max by (job) (virtxd_cluster_hosts{state="failed"}) > 0

@@ -24,14 +24,14 @@ export function clusterProblems(told: Omit<Told, "pools" | "ha">, version: strin
   }
   if (auditFlaw !== "") {
     problems.push({
-      what: `The audit trail of this host was changed ${auditFlaw}`,
+      what: `The audit log of this host was changed ${auditFlaw}`,
       todo: "find out who did that; virtx audit shows what is left",
     });
   }
   if (recertification && recertification.waiting.length > 0) {
     problems.push({
-      what: `The cluster's authority is being replaced: ${recertificationText(recertification, Date.now())}`,
-      todo: "start hosts that are away; if one will not come back: virtx host remove NAME",
+      what: `The cluster CA is being rotated: ${recertificationText(recertification, Date.now())}`,
+      todo: "start hosts that are unreachable; if one will not come back: virtx host remove NAME",
     });
   }
   for (const host of hosts) if (!isInOrder(host)) problems.push(problemOf(host));
@@ -52,8 +52,8 @@ function problemOf({ name, cstate, conditions, gone }: HostItem): Problem {
     return { what: `Host ${name} is ${GONE_WORD}: Serf does not know it any more`, todo };
   }
   const why = conditions.length > 0 ? conditionsText(conditions) : hostStateWord(cstate);
-  const todo = cstate === HostState.active ? `virtxd doctor on ${name} tells more` : `start ${name}`;
-  return { what: `Host ${name} is not in order: ${why}`, todo };
+  const todo = cstate === HostState.active ? `virtxd doctor on ${name} shows more` : `start ${name}`;
+  return { what: `Host ${name} is degraded: ${why}`, todo };
 }
 
 function versionProblems(hosts: readonly HostItem[]): readonly Problem[] {

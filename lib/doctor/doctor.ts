@@ -74,7 +74,7 @@ function explain({ host, cluster, problems, advice }: Diagnosis, out: Terminal):
     out.line(
       `${name} is ready for a cluster: virtxd init begins one, and virtxd join adds this host to one.`,
     );
-  } else out.line(`${name} and its cluster are in order.`);
+  } else out.line(`${name} and its cluster are healthy.`);
   if (advice.length > 0) out.line("\nAdvice:");
   advice.forEach(print);
 }
@@ -82,15 +82,16 @@ function explain({ host, cluster, problems, advice }: Diagnosis, out: Terminal):
 function doctorHelp(): string {
   return [
     paragraph(
-      "Says what is wrong with this host and its cluster, and how to correct it. It looks at the programs, " +
-        "services and configuration files, certificates and permissions, clocks and firewalls, the shared storage, " +
-        "sanlock and its watchdog, high availability and fence devices, the images of VMs, and what virtxd itself reports. It changes nothing.",
+      "Reports what is wrong with this host and its cluster, and how to correct it. It checks the " +
+        "programs, services and configuration files, certificates and permissions, clocks and firewalls, " +
+        "the shared storage, sanlock and its watchdog, high availability and fence devices, the images of " +
+        "VMs, and what virtxd itself reports. It changes nothing.",
     ),
     `Usage: ${PROGRAM} [options]\n`,
     section("Options", [
       ["-o, --output json", "Print the problems for programs: each with what is wrong, and what to do."],
       ["-h, --help", "Print this."],
     ]),
-    section("Exit codes", [["0", "all is in order"], ["1", "there are problems"], ["77", "not root"]]),
+    section("Exit codes", [["0", "all is healthy"], ["1", "there are problems"], ["77", "not root"]]),
   ].join("\n");
 }

@@ -7,8 +7,7 @@ import type { Problem } from "../setup/problems.ts";
 import { answers, canOpenLockspace, LOCKSPACE_PATH, runsWith } from "../setup/sanlock_daemon.ts";
 import type { Systemd } from "../setup/systemd.ts";
 
-const SET_UP =
-  "virtxd init --leases on the first host, virtxd join --leases with an invitation on the others";
+const SET_UP = "virtxd init --leases on the CA host, virtxd join --leases with an invitation on the others";
 const PLUGIN_SETTINGS = "/etc/libvirt/qemu-sanlock.conf";
 
 /**
@@ -63,7 +62,8 @@ async function daemonProblems(): Promise<readonly Problem[]> {
     problems.push({
       what: `sanlock cannot use ${LOCKSPACE_PATH}`,
       todo:
-        "/var/log/sanlock.log tells why. Unless it runs as root, the group sanlock needs the same id on all hosts",
+        "/var/log/sanlock.log shows why. Unless it runs as root, the group sanlock needs the same id on " +
+        "all hosts",
     });
   }
   return problems;

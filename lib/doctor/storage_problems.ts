@@ -20,7 +20,11 @@ import { STATE_DIRECTORY } from "../daemon/start_context.ts";
 const MIB = 1 << 20;
 /** With less free space, changes fail soon. */
 const LEAST = [
-  { path: STATE_DIRECTORY, mib: 100, todo: "make room, for example with journalctl --vacuum-size=100M" },
+  {
+    path: STATE_DIRECTORY,
+    mib: 100,
+    todo: "free some space, for example with journalctl --vacuum-size=100M",
+  },
   { path: SHARED_ROOT, mib: 1_024, todo: "virtx trash empty --all removes what was deleted; or make room" },
 ];
 

@@ -30,7 +30,7 @@ export async function timingProblems(hosts: readonly Named[]): Promise<readonly 
       if (name === undefined || lease.stamp === 0n || lease.ioTimeoutS === ioTimeoutS) continue;
       problems.push({
         what: `Host ${name} has joined the lockspace with an io_timeout of ${lease.ioTimeoutS} s, and the ` +
-          `cluster has ${ioTimeoutS} s. Its guests end and are restarted at other times than virtxd tells`,
+          `cluster has ${ioTimeoutS} s. Its guests end and are restarted at other times than virtxd reports`,
         todo: `move the VMs of ${name} away, and reboot it`,
       });
     }

@@ -16,7 +16,7 @@ export function editCpu({ domain, from, to, context }: Edit): void {
     domain,
     vcpus(from.cpudef),
     vcpus(to.cpudef),
-    () => refusal(to, "cpudef", "cannot be changed: <vcpus> lists each processor"),
+    () => refusal(to, "cpudef", "cannot be changed: <vcpus> lists each CPU"),
   );
   const cpu = domain.child("cpu") ?? domain.append(element("cpu"));
   if (from.cpudef.model !== to.cpudef.model) {
@@ -73,7 +73,7 @@ export function editCells({ domain, from, to }: Edit): void {
   if (vcpus(from.cpudef) !== vcpus(to.cpudef)) {
     const [before, after] = [cellCpus(from.cpudef), cellCpus(to.cpudef)];
     const isOwn = cells.length === 1 || cells.every((cell, at) => attribute(cell, "cpus") === before[at]);
-    if (!isOwn) throw refusal(to, "cpudef", "cannot be changed: <numa> lists the processors of each cell");
+    if (!isOwn) throw refusal(to, "cpudef", "cannot be changed: <numa> lists the CPUs of each cell");
     for (const [at, cell] of cells.entries()) cell.set("cpus", after[at]);
   }
   if (from.memory.total === to.memory.total) return;

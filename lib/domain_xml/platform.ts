@@ -115,11 +115,11 @@ function boundParts(domain: XmlElement): readonly string[] {
       `a device of this host (${attribute(device, "type") ?? "hostdev"}); remove it first`
     ),
     ...children(devices, "interface").filter((entry) => HOST_CARDS.includes(attribute(entry, "type") ?? ""))
-      .map(() => "a network card of this host; replace it by an interface on a bridge first"),
+      .map(() => "a network card of this host; replace it by a NIC on a bridge first"),
     ...children(devices, "input").filter((entry) => HOST_INPUTS.includes(attribute(entry, "type") ?? ""))
       .map(() => "an input device of this host; remove it first"),
     ...hostInterfaces(devices).map((device) =>
-      `an interface on this host's device ${device} (macvtap); put it on a bridge first`
+      `a NIC on this host's device ${device} (macvtap); put it on a bridge first`
     ),
     ...unmapped(devices, "filesystem").map((entry) => attribute(child(entry, "source"), "dir") ?? "")
       .filter((directory) => !isBelow(directory, SHARED_ROOT))

@@ -62,6 +62,6 @@ export function lockedScreens(xml: string): readonly string[] {
 export function lockedScreensWarning(vm: string, xml: string): string | undefined {
   const [first] = lockedScreens(xml);
   if (first === undefined) return undefined;
-  return `the password of its ${first.toUpperCase()} screen is not stored on shared storage: the screen lets nobody in until ` +
-    `virsh edit ${vm} sets a new passwd without passwdValidTo`;
+  return `the password of its ${first.toUpperCase()} console is not stored on shared storage: the console ` +
+    `lets nobody in until virsh edit ${vm} sets a new passwd without passwdValidTo`;
 }

@@ -31,7 +31,7 @@ export function writeSettings(domain: XmlNode, def: Vmdef, context: DomainContex
   }
   if (readOnlineCpus(domain) !== def.cpudef.online) {
     if (hasForeignCpuList(domain)) {
-      throw refusal(def, "cpudef.online", "cannot be changed: <vcpus> lists each processor");
+      throw refusal(def, "cpudef.online", "cannot be changed: <vcpus> lists each CPU");
     }
     writeOnlineCpus(domain, def.cpudef.online);
   }

@@ -31,7 +31,7 @@ export class Ipmi {
   async state(): Promise<PowerState> {
     await this.#requireOwnMachine();
     const [power] = await this.#ask(GET_CHASSIS_STATUS);
-    if (power === undefined) throw new VirtxError("conflict", "it does not tell the state of the power");
+    if (power === undefined) throw new VirtxError("conflict", "it does not report the state of the power");
     return Number.parseInt(power, 16) & 1 ? "on" : "off";
   }
 

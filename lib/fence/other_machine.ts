@@ -6,8 +6,8 @@ import { listed } from "../std/listed.ts";
 export function otherMachine(told: readonly string[], wanted: string): VirtxError {
   return new VirtxError(
     "conflict",
-    `it belongs to another machine: it tells ${
-      told.length === 0 ? "no UUID" : `the UUID ${listed(told, 3)}`
-    }, and not ${wanted}; if dmidecode -s system-uuid on the host shows what it tells, give that as its system`,
+    "it belongs to another machine: it reports " +
+      `${told.length === 0 ? "no UUID" : `the UUID ${listed(told, 3)}`}, and not ${wanted}; if dmidecode ` +
+      "-s system-uuid on the host shows what it reports, give that as its system",
   );
 }

@@ -37,7 +37,7 @@ export class Redfish {
   async state(): Promise<PowerState> {
     const state = valueAt(await this.#system(), "PowerState");
     if (typeof state !== "string") {
-      throw new VirtxError("conflict", "it does not tell the state of the power");
+      throw new VirtxError("conflict", "it does not report the state of the power");
     }
     return state === "Off" ? "off" : state === "On" ? "on" : "changing";
   }

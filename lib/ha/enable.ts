@@ -25,7 +25,7 @@ export async function enable(
   await restarts.requireOwn(vm, verb, mode);
   const { xml, runstate } = await monitor.refresh(vm) ?? {};
   if (xml === undefined || runstate === undefined) {
-    throw new VirtxError("vm_busy", `Cannot ${verb}: libvirt does not tell its definition now; try again`);
+    throw new VirtxError("vm_busy", `Cannot ${verb}: libvirt does not report its definition now; try again`);
   }
   const isOff = OFF.includes(runstate);
   const given = Object.fromEntries(Object.entries(change).filter(([, value]) => value !== undefined));
@@ -100,6 +100,6 @@ async function withoutTarget(
     );
   });
   if (refusals.some((reasons) => reasons.length === 0)) return [];
-  const why = refusals.flat().join(", ") || "none is active, in order, and has memory enough";
+  const why = refusals.flat().join(", ") || "none is active, healthy, and has enough memory";
   return [`no other host can take it (${why}); --class home restarts it on its own host only`];
 }

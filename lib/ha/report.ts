@@ -115,7 +115,7 @@ export class Report {
           why: [
             told.why,
             failed ?? [],
-            outdated ? `${outdated}, and does not tell if this one has ended` : [],
+            outdated ? `${outdated}, and does not report if this one has ended` : [],
             reduced(told, policy),
           ].flat().join("; "),
         });

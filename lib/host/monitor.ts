@@ -228,7 +228,7 @@ export class HostMonitor implements AsyncDisposable {
   /** What is available to definitions with this firmware. */
   context(firmware: Firmware): DomainContext {
     const context = this.#here.host.contexts.get(firmware);
-    if (!context) throw new VirtxError("internal", `Cannot tell what firmware ${firmware} offers`);
+    if (!context) throw new VirtxError("internal", `Cannot determine what firmware ${firmware} offers`);
     const { libc } = this.#o;
     return {
       ...context,
@@ -322,7 +322,7 @@ export class HostMonitor implements AsyncDisposable {
       try {
         await this.#handle(event);
       } catch (error) { // an event that causes an error must not stop the others
-        logFailure(this.#o.log, "error", "cannot take over what libvirt tells", error, { kind: event.kind });
+        logFailure(this.#o.log, "error", "cannot process what libvirt reports", error, { kind: event.kind });
       }
     }
   }
@@ -356,7 +356,7 @@ export class HostMonitor implements AsyncDisposable {
         });
       case "disconnected":
         this.#staleSince ??= this.#o.clock();
-        return this.#o.log.warn("libvirt is away, showing what was known", { reason: event.reason });
+        return this.#o.log.warn("libvirt is unreachable, showing what was known", { reason: event.reason });
       default: {
         using _turn = await this.#turns.lock();
         this.#handleDomain(event);
@@ -448,7 +448,7 @@ export class HostMonitor implements AsyncDisposable {
     const known = this.#state?.domains.definition(uuid);
     if (known) return known;
     const glimpse = hypervisor.glimpse(uuid).catch((error) => {
-      logFailure(log, "debug", "cannot tell a domain's name", error, { vm: uuid });
+      logFailure(log, "debug", "cannot determine a domain's name", error, { vm: uuid });
       return undefined;
     });
     const told = await settlesWithin(GLIMPSE_MS, glimpse) ? await glimpse : undefined;

@@ -17,26 +17,26 @@ const STATES = Object.entries(Runstate).filter(([, state]) =>
 );
 
 const DISKS: readonly Column<BlockStats>[] = [
-  ["read_bytes_total", "What a guest has read from a disk", ({ io }) => io?.readBytes],
-  ["written_bytes_total", "What it has written", ({ io }) => io?.writtenBytes],
-  ["reads_completed_total", "Its requests to read", ({ io }) => io?.reads],
-  ["writes_completed_total", "Its requests to write", ({ io }) => io?.writes],
-  ["flushes_completed_total", "Its requests to flush", ({ io }) => io?.flushes],
-  ["read_time_seconds_total", "The time that reads took", ({ io }) => io && io.readNs / 1e9],
-  ["write_time_seconds_total", "The time that writes took", ({ io }) => io && io.writeNs / 1e9],
-  ["flush_time_seconds_total", "The time that flushes took", ({ io }) => io && io.flushNs / 1e9],
-  ["capacity_bytes", "The size that the guest sees", ({ capacity }) => capacity],
+  ["read_bytes_total", "Bytes read from a disk", ({ io }) => io?.readBytes],
+  ["written_bytes_total", "Bytes written to a disk", ({ io }) => io?.writtenBytes],
+  ["reads_completed_total", "Completed read requests", ({ io }) => io?.reads],
+  ["writes_completed_total", "Completed write requests", ({ io }) => io?.writes],
+  ["flushes_completed_total", "Completed flush requests", ({ io }) => io?.flushes],
+  ["read_time_seconds_total", "Time spent on reads", ({ io }) => io && io.readNs / 1e9],
+  ["write_time_seconds_total", "Time spent on writes", ({ io }) => io && io.writeNs / 1e9],
+  ["flush_time_seconds_total", "Time spent on flushes", ({ io }) => io && io.flushNs / 1e9],
+  ["capacity_bytes", "Virtual size of a disk", ({ capacity }) => capacity],
   ["allocation_bytes", "The highest offset that was written in its image", ({ allocation }) => allocation],
-  ["physical_bytes", "The space that it takes on the storage", ({ physical }) => physical],
+  ["physical_bytes", "Space that a disk takes on the storage", ({ physical }) => physical],
 ];
 
 const INTERFACES = ([["receive", "rx"], ["transmit", "tx"]] as const).flatMap((
   [verb, way],
 ): Column<NetStats>[] => [
-  [`${verb}_bytes_total`, `Bytes that a guest could ${verb}`, (net) => net[`${way}Bytes`]],
-  [`${verb}_packets_total`, `Packets that it could ${verb}`, ({ packets }) => packets?.[way].all],
-  [`${verb}_errs_total`, `Packets that it failed to ${verb}`, ({ packets }) => packets?.[way].errors],
-  [`${verb}_drop_total`, `Packets to ${verb} that were dropped`, ({ packets }) => packets?.[way].dropped],
+  [`${verb}_bytes_total`, `Bytes on a NIC (${verb})`, (net) => net[`${way}Bytes`]],
+  [`${verb}_packets_total`, `Packets on a NIC (${verb})`, ({ packets }) => packets?.[way].all],
+  [`${verb}_errs_total`, `Packet errors on a NIC (${verb})`, ({ packets }) => packets?.[way].errors],
+  [`${verb}_drop_total`, `Dropped packets on a NIC (${verb})`, ({ packets }) => packets?.[way].dropped],
 ]);
 
 /** The labels that name a VM. */
@@ -98,7 +98,7 @@ export function addVmMetrics(
     ],
     [
       "memory_guest_used_bytes",
-      "What the guest says that it needs, if it has a driver for its balloon",
+      "Memory in use as reported by the guest's balloon driver",
       ({ uuid }) => {
         const kib = monitor.usage.counters(uuid)?.usedKiB;
         return kib && kib * 1024;

@@ -56,7 +56,7 @@ export const CONSOLE_CLOSE_MEANINGS: Readonly<Record<keyof typeof CONSOLE_CLOSE,
   taken: "another user has taken the console",
   unread: "the client did not read what the guest printed, and some is lost: connect again",
   untaken: "the guest takes no input, as one that is paused",
-  lost: "libvirt, or the host that the guest is on, is away: connect again",
+  lost: "libvirt, or the host that the guest is on, is unreachable: connect again",
 };
 
 /** Close codes of RFC 6455 §7.4.1. */

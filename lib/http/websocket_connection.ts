@@ -138,7 +138,10 @@ export class WebSocketConnection implements AsyncDisposable {
   async #receive(): Promise<undefined> {
     const chunk = new Uint8Array(CHUNK_BYTES);
     const timer = setTimeout(() => {
-      this.#finish({ code: BROKEN, reason: `the ${this.#other} has been silent for ${SILENCE_MS / 1000} s` });
+      this.#finish({
+        code: BROKEN,
+        reason: `the ${this.#other} has not responded for ${SILENCE_MS / 1000} s`,
+      });
     }, SILENCE_MS);
     try {
       const count = await this.#connection.read(chunk);

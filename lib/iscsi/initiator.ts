@@ -102,7 +102,7 @@ async function requirePortal(portal: string): Promise<void> {
 
 function readAnswer(json: unknown, question: Question): Told {
   const answer = new Fields<never>(json, "", () => {
-    throw new VirtxError("conflict", `what portal ${question.portal} has told cannot be read`);
+    throw new VirtxError("conflict", `what portal ${question.portal} has reported cannot be read`);
   });
   const failed = answer.textOr("failed", undefined);
   if (failed !== undefined) {

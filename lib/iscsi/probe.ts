@@ -70,11 +70,11 @@ function probeLun(session: Session, lun: number): ProbedLun {
     const kind = deviceKind(session.read(lun, INQUIRY));
     if (kind !== "disk") return kind === "none" ? missing : { lun, problem: NO_DISK };
     const bytes = capacity(session.read(lun, READ_CAPACITY_16));
-    if (bytes === undefined) return { lun, problem: "the LUN tells a size that no disk has" };
+    if (bytes === undefined) return { lun, problem: "the LUN reports a size that no disk has" };
     return { lun, identity: identifier(session.read(lun, DEVICE_IDENTIFICATION)), bytes };
   } catch (error) {
     if (!(error instanceof SessionError)) throw error;
     if (error.message.includes("LOGICAL_UNIT_NOT_SUPPORTED")) return missing;
-    return { lun, problem: `the LUN does not tell what it is: ${error.message}` };
+    return { lun, problem: `the LUN does not report what it is: ${error.message}` };
   }
 }

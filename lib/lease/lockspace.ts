@@ -158,7 +158,7 @@ export class Lockspace implements Disposable {
     // An earlier virtxd may have begun to join.
     while ((place = await engine.place())?.phase === "joining" && !this.#isDisposed) await delay(500);
     if (place?.phase !== "joined") {
-      throw new VirtxError("unavailable", "sanlock has left the lockspace; its log may tell why");
+      throw new VirtxError("unavailable", "sanlock has left the lockspace; its log may show why");
     }
     await Deno.writeTextFile(memory, storage.id ?? "", { mode: 0o600 });
     log.info("in sanlock's lockspace", { id, ...timing });

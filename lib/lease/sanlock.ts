@@ -84,7 +84,7 @@ const FRESH_MS = 5_000;
 export class Sanlock implements LeaseEngine {
   readonly #library: Deno.DynamicLibrary<typeof SYMBOLS>["symbols"];
   readonly #libc = openLibc(LIBC).symbols;
-  readonly #questions = new CallQueue("sanlock does not answer; systemctl status sanlock may tell why");
+  readonly #questions = new CallQueue("sanlock does not answer; systemctl status sanlock may show why");
   readonly #storage = new CallQueue("sanlock has waited too long for the storage");
   /** A join keeps the queue above for minutes. */
   readonly #sectors = new CallQueue("the storage of sanlock's lockspace does not answer");
@@ -254,7 +254,7 @@ export class Sanlock implements LeaseEngine {
   #require(result: number, verb: string, path?: string): void {
     if (result >= 0) return;
     if (result === ECONNREFUSED || (result === ENOENT && path === undefined)) {
-      const why = "sanlock does not run, or has left the lockspace; systemctl status sanlock may tell why";
+      const why = "sanlock does not run, or has left the lockspace; systemctl status sanlock may show why";
       throw new VirtxError("unavailable", why, { retryAfterS: 10 });
     }
     const text = result <= OWN_RESULTS ? this.#library.sanlock_strerror(result) : null;

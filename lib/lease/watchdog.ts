@@ -29,7 +29,7 @@ export async function usesWatchdog(): Promise<boolean> {
     });
     await socket.readable.pipeTo(keep, { signal: AbortSignal.timeout(TIMEOUT_MS) });
   } catch (cause) {
-    throw new VirtxError("unavailable", "sanlock does not tell whether it has a watchdog", { cause });
+    throw new VirtxError("unavailable", "sanlock does not report whether it has a watchdog", { cause });
   }
   return text.includes("use_watchdog=1");
 }

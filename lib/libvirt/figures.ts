@@ -70,7 +70,7 @@ export class Figures {
     const { scheduler, health, log } = this.#o;
     const stops = this.#stops;
     try {
-      const result = await scheduler.use(lane, "get the domains' figures", task);
+      const result = await scheduler.use(lane, "get the domains' metrics", task);
       if (health?.clear("libvirt")) log.info("libvirt answers again");
       return result;
     } catch (error) {

@@ -238,7 +238,7 @@ export class Hypervisor implements AsyncDisposable {
   }
 
   nodeInfo(): Promise<node.NodeInfo> {
-    return this.#scheduler.ask("get the host's processors and memory", node.nodeInfo);
+    return this.#scheduler.ask("get the host's CPUs and memory", node.nodeInfo);
   }
 
   /** Returns XML that describes what guests of this kind can have. */
@@ -248,7 +248,7 @@ export class Hypervisor implements AsyncDisposable {
 
   /** Checks whether the host's processor provides what a `<cpu>` element requires. See {@link compareCpu}. */
   compareCpu(cpuXml: string, guest: node.GuestKind): Promise<CpuComparison> {
-    return this.#scheduler.ask("compare processors", (c) => compareCpu(c, cpuXml, guest));
+    return this.#scheduler.ask("compare CPUs", (c) => compareCpu(c, cpuXml, guest));
   }
 
   /** The names of the virtual networks that are active. */
@@ -565,7 +565,7 @@ export class Hypervisor implements AsyncDisposable {
 
   #onEvent(event: HypervisorEvent): void {
     if (event.kind === "disconnected") {
-      const away = libvirtAway(`libvirt is away: ${event.reason}`);
+      const away = libvirtAway(`libvirt is unreachable: ${event.reason}`);
       this.#scheduler.reset(away);
       this.#consoles.end({ kind: "lost", reason: away.message });
     }

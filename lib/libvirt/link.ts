@@ -97,11 +97,11 @@ export class Link implements EventSink, AsyncDisposable {
 
   connectionLost(connection: Connection, reason: string): void {
     const session = this.#session;
-    this.#lost = libvirtAway(`libvirt is away: ${reason}`);
+    this.#lost = libvirtAway(`libvirt is unreachable: ${reason}`);
     connection.retire(this.#lost);
     if (connection !== session?.connection) return; // it was lost before it came into use
     this.#session = undefined;
-    this.#options.log.warn("libvirt is away", { uri: this.#options.uri, reason });
+    this.#options.log.warn("libvirt is unreachable", { uri: this.#options.uri, reason });
     this.#options.emit({ kind: "disconnected", reason });
     this.#recovery = this.#recover(session);
   }
@@ -147,7 +147,7 @@ export class Link implements EventSink, AsyncDisposable {
         emit({ kind: "connected" });
         return;
       } catch (error) {
-        logFailure(log, "debug", "libvirt is still away", error, { uri });
+        logFailure(log, "debug", "libvirt is still unreachable", error, { uri });
       }
     }
   }

@@ -52,7 +52,7 @@ export class Mirrors {
   ): Promise<{ readonly exists: boolean; readonly done: number; readonly total: number }> {
     const [name, info] = [cString(disk), new BigUint64Array(INFO_WORDS)];
     const jobs = await this.#call(
-      "look at",
+      "inspect",
       uuid,
       (libvirt, d) => libvirt.virDomainGetBlockJobInfo(d, name, info, 0),
     );

@@ -47,7 +47,7 @@ export class RemoteLibvirt {
   }
 
   compareCpu(cpuXml: string, guest: node.GuestKind): Promise<CpuComparison> {
-    return this.#ask("compare processors", (c) => compareCpu(c, cpuXml, guest));
+    return this.#ask("compare CPUs", (c) => compareCpu(c, cpuXml, guest));
   }
 
   activeNetworks(): Promise<string[]> {

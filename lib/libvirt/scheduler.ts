@@ -316,7 +316,7 @@ export class Scheduler implements AsyncDisposable {
 
   /** The error if too many calls are open. */
   #occupied(what: string): VirtxError {
-    const why = this.#o.calls.describe() ?? "too many calls are under way";
+    const why = this.#o.calls.describe() ?? "too many calls are in progress";
     return new VirtxError("unavailable", `${what}: ${why}`, { retryAfterS: RETRY_AFTER_S });
   }
 }

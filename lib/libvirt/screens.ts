@@ -34,7 +34,7 @@ export class Screens {
   async open(uuid: string, index: number): Promise<Socket> {
     let isAwaited = true;
     try {
-      return await this.#scheduler.change("open the screen of", uuid, async (domain) => {
+      return await this.#scheduler.change("open the VNC console of", uuid, async (domain) => {
         await requireNoJob(domain);
         const fd = await domain.call((libvirt, pointer) =>
           libvirt.virDomainOpenGraphicsFD(pointer, index, SKIP_AUTHENTICATION)

@@ -45,7 +45,7 @@ export class GuestSnapshots {
   /** virDomainSaveImageGetXMLDesc: the guest whose memory is in a file. */
   savedXml(file: string): Promise<string> {
     const path = cString(file);
-    return this.#scheduler.ask("read a saved memory", async (connection) => {
+    return this.#scheduler.ask("read a memory state", async (connection) => {
       const { libvirt } = connection;
       return takeString(
         libvirt,

@@ -35,7 +35,7 @@ export class PoolDirectories {
   async find(name: string): Promise<string> {
     const open = this.#open.get(name);
     if (open !== undefined) return await open;
-    const what = `look at the storage pool "${name}"`;
+    const what = `inspect the storage pool "${name}"`;
     if (this.#silent.size >= SILENT_MAX) {
       const others = [...this.#silent].map((other) => `"${other}"`).join(" and ");
       throw new VirtxError("timeout", `Cannot ${what}: libvirt does not answer about ${others}`);

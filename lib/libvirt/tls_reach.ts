@@ -71,7 +71,7 @@ export async function knockWithTls(
 
 /** Why QEMU can neither send nor receive guests, or undefined if it can. */
 export function qemuProblem({ qemu }: Identity, now: number): string | undefined {
-  if (qemu === undefined) return "has no certificate yet; /readyz of that host tells why";
+  if (qemu === undefined) return "has no certificate yet; /readyz of that host shows why";
   const { validUntil } = scopeOf(qemu.certificate);
   return validUntil > now ? undefined : `has a certificate that expired on ${dayOf(validUntil)}`;
 }
@@ -94,8 +94,8 @@ function objectionTo(certificate: X509Certificate | undefined, { cluster }: Iden
     return `is a libvirt whose certificate is not valid before ${dayOf(told.validFrom)}; ` +
       "the clock there or here is wrong";
   }
-  return `is the libvirt of host ${told.host}, whose certificate is not for this address, or of an authority ` +
-    "that this host does not trust; /readyz there tells more";
+  return `is the libvirt of host ${told.host}, whose certificate is not for this address, or of a CA that ` +
+    "this host does not trust; /readyz there shows more";
 }
 
 /** Why another host refuses this one. */

@@ -116,7 +116,7 @@ export function backupRuleProblem({ name, value }: CustomField): string | undefi
     return "must be a whole number from 1 to 999";
   }
   const isPool = value === SHARED_ROOT || (isBelow(value, IMAGES_ROOT) && pathProblem(value) === undefined);
-  return name !== BACKUP_FIELDS.pool || isPool ? undefined : "must be the path of a pool of files";
+  return name !== BACKUP_FIELDS.pool || isPool ? undefined : "must be the path of a file pool";
 }
 
 /**

@@ -39,7 +39,7 @@ export function validateCloudInit(issues: Issues, { cloud_init = {}, nets }: Vmd
     "gateway",
     "must be an IP address of the same kind as the address",
   );
-  check(nets.length > 0 || address === undefined, "address", "needs a network interface");
+  check(nets.length > 0 || address === undefined, "address", "needs a NIC");
 }
 
 /** 4, 6, or 0 for a text that is no address. A zone only has a meaning on one machine. */

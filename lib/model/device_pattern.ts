@@ -10,8 +10,8 @@ const ISCSI = /^iscsi:\/\/([^/]+)(?:\/|(\/[\w.:*-]{1,223}\/[\d*]{1,5}))?$/;
 
 /** What {@link devicePattern} accepts, for messages and descriptions. */
 export const DEVICE_PATTERN_RULE =
-  "must be a LUN's world-wide name, a path below /dev that leads to the same device on every host, " +
-  "iscsi://portal, or iscsi://portal/target/lun; * stands for anything, but not in a portal";
+  "must be a LUN's WWN, a path below /dev that leads to the same device on every host, iscsi://portal, or " +
+  "iscsi://portal/target/lun; * is a wildcard, but not in a portal";
 
 /**
  * Reads a pattern of block devices that VMs may use on every host. World-wide names can be written as in

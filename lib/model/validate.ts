@@ -130,7 +130,7 @@ function issuesOf(def: Vmdef): readonly FieldIssue[] {
   issues.report("description", textProblem(def.description?.replace(/[\n\t]/g, " ") ?? "", DESCRIPTION_MAX));
   issues.check(!def.secure_boot || def.firmware === Firmware.uefi, "secure_boot", "needs the firmware uefi");
   const isFromNetwork = (def.network_boot ?? "none") !== "none";
-  issues.check(!isFromNetwork || def.nets.length > 0, "network_boot", "needs a network interface");
+  issues.check(!isFromNetwork || def.nets.length > 0, "network_boot", "needs a NIC");
   validateCloudInit(issues, def);
   validateHardware(issues, def);
   validateCustom(issues, def.custom);
@@ -219,7 +219,7 @@ function validateNets(issues: Issues, { nets, vlanid }: Vmdef): void {
   // Empty addresses do not count: libvirt chooses them.
   const macs = nets.map((net, position) => net.mac === "" ? `chosen ${position}` : net.mac);
   for (const position of duplicates(macs)) {
-    issues.add(`nets[${position}].mac`, "must not be that of another network interface of this VM");
+    issues.add(`nets[${position}].mac`, "must not be that of another NIC of this VM");
   }
 }
 
@@ -231,7 +231,7 @@ function validateNetSettings(issues: Issues, at: string, net: Net, vlanid: numbe
     trunk.every((id) => Number.isInteger(id) && id >= 1 && id <= VLAN_MAX) &&
       new Set(ids).size === ids.length,
     `${at}.trunk`,
-    `must be different ids from 1 to ${VLAN_MAX}, without the VLAN of the interface itself`,
+    `must be different ids from 1 to ${VLAN_MAX}, without the VLAN of the NIC itself`,
   );
   if (mtu) issues.range(`${at}.mtu`, mtu, MTU_MIN, MTU_MAX);
   issues.range(`${at}.bandwidth`, bandwidth, 0, NET_RATE_MAX);
@@ -247,7 +247,7 @@ function validateNetName(issues: Issues, field: string, net: Net): void {
   if (isKeptNet(net)) {
     issues.add(
       field,
-      `must be a bridge or a network: an interface of type "${kindOfNet(net)}" can only stay as it is`,
+      `must be a bridge or a network: a NIC of type "${kindOfNet(net)}" can only stay as it is`,
     );
   } else if (nettype === NetType.bridge) {
     issues.check(

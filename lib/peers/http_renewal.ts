@@ -77,8 +77,8 @@ async function askSigner({ cluster, client }: ToSigner, request: PeerRequest): P
   const signers = [...cluster.hosts()].filter(({ peer }) => peer.isSigner);
   const signer = signers.find(({ cstate }) => cstate === HostState.active) ?? signers[0];
   if (signer?.cstate !== HostState.active) {
-    const which = signer ? `"${signer.peer.name}"` : "the host that began the cluster by virtxd init";
-    throw new VirtxError("unavailable", `${which}, which has the cluster's authority, is not active`);
+    const which = signer ? `"${signer.peer.name}"` : "the CA host";
+    throw new VirtxError("unavailable", `${which}, which has the cluster CA, is not active`);
   }
   return await client.askJson(signer.peer, { ...request, timeoutMs: TIMEOUT_MS });
 }

@@ -37,7 +37,7 @@ export function readClientCertificate(text: string): ClientCertificate {
   const x509 = parse(pem);
   // For earlier versions, the runtime does not check whether a client has the key.
   if (!isVersion3(x509)) throw invalid("must be of version 3 of X.509, which has extensions");
-  if (isOfCluster(pem)) throw invalid("must not be from the authority of a cluster's hosts");
+  if (isOfCluster(pem)) throw invalid("must not be from the CA of a cluster's hosts");
   return { fingerprint: fingerprintOf(x509), validUntil: Date.parse(x509.validTo) };
 }
 
@@ -54,9 +54,9 @@ export function readClientAuthorities(text: string, ofHosts: string): TrustedAut
   for (const pem of authorities) {
     const { ca, publicKey } = parse(pem);
     if (isOfCluster(pem) || hostKeys.some((key) => key.equals(publicKey))) {
-      throw invalid("must not have the authority of a cluster's hosts, whose certificates open libvirt");
+      throw invalid("must not have the CA of a cluster's hosts, whose certificates open libvirt");
     }
-    if (!ca) throw invalid("must have only certificates of authorities (CA:TRUE)");
+    if (!ca) throw invalid("must have only certificates of CAs (CA:TRUE)");
   }
   return new TrustedAuthorities(authorities.join(""));
 }

@@ -34,5 +34,5 @@ export function toQemuCredentials(
   } catch (cause) {
     throw new VirtxError("invalid", "QEMU's certificate is damaged", { cause });
   }
-  throw new VirtxError("invalid", "QEMU's certificate, its key, its authority and the cluster do not match");
+  throw new VirtxError("invalid", "QEMU's certificate, its key, its CA and the cluster do not match");
 }

@@ -61,7 +61,7 @@ export class Renewal {
     const { credentials, address, clock, health, log } = this.#o;
     const isReplaced = authorities !== undefined && !follows(credentials.current, authorities);
     const because = reasonToRenew(credentials.current, address(), clock()) ??
-      (isReplaced ? "the cluster's authority is being replaced" : undefined);
+      (isReplaced ? "the cluster CA is being rotated" : undefined);
     if (because !== undefined) {
       try {
         await this.#renew();
@@ -155,6 +155,6 @@ function requireValid({ issued, validFrom, validUntil }: Credentials, now: numbe
   const minutes = Math.round(Math.abs(issued - now) / 60_000);
   throw new VirtxError(
     "unavailable",
-    `the clocks of this host and of the one with the cluster's authority differ by ${minutes} min`,
+    `the clocks of this host and of the CA host differ by ${minutes} min`,
   );
 }

@@ -110,7 +110,11 @@ export function obstacleOf(
     return { code: "anti_affinity", message, ...soft };
   }
   if (rule === "affinity" && penalty !== Infinity) {
-    return { code: "affinity", message: `it has no room for the rest of affinity group "${name}"`, ...soft };
+    return {
+      code: "affinity",
+      message: `it has no capacity for the rest of affinity group "${name}"`,
+      ...soft,
+    };
   }
   const others = [...group.byHost].flatMap(([other, members]) => other === host ? [] : [...members]);
   const message = `another host has ${namesOf(others)} of affinity group "${name}"`;

@@ -172,7 +172,7 @@ export class Placement {
     const load = loadWith(slot.usage, vm);
     if (penalty === Infinity) return { host, name, fits: false, obstacles, load };
     obstacles.push(...overload(load));
-    if (isPrototype) obstacles.push({ code: "prototype", message: "it runs the prototype", soft: true });
+    if (isPrototype) obstacles.push({ code: "prototype", message: "it runs openSUSE/virtx", soft: true });
     return { host, name, fits: true, obstacles, load, ...penalty > 0 && { penalty } };
   }
 

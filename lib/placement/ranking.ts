@@ -45,7 +45,7 @@ export function loadWith(usage: Usage, { memoryMiB, hugepages, mhz = 0 }: Demand
 /** The soft obstacle of a host with this load, if another host should be preferred. */
 export function overload(load: number): MigrationObstacle[] {
   if (load <= OVERLOADED) return [];
-  const message = `its load would be ${Math.round(100 * load)} %; a host with more room is preferred`;
+  const message = `its load would be ${Math.round(100 * load)} %; a host with more capacity is preferred`;
   return [{ code: "overloaded", message, soft: true }];
 }
 

@@ -102,7 +102,7 @@ async function declareGone({ tree, host, earlier, request, out }: {
   const leases = await OldLeases.read(tree);
   await requireNoLife({ tree, found, leases, addresses }, new Report(out));
   const names = sanitize(listed(found.hosts.map(({ name }) => name)));
-  if (!await request.confirm(`No old host shows a sign of life. Are ${names} off, and gone for good?`)) {
+  if (!await request.confirm(`No old host shows a heartbeat. Are ${names} off, and gone permanently?`)) {
     return undefined;
   }
   // The question may have waited for long.
@@ -133,10 +133,10 @@ async function show({ hosts, vms, unfinished }: Survey, hasBackup: boolean, out:
     out.line(await new Printer(out, { kind: "wide" }, true).table({ columns: VM_COLUMNS }, vms));
   }
   if (unfinished > 0) {
-    out.line(`Changes and migrations that were under way, and stay unfinished: ${unfinished}`);
+    out.line(`Changes and migrations that were in progress, and stay unfinished: ${unfinished}`);
   }
   if (hasBackup) return;
-  out.line("Without --restore and a file of virtx cluster backup, the cluster gets a new authority:");
+  out.line("Without --restore and a file of virtx cluster backup, the cluster gets a new CA:");
   out.line("its tokens and secrets end, and VMs with LUNs or devices of a host have to be defined by hand.");
 }
 

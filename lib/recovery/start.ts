@@ -27,7 +27,7 @@ export async function startRecovered(report: Report): Promise<boolean> {
     withLocalCluster(async (cluster) => {
       const plan = await readPlan(tree);
       if (!plan?.isPrepared) {
-        throw new VirtxError("conflict", "No recovery is under way: virtxd recover begins one");
+        throw new VirtxError("conflict", "No recovery is in progress: virtxd recover begins one");
       }
       const left = new Map(
         plan.vms.filter(({ ran, policy }) => ran || policy).map((vm) => [vm.uuid, vm]),

@@ -53,7 +53,7 @@ export class SignsOfLife {
 
   /** The hosts that have ever given a sign. It writes nothing. */
   async hosts(): Promise<readonly string[]> {
-    return await onStorage("Cannot list the signs of life", () => this.#signs.names());
+    return await onStorage("Cannot list the heartbeats", () => this.#signs.names());
   }
 
   /** Removes the sign of a host that is gone. A copy of the storage may show it as a new one. */

@@ -18,7 +18,7 @@ export function volumePoolRecords(tree: Tree): VolumePoolRecords {
       ready: z.boolean(),
       changing: z.string().refine(isUuid).optional(),
     }),
-    called: "the pools of volumes",
+    called: "the LVM pools",
   });
   const keyOf = (name: string) => poolId(volumePoolPath(name));
   return {

@@ -106,7 +106,7 @@ export class ClusterFacts {
 
   async #survey(host: string, body: SurveyQuestion): Promise<Survey> {
     const { hostUuid, own, others } = this.#o;
-    if (others.isPrototype(host)) throw new VirtxError("unimplemented", "it runs the prototype");
+    if (others.isPrototype(host)) throw new VirtxError("unimplemented", "it runs openSUSE/virtx");
     if (host !== hostUuid) {
       const answer = await others.ask(host, {
         method: "POST",

@@ -108,7 +108,7 @@ export class ClusterSecrets implements AsyncDisposable {
       const enrolling = awaitedLater(this.#enrolments.run("own"));
       if (await settlesWithin(ENROL_MS, enrolling)) {
         await enrolling.catch((error) => why = errorMessage(error));
-      } else why = "the host with the cluster's authority does not answer";
+      } else why = "the CA host does not answer";
     }
   }
 

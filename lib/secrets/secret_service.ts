@@ -86,11 +86,9 @@ export class SecretService {
     const lacking = this.#lacking().map(({ def }) => def.name);
     const warnings = [
       lacking.length > 0 &&
-      `${
-        listed(lacking)
-      } cannot decrypt it yet; a host gets it when it reaches the one with the cluster's authority`,
+      `${listed(lacking)} cannot decrypt it yet; a host gets it when it reaches the CA host`,
       users.length > 0 &&
-      `guests that run keep the earlier value until they migrate or start again: ${listed(users)}`,
+      `running guests keep the earlier value until they migrate or start again: ${listed(users)}`,
     ].filter(Boolean);
     return warnings.length === 0 ? undefined : warnings.join("; ");
   }

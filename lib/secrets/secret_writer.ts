@@ -90,7 +90,7 @@ export class SecretWriter {
 
   /** Makes this host a reader, and encrypts the values for the present authority if it is a new one. */
   async renew(): Promise<void> {
-    await this.#change("Cannot encrypt the secrets anew", (opened) => {
+    await this.#change("Cannot re-encrypt the secrets", (opened) => {
       readable(opened.values);
       return opened;
     });
@@ -149,6 +149,6 @@ function readable(values: Opened["values"]): ReadonlyMap<string, string> {
   if (values !== undefined) return values;
   throw new VirtxError(
     "conflict",
-    "the host with the cluster's authority has lost the key of the secrets: delete all of them, and set them again",
+    "the CA host has lost the key of the secrets: delete all of them, and set them again",
   );
 }

@@ -105,7 +105,7 @@ export class SerfAgent implements AsyncDisposable {
   }
 
   stats(): Promise<AgentStats> {
-    return this.#ask("get the Serf agent's figures", (connection) => connection.call(STATS));
+    return this.#ask("get the Serf agent's metrics", (connection) => connection.call(STATS));
   }
 
   /** Returns the member that represents this agent. */

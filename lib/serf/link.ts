@@ -111,8 +111,10 @@ export class Link implements AsyncDisposable {
 
   #announceLoss(reason: string): void {
     const { log, emit } = this.#options;
-    this.#lost = new VirtxError("unavailable", `the Serf agent is away: ${reason}`, { retryAfterS: 5 });
-    log.warn("the Serf agent is away", { reason });
+    this.#lost = new VirtxError("unavailable", `the Serf agent is unreachable: ${reason}`, {
+      retryAfterS: 5,
+    });
+    log.warn("the Serf agent is unreachable", { reason });
     emit({ kind: "disconnected", reason });
   }
 
@@ -130,7 +132,7 @@ export class Link implements AsyncDisposable {
         return connection;
       } catch (error) {
         if (signal.aborted) return undefined;
-        logFailure(log, "debug", "the Serf agent is still away", error);
+        logFailure(log, "debug", "the Serf agent is still unreachable", error);
       }
     }
   }

@@ -18,11 +18,11 @@ export function serveHelp(): string {
     "Usage: virtxd [serve] [options]\n",
     section("A single host", [["virtxd install", "Make virtxd a service of this host, without a cluster."]]),
     section("Secure clusters", [
-      ["virtxd init", "Begin a cluster with this host: keys, Serf, configuration and service."],
+      ["virtxd init", "Create a cluster with this host: keys, Serf, configuration and service."],
       ["virtxd join <token> <address>", "Add this host. virtx host invite prints the whole command."],
-      ["virtxd leave", "Take this host out of its cluster for good."],
-      ["virtxd recover", "Take over the storage of a cluster whose hosts are all lost."],
-      ["virtxd doctor", "Say what is wrong with this host and its cluster, and how to correct it."],
+      ["virtxd leave", "Take this host out of its cluster permanently."],
+      ["virtxd recover", "Disaster recovery: take over the storage of a cluster whose hosts are all lost."],
+      ["virtxd doctor", "Diagnose this host and its cluster, and suggest fixes."],
     ]),
     paragraph(
       "The same executable is the client; virtxd help lists its commands. Through a link named virtx it is only " +
@@ -57,7 +57,7 @@ export function serveHelp(): string {
       ],
       [
         "/var/lib/virtxd/pki",
-        "the certificate and the keys of this host and, on the first host, the cluster's authority: keep a copy",
+        "the certificate and the keys of this host and, on the CA host, the cluster CA: keep a copy",
       ],
       ["/var/lib/virtxd/access.json", "who has access to the cluster, as this host knew it last"],
       ["/var/lib/virtxd/seen-*.json", "how new the signed records on shared storage were"],
@@ -71,9 +71,9 @@ export function serveHelp(): string {
         "/var/lib/virtxd/trash-secrets",
         "definitions with passwords of VMs in the trash; only root can read them",
       ],
-      ["/var/lib/virtxd/mappings", "the devices and directories that guests may get of this host"],
+      ["/var/lib/virtxd/mappings", "resource mappings for passthrough"],
       ["/var/lib/virtxd/dumps", "the memory of guests that virtx vm dump has written"],
-      ["/var/lib/virtxd/audit", "who changed what on this host; virtx audit reads it"],
+      ["/var/lib/virtxd/audit", "the audit log of this host; virtx audit reads it"],
       ["/var/lib/virtxd/drain", "the last drain of this host: which VMs virtx host resume brings back"],
       ["/var/cache/virtxd", "the runtime, if the executable is a self-extracting one"],
       [
@@ -93,14 +93,14 @@ export function serveHelp(): string {
       ["0", "stopped by a signal"],
       ["64", "wrong usage"],
       ["69", "libvirt, /vms or an address to listen at is not available"],
-      ["70", "a defect of virtxd; the log has the details"],
+      ["70", "an internal error in virtxd; the log has the details"],
       ["73", "the executable found no place to unpack itself"],
       ["77", "not enough rights"],
       ["78", "wrong configuration"],
     ]),
     section("Examples", [
       ["virtxd --libvirt-uri test:///default", "Try the API without a hypervisor."],
-      ["virtxd --listen 0.0.0.0:8080 --insecure", "Serve a trusted network, as hosts of the prototype do."],
+      ["virtxd --listen 0.0.0.0:8080 --insecure", "Serve a trusted network, as openSUSE/virtx hosts do."],
       ["virtxd vm list", "Use the client. The API is described at /docs."],
       ["virtxd --check-config", "Show the settings that a restart would use."],
     ]),

@@ -214,7 +214,7 @@ async function askLibvirt(uri: string): Promise<LibvirtHost> {
   const [capabilities, name] = await Promise.all([hypervisor.capabilities(), hypervisor.hostname()]);
   const { uuid } = parseCapabilities(capabilities).host;
   if (uuid !== undefined) return { uuid, name };
-  throw new VirtxError("unavailable", `libvirt at ${uri} does not tell the UUID of this host`);
+  throw new VirtxError("unavailable", `libvirt at ${uri} does not report the UUID of this host`);
 }
 
 /** @throws VirtxError unavailable */

@@ -92,7 +92,7 @@ async function restore(tools: SetupTools, { authority, issued, rotation, access 
   if (own !== undefined && own.certificate !== authority.certificate) {
     throw new VirtxError(
       "conflict",
-      `This host has another authority than the backup. If the cluster has replaced it, move ${file.path} away`,
+      `This host has another CA than the backup. If the cluster has replaced it, move ${file.path} away`,
     );
   }
   if (own !== undefined) return;
@@ -113,7 +113,7 @@ async function restore(tools: SetupTools, { authority, issued, rotation, access 
   }
   await files.remember(file.path);
   await file.write(authority);
-  report.step("wrote", file.path, "the cluster's authority, from the backup");
+  report.step("wrote", file.path, "the cluster CA, from the backup");
   await fault("restored");
 }
 
@@ -152,8 +152,8 @@ async function authorityOf(
     await files.remove(SERF_FILES.keyring); // hosts of an earlier cluster have its keys
     await files.remember(file.path);
     await file.write(authority);
-    report.step("wrote", file.path, "the cluster's authority");
-  } else report.step("kept", file.path, "the cluster's authority");
+    report.step("wrote", file.path, "the cluster CA");
+  } else report.step("kept", file.path, "the cluster CA");
   await fault(file.path);
 
   const cluster = clusterOf(authority.certificate);
@@ -162,9 +162,9 @@ async function authorityOf(
   if (mark.cluster !== cluster) {
     throw new VirtxError(
       "conflict",
-      `The storage at /vms belongs to the cluster that ${mark.host} (${mark.address}) began. To add this host to it, ` +
-        `type virtx host invite there, and here the command that it prints. If that cluster is gone for good, ` +
-        `remove ${MARK_PATH}`,
+      `The storage at /vms belongs to the cluster that ${mark.host} (${mark.address}) began. To add this ` +
+        "host to it, type virtx host invite there, and here the command that it prints. If that cluster is " +
+        `gone permanently, remove ${MARK_PATH}`,
     );
   }
   if (!wasClaimed) undoLast(() => releaseStorage(cluster));
@@ -195,13 +195,13 @@ async function certify(
 
 async function explain({ address, program }: HostPlan, isStarted: boolean, report: Report): Promise<void> {
   const authority = await new AuthorityFile(PKI_DIRECTORY).read();
-  if (authority === undefined) throw new TypeError("The authority has gone");
+  if (authority === undefined) throw new TypeError("The CA has gone");
   const secret = await new Invitations(`${PKI_DIRECTORY}/invitations`, systemClock).create();
   const token = formatJoinToken({ secret, fingerprint: fingerprintOf(authority.certificate) });
   report.line();
   if (isStarted) report.line("The cluster runs, with this host in it: virtx host list");
   else report.manualStart(program);
-  report.line("Root needs nothing else here. From elsewhere people and programs need a token:");
+  report.line("Root needs nothing else here. From elsewhere users and programs need a token:");
   report.line("virtx token create NAME");
   report.line();
   report.line("Save what only this host has: virtx cluster backup FILE. Without it and this host");

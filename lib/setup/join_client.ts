@@ -50,7 +50,7 @@ export async function findAuthority(at: SocketAddress, fingerprint: Uint8Array):
   if (certificate !== certificates[0]) { // the one that signs, and so also the certificate of that host
     throw new VirtxError(
       "denied",
-      "The cluster has got a new authority since the token was made: virtx host invite there makes another one",
+      "The cluster has got a new CA since the token was made: virtx host invite there makes another one",
     );
   }
   return { certificate, now };

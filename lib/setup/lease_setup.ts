@@ -109,7 +109,7 @@ function doesNotRun(service: string): VirtxError {
 export async function removeLeases({ files, report, systemd, fault }: SetupTools): Promise<void> {
   await files.remove(USED_LEASES);
   if (await isInLockspace() && !await leaveLockspace()) {
-    throw new VirtxError("unavailable", "sanlock cannot leave the lockspace: /var/log/sanlock.log tells why");
+    throw new VirtxError("unavailable", "sanlock cannot leave the lockspace: /var/log/sanlock.log shows why");
   }
   if (await readIfAny(SANLOCK_DROP_IN) === undefined) return;
   for (const path of [...Object.keys(LIBVIRT_SETTINGS).reverse(), SANLOCK_SETTINGS]) {

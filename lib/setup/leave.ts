@@ -76,9 +76,9 @@ async function requireSigner(
   throw new VirtxError(
     "conflict",
     isFirst
-      ? "This host has the cluster's authority, without which no host can join. Hand it over first: type " +
-        "virtx cluster backup FILE here, virtxd init --restore FILE on another host, and then this again"
-      : "The first host of the cluster is away, and only that can end the certificate of this one. Start it",
+      ? "This host has the cluster CA, without which no host can join. Hand it over first: type virtx " +
+        "cluster backup FILE here, virtxd init --restore FILE on another host, and then this again"
+      : "The CA host is unreachable, and only it can revoke this host's certificate. Start it",
   );
 }
 

@@ -74,7 +74,7 @@ export async function secureCluster(report: Report, signal: AbortSignal): Promis
   });
   report.line(`The cluster is secure, and all ${count} hosts are active`);
   report.line();
-  report.line("Root needs nothing else on any of them. From elsewhere people and programs need a token:");
+  report.line("Root needs nothing else on any of them. From elsewhere users and programs need a token:");
   report.line("virtx token create NAME");
   report.line();
   report.line("Save what only this host has: virtx cluster backup FILE");

@@ -20,7 +20,7 @@ export function setupHelp(command: SetupCommand): string {
 
 const RESTORE = [
   "--restore <file>",
-  "Take over the part of a first host that is lost, by a backup of virtx cluster backup.",
+  "Replace a lost CA host, from a file of virtx cluster backup.",
 ] as const;
 
 const RECOVER_OPTIONS = [
@@ -82,7 +82,7 @@ const HELP: Readonly<
     "--start. Both steps can be repeated.",
     [
       ["virtxd recover --restore cluster.backup", "On the first new host. Let the others join afterwards."],
-      ["virtxd recover --start", "When all hosts are there, and you have looked at the VMs."],
+      ["virtxd recover --start", "When all hosts are there, and you have checked the VMs."],
     ],
   ],
   install: [
@@ -93,9 +93,9 @@ const HELP: Readonly<
   ],
   leave: [
     "virtxd leave",
-    "Takes this host out of its cluster for good: the others refuse its certificate, and do not list it any more. " +
-    "It must not have VMs. Afterwards it is as before virtxd join, and can join again. If it fails, the host is " +
-    "still a member.",
+    "Takes this host out of its cluster permanently: the others refuse its certificate, and do not list it " +
+    "any more. It must not have VMs. Afterwards it is as before virtxd join, and can join again. If it " +
+    "fails, the host is still a member.",
     [["virtxd leave", "On the host that is to leave."]],
   ],
 };

@@ -44,7 +44,7 @@ export class ArrivingDisks {
   async isUnfinished(path: string, vm?: string): Promise<boolean> {
     const { tree, pools } = this.#o;
     if (!pools.isLocal(path)) return false;
-    return await onStorage(`Cannot look at disk "${path}"`, async () => {
+    return await onStorage(`Cannot inspect disk "${path}"`, async () => {
       const name = nameBelowRoot(path), { directory, base } = splitName(name);
       if ((await tree.missing(directory)).length > 0) return false;
       const seconds = (await tree.files.names(tree.at(directory)))

@@ -225,7 +225,7 @@ export class BackupStore {
   async plan(vm: string, pool: string, now: number): Promise<BackupPlace> {
     const { tree, pools } = this.#o;
     if (!this.#pools.includes(pool)) {
-      throw new VirtxError("no_such_pool", `this host has no pool of files at ${pool}`);
+      throw new VirtxError("no_such_pool", `this host has no file pool at ${pool}`);
     }
     await pools.requireRight(`${IMAGES_ROOT}/${rootIn(pool)}`);
     const names = await Promise.all(this.#pools.map((one) => tree.directories(`${rootIn(one)}/${vm}`)));

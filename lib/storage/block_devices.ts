@@ -184,7 +184,7 @@ export class BlockDevices implements DiskSource {
     if (name !== undefined) return name;
     throw new VirtxError(
       "conflict",
-      "it has no world-wide name, so nobody can tell whether other hosts use it",
+      "it has no WWN, so nobody can tell whether other hosts use it",
     );
   }
 
@@ -208,7 +208,7 @@ export class BlockDevices implements DiskSource {
       return device;
     } catch (error) {
       if (errnoCode(error) !== "EBUSY") throw error;
-      const why = "a program or the kernel of this host holds it; fuser and lsblk may tell which";
+      const why = "a program or the kernel of this host holds it; fuser and lsblk may show which";
       throw new VirtxError("conflict", why, { cause: error });
     }
   }

@@ -158,7 +158,7 @@ export class Creation {
     if (!await this.#files.lstat(other)) return false;
     const [one, two] = await Promise.all([this.#files.identity(path), this.#files.identity(other)]);
     if (!one || !two) {
-      throw new VirtxError("storage", `cannot tell whether "${other}" is the file that was created`);
+      throw new VirtxError("storage", `cannot determine whether "${other}" is the file that was created`);
     }
     return one.device === two.device && one.inode === two.inode;
   }

@@ -41,7 +41,7 @@ export class ImageFiles {
   async markAt(path: string): Promise<FileMark> {
     const identity = await this.#files.identity(path);
     if (identity === undefined) {
-      throw new VirtxError("storage", "the storage does not tell which file it is");
+      throw new VirtxError("storage", "the storage does not report which file it is");
     }
     return markOf(identity);
   }

@@ -90,7 +90,7 @@ export class IscsiDisks implements DiskSource {
   refusal(path: string, { name }: SeenLun): string | undefined {
     const { portal } = addressOf(path);
     if (name === undefined) {
-      return "the LUN has no world-wide name (NAA or EUI), by which hosts could tell it from others";
+      return "the LUN has no WWN (NAA or EUI), by which hosts could tell it from others";
     }
     if (!this.portals.includes(portal)) return portalRefusal(portal);
     if (this.#o.allowed.has(path, () => name)) return undefined;
@@ -124,7 +124,9 @@ export class IscsiDisks implements DiskSource {
   async look(path: string, initiator?: string): Promise<SeenLun> {
     const { lun, ...peer } = addressOf(path);
     const [found] = (await this.luns(peer, [lun], initiator)).values();
-    if (typeof found !== "object") throw new VirtxError("conflict", found ?? "the target has told nothing");
+    if (typeof found !== "object") {
+      throw new VirtxError("conflict", found ?? "the target has reported nothing");
+    }
     this.#seen.set(path, found);
     return found;
   }

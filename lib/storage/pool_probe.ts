@@ -113,7 +113,7 @@ export class PoolProbe implements Disposable {
     }
     if (pool.fault !== undefined) return { problems: [pool.fault.reason] };
     if (this.#open.has(check) || this.#open.size >= OPEN_MAX) {
-      return { problems: ["too many checks are under way on this host; try again in a few minutes"] };
+      return { problems: ["too many checks are in progress on this host; try again in a few minutes"] };
     }
     const token = crypto.randomUUID();
     const directory = checksIn(path);

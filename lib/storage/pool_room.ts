@@ -31,7 +31,7 @@ export class PoolRoom {
   /** The pool of an image, which need not exist yet. */
   async poolOf(path: string): Promise<string> {
     return await onStorage(
-      `Cannot tell on which file system "${path}" is`,
+      `Cannot determine on which file system "${path}" is`,
       () => this.#o.images.poolOf(splitName(nameBelowRoot(path)).directory),
     );
   }
@@ -51,7 +51,7 @@ export class PoolRoom {
    * How much space would become free if the trash of the pool was emptied, in MiB.
    */
   async reclaimableMiB(pool = ""): Promise<number> {
-    const entries = await onStorage("Cannot look at the trash", () => this.#o.trash.list());
+    const entries = await onStorage("Cannot inspect the trash", () => this.#o.trash.list());
     const inPool = entries.filter(({ info }) => info?.files.some((file) => file.pool === pool));
     return Math.floor(inPool.reduce((sum, { bytes }) => sum + bytes, 0) / (1 << 20));
   }

@@ -88,7 +88,7 @@ export class PoolWatch implements Disposable {
   constructor(options: PoolWatchOptions) {
     this.#o = options;
     const failed = (error: unknown) =>
-      logPeriodicFailure(options.log, "cannot look at the pools of files", error);
+      logPeriodicFailure(options.log, "cannot inspect the file pools", error);
     const look = () => inBackground(this.look().catch(failed));
     this.#looking = regularly(POOL_LOOK_MS, look);
     look();
@@ -201,7 +201,7 @@ export class PoolWatch implements Disposable {
       const below = path === SHARED_ROOT ? "ds" : `ds${path.slice(IMAGES_ROOT.length)}`;
       const found = await tree.files.fileSystem(tree.at(below));
       if (found === undefined) {
-        pool.fault = { health: "unusable", reason: `${path} does not tell its state` };
+        pool.fault = { health: "unusable", reason: `${path} does not report its state` };
         return;
       }
       pool.isReadOnly = found.readOnly;
@@ -256,8 +256,8 @@ export class PoolWatch implements Disposable {
   #strainOf(path: string, pool: Pool): readonly PoolWarning[] {
     if (pool.figures === undefined) return [];
     const { free, latency } = pool.figures;
-    const full = `${path} is full: ${free} MiB are free, and guests that need more are paused; make room, ` +
-      "for example with virtx trash empty --all";
+    const full = `${path} is full: ${free} MiB are free, and guests that need more are paused; free some ` +
+      "space, for example with virtx trash empty --all";
     const slow = `${path} is slow: it takes ${(latency / 1_000).toFixed(1)} s to answer`;
     return [
       ...isFull(pool.figures) ? [{ code: "full", message: full } as const] : [],
@@ -288,7 +288,7 @@ export class PoolWatch implements Disposable {
     for (const flaw of found) {
       this.#flaws.add(flaw);
       if (health.report(flaw, { reason: flaw, blocking: false })) {
-        log.warn("storage is mounted in a way that harms VMs; virtxd doctor tells what to type", { flaw });
+        log.warn("storage is mounted in a way that harms VMs; virtxd doctor shows what to type", { flaw });
       }
     }
     for (const flaw of this.#flaws) {

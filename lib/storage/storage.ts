@@ -307,10 +307,11 @@ export class Storage {
 
   /** Like {@link isOnSharedMount}, for the file to which symbolic links lead from a path, if there is one. */
   async leadsToSharedMount(path: string): Promise<boolean> {
-    return this.isOnSharedMount(path) || await onStorage(`Cannot tell where "${path}" leads`, async () => {
-      const place = await this.#files.realPath(this.#at(path));
-      return place !== undefined && this.isOnSharedMount(place);
-    });
+    return this.isOnSharedMount(path) ||
+      await onStorage(`Cannot determine where "${path}" leads`, async () => {
+        const place = await this.#files.realPath(this.#at(path));
+        return place !== undefined && this.isOnSharedMount(place);
+      });
   }
 
   /**
@@ -450,7 +451,7 @@ export class Storage {
    * gone.
    */
   async modifiedAt(path: string): Promise<number | undefined> {
-    const what = `Cannot tell when "${path}" was written to`;
+    const what = `Cannot determine when "${path}" was written to`;
     return (await onStorage(what, () => this.#files.lstat(this.#at(path))))?.modifiedAt;
   }
 
@@ -571,7 +572,7 @@ export class Storage {
   /** How much of a disk that is being provisioned has been written so far, in MiB. */
   async writtenMiB(created: CreatedDisk): Promise<number> {
     return await onStorage(
-      `Cannot look at disk "${created.path}"`,
+      `Cannot inspect disk "${created.path}"`,
       async () => (await this.#creator(created.path)).writtenMiB(created),
     );
   }

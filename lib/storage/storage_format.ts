@@ -20,8 +20,8 @@ export function formatFlaw(content: Uint8Array | undefined, host: string): strin
   if (content === undefined) return undefined;
   const [, digits] = NUMBER.exec(new TextDecoder().decode(content)) ?? [];
   if (digits === undefined) {
-    return `has no format number in it, so that host ${host} cannot tell whether it may change anything: ` +
-      `write ${STORAGE_FORMAT} into it, unless a later version of virtxd has raised it`;
+    return `has no format number in it, so that host ${host} cannot determine whether it may change ` +
+      `anything: write ${STORAGE_FORMAT} into it, unless a later version of virtxd has raised it`;
   }
   const format = Number(digits);
   if (format <= STORAGE_FORMAT) return undefined;

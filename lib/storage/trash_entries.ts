@@ -189,7 +189,7 @@ export class TrashEntries {
     try {
       await this.#files.write(probe, new Uint8Array(1), INFO_MODE);
       const identity = await this.#files.identity(probe);
-      if (identity === undefined) throw new VirtxError("storage", "the storage does not tell the time");
+      if (identity === undefined) throw new VirtxError("storage", "the storage does not report the time");
       return Number(identity.modified / 1_000_000n);
     } finally {
       await this.#files.unlink(probe);

@@ -95,7 +95,7 @@ export class VolumeMappings {
     if (!this.#exists(name)) return;
     const { stderr } = await runTool(DMSETUP, ["remove", "--retry", name]); // udev opens it now and then
     if (!this.#exists(name)) return;
-    const why = `something on this host has /dev/mapper/${name} open; fuser and lsblk may tell what`;
+    const why = `something on this host has /dev/mapper/${name} open; fuser and lsblk may show what`;
     throw new VirtxError("disk_in_use", `${why}. dmsetup says: ${stderr.split("; ")[0]}`);
   }
 

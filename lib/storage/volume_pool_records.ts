@@ -30,5 +30,5 @@ export interface VolumePoolRecords {
 export const NO_VOLUME_POOLS: VolumePoolRecords = {
   find: () => Promise.resolve(undefined),
   all: () => Promise.resolve([]),
-  change: () => Promise.reject(new VirtxError("unimplemented", "this storage has no pools of volumes")),
+  change: () => Promise.reject(new VirtxError("unimplemented", "this storage has no LVM pools")),
 };

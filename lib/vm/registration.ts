@@ -211,7 +211,7 @@ export class Registration {
     const copies = await arriving.unfinishedOf(uuid, disksOf(xml) ?? []);
     for (const path of copies) await arriving.keep(uuid, path);
     if (copies.length === 0) return;
-    control?.warn(`its migration was not settled; its source may have later data of ${copies.join(", ")}`);
+    control?.warn(`its migration was not recovered; its source may have later data of ${copies.join(", ")}`);
   }
 
   /** @throws VirtxError conflict: the VM's host was lost while it copied a disk to this one */

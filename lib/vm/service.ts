@@ -432,7 +432,7 @@ export class VmService implements VmUseCases, MigrationTargetUseCases, AsyncDisp
    * @throws VirtxError why they cannot be settled yet
    */
   async settle(uuid: string): Promise<void> {
-    const verb = "settle what is half done with";
+    const verb = "recover the interrupted change of";
     await this.#work.exclusively(uuid, verb, () => this.#settlement.settle(uuid, verb));
   }
 

@@ -74,7 +74,7 @@ export class VmDetails {
 
   /** Why libvirt does not return a definition, as far as is known without asking it. */
   #whyUntold(uuid: string): string {
-    const what = "libvirt does not tell it now";
+    const what = "libvirt does not report it now";
     try {
       this.#o.hypervisor.requireAnswers(uuid);
       return `${what}; try again when the VM's migration or other work has ended`;

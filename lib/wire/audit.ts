@@ -24,9 +24,9 @@ export const AuditEntrySchema = z.object({
 });
 
 export const AuditListSchema = z.object({
-  host: Uuid.openapi({ description: "The host whose trail it is" }),
+  host: Uuid.openapi({ description: "The host whose log it is" }),
   items: z.array(AuditEntrySchema).openapi({ description: "Newest first" }),
-  flaw: text("Where the trail was changed afterwards. Missing if it was not, or was not checked").optional(),
+  flaw: text("Where the log was changed afterwards. Missing if it was not, or was not checked").optional(),
 }).openapi("AuditList");
 
 export type AuditEntry = z.DataOf<typeof AuditEntrySchema>;

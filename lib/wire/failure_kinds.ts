@@ -42,7 +42,7 @@ const KINDS: Readonly<Record<ErrorKind, Fault>> = {
 /** Failures before any operation is known. */
 export const HTTP_FAULTS = {
   body_incomplete: { status: 400, title: "The request body is not complete" },
-  client_gone: { status: 400, title: "The client went away" },
+  client_gone: { status: 400, title: "The client disconnected" },
   no_such_path: { status: 404, title: "There is no such path" },
   method_not_allowed: { status: 405, title: "The path does not have this method" },
   body_too_slow: { status: 408, title: "The request body did not arrive in time" },

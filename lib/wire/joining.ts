@@ -57,10 +57,10 @@ export type JoinRequest = z.DataOf<typeof JoinRequestSchema>;
 
 export const HostCertificatesSchema = z.object({
   certificate: text("The host's certificate, as PEM"),
-  trusted: text("The certificates of the cluster's authorities, as PEM"),
+  trusted: text("The certificates of the cluster's CAs, as PEM"),
   qemu: z.object({
     certificate: text("The certificate of its QEMU processes, as PEM"),
-    trusted: text("The certificate of their authority, as PEM"),
+    trusted: text("The certificate of their CA, as PEM"),
   }),
 }).openapi("HostCertificates");
 

@@ -20,12 +20,16 @@ const valuesFor = (role: string) =>
 
 /** See OidcSettings. */
 export const OidcSchema = z.strictObject({
-  issuer: issuerUrl("The URL of the issuer, exactly as in its tokens", "https://id.example.org/main"),
+  issuer: issuerUrl(
+    "The issuer URL of the identity provider, exactly as in its tokens",
+    "https://id.example.org/main",
+  ),
   keys: issuerUrl(
-    "Where the issuer has its public keys: `jwks_uri` in its metadata. Hosts connect to this URL alone",
+    "Where the identity provider has its public keys: `jwks_uri` in its metadata. Hosts connect to this " +
+      "URL alone",
     "https://id.example.org/main/keys",
   ),
-  client: short("The id that virtx has at the issuer. Tokens have to be made for it", "virtx"),
+  client: short("The client id at the identity provider. Tokens must be issued for it", "virtx"),
   claim: short("The claim that decides the role", "groups"),
   roles: z.strictObject({
     viewer: valuesFor("viewer"),
@@ -35,6 +39,6 @@ export const OidcSchema = z.strictObject({
 }).openapi("Oidc");
 
 export const OidcClientSchema = z.object({
-  issuer: text("The URL of the issuer"),
+  issuer: text("The issuer URL of the identity provider"),
   client: text("The id that virtx has there"),
 }).openapi("OidcClient");

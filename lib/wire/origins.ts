@@ -43,7 +43,7 @@ const VectorEntrySchema = z.object({
   ...stamp,
   count: int64("How many VMs it has"),
   doubted: z.boolean().optional().openapi({
-    description: "Set if the host was away, so that the state may be outdated",
+    description: "Set if the host was unreachable, so that the state may be outdated",
   }),
 });
 

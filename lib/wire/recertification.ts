@@ -10,20 +10,20 @@ const AUTHORITIES_MAX = 65_536;
 export const RecertificationSchema = z.object({
   phase: z.enum(["none", "trust", "renew", "forget"]).openapi({
     description:
-      "What all hosts have to do now: trust the new authority as well, get certificates of it, or " +
-      "forget the earlier one",
+      "What all hosts have to do now: trust the new CA as well, get certificates of it, or forget the " +
+      "earlier one",
   }),
   waiting: z.array(z.string()).openapi({ description: "Which hosts have not done that yet, and why" }),
-  signsFrom: timestamp("When the new authority signs the first certificate, if all hosts trust it by then"),
-  fingerprint: text("The SHA-256 of the new authority's certificate; empty if there is none"),
+  signsFrom: timestamp("When the new CA signs the first certificate, if all hosts trust it by then"),
+  fingerprint: text("The SHA-256 of the new CA's certificate; empty if there is none"),
 }).openapi("Recertification");
 export type RecertificationState = z.DataOf<typeof RecertificationSchema>;
 
 export const AuthoritiesSchema = z.object({
   authorities: z.string().max(AUTHORITIES_MAX).openapi({
     description:
-      "The certificates of all authorities that a host has to trust now, as PEM. That of the one " +
-      "which signs comes first",
+      "The certificates of all CAs that a host has to trust now, as PEM. That of the one which signs comes " +
+      "first",
   }),
 }).openapi("Authorities");
 

@@ -22,7 +22,7 @@ const PoolOnHostSchema = z.object({
   reason: text("Why it is not ok, or empty"),
   flaws: z.array(z.string()).openapi({ description: "Mount options that harm VMs, with the reason" }),
   warnings: z.array(PoolWarningSchema).optional().openapi({ description: "Missing if there are none" }),
-  client: text("What tells the host from other clients of an NFSv4 server").optional(),
+  client: text("What distinguishes the host from other clients of an NFSv4 server").optional(),
   source: text("What is mounted there; empty: nothing, or not known"),
   latency: int64("How long the pool took to answer the last look, milliseconds"),
   ts: timestamp("When that was"),
@@ -37,16 +37,16 @@ const PoolSchema = z.object({
       "directory of which that cannot be told; lun: a block device that VMs can have as a disk; lvm: a LUN with volumes",
   }),
   type: text("Type of the file system; of a LUN, block or iscsi").openapi({ example: "nfs4" }),
-  source: text("What is mounted; of a LUN, its world-wide name").openapi({ example: "filer:/vms" }),
+  source: text("What is mounted; of a LUN, its WWN").openapi({ example: "filer:/vms" }),
   capacity: int64("MiB. Missing if unknown").optional(),
   free: int64("MiB that are free. Missing if unknown").optional(),
   health: health.openapi({
     description:
-      "The worst that a host sees. silent: it does not answer; then the figures are the last known. " +
+      "The worst that a host sees. silent: it does not answer; then the metrics are the last known. " +
       "not_allowed: VMs may not use the LUN",
   }),
   latency: int64("How long it took to answer the last look, milliseconds"),
-  ts: timestamp("When the figures were measured"),
+  ts: timestamp("When the metrics were measured"),
   lease: int32("After how many seconds its NFSv4 server frees the locks of a lost host. Missing if unknown")
     .optional(),
   guard: z.enum(["lease", "host"]).optional().openapi({
@@ -80,12 +80,12 @@ export const PoolListSchema = z.object({
   items: z.array(PoolSchema).openapi({ description: "By path" }),
   luns: z.array(PoolSchema).default([]).openapi({
     description:
-      "The LUNs that VMs have or may have, and all that several hosts reach, by world-wide name. Their " +
-      "hosts are those that reach them, with the path there as source",
+      "The LUNs that VMs have or may have, and all that several hosts reach, by WWN. Their hosts are those " +
+      "that reach them, with the path there as source",
   }),
   // Earlier versions would refuse a list whose items have this kind.
   lvm: z.array(PoolSchema).default([]).openapi({
-    description: "The pools of volumes, by path. Their source is the world-wide name of their LUN",
+    description: "The LVM pools, by path. Their source is the WWN of their LUN",
   }),
   paused: z.array(z.object({
     vm: Uuid,

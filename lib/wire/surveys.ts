@@ -17,7 +17,7 @@ const Path = z.string().max(PATH_MAX_BYTES);
 const Count = z.int().min(0).max(INT32_MAX);
 const Net = z.object({
   name: Text,
-  nettype: enumeration("NetType", "What an interface connects to", NetType),
+  nettype: enumeration("NetType", "What a NIC connects to", NetType),
 });
 /** See model/needs.ts. Earlier versions neither send nor answer them. */
 const Needs = z.array(z.string().max(NEED_MAX)).max(NEEDS_MAX).optional();

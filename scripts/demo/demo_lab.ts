@@ -71,7 +71,7 @@ export async function beginCluster(lab: Lab): Promise<readonly DemoHost[]> {
     "Host virt1: virtx token create",
     () => giveAccess(lab.host("virt1"), `${ROOT}/${file}`),
   );
-  progress.note(`  ${file} gives curl that token, and the certificate of the cluster's authority`);
+  progress.note(`  ${file} gives curl that token, and the certificate of the cluster CA`);
   return lab.hosts.map((host) => ({
     host,
     rest: new Rest({ url: `https://${host.address}:${PORT}`, root: ROOT, access }),

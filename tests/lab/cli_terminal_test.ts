@@ -57,7 +57,7 @@ Deno.test("a live view is drawn in place at every size, whatever VMs are called,
         const away = await rowsAre(
           terminal,
           "why it may be old",
-          (shown) => /The server is\s+away/.test(shown.join("\n")) && count(shown, /Ctrl-C/) === 1,
+          (shown) => /The server is\s+unreachable/.test(shown.join("\n")) && count(shown, /Ctrl-C/) === 1,
         );
         assert.ok(!away.join("").includes("\\n"), away.join("\n"));
         // Drawn again and again: what stays is one picture.
@@ -70,7 +70,7 @@ Deno.test("a live view is drawn in place at every size, whatever VMs are called,
         const back = await rowsAre(
           terminal,
           "the server to be back",
-          (shown) => !/away/.test(shown.join("")) && isWhole(shown),
+          (shown) => !/unreachable/.test(shown.join("")) && isWhole(shown),
         );
         if (rows === 50) assert.equal(count(back, /poweroff|pow\w*…/), NAMES.length, back.join("\n"));
       });
@@ -109,10 +109,10 @@ Deno.test("when none of several servers answers, host top keeps its figures and 
   await terminal.shows(/^virt1 +active/m);
   await desk.away();
   await terminal.shows(
-    /^virt1 +active[^]*The server is away: No server answers:\n {2}http:\/\/127\.0\.0\.1:\d+: connection refused: nothing listens there\n {2}http:\/\/127\.0\.0\.1:2: connection refused/m,
+    /^virt1 +active[^]*The server is unreachable: No server answers:\n {2}http:\/\/127\.0\.0\.1:\d+: connection refused: nothing listens there\n {2}http:\/\/127\.0\.0\.1:2: connection refused/m,
   );
   await desk.serve();
-  await rowsAre(terminal, "the server to be back", (rows) => !/away/.test(rows.join("")));
+  await rowsAre(terminal, "the server to be back", (rows) => !/unreachable/.test(rows.join("")));
   await terminal.press("C-c");
   await terminal.shows(/Ctrl-C stops\.\s[^]*ready>/);
 });
@@ -152,7 +152,7 @@ Deno.test("a user who follows events is told once that the server is away, and o
     return /vm web1 is/.test(await terminal.screen()) || undefined;
   }, PATIENCE_MS);
   await desk.away();
-  await terminal.shows(/^The server is away: No server answers at .*nothing listens there$/m);
+  await terminal.shows(/^The server is unreachable: No server answers at .*nothing listens there$/m);
   await new Promise((resolve) => setTimeout(resolve, 2_000)); // some attempts, of which nothing is said
   await desk.serve();
   await terminal.shows(/^The server is back\.$/m);

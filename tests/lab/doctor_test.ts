@@ -28,8 +28,8 @@ const FILES: readonly Provocation[] = [
     "sed -i '/^WatchdogSec=/d' /etc/systemd/system/virtxd.service",
     /virtxd.service was written by another version of virtxd.* -> virtxd init/,
   ],
-  [`echo 'vnc_listen = "0.0.0.0"' >> /etc/libvirt/qemu.conf`, /use the screens .*has vnc_listen/],
-  [`echo 'spice_listen = "::"' >> /etc/libvirt/qemu.conf`, /use the screens .*has spice_listen/],
+  [`echo 'vnc_listen = "0.0.0.0"' >> /etc/libvirt/qemu.conf`, /use the VNC consoles .*has vnc_listen/],
+  [`echo 'spice_listen = "::"' >> /etc/libvirt/qemu.conf`, /use the VNC consoles .*has spice_listen/],
   [
     "sed -i 's/^host_uuid/#&/' /etc/libvirt/libvirtd.conf",
     /another UUID at its next start.* -> sed .*host_uuid = "[0-9a-f-]{36}".* \/etc\/libvirt\/libvirtd.conf/,
@@ -156,7 +156,7 @@ Deno.test("the doctor finds nothing on a healthy host, and names what is done to
     for (const host of [first, second]) await healthy(host);
     await until("the doctor to say so", async () => {
       const { code, stdout } = await first.run(["virtxd", "doctor"], { timeoutMs: 120_000 });
-      return (code === 0 && /^virt1 and its cluster are in order\.$/m.test(stdout)) || undefined;
+      return (code === 0 && /^virt1 and its cluster are healthy\.$/m.test(stdout)) || undefined;
     }, PATIENCE_MS);
   });
 
@@ -181,7 +181,7 @@ Deno.test("the doctor finds nothing on a healthy host, and names what is done to
     await tells(first, /The clock of virt2 is \d+ s behind this one/, "the clock", skewedClock(60_000));
     {
       await using _dark = await powerFailure(lab.lab, second);
-      await tells(first, /Host virt2 is not in order: .* -> start virt2/, "the host that is away");
+      await tells(first, /Host virt2 is degraded: .* -> start virt2/, "the host that is unreachable");
     }
     await healthy(first);
   });

@@ -138,7 +138,7 @@ Deno.test("a host that Serf forgets stays with its VMs until it is removed", asy
     assert.match(await desk.must("virtx host list"), /virt3 +gone/);
     assert.match(await desk.must("virtx host get virt3"), /gone: .*virtx host remove virt3/);
     assert.match(await desk.must("virtx vm list"), /web +unknown +virt3/);
-    assert.match(await desk.must("virtx vm get web"), /unknown: its host is away/);
+    assert.match(await desk.must("virtx vm get web"), /unknown: its host is unreachable/);
     assert.match((await desk.sh("virtx cluster status")).stdout, /Gone +virt3/);
     const verified = await desk.sh("virtx cluster verify");
     assert.deepEqual(

@@ -213,7 +213,7 @@ Deno.test("clients who take a VM's console from each other, over and over, do li
   await Promise.all([taker(), taker(), taker()]);
   assert.match(await host.exec(["virsh", "domstate", vm]), /running/);
   assert.equal(await host.exec(["cat", "/run/libvirtd.pid"]), libvirtd);
-  assert.doesNotMatch(daemon.process.output, /libvirt is away/);
+  assert.doesNotMatch(daemon.process.output, /libvirt is unreachable/);
   await until("all connections of consoles to be closed", async () => {
     const { connections } = await usage(daemon);
     return connections <= 5 || undefined;
@@ -250,7 +250,7 @@ Deno.test("libvirtd that stands still is noticed, answered for in bounded time, 
         status: answer.status,
         body: await answer.text(),
       }));
-      return status === 503 && body.includes("libvirt is away") || undefined;
+      return status === 503 && body.includes("libvirt is unreachable") || undefined;
     }, PATIENCE_MS);
     const known = await within(PROMPT_MS, "a look", daemon.json<Vm>("GET", `/vms/${vm}`));
     assert.equal(known.def.name, "idle");

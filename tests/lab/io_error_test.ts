@@ -25,7 +25,7 @@ Deno.test("a guest whose storage is full says so and that resuming it did not he
   await daemon.says("a guest is paused: a disk cannot be read or written");
   const both = /VMs "(full", "patient|patient", "full)" paused by an I\/O error: see to the storage/;
   await until("both to be reported", async () => both.test(await ready()) || undefined, 60_000);
-  assert.match(await desk.must("virtx vm get patient"), /Next +it is resumed when its storage is in order/);
+  assert.match(await desk.must("virtx vm get patient"), /Next +it is resumed when its storage is healthy/);
   await desk.shows("virtx vm get full", /no space is left/);
   assert.match(await desk.must("virtx vm get full"), /State +paused by an I\/O error/);
   await cluster.agreed();

@@ -67,7 +67,7 @@ Deno.test("while libvirt is away reads go on from memory and say so, changes wai
     daemon.json("POST", "/vms", { vmdef: { ...GUEST, name: "other" }, host: "" }),
     unavailable,
   );
-  await assert.rejects(daemon.json("GET", "/readyz"), /libvirt is away/);
+  await assert.rejects(daemon.json("GET", "/readyz"), /libvirt is unreachable/);
   assert.equal((await daemon.api.request("GET", "/healthz")).status, 200);
 
   // What happens meanwhile is not told by events: the guest ends.

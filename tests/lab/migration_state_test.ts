@@ -49,7 +49,7 @@ Deno.test("a migration takes along what libvirt stores of a VM on its host, or i
     await web.start();
     await here.exec(["virsh", "managedsave", vm]);
     await web.restsOn(1, Runstate.poweroff);
-    await refuses(/it has a saved memory; start it first, or drop that/, COLD);
+    await refuses(/it has a managed save image; start it first, or drop that/, COLD);
     await here.exec(["virsh", "managedsave-remove", vm]);
   });
 

@@ -65,11 +65,11 @@ async function health(cluster: LabCluster, observer: number): Promise<string> {
 async function told(desk: CliHost, reason: RegExp): Promise<void> {
   const status = await desk.sh("virtx cluster status");
   assert.equal(status.code, 1, status.stdout + status.stderr);
-  assert.match(status.stdout, /Not in order +virt2: /);
+  assert.match(status.stdout, /Degraded +virt2: /);
   assert.match(status.stdout, reason);
   const verify = await desk.sh("virtx cluster verify");
   assert.equal(verify.code, 1, verify.stdout + verify.stderr);
-  assert.match(verify.stdout + verify.stderr, /host virt2 is not in order: /);
+  assert.match(verify.stdout + verify.stderr, /host virt2 is degraded: /);
   const list = await desk.must("virtx host list -o wide");
   assert.match(list, reason);
   assert.match(await desk.must("virtx host get virt2"), reason);
@@ -86,7 +86,7 @@ async function allIsWell(cluster: LabCluster, desks: readonly CliHost[], vm: str
       const status = await desk.sh("virtx cluster status");
       return status.code === 0 ? status : undefined;
     }, SEEN_MS);
-    assert.doesNotMatch(stdout, /Not in order|Problem/);
+    assert.doesNotMatch(stdout, /Degraded|Problem/);
   }
   const [desk] = desks;
   await until("cluster verify to find nothing", async () => {
@@ -134,10 +134,10 @@ Deno.test("all hosts show everywhere what does not work on a host, and only as l
     for (const observer of OBSERVERS) {
       assert.match(
         await health(cluster, observer),
-        /"ready":true.*host virt2 is not in order: libvirt on it is away/,
+        /"ready":true.*host virt2 is degraded: libvirt on it is unreachable/,
       );
     }
-    await told(desk, /libvirt on it is away or hangs/);
+    await told(desk, /libvirt on it is unreachable or hangs/);
     assert.match(await desk.must("virtx host list"), /virt2 +active, libvirt away/);
     assert.match(await desk.must("virtx vm list"), /idle +unknown \(was running\) +virt2/);
     const refused = await desk.sh(`virtx vm pause ${vm}`);
@@ -170,7 +170,7 @@ Deno.test("all hosts show everywhere what does not work on a host, and only as l
     assert.equal((await here.sh("virtx cluster status")).code, 1);
     const verify = await here.sh("virtx cluster verify");
     assert.equal(verify.code, 1);
-    assert.match(verify.stderr, /Serf's agent on this host is away/);
+    assert.match(verify.stderr, /Serf's agent on this host is unreachable/);
     await lab.lab.boot(subject);
     await seen(cluster, undefined, cluster.numbers);
     await allIsWell(cluster, desks, vm);

@@ -45,7 +45,7 @@ Deno.test("VMs migrate to a host of the prototype and back, live and cold", asyn
     assert.ok(verdict);
     assert.ok(verdict.fits, JSON.stringify(verdict));
     const [told] = verdict.obstacles.filter(({ code }) => code === "prototype");
-    assert.match(told?.message ?? "", /runs the prototype.*disks.*bridge "br0"/);
+    assert.match(told?.message ?? "", /runs openSUSE\/virtx.*disks.*bridge "br0"/);
     assert.equal(told?.soft, true);
     const any = await dryRun(undefined);
     assert.deepEqual(any.map(({ host, fits }) => [host, fits]), [
@@ -61,7 +61,7 @@ Deno.test("VMs migrate to a host of the prototype and back, live and cold", asyn
     }, PATIENCE_MS);
     assert.match(
       status.replace(/\s+/g, " "),
-      /Not heeded by virt3 \(prototype\): the records of who has a VM or a disk, and the trash/,
+      /Ownership not enforced by virt3 \(prototype\): the records of who has a VM or a disk, and the trash/,
     );
   });
   await step("live to it", async () => {

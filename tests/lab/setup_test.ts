@@ -195,7 +195,7 @@ Deno.test("three new hosts become a cluster by a command each, and nobody gets i
   await step("a host leaves for good, and can join again", async () => {
     const { code, stderr } = await run(first, "virtxd", "leave");
     assert.equal(code, 5);
-    assert.match(stderr, /has the cluster's authority/);
+    assert.match(stderr, /has the cluster CA/);
     await must(
       second,
       ..."virtx vm create --name last --memory 64MiB --host virt3 --disk size=1MiB".split(" "),

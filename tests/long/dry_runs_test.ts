@@ -120,7 +120,7 @@ Deno.test("a dry run changes nothing, and is refused like its change", async (t)
   await step("snapshots and backups", async () => {
     await passesOnce(`POST ${vm}/snapshots`, { name: "a", memory: true }, /duplicate/);
     await fails(`POST ${vm}/snapshots/revert`, { name: "a" }, /wrong_state/);
-    await fails(`POST ${vm}/snapshots/forget`, null, /still has their layers/);
+    await fails(`POST ${vm}/snapshots/forget`, null, /still has their overlays/);
     await fails(`POST ${vm}/backups`, { pool: "/vms/ds/none" }, /no_such_pool/);
     const first = await passes(`POST ${vm}/backups`), second = await passes(`POST ${vm}/backups`);
     await fails(`DELETE ${vm}/backups?name=${first.answer.name}`, null, /builds on it/);

@@ -40,7 +40,7 @@ Deno.test("on a Debian with systemd, virtxd starts, is restarted, survives a reb
     await desk.must("systemctl restart libvirtd");
     await desk.shows(
       "journalctl -u virtxd -p warning -o cat",
-      /^\{.*"level":"warn","msg":"libvirt is away"/m,
+      /^\{.*"level":"warn","msg":"libvirt is unreachable"/m,
     );
     assert.doesNotMatch(await desk.must("journalctl -u virtxd -p warning -o cat"), /"level":"info"/);
   });

@@ -111,7 +111,7 @@ Deno.test("new hosts take over a copy of the storage after the loss of a site", 
     assert.equal(await guestsOn(new1, new2), 2);
     assert.equal((await heldLeases(new1)).length + (await heldLeases(new2)).length, 4);
     assert.match(await must(new1, "virtx ha status -o json"), /"priority": 7/);
-    assert.match(await refusal(new1, "virtxd recover --start"), /No recovery is under way/);
+    assert.match(await refusal(new1, "virtxd recover --start"), /No recovery is in progress/);
   });
 
   await step("an old host that returns, even to this storage, starts nothing", async () => {

@@ -136,7 +136,7 @@ Deno.test("VMs move within a secure cluster, whose hosts renew their certificate
       await virtx(one, "cluster", "recertify", "--now");
       await until(
         "virt2 to be waited for",
-        async () => /^New authority +all hosts are to trust .* virt2/m.test(await status(one)) || undefined,
+        async () => /^CA rotation +all hosts are to trust .* virt2/m.test(await status(one)) || undefined,
         TIMEOUT_MS,
         2_000,
       );
@@ -162,7 +162,7 @@ Deno.test("VMs move within a secure cluster, whose hosts renew their certificate
       }
       await until(
         "nothing to be left to do",
-        async () => !/^New authority/m.test(await status(two)) || undefined,
+        async () => !/^CA rotation/m.test(await status(two)) || undefined,
         TIMEOUT_MS,
         2_000,
       );

@@ -34,7 +34,7 @@ export async function askIssuer(
   url: string,
   { form, signal, timeoutMs = TIMEOUT_MS }: IssuerRequest = {},
 ): Promise<IssuerAnswer> {
-  const what = `Cannot ask the issuer at ${url}`;
+  const what = `Cannot ask the identity provider at ${url}`;
   const limit = AbortSignal.timeout(timeoutMs);
   try {
     using client = await outsideClient();

@@ -45,7 +45,9 @@ export class IssuerKeys implements Disposable {
   async current(): Promise<KeySet> {
     if (this.#known === undefined) await this.refresh();
     else if (this.#isLongAgo(this.#knownAt, FRESH_MS)) inBackground(this.refresh());
-    if (this.#known === undefined) throw new VirtxError("unavailable", "the issuer's keys are not known");
+    if (this.#known === undefined) {
+      throw new VirtxError("unavailable", "the identity provider's keys are not known");
+    }
     return this.#known;
   }
 
@@ -66,7 +68,7 @@ export class IssuerKeys implements Disposable {
       this.#knownAt = clock();
     } catch (error) {
       if (!this.#ended.signal.aborted) {
-        log.warn("cannot read the keys of the issuer", { reason: errorMessage(error) });
+        log.warn("cannot read the keys of the identity provider", { reason: errorMessage(error) });
       }
     } finally {
       this.#asking = undefined;

@@ -99,7 +99,7 @@ export class People implements Disposable {
       this.#known.set(token, person);
     } catch (error) {
       if (this.#refusals.exceeded()) return;
-      this.#log.info("a token of the issuer is refused", { reason: errorMessage(error) });
+      this.#log.info("a token of the identity provider is refused", { reason: errorMessage(error) });
     }
   }
 

@@ -35,7 +35,7 @@ export async function respondFile(request: Request, name: string, policy = STRIC
   const type = TYPES[/^[\w-]{1,64}\.(css|html|js|svg)$/.exec(name)?.[1] ?? ""];
   const packed = type === undefined ? undefined : await read(name);
   if (type === undefined || packed === undefined) {
-    if (await read("page.html")) throw new HttpError("no_such_path", "The page has no such file");
+    if (await read("page.html")) throw new HttpError("no_such_path", "The web UI has no such file");
     throw new VirtxError("unavailable", "The files for browsers are missing: deno task build makes them");
   }
   // gzip ends with the checksum and the length of the content (RFC 1952 §2.3.1).

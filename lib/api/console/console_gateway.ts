@@ -48,7 +48,7 @@ export class ConsoleGateway implements Disposable {
 
   constructor(options: ConsoleGatewayOptions) {
     this.#o = options;
-    const help = "Open serial consoles and screens, including those that are passed on for other hosts";
+    const help = "Open serial consoles and VNC consoles, including those that are relayed for other hosts";
     options.metrics.gauge("virtxd_consoles", help, () =>
       [SERIAL, SCREEN].map((kind) => ({
         labels: { kind: kind.name },

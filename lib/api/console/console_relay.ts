@@ -106,7 +106,7 @@ export class ConsoleRelay {
   #carry(bytes: Promise<void>): void {
     bytes.catch((error) => {
       if (error instanceof NotRfb) return this.end({ code: UNACCEPTABLE, reason: error.message });
-      this.#log.defect("a console failed by a defect", error);
+      this.#log.defect("a console failed with an internal error", error);
       this.end({ code: DEFECT, reason: "virtxd failed; its log has the details" });
     });
   }

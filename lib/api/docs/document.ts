@@ -5,31 +5,40 @@ import { type OpenApiDocument, operationsOf } from "./openapi.ts";
 import { withPlainSchemas } from "./plain_schemas.ts";
 
 const ABOUT =
-  `The API of a virtxd cluster. Every host answers for the whole cluster: it forwards requests for VMs of other hosts. If the
-other host cannot be reached the status is 502, if it is unknown or not active 503, and if it does not answer in time 504.
-
-After a change, the host that answered shows its result in all reads.
-
-Each change is an operation with an id (X-VirtX-Operation). Any host tells its outcome. With Prefer: respond-async the
-answer comes at once, and with an Idempotency-Key a request can be repeated safely.
-
-Enumerations are integers, sizes are in MiB, and times are UTC milliseconds since the epoch. An empty string or 0 means
-"unset". Errors are problem details (RFC 9457), with a \`code\` for programs. X-Request-Id identifies a request in the logs
-of all hosts; clients can choose it.
-
-X-VirtX-Stale and X-VirtX-Cluster-Stale say for how many seconds libvirt or Serf has been unavailable. What the answer says
-of this host's VMs, or of other hosts, is then from memory. X-VirtX-Incomplete says why VMs may be missing, for example
-because the host has just started. Until it knows all VMs, it answers 503 with Retry-After for an unknown VM instead of 404.
-The \`conditions\` of a host are its faults: of virtxd, libvirt, storage or Serf. HEAD works wherever GET does.
-
-Later versions only add operations, fields and values, so a client should ignore what it does not know. What is to go is
-marked \`deprecated\` for two releases before. A request with an unknown field or parameter is refused.
-
-\`x-virtx-access\` is the role that an operation needs: viewer, operator or admin, each of which may do what those before it may
-do. In a secured cluster, requests over the network need a token (Authorization: Bearer …), which \`virtx token create\` makes.
-At hosts with the setting \`client-ca\`, a client certificate that was registered in that way counts for requests without that header.
-Without a valid one the answer is 401, and 403 if its role is too low. Everybody may call \`public\` operations, and only other
-hosts call \`peer\` operations.`;
+  "The API of a virtxd cluster. Every host answers for the whole cluster: it forwards requests for VMs of " +
+  "other hosts. If the\n" +
+  "other host cannot be reached the status is 502, if it is unknown or not active 503, and if it does " +
+  "not answer in time 504.\n\n" +
+  "After a change, the host that answered shows its result in all reads.\n\n" +
+  "Each change is an operation with an id (X-VirtX-Operation). Any host reports its outcome. With " +
+  "Prefer: respond-async the\n" +
+  "answer comes at once, and with an Idempotency-Key a request can be repeated safely.\n\n" +
+  "Enumerations are integers, sizes are in MiB, and times are UTC milliseconds since the epoch. An empty " +
+  "string or 0 means\n" +
+  '"unset". Errors are problem details (RFC 9457), with a `code` for programs. X-Request-Id identifies ' +
+  "a request in the logs\n" +
+  "of all hosts; clients can choose it.\n\n" +
+  "X-VirtX-Stale and X-VirtX-Cluster-Stale say for how many seconds libvirt or Serf has been " +
+  "unavailable. What the answer says\n" +
+  "of this host's VMs, or of other hosts, is then from memory. X-VirtX-Incomplete says why VMs may be " +
+  "missing, for example\n" +
+  "because the host has just started. Until it knows all VMs, it answers 503 with Retry-After for an " +
+  "unknown VM instead of 404.\n" +
+  "The `conditions` of a host are its faults: of virtxd, libvirt, storage or Serf. HEAD works wherever " +
+  "GET does.\n\n" +
+  "Later versions only add operations, fields and values, so a client should ignore what it does not " +
+  "know. What is to go is\n" +
+  "marked `deprecated` for two releases before. A request with an unknown field or parameter is " +
+  "refused.\n\n" +
+  "`x-virtx-access` is the role that an operation needs: viewer, operator or admin, each of which may do " +
+  "what those before it may\n" +
+  "do. In a secured cluster, requests over the network need a token (Authorization: Bearer …), which " +
+  "`virtx token create` makes.\n" +
+  "At hosts with the setting `client-ca`, a client certificate that was registered in that way counts " +
+  "for requests without that header.\n" +
+  "Without a valid one the answer is 401, and 403 if its role is too low. Everybody may call `public` " +
+  "operations, and only other\n" +
+  "hosts call `peer` operations.";
 
 /** The groups of operations, in the order in which they are shown. */
 const TAGS: Readonly<Record<Tag, string>> = {

@@ -138,7 +138,7 @@ export class OperationRelay implements Disposable {
         try {
           this.#take(event, peer, host);
         } catch (error) { // otherwise it would count as a failure of the connection
-          logFailure(this.#o.log, "error", "cannot take over what a host tells of its operations", error, {
+          logFailure(this.#o.log, "error", "cannot process the operations that a host reports", error, {
             host: peer.uuid,
           });
         }

@@ -27,7 +27,7 @@ export function logRequest(log: Logger, exchange: Exchange, status: number, ms: 
     if (readsOnly) log.debug("request", fields);
     else log.info("request", fields);
   } else if (!(failure instanceof HttpError) && isDefect(failure)) {
-    log.defect("request failed by a defect", failure, fields);
+    log.defect("request failed with an internal error", failure, fields);
   } else if (status >= 500) {
     log.warn("request failed", { ...fields, error: failure.message });
   } else {

@@ -59,7 +59,7 @@ export class Auditing implements Disposable {
     this.#o = options;
     options.metrics.total(
       "virtxd_audit_write_failures_total",
-      "Entries of the audit trail that could not be written, or not in time",
+      "Entries of the audit log that could not be written, or not in time",
       () => this.#unwritten,
     );
     this.#watch = options.operations.watch((operation) => this.#operationChanged(operation));
@@ -122,7 +122,7 @@ export class Auditing implements Disposable {
   async #write(event: AuditEvent): Promise<string | undefined> {
     const { trail, required, health, log } = this.#o;
     const cause = "audit trail";
-    let reason = `the disk has not stored an entry of the audit trail for ${WRITE_MS / 1_000} s`;
+    let reason = `the disk has not stored an entry of the audit log for ${WRITE_MS / 1_000} s`;
     const writing = trail.append(event);
     try {
       if (await settlesWithin(WRITE_MS, writing)) {
@@ -135,7 +135,7 @@ export class Auditing implements Disposable {
     }
     this.#unwritten++;
     if (health.report(cause, { reason, blocking: required })) {
-      log.error("cannot write the audit trail", { reason });
+      log.error("cannot write the audit log", { reason });
     }
     return reason;
   }

@@ -91,7 +91,7 @@ export class Forwarder {
       // The operation may have begun there. Its id is how the client can find out.
       exchange.tracked = operation;
       if (error instanceof VirtxError) throw error;
-      throw new HttpError("client_gone", "The client went away before the other host answered");
+      throw new HttpError("client_gone", "The client disconnected before the other host answered");
     }
   }
 
@@ -179,15 +179,15 @@ function requireKnownToPrototype({ exchange, bytes }: ForwardedRequest, { name }
   const { url, headers } = exchange.request;
   const field = fieldBeyondPrototype(parseIfJson(new TextDecoder().decode(bytes)));
   if (field !== undefined) {
-    const why = `host "${name}" runs the prototype, which does not know "${field}"`;
+    const why = `host "${name}" runs openSUSE/virtx, which does not know "${field}"`;
     throw new VirtxError("prototype_host", `Cannot ${what}: ${why}`);
   }
   if (new URL(url).searchParams.get("dry_run") === "true") {
-    const why = `Cannot ask host "${name}" what it would do: it runs the prototype`;
+    const why = `Cannot ask host "${name}" what it would do: it runs openSUSE/virtx`;
     throw new VirtxError("prototype_host", why);
   }
   if (headers.has("if-match")) {
-    const why = `host "${name}" runs the prototype, which does not heed If-Match`;
+    const why = `host "${name}" runs openSUSE/virtx, which ignores If-Match`;
     throw new VirtxError("prototype_host", `Cannot ${what}: ${why}`);
   }
 }

@@ -184,7 +184,7 @@ export class TokenLimits {
         if (isNotFound(error)) return; // it was deleted in the meantime
         throw VirtxError.wrap(
           error,
-          `Cannot tell what VM "${vm.name}" has, which counts for your token's limits`,
+          `Cannot determine what VM "${vm.name}" has, which counts for your token's limits`,
         );
       }
     });

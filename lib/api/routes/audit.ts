@@ -12,7 +12,7 @@ const LIMIT_MAX = 1_000;
 
 const AuditListQuery = z.strictObject({
   host: Uuid.optional().openapi({
-    description: "The host whose trail is read. By default the one that is asked",
+    description: "The host whose log is read. By default the one that is asked",
   }),
   who: z.string().optional().openapi({ description: "Only entries of this user or host" }),
   operation: z.string().optional().openapi({ description: "Only entries of this operation: VmDelete" }),
@@ -22,7 +22,7 @@ const AuditListQuery = z.strictObject({
   before: integer("Only entries with a lower number, for the next page", 1, Number.MAX_SAFE_INTEGER),
   limit: integer(`The most to answer, ${LIMIT} by default`, 1, LIMIT_MAX),
   check: z.enum(["true", "false"]).optional().openapi({
-    description: "Whether to check that no entry was changed or removed. Reads the whole trail",
+    description: "Whether to check that no entry was changed or removed. Reads the whole log",
   }),
 });
 
@@ -40,7 +40,7 @@ export function addAuditOperations(
     method: "get",
     path: "/audit",
     tag: "Service",
-    summary: "Read the audit trail of a host",
+    summary: "Read the audit log of a host",
     description: "Who changed what, from where, and how it ended; and who was refused.",
     query: AuditListQuery,
     at: ({ query: { host } }) => host,

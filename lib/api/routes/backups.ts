@@ -48,7 +48,7 @@ const BackupSchema = z.object({
 const BackupListSchema = z.object({ items: z.array(BackupSchema) }).openapi("BackupList");
 
 const BackupOptionsSchema = z.strictObject({
-  pool: text("The path of a pool of files").default(SHARED_ROOT),
+  pool: text("The path of a file pool").default(SHARED_ROOT),
   full: flag("Copy everything, not only what has changed").default(false),
   exclude: ExcludeSchema,
   deadline: int32("How many seconds a migration waits for it, before it is given up", 86_400).default(
@@ -123,7 +123,7 @@ export function addBackupOperations(
     method: "delete",
     path: "/vms/{uuid}/backups",
     summary: "Delete a backup of a VM",
-    description: "It is gone for good. No other backup may build on it.",
+    description: "Deletion is permanent. No other backup may build on it.",
     query: z.strictObject({ name: Name }),
     answers: { 204: { description: "It is deleted" } },
     dryRun: async ({ uuid, query }) => (await disks.backups()).delete(uuid, query.name, DRY_RUN),

@@ -106,18 +106,17 @@ export function addScreenOperations(
     method: "get",
     path: "/vms/{uuid}/screen",
     tag: "VMs",
-    summary: "Open the screen of a VM",
+    summary: "Open the VNC console of a VM",
     description:
-      `A WebSocket (RFC 6455) with the sub-protocol \`${
-        SCREEN.protocols.join("` or `")
-      }\`, at any host. Binary messages carry ` +
-      "VNC (RFC 6143) without a password, as noVNC expects it. Several viewers share the screen. " +
-      `A viewer may send ${INPUT_WINDOW} bytes at once.\n\n` +
-      "While the VM migrates, its viewers stay, but new ones get 503. The close codes are those of VmConsole.",
+      `A WebSocket (RFC 6455) with the sub-protocol \`${SCREEN.protocols.join("` or `")}\`, at any host. ` +
+      "Binary messages carry VNC (RFC 6143) without a password, as noVNC expects it. Several viewers " +
+      `share the VNC console. A viewer may send ${INPUT_WINDOW} bytes at once.\n\n` +
+      "While the VM migrates, its viewers stay, but new ones get 503. The close codes are those of " +
+      "VmConsole.",
     query: ScreenQuery,
     headers: { "Sec-WebSocket-Protocol": { description: "Optional", example: SCREEN.protocols[0] } },
     streams: true,
-    answers: { 101: { description: "The screen is open" }, 426: NO_WEBSOCKET },
+    answers: { 101: { description: "The VNC console is open" }, 426: NO_WEBSOCKET },
     failures: ["conflict", "refused", "unavailable", "unreachable", "timeout", "loop"],
   }, ({ uuid: vm, query, exchange }) => {
     const open = async () =>

@@ -44,8 +44,10 @@ export function addDeviceOperations(
     tag: "Storage",
     summary: "Let VMs use block devices on every host",
     description:
-      "The name is the world-wide name of a LUN, or a path that leads to the same device on every host; * stands for " +
-      "anything. iscsi://portal lets hosts connect to a portal, and iscsi://portal/target/lun also allows LUNs there. All hosts know it within 5 s. What a host itself has mounted, VMs still do not get.",
+      "The name is the WWN of a LUN, or a path that leads to the same device on every host; * is a " +
+      "wildcard. iscsi://portal lets hosts connect to a portal, and iscsi://portal/target/lun also " +
+      "allows LUNs there. All hosts know it within 5 s. What a host itself has mounted, VMs still do not " +
+      "get.",
     answers: { 204: { description: "VMs may use them" } },
     at: o.signer,
     catchUp,
@@ -63,7 +65,7 @@ export function addDeviceOperations(
     path,
     tag: "Storage",
     summary: "Remove a pattern from the list of block devices that VMs may use",
-    description: "VMs that run keep them.",
+    description: "Running VMs keep them.",
     answers: { 204: { description: "The list does not have it any more" } },
     at: o.signer,
     catchUp,

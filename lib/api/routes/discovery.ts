@@ -27,8 +27,8 @@ export function addDiscoveryOperation(
     path: "/sd/prometheus",
     tag: "Service",
     summary: "List the hosts for Prometheus",
-    description: "For its http_sd_configs. A host that has failed stays, so that `up` shows it. " +
-      "Hosts that have left, and those of the prototype, are left out.",
+    description: "For its http_sd_configs. A host that has failed stays, so that `up` shows it. Hosts that " +
+      "have left, and those of openSUSE/virtx, are left out.",
     isFiltered: true,
     answers: { 200: { description: "One target for each host", schema: TargetsSchema } },
   }, ({ request, exchange: { principal } }) =>

@@ -28,10 +28,11 @@ export function addDrainOperations(endpoints: Endpoints, { scheduler }: Scheduli
     tag: "Hosts",
     summary: "Put a host into maintenance, and move its VMs away",
     description: "The host takes no VMs until HostResume. The drain goes on in the background, also over " +
-      "restarts of virtxd, and always ends; HostDrainGet follows it. A drain that is under way gets the new " +
-      "options. The custom field virtx.drain of a VM may allow postcopy, restart or shutdown, or say keep-running.",
+      "restarts of virtxd, and always ends; HostDrainGet follows it. A drain in progress gets the new " +
+      "options. The custom field virtx.drain of a VM may allow postcopy, restart or shutdown, or say " +
+      "keep-running.",
     query: z.strictObject({
-      dry_run: Switch.openapi({ description: "Only tell what would become of each VM" }),
+      dry_run: Switch.openapi({ description: "Only report what would happen to each VM" }),
     }),
     body: { schema: DrainOptionsSchema, optional: true, example: { purpose: "upgrade", deadline: 600 } },
     at: ({ uuid }) => uuid,
@@ -67,8 +68,8 @@ export function addDrainOperations(endpoints: Endpoints, { scheduler }: Scheduli
     tag: "Hosts",
     summary: "End the maintenance of a host, and restore what was there",
     description:
-      "Ends a drain that is under way. In the background the VMs that have moved are brought back, " +
-      "and those that the drain has shut down are started.",
+      "Ends a drain in progress. In the background the VMs that have moved are brought back, and those " +
+      "that the drain has shut down are started.",
     query: z.strictObject({
       bringback: Switch.openapi({ description: "With false, the VMs stay where they are" }),
     }),

@@ -76,8 +76,8 @@ export function addFencingOperations(
     tag: "Hosts",
     summary: "Give your word that a host is switched off",
     description:
-      "Its leases become free at once, and other hosts start its VMs that have high availability. " +
-      "If the word is not true, two guests may destroy a disk. It is refused while the host answers or renews " +
+      "Its leases become free at once, and other hosts start its VMs that have high availability. If the " +
+      "host is not off, two guests may destroy a disk. It is refused while the host answers or renews " +
       "its leases, and stops counting when the host comes back. The answer may take three times the " +
       "io_timeout of the leases.",
     answers: { 200: { description: "The host's leases are free", schema: DeathSchema } },
@@ -106,8 +106,8 @@ export function addFencingOperations(
       tag: "Hosts",
       summary: "Set or replace the fence device of a host",
       description:
-        "The device is asked first, and has to tell the UUID of the host's machine. The password is " +
-        "stored encrypted, and cannot be read back.",
+        "The device is asked first, and must report the UUID of the host's machine. The password is stored " +
+        "encrypted, and cannot be read back.",
       body: {
         schema: FenceDeviceOptionsSchema,
         rules: fenceDeviceRules,

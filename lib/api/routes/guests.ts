@@ -39,7 +39,7 @@ const GuestInfoSchema = z.object({
   ),
   interfaces: z.array(
     z.object({
-      name: text("Its name in the guest, if the agent has told it"),
+      name: text("Its name in the guest, if the agent has reported it"),
       mac: text("MAC address, or empty"),
       addresses: z.array(text("An IP address that is neither loopback nor link-local")),
     }).openapi("GuestInterface"),
@@ -81,8 +81,8 @@ export function addGuestOperations(
     tag: "VMs",
     summary: "Ask the guest of a VM",
     description:
-      "Asks the agent in the running guest. Without one, the answer has the addresses that the host has seen. " +
-      "Whoever controls the guest decides what it tells, so do not trust it.",
+      "Asks the agent in the running guest. Without one, the answer has the addresses that the host has " +
+      "seen. Whoever controls the guest decides what it reports, so do not trust it.",
     answers: { 200: { description: "The guest", schema: GuestInfoSchema } },
     at: "vm",
     failures: FAILURES,

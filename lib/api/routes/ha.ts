@@ -35,7 +35,7 @@ export function addHaOperations(
     path: "/ha",
     tag,
     summary: "Get the status of high availability",
-    description: "Any host answers with what it sees. Without the storage, it tells what it saw last.",
+    description: "Any host answers with what it sees. Without the storage, it reports what it saw last.",
     answers: { 200: { description: "The hosts, and the VMs that have it", schema: HaStatusSchema } },
   }, async () => respondJson(200, toHaStatusJson(await ha.status())));
 
@@ -96,7 +96,7 @@ export function addHaOperations(
     path: "/vms/{uuid}/ha",
     tag,
     summary: "Disable high availability for a VM",
-    description: "Any host answers, also while the VM's host is away. A guest that runs goes on.",
+    description: "Any host answers, even while the VM's host is unreachable. A running guest keeps running.",
     answers: { 204: { description: "The VM does not have it" } },
     failures,
     dryRun: ({ uuid }) => ha.disable(uuid, DRY_RUN),

@@ -76,8 +76,8 @@ export function addImageOperations(
     tag: "Images",
     summary: "Add an image",
     description:
-      "The host that receives the request fetches it, checks it, and keeps it as qcow2. Every operator can then " +
-      "make disks from it. The operation tells its progress and can be cancelled.",
+      "The host that receives the request fetches it, checks it, and keeps it as qcow2. Every operator can " +
+      "then make disks from it. The operation reports its progress and can be cancelled.",
     body: {
       schema: ImageAddOptionsSchema,
       rules: checkAddition,
@@ -107,7 +107,7 @@ export function addImageOperations(
     tag: "Images",
     summary: "Delete an image",
     description:
-      "It is gone for good. VMs with copies of it keep them. It is refused while a disk is linked to it.",
+      "Deletion is permanent. VMs with copies of it keep them. It is refused while a disk is linked to it.",
     answers: { 204: { description: "It is deleted" } },
     failures: [...failures, "not_found", "conflict"],
     dryRun: ({ name }) => images.delete(name, DRY_RUN),

@@ -17,9 +17,9 @@ import { unlessUnsure, type Unsure } from "../pipeline/unsure.ts";
 import { VmListSchema, VmRunstateSchema } from "../schema/vms.ts";
 
 const PAGES =
-  "Any host answers from memory. With `limit` the list has pages: follow the Link header, or send " +
-  "the `next` of a page as `cursor`. The filter can also be in the body, where the prototype's " +
-  "client sends it.";
+  "Any host answers from memory. With `limit` the list has pages: follow the Link header, or send the " +
+  "`next` of a page as `cursor`. The filter can also be in the body, where the openSUSE/virtx client " +
+  "sends it.";
 
 const NOT_MODIFIED: Answer = { description: "The list has not changed since If-None-Match" };
 const LIST_HEADERS = { ETag: "For If-None-Match", Link: "The next page, if there is one (RFC 8288)" };
@@ -132,7 +132,7 @@ export function addInventoryOperations(
     path: "/hosts/{uuid}",
     tag: "Hosts",
     summary: "Get the hardware, state and resources of a host",
-    description: "Any host answers from memory. Only hosts of the prototype answer for themselves.",
+    description: "Any host answers from memory. Only openSUSE/virtx hosts answer for themselves.",
     at: ({ uuid }) => o.isPrototype(uuid) ? uuid : undefined,
     answers: { 200: { description: "The host", schema: HostAnswerSchema } },
   }, async ({ uuid }) => {

@@ -19,13 +19,13 @@ const DiscoverySchema = z.object({
   initiator: text("The name with which that host has logged in"),
   items: z.array(z.object({
     path: text("What a VM has as the path of the disk"),
-    name: text("Its world-wide name, or empty"),
+    name: text("Its WWN, or empty"),
     size: int64("MiB"),
     refusal: text("Why no VM can get it, or empty"),
     vms: z.array(Uuid).openapi({ description: "The VMs that have it, by any path" }),
   })).openapi({ description: "The LUNs that are disks" }),
   closed: z.array(z.object({ target: text("Its name"), reason: text("Why") }))
-    .openapi({ description: "The targets that do not tell their LUNs" }),
+    .openapi({ description: "The targets that do not report their LUNs" }),
   missing: z.array(z.object({ host: Uuid, name: text("Its name"), reason: text("Why") }))
     .openapi({ description: "Hosts of which it is not known which LUNs their VMs have" }),
 }).openapi("IscsiDiscovery");

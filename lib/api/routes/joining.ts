@@ -44,7 +44,7 @@ export function addJoinOperations(
     method: "get",
     path: AUTHORITY_PATH,
     tag: "Service",
-    summary: "Get the certificates of the cluster's authorities",
+    summary: "Get the certificates of the cluster's CAs",
     description: "Clients that know their fingerprint can trust them, and through them every host.",
     answers: { 200: { description: "One or more certificates", schema: z.string(), type: PEM_CHAIN } },
   }, () => respond(200, admission.trusted, PEM_CHAIN));
@@ -86,8 +86,8 @@ export function addJoinOperations(
     tag: "Hosts",
     summary: "Replace the key that encrypts gossip",
     description:
-      "This happens by itself after a host was removed. All hosts have to be active, because one that is away " +
-      "would not find the cluster again.",
+      "This happens by itself after a host was removed. All hosts have to be active, because one that is " +
+      "unreachable would not find the cluster again.",
     at,
     answers: { 204: { description: "All hosts use the new key, and have forgotten the old one" } },
     failures: ["unavailable", "timeout"],
@@ -119,7 +119,7 @@ export function addJoinOperations(
     path: REVOCATIONS_PATH,
     tag: "Between hosts",
     summary: "List the certificates of removed hosts",
-    description: "Only the host that has the cluster's authority can sign the lists.",
+    description: "Only the host that has the cluster CA can sign the lists.",
     answers: { 200: { description: "The lists", schema: RevocationListsSchema } },
     failures: ["unavailable", "timeout"],
   }, async () => respondJson(200, await admission.revoked()));

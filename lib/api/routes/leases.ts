@@ -85,7 +85,7 @@ export function addLeaseOperations(
       "lease of a host that still renews it is never broken.",
     body: { schema: LeaseBreakOptionsSchema, optional: true, example: {} },
     target: ({ name, body: { hostisoff } }) =>
-      hostisoff === undefined ? name : `${name}, on the word that host ${hostisoff} is off`,
+      hostisoff === undefined ? name : `${name}, on confirmation that host ${hostisoff} is off`,
     answers: { 200: { description: "The lease is free", schema: BrokenLeaseSchema } },
     failures: ["not_found", "conflict", ...failures],
     dryRun: ({ name, body }) => breakLease(name, body.hostisoff, DRY_RUN),

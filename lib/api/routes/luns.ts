@@ -103,8 +103,8 @@ export function addLunOperations(
     summary: "Wipe a LUN",
     description:
       "Its data cannot be restored. It must be allowed to VMs, and no VM may have it. No host may have " +
-      "mounted it, or built another device on it. No VM gets it meanwhile. The operation tells its progress " +
-      "and can be cancelled; its `vm` is the id of the LUN.",
+      "mounted it, or built another device on it. No VM gets it meanwhile. The operation reports its " +
+      "progress and can be cancelled; its `vm` is the id of the LUN.",
     body: { schema: WipeOptionsSchema, example: { mode: "zero", rate: 200 } },
     answers: { 204: { description: "It is wiped" } },
     at: ({ body }) => body.host,

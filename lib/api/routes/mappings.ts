@@ -70,7 +70,7 @@ export function addMappingOperations(endpoints: Endpoints, mappings: MappingUseC
     access: "admin",
     method: "delete",
     summary: "Delete a mapping of a host",
-    description: "Guests that run keep what they have got.",
+    description: "Running guests keep what they have got.",
     query: z.strictObject({ name: FIELDS.name }),
     answers: { 204: { description: "No VM starts with it there any more" } },
     target: ({ uuid, query }) => `${query.name} on ${uuid}`,

@@ -19,7 +19,10 @@ export function addOidcOperations(
 ): void {
   const settings = (): OidcSettings => {
     if (o.access?.oidc) return o.access.oidc;
-    throw new VirtxError("not_found", "The cluster has no OpenID Connect issuer; virtx oidc set names one");
+    throw new VirtxError(
+      "not_found",
+      "The cluster has no OpenID Connect identity provider; virtx oidc set names one",
+    );
   };
   const catchUp = async () => await o.access?.refresh();
 
@@ -29,9 +32,9 @@ export function addOidcOperations(
     method: "get",
     path: "/oidc/client",
     tag: "Tokens",
-    summary: "Get the OpenID Connect issuer at which people log in",
+    summary: "Get the OpenID Connect identity provider at which users log in",
     description: "Its ID tokens for this client are accepted like tokens of the cluster.",
-    answers: { 200: { description: "The issuer, and the id of virtx there", schema: OidcClientSchema } },
+    answers: { 200: { description: "The issuer URL and the client id", schema: OidcClientSchema } },
     failures: ["not_found"],
   }, () => {
     const { issuer, client } = settings();
@@ -44,7 +47,7 @@ export function addOidcOperations(
     method: "get",
     path: "/oidc",
     tag: "Tokens",
-    summary: "Get the OpenID Connect issuer, and whom it gives which role",
+    summary: "Get the OpenID Connect identity provider and its role mapping",
     answers: { 200: { description: "The settings", schema: OidcSchema } },
     failures: ["not_found"],
   }, () => respondJson(200, settings()));
@@ -55,7 +58,7 @@ export function addOidcOperations(
     method: "put",
     path: "/oidc",
     tag: "Tokens",
-    summary: "Let people of an OpenID Connect issuer use the cluster",
+    summary: "Set up single sign-on with an OpenID Connect identity provider",
     description: "This replaces earlier settings, on all hosts within 5 s.",
     body: {
       schema: OidcSchema,
@@ -72,9 +75,9 @@ export function addOidcOperations(
     catchUp,
     target: ({ body }) => body.issuer,
     failures: ["unimplemented", "storage", "unavailable", "timeout"],
-    dryRun: ({ body }) => requireSecured(o.access, "let people log in").changeOidc(body, DRY_RUN),
+    dryRun: ({ body }) => requireSecured(o.access, "let users log in").changeOidc(body, DRY_RUN),
   }, async ({ body }) => {
-    await requireSecured(o.access, "let people log in").changeOidc(body);
+    await requireSecured(o.access, "let users log in").changeOidc(body);
     return respondEmpty(204);
   });
 
@@ -84,15 +87,15 @@ export function addOidcOperations(
     method: "delete",
     path: "/oidc",
     tag: "Tokens",
-    summary: "Refuse the people of the OpenID Connect issuer",
+    summary: "Remove the OpenID Connect identity provider",
     description: "Within 5 s no host accepts its tokens any more, and their event streams and consoles end.",
-    answers: { 204: { description: "There is no issuer any more" } },
+    answers: { 204: { description: "There is no identity provider any more" } },
     at: o.signer,
     catchUp,
     failures: ["unimplemented", "storage", "unavailable", "timeout"],
-    dryRun: () => requireSecured(o.access, "remove the issuer").changeOidc(undefined, DRY_RUN),
+    dryRun: () => requireSecured(o.access, "remove the identity provider").changeOidc(undefined, DRY_RUN),
   }, async () => {
-    await requireSecured(o.access, "remove the issuer").changeOidc(undefined);
+    await requireSecured(o.access, "remove the identity provider").changeOidc(undefined);
     return respondEmpty(204);
   });
 }

@@ -83,8 +83,7 @@ export function addOvaOperations(
     path: "/vms/{uuid}/ova",
     tag: "VMs",
     summary: "Export a VM as an OVA",
-    description:
-      "The VM must be off. The archive has its disks, CPUs, memory, interfaces and kind of firmware.",
+    description: "The VM must be off. The archive has its disks, CPUs, memory, NICs and kind of firmware.",
     body: {
       schema: z.strictObject({ path: OvaPath }).openapi("OvaExportOptions"),
       example: { path: EXAMPLE },

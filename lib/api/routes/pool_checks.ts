@@ -32,7 +32,7 @@ const CONCURRENCY = 128;
 const ForgetQuery = z.strictObject({
   force: z.enum(["true", "false"]).optional().openapi({
     description:
-      "Also if it is not known of some hosts whether they use it. A pool of volumes: leave its LUN as it is",
+      "Also if it is not known of some hosts whether they use it. An LVM pool: leave its LUN as it is",
   }),
 });
 
@@ -50,7 +50,7 @@ export function addPoolCheckOperations(endpoints: Endpoints, o: PoolChecking): v
     method: "post",
     path: "/storage",
     tag: "Storage",
-    summary: "Add a pool of files",
+    summary: "Add a file pool",
     description:
       "Each host must have mounted it at the same path. It is checked as by StorageCheck. Unless that fails " +
       "on a host, the pool gets its id, and no host uses another file system in its place. The request can be " +
@@ -68,7 +68,7 @@ export function addPoolCheckOperations(endpoints: Endpoints, o: PoolChecking): v
     method: "post",
     path: "/storage/{uuid}/check",
     tag: "Storage",
-    summary: "Check a pool of files on every host",
+    summary: "Check a file pool on every host",
     description:
       "Each host writes a small file, reads it back and locks it. Then it has to find the files and the locks " +
       "of the others. The files are removed afterwards.",
@@ -87,8 +87,9 @@ export function addPoolCheckOperations(endpoints: Endpoints, o: PoolChecking): v
     tag: "Storage",
     summary: "Forget a pool",
     description:
-      "No VM may have a disk in it, and no host may have it mounted. Its mount point is an ordinary directory " +
-      "from then on. No file of the pool is touched. A pool of volumes must be empty, and becomes an ordinary LUN.",
+      "No VM may have a disk in it, and no host may have it mounted. Its mount point is an ordinary " +
+      "directory from then on. No file of the pool is touched. An LVM pool must be empty, and becomes an " +
+      "ordinary LUN.",
     query: ForgetQuery,
     answers: { 204: { description: "It is no pool any more" } },
     failures: ["not_found", "conflict", "storage"],
@@ -173,7 +174,7 @@ async function forget(
 function find({ items, missing }: PoolListJson, uuid: string, verb: string) {
   const pool = items.find((pool) => pool.uuid === uuid);
   if (pool !== undefined) return { pool, missing };
-  throw new VirtxError("no_such_pool", `Cannot ${verb} pool ${uuid}: no host has such a pool of files`);
+  throw new VirtxError("no_such_pool", `Cannot ${verb} pool ${uuid}: no host has such a file pool`);
 }
 
 function hostsOf({ inventory, hostUuid, forwarder, probe }: PoolChecking): CheckedHosts {

@@ -30,7 +30,7 @@ export interface RecertificationUseCases {
 
 const ReplaceQuery = z.strictObject({
   now: z.enum(["true", "false"]).optional().openapi({
-    description: "Do not give clients a week to learn the new authority. Those that have not log in again",
+    description: "Do not give clients a week to learn the new CA. Those that have not log in again",
   }),
 });
 
@@ -46,10 +46,10 @@ export function addRecertificationOperations(
     method: "post",
     path: RECERTIFICATION_PATH,
     tag: "Hosts",
-    summary: "Replace the cluster's authority and all certificates",
+    summary: "Rotate the cluster CA and all certificates",
     description:
-      "Everything goes on meanwhile. The answer comes when the new authority is made. From then on the hosts " +
-      "take it up by themselves. A request while that is under way changes nothing, but can hurry it.",
+      "Service is not interrupted. The response comes once the new CA exists; the hosts then adopt it " +
+      "automatically. A request during a rotation changes nothing, but can speed it up.",
     query: ReplaceQuery,
     at: signer,
     answers: { 200: { description: "What the hosts do first", schema: RecertificationSchema } },
@@ -66,7 +66,7 @@ export function addRecertificationOperations(
     method: "get",
     path: RECERTIFICATION_PATH,
     tag: "Hosts",
-    summary: "Tell how far the cluster's authority is replaced",
+    summary: "Get the progress of a CA rotation",
     at: signer,
     answers: { 200: { description: "What the hosts do now", schema: RecertificationSchema } },
     failures: ["unavailable"],
@@ -78,10 +78,10 @@ export function addRecertificationOperations(
     method: "post",
     path: AUTHORITIES_PATH,
     tag: "Between hosts",
-    summary: "Have this host renew its certificates if it has other authorities than these",
-    description: "It takes the authorities from the host that signs, and not from this request.",
+    summary: "Have this host renew its certificates if it has other CAs than these",
+    description: "It takes the CAs from the host that signs, and not from this request.",
     body: { schema: AuthoritiesSchema },
-    answers: { 204: { description: "The host and its libvirt have these authorities" } },
+    answers: { 204: { description: "The host and its libvirt have these CAs" } },
     failures: ["unavailable", "timeout"],
   }, async ({ body: { authorities } }) => {
     await recertification.adopt(authorities);

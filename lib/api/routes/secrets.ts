@@ -123,7 +123,7 @@ export function addSecretOperations(
     path,
     tag: "Storage",
     summary: "Delete a secret",
-    description: "Guests that run keep its value.",
+    description: "Running guests keep its value.",
     query: DeleteQuery,
     answers: { 204: { description: "The cluster does not have it any more" } },
     at,

@@ -92,8 +92,9 @@ export function addServiceOperations(
     method: "get",
     path: "/metrics",
     tag: "Service",
-    summary: "Get the figures of this host for Prometheus",
-    description: "Each host tells only its own figures and VMs, from memory, so all hosts have to be asked.",
+    summary: "Get the metrics of this host for Prometheus",
+    description:
+      "Each host reports only its own metrics and VMs, from memory, so all hosts have to be asked.",
     namedHost: () => "",
     answers: {
       200: { description: "Prometheus' text format 0.0.4", schema: z.string(), type: METRICS_TYPE },
@@ -148,7 +149,7 @@ export function addServiceOperations(
     method: "get",
     path: "/",
     tag: "Service",
-    summary: "Redirect to the page",
+    summary: "Redirect to the web UI",
     answers: { 302: { description: "To /ui/", headers: { Location: "ui/" } } },
   }, () => {
     const response = respondEmpty(302);
@@ -163,6 +164,6 @@ export function addServiceOperations(
     path: "/docs",
     tag: "Service",
     summary: "Get the documentation as a web page",
-    answers: { 200: { description: "The page", schema: z.string(), type: "text/html" } },
+    answers: { 200: { description: "The web UI", schema: z.string(), type: "text/html" } },
   }, ({ request }) => respondFile(request, "docs.html"));
 }

@@ -21,7 +21,7 @@ import type { TrackedRequest } from "../pipeline/tracking.ts";
 
 export const ConsistencySchema = z.enum(CONSISTENCIES).openapi("Consistency", {
   description:
-    "What the disks are like. off: the VM was off. memory: they belong to the saved memory. frozen: the " +
+    "What the disks are like. off: the VM was off. memory: they belong to the memory state. frozen: the " +
     "guest's agent had flushed its file systems. crash: as after a power cut",
 });
 
@@ -108,8 +108,9 @@ export function addSnapshotOperations(
     path: "/vms/{uuid}/snapshots",
     summary: "Take a snapshot of a VM",
     description:
-      "It has the files of its disks and its UEFI variables. If the guest has an agent, its file systems are " +
-      "frozen for that instant. Until the snapshot is deleted, its disks cannot grow, move or leave the VM.",
+      "It has the files of its disks and its UEFI variables. If the guest has an agent, its file systems " +
+      "are frozen for that instant. Until the snapshot is deleted, its disks cannot be resized, moved or " +
+      "detached.",
     body: { schema: SnapshotOptionsSchema, example: { name: "before-upgrade" } },
     answers: { 204: { description: "It is taken" } },
     takesSpace: true,
@@ -156,7 +157,7 @@ export function addSnapshotOperations(
     method: "post",
     path: "/vms/{uuid}/snapshots/forget",
     summary: "Forget the snapshots of a VM",
-    description: "For a VM whose layers other tools have merged or removed. No file is changed.",
+    description: "For a VM whose overlays other tools have merged or removed. No file is changed.",
     answers: { 204: { description: "It has no snapshots" } },
     dryRun: async ({ uuid }) => (await disks.snapshots()).check.forget(uuid),
   }, (input) => change(input, (snapshots, uuid, control) => snapshots.forget(uuid, control)));

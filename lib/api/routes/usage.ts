@@ -49,7 +49,7 @@ const FiguresQuery = z.strictObject({
 });
 
 const HOUR =
-  "A column for each figure, all as long as `ts`. Samples are at least 15 s apart, and null marks a gap. " +
+  "A column for each metric, all as long as `ts`. Samples are at least 15 s apart, and null marks a gap. " +
   "They are only in the memory of the host's virtxd";
 
 /** The operations on what VMs and hosts use. None of them asks libvirt. */
@@ -69,12 +69,12 @@ export function addUsageOperations(
     id: "VmSamples",
     path: "/vms/{uuid}/samples",
     tag: "VMs",
-    summary: "Get the last hour of figures of a VM",
-    description: `${HOUR}, so they begin anew when that restarts or the VM moves.`,
+    summary: "Get the last hour of metrics of a VM",
+    description: `${HOUR}, so they are reset when that restarts or the VM moves.`,
     answers: hour,
     at: "vm",
   }, ({ uuid }) => {
-    if (inventory.vm(uuid) === undefined) throw unknownVm(uuid, "get the figures of");
+    if (inventory.vm(uuid) === undefined) throw unknownVm(uuid, "get the metrics of");
     return respondJson(200, usage.samples(uuid));
   });
 
@@ -83,8 +83,8 @@ export function addUsageOperations(
     id: "HostSamples",
     path: "/hosts/{uuid}/samples",
     tag: "Hosts",
-    summary: "Get the last hour of figures of a host",
-    description: `${HOUR}, so they begin anew when that restarts.`,
+    summary: "Get the last hour of metrics of a host",
+    description: `${HOUR}, so they are reset when that restarts.`,
     answers: hour,
     at: ({ uuid }) => uuid,
   }, () => respondJson(200, usage.samples()));
@@ -97,7 +97,7 @@ export function addUsageOperations(
     summary: "Get what a host and all its guests use now",
     description: "They are of its latest sample. By default it takes one every 15 s.",
     query: FiguresQuery,
-    answers: { 200: { description: "The figures", schema: FiguresSchema } },
+    answers: { 200: { description: "The metrics", schema: FiguresSchema } },
     at: ({ uuid }) => uuid,
   }, ({ query }) => respondJson(200, usage.figures(Number(query.history ?? 0))));
 }

@@ -87,8 +87,8 @@ export function addVmOperations(
     tag: "VMs",
     summary: "Create a VM",
     description:
-      "Creates the disks, defines the VM and registers it on the shared storage. The answer comes when " +
-      "all of this is done. Unlike with the prototype, the name of another VM is refused unless " +
+      "Creates the disks, defines the VM and registers it on the shared storage. The answer comes when all " +
+      "of this is done. Unlike with openSUSE/virtx, the name of another VM is refused unless " +
       "duplicate_name allows it. A disk with an image or a source gets that content.",
     query: DefinitionQuerySchema,
     body: {
@@ -331,10 +331,11 @@ export function addVmOperations(
     tag: "VMs",
     summary: "Register a VM",
     description:
-      "Makes the registry and libvirt agree: registers a VM that libvirt has, and defines a VM in libvirt that only the registry has. If a VM waits because the target " +
-      "of its migration does not answer, it continues here: request that only if you are sure that it does not run at the " +
-      "target. The registry has no passwords. So if the VM's screen had one, it accepts no login until it gets a new one, and " +
-      "the answer has a Warning.",
+      "Makes the registry and libvirt agree: registers a VM that libvirt has, and defines a VM in libvirt " +
+      "that only the registry has. If a VM waits because the target of its migration does not answer, it " +
+      "continues here: request that only if you are sure that it does not run at the target. The " +
+      "registry has no passwords. So if the VM's VNC console had one, it accepts no login until it gets " +
+      "a new one, and the answer has a Warning.",
     body: { schema: VmRegisterOptionsSchema, optional: true, example: { host: "" } },
     answers: {
       200: { description: "The registry was refreshed from libvirt" },
@@ -342,7 +343,8 @@ export function addVmOperations(
         description: "The VM was defined in libvirt from the registry",
         headers: {
           Warning:
-            "The VM's screen accepts no login until it gets a password, or the state of its TPM or its UEFI variables stay on the host that had it",
+            "The VM's VNC console accepts no login until it gets a password, or the state of its TPM or " +
+            "its UEFI variables stay on the host that had it",
         },
       },
     },

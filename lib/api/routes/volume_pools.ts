@@ -40,7 +40,7 @@ export function addVolumePoolOperations(endpoints: Endpoints, o: VolumePooling):
     id: "StorageAddLun",
     method: "post",
     path: "/storage/{uuid}/pool",
-    summary: "Make a LUN a pool of volumes",
+    summary: "Make a LUN an LVM pool",
     description:
       "The LUN must be allowed and empty. Each host that answers must reach it, and use leases. A VM then gets " +
       "a volume by a managed, thick disk with a size and the path /dev/virtxd.POOL/NAME. The request can be " +

@@ -8,7 +8,7 @@ import * as z from "../../wire/zod.ts";
 const IPMI_USER_MAX = 16, IPMI_PASSWORD_MAX = 20;
 
 const ADDRESS = "redfish://HOST[:PORT] or ipmi://HOST[:PORT]";
-const SYSTEM = "The UUID that the device has to tell for the machine";
+const SYSTEM = "The UUID that the device must report for the machine";
 const POWER_ON = "Whether the host is switched on again after virtxd has cut its power";
 
 function loginText() {
@@ -25,7 +25,7 @@ export const FenceDeviceOptionsSchema = z.strictObject({
   fingerprint: z.string().regex(/^(?:[0-9A-Fa-f]{2}:?){32}$/, "must be a SHA-256 in hexadecimal digits")
     .optional().openapi({ description: "For Redfish: the SHA-256 of the device's certificate" }),
   authority: z.string().min(1).max(6_000).optional()
-    .openapi({ description: "For Redfish, instead of that: the authority of its certificate, as PEM" }),
+    .openapi({ description: "For Redfish, instead of that: the CA of its certificate, as PEM" }),
   poweron: flag(POWER_ON).optional(),
 }).openapi("FenceDeviceOptions");
 

@@ -18,7 +18,7 @@ const POLICY = {
     description:
       "anywhere (default): any host that can take the VM restarts it; home: only its own host does",
   }),
-  priority: int16("If there is not room for all VMs, a higher priority wins. Default 0", HA_NUMBER_MAX),
+  priority: int16("If capacity is short, a higher priority wins. Default 0", HA_NUMBER_MAX),
   order: int16(
     "Of VMs that are restarted together, those with a lower number go first. Default 0",
     HA_NUMBER_MAX,
@@ -30,7 +30,7 @@ const POLICY = {
     1,
   ),
   nowatchdog: flag(
-    "Your word that hosts without a watchdog will do. If sanlock is killed there, the VM can run twice",
+    "Accept hosts without a watchdog. If sanlock is killed there, the VM can run twice",
   ),
 };
 
@@ -42,7 +42,7 @@ const STATE = {
   uuid: Uuid,
   name: text("Its name"),
   since: timestamp("When the host that answers first saw this state"),
-  why: text("The reason. Empty if all is in order"),
+  why: text("The reason. Empty if all is healthy"),
   next: text("What happens next. Empty if nothing does"),
   nextin: int32("In how many seconds that happens, if it is known").optional(),
 };

@@ -14,30 +14,33 @@ function names(item: string, description: string) {
 
 /** The fields of a definition that model/hardware.ts describes. */
 export const HARDWARE = {
-  cpu_pin: text(`The CPUs of the host on which it may run: 2-5,8; empty: all. ${RESERVED}`).optional()
+  cpu_pin: text(`CPU pinning: host CPUs, such as 2-5,8; empty: all. ${RESERVED}`).optional()
     .openapi({ maxLength: CPU_LIST_MAX }),
-  cpu_shares: int32(`Its weight against other guests, 2 to 10000; 0: the host's default. ${RESERVED}`)
+  cpu_shares: int32(`CPU weight relative to other guests, 2 to 10000; 0: the host's default. ${RESERVED}`)
     .optional(),
-  cpu_quota: int32(`Its most processor time, in percent of one CPU; 0: no limit. ${RESERVED}`).optional(),
-  cpu_features: names("+aes or -hle", `What its CPU has beside its model, or lacks. ${KEPT}`),
+  cpu_quota: int32(`CPU time limit, in percent of one CPU; 0: no limit. ${RESERVED}`).optional(),
+  cpu_features: names("+aes or -hle", `CPU flags added to or removed from the model. ${KEPT}`),
   hugepage_size: int32(`With memory.hp: 1024 for pages of 1 GiB; 0: the host's default. ${KEPT}`).optional(),
   video: z.enum(VIDEO_MODELS).optional().openapi({
     description: `Its video card; virtio by default. ${KEPT}`,
   }),
   serial_ports: int32(`1 to 4. The first one is its console. ${KEPT}`).optional(),
   smbios: z.strictObject({
-    manufacturer: text("Of the machine").optional(),
-    product: text("Its name").optional(),
+    manufacturer: text("System manufacturer").optional(),
+    product: text("Product name").optional(),
     version: text("Its version").optional(),
     serial: text("Its serial number").optional(),
     sku: text("Its stock keeping unit").optional(),
     family: text("Its family").optional(),
     oem: names("Any text", "OEM strings"),
   }).openapi("Smbios", {
-    description: `What the firmware tells the guest. An empty object removes it. ${KEPT}`,
+    description: `SMBIOS strings. An empty object removes it. ${KEPT}`,
   })
     .optional(),
-  mappings: names("A name", `Devices and directories of its host, see HostMappingSet. ${RESERVED}`),
+  mappings: names(
+    "A name",
+    `Resource mappings for passthrough of host devices and directories, see HostMappingSet. ${RESERVED}`,
+  ),
   cloud_init_secret: text(`The secret that cloud-init gets as vendor-data; empty: none. ${RESERVED}`)
     .optional(),
 };

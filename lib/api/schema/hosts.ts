@@ -21,14 +21,14 @@ const conditions = z.array(
     "stays active. While virtxd or libvirt is unavailable, the state of its VMs is unknown (runstate " +
     "0)",
 });
-const seen = timestamp("The last sign of life, by the clock of the answering host");
+const seen = timestamp("The last heartbeat, by the clock of the answering host");
 const api = text("URL of its API for other hosts, or empty if unknown");
 const storage = text("The id of its shared storage. Missing if unknown").optional();
 const version = text("Version of virtxd on the host. Missing if unknown").optional();
 const runs = z.enum(["prototype", "earlier"]).optional().openapi({
   description:
-    "Set if the host runs the prototype or an earlier version of virtxd, which ignore the trash and " +
-    "the records of who owns a VM or a disk",
+    "Set if the host runs openSUSE/virtx or an earlier version of virtxd, which ignore the trash and the " +
+    "records of who owns a VM or a disk",
 });
 
 const gone = flag(
@@ -36,7 +36,7 @@ const gone = flag(
 ).optional();
 
 const signer = flag(
-  "Set if the host has the authority of the secure cluster: it admits hosts, and makes tokens",
+  "Set on the CA host, which admits hosts and issues tokens",
 ).optional();
 
 const unsigned = flag(

@@ -10,12 +10,12 @@ const LeaseHostSchema = z.object({
   state: z.enum(LEASE_HOST_STATES).openapi({
     description: "live: it renews its leases; failing: it has stopped, and its guests may still run; dead: " +
       "its guests have been ended; left: it has left the lockspace, or joined it again; unknown: the host " +
-      "that answers cannot tell yet. Others can take the leases of a host that is dead or has left",
+      "that answers cannot determine yet. Others can take the leases of a host that is dead or has left",
   }),
 }).openapi("LeaseHost", { description: "A host in sanlock's lockspace" });
 
 const LeaseSchema = z.object({
-  key: text("A VM's UUID, the MD5 sum of a disk's path, or the world-wide name of a LUN"),
+  key: text("A VM's UUID, the MD5 sum of a disk's path, or the WWN of a LUN"),
   vm: Uuid.optional().openapi({ description: "The VM for which it was made" }),
   holder: LeaseHostSchema.optional(),
   flaw: text("Why it cannot be read").optional(),
@@ -46,8 +46,8 @@ export const LeaseKeysSchema = z.object({
 export const LeaseBreakOptionsSchema = z.strictObject({
   hostisoff: z.string().max(36).optional().openapi({
     description:
-      "Your word that the holder is switched off: its UUID, or its id if it has none. If that is " +
-      "not true, two guests may destroy the disk",
+      "Confirmation that the holder is switched off: its UUID, or its id if it has none. If that is not " +
+      "true, two guests may destroy the disk",
   }),
 }).openapi("LeaseBreakOptions");
 

@@ -70,7 +70,7 @@ const Cpudef = z.strictObject({
   cores: int16("Cores in each socket; 0: 1", VCPUS_MAX).optional(),
   threads: int16("Threads of each core: 1, but for a VM that has more already; 0: 1", VCPUS_MAX).optional(),
   online: int16(
-    `How many of these CPUs are plugged in, which can change while the guest runs; 0: all, for good. ${KEPT}`,
+    `CPUs that are online, for CPU hotplug; 0: all, without hotplug. ${KEPT}`,
     VCPUS_MAX,
   )
     .optional(),
@@ -123,7 +123,7 @@ const Disk = z.strictObject({
 
 const Net = z.strictObject({
   name: text("Name of the libvirt network or of the bridge").openapi({ minLength: 1, maxLength: NAME_MAX }),
-  nettype: enumeration("NetType", "What an interface connects to", NetType).optional(),
+  nettype: enumeration("NetType", "What a NIC connects to", NetType).optional(),
   model: enumeration("NetModel", "The network card that the guest sees", NetModel).optional(),
   mac: text("MAC address with colons; empty: one is chosen").optional()
     .openapi({ pattern: "^$|^[0-9a-fA-F]{2}(:[0-9a-fA-F]{2}){5}$", example: "52:54:00:12:34:56" }),
@@ -135,7 +135,7 @@ const Net = z.strictObject({
   mtu: int32(`The largest packet in bytes; 0: the usual one. ${KEPT}`).optional(),
   bandwidth: int32(`The most MiB in a second, in each direction; 0: no limit. ${KEPT}`).optional(),
   queues: int32(`How many CPUs can work on its packets; 0: one. ${KEPT}`).optional(),
-}).openapi("Net", { description: "A network interface" });
+}).openapi("Net", { description: "A NIC" });
 
 export const NetworkListSchema = z.object({
   items: z.array(z.object({ name: Net.shape.name, nettype: Net.shape.nettype.unwrap() }).openapi("Network")),
@@ -145,13 +145,13 @@ const CloudInit = z.strictObject({
   user: text("The account that gets the keys; empty: the default one of the image").optional(),
   ssh_keys: z.array(text("A public key")).max(CLOUD_INIT_ITEMS_MAX).optional(),
   packages: z.array(text("A package to install")).max(CLOUD_INIT_ITEMS_MAX).optional(),
-  address: text("Of the first interface, such as 192.0.2.10/24; empty: DHCP").optional(),
+  address: text("Of the first NIC, such as 192.0.2.10/24; empty: DHCP").optional(),
   gateway: text("IP address").optional(),
   dns: z.array(text("IP address")).max(CLOUD_INIT_ITEMS_MAX).optional(),
 }).openapi("CloudInit", {
   description:
-    "What cloud-init is told at each start, with the VM's name. After a change, it takes the guest " +
-    `for a new one, and makes new SSH host keys. An empty object removes it. ${KEPT}`,
+    "The cloud-init settings, passed at each start, with the VM's name. After a change, it treats the " +
+    `guest as a new instance, and generates new SSH host keys. An empty object removes it. ${KEPT}`,
 });
 
 const CustomField = z.strictObject({
@@ -166,19 +166,19 @@ export const VmdefSchema = z.strictObject({
   memory: z.strictObject({
     total: int32("MiB", MEMORY_MAX_MIB, 1),
     hp: flag("Backed by hugepages").optional(),
-    max: int32(`How far it can grow while the guest runs, MiB; 0: not at all. ${KEPT}`).optional(),
+    max: int32(`Maximum for memory hotplug, MiB; 0: no hotplug. ${KEPT}`).optional(),
   }),
   numa: z.strictObject({ placement: flag("Let numad place the guest").optional() }).optional(),
   osdisk: Disk,
   disks: list(Disk, EXTRA_DISKS_MAX, "Disks beside the OS disk"),
-  nets: list(Net, NETS_MAX, "Network interfaces"),
+  nets: list(Net, NETS_MAX, "NICs"),
   vlanid: int16("VLAN id; 0: none", VLAN_MAX).optional(),
   firmware: enumeration("Firmware", "bios is machine type pc, uefi is q35", Firmware).optional(),
   genid: text('Generation id; empty: none; "auto": generated; else a UUID').toLowerCase().optional(),
   on_io_error: z.enum(IO_ERROR_POLICIES).optional().openapi({
     description:
-      "If a disk is full or fails, the guest is paused. When its storage is in order again: resume " +
-      "(the default), leave it paused, or kill it. With report, it gets the error instead. An update without " +
+      "If a disk is full or fails, the guest is paused. When its storage is healthy again: resume (the " +
+      "default), leave it paused, or kill it. With report, it gets the error instead. An update without " +
       "this field keeps it",
   }),
   watchdog: z.enum(WATCHDOG_ACTIONS).optional().openapi({
@@ -188,16 +188,15 @@ export const VmdefSchema = z.strictObject({
       "An update without this field keeps it",
   }),
   os: z.enum(model.GUEST_SYSTEMS).optional().openapi({
-    description:
-      `What runs in the guest. windows gets local time, Hyper-V's interfaces and a USB tablet. ${KEPT}`,
+    description: `The guest OS. windows gets local time, Hyper-V enlightenments and a USB tablet. ${KEPT}`,
   }),
-  description: text(`A note for people; empty: none. ${KEPT}`).optional().openapi({
+  description: text(`Free text; empty: none. ${KEPT}`).optional().openapi({
     maxLength: DESCRIPTION_MAX,
   }),
   tpm: flag(`An emulated TPM 2.0. Its state is on the VM's host, and only moves live. ${KEPT}`).optional(),
   secure_boot: flag(`With uefi: only signed systems boot. It cannot be changed later. ${KEPT}`).optional(),
   network_boot: z.enum(model.NETWORK_BOOTS).optional().openapi({
-    description: `Boot from the first interface, before or after the disks. ${KEPT}`,
+    description: `PXE boot from the first NIC, before or after the disks. ${KEPT}`,
   }),
   cloud_init: CloudInit.optional(),
   ...HARDWARE,
@@ -218,7 +217,7 @@ export const VmruninfoSchema = z.object({
   why: text("Only with io_error: which disk is full, or cannot be read or written").optional(),
   since: timestamp("Only with io_error: when virtxd learned of it").optional(),
   next: z.enum(["resume", "leave", "kill"]).optional().openapi({
-    description: "Only with io_error: what virtxd does when the storage is in order again",
+    description: "Only with io_error: what virtxd does when the storage is healthy again",
   }),
 }).openapi("Vmruninfo") satisfies z.ZodType<model.Vmruninfo>;
 
@@ -236,7 +235,7 @@ export const VmRunstateSchema = VmruninfoSchema.extend(worth).openapi("VmRunstat
 const OperationSchema = z.object({
   op: z.enum(RECORDED_OPERATIONS),
   ts: timestamp("Start"),
-  te: timestamp("End; 0 while it is under way"),
+  te: timestamp("End; 0 while it is in progress"),
   status: z.enum(["started", "failed", "completed"]),
   msg: text("Why it failed, or empty"),
 }).openapi("Operation", { description: "The last operation of its kind on a VM" });
@@ -376,8 +375,8 @@ export const VmMigrateOptionsSchema = z.strictObject({
     .transform((measures) => measures ?? DEFAULT_MEASURES).openapi({
       description:
         "What may be done if the guest writes faster than its memory can be sent: a longer pause at the " +
-        "end (downtime), less processor time (throttle), running at the target before all memory is there" +
-        " (postcopy), or staying at the source (giveup). The default is downtime and throttle. At the " +
+        "end (downtime), less CPU time (throttle), running at the target before all memory is there " +
+        "(postcopy), or staying at the source (giveup). The default is downtime and throttle. At the " +
         "deadline, post-copy begins or the migration is given up",
     }),
   bandwidth: int32("The bandwidth limit, MiB/s; 0 for none").default(0),
@@ -416,12 +415,12 @@ export const MigrationInfoSchema = z.object({
     downtime: int32("The expected pause of the guest, or the actual one after the end, ms"),
     downtimelimit: int32("The longest allowed pause, ms"),
     timeleft: int64("The expected time until the end, ms; 0: unknown"),
-    throttle: int16("How much of its processor time is taken from the guest, percent"),
+    throttle: int16("CPU throttling of the guest, percent"),
   }),
   source: text("UUID of the source, or empty if no longer known"),
   target: text("UUID of the target, or empty if no longer known"),
   ts: timestamp("Start"),
-  te: timestamp("End; 0 while it is under way"),
+  te: timestamp("End; 0 while it is in progress"),
   reason: text("Why it failed or was cancelled; else empty"),
 }).openapi("MigrationInfo") satisfies z.ZodType<model.MigrationInfo>;
 

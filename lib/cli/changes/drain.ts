@@ -113,8 +113,8 @@ export function unlessTooOld({ name }: Named): (error: unknown) => never {
     if (!isUnknown) throw error;
     throw new VirtxError(
       "unimplemented",
-      `Host "${name}", or the one that answers, runs an earlier version or the prototype, which have no drains; ` +
-        `virtx vm migrate --selector host=${name} moves its VMs`,
+      `Host "${name}", or the one that answers, runs an earlier version or openSUSE/virtx, which have no ` +
+        `drains; virtx vm migrate --selector host=${name} moves its VMs`,
       { cause: error },
     );
   };

@@ -21,7 +21,7 @@ function failureText(error: unknown, program: string, err: Terminal): string {
   const mark = colours.paint(`${program}:`, "red");
   if (!(error instanceof VirtxError)) {
     const details = error instanceof Error ? error.stack ?? error.message : String(error);
-    return `${mark} a defect of this program: ${sanitize(errorMessage(error))}\n${details}\n`;
+    return `${mark} internal error: ${sanitize(errorMessage(error))}\n${details}\n`;
   }
   const lines = [`${mark} ${sanitizeEachLine(error.message)}${requestOf(error)}`];
   for (const { field, message } of error.issues) {
@@ -41,7 +41,7 @@ export function shortFailure(error: unknown): string {
 
 /** What commands that follow events print while the server is away. */
 export function awayText(reason: string): string {
-  return `The server is away: ${sanitize(oneLine(reason))}`;
+  return `The server is unreachable: ${sanitize(oneLine(reason))}`;
 }
 
 /** The first line of a message, or all lines if the first one announces the others. */

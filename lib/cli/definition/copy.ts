@@ -34,10 +34,8 @@ export function copyDefinition(def: Vmdef, name: string): Vmdef {
   if (impossible.length > 0) {
     throw new VirtxError(
       "invalid",
-      `Cannot make VM "${name}" like "${def.name}": ${
-        impossible.join(" and ")
-      } cannot be made anew without a size, ` +
-        "or on a block device. Give the definition another disk first",
+      `Cannot make VM "${name}" like "${def.name}": ${impossible.join(" and ")} cannot be recreated ` +
+        "without a size, or on a block device. Give the definition another disk first",
     );
   }
   return { ...withOwnIdentity(def, name), osdisk, disks };

@@ -50,7 +50,7 @@ export class LiveView implements Disposable {
     const { lines, lost, foot } = frame;
     const why = lost === undefined
       ? []
-      : wrapTo(sanitizeLines(`The server is away: ${lost}`), columns, this.#measure);
+      : wrapTo(sanitizeLines(`The server is unreachable: ${lost}`), columns, this.#measure);
     const last = wrapTo(foot, columns, this.#measure);
     // On a small terminal the beginning of the reason is worth more than its end.
     const reason = why.slice(0, Math.max(0, rows - last.length));

@@ -53,7 +53,7 @@ class Parser {
     if (group.length > 0) {
       return {
         kind: "mistake",
-        messages: [`"${first} ${second}" is only the beginning of: ${group.join(", ")}`],
+        messages: [`"${first} ${second}" needs a subcommand: ${group.join(", ")}`],
         about: [first],
       };
     }

@@ -49,7 +49,8 @@ async function collect(context: Context): Promise<Backup> {
   if (authority === undefined || serfKeys === undefined) {
     throw new VirtxError(
       "unavailable",
-      "This host does not have the cluster's authority. Type this on the one that began the cluster with virtxd init",
+      "This host does not have the cluster CA. Run this on the CA host, where virtxd init created the " +
+        "cluster",
     );
   }
   const hosts = await (await context.cluster()).hosts();

@@ -10,7 +10,7 @@ import { sanitize } from "../output/sanitize.ts";
 export async function run(context: Context, input: Input): Promise<ExitCode> {
   const cluster = await context.cluster();
   await using tracker = await Tracker.start(context, cluster, []);
-  const { signsFrom, fingerprint } = await tracker.track("Replacing the authority", async (task) => {
+  const { signsFrom, fingerprint } = await tracker.track("Rotating the CA", async (task) => {
     task.stage = { kind: "requested" };
     return await cluster.replaceAuthority(input.flag("now"));
   });
@@ -20,7 +20,7 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
     : `They use it from ${instant(signsFrom)} on. Whoever has not used virtx shortly before logs in again:`;
   for (
     const line of [
-      "The hosts take up a new authority: virtx cluster status shows how far they are.",
+      "The hosts are switching to a new CA: virtx cluster status shows the progress.",
       learning,
       `  virtx login HOST --fingerprint ${sanitize(fingerprint)}`,
       "Make a new backup now, since earlier ones will be worth nothing: virtx cluster backup FILE",

@@ -7,7 +7,8 @@ import type { Input } from "../core/input.ts";
 /** `cluster secure`. */
 export async function run(context: Context, input: Input): Promise<ExitCode> {
   const question =
-    "Secure all hosts of this cluster? VMs keep running, but from elsewhere people and programs will need tokens.";
+    "Secure all hosts of this cluster? VMs keep running, but from elsewhere users and programs will need " +
+    "tokens.";
   if (!await confirm(context, question, input.flag("yes"))) return ExitCode.refused;
   await context.secureCluster();
   return ExitCode.ok;

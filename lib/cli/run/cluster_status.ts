@@ -28,7 +28,8 @@ const OPERATIONS = "1000";
 const PLAN_MS = 8_000;
 
 const OPEN_TO_ALL =
-  "everybody who reaches a host controls all VMs; virtx cluster secure ends that, once no host runs the prototype";
+  "everybody who reaches a host controls all VMs; virtx cluster secure ends that, once no host runs " +
+  "openSUSE/virtx";
 
 /** `cluster status`. */
 export async function run(context: Context): Promise<ExitCode> {
@@ -96,7 +97,7 @@ export async function run(context: Context): Promise<ExitCode> {
       ]
       : [],
     ...disordered.filter((host) => !host.gone).map((host) =>
-      ["Not in order", `${host.name}: ${reasonOf(host)}`, "red"] as const
+      ["Degraded", `${host.name}: ${reasonOf(host)}`, "red"] as const
     ),
     ...maintained.length > 0
       ? [["Maintenance", `${nameList(maintained)}, until virtx host resume`, "yellow"] as const]
@@ -111,7 +112,7 @@ export async function run(context: Context): Promise<ExitCode> {
     ...differing.length > 0
       ? [["Not shared", `/vms is not the same on ${storagesOf(differing)}`, "red"] as const]
       : [],
-    ...legacy.length > 0 ? [["Not heeded", legacyText(legacy), "yellow"] as const] : [],
+    ...legacy.length > 0 ? [["Ownership not enforced", legacyText(legacy), "yellow"] as const] : [],
     ...unsigned.length > 0
       ? [
         [
@@ -123,7 +124,7 @@ export async function run(context: Context): Promise<ExitCode> {
       ]
       : [],
     ...recertification
-      ? [["New authority", recertificationText(recertification, context.now()), "yellow"] as const]
+      ? [["CA rotation", recertificationText(recertification, context.now()), "yellow"] as const]
       : [],
     ...amiss.map(({ reason }) => ["Problem", sanitize(reason), "red"] as const),
     ["Running", counted(status.operations, "operation")],

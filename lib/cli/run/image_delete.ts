@@ -9,7 +9,7 @@ import { sanitize } from "../output/sanitize.ts";
 export async function run(context: Context, input: Input): Promise<ExitCode> {
   const name = input.required("name");
   const cluster = await context.cluster();
-  if (!await confirm(context, sanitize(`Delete image ${name} for good?`), input.flag("yes"))) {
+  if (!await confirm(context, sanitize(`Delete image ${name} permanently?`), input.flag("yes"))) {
     return ExitCode.refused;
   }
   await cluster.server.request("DELETE", `/images/${encodeURIComponent(name)}`);

@@ -119,8 +119,9 @@ async function findAuthority(
     throw new VirtxError(
       "denied",
       found === undefined
-        ? `The authority of ${name} has another fingerprint: it belongs to another cluster, or somebody is between you and it`
-        : `The authority of ${name} is being replaced: use the fingerprint that virtx token create prints now`,
+        ? `The CA of ${name} has another fingerprint: it belongs to another cluster, or the connection is ` +
+          "being intercepted"
+        : `The CA of ${name} is being rotated: use the fingerprint that virtx token create prints now`,
     );
   }
   if (authority === undefined) throw new VirtxError("denied", `${name} does not belong to a secure cluster`);
@@ -133,10 +134,11 @@ async function findAuthority(
   }
   if (known !== undefined) {
     err.line(
-      `${name} has ANOTHER authority than before: its cluster has a new one, or somebody is between you and it.`,
+      `${name} has ANOTHER CA than before: its cluster has a new one, or the connection is being ` +
+        "intercepted.",
     );
   }
-  err.line(`The authority of ${name} has the fingerprint\n  ${fingerprintText(authority)}`);
+  err.line(`The CA of ${name} has the fingerprint\n  ${fingerprintText(authority)}`);
   return await confirm(context, "Is it the one that virtx token create or virtx oidc set has printed?", false)
     ? authority
     : undefined;
@@ -205,7 +207,7 @@ async function tryOut(
         : issuer === undefined
         ? `${host} does not accept the token: it has expired or was revoked, or is for another cluster`
         : `${issuer} knows you, but ${host} does not let you in: your account has no role in this cluster ` +
-          "(virtx oidc show), or that host cannot reach the issuer. Its log says which";
+          "(virtx oidc show), or that host cannot reach the identity provider. Its log says which";
       throw new VirtxError("unauthenticated", why);
     }
   }

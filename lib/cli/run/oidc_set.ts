@@ -23,7 +23,7 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
   const client = input.string("client") ?? "virtx";
   await cluster.setOidc({ issuer, keys, client, claim: input.string("claim") ?? "groups", roles });
   if (options.quiet) return ExitCode.ok;
-  out.line(`${sanitize(issuer)}: its people can log in. Hosts read its keys from ${sanitize(keys)}`);
+  out.line(`${sanitize(issuer)}: its users can log in. Hosts read its keys from ${sanitize(keys)}`);
   if (devices === undefined) err.line("It has no device flow, so virtx login cannot be used with it.");
   else err.line(`On their machines: ${await loginCommand(cluster)}`);
   return ExitCode.ok;

@@ -11,7 +11,7 @@ import { sanitize } from "../output/sanitize.ts";
 export async function run(context: Context, input: Input): Promise<ExitCode> {
   const cluster = await context.cluster();
   const [vm, name] = [await findVm(cluster, input.required("vm")), input.required("name")];
-  const question = sanitize(`Delete snapshot ${name} of ${vm.name} for good?`);
+  const question = sanitize(`Delete snapshot ${name} of ${vm.name} permanently?`);
   if (!await confirm(context, question, input.flag("yes"))) return ExitCode.refused;
   return await changeEach({ context, input, cluster, vms: [vm] }, () => ({
     vm,

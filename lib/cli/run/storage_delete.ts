@@ -21,7 +21,7 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
   }
   const path = sanitize(volumePath(volume));
   const cluster = await context.cluster();
-  if (!await confirm(context, `Delete ${path} for good?`, input.flag("yes"))) return ExitCode.refused;
+  if (!await confirm(context, `Delete ${path} permanently?`, input.flag("yes"))) return ExitCode.refused;
   await deleteVolume(cluster, poolId(volumePoolPath(volume.pool)), volume.name);
   if (!context.options.quiet) context.out.line(`${path}: deleted`);
   return ExitCode.ok;

@@ -51,7 +51,7 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
   const keptHours = now ? 0 : Math.min(...hours.values());
   const question = `Delete ${nameList(vms)}${deletestorage ? disksOf(vms, keptHours) : ""}${
     hasVolumes && keptHours > 0 ? ", except for volumes" : ""
-  }${wipe === undefined ? "" : ", and wipe the LUNs for good"}?`;
+  }${wipe === undefined ? "" : ", and wipe the LUNs permanently"}?`;
   if (!await confirm(context, question, yes)) return ExitCode.refused;
   return await changeEach({ context, input, cluster, vms }, (vm) => ({
     vm,
@@ -93,7 +93,7 @@ async function showDisks(
 /** Continues the question with the disks, and for how long they can be restored. */
 function disksOf(vms: readonly VmItem[], hours: number): string {
   const disks = ` and ${vms.length === 1 ? "its" : "their"} disks, `;
-  return disks + (hours > 0 ? `which can be restored for ${span(hours * HOUR_MS)}` : "for good");
+  return disks + (hours > 0 ? `which can be restored for ${span(hours * HOUR_MS)}` : "permanently");
 }
 
 /** For how many hours each host keeps deleted disks. 0 if it has no trash or does not answer. */

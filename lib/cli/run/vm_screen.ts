@@ -35,7 +35,9 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
   signal.addEventListener("abort", () => listener.close(), { once: true });
   const { port } = listener.addr;
   out.line(`vnc://${LOOPBACK}:${port}`);
-  say(`Connect a VNC viewer to see the screen of ${name}: vncviewer ${LOOPBACK}::${port}. Ctrl-C stops.`);
+  say(
+    `Connect a VNC viewer to see the VNC console of ${name}: vncviewer ${LOOPBACK}::${port}. Ctrl-C stops.`,
+  );
   const serve = async (viewer: Deno.TcpConn) => {
     try {
       // The screen asks for no password, and all users of this machine reach the port.

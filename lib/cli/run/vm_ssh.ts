@@ -21,7 +21,7 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
   if (address === undefined || !isUuid(vm.uuid)) {
     throw new VirtxError(
       "conflict",
-      `Cannot log in to ${vm.name}: ${guest.noagent ?? "its interfaces have no address"}`,
+      `Cannot log in to ${vm.name}: ${guest.noagent ?? "its NICs have no address"}`,
     );
   }
   const [user, identity] = [input.string("user"), input.string("identity")];

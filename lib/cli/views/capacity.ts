@@ -35,9 +35,9 @@ export function planText(
 
 /** Whether the cluster can lose any one host, as a line of its status. */
 export function redundancyLine({ fits, lost, unplaced }: CapacityPlan): DetailLine {
-  return fits ? ["N+1", "yes: whichever host is lost, the others have room for its guests"] : [
+  return fits ? ["N+1", "yes: whichever host is lost, the others have capacity for its guests"] : [
     "N+1",
-    `no: without ${listed(lost)}, ${counted(unplaced, "VM")} would have no host; virtx plan tells why`,
+    `no: without ${listed(lost)}, ${counted(unplaced, "VM")} would have no host; virtx plan shows why`,
     "yellow",
   ];
 }

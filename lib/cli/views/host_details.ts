@@ -42,7 +42,7 @@ export async function hostText(
         ["UUID", host.uuid],
         ["State", stateText(host), hostStateStyle(host)],
         ...host.conditions.map(({ reason, since }) =>
-          ["Not in order", `${reason}, for ${age(since, now)}`, "red"] as const
+          ["Degraded", `${reason}, for ${age(since, now)}`, "red"] as const
         ),
         ...o.ha ? haLines(o.ha, now) : [],
         ...settingsLines(settings, now),

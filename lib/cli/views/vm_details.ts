@@ -37,13 +37,13 @@ const REASON_WORDS: ReadonlyMap<string, string> = new Map([
     "not_defined",
     ": libvirt on its host does not have it; virtx vm register defines it again from what is registered, below",
   ],
-  ["host_away", ": its host is away; below is what it has registered"],
+  ["host_away", ": its host is unreachable; below is what it has registered"],
 ]);
 
 /** What becomes of a guest that an I/O error has paused, by its rule. */
 const NEXT_WORDS: ReadonlyMap<string, string> = new Map([
-  ["resume", "it is resumed when its storage is in order; virtx vm pause prevents that"],
-  ["kill", "it is powered off when its storage is in order; virtx vm pause prevents that"],
+  ["resume", "it is resumed when its storage is healthy; virtx vm pause prevents that"],
+  ["kill", "it is powered off when its storage is healthy; virtx vm pause prevents that"],
   ["leave", "it stays paused until virtx vm resume"],
 ]);
 
@@ -141,7 +141,7 @@ export async function vmText(
   }
   if (vm.ts > 0) { // otherwise there are no figures
     parts.push({
-      heading: `Figures, ${age(vm.ts, now)} old`,
+      heading: `Metrics, ${age(vm.ts, now)} old`,
       lines: [
         ["CPU", `${percent(stats.cpu_utilization, 100 * vcpus(def.cpudef))} (${frequency(stats.mhz_used)})`],
         ["Memory", `${amount(stats.memory_capacity)}; QEMU takes ${amount(stats.memory_used)}`],
@@ -203,7 +203,7 @@ export function cpuText(cpu: Cpudef): string {
 }
 
 function memoryText({ total, hp, max }: Vmdef["memory"]): string {
-  return `${formatSize(total)}${hp ? " of hugepages" : ""}${max ? `, with room for ${formatSize(max)}` : ""}`;
+  return `${formatSize(total)}${hp ? " of hugepages" : ""}${max ? `, hotplug up to ${formatSize(max)}` : ""}`;
 }
 
 /** Marks devices that virtxd can keep or remove, but not change. */

@@ -159,7 +159,7 @@ export class Membership implements Disposable {
         return inBackground(this.#rejoin(serf));
       case "disconnected":
         this.#staleSince ??= clock();
-        log.warn("Serf is away, showing the cluster as it was", { reason: event.reason });
+        log.warn("Serf is unreachable, showing the cluster as it was", { reason: event.reason });
         return onConnection();
       case "members":
         return onMembers(

@@ -72,7 +72,7 @@ export class AntiEntropy implements Disposable {
     );
     options.metrics.total(
       "virtxd_cluster_repairs_total",
-      "States of hosts that this one has requested because a comparison showed that it had missed news",
+      "Host states fetched again because a comparison found missed updates",
       () => this.#repairs,
     );
   }

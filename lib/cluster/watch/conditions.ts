@@ -256,7 +256,7 @@ const UNANSWERED = "virtxd on it does not answer";
 const UNREACHED = "Serf does not reach it: the host, its network or its Serf agent is down";
 
 const OWN_REASONS: Readonly<Record<HostFault, string>> = {
-  serf: "Serf's agent on it is away",
-  libvirt: "libvirt on it is away or hangs",
+  serf: "Serf's agent on it is unreachable",
+  libvirt: "libvirt on it is unreachable or hangs",
   storage: "it cannot use the shared storage, and says why at its /readyz",
 };

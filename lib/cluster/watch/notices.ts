@@ -33,10 +33,10 @@ export class Notices {
     const { log, nameOf } = this.#o;
     const name = nameOf(uuid);
     for (const { part, reason } of lackingIn(before, after)) {
-      log.warn("a host is not in order", { host: uuid, name, part, reason });
+      log.warn("a host is degraded", { host: uuid, name, part, reason });
     }
     for (const { part } of lackingIn(after, before)) {
-      log.info("a host is in order again", { host: uuid, name, part });
+      log.info("a host is healthy again", { host: uuid, name, part });
     }
   }
 
@@ -45,7 +45,7 @@ export class Notices {
     const { health, nameOf } = this.#o;
     const told: string[] = [];
     for (const [uuid, all] of conditions) {
-      told.push(`host ${nameOf(uuid)} is not in order: ${all.map(({ reason }) => reason).join("; ")}`);
+      told.push(`host ${nameOf(uuid)} is degraded: ${all.map(({ reason }) => reason).join("; ")}`);
     }
     if (told.length === 0) return void health.clear(OTHERS);
     const more = told.length > NAMED_MAX ? `; so are ${told.length - NAMED_MAX} more` : "";
@@ -77,7 +77,7 @@ export class Notices {
   serf(isAway: boolean): void {
     const { health } = this.#o;
     if (!isAway) return void health.clear(SERF);
-    const reason = "Serf's agent on this host is away: other hosts are shown as they were";
+    const reason = "Serf's agent on this host is unreachable: other hosts are shown as they were";
     health.report(SERF, { reason, blocking: false });
   }
 }

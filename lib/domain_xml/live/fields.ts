@@ -21,11 +21,11 @@ const FIXED: readonly (readonly [string, string, (def: Vmdef) => unknown])[] = [
   ["watchdog", "the watchdog", ({ watchdog }) => watchdog],
   ["tpm", "the TPM", ({ tpm }) => tpm],
   ["network_boot", "whether it boots from the network", ({ network_boot }) => network_boot],
-  ["cloud_init", "what cloud-init is told", ({ cloud_init }) => cloud_init],
+  ["cloud_init", "its cloud-init settings", ({ cloud_init }) => cloud_init],
   ["cloud_init_secret", "the secret for cloud-init", ({ cloud_init_secret }) => cloud_init_secret],
   ["cpu_pin", "the CPUs of the host on which it runs", ({ cpu_pin }) => cpu_pin],
   ["cpu_shares", "its share of the host's CPUs", ({ cpu_shares }) => cpu_shares],
-  ["cpu_quota", "the limit of its processor time", ({ cpu_quota }) => cpu_quota],
+  ["cpu_quota", "its CPU time limit", ({ cpu_quota }) => cpu_quota],
   ["hugepage_size", "the size of its hugepages", ({ hugepage_size }) => hugepage_size],
   ["video", "the video card", ({ video }) => video],
   ["serial_ports", "the number of serial ports", ({ serial_ports }) => serial_ports],
@@ -81,7 +81,7 @@ function* onlineCpus(live: Machine, wanted: Machine): Generator<Difference> {
   // If all of another number are online, the difference of the topology says so.
   if (count === before || (count === all && all !== most)) return;
   const remedy = count > most
-    ? `the guest has started with room for ${most} CPUs (--max-cpus)`
+    ? `the guest has started with a maximum of ${most} CPUs (--max-cpus)`
     : before - count > pluggableCpus(live.domain)
     ? "the guest has started with CPUs that cannot be unplugged (--max-cpus)"
     // QEMU removes it, but sends no DEVICE_DELETED. libvirt would count it until the guest ends.

@@ -21,7 +21,7 @@ export function interfacesOf({ devices }: Machine): ReadonlyMap<string, XmlEleme
 export function lostInterface(key: string, node: XmlElement, slots: Slots): Difference {
   slots.free(node);
   const remedy = [{ kind: "detach", xml: printXml(node), key }] as const;
-  return { key, field, what: `remove interface ${parseInterface(node).mac}`, remedy, isRemoval: true };
+  return { key, field, what: `remove NIC ${parseInterface(node).mac}`, remedy, isRemoval: true };
 }
 
 /** An interface that only the definition has. */
@@ -29,7 +29,7 @@ export function newInterface(key: string, node: XmlElement, slots: Slots): Diffe
   const { name, model } = parseInterface(node);
   const isConventional = slots.isExpress && model === NetModel.e1000;
   const remedy = isConventional ? "this machine can only plug in virtio and e1000e" : slots.plug(node);
-  return { key, field, what: `add an interface on ${name}`, remedy };
+  return { key, field, what: `add a NIC on ${name}`, remedy };
 }
 
 /**
@@ -63,10 +63,10 @@ export function* changedInterface(
     const remedy = before.model === after.model
       ? [{ kind: "update", xml: printXml(card) }] as const
       : "a card cannot change its model while the guest runs";
-    yield { key, field, what: `change interface ${after.mac}: ${changes.join(", ")}`, remedy };
+    yield { key, field, what: `change NIC ${after.mac}: ${changes.join(", ")}`, remedy };
   }
   if (differs("mtu", true) || has.queues !== wants.queues) {
-    const what = `change the MTU or the queues of interface ${after.mac}`;
+    const what = `change the MTU or the queues of NIC ${after.mac}`;
     yield { key: `settings of ${key}`, field, what, remedy: AT_START };
   }
 }

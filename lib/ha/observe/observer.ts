@@ -149,7 +149,7 @@ export class Observer {
     if (mayRepeat && astray() > wereAstray) return await this.#look(false);
     const own = this.#leases.get(self), { member } = leases;
     if (own?.state !== "live" || member === undefined) {
-      return this.blind("sanlock does not tell of the hosts yet");
+      return this.blind("sanlock does not report the hosts yet");
     }
     const observation = this.#observation(found, vms, {
       generation: own.generation,

@@ -92,7 +92,7 @@ export class Job {
         return undefined;
       } catch (error) {
         this.signal.throwIfAborted();
-        if (isDefect(error)) this.host.log.defect("a step of a drain failed by a defect", error);
+        if (isDefect(error)) this.host.log.defect("a step of a drain failed with an internal error", error);
         const isFinal = error instanceof Final || !(error instanceof VirtxError) ||
           error.kind === "cancelled";
         if (isFinal || left === 0) return reasonOf(error);

@@ -51,5 +51,5 @@ export async function objectionToShutdown(
 export function noTarget(verdicts: readonly MigrationVerdict[]): string {
   return verdicts.length > 0
     ? `no host can take it: ${refusalsOf(verdicts)}`
-    : "no other host is in order and has the memory for it";
+    : "no other host is healthy and has the memory for it";
 }

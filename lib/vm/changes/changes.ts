@@ -157,7 +157,7 @@ export class Changes {
     const marks = { ...change.marks };
     for (const [path, { inode, born }] of Object.entries(marks)) {
       if (isVolume(path)) continue;
-      const now = await storage.mark(path).catch(unlessDefect(log, "cannot look at a disk", { path }));
+      const now = await storage.mark(path).catch(unlessDefect(log, "cannot inspect a disk", { path }));
       if (now && now.inode === inode && now.born === born) marks[path] = now;
     }
     return { ...change, marks };
@@ -183,7 +183,7 @@ export class Changes {
     if (!this.#unsettled.has(vm)) return false;
     await this.#settleAllOf(vm);
     if (!this.#unsettled.has(vm)) return true;
-    const what = "an earlier change of it stopped half-way and cannot be settled yet";
+    const what = "an earlier change of it stopped half-way and cannot be recovered yet";
     throw VirtxError.wrap(this.#unsettled.reason(vm), what);
   }
 
@@ -194,7 +194,7 @@ export class Changes {
       const { op, phase } = change;
       try {
         const { end, outcome } = await this.#settle(change);
-        this.#o.log.info("settled a change found half done", { vm, op, phase, outcome: end });
+        this.#o.log.info("recovered a change found half done", { vm, op, phase, outcome: end });
         this.#unsettled.ended(change, end, outcome);
       } catch (error) {
         if (calledOff(change, error)) {
@@ -202,7 +202,7 @@ export class Changes {
           continue;
         }
         this.#unsettled.keep(vm, error);
-        logFailure(this.#o.log, "warn", "cannot settle a change found half done yet", error, {
+        logFailure(this.#o.log, "warn", "cannot recover a change found half done yet", error, {
           vm,
           op,
           phase,
@@ -238,7 +238,7 @@ export class Changes {
       try {
         await this.#forget(change); // it may have been written nevertheless
       } catch (unremoved) {
-        logFailure(this.#o.log, "warn", "cannot tell yet whether a change was recorded", unremoved, {
+        logFailure(this.#o.log, "warn", "cannot determine yet whether a change was recorded", unremoved, {
           vm: change.vm,
           op: change.op,
         });

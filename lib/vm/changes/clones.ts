@@ -66,7 +66,8 @@ export class Original {
       const xml = await hypervisor.definition(uuid);
       await owners.requireOwn({ ...domain, xml }, verb, { isDryRun });
       if ((await hypervisor.kept(uuid)).managedSave) {
-        const why = "it has a saved memory, so its disks are not complete; start it and shut it down first";
+        const why =
+          "it has a managed save image, so its disks are not complete; start it and shut it down first";
         throw new VirtxError("conflict", `Cannot ${what}: ${why}`);
       }
       await onStorage(`Cannot ${what}`, () => requireKnownLayers(o.storage.layers, xml));

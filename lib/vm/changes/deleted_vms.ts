@@ -205,7 +205,7 @@ export class DeletedVms implements TrashUseCases {
       return await this.#o.damages(files, deletedAt);
     } catch (error) {
       if (isDefect(error)) throw error;
-      return [`cannot tell whether backing files have changed: ${errorMessage(error)}`];
+      return [`cannot determine whether backing files have changed: ${errorMessage(error)}`];
     }
   }
 

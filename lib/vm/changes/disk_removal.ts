@@ -62,7 +62,7 @@ export class DiskRemoval {
       });
       const lost = until === undefined
         ? []
-        : volumes.map(({ path }) => `volume "${path}" is deleted for good`);
+        : volumes.map(({ path }) => `volume "${path}" is deleted permanently`);
       const failures = [...failed, ...lost];
       return {
         ...(failures.length > 0 && { warning: failures.join("; ") }),

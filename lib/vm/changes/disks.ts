@@ -86,7 +86,9 @@ export async function planDisks(
       if (disk.size !== 0 && disk.size !== facts.sizeMiB) {
         const mayGrow = kept !== undefined && disk.size > facts.sizeMiB && canGrow(disk);
         const message = `is ${facts.sizeMiB} MiB and ${
-          mayGrow ? "only grows while the VM is off, or at once while its guest runs" : "cannot be changed"
+          mayGrow
+            ? "can only be resized while the VM is off, or at once while its guest runs"
+            : "cannot be changed"
         }`;
         obstacles.push({ code: "invalid", field: `${field}.size`, message });
       }

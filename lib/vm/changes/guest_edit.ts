@@ -94,7 +94,7 @@ export class GuestEdit {
   ): Promise<{ readonly steps: readonly EditStep[]; readonly obstacles: readonly DefinitionObstacle[] }> {
     const steps = await this.#steps.plan(oldXml, newXml);
     const growths = this.#growing.map(({ path, size }): EditStep => {
-      return { field: "disks", what: `enlarge disk "${path}" to ${size} MiB, for good`, when: "now" };
+      return { field: "disks", what: `resize disk "${path}" to ${size} MiB, permanently`, when: "now" };
     });
     const all = [...told(steps), ...growths];
     const inOrder = ["now", "next"].flatMap((time) => all.filter(({ when }) => when === time));

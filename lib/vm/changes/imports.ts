@@ -173,9 +173,9 @@ export class Imports {
         }", which libvirt completes, and recorded ` +
         "on shared storage",
         ...newids || before.uuid === undefined ? ["it gets a UUID of its own"] : [],
-        ...newids && before.macs.length > 0 ? ["its interfaces get MAC addresses of their own"] : [],
+        ...newids && before.macs.length > 0 ? ["its NICs get MAC addresses of their own"] : [],
         ...newids && before.genid !== undefined ? ["it gets a generation id of its own"] : [],
-        ...newids && variablesFile(xml) !== undefined ? ["its UEFI variables begin anew"] : [],
+        ...newids && variablesFile(xml) !== undefined ? ["its UEFI variables are reset"] : [],
         ...newids ? [`its name in libvirt becomes the UUID; ${def.name} is its title`] : [],
         ...ownedLines(def, written),
       ],

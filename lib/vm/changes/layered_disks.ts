@@ -54,8 +54,9 @@ export async function requireKnownLayers(layers: Pick<Layers, "over">, xml: stri
     if (layer === undefined) continue;
     throw new VirtxError(
       "conflict",
-      `its definition lacks the layer "${layer}", which has later data of disk "${disk}"; use the definition ` +
-        "of the host that had the VM last (virsh define), or give up that data (virtx snapshot forget)",
+      `its definition lacks the overlay "${layer}", which has later data of disk "${disk}"; use the ` +
+        "definition of the host that had the VM last (virsh define), or give up that data (virtx snapshot " +
+        "forget)",
     );
   }
 }

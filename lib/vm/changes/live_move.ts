@@ -61,7 +61,7 @@ export class LiveMove {
       : !isOnlyMove(old, def, disk)
       ? "while the guest runs, an update that moves a disk cannot change anything else"
       : disk.size * 2 ** 20 - await o.hypervisor.diskCapacity(domain.uuid, target) >= 2 ** 20
-      ? "while the guest runs, a disk cannot grow and move at once"
+      ? "while the guest runs, a disk cannot be resized and moved at once"
       : undefined;
     const obstacle = { code: "needs_restart", field: "vmdef.disks", message: why ?? "" } as const;
     requireNone(why === undefined ? [] : [obstacle], `change VM "${old.name}"`);

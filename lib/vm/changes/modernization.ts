@@ -94,7 +94,7 @@ async function shareVariables(
 }
 
 function closeScreens(_parts: StepParts, _vm: string, xml: string): Steps {
-  const what = "close the port or socket of its VNC screen, which then only virtxd and libvirt reach";
+  const what = "close the port or socket of its VNC console, which then only virtxd and libvirt reach";
   return hasListeningScreen(xml) ? [{ name: "screen", what, edit: withClosedScreens }] : [];
 }
 

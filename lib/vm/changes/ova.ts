@@ -48,7 +48,7 @@ export async function readOva(
       os: found.isWindows ? "windows" : undefined,
     });
     const warnings = [
-      ...found.networks.map((network) => `its interface on "${network}" is left out`),
+      ...found.networks.map((network) => `its NIC on "${network}" is left out`),
       ...disks.length < found.disks.length ? ["its disks without a file are left out"] : [],
     ];
     return { vmdef, warnings };

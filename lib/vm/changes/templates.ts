@@ -48,7 +48,7 @@ export class Templates implements TemplateUseCases {
 
   async dependents(image: string): Promise<readonly { readonly uuid: string; readonly name: string }[]> {
     const { storage, monitor, registry } = this.o;
-    return await onStorage(`Cannot tell which VMs need image "${image}"`, async () => {
+    return await onStorage(`Cannot determine which VMs need image "${image}"`, async () => {
       await storage.images.content(image);
       const definitions = new Map(Array.from(monitor.domains(), ({ uuid, xml = "" }) => [uuid, xml]));
       for await (const { vm, xml } of registry.ofOthers()) if (!definitions.has(vm)) definitions.set(vm, xml);

@@ -406,7 +406,7 @@ export class Updates {
     const { hypervisor, vms } = this.#o;
     if (!(await hypervisor.kept(uuid)).managedSave) return;
     const help = `start it and shut it down first, or drop that (virsh managedsave-remove ${uuid})`;
-    throw new VirtxError("conflict", `Cannot ${vms.what(uuid, verb)}: it has a saved memory; ${help}`);
+    throw new VirtxError("conflict", `Cannot ${vms.what(uuid, verb)}: it has a managed save image; ${help}`);
   }
 
   /**

@@ -97,7 +97,7 @@ export class VmWork implements AsyncDisposable {
   requireService(what: string): void {
     this.requireOpen(what);
     if (this.#o.hypervisor.connected) return;
-    const why = `libvirt is away on ${this.#here}; systemctl status libvirtd there may tell why`;
+    const why = `libvirt is unreachable on ${this.#here}; systemctl status libvirtd there may show why`;
     throw new VirtxError("libvirt_unavailable", `Cannot ${what}: ${why}`, { retryAfterS: 5 });
   }
 

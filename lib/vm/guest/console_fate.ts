@@ -51,7 +51,7 @@ export async function guestFate(
     const now = await look(hypervisor, uuid);
     if (now === "off") return { fate: "stopped", reason: `VM "${name}" has stopped` };
     if (now === "here" && performance.now() >= began + STOP_MS) return undefined;
-    if (now === "away") return { fate: "lost", reason: "libvirt is away" };
+    if (now === "away") return { fate: "lost", reason: "libvirt is unreachable" };
     const host = inventory.vm(uuid)?.host;
     if (now === "gone" && host !== undefined && host !== monitor.uuid) {
       const where = inventory.host(host)?.def.name ?? host;

@@ -95,7 +95,7 @@ export class VmConsoles implements ConsoleUseCases {
       throw new VirtxError("conflict", `${what}: ${why}`, { cause: error, libvirt });
     }
     if (libvirt?.code === ErrorCode.internalError && !hasConsole(await this.#o.hypervisor.liveXml(uuid))) {
-      const why = "it has none; add a serial device of type pty to it (virsh edit), and start it anew";
+      const why = "it has none; add a serial device of type pty to it (virsh edit), and restart it";
       throw new VirtxError("conflict", `${what}: ${why}`, { cause: error, libvirt });
     }
     throw error;

@@ -38,7 +38,7 @@ export async function equip(
     if (lacks.length > 0) throw new VirtxError("conflict", lacks.map(({ message }) => message).join("; "));
     // A start with its own XML leaves that memory alone. A later one would resume it with changed disks.
     if (mappings && (await hypervisor.kept(uuid)).managedSave) {
-      throw new VirtxError("conflict", "it has mappings and a saved memory (virsh managedsave-remove)");
+      throw new VirtxError("conflict", "it has mappings and a managed save image (virsh managedsave-remove)");
     }
     return {
       adapt: mappings && await equipment.mapping(mappings, uuid),

@@ -386,7 +386,7 @@ export class Guests {
     try {
       // The next start would resume that memory, with disks that have changed.
       if ((await this.#o.hypervisor.kept(uuid)).managedSave) {
-        throw new VirtxError("conflict", "it has a saved memory; start it and shut it down first");
+        throw new VirtxError("conflict", "it has a managed save image; start it and shut it down first");
       }
       bootingOnce(xml, once);
     } catch (error) {

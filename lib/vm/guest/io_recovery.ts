@@ -131,7 +131,9 @@ export class IoRecovery implements Disposable {
         if (pool && isFull) {
           const { free = 0, ts = 0 } = pool.figures ?? {};
           // If they are much older, the clock was set back: a pool that is silent has a fault.
-          if (ts < since && since - ts < FIGURES_MS) return `${pool.path} has not told its free space since`;
+          if (ts < since && since - ts < FIGURES_MS) {
+            return `${pool.path} has not reported its free space since`;
+          }
           if (free < ROOM_MIB) return `${pool.path} has ${free} MiB free, less than ${ROOM_MIB} MiB`;
         }
         await storage.measure(disk).catch((error) => {

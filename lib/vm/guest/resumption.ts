@@ -45,7 +45,7 @@ export async function resumeAfterIoError(
     }
     const { state, reason } = await hypervisor.state(uuid);
     if (isPausedByIoError(state, reason)) {
-      const why = "it was paused again by an I/O error: is its storage full, or away?";
+      const why = "it was paused again by an I/O error: is its storage full, or unreachable?";
       throw new VirtxError("conflict", `Cannot ${what}: ${why}${hasNfs ? LOST_LOCKS : ""}`);
     }
     if (silent.size === 0 && looks >= STAYS_LOOKS) return;

@@ -41,13 +41,13 @@ export class VmScreens implements ScreenUseCases {
 
   async open(uuid: string): Promise<VmConsole> {
     const { hypervisor } = this.#o;
-    const name = this.#requireGuest(uuid, "open the screen of");
+    const name = this.#requireGuest(uuid, "open the VNC console of");
     const place = this.#takePlace(uuid, name);
     try {
       const index = screenIndex(await hypervisor.liveXml(uuid));
       if (index === undefined) {
-        const why = "it has none for VNC; add <graphics type='vnc'> to it (virsh edit), and start it anew";
-        throw new VirtxError("conflict", `Cannot open the screen of VM "${name}": ${why}`);
+        const why = "it has none for VNC; add <graphics type='vnc'> to it (virsh edit), and restart it";
+        throw new VirtxError("conflict", `Cannot open the VNC console of VM "${name}": ${why}`);
       }
       const socket = await hypervisor.screens.open(uuid, index);
       socket.once("close", () => this.#viewers.delete(place));
@@ -70,12 +70,12 @@ export class VmScreens implements ScreenUseCases {
 
   #takePlace(vm: string, name: string): { readonly vm: string } {
     const why = this.#viewers.size >= HOST_VIEWERS_MAX
-      ? `the screens of its host have ${HOST_VIEWERS_MAX} viewers already`
+      ? `the VNC consoles of its host have ${HOST_VIEWERS_MAX} viewers already`
       : [...this.#viewers].filter((viewer) => viewer.vm === vm).length >= VM_VIEWERS_MAX
       ? `it has ${VM_VIEWERS_MAX} viewers already`
       : undefined;
     if (why !== undefined) {
-      throw new VirtxError("overloaded", `Cannot open the screen of VM "${name}": ${why}`, {
+      throw new VirtxError("overloaded", `Cannot open the VNC console of VM "${name}": ${why}`, {
         retryAfterS: 10,
       });
     }

@@ -22,6 +22,6 @@ export function definitionTag(def: Vmdef): string {
  */
 export function requireTag(def: Vmdef, precondition: Precondition, verb: string): void {
   if (precondition === undefined || precondition(definitionTag(def))) return;
-  const why = "its definition has changed since it was read; read it again, and decide anew";
+  const why = "its definition has changed since it was read; read it again, and retry";
   throw new VirtxError("stale", `Cannot ${verb} VM "${def.name}": ${why}`);
 }

@@ -104,7 +104,7 @@ export class VmTurns {
     const holder = this.#holders.get(vm);
     const seconds = Math.round((holder ? performance.now() - holder.since : this.#timeoutMs) / 1000);
     const who = holder ? `another operation (${holder.what})` : "another operation on it";
-    return new VirtxError("vm_busy", `${who} has been under way for ${seconds} s`, { retryAfterS: 10 });
+    return new VirtxError("vm_busy", `${who} has been in progress for ${seconds} s`, { retryAfterS: 10 });
   }
 }
 

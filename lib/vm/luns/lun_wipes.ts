@@ -142,7 +142,7 @@ export class LunWipes implements Disposable {
         log.warn("the wipe of a LUN was interrupted", { lun: wipe.name, hint: again(wipe.name) });
       } catch (error) {
         if (!(error instanceof VirtxError) || error.kind !== "conflict") throw error;
-        logFailure(log, "warn", "cannot tell whether a LUN was being wiped", error, { lun: key });
+        logFailure(log, "warn", "cannot determine whether a LUN was being wiped", error, { lun: key });
       }
     }
   }

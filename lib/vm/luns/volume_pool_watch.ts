@@ -87,7 +87,7 @@ export class VolumePoolWatch implements Disposable {
   }
 
   #failed(error: unknown): void {
-    unlessDefect(this.#o.log, "cannot read the pools of volumes")(error);
+    unlessDefect(this.#o.log, "cannot read the LVM pools")(error);
   }
 
   async #learn(): Promise<void> {

@@ -96,7 +96,7 @@ export class VolumePools {
         await this.#drop(pool);
       });
       await this.#endLease(pool);
-      log.info("a pool of volumes is forgotten", { pool: name, lun: pool.lun, force });
+      log.info("an LVM pool is forgotten", { pool: name, lun: pool.lun, force });
     });
   }
 

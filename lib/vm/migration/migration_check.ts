@@ -146,8 +146,8 @@ export class TargetChecker {
     }
     if (isBelow(path, DEVICES_ROOT) && worldWideName(here.identity) === undefined) {
       const message =
-        `disk "${path}" has no world-wide name here, so it may be another one than at the source; ` +
-        `if the path leads to the same device on every host, virtx storage allow ${path}`;
+        `disk "${path}" has no WWN here, so it may be another one than at the source; if the path leads to ` +
+        `the same device on every host, virtx storage allow ${path}`;
       obstacles.require(false, "disk_other", message);
       return;
     }

@@ -180,7 +180,7 @@ export class MigrationPlanner {
     if (!check.leases || verdict.leases || !verdict.fits) return [];
     const obstacle = against(
       "leases",
-      "the VM has leases, and this host does not tell whether it takes them",
+      "the VM has leases, and this host does not report whether it takes them",
     );
     return [this.#o.peers.isPrototype(verdict.host) && !unlocked ? { ...obstacle, soft: true } : obstacle];
   }
@@ -253,7 +253,8 @@ export class MigrationPlanner {
     }
     return new VirtxError(
       "no_suitable_host",
-      `Cannot ${verb}: no host of its architecture that is active and in order has memory enough; a host that is named (--host) tells how much is lacking`,
+      `Cannot ${verb}: no host of its architecture that is active and healthy has enough memory; a host ` +
+        "that is named (--host) shows how much is lacking",
     );
   }
 }

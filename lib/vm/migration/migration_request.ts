@@ -142,7 +142,7 @@ function keptHere({ autostartOnce, managedSave, snapshots, checkpoints }: KeptSt
     ...autostartOnce
       ? ["an order to start with this host once; take that back first (virsh autostart --once --disable)"]
       : [],
-    ...managedSave ? ["a saved memory; start it first, or drop that (virsh managedsave-remove)"] : [],
+    ...managedSave ? ["a managed save image; start it first, or drop that (virsh managedsave-remove)"] : [],
     ...snapshots > 0
       ? [
         `snapshots (${snapshots}), which libvirt keeps on this host; delete them first (virsh snapshot-delete)`,

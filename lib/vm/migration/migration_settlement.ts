@@ -145,7 +145,7 @@ function runs(there: DomainStatus | undefined): Settlement {
 function stands(record: MigrationRecord, here: DomainStatus, there: DomainStatus | undefined): Settlement {
   switch (there?.presence) {
     case undefined:
-      return silent("the guest stands still until the target tells whether it has it");
+      return silent("the guest stays paused until the target reports whether it has it");
     case "incoming":
       if (here.presence === "paused") return { kind: "stayed", resume: false, leftover: "some" };
       return wait("libvirt there has not ended it yet");

@@ -78,7 +78,7 @@ export class MigrationSettler {
     try {
       there = await peers.look(record.target, record.vm, AbortSignal.timeout(PEER_TIMEOUT_MS));
     } catch (error) {
-      logFailure(log, "debug", "the target of a migration does not tell", error, { vm: record.vm });
+      logFailure(log, "debug", "the target of a migration does not respond", error, { vm: record.vm });
     }
     const settlement = settlementOf(record, here, there, facts);
     // A guest that its owner has paused loses nothing by waiting.
@@ -175,7 +175,7 @@ export class MigrationSettler {
     try {
       await peers.seeArrival(target, vm, AbortSignal.timeout(PEER_TIMEOUT_MS));
     } catch (error) {
-      logFailure(log, "debug", "the target of a migration does not tell yet", error, { vm });
+      logFailure(log, "debug", "the target of a migration does not respond yet", error, { vm });
     }
   }
 

@@ -113,7 +113,7 @@ export class MigrationTarget {
       ? ["running", "paused", "off"]
       : ["running"];
     const { source } = await this.#recordOf("discard", vm, (_record, there) => {
-      if (there.migrating) return "its migration is under way";
+      if (there.migrating) return "its migration is in progress";
       return live.includes(there.presence) ? undefined : `it is ${there.presence} at its source`;
     });
     // If they are on shared storage, the guest on the source uses them.
@@ -132,7 +132,7 @@ export class MigrationTarget {
     const { copies } = await this.#recordOf(`${step} the disks of`, vm, (_record, there) => {
       if (step === "keep") return there.presence === "absent" ? undefined : "it is still at its source";
       if (presence !== "absent") return `it is ${presence} here`;
-      return there.migrating ? "its migration is under way" : undefined;
+      return there.migrating ? "its migration is in progress" : undefined;
     });
     for (const disk of copies?.disks ?? []) {
       await (step === "create" ? arriving.create(vm, disk) : arriving[step](vm, disk.path));

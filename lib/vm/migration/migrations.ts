@@ -170,7 +170,7 @@ export class Migrations implements AsyncDisposable {
     const run = this.#runs.underWay(vm);
     const what = `Cannot ${this.#o.vms.what(vm, "abort the migration of")}`;
     if (run === undefined) {
-      throw new VirtxError("not_migrating", `${what}: none is under way`);
+      throw new VirtxError("not_migrating", `${what}: none is in progress`);
     }
     if (isDryRun) return;
     run.cancelled = true;
@@ -181,7 +181,8 @@ export class Migrations implements AsyncDisposable {
     if (this.isUnderWay(vm)) {
       const why = run.doubt === ""
         ? ""
-        : `: ${run.doubt}; if its target is away, and it is sure that it does not run there, virtx vm register ${vm} has it go on`;
+        : `: ${run.doubt}; if its target is unreachable, and it is sure that it does not run there, virtx ` +
+          `vm register ${vm} has it go on`;
       throw new VirtxError("timeout", `${what}: it has not ended yet${why}`);
     }
     if (run.info.state === MigrationState.completed) {
@@ -205,7 +206,7 @@ export class Migrations implements AsyncDisposable {
     const { xml = "" } = this.#o.monitor.domain(vm) ?? {};
     await this.#o.lunGuests.requireNone({ uuid: vm, xml }, [target], verb);
     await this.#o.holders.insist(vm, verb, target);
-    this.#o.log.warn("taking back a VM whose migration nobody can settle", { vm, source, target });
+    this.#o.log.warn("taking back a VM whose migration cannot be recovered", { vm, source, target });
     run.takenBack = true;
     return { ended: run.ended };
   }
@@ -335,12 +336,12 @@ export class Migrations implements AsyncDisposable {
         });
       } catch (error) {
         reason = errorMessage(error);
-        if (reason !== told) logFailure(log, "info", "cannot settle a migration yet", error, { vm });
+        if (reason !== told) logFailure(log, "info", "cannot recover a migration yet", error, { vm });
         told = reason;
         if (isDefect(error)) pauseMs = DEFECT_MS;
       }
       if (!again) return;
-      if (reason !== "" && reason !== told) log.info("cannot settle a migration yet", { vm, reason });
+      if (reason !== "" && reason !== told) log.info("cannot recover a migration yet", { vm, reason });
       run.doubt = told = reason;
       if (reason !== "") await this.#pause(pauseMs);
       await this.#follow(run);

@@ -69,8 +69,8 @@ export class MixedPeers implements MigrationPeers {
       }
     });
     const hasIscsi = request.disks.some(({ path }) => isIscsi(path));
-    obstacles.require(!hasIscsi, "disk_missing", "it runs the prototype, which has no iSCSI disks");
-    obstacles.warn("prototype", `it runs the prototype, ${untold(request)}`);
+    obstacles.require(!hasIscsi, "disk_missing", "it runs openSUSE/virtx, which has no iSCSI disks");
+    obstacles.warn("prototype", `it runs openSUSE/virtx, ${untold(request)}`);
     return verdictOf(inventory.host(host), host, request, obstacles);
   }
 
@@ -84,7 +84,7 @@ export class MixedPeers implements MigrationPeers {
   async lookBeyondSerf(host: string, vm: string, signal: AbortSignal): Promise<DomainStatus> {
     const { peers } = this.#o;
     if (!peers.isPrototype(host)) return await peers.lookBeyondSerf(host, vm, signal);
-    throw new VirtxError("unreachable", `host ${host} runs the prototype, and is not active`);
+    throw new VirtxError("unreachable", `host ${host} runs openSUSE/virtx, and is not active`);
   }
 
   /**

@@ -259,7 +259,7 @@ export class Operations implements Disposable {
       }
       const { id, op, vm } = kept.operation;
       if (isDefect(error)) {
-        this.#o.log.defect("operation failed by a defect", error, { operation: id, op, vm });
+        this.#o.log.defect("operation failed with an internal error", error, { operation: id, op, vm });
       }
       await this.#end(kept, failedBy(error));
       throw error;

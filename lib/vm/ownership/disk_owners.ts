@@ -342,10 +342,8 @@ export class DiskOwners {
     }
     const isOpen = change !== undefined && await journal.openRecord(host, change) !== undefined;
     if (isOpen && !await this.#isRemoved(host)) {
-      return `${
-        on(host)
-      }, whose change is still open there; it is settled when virtxd runs on that host, or if ` +
-        `that is gone for good, once it is removed: virtx host remove ${hostName(host)}`;
+      return `${on(host)}, whose change is still open there; it is recovered when virtxd runs on that ` +
+        `host, or if that is gone permanently, once it is removed: virtx host remove ${hostName(host)}`;
     }
     if (isBack) return undefined;
     const here = monitor.domain(vm);

@@ -74,7 +74,7 @@ export class DoubleFiles implements Disposable {
     for (const [vm, since] of found) if (timers.now() - since >= GRACE_MS) this.#report(host, vm);
     for (const vm of before?.keys() ?? []) {
       if (found.has(vm) || !health.clear(causeOf(host, vm))) continue;
-      log.info("a second file of a VM in the registry is settled", { vm, host });
+      log.info("a second file of a VM in the registry is resolved", { vm, host });
     }
   }
 

@@ -48,7 +48,7 @@ export class HostIdentity {
     if (holder !== undefined && !isSameMachine(holder.machine, machine)) {
       await cluster.stand("twin");
       const exception =
-        `Remove ${file} if "${holder.name}" is gone for good, or is this machine with new hardware`;
+        `Remove ${file} if "${holder.name}" is gone permanently, or is this machine with new hardware`;
       return this.#conflict(holder.name, "", `${exception}. Otherwise give`);
     }
     if (twin !== undefined) {

@@ -269,7 +269,9 @@ export class KnownHosts implements HostUseCases, Disposable {
     const { records, log } = this.#o;
     const isRecorded = await records.replace(entry.uuid, generation, recordOf(entry));
     this.#seen.delete(entry.uuid);
-    if (isRecorded) log.info("recorded a host that is away", { host: entry.uuid, name: entry.def.name });
+    if (isRecorded) {
+      log.info("recorded a host that is unreachable", { host: entry.uuid, name: entry.def.name });
+    }
   }
 
   #isAway(host: string): boolean {
@@ -298,9 +300,13 @@ export class KnownHosts implements HostUseCases, Disposable {
       );
     }
     if (!this.#isCertain()) {
-      throw new VirtxError("unavailable", `Cannot ${what}: Serf has not told yet which hosts are active`, {
-        retryAfterS: 5,
-      });
+      throw new VirtxError(
+        "unavailable",
+        `Cannot ${what}: Serf has not reported yet which hosts are active`,
+        {
+          retryAfterS: 5,
+        },
+      );
     }
   }
 

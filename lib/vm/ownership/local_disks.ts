@@ -79,7 +79,7 @@ export class LocalDisks implements DiskHolders {
     const { hypervisor, monitor } = this.#o;
     const untold = new Map<string, string>();
     const { held } = await hypervisor.definitions(vms, take);
-    for (const vm of held) untold.set(vm, "libvirt does not tell its definition");
+    for (const vm of held) untold.set(vm, "libvirt does not report its definition");
     const running = vms.filter((vm) => !held.has(vm) && monitor.domain(vm)?.runstate !== Runstate.poweroff);
     await Promise.all(running.map(async (vm) => {
       try {

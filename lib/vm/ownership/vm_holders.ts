@@ -108,7 +108,7 @@ export class VmHolders {
       throw new VirtxError(
         "vm_on_other_host",
         `Cannot ${what}: host ${hostName(host)}, which is not active, has its definition, too, by ${file}; ` +
-          `if that host is gone for good, remove that file; if not, delete the VM without its storage`,
+          "if that host is gone permanently, remove that file; if not, delete the VM without its storage",
       );
     }
   }
@@ -300,8 +300,9 @@ export class VmHolders {
     const other = host === undefined ? "another host" : `host ${hostName(host)}`;
     throw new VirtxError(
       "conflict",
-      `Cannot ${what}: it has a saved memory, which would destroy its disks if ${other} has run it since; ` +
-        `drop that (virsh managedsave-remove ${vm}), or if it is sure that it has not, virsh start ${vm}`,
+      `Cannot ${what}: it has a managed save image, which would destroy its disks if ${other} has run it ` +
+        `since; drop that (virsh managedsave-remove ${vm}), or if it is sure that it has not, virsh start ` +
+        `${vm}`,
     );
   }
 
@@ -327,7 +328,7 @@ export class VmHolders {
     if (!peers.areKnown) {
       const message = `Cannot ${what}: host ${
         hostName(host)
-      } may have it, and Serf has not told yet who is there`;
+      } may have it, and Serf has not reported yet who is there`;
       throw new VirtxError("unavailable", message, { retryAfterS: 5 });
     }
     if (peers.address(host) === undefined) return await this.#lookBeyondSerf(vm, host);
@@ -342,7 +343,7 @@ export class VmHolders {
       }
       throw new VirtxError(
         "unavailable",
-        `Cannot ${what}: host ${hostName(host)} may have it, is active and does not tell; try again`,
+        `Cannot ${what}: host ${hostName(host)} may have it, is active and does not respond; try again`,
         { cause: error, retryAfterS: 5 },
       );
     }
@@ -362,7 +363,10 @@ export class VmHolders {
       const { presence } = await peers.lookBeyondSerf(host, vm, AbortSignal.timeout(timeoutMs));
       return presence === "absent" ? undefined : presence;
     } catch (error) {
-      logFailure(log, "debug", "a host that Serf does not reach does not tell of a VM", error, { vm, host });
+      logFailure(log, "debug", "a host that Serf does not reach does not report on a VM", error, {
+        vm,
+        host,
+      });
       return undefined;
     }
   }
@@ -378,10 +382,9 @@ export class VmHolders {
     if (theirs === undefined) return;
     throw new VirtxError(
       "unavailable",
-      `Cannot ${what}: host ${
-        hostName(host)
-      }, which runs the prototype, has its definition in ${theirs.file}, and neither ` +
-        `says nor lets its libvirt tell whether it has it; see to libvirt there, or to virtxd`,
+      `Cannot ${what}: host ${hostName(host)}, which runs openSUSE/virtx, has its definition in ` +
+        `${theirs.file}, and neither says nor lets its libvirt tell whether it has it; see to libvirt ` +
+        "there, or to virtxd",
       { cause, retryAfterS: 5 },
     );
   }

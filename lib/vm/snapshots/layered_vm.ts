@@ -65,7 +65,9 @@ export class LayeredVm implements AsyncDisposable {
     await (isOff ? holders.requireIdle(uuid, verb, mode) : holders.require(uuid, verb, mode));
     await owners.requireOwn(domain, verb, { ...mode, running: true });
     // That memory would go on with the files of then.
-    if ((await hypervisor.kept(uuid)).managedSave) throw refuse("it has a saved memory; start it first");
+    if ((await hypervisor.kept(uuid)).managedSave) {
+      throw refuse("it has a managed save image; start it first");
+    }
     if (mode.isDryRun) {
       if (isOff) await onStorage(cannot, () => storage.leases.requireFree([vmLeaseKey(uuid)]));
       return new LayeredVm(o, domain, undefined, mode);

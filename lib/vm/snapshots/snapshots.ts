@@ -154,7 +154,7 @@ export class Snapshots implements SnapshotUseCases {
     } catch (error) {
       // What other tools or hosts have done is no reason to keep the VM from all else.
       if (!(error instanceof VirtxError) || error.kind !== "conflict") throw error;
-      logFailure(this.#o.log, "warn", "cannot settle the snapshots of a VM", error, { vm: uuid });
+      logFailure(this.#o.log, "warn", "cannot recover the snapshots of a VM", error, { vm: uuid });
     }
   }
 
@@ -168,7 +168,7 @@ export class Snapshots implements SnapshotUseCases {
       new VirtxError("conflict", `${why}; without the memory it can be started`);
     // A later start would resume that one, with disks that have changed.
     if ((await hypervisor.kept(uuid)).managedSave) {
-      throw new VirtxError("conflict", "it has a saved memory; start it and shut it down first");
+      throw new VirtxError("conflict", "it has a managed save image; start it and shut it down first");
     }
     const tree = readTree(xml), snapshot = find(tree, name);
     const file = snapshot.consistency === "memory" && await layers.find(trees.sideFile(snapshot, "memory"));
@@ -240,8 +240,8 @@ function requireNoLayers({ domain }: LayeredVm): void {
   if (disk === undefined) return;
   throw new VirtxError(
     "conflict",
-    `disk "${disk}" still has their layers; delete the snapshots, or merge the layers ` +
-      "first (virsh blockcommit --active --pivot)",
+    `disk "${disk}" still has their overlays; delete the snapshots, or merge the overlays first (virsh ` +
+      "blockcommit --active --pivot)",
   );
 }
 

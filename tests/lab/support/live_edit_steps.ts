@@ -119,7 +119,7 @@ export async function editGuest(step: ReturnType<typeof dependentSteps>, guest: 
       `--remove-net ${MAC} --disk /vms/ds/web1/lost.qcow2,size=4MiB --net bridge=missing0,mac=52:54:00:00:13:03`;
     assert.match(
       (await cli.sh(`virtx vm update web1 ${flags}`)).stderr,
-      /cannot add an interface on missing0/,
+      /cannot add a NIC on missing0/,
     );
     assert.equal(await cli.must("virtx vm export web1"), before);
     assert.deepEqual(await guest.pending(), []);

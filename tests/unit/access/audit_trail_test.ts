@@ -136,7 +136,7 @@ Deno.test("an entry that cannot be written is reported and leaves no half line, 
         directory,
       ],
     }).output();
-    assert.match(new TextDecoder().decode(stdout), /^Cannot write the audit trail: /);
+    assert.match(new TextDecoder().decode(stdout), /^Cannot write the audit log: /);
     assert.ok(Deno.readTextFileSync(pathsIn(directory)[0] ?? "").endsWith("\n"));
     await write(directory, ["later"]);
     assert.equal((await requests(directory))[0], "later");

@@ -63,7 +63,7 @@ Deno.test("the faults of a host cause events when they begin and when they end, 
   inventory.putVm(vmInfo({ uuid: numberedUuid(1), host: HERE }));
   inventory.putHost(hostEntry({ uuid: HERE }));
   await using events = await follow(fixture);
-  const libvirt = { part: "libvirt", reason: "libvirt on it is away", since: 5 } as const;
+  const libvirt = { part: "libvirt", reason: "libvirt on it is unreachable", since: 5 } as const;
   for (const conditions of [[libvirt], []]) {
     inventory.setConditions(HERE, conditions);
     const [host, vm] = (await events.take(2)).map(({ data }) => JSON.parse(data).fields);

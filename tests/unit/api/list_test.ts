@@ -248,7 +248,7 @@ Deno.test("after any change, a list that was made from the previous one is the s
     put(vm, { custom: [{ name: "owner", value: "ü" }, { name: "team", value: "a" }] });
   }
 
-  const away = { part: "libvirt", reason: "libvirt on it is away", since: 1 } as const;
+  const away = { part: "libvirt", reason: "libvirt on it is unreachable", since: 1 } as const;
   const changes: readonly (readonly [string, () => void])[] = [
     ["a VM is stopped", () => put(3, { runstate: Runstate.poweroff, ts: 2 })],
     ["a VM gets another name", () => put(4, { name: "vm9", ts: 2 })],

@@ -244,16 +244,16 @@ Deno.test("health, readiness and the log level are told, and the level can be ch
 });
 
 Deno.test("a daemon that is not ready answers 503 with its reasons, and does not log being asked", async () => {
-  const readiness = { ready: false, reasons: ["libvirt is away"], degraded: ["the disk is slow"] };
+  const readiness = { ready: false, reasons: ["libvirt is unreachable"], degraded: ["the disk is slow"] };
   const { call, lines } = apiFixture({ readiness: () => readiness });
   const response = await call("GET", "/readyz");
   assert.equal(response.status, 503);
-  assert.match((await response.json()).detail, /libvirt is away; the disk is slow/);
+  assert.match((await response.json()).detail, /libvirt is unreachable; the disk is slow/);
   assert.deepEqual(lines, []);
 });
 
 Deno.test("a daemon that is ready reports its faults as well", async () => {
-  const readiness = { ready: true, reasons: [], degraded: ["a guest hangs", "virt2 is away"] };
+  const readiness = { ready: true, reasons: [], degraded: ["a guest hangs", "virt2 is unreachable"] };
   const ask = async (elsewhere: readonly string[]) => {
     const response = await apiFixture({ readiness: () => ({ ...readiness, elsewhere }) }).call(
       "GET",

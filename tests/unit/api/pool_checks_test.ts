@@ -222,7 +222,7 @@ Deno.test("a pool is forgotten only if nobody uses it; until then it is listed, 
   assert.equal(await forget("?force=true"), "done");
   assert.deepEqual(await s.namesIn("one/.virtxd/pools"), []);
   assert.deepEqual(await s.namesIn("one/ds/fast/.virtxd"), ["checks", "storage.json"]);
-  assert.match(await forget(), /no host has such a pool/);
+  assert.match(await forget(), /no host has such a file pool/);
 });
 
 Deno.test("only plain directories below /vms/ds can be added", async () => {

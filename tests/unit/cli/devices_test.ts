@@ -16,7 +16,7 @@ Deno.test("an administrator decides for all hosts which LUNs VMs may use", async
   assert.equal((await virtx("storage allow /dev/drbd/by-res/*/0 --yes")).code, 0);
   assert.equal((await virtx("storage allow -o name")).stdout, "/dev/drbd/by-res/*/0\n600a0980*\nLVM-a1\n");
   const wrong = await virtx("storage allow /etc/passwd");
-  assert.match(wrong.stderr, /must be a LUN's world-wide name, a path below \/dev/);
+  assert.match(wrong.stderr, /must be a LUN's WWN, a path below \/dev/);
   assert.equal((await virtx("storage forbid LVM-a1")).code, 0);
   assert.match((await virtx("storage forbid LVM-a1")).stderr, /it is not in the cluster's list/);
   assert.equal((await virtx("storage allow -o name")).stdout, "/dev/drbd/by-res/*/0\n600a0980*\n");

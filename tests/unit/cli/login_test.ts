@@ -55,7 +55,7 @@ Deno.test("a user with a token logs in, and then uses the cluster over the netwo
   const unsure = await virtx(`login ${server}`, token);
   assert.match(unsure.stderr, /no terminal to ask on: use --fingerprint/);
   const wrong = await virtx(`login ${server} --fingerprint ${fingerprint.replace(/..$/, "xx")}`, token);
-  assert.match(wrong.stderr, /has another fingerprint: .* somebody is between you and it/);
+  assert.match(wrong.stderr, /has another fingerprint: .* the connection is being intercepted/);
   const cut = await virtx(`login ${server} --fingerprint ${fingerprint}`, token.slice(0, -1));
   assert.match(cut.stderr, /not a token, or not all of it/);
   assert.deepEqual(await Array.fromAsync(Deno.readDir(home.path)), []);
@@ -266,7 +266,7 @@ Deno.test("a fingerprint of an authority that does not sign now is refused with 
   const login = `login 127.0.0.1:${server.addr.port} --fingerprint ${fingerprintText(other)}`;
   assert.match(
     (await clientAt(home)(login)).stderr,
-    /is being replaced: use .* virtx token create prints now/,
+    /is being rotated: use .* virtx token create prints now/,
   );
 });
 

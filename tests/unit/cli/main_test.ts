@@ -144,7 +144,7 @@ Deno.test("the status of a cluster says what does not hold until all hosts are u
   const told = stdout.replaceAll(/\s+/g, " ");
   assert.match(
     told,
-    /Not heeded by virt2 \(earlier version\): the records of who has a VM or a disk, and the trash/,
+    /Ownership not enforced by virt2 \(earlier version\): the records of who has a VM or a disk, and the trash/,
   );
   assert.match(
     told,
@@ -268,7 +268,7 @@ Deno.test("a failure says what and why, with the request, and its kind decides t
     api.vms.obstacle = new VirtxError("refused", "Cannot start it", { libvirt });
     assert.match((await api.virtx(one)).stderr, hint);
   }
-  api.vms.obstacle = new VirtxError("unavailable", "libvirt is away", { retryAfterS: 5 });
+  api.vms.obstacle = new VirtxError("unavailable", "libvirt is unreachable", { retryAfterS: 5 });
   const away = await api.virtx(one);
   assert.deepEqual([away.code, away.stderr.split("\n")[1]], [69, "Try again in 5 s."]);
   const profile = await api.virtx("vm list --profile lab");
@@ -308,7 +308,7 @@ Deno.test("a VM is made of flags or of a file, changed, printed and deleted", as
   const text = (await api.virtx("vm export web9 --format toml")).stdout;
   const again = await api.virtx("vm create -f - --dry-run -o json", { stdin: text });
   assert.deepEqual([JSON.parse(again.stdout).name, JSON.parse(again.stdout).memory], ["web9", "512MiB"]);
-  api.vms.flaw = "libvirt does not tell it now: its QEMU hangs";
+  api.vms.flaw = "libvirt does not report it now: its QEMU hangs";
   const partial = await api.virtx("vm export web9");
   assert.deepEqual([partial.code, partial.stdout], [5, ""]);
   assert.match(
@@ -317,7 +317,7 @@ Deno.test("a VM is made of flags or of a file, changed, printed and deleted", as
   );
   assert.match(
     (await api.virtx("vm get web9")).stdout,
-    /^Definition +only a part of it: libvirt does not tell/m,
+    /^Definition +only a part of it: libvirt does not report/m,
   );
   api.vms.flaw = undefined;
   const unasked = await api.virtx("vm delete web9");
@@ -367,7 +367,7 @@ Deno.test("an exported definition under another name makes a VM like it, with no
   assert.equal(impossible.code, 64);
   assert.match(
     impossible.stderr,
-    /Cannot make VM "b" like "a": \/vms\/ds\/a\.qcow2 cannot be made anew without a size/,
+    /Cannot make VM "b" like "a": \/vms\/ds\/a\.qcow2 cannot be recreated without a size/,
   );
 });
 
@@ -518,10 +518,10 @@ Deno.test("the warnings of an operation are also shown to those who look it up",
 
 Deno.test("an operation that has failed because something is away is not waited for any longer", async () => {
   await using api = await connected("web1");
-  api.vms.gate = Promise.reject(new VirtxError("unavailable", "libvirt is away"));
+  api.vms.gate = Promise.reject(new VirtxError("unavailable", "libvirt is unreachable"));
   api.vms.gate.catch(() => {}); // the operation reports it
   const { code, stderr } = await api.virtx("vm start web1 --timeout 60s");
-  assert.match(stderr, /libvirt is away/);
+  assert.match(stderr, /libvirt is unreachable/);
   assert.equal(code, 69);
 });
 

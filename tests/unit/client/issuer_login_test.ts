@@ -93,7 +93,10 @@ Deno.test("only an issuer with that very URL is one, and it is reached by TLS", 
   for (const url of ["http://id.example.org", "id.example.org", "file:///etc", "http://127.0.0.1@x.org/"]) {
     await assert.rejects(discoverIssuer(url, signal), /must begin with https:/, url);
   }
-  await assert.rejects(discoverIssuer(`${issuer.url}/other`, signal), /is not an OpenID Connect issuer/);
+  await assert.rejects(
+    discoverIssuer(`${issuer.url}/other`, signal),
+    /is not an OpenID Connect identity provider/,
+  );
   const alias = issuer.url.replace("127.0.0.1", "localhost");
   await assert.rejects(discoverIssuer(alias, signal), /the URL of the issuer is http:\/\/127/);
 });

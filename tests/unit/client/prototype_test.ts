@@ -94,13 +94,13 @@ Deno.test("the prototype is not asked for what it does not know, since it would 
   await using host = prototype(LISTS);
   await host.cluster.vms();
   const requests: [() => Promise<unknown>, RegExp][] = [
-    [() => host.cluster.vms({ sort: "-name" }), /host of the prototype, which does not know "sort" of \/vms/],
+    [() => host.cluster.vms({ sort: "-name" }), /openSUSE\/virtx host, which does not know "sort" of \/vms/],
     [() => host.cluster.vms({ limit: "3" }), /does not know "limit"/],
     [() => host.cluster.verdicts(VM, {}), /does not know "dry_run" of \/vms\/.*\/runstate\/migrate/],
-    [() => host.cluster.operations(), /host of the prototype, which has no \/operations/],
+    [() => host.cluster.operations(), /openSUSE\/virtx host, which has no \/operations/],
     [
       () => host.server.follow("/events", () => Promise.resolve()),
-      /host of the prototype, which has no \/events/,
+      /openSUSE\/virtx host, which has no \/events/,
     ],
   ];
   for (const [request, reason] of requests) {

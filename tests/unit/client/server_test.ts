@@ -155,7 +155,7 @@ Deno.test("each kind of warning about incomplete or old answers is shown once", 
   await server.request("GET", "/hosts");
   assert.match(
     warnings.join("\n"),
-    /^libvirt has been away for 7 s .*\nVMs may be missing: virt2 is not known$/,
+    /^libvirt has been unreachable for 7 s .*\nVMs may be missing: virt2 is not known$/,
   );
 });
 

@@ -600,7 +600,7 @@ Deno.test("while Serf is away, or a host was, what others have is not known for 
   assert.equal(one.cluster?.unsure, undefined);
   one.agent.running = false;
   await sim.time.pass(1_000);
-  assert.match(one.cluster?.unsure ?? "", /Serf is away/);
+  assert.match(one.cluster?.unsure ?? "", /Serf is unreachable/);
 });
 
 Deno.test("a host that knows no storage takes back what its agent has told of an earlier one", async () => {

@@ -277,7 +277,7 @@ Deno.test("a host that is away keeps each phase open, and is named, until it is 
       await scene.begin(true);
       for (const _ of ["first", "again"]) {
         assert.equal(await scene.advance(), false);
-        assert.equal(await scene.state(), `${phase}; virt3 is away`);
+        assert.equal(await scene.state(), `${phase}; virt3 is unreachable`);
       }
       if (isRemoved) scene.remove("virt3");
       else scene.host("virt3").answers = Infinity;

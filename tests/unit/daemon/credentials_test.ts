@@ -94,12 +94,12 @@ Deno.test("the authority of people is never that of the hosts or of QEMU", async
     (await securedHost()).authority.certificate, // as the one before a rotation
   ];
   for (const pem of ofHosts) {
-    await assert.rejects(open(by.cert + pem), /must not have the authority of a cluster's hosts/);
+    await assert.rejects(open(by.cert + pem), /must not have the CA of a cluster's hosts/);
   }
   await assert.rejects(open("nothing"), /must have a certificate/);
   await assert.rejects(
     open((await certified("ada", { by })).cert),
-    /must have only certificates of authorities/,
+    /must have only certificates of CAs/,
   );
   await assert.rejects(
     openClientAuthorities({ ...config, insecure: true }, undefined),

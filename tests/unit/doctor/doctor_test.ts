@@ -171,7 +171,7 @@ Deno.test("little free space is found, for the host's own state and on the share
   assert.equal(await problems({ "/var/lib/virtxd": 100, "/vms": 1_024 }), "");
   assert.match(
     await problems({ "/var/lib/virtxd": 99.5 }),
-    /^Only 99 MiB are free in \S+virtxd -> make room/,
+    /^Only 99 MiB are free in \S+virtxd -> free some space/,
   );
   assert.match(await problems({ "/vms": 1_023 }), /^Only 1023 MiB are free in \/vms -> virtx trash empty/);
 });
@@ -207,16 +207,21 @@ Deno.test("faults of other hosts are reported once, with what to do", () => {
     /0.2.0 runs, but 0.3.0 is installed -> systemctl restart/,
   );
   assert.match(text(clusterProblems({ ...told, auditFlaw: "at entry 7" }, "0.2.0")), /changed at entry 7/);
-  const recertification = { phase: "trust", waiting: ["virt3 is away"], signsFrom: 0, fingerprint: "" };
+  const recertification = {
+    phase: "trust",
+    waiting: ["virt3 is unreachable"],
+    signsFrom: 0,
+    fingerprint: "",
+  };
   assert.match(
     text(clusterProblems({ ...told, recertification }, "0.2.0")),
-    /authority is being replaced: all hosts are to trust .* virt3 is away -> start .* virtx host remove/,
+    /CA is being rotated: all hosts are to trust .* virt3 is unreachable -> start .* virtx host remove/,
   );
   assert.equal(
     text(clusterProblems({ ...told, recertification: { ...recertification, waiting: [] } }, "0.2.0")),
     "",
   );
-  const libvirt = { part: "libvirt", reason: "libvirt is away", since: 0 };
+  const libvirt = { part: "libvirt", reason: "libvirt is unreachable", since: 0 };
   const hosts = [
     host("a"),
     host("b", { cstate: HostState.failed }),
@@ -226,15 +231,15 @@ Deno.test("faults of other hosts are reported once, with what to do", () => {
     host("f", { storage: "22222222-0000" }),
   ];
   const faults = [
-    { reason: "host c is not in order: libvirt is away", elsewhere: true },
+    { reason: "host c is degraded: libvirt is unreachable", elsewhere: true },
     { reason: "the storage /vms has not answered for 12 s", elsewhere: false },
   ];
   assert.deepEqual(
     text(clusterProblems({ ...told, hosts, faults }, "0.2.0")).split("\n").map((line) => line.slice(0, 45)),
     [
       "the storage /vms has not answered for 12 s ->",
-      "Host b is not in order: failed -> start b",
-      "Host c is not in order: libvirt is away -> vi",
+      "Host b is degraded: failed -> start b",
+      "Host c is degraded: libvirt is unreachable ->",
       "Host d is gone: Serf does not know it any mor",
       "The storage at /vms is not the same on all ho",
       "The hosts have different versions of virtxd: ",

@@ -112,13 +112,13 @@ Deno.test("no answer of a Redfish device but Off counts as off", async () => {
     return await (await open(bmc.address, trust)).state();
   };
   assert.equal(await stateWith(() => Response.json({ UUID, PowerState: "PoweringOff" })), "changing");
-  await assert.rejects(stateWith(() => Response.json({ UUID, PowerState: null })), /does not tell/);
-  await assert.rejects(stateWith(() => Response.json({ PowerState: "Off" })), /tells no UUID/);
-  await assert.rejects(stateWith(() => new Response("<html>")), /tells no UUID/);
+  await assert.rejects(stateWith(() => Response.json({ UUID, PowerState: null })), /does not report/);
+  await assert.rejects(stateWith(() => Response.json({ PowerState: "Off" })), /reports no UUID/);
+  await assert.rejects(stateWith(() => new Response("<html>")), /reports no UUID/);
   await assert.rejects(stateWith(() => new Response("x".repeat(2 << 20))), /too long/);
   await assert.rejects(stateWith(() => Response.redirect("https://192.0.2.1/")), /status 302/);
   const foreign = { Members: [{ "@odata.id": "@192.0.2.1/redfish/v1" }, null] };
-  await assert.rejects(stateWith(() => Response.json(foreign), /Systems$/), /tells no UUID/);
+  await assert.rejects(stateWith(() => Response.json(foreign), /Systems$/), /reports no UUID/);
   await assert.rejects((await open(bmc.address, trust, "wrong")).state(), /does not accept the user/);
 });
 

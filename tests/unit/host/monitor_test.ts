@@ -52,7 +52,7 @@ Deno.test("a libvirt that is restarted during the start is waited for", async ()
       new Proxy(hypervisor, {
         get(target, name) {
           if (name === "capabilities" && failures++ < 2) {
-            return () => Promise.reject(new VirtxError("libvirt_unavailable", "libvirt is away"));
+            return () => Promise.reject(new VirtxError("libvirt_unavailable", "libvirt is unreachable"));
           }
           const value = Reflect.get(target, name, target);
           return typeof value === "function" ? value.bind(target) : value;

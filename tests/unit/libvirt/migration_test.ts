@@ -247,7 +247,7 @@ Deno.test("calls that a driver does not support are refused with its reason, and
     const domain = await hypervisor.define(testDomainXml({ uuid, name: "web" }));
     const refused: [what: string, call: Promise<unknown>][] = [
       ["migrate domain", hypervisor.migrations.run(domain, LIVE)],
-      ["compare processors", hypervisor.compareCpu("<cpu/>", {})],
+      ["compare CPUs", hypervisor.compareCpu("<cpu/>", {})],
       ["abort the job of domain", hypervisor.migrations.abort(domain)],
       ["set the downtime of domain", hypervisor.migrations.setMaxDowntime(domain, 100)],
       ["start post-copy of domain", hypervisor.migrations.startPostCopy(domain)],

@@ -45,7 +45,7 @@ Deno.test("libvirt goes away and comes back: both are told, events flow again, n
       const error = await refusal(hypervisor.start(uuid));
       assert.equal(error.kind, "unavailable");
       assert.equal(error.retryAfterS, 5);
-      assert.match(error.message, /^Cannot start domain .*: libvirt is away: /);
+      assert.match(error.message, /^Cannot start domain .*: libvirt is unreachable: /);
 
       server.listen();
       assert.deepEqual((await events.next()).value, { kind: "connected" });
@@ -121,7 +121,7 @@ Deno.test("storage pools that hang keep no places from other questions, and are 
   for (const pool of ["images", "images", "isos", "seeds", "images"]) {
     const error = await refusal(hypervisor.poolDirectory(pool));
     assert.equal(error.kind, "timeout");
-    assert.match(error.message, /^Cannot look at the storage pool "/);
+    assert.match(error.message, /^Cannot inspect the storage pool "/);
   }
   assert.equal((await refusal(hypervisor.hostname())).kind, "refused"); // an answer
   assert.equal(server.calls(Procedure.lookupPoolByName), 2);

@@ -110,11 +110,11 @@ Deno.test("VMs are packed tightly if spreading them leaves one without a host", 
 
 Deno.test("a host of the inventory is closed when it is in maintenance, away or out of order", () => {
   const maintenance = { purpose: "upgrade", by: "anna", since: 1 };
-  const conditions = [{ part: "libvirt", reason: "libvirt on it is away", since: 1 }] as const;
+  const conditions = [{ part: "libvirt", reason: "libvirt on it is unreachable", since: 1 }] as const;
   assert.equal(placementHost(hostEntry()).closed, undefined);
   assert.equal(placementHost(hostEntry(), { maintenance }).closed?.code, "maintenance");
   assert.equal(placementHost(hostEntry({ cstate: HostState.failed })).closed?.code, "inactive");
-  assert.equal(placementHost({ ...hostEntry(), conditions }).closed?.message, "libvirt on it is away");
+  assert.equal(placementHost({ ...hostEntry(), conditions }).closed?.message, "libvirt on it is unreachable");
 });
 
 Deno.test("the rules of a VM are read from its custom fields", () => {

@@ -138,7 +138,7 @@ Deno.test("the agent goes away and comes back: both are told, and our tags are t
     await assert.rejects(agent.members(), {
       kind: "unavailable",
       retryAfterS: 5,
-      message: /^Cannot list the members of the Serf cluster: the Serf agent is away: /,
+      message: /^Cannot list the members of the Serf cluster: the Serf agent is unreachable: /,
     });
     server.requests.length = 0;
     server.listen();
@@ -361,7 +361,7 @@ Deno.test("so many commands at a time are too many; those before them are answer
   assert.equal(outcomes.filter((outcome) => outcome === "answered").length, 4_096);
   assert.equal(
     outcomes.at(-1),
-    "Cannot get the Serf agent's figures: 4096 commands wait for answers already",
+    "Cannot get the Serf agent's metrics: 4096 commands wait for answers already",
   );
 });
 

@@ -159,7 +159,7 @@ Deno.test("a token from before the cluster got a new authority is refused with w
     await trust((await securedHost()).authority);
     await assert.rejects(join(port, token), {
       code: "denied",
-      message: /new authority .* virtx host invite/,
+      message: /new CA .* virtx host invite/,
     });
   }));
 

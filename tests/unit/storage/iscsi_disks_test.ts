@@ -39,7 +39,7 @@ Deno.test("a host connects only to allowed portals, whichever LUNs are allowed",
   }
   assert.equal(storage.worldWideName(PATH), NAME);
   initiator.identity = "";
-  await assert.rejects(storage.identify(PATH), /has no world-wide name/);
+  await assert.rejects(storage.identify(PATH), /has no WWN/);
 });
 
 Deno.test("a pattern names one portal", () => {

@@ -182,7 +182,7 @@ Deno.test("a pool that is full, slow or hung is told to /readyz until it is over
 Deno.test("a look that fails for want of descriptors is logged, and no uncaught error", async () => {
   using host = new Host(new PosixError("EMFILE", "Too many open files"));
   await delay(0);
-  assert.deepEqual(host.lines.map(({ message }) => message), ["cannot look at the pools of files"]);
+  assert.deepEqual(host.lines.map(({ message }) => message), ["cannot inspect the file pools"]);
 });
 
 Deno.test("harmful mount options are reported until they are gone, and logged once", async () => {

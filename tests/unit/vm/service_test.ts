@@ -178,7 +178,10 @@ Deno.test("a VM with a saved memory is not changed, and is deleted only with its
   saveMemory(host);
   const refused = (verb: string) => {
     const help = `start it .*, or drop that \\(virsh managedsave-remove ${uuid}\\)$`;
-    return failsWith("conflict", new RegExp(`^Cannot ${verb} VM "web": it has a saved memory; ${help}`));
+    return failsWith(
+      "conflict",
+      new RegExp(`^Cannot ${verb} VM "web": it has a managed save image; ${help}`),
+    );
   };
   const change = { vmdef: { ...WEB, vlanid: 9 }, deletestorage: false };
   await assert.rejects(vms.checkUpdate(uuid, change), refused("update"));
@@ -205,7 +208,7 @@ Deno.test("a VM with a saved memory is not deleted with its storage if a disk st
   saveMemory(host);
   await assert.rejects(
     vms.delete(uuid, { deletestorage: true }),
-    failsWith("conflict", /^Cannot delete VM "web": it has a saved memory/),
+    failsWith("conflict", /^Cannot delete VM "web": it has a managed save image/),
   );
   assert.deepEqual(await host.state(), before);
 });

@@ -23,7 +23,7 @@ Deno.test("an operation that waits for a VM in vain says for what, and leaves th
   assert.equal(error.retryAfterS, 10);
   assert.match(
     error.message,
-    /^Cannot boot VM "web1": another operation \(update VM "web1"\) has been under way for \d+ s$/,
+    /^Cannot boot VM "web1": another operation \(update VM "web1"\) has been in progress for \d+ s$/,
   );
   const order: number[] = [];
   const waiting = [1, 2].map((number) =>
@@ -72,7 +72,7 @@ Deno.test("a power-off by force fails what is done with the guest, and what wait
 
 Deno.test("a power-off that fails has no part in how other operations end", async () => {
   const turns = new VmTurns(new KeyedMutex(), 10_000);
-  const away = new VirtxError("unavailable", "libvirt is away");
+  const away = new VirtxError("unavailable", "libvirt is unreachable");
   const pause = refusal(turns.run(VM, async () => {
     turns.cutOff(VM, Promise.reject(away));
     await Promise.reject(away);

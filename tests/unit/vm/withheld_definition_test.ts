@@ -50,7 +50,7 @@ Deno.test("a VM whose definition libvirt does not tell is shown by what can be t
     using _hung = withhold(host);
     await withHungVm(host);
     const { def, flaw, runinfo } = await vms.get(HUNG.uuid);
-    assert.match(flaw ?? "", /^libvirt does not tell it now/);
+    assert.match(flaw ?? "", /^libvirt does not report it now/);
     assert.deepEqual(
       [def.name, def.cpudef.sockets, def.memory.total, def.disks, runinfo.runstate],
       ["hung", 2, 256, [], Runstate.running],
@@ -128,12 +128,12 @@ Deno.test("a VM whose definition is unknown may have any disk, so none is given 
   const error = await refusal(vms.create({ vmdef: { ...SMALL_VMDEF, name: "taker", osdisk }, host: "" }));
   assert.match(
     error.message,
-    /disk "\/vms\/ds\/there\.raw" belongs to VM "hung" \(\S+\), or may belong to it: libvirt does not tell/,
+    /disk "\/vms\/ds\/there\.raw" belongs to VM "hung" \(\S+\), or may belong to it: libvirt does not report/,
   );
   const { warning } = await vms.delete(victim, { deletestorage: true });
   assert.match(
     warning ?? "",
-    /^disk "\/vms\/ds\/small\.qcow2" is kept: it belongs to VM "hung" \(\S+\), or may belong to it: libvirt does not tell/,
+    /^disk "\/vms\/ds\/small\.qcow2" is kept: it belongs to VM "hung" \(\S+\), or may belong to it: libvirt does not report/,
   );
   assert.ok((await shared.names()).some((name) => OS_DISK.path.endsWith(name)));
   await vms.create({

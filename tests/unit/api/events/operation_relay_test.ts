@@ -213,7 +213,7 @@ Deno.test("a defect while an operation of another host is taken over is told as 
   await eventually("both to be taken over", () => taken.length === 2);
   assert.deepEqual(taken, [`${vm} running`, `${vm} completed`]);
   assert.deepEqual(lines.map(({ level, message }) => `${level}: ${message}`), [
-    "error: cannot take over what a host tells of its operations",
+    "error: cannot process the operations that a host reports",
   ]);
   assert.match(String(lines[0]?.fields.error), /^TypeError: it is undefined\n +at /);
 });

@@ -275,7 +275,7 @@ Deno.test("a certificate is registered once, until its own end at most, and only
     [(await certified("old", { by, until: Date.now() - HOUR_MS })).cert, /certificate.* has expired on/],
     [
       host.credentials.current.certificate,
-      /certificate.* must not be from the authority of a cluster's hosts/,
+      /certificate.* must not be from the CA of a cluster's hosts/,
     ],
   ] as const;
   for (const [pem, reason] of unfit) assert.match((await register("eve", pem)).detail, reason);

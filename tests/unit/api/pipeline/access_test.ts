@@ -271,7 +271,7 @@ Deno.test("requests on the fast path are checked as well", async () => {
 Deno.test("somebody without a token learns nothing of the hosts, and is nobody at other hosts as well", async () => {
   await using tokens = await withTokens();
   const { access, bearer } = tokens;
-  const hosts = { unsure: "virt3 has not told its VMs" } as HostUseCases;
+  const hosts = { unsure: "virt3 has not reported its VMs" } as HostUseCases;
   const { app } = apiFixture({ access, hosts });
   const told = async (headers: Record<string, string>) =>
     (await app.fetch(new Request("http://virt1/healthz", { headers }), from())).headers
@@ -420,7 +420,7 @@ Deno.test("without credentials, only whether the host is ready is told, not what
     await (await app.fetch(new Request("http://virt1/readyz", { headers }), from())).json();
   assert.deepEqual(await ask({}), { ready: true, degraded: [] });
   assert.deepEqual((await ask(bearer("viewer"))).degraded, readiness.degraded);
-  Object.assign(readiness, { ready: false, reasons: ["libvirt is away"] });
+  Object.assign(readiness, { ready: false, reasons: ["libvirt is unreachable"] });
   assert.doesNotMatch((await ask({})).detail, /libvirt|storage/);
-  assert.match((await ask(bearer("viewer"))).detail, /libvirt is away; storage/);
+  assert.match((await ask(bearer("viewer"))).detail, /libvirt is unreachable; storage/);
 });

@@ -239,7 +239,7 @@ Deno.test("a host of the prototype gets no request with a field that it would ig
     vmdef: { ...SMALL_VMDEF, osdisk },
     host: host.b.uuid,
   });
-  assert.match((await problem(response)).detail, /runs the prototype, which does not know "image"/);
+  assert.match((await problem(response)).detail, /runs openSUSE\/virtx, which does not know "image"/);
 });
 
 Deno.test("a host of the prototype is asked itself what it has, as nothing else knows", async () => {
@@ -276,7 +276,7 @@ Deno.test("a dry run is passed on to a host of virtxd, and never to the prototyp
     const { status, detail } = await problem(await host.a.send(method, `${path}?dry_run=true`, sent));
     assert.deepEqual([status, detail], [
       501,
-      'Cannot ask host "virt2" what it would do: it runs the prototype',
+      'Cannot ask host "virt2" what it would do: it runs openSUSE/virtx',
     ]);
   }
   assert.deepEqual(asked, []);
@@ -587,7 +587,7 @@ Deno.test("a client that goes away ends a read that was passed on, but not a cha
   release.resolve();
   await until("both requests to be logged", () => host.a.lines.length >= 2 || undefined, 60_000);
   const gone = host.a.lines.find((line) => line.fields["op"] === "VmGet");
-  assert.deepEqual([gone?.level, /client went away/.test(String(gone?.fields["error"]))], ["info", true]);
+  assert.deepEqual([gone?.level, /client disconnected/.test(String(gone?.fields["error"]))], ["info", true]);
 });
 
 Deno.test("each kind of operation has its deadline, and 504 names the host that let it pass", async () => {

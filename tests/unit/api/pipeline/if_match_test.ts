@@ -69,5 +69,5 @@ Deno.test("the tag goes to the VM's host and back; what cannot heed it is not as
   cluster.members.set(b.uuid, { peer: { ...member.peer, prototype: true }, cstate: HostState.active });
   const refused = await put(tag);
   assert.equal(refused.status, 501);
-  assert.match((await refused.json()).detail, /"virt2" runs the prototype/);
+  assert.match((await refused.json()).detail, /"virt2" runs openSUSE\/virtx/);
 });

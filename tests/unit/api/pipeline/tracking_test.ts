@@ -146,7 +146,7 @@ Deno.test("a key with another body, path or method is refused with 422; one that
 Deno.test("a request that failed is tried again with the same key, since the cause may be gone", async () => {
   const { call, vms } = apiFixture();
   const key = { "idempotency-key": "k1" };
-  vms.obstacle = new VirtxError("unavailable", "libvirt is away");
+  vms.obstacle = new VirtxError("unavailable", "libvirt is unreachable");
   assert.equal((await call("POST", "/vms", CREATE, key)).status, 503);
   vms.obstacle = new VirtxError("storage", "no space");
   assert.equal((await call("POST", "/vms", CREATE, key)).status, 507);

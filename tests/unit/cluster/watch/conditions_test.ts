@@ -84,7 +84,7 @@ Deno.test("all of 60 hosts see within 20 s that virtxd on one of them is away, a
         assert.deepEqual([vm.runstate, vm.lastrunstate], [Runstate.none, Runstate.running]);
       }
       const [fault] = health.conditions;
-      assert.equal(fault?.reason, `host ${subject.name} is not in order: virtxd on it does not answer`);
+      assert.equal(fault?.reason, `host ${subject.name} is degraded: virtxd on it does not answer`);
       assert.deepEqual([fault?.blocking, fault?.elsewhere], [false, true]);
     }
     await sim.time.pass(60_000);
@@ -202,7 +202,7 @@ Deno.test("a host without its Serf agent has failed to the others, and says itse
   await untilSeen(sim, subject, "serf");
   assert.equal(hostOf(sim, 0).inventory.host(subject.uuid)?.cstate, HostState.failed);
   assert.deepEqual(partsOf(subject, subject), ["serf"]);
-  assert.match(subject.health.conditions[0]?.reason ?? "", /Serf's agent on this host is away/);
+  assert.match(subject.health.conditions[0]?.reason ?? "", /Serf's agent on this host is unreachable/);
   subject.agent.running = true;
   assert.notEqual(await sim.time.until(() => sim.agrees(), 60_000), undefined, sim.disagreement());
   assert.deepEqual(subject.health.conditions, []);

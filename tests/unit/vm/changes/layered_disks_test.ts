@@ -89,7 +89,7 @@ Deno.test("a definition from before a snapshot neither runs nor is copied, until
   const { vms, vm, top, plainXml, define, snapshots } = scene;
   await define(() => plainXml);
   await vms.register(vm);
-  const refusal = new RegExp(`its definition lacks the layer "${top}"`);
+  const refusal = new RegExp(`its definition lacks the overlay "${top}"`);
   await assert.rejects(vms.boot(vm, BOOT), refusal);
   await assert.rejects(vms.boot(vm, BOOT), refusal, "the record of the failure has the layer's name");
   await assert.rejects(vms.create({ vmdef: named("copy", COPY), host: "", clone_of: vm }), refusal);
@@ -141,7 +141,7 @@ Deno.test("the memory of a snapshot is not used beside one that libvirt would re
   const { vms, vm, hypervisor } = scene;
   const kept = await hypervisor.kept(vm);
   hypervisor.kept = () => Promise.resolve({ ...kept, managedSave: true });
-  await assert.rejects(vms.boot(vm, { ...BOOT, snapshot: "a" }), /it has a saved memory/);
+  await assert.rejects(vms.boot(vm, { ...BOOT, snapshot: "a" }), /it has a managed save image/);
 });
 
 Deno.test("the backup of a guest is not begun if it would fill the pool", async () => {

@@ -46,7 +46,7 @@ Deno.test("a change that stopped half-way is settled before any other on its VM,
   const { vms, shared } = host;
   const half = vms.update(vm, { vmdef: MORE, deletestorage: false });
   await assert.rejects(half, UnsettledChange);
-  const message = /stopped half-way and cannot be settled yet: .*injected/;
+  const message = /stopped half-way and cannot be recovered yet: .*injected/;
   await assert.rejects(vms.boot(vm, { cloud_init: [] }), { kind: "unavailable", message });
   await assert.rejects(vms.update(vm, { vmdef: OTHER, deletestorage: false }), {
     kind: "unavailable",

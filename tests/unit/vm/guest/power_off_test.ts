@@ -131,12 +131,13 @@ Deno.test("while libvirt is away a guest can be ended by force only, and what ca
   const vm = await vms.create({ vmdef: { ...SMALL_VMDEF, name: "web1", osdisk }, host: "" });
   await vms.boot(vm, { cloud_init: [] });
   Object.defineProperty(hypervisor, "connected", { get: () => false });
-  const away = /^Cannot (stop|kill) VM "web1": libvirt is away on host "[^"]+"; systemctl status libvirtd/;
+  const away =
+    /^Cannot (stop|kill) VM "web1": libvirt is unreachable on host "[^"]+"; systemctl status libvirtd/;
   for (const force of [0, 1] as const) {
     assert.match((await refusal(vms.shutdown(vm, { force }))).message, away);
   }
   const destroy = hypervisor.destroy.bind(hypervisor);
-  const notHere = () => Promise.reject(new VirtxError("libvirt_unavailable", "libvirt is away"));
+  const notHere = () => Promise.reject(new VirtxError("libvirt_unavailable", "libvirt is unreachable"));
   Object.assign(hypervisor, { destroy: notHere });
   assert.match((await refusal(vms.shutdown(vm, { force: 2 }))).message, away);
   Object.assign(hypervisor, { destroy });

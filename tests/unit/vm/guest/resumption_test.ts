@@ -13,6 +13,6 @@ Deno.test("a guest on NFS that is paused again is told of locks that its server 
   };
   const resume = (hasNfs: boolean) =>
     resumeAfterIoError(hypervisor, "vm", { resume: async () => {}, what: "resume", hasNfs, lookMs: 1 });
-  await assert.rejects(resume(false), { kind: "conflict", message: /paused again .* or away\?$/ });
+  await assert.rejects(resume(false), { kind: "conflict", message: /paused again .* or unreachable\?$/ });
   await assert.rejects(resume(true), { kind: "conflict", message: /"lost" locks.*kill it and start it/ });
 });

@@ -164,7 +164,7 @@ Deno.test("a device that only has a name of its host, or none, may be another on
     const request = { ...target.fits, disks: [{ path, identity, sizeMiB: 8 }] };
     const [[code, message] = []] = await target.check(request, {}, undefined, undefined, [path]);
     assert.equal(code, "disk_other");
-    assert.match(message ?? "", /"\/dev\/sdb" has no world-wide name .* virtx storage allow \/dev\/sdb$/);
+    assert.match(message ?? "", /"\/dev\/sdb" has no WWN .* virtx storage allow \/dev\/sdb$/);
   }
 });
 

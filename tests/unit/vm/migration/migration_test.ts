@@ -222,7 +222,7 @@ Deno.test("without a name the least loaded host that fits is chosen; dry run tel
   const [first, second] = await vms.migrationTargets(vm, any);
   assert.deepEqual(first?.obstacles, [{
     code: "overloaded",
-    message: "its load would be 97 %; a host with more room is preferred",
+    message: "its load would be 97 %; a host with more capacity is preferred",
     soft: true,
   }]);
   assert.deepEqual(second?.obstacles, obstacles);
@@ -357,7 +357,7 @@ Deno.test("a defect while a migration is settled is told as one, and not tried a
   await fixture.host.vms.migrate(fixture.vm, LIVE);
   await until("the defect to be told", () => Promise.resolve(told.length > 0 || undefined), 60_000);
   await new Promise((resolve) => setTimeout(resolve, 1_500)); // longer than from one attempt to the next
-  assert.deepEqual(told, ["cannot settle a migration yet: TypeError: it is undefined"]);
+  assert.deepEqual(told, ["cannot recover a migration yet: TypeError: it is undefined"]);
   assert.equal(attempts, 1);
 });
 
@@ -374,7 +374,7 @@ Deno.test("where there is no candidate, it is said why: none else, none active, 
       resources: { ...host.resources, memory: { ...memory, availablevms: 10 } },
     });
   }
-  await assert.rejects(anywhere(), failsWith("conflict", /no host .* has memory enough/));
+  await assert.rejects(anywhere(), failsWith("conflict", /no host .* has enough memory/));
   for (const uuid of [OTHER, THIRD]) inventory.setHostState(uuid, HostState.failed);
   await assert.rejects(anywhere(), failsWith("unavailable", /no other host is active/));
   for (const uuid of [OTHER, THIRD]) inventory.removeHost(uuid);
@@ -408,7 +408,7 @@ Deno.test("a live migration needs a guest, a cold one that it is off; there is n
   await assert.rejects(vms.migrate(vm, LIVE), failsWith("conflict", /it is poweroff, not running or paused/));
   await assert.rejects(
     vms.abortMigration(vm),
-    failsWith("conflict", /^Cannot abort the migration of VM "web": none is under way/),
+    failsWith("conflict", /^Cannot abort the migration of VM "web": none is in progress/),
   );
   assert.equal((await vms.migration(vm)).state, MigrationState.none);
 });

@@ -108,7 +108,7 @@ Deno.test("a host of the prototype is checked by its libvirt, and what that does
   const { fits, obstacles } = await mixed.peers.check(GO, CHECK, NOW);
   assert.ok(fits);
   assert.deepEqual(obstacles.map(({ code, soft }) => [code, soft]), [["prototype", true]]);
-  assert.match(obstacles[0]?.message ?? "", /runs the prototype.*sees the disks.*bridge "br7"/);
+  assert.match(obstacles[0]?.message ?? "", /runs openSUSE\/virtx.*sees the disks.*bridge "br7"/);
   assert.deepEqual(await mixed.codes({ arch: "riscv64" }), ["arch", "prototype"]);
   assert.deepEqual(await mixed.codes({ machine: "pc-i440fx-99" }), ["machine", "prototype"]);
   assert.deepEqual(await mixed.codes({ name: "web" }), ["defined", "prototype"]);

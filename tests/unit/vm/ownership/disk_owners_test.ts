@@ -111,7 +111,7 @@ Deno.test("changes that a host has left open block disks only until the host is 
   };
   await hosts.replace(OTHER_HOST, 0, { host: OTHER_HOST, def });
   const { obstacles } = await host.vms.checkCreate({ vmdef: WEB, host: "" });
-  assert.match(obstacles[0]?.message ?? "", /gone for good, once it is removed: virtx host remove \S+$/);
+  assert.match(obstacles[0]?.message ?? "", /gone permanently, once it is removed: virtx host remove \S+$/);
   await hosts.replace(OTHER_HOST, 1, undefined); // as KnownHosts does
   await host.vms.create({ vmdef: WEB, host: "" });
   assert.deepEqual(await otherJournal(host).list(), [changeOf({ newXml: THEIRS })]);

@@ -51,7 +51,7 @@ Deno.test("a UUID belongs to the first machine that comes by it, until its recor
   assert.equal(other.serf.standing, "twin");
   assert.equal(await other.identity.objection(), objection, "it says the same each time");
 
-  const [, file = ""] = /Remove (\S+) if "virt1" is gone for good/.exec(objection) ?? [];
+  const [, file = ""] = /Remove (\S+) if "virt1" is gone permanently/.exec(objection) ?? [];
   await Deno.remove(file);
   assert.equal(await other.identity.objection(), undefined);
   assert.equal(other.serf.standing, "host");

@@ -154,7 +154,7 @@ Deno.test("a guest about which libvirt does not answer may have any disk; one th
   });
   const untold = localDisks({ [HUNG]: { live: HANGS } });
   assert.deepEqual([...await untold.disks.users(["/vms/ds/a"], OFF)], [
-    ["/vms/ds/a", `VM "vm3" (${HUNG}), or may belong to it: libvirt does not tell its definition`],
+    ["/vms/ds/a", `VM "vm3" (${HUNG}), or may belong to it: libvirt does not report its definition`],
   ]);
   assert.deepEqual(untold.asked, []);
   const arriving = localDisks({ [HUNG]: { live: HANGS, arriving: true } });

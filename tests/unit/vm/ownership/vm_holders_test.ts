@@ -110,12 +110,12 @@ Deno.test("a VM that another host has, by record and in its libvirt, is not chan
   }
   peers.there = undefined;
   for (const change of Object.values(changesOf(host, vm))) {
-    await assert.rejects(change(), isTold("unavailable", /is active and does not tell/));
+    await assert.rejects(change(), isTold("unavailable", /is active and does not respond/));
   }
   peers.areKnown = false;
   await assert.rejects(
     changesOf(host, vm).start?.() ?? Promise.resolve(),
-    isTold("unavailable", /Serf has not told/),
+    isTold("unavailable", /Serf has not reported/),
   );
   assert.deepEqual(await host.shared.names(), ["web.raw"]);
   assert.equal((await host.vms.get(vm)).def.name, "web");
@@ -212,7 +212,7 @@ Deno.test("a memory that was saved before another host had the VM is not used ag
     if (isDeleted) assert.ok(await host.vmRecords.replace(vm, 2, undefined));
     const before = await host.vmRecords.read(vm);
     const message = new RegExp(
-      `VM "web".*: it has a saved memory, .* if ${
+      `VM "web".*: it has a managed save image, .* if ${
         isDeleted ? "another host" : `host ${OTHER_HOST}`
       } has run ` +
         `it since; drop that \\(virsh managedsave-remove ${vm}\\), `,
@@ -243,7 +243,7 @@ Deno.test("a saved memory is not used either while a host that writes no records
     peers.there = "off";
     await assert.rejects(
       start(),
-      isTold("conflict", /it has a saved memory, .* if host .+ has run it since/),
+      isTold("conflict", /it has a managed save image, .* if host .+ has run it since/),
     );
     assert.equal(await hypervisor.isActive(vm), false);
     managedSave = false;
@@ -280,7 +280,7 @@ Deno.test("a VM that another host has, by its record or by its registry, is not 
       isTold("conflict", new RegExp(`host ${OTHER_HOST} has it, running`)),
     );
     peers.there = undefined;
-    await assert.rejects(host.vms.register(vm), isTold("unavailable", /does not tell/));
+    await assert.rejects(host.vms.register(vm), isTold("unavailable", /does not respond/));
     assert.equal(await holder(host, vm), before);
     assert.deepEqual((await host.host.hypervisor.domains()).map(({ uuid }) => uuid), []);
     peers.there = "absent";
@@ -300,7 +300,7 @@ Deno.test("a VM that a silent host of the prototype has registered is not taken 
   peers.there = undefined; // nor does it repeat any more what it has
   await assert.rejects(
     host.vms.register(vm),
-    isTold("unavailable", /prototype.*has its definition in .*\.xml/),
+    isTold("unavailable", /openSUSE\/virtx.*has its definition in .*\.xml/),
   );
   assert.deepEqual(await host.host.hypervisor.domains(), []);
   assert.equal(await theirs.read(vm), xml);
