@@ -1,22 +1,15 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { Terminal } from "./cli/output/terminal.ts";
+import { hideProxyVariables } from "./posix/proxy_variables.ts";
 
 /** The name under which the executable is the client alone. */
 const CLIENT = "virtx";
 
 /**
  * Environment variables that the runtime obeys everywhere, although they are meant for other programs. They
- * could send the traffic between hosts to a proxy, make the API listen somewhere else, or weaken TLS.
+ * could make the API listen somewhere else, or weaken TLS.
  */
 const IGNORED_VARIABLES: readonly string[] = [
-  "ALL_PROXY",
-  "all_proxy",
-  "HTTP_PROXY",
-  "http_proxy",
-  "HTTPS_PROXY",
-  "https_proxy",
-  "NO_PROXY",
-  "no_proxy",
   "DENO_SERVE_ADDRESS",
   "DENO_TRUST_PROXY_HEADERS",
   "DENO_CERT",
@@ -36,6 +29,7 @@ const IGNORED_VARIABLES: readonly string[] = [
  */
 export async function main(args: readonly string[], version: string): Promise<number> {
   for (const name of IGNORED_VARIABLES) Deno.env.delete(name); // before anything connects or listens
+  hideProxyVariables();
   // An unknown store would fail every request. Requests with credentials use no store at all.
   if (!/^((system|mozilla),?)*$/.test(Deno.env.get("DENO_TLS_CA_STORE") ?? "")) {
     Deno.env.delete("DENO_TLS_CA_STORE");

@@ -33,7 +33,7 @@ const LISTS_MAX = 16, REDIRECTS_MAX = 5, TIMEOUT_MS = 120_000;
 export async function offeredImages(catalogue: string, arch: string): Promise<readonly OfferedImage[]> {
   const root = catalogue.replace(/\/*$/, "/");
   try {
-    using client = await outsideClient();
+    using client = await outsideClient(root);
     const { index } = Object(await fetchJson(client, `${root}streams/v1/index.json`));
     const lists = entriesOf(index).filter(([, { datatype }]) => datatype === "image-downloads")
       .flatMap(([, { path }]) => below(root, path) ?? []).slice(0, LISTS_MAX);

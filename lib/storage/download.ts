@@ -59,7 +59,7 @@ async function* pieces(url: string, cancelled: AbortSignal | undefined) {
   const watch = () => setTimeout(() => silent.abort(), SILENCE_MS);
   let timer = watch();
   try {
-    using client = await outsideClient();
+    using client = await outsideClient(url);
     const signal = AbortSignal.any([silent.signal, ...cancelled ? [cancelled] : []]);
     // The checksum is that of the bytes as they are sent.
     const response = await fetch(url, { client, signal, headers: { "accept-encoding": "identity" } });

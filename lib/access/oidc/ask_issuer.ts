@@ -37,7 +37,7 @@ export async function askIssuer(
   const what = `Cannot ask the identity provider at ${url}`;
   const limit = AbortSignal.timeout(timeoutMs);
   try {
-    using client = await outsideClient();
+    using client = await outsideClient(url);
     const response = await fetch(url, {
       headers: { accept: "application/json" },
       redirect: "manual",
