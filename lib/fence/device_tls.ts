@@ -3,7 +3,7 @@ import type { TLSSocket } from "node:tls";
 import { VirtxError } from "../model/error.ts";
 import type { FenceDevice } from "../model/fence.ts";
 import { connectTls, isVersion3, peerCertificate } from "../pki/peer_certificate.ts";
-import { reasonOf } from "../posix/reason.ts";
+import { NO_TLS, reasonOf } from "../posix/reason.ts";
 import type { SocketAddress } from "../std/address.ts";
 import { isIP, nodeTls } from "../std/node_network.ts";
 
@@ -34,7 +34,10 @@ export async function connectToDevice(
   });
   const abort = () => reject(signal.reason);
   signal.addEventListener("abort", abort);
-  socket.on("error", (error) => reject(new VirtxError("unreachable", reasonOf(error))));
+  socket.on("error", (error) => {
+    const reason = reasonOf(error); // http:// is no remedy for a fence device
+    reject(new VirtxError("unreachable", reason === NO_TLS ? "it does not speak TLS on that port" : reason));
+  });
   socket.once("close", () => reject(new VirtxError("unreachable", "it hung up")));
   socket.once("secureConnect", resolve);
   try {

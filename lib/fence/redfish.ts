@@ -17,6 +17,7 @@ const TIMEOUT_MS = 10_000;
 const ANSWER_MAX_BYTES = 1 << 20;
 /** More machines than a chassis has. */
 const SYSTEMS_MAX = 64;
+const REDIRECTS_MAX = 3;
 /** The device names the paths of its resources. The password goes nowhere else. */
 const OWN_PATH = /^\/redfish\/[!-~]{1,500}$/;
 
@@ -72,8 +73,8 @@ export class Redfish {
     return paths.filter(isOwnPath).slice(0, SYSTEMS_MAX);
   }
 
-  /** Returns the JSON of the answer, if it has any. Redirections are not followed. */
-  async #request(method: string, path: string, body?: unknown): Promise<unknown> {
+  /** Returns the JSON of the answer, if it has any. Follows redirects within the device's Redfish service. */
+  async #request(method: string, path: string, body?: unknown, redirects: number = 0): Promise<unknown> {
     const limit = new AbortController();
     const late = new VirtxError("timeout", `it has not answered within ${TIMEOUT_MS / 1_000} s`);
     const timer = setTimeout(() => limit.abort(late), TIMEOUT_MS);
@@ -83,7 +84,8 @@ export class Redfish {
       const socket = await connectToDevice(this.#at, this.#device, limit.signal);
       held.defer(() => socket.destroy());
       const login = Buffer.from(`${this.#device.user}:${this.#password}`).toString("base64");
-      const request = nodeHttps().request(`https://${formatAddress(this.#at)}${path}`, {
+      const url = `https://${formatAddress(this.#at)}${path}`;
+      const request = nodeHttps().request(url, {
         method,
         headers: {
           authorization: `Basic ${login}`,
@@ -95,6 +97,11 @@ export class Redfish {
       });
       const text = body === undefined ? undefined : JSON.stringify(body);
       const answer = await sendRequest(request, text, limit.signal);
+      const next = redirects < REDIRECTS_MAX ? redirectedPath(answer, url) : undefined;
+      if (next !== undefined) {
+        held.dispose(); // some controllers serve one connection at a time
+        return await this.#request(method, next, body, redirects + 1);
+      }
       if (!answer.ok) throw refusal(answer.status, `${method} ${path}`);
       return parseIfJson(
         await readBytes(answer.body, ANSWER_MAX_BYTES, () => {
@@ -113,6 +120,13 @@ function refusal(status: number, request: string): VirtxError {
   if (status === 401) return new VirtxError("conflict", "it does not accept the user and the password");
   const hint = status === 403 ? "; the user needs the role Operator" : "";
   return new VirtxError("conflict", `it answers ${request} with the status ${status}${hint}`);
+}
+
+/** iLO and others redirect to a trailing slash. A 303 says that the request was carried out, so it is not repeated. */
+function redirectedPath({ status, headers }: Response, from: string): string | undefined {
+  const location = [301, 302, 307, 308].includes(status) ? headers.get("location") : null;
+  const to = location === null ? null : URL.parse(location, from);
+  return to?.origin === new URL(from).origin && isOwnPath(to.pathname) ? to.pathname + to.search : undefined;
 }
 
 function isOwnPath(value: unknown): value is string {

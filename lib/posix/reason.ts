@@ -59,13 +59,18 @@ const CONNECTIONS: readonly (readonly [RegExp, string])[] = [
     "the name is not known (DNS)",
   ],
   [
-    /InvalidContentType|corrupt message|wrong version number|HandshakeFailure/i,
+    /InvalidContentType|corrupt message|wrong version number/i,
     NO_TLS,
+  ],
+  [
+    /Handshake ?Failure|InsufficientSecurity|alert.*Protocol ?Version/i,
+    "there is no common TLS version or cipher: enable TLS 1.3 on it, or TLS 1.2 with ECDHE and AES-GCM",
   ],
   [
     /Requests to port \d+ are blocked/,
     "HTTP clients do not connect to that port (Fetch standard, bad ports)",
   ],
+  [/unsuccessful tunnel/, "the proxy refused the connection"],
   [/certificate not valid for name|NotValidForName/, "its certificate is for other names"],
   [/certificate (has )?expired/i, "its certificate has expired, or a clock is wrong"],
   [

@@ -75,12 +75,12 @@ export class RedfishBmc implements AsyncDisposable {
   }
 
   async #serve(request: Request): Promise<Response> {
-    const path = new URL(request.url).pathname;
-    this.requests.push(`${request.method} ${path}`);
+    const { pathname } = new URL(request.url), path = pathname.replace(/\/$/, "");
+    this.requests.push(`${request.method} ${pathname}`);
     if (request.headers.get("authorization") !== `Basic ${btoa(`${BMC_USER}:${BMC_PASSWORD}`)}`) {
       return new Response(null, { status: 401 });
     }
-    const special = this.answer?.(path);
+    const special = this.answer?.(pathname);
     if (special) return special;
     const pathOf = (at: number) => `/redfish/v1/Systems/System.Embedded.${at + 1}`;
     if (path === "/redfish/v1/Systems") {

@@ -8,6 +8,7 @@ import { type PowerSwitch, powerSwitchOf } from "../../../lib/fence/power_switch
 import { deviceAddress, type FenceDevice, isSystem } from "../../../lib/model/fence.ts";
 import { until } from "../../../scripts/lab/until.ts";
 import { BMC_PASSWORD, BMC_USER, emptyMachine, IpmiBmc, RedfishBmc } from "../../support/bmc.ts";
+import { TempDir } from "../../support/temp_dir.ts";
 import { impostorsAnswer } from "../peers/support/impostor.ts";
 import { asVersion1, respelled, securedHost } from "../pki/support/credentials.ts";
 import { certified } from "../pki/support/people.ts";
@@ -120,6 +121,45 @@ Deno.test("no answer of a Redfish device but Off counts as off", async () => {
   const foreign = { Members: [{ "@odata.id": "@192.0.2.1/redfish/v1" }, null] };
   await assert.rejects(stateWith(() => Response.json(foreign), /Systems$/), /reports no UUID/);
   await assert.rejects((await open(bmc.address, trust, "wrong")).state(), /does not accept the user/);
+});
+
+Deno.test("Redfish follows redirects, but only a few, and only within the device's service", async () => {
+  await using bmc = await RedfishBmc.start([emptyMachine(UUID)]);
+  await using other = await RedfishBmc.start([emptyMachine(UUID)], { identity: bmc.identity });
+  const power = await open(bmc.address, { fingerprint: bmc.fingerprint });
+  const redirect = (location: string) => new Response(null, { status: 308, headers: { location } });
+  bmc.answer = (path) => path.endsWith("/") ? undefined : redirect(`${path}/`);
+  await switchOffAndOn(power);
+  assert.deepEqual(bmc.resets, ["ForceOff", "On"]);
+
+  const elsewhere = `${other.address.replace("redfish", "https")}/redfish/v1/Systems`;
+  for (
+    const [to, requests] of Object.entries({ [elsewhere]: 1, "/redfish/../login": 1, "/redfish/loop": 4 })
+  ) {
+    bmc.requests.length = 0;
+    bmc.answer = () => redirect(to);
+    await assert.rejects(power.state(), /status 308/);
+    assert.equal(bmc.requests.length, requests, to);
+  }
+  assert.deepEqual(other.requests, []);
+});
+
+Deno.test("a device with only outdated ciphers is reported as that", async () => {
+  await using dir = await TempDir.create();
+  const { cert, key } = await certified("bmc");
+  await Deno.writeTextFile(dir.at("bmc.pem"), `${cert}\n${key}`);
+  await using server = new Deno.Command("openssl", {
+    args: "s_server -www -accept 127.0.0.1:0 -tls1_2 -cipher ECDHE-ECDSA-AES128-SHA -cert bmc.pem".split(" "),
+    cwd: dir.path,
+    stdout: "piped",
+    stderr: "null",
+  }).spawn();
+  let said = "";
+  for await (const text of server.stdout.pipeThrough(new TextDecoderStream())) {
+    if (/ACCEPT .*\n/.test(said += text)) break;
+  }
+  const power = await open(`redfish://${/ACCEPT (.*)/.exec(said)?.[1]}`);
+  await assert.rejects(power.state(), /no common TLS version or cipher/);
 });
 
 Deno.test("IPMI switches its machine, and no other", async () => {
