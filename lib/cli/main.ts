@@ -3,6 +3,7 @@ import type { Cluster } from "../client/cluster.ts";
 import { prefixGuard } from "./changes/prefix_policy.ts";
 import { CATALOGUE } from "./commands/catalogue.ts";
 import type { Command, Context } from "./core/command.ts";
+import { compatHeadings, withCompat } from "./core/compat.ts";
 import { ExitCode } from "./core/exit_code.ts";
 import { reportFailure, reportMistake } from "./core/failure.ts";
 import type { Input } from "./core/input.ts";
@@ -59,12 +60,13 @@ async function complete({ args, version }: Call): Promise<ExitCode> {
   return ExitCode.ok;
 }
 
-async function run(command: Command, input: Input, call: Call): Promise<ExitCode> {
+async function run(command: Command, given: Input, call: Call): Promise<ExitCode> {
   const colour = wantsColour(call.args);
   const out = terminalOf(Deno.stdout, colour);
   const err = terminalOf(Deno.stderr, colour);
   await using resources = new AsyncDisposableStack();
   try {
+    const input = withCompat(given, Deno.env.get("VIRTX_COMPAT"));
     const timeout = input.string("timeout");
     const timeoutMs = timeout === undefined ? undefined : parseDuration(timeout, "--timeout");
     const interrupts = resources.use(new Interrupts(timeoutMs));
@@ -77,7 +79,7 @@ async function run(command: Command, input: Input, call: Call): Promise<ExitCode
       catalogue: CATALOGUE,
       out,
       err,
-      printer: new Printer(out, format, headers),
+      printer: new Printer(out, format, headers, compatHeadings(command, input)),
       options: { format, headers, quiet: input.flag("quiet"), timeoutMs },
       env: (name) => Deno.env.get(name),
       interrupts,

@@ -29,7 +29,7 @@ export async function placed(
 ): Promise<{ readonly host: string; readonly chosen?: string | undefined }> {
   const wanted = input.string("host");
   if (wanted !== undefined) return { host: (await cluster.findHost(wanted)).uuid };
-  const best = await hostForNewVm(cluster, vmdef);
+  const best = input.flag("compat") ? undefined : await hostForNewVm(cluster, vmdef);
   return { host: best?.host ?? "", chosen: best?.name };
 }
 

@@ -36,6 +36,12 @@ const CONFIRMING: typeof HARMLESS = {
   trash: ["empty"],
 };
 
+/** Commands that take a prefix under --compat, as in 0.1. Deleting a VM or its disks is left out. */
+const COMPAT: typeof HARMLESS = {
+  vm: ["stop", "restart", "kill", "pause", "console", "update", "edit", "register"],
+  operation: ["cancel"],
+};
+
 /**
  * How a command treats a name that only matches as a prefix. Undefined if it needs full names. A command that
  * is not listed above counts as destructive: it asks on a terminal, and refuses in a script.
@@ -45,13 +51,15 @@ export function prefixGuard(
   input: Input,
   context: Pick<Context, "err" | "signal">,
 ): PrefixGuard | undefined {
-  if (input.flag("yes") || input.flag("force")) return undefined;
   const verb = words.join(" ");
+  const announce: PrefixGuard = (match) => context.err.line(sanitize(`${match}.`));
+  if (input.flag("compat") && COMPAT[noun]?.includes(verb) && !input.flag("storage")) return announce;
+  if (input.flag("yes") || input.flag("force")) return undefined;
 
   const isHarmless = HARMLESS[noun]?.includes(verb) || input.flag("dry-run") ||
     (noun === "host" && verb === "drain" && input.flag("status"));
   if (isHarmless) return () => {};
-  if (CONFIRMING[noun]?.includes(verb)) return (match) => context.err.line(sanitize(`${match}.`));
+  if (CONFIRMING[noun]?.includes(verb)) return announce;
   if (!canAsk(context)) return undefined;
   return async (match) => {
     if (await confirm(context, sanitize(`${match}. Continue?`), false)) return;

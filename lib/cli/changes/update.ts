@@ -30,7 +30,8 @@ export function updating(
   deletestorage = input.flag("storage"),
 ): Change {
   // Hosts of earlier versions refuse a request with `apply`, and can only change a VM that is off anyway.
-  const apply = OFF.includes(read.runstate) ? undefined : input.string("apply") ?? "now";
+  const byDefault = input.flag("compat") ? undefined : "now";
+  const apply = OFF.includes(read.runstate) ? undefined : input.string("apply") ?? byDefault;
   const vmdef = withRemovedSettings(def, read.def);
   return {
     vm,

@@ -189,6 +189,7 @@ export const ENVIRONMENT: readonly Entry[] = [
   ["VIRTX_API_SERVER", "The server to ask, or several separated by commas, like --server"],
   ["VIRTX_PROFILE", "The profile to use, like --profile"],
   ["VIRTX_CONFIG", "Another configuration file"],
+  ["VIRTX_COMPAT", "The version to behave like, as with --compat"],
   ["NO_COLOR", "If it is not empty: no colours"],
   ["VISUAL, EDITOR", "The editor for vm edit; else vi"],
 ];

@@ -18,11 +18,18 @@ export interface View<T> {
 
 /** Prints the results of a command in the requested format. */
 export class Printer {
-  constructor(readonly terminal: Terminal, readonly format: Format, readonly headers: boolean) {}
+  /** @param compatHeadings the columns of lists under --compat */
+  constructor(
+    readonly terminal: Terminal,
+    readonly format: Format,
+    readonly headers: boolean,
+    readonly compatHeadings?: readonly string[],
+  ) {}
 
   /** Prints a list. */
   async list<T>(view: View<T>, items: readonly T[]): Promise<void> {
-    if (isForPeople(this.format)) this.terminal.write(await this.table(view, items));
+    const columns = view.columns.filter(({ heading }) => this.compatHeadings?.includes(heading) ?? true);
+    if (isForPeople(this.format)) this.terminal.write(await this.table({ columns }, items));
     else await this.#data(view, items, items.map(view.record));
   }
 

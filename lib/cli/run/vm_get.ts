@@ -36,6 +36,7 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
         name: ({ def }) => def.name,
         record: (vm) => ({
           ...vmRecord(vm, hostName),
+          ...(input.flag("compat") && { def: vm.def }),
           addresses: addresses ?? null,
           ha: ha ? haVmRecord(ha) : null,
         }),

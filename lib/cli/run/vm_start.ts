@@ -15,11 +15,13 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
   const documents = await cloudInit(input);
   const { cluster, directory, vms } = await selectVms(context, input);
   const wanted = input.string("host");
-  const where = { directory, pinned: wanted === undefined ? undefined : (await directory.host(wanted)).uuid };
+  const pinned = wanted === undefined ? undefined : (await directory.host(wanted)).uuid;
+  const where = (own: string) => ({ directory, pinned: pinned ?? (input.flag("compat") ? own : undefined) });
   return await doInOrder(
     { context, input, cluster, vms },
     "start",
-    (vm, options) => startSomewhere(vm, starting(vm, documents, input.string("boot")), where, options),
+    (vm, options) =>
+      startSomewhere(vm, starting(vm, documents, input.string("boot")), where(vm.host), options),
   );
 }
 

@@ -22,12 +22,14 @@ export async function printOperations(
   }
   if (items.length === 0 && context.options.format.kind === "table" && !context.options.quiet) {
     context.err.line("No operations.");
-  } else await context.printer.list(operationListView(directory, context.now()), items);
+  } else await context.printer.list(operationListView(directory, context), items);
   return ExitCode.ok;
 }
 
 /** Operations as `operation list` prints them. */
-function operationListView(directory: Directory, now: number): View<OperationItem> {
+function operationListView(directory: Directory, context: Context): View<OperationItem> {
+  const now = context.now();
+  const isCompat = context.printer.compatHeadings !== undefined;
   const vmName = vmNames(directory);
   const { hostName } = directory;
   return {
@@ -35,7 +37,7 @@ function operationListView(directory: Directory, now: number): View<OperationIte
     columns: [
       // The first 14 characters of an id are the same for all operations of a host.
       { heading: "ID", text: ({ id }) => id, minWidth: 19 },
-      { heading: "OPERATION", text: ({ op }) => operationWord(op), minWidth: 9, spare: 1 },
+      { heading: "OPERATION", text: ({ op }) => isCompat ? op : operationWord(op), minWidth: 9, spare: 1 },
       { heading: "VM", text: ({ vm }) => vmName(vm), minWidth: 8, spare: 2 },
       { heading: "HOST", text: ({ host }) => hostName(host), minWidth: 8, spare: 4 },
       {

@@ -1,0 +1,34 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import assert from "node:assert/strict";
+import { prefixGuard } from "../../../lib/cli/changes/prefix_policy.ts";
+import { CATALOGUE } from "../../../lib/cli/commands/catalogue.ts";
+import { withCompat } from "../../../lib/cli/core/compat.ts";
+import { terminalOf } from "../../../lib/cli/output/terminal.ts";
+import { parse, type Request } from "../../../lib/cli/parse/parse.ts";
+
+function parsed(line: string): Extract<Request, { kind: "run" }> {
+  const request = parse(line.split(" "), CATALOGUE);
+  assert.ok(request.kind === "run");
+  return request;
+}
+
+Deno.test("--compat is off unless the flag or VIRTX_COMPAT names a known version", () => {
+  const { input } = parsed("vm create");
+  for (const variable of [undefined, "", "none"]) assert.equal(withCompat(input, variable), input);
+  for (const old of [withCompat(input, "0.1"), withCompat(parsed("--compat 0.1 vm create").input, "none")]) {
+    assert.ok(old.flag("compat") && old.flag("allow-duplicate-name"));
+  }
+  assert.throws(() => withCompat(input, "1"), /VIRTX_COMPAT must be 0\.1 or none, not "1"/);
+});
+
+Deno.test("--compat lets a prefix stop a VM, but never delete data", () => {
+  const context = { err: terminalOf(Deno.stderr, false), signal: new AbortController().signal };
+  const takesPrefix = (line: string) => {
+    const { command, input } = parsed(`${line} --compat 0.1`);
+    return prefixGuard(command, input, context) !== undefined;
+  };
+  assert.ok(takesPrefix("vm stop we --force"));
+  for (const line of ["vm delete", "vm edit --storage", "backup restore", "trash empty"]) {
+    assert.ok(!takesPrefix(`${line} we --yes`), line);
+  }
+});
