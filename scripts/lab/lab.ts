@@ -32,6 +32,8 @@ export interface LabOptions {
   readonly name: string;
   /** The minimum number of hosts. A lab that has more keeps them. */
   readonly hosts: number;
+  /** The UUIDs of the first hosts, instead of random ones. */
+  readonly uuids?: readonly string[];
   readonly progress: Progress;
   /**
    * Whether virtxd makes the hosts a secure cluster, by `virtxd init` and `virtxd join`. A lab that exists
@@ -195,7 +197,7 @@ async function plan(options: LabOptions): Promise<LabRecord> {
   for (let n = hosts.length + 1; n <= options.hosts; n++) {
     hosts.push({
       name: `virt${n}`,
-      uuid: crypto.randomUUID(),
+      uuid: options.uuids?.[n - 1] ?? crypto.randomUUID(),
       machineId: crypto.randomUUID().replaceAll("-", ""),
       address: hostAddress(subnet, n),
     });

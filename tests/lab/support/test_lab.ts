@@ -25,7 +25,7 @@ export class TestLab implements AsyncDisposable {
    */
   static async up(
     { certified, ...options }:
-      & Pick<LabOptions, "hosts" | "bare" | "secure" | "real" | "sanlock" | "watchdog" | "prepare">
+      & Pick<LabOptions, "hosts" | "uuids" | "bare" | "secure" | "real" | "sanlock" | "watchdog" | "prepare">
       & { readonly certified?: boolean },
   ): Promise<TestLab> {
     await Lab.downOrphans();
