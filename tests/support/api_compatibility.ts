@@ -46,6 +46,10 @@ class Comparison {
       if (now?.method === old.method && now.path === old.path) yield* this.#operation(old, now);
       else yield gone(`${old.operationId} (${old.method} ${old.path})`, old);
     }
+    // Generated clients name their types after the schemas.
+    for (const [name, schema] of Object.entries(this.#old.components.schemas)) {
+      if (!this.#now.components.schemas[name]) yield gone(`schema ${name}`, schema);
+    }
   }
 
   *#operation(old: PlacedOperation, now: PlacedOperation): Generator<Break> {
