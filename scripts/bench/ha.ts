@@ -14,7 +14,7 @@ import { atMost, type Bench, type BenchRow } from "./row.ts";
 type Profile = LeaseTiming & { readonly goalS: number };
 
 /**
- * The stop-watch of high availability, for the table in README.md: from a power cut to the "up" of a Linux
+ * The stop-watch of high availability, for benchmarks.md: from a power cut to the "up" of a Linux
  * guest on another host. tests/long/ha_test.ts prints the times of the other faults.
  */
 const bench: Bench = async ({ skip }) => {

@@ -4,8 +4,8 @@ import type { Bench } from "./row.ts";
 import { measureSanlock } from "./support/sanlock_times.ts";
 
 /**
- * The times of this machine's sanlock with short and with its default timeouts, for the table in
- * lib/storage.md. It takes three minutes, nearly all of them waiting.
+ * The times of this machine's sanlock with short and with its default timeouts.
+ * It takes three minutes, nearly all of them waiting.
  */
 const bench: Bench = async ({ skip }) => {
   if (Deno.uid() !== 0) {

@@ -28,15 +28,16 @@ export interface RealImage {
   readonly key: string;
 }
 
-/** The line of the README that installs the packages for a host. */
+/** The line of the manual that installs the packages for a host. */
 export async function installLine(): Promise<string> {
-  const line = /^apt-get install libvirt.*$/m.exec(await Deno.readTextFile(`${ROOT}/README.md`))?.[0];
-  if (line === undefined) throw new Error("README.md does not say what to install on a host");
+  const line = /^apt-get install libvirt.*$/m.exec(await Deno.readTextFile(`${ROOT}/lib/docs/install.md`))
+    ?.[0];
+  if (line === undefined) throw new Error("install.md does not say what to install on a host");
   return line;
 }
 
 /**
- * Returns the image of real hosts: a Debian on which the README's packages were installed. It is made once,
+ * Returns the image of real hosts: a Debian on which the manual's packages were installed. It is made once,
  * and kept under a name that changes with what it is made of.
  */
 export async function realImage(progress: Progress): Promise<RealImage> {

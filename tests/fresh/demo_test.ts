@@ -3,11 +3,11 @@ import assert from "node:assert/strict";
 import { ROOT } from "../../scripts/paths.ts";
 import { inFreshRoot, leftBehind, readmeCommand, WATCH } from "./support/fresh_root.ts";
 
-/** What the README says that the demo prints. */
-async function readmeOutput(): Promise<readonly string[]> {
-  const readme = await Deno.readTextFile(`${ROOT}/README.md`);
-  const lines = /^The demo takes [^]*?^```\n([^]+?)\n```$/m.exec(readme)?.[1];
-  assert.ok(lines, "the README shows lines of the demo");
+/** What the manual says that the demo prints. */
+async function documentedOutput(): Promise<readonly string[]> {
+  const page = await Deno.readTextFile(`${ROOT}/lib/docs/getting-started.md`);
+  const lines = /^The demo takes [^]*?^```\n([^]+?)\n```$/m.exec(page)?.[1];
+  assert.ok(lines, "the manual shows lines of the demo");
   return lines.split("\n");
 }
 
@@ -19,7 +19,7 @@ Deno.test("the README's demo passes on a Debian 12 that has Node and nothing els
   );
   assert.equal(code, 0, end);
   const printed = output.split("\n");
-  for (const line of await readmeOutput()) assert.ok(printed.includes(line), `the demo prints: ${line}`);
+  for (const line of await documentedOutput()) assert.ok(printed.includes(line), `the demo prints: ${line}`);
   assert.match(output, /^Done: a VM was created, .*moved while it ran/m, end);
   assert.deepEqual(printed.filter((line) => /warning/i.test(line)), []);
   assert.deepEqual(leftBehind(output), []);

@@ -4,6 +4,7 @@ import { joinCommand } from "../../scripts/lab/bare_host.ts";
 import type { LabHost } from "../../scripts/lab/host.ts";
 import { until, within } from "../../scripts/lab/until.ts";
 import { ROOT } from "../../scripts/paths.ts";
+import { shellBlocks } from "../support/manual.ts";
 import { TestLab } from "./support/test_lab.ts";
 
 /** How long it may take from new hosts, whose packages are installed, to the first live migration. */
@@ -27,7 +28,7 @@ done
 async function examples(page: string, heading: string): Promise<string[]> {
   const text = await Deno.readTextFile(`${ROOT}/${page}`);
   const section = new RegExp(`^## ${heading}$([^]*?)^## `, "m").exec(text)?.[1] ?? "";
-  return [...section.matchAll(/^```sh\n([^]*?)^```$/gm)].map((match) => match[1] ?? "");
+  return shellBlocks(section);
 }
 
 async function sh(host: LabHost, script: string): Promise<string> {
@@ -57,12 +58,11 @@ async function useCluster(host: LabHost, example: string): Promise<void> {
 }
 
 Deno.test("the README leads from three new hosts to a live migration in a secure cluster", async () => {
-  const [build = "", install = "", init = "", join = "", anywhere = "", ...more] = await examples(
-    "README.md",
-    "On hosts of your own",
-  );
+  const [build = "", install = ""] = await examples("lib/docs/install.md", "Install the executable");
+  const [setup = "", anywhere = "", ...more] = await examples("README.md", "Create a cluster");
+  const [init = "", join = "", invite = ""] = setup.replaceAll(/ +#.*/g, "").split("\n");
   assert.match(build, /task build\nscp /);
-  assert.match(join, /^virtxd join vxj_… 10\.0\.0\.1$/m);
+  assert.equal(join, "virtxd join vxj_… 10.0.0.1");
   assert.deepEqual(more, []);
 
   await using lab = await TestLab.up({ hosts: 3, bare: true });
@@ -78,7 +78,7 @@ Deno.test("the README leads from three new hosts to a live migration in a secure
     let invitation = joinCommand(await sh(first, init.replace("virtxd init", "$& --force")));
     for (const host of others) {
       await sh(host, `${invitation.join(" ")} --force`);
-      invitation = joinCommand(await first.exec(["virtx", "host", "invite"]));
+      invitation = joinCommand(await sh(first, invite));
     }
     await isComplete(first);
     await useCluster(first, anywhere);
@@ -86,11 +86,11 @@ Deno.test("the README leads from three new hosts to a live migration in a secure
   await within(SETUP_MS, "the first live migration", setUp());
 });
 
-Deno.test("hosts that are to work with the prototype are set up as the page about operating says", async (t) => {
-  const [each = ""] = await examples("lib/operating.md", "With openSUSE/virtx");
+Deno.test("hosts that are to work with the prototype are set up as the manual says", async (t) => {
+  const [each = ""] = await examples("lib/docs/reference/compatibility.md", "openSUSE/virtx");
   const example = `address=10.0.0.1 others='"10.0.0.2", "10.0.0.3"'`;
   assert.ok(each.includes(example), "the page says what to edit");
-  const [anywhere = ""] = (await examples("README.md", "On hosts of your own")).slice(-1);
+  const [anywhere = ""] = (await examples("README.md", "Create a cluster")).slice(-1);
 
   await using lab = await TestLab.up({ hosts: 3, bare: true });
   const hosts = [lab.host(1), lab.host(2), lab.host(3)];

@@ -4,7 +4,7 @@ import { installLine } from "../../scripts/lab/real_image.ts";
 import { inFreshRoot, readmeCommand } from "../fresh/support/fresh_root.ts";
 
 for (const suite of ["bookworm", "trixie"] as const) {
-  Deno.test(`on a new ${suite} with what the README says to install, and libvirt as Debian sets it, a VM runs`, async () => {
+  Deno.test(`on a new ${suite} with what the manual says to install, and libvirt as Debian sets it, a VM runs`, async () => {
     const { code, output, end } = await inFreshRoot(
       { suite, packages: ["procps"] },
       `set -e

@@ -60,7 +60,7 @@ Deno.test("Prometheus, set up as the guide says, finds secured hosts and has wha
       );
 
   await step("one address leads to both hosts", async () => {
-    const guide = await Deno.readTextFile(`${ROOT}/lib/operating.md`);
+    const guide = await Deno.readTextFile(`${ROOT}/lib/docs/cluster/monitoring.md`);
     const settings = parseDocument(
       /```yaml\n(rule_files:.*?)```/s.exec(guide)?.[1]?.replace("virt1", here.address) ?? "",
     );

@@ -1,29 +1,31 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
+import { readPages } from "../support/manual.ts";
 
 const ROOT = new URL("../../", import.meta.url);
-/** Where citations are looked for; this file has some that are none. */
+/** Where citations are looked for. manual_test.ts checks the links between pages. */
 const DIRECTORIES = ["lib/", "scripts/", "tests/"];
-const SELF = new URL(import.meta.url).href;
+/** These tests have made-up citations. */
+const EXEMPT = [import.meta.url, import.meta.resolve("./manual_test.ts")];
+const PAGES = [...readPages()];
 
-/** A page of the project, and which part of it: `protocol.md §3`, `protocol.md §1, "List filters"`. */
+/** A page of the project, and which part of it: `protocol.md §2`, `protocol.md §1, "List filters"`. */
 const CITATION = /(?<![\w/.}-])([\w-]+\.md)`?(?: §(\d+))?(?:, "([^"\n]+)")?/g;
 
 async function* sources(directory: URL): AsyncGenerator<URL> {
   for await (const entry of Deno.readDir(directory)) {
     const url = new URL(entry.name + (entry.isDirectory ? "/" : ""), directory);
     if (entry.isDirectory) yield* sources(url);
-    else if (/\.(ts|md)$/.test(entry.name) && url.href !== SELF) yield url;
+    else if (entry.name.endsWith(".ts") && !EXEMPT.includes(url.href)) yield url;
   }
 }
 
-/** The text of a page that is named in a file: beside it, in lib/, or from the root. */
+/** The text of a page that is named in a file: beside it, or in the manual. */
 async function pageOf(name: string, file: URL): Promise<string | undefined> {
-  for (const place of [new URL(name, file), new URL(`lib/${name}`, ROOT), new URL(name, ROOT)]) {
-    const text = await Deno.readTextFile(place).catch(() => undefined);
-    if (text !== undefined) return text;
-  }
-  return undefined;
+  if (name === "protocol.md") return await Deno.readTextFile(new URL("lib/protocol.md", ROOT));
+  return await Deno.readTextFile(new URL(name, file)).catch(() =>
+    PAGES.find(([path]) => path.endsWith(`/${name}`))?.[1]
+  );
 }
 
 /** A source file that a page names, or something in the source: `vm/service.ts`, `ROUND_MS`. */
@@ -38,7 +40,7 @@ Deno.test("every file and name that architecture.md mentions is in the source", 
   }
   const paths = [...files.keys()];
   const words = new Set([...files.values()].flatMap((text) => text.match(/\w+/g) ?? []));
-  const page = await Deno.readTextFile(new URL("lib/architecture.md", ROOT));
+  const page = await Deno.readTextFile(new URL("lib/docs/internals/architecture.md", ROOT));
   const wrong: string[] = [];
   let seen = 0;
   for (const [citation, path, word] of page.matchAll(SOURCE)) {

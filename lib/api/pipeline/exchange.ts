@@ -2,7 +2,7 @@
 import type { ServerWebSocket } from "../../http/accepted_websocket.ts";
 import type { Principal } from "../../model/principal.ts";
 
-/** Why an operation should no longer be used. It stays for two releases: see lib/api/programming.md. */
+/** Why an operation should no longer be used. It stays for two releases: see api.md. */
 export interface Deprecation {
   /** The day of the decision, as 2027-01-31. */
   readonly since: string;

@@ -20,7 +20,7 @@ import {
   toPolicyChange,
 } from "../schema/ha.ts";
 
-/** Operations on high availability (ha.md). */
+/** Operations on high availability (high-availability.md). */
 export function addHaOperations(
   endpoints: Endpoints,
   { ha, storage = ALWAYS_RESPONSIVE }: { readonly ha: HaUseCases; readonly storage?: Responsive | undefined },

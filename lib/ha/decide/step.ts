@@ -13,7 +13,7 @@ const BLIND: Decision = { state: "uncertain", why: "the host that answers is not
 
 /**
  * The decision core of high availability. Each host calls it about once a second, and after an action has
- * ended. It does no I/O, changes none of its arguments, and throws nothing. proof.md tells why it is right.
+ * ended. It does no I/O, changes none of its arguments, and throws nothing. See ha-proof.md.
  *
  * @returns at most one action for each VM. Those that stop outdated guests come first.
  */

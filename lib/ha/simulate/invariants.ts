@@ -3,7 +3,7 @@ import { deadAfterS } from "../../model/lease.ts";
 import type { EventKind } from "./scenario.ts";
 import { ACTIVE, demandOf, EXECUTING, type SimHost, type SimVm, type World } from "./world.ts";
 
-/** What must hold in every scenario. lib/ha/decide/proof.md tells why it does. */
+/** What must hold in every scenario. ha-proof.md tells why it does. */
 const INVARIANTS = {
   H1: "a VM executes on at most one host",
   H2: "a VM is only claimed after its host has lost or released it",
@@ -40,7 +40,7 @@ const TOLERATED: ReadonlySet<EventKind> = new Set([
 const NOTICE_S = 10;
 /** The time for turns, claims and starts, and for a failed start or two. */
 const WORK_S = 45;
-/** The limits that lib/ha.md promises. */
+/** The limits that high-availability.md promises. */
 const BACK_OFF_MAX_S = 300, LOSSES_MAX = 10;
 
 /** What the checker has seen of a VM. */
@@ -166,7 +166,7 @@ export class Checker {
     if (history.noticedS > NOTICE_S) [vm.intent, history.noticedS] = [guest === "running" ? "run" : "off", 0];
   }
 
-  /** Whether a VM is down, and none of the exceptions applies that lib/ha.md names. */
+  /** Whether a VM is down, and none of the exceptions applies that high-availability.md names. */
   #isDue(vm: SimVm, { starts }: History): boolean {
     const world = this.#world;
     const { record, spec: { policy } } = vm;

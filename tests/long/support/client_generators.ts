@@ -96,7 +96,7 @@ func main() {
   return ["go", "run", "."];
 }
 
-/** The generators that lib/api/programming.md names, with the options that it gives. */
+/** The generators that api.md names, with the options that it gives. */
 export const GENERATORS: readonly ClientGenerator[] = [{
   name: "TypeScript by openapi-typescript",
   tools: [],

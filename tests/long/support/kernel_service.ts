@@ -11,7 +11,7 @@ export const SYSTEMCTL = `${ENVIRONMENT} systemctl --user`;
 
 /**
  * Nothing here loosens the sandbox. The test halts, kills and starts virtxd itself, and an emulated processor
- * misses time limits. The rescan of iSCSI needs sysfs, as storage.md says.
+ * misses time limits. The rescan of iSCSI needs sysfs, as iscsi.md says.
  */
 const FOR_TESTS = `[Service]
 StandardOutput=append:/share/virtxd.log
@@ -22,12 +22,12 @@ WatchdogSec=0
 TimeoutSec=infinity
 ReadWritePaths=/sys/devices`;
 
-/** The drop-in for pools of volumes, exactly as storage.md has it. */
+/** The drop-in for pools of volumes, exactly as lvm.md has it. */
 async function documentedDropIn(): Promise<string> {
-  const page = await Deno.readTextFile(`${ROOT}/lib/storage.md`);
-  const [, lines] = /^## Pools of volumes$[^]*?^( {4}\[Service\]\n(?: {4}.+\n)+)/m.exec(page) ?? [];
-  if (lines === undefined) throw new Error("storage.md has no drop-in for pools of volumes");
-  return lines.replaceAll(/^ +/gm, "");
+  const page = await Deno.readTextFile(`${ROOT}/lib/docs/storage/lvm.md`);
+  const [, lines] = /^```ini\n(\[Service\]\n[^]*?)^```$/m.exec(page) ?? [];
+  if (lines === undefined) throw new Error("lvm.md has no drop-in for pools of volumes");
+  return lines;
 }
 
 /**

@@ -11,7 +11,7 @@ const HARMLESS: readonly string[] = [
 ];
 
 Deno.test("the API has all that the last release had, unless two releases have deprecated it", async () => {
-  const table = await Deno.readTextFile(new URL("../../../lib/releases.md", import.meta.url));
+  const table = await Deno.readTextFile(new URL("../../../lib/docs/upgrade.md", import.meta.url));
   const [present, ...earlier] = Array.from(
     table.matchAll(/^\| (\d+\.\d+\.\d+) +\|/gm),
     ([, version]) => version,

@@ -223,15 +223,6 @@ Deno.test("every example of every command can be parsed, and there is one for ea
   }
 });
 
-Deno.test("the command lines in the README can be parsed", async () => {
-  const readme = await Deno.readTextFile(new URL("../../../../README.md", import.meta.url));
-  const calls = [...readme.matchAll(/^(?:source <\()?virtx ([^#>)\n]+)/gm)].map(([, call = ""]) =>
-    call.trim()
-  );
-  assert.ok(calls.length >= 10);
-  for (const call of calls) assert.equal(parse(call.split(" ")).kind, "run", call);
-});
-
 Deno.test("the table is in order: names, letters and words are unique and end as they must", () => {
   const paths = CATALOGUE.all.map(({ path }) => path.join(" "));
   assert.equal(new Set(paths).size, paths.length);
