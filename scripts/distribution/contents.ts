@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import { cp } from "node:fs/promises";
 import { dirname } from "node:path";
 import { gzipSync } from "node:zlib";
 import { GROUP } from "../../lib/setup/membership.ts";
@@ -59,6 +60,7 @@ export async function layOut(root: string): Promise<void> {
     return root + path;
   };
   for (const [path, source] of Object.entries(COPIES)) await Deno.copyFile(source, await placeFor(path));
+  await cp(`${ROOT}/lib/docs`, `${root}${DOCUMENTS}/manual`, { recursive: true });
   const client = await placeFor("/usr/bin/virtx");
   await Deno.symlink("virtxd", client);
   for (const [path, args] of Object.entries(PRINTED)) {

@@ -22,6 +22,7 @@ installed() {
   [ -x /usr/share/virtxd/ansible/inventory.sh ]
   grep -q 'alert:' /usr/share/virtxd/alerts.yml
   grep -q '"panels"' /usr/share/virtxd/dashboard.json
+  test -s /usr/share/doc/virtxd/manual/vms/backups.md
 }
 removed() { [ -z "$(find /usr /etc /var/cache/virtxd -name '*virtx*' 2>/dev/null | tee /dev/stderr)" ]; }
 `;
