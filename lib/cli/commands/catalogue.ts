@@ -47,7 +47,11 @@ const NOUNS: readonly Noun[] = [
     summary: "VM snapshots and rollback",
     commands: SNAPSHOT_COMMANDS,
   },
-  { name: "backup", summary: "VM backup and restore", commands: BACKUP_COMMANDS },
+  {
+    name: "backup",
+    summary: "VM backups; make one with backup create or vm backup",
+    commands: BACKUP_COMMANDS,
+  },
   { name: "image", summary: "Disk images and templates", commands: IMAGE_COMMANDS },
   { name: "preset", summary: "Named flags for new VMs", commands: PRESET_COMMANDS },
   { name: "lease", summary: "Which host may run a VM or write to a disk", commands: LEASE_COMMANDS },

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { Argument, Catalogue, Command, Flag, Kind } from "../core/command.ts";
+import { findCommand } from "../parse/synonyms.ts";
 
 /** A word that can be completed at the cursor. */
 export interface Candidate {
@@ -64,7 +65,7 @@ function split(
   const rest: string[] = [];
   for (let i = 0; i < given.length; i++) {
     const word = given[i] ?? "";
-    const isNamed = commandOf(path, catalogue) !== undefined;
+    const isNamed = commandOf(path, catalogue) !== undefined && !commandOf([...path, word], catalogue);
     if (!isNamed && !word.startsWith("-")) path.push(word);
     else {
       rest.push(word);
@@ -76,10 +77,9 @@ function split(
   return { path, rest };
 }
 
-function commandOf(path: readonly string[], { all }: Catalogue): Command | undefined {
-  return all.find((command) =>
-    command.path.length === path.length && command.path.every((word, i) => word === path[i])
-  );
+function commandOf(path: readonly string[], catalogue: Catalogue): Command | undefined {
+  const found = findCommand(path, catalogue);
+  return found?.length === path.length ? found.command : undefined;
 }
 
 /** The flag whose value comes next, or undefined if the word is no such flag. */

@@ -3,6 +3,7 @@ import type { Argument, Catalogue, Command, Flag, Noun } from "../core/command.t
 import { EXIT_CODE_MEANINGS } from "../core/exit_code.ts";
 import { clientHelp } from "../core/failure.ts";
 import type { Terminal } from "../output/terminal.ts";
+import { synonymsOf } from "../parse/synonyms.ts";
 import { wrap } from "./layout.ts";
 
 /** The widest and the narrowest layout of help, in columns. */
@@ -21,6 +22,12 @@ export function help(about: Noun | Command | undefined, options: HelpOptions): s
   const page = new Page(options);
   if (about === undefined) return page.overview();
   return "path" in about ? page.command(about) : page.noun(about);
+}
+
+/** A command's description, followed by its aliases. */
+export function paragraphsOf(command: Command): readonly string[] {
+  const aliases = synonymsOf(command).join(", ");
+  return [...command.description?.split("\n\n") ?? [], ...aliases ? [`Aliases: ${aliases}.`] : []];
 }
 
 type Entry = readonly [term: string, text: string];
@@ -73,9 +80,7 @@ class Page {
     return joined([
       this.#paragraph(`${command.summary}.`),
       this.#usage([this.#program, usageOf(command)].join(" ")),
-      ...(command.description ?? "").split("\n\n").filter((text) => text !== "").map((text) =>
-        this.#paragraph(text)
-      ),
+      ...paragraphsOf(command).map((text) => this.#paragraph(text)),
       this.#examples("EXAMPLES", examples.map(({ command, summary }) => [command, summary])),
       this.#entries(
         "ARGUMENTS",

@@ -1,7 +1,16 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { Catalogue, Command } from "../core/command.ts";
 import { EXIT_CODE_MEANINGS } from "../core/exit_code.ts";
-import { argumentUsage, ENVIRONMENT, FILES, FIRST_STEPS, flagSummary, flagUsage, usageOf } from "./help.ts";
+import {
+  argumentUsage,
+  ENVIRONMENT,
+  FILES,
+  FIRST_STEPS,
+  flagSummary,
+  flagUsage,
+  paragraphsOf,
+  usageOf,
+} from "./help.ts";
 
 /** The manual page virtx(1), in the man(7) macros, which every man(1) knows. */
 export function manPage({ all, commonFlags }: Catalogue, version: string): string {
@@ -34,11 +43,11 @@ export function manPage({ all, commonFlags }: Catalogue, version: string): strin
 }
 
 function commandSection(command: Command): readonly string[] {
-  const { summary, description, arguments: args = [], flags = [], examples } = command;
+  const { summary, arguments: args = [], flags = [], examples } = command;
   return [
     `.SS ${text(`virtx ${usageOf(command)}`)}`,
     text(`${summary}.`),
-    ...(description ?? "").split("\n\n").filter((part) => part !== "").flatMap((part) => [".PP", text(part)]),
+    ...paragraphsOf(command).flatMap((part) => [".PP", text(part)]),
     ...args.flatMap((argument) => term(argumentUsage(argument), argument.summary)),
     ...flags.flatMap((flag) => term(flagUsage(flag).trim(), flagSummary(flag))),
     ...examples.flatMap((one) => example(one.command, one.summary)),

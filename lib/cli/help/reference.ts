@@ -1,7 +1,16 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { Catalogue, Command, Flag } from "../core/command.ts";
 import { EXIT_CODE_MEANINGS } from "../core/exit_code.ts";
-import { argumentUsage, ENVIRONMENT, FILES, FIRST_STEPS, flagSummary, flagUsage, usageOf } from "./help.ts";
+import {
+  argumentUsage,
+  ENVIRONMENT,
+  FILES,
+  FIRST_STEPS,
+  flagSummary,
+  flagUsage,
+  paragraphsOf,
+  usageOf,
+} from "./help.ts";
 
 /** All help as one page of Markdown, for the documentation. */
 export function referencePage({ nouns, general, commonFlags }: Catalogue): string {
@@ -29,11 +38,11 @@ export function referencePage({ nouns, general, commonFlags }: Catalogue): strin
 }
 
 function section(command: Command): readonly string[] {
-  const { summary, description, arguments: args = [], flags = [], examples } = command;
+  const { summary, arguments: args = [], flags = [], examples } = command;
   return [
     `### ${command.path.join(" ")}`,
     `\`virtx ${usageOf(command)}\``,
-    `${summary}. ${description ?? ""}`.trim(),
+    `${summary}. ${paragraphsOf(command).join("\n\n")}`.trim(),
     ...args.length > 0
       ? [args.map((argument) => `- \`${argumentUsage(argument)}\` ${argument.summary}`).join("\n")]
       : [],

@@ -16,10 +16,15 @@ const VM_WORDS: readonly (readonly [words: string, ours: string])[] = [
   ["inject-nmi nmi", "vm reset --nmi"],
   ["adopt", "vm import"],
   [
-    "set modify change rename domrename setmem setvcpus setmaxmem resize attach-disk attach-interface",
+    "set modify change rename domrename setmem setvcpus setmaxmem resize hotplug attach-disk attach-interface",
     "vm update",
   ],
-  ["dumpxml dump backup", "vm export"],
+  ["dumpxml", "vm export"],
+  ["vzdump", "vm backup"],
+  ["restore qmrestore", "backup restore, or trash restore"],
+  ["rollback revert", "snapshot revert"],
+  ["snapshots listsnapshot", "snapshot list"],
+  ["backups", "backup list"],
   ["rm remove del undefine purge", "vm delete"],
   ["destroy", "vm kill, which ends its guest, or vm delete"],
   ["boot up on poweron power-on", "vm start"],
@@ -39,6 +44,7 @@ const HOST_WORDS: readonly (readonly [words: string, ours: string])[] = [
   ["ls ps", "host list"],
   ["show info inspect describe status nodeinfo", "host get"],
   ["stats", "host top"],
+  ["add create join", "host invite"],
   ["evacuate cordon maintenance", "host drain <host>"],
   ["uncordon undrain activate", "host resume <host>"],
 ];
@@ -57,6 +63,10 @@ const FIRST_WORDS: readonly (readonly [words: string, ours: string])[] = [
   ["nodeinfo", "host get"],
   ["health doctor check", "cluster verify"],
   ["status", "cluster status"],
+  ["pool pools datastore volume volumes", "storage"],
+  ["user users", "token, or oidc"],
+  ["sso", "oidc"],
+  ["failover", "ha"],
   ["monitor", "event tail"],
   ["profile profiles context contexts remote remotes", "config"],
 ];
@@ -68,6 +78,14 @@ export function commandElsewhere(word: string, noun: string): string | undefined
     vm: VM_WORDS,
     host: HOST_WORDS,
     operation: OPERATION_WORDS,
+    storage: [["create", "storage add"], [
+      "remove rm",
+      "storage forget for a pool, or storage delete for a volume",
+    ]],
+    secret: [["create add", "secret set"], ["get show", "secret list"]],
+    preset: [["create add", "preset set"], ["get show", "preset list"]],
+    cluster: [["get show info health", "cluster status"]],
+    ha: [["get show list ls", "ha status"]],
   };
   return tables[noun]?.find(([words]) => words.split(" ").includes(word))?.[1];
 }

@@ -1,9 +1,10 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { suggest } from "../../model/suggest.ts";
-import type { Catalogue, Command, Noun } from "../core/command.ts";
+import type { Catalogue, Noun } from "../core/command.ts";
 import { type Alias, ALIASES } from "./aliases.ts";
 import { CommandLine, type CommandRequest, type Mistake } from "./command_line.ts";
 import { commandElsewhere } from "./foreign.ts";
+import { findCommand } from "./synonyms.ts";
 
 /** What a command line asks the client for. */
 export type Request =
@@ -37,17 +38,15 @@ class Parser {
     const [first, second] = words;
     if (first === undefined) return this.#withoutCommand(args);
     const { nouns, general, commonFlags } = this.#catalogue;
-    const read = (command: Command) =>
-      new CommandLine(command, commonFlags).read(without(args, at.slice(0, command.path.length)));
-    const single = general.find(({ path }) => path[0] === first);
-    if (single !== undefined) return read(single);
+    const found = findCommand(words, this.#catalogue);
+    if (found) {
+      return new CommandLine(found.command, commonFlags).read(without(args, at.slice(0, found.length)));
+    }
     const noun = nouns.find(({ name }) => name === first);
     if (noun === undefined) {
       const candidates = [...nouns.map(({ name }) => name), ...general.map(({ path }) => path[0] ?? "")];
       return unknown(first, candidates, [], "command", this.#withoutNoun(first));
     }
-    const command = noun.commands.find(({ path }) => path.every((word, i) => word === words[i]));
-    if (command !== undefined) return read(command);
     if (second === undefined) return { kind: "help", about: noun };
     const group = noun.commands.filter(({ path }) => path[1] === second).map(({ path }) => path.join(" "));
     if (group.length > 0) {
@@ -80,6 +79,8 @@ class Parser {
         words.push(arg);
         at.push(i);
       } else if (this.#takesNext(arg)) i++;
+      // A word after a command's own flag may be its value, so it cannot extend the name.
+      else if (!this.#isCommon(arg) && findCommand(words, this.#catalogue)) break;
     }
     return { words, at };
   }
