@@ -92,21 +92,21 @@ export const SPECIFIC_CODES = {
 } as const satisfies Readonly<Record<string, CodeMeaning>>;
 
 /** Failures of the command line itself. No server answers with them. */
-const CLIENT_CODES = {
-  no_server: "unavailable", // no server can be reached
-  login_needed: "unavailable", // the same, but one may be a secured host that the user has not logged in to
-  server_denied: "denied", // the user may not open the server's socket
-  ambiguous_name: "conflict", // what the user named could be several things
-  bad_configuration: "invalid", // the client's configuration cannot be used
-  output_failed: "refused", // the client cannot write its output
-} as const satisfies Readonly<Record<string, ErrorKind>>;
+export const CLIENT_CODES = {
+  no_server: { kind: "unavailable", meaning: "No server can be reached" },
+  login_needed: { kind: "unavailable", meaning: "No server can be reached, but one may need virtx login" },
+  server_denied: { kind: "denied", meaning: "The user may not open the server's socket" },
+  ambiguous_name: { kind: "conflict", meaning: "The name matches several objects" },
+  bad_configuration: { kind: "invalid", meaning: "The client's configuration cannot be used" },
+  output_failed: { kind: "refused", meaning: "The client cannot write its output" },
+} as const satisfies Readonly<Record<string, CodeMeaning>>;
 
 /** Why something failed, for programs. A failure without a code of its own has its kind as the code. */
 export type ErrorCode = ErrorKind | keyof typeof SPECIFIC_CODES | keyof typeof CLIENT_CODES;
 
 export function kindOfCode(code: ErrorCode): ErrorKind {
   if (isSpecificCode(code)) return SPECIFIC_CODES[code].kind;
-  return isClientCode(code) ? CLIENT_CODES[code] : code;
+  return isClientCode(code) ? CLIENT_CODES[code].kind : code;
 }
 
 /** Whether a server may answer with this code. Kinds do not count. */

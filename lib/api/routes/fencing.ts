@@ -74,7 +74,7 @@ export function addFencingOperations(
     method: "post",
     path: "/hosts/{uuid}/confirm-dead",
     tag: "Hosts",
-    summary: "Give your word that a host is switched off",
+    summary: "Confirm that a host is powered off (manual fencing)",
     description:
       "Its leases become free at once, and other hosts start its VMs that have high availability. If the " +
       "host is not off, two guests may destroy a disk. It is refused while the host answers or renews " +

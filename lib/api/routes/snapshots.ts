@@ -35,7 +35,7 @@ const SnapshotListSchema = z.object({
   items: z.array(
     z.object({
       name: text("Its name"),
-      description: text("A note for people"),
+      description: text("A free-text description"),
       taken: timestamp("When it was taken"),
       parent: text("The snapshot from which the VM had come, or empty"),
       current: flag("Whether the VM's present state comes from it"),
@@ -49,7 +49,7 @@ const SnapshotListSchema = z.object({
 
 const SnapshotOptionsSchema = z.strictObject({
   name: Name,
-  description: text("A note for people").default("").refine(
+  description: text("A free-text description").default("").refine(
     (note) => textProblem(note, SNAPSHOT_DESCRIPTION_MAX) === undefined,
     `must be one line of at most ${SNAPSHOT_DESCRIPTION_MAX} characters`,
   ),

@@ -40,11 +40,15 @@ export class Executor {
   constructor(parts: HaParts, ended: () => void) {
     this.#o = parts;
     this.#ended = ended;
-    const help = "Starts of VMs by high availability on this host.";
-    this.#restarts = parts.metrics.counter("virtxd_ha_restarts_total", help, "result", [
-      "completed",
-      "failed",
-    ]);
+    this.#restarts = parts.metrics.counter(
+      "virtxd_ha_restarts_total",
+      "VM starts by high availability on this host, by result",
+      "result",
+      [
+        "completed",
+        "failed",
+      ],
+    );
   }
 
   /** The VMs with an action that has not ended. */
