@@ -3,6 +3,7 @@ import { Inventory } from "../cluster/inventory/inventory.ts";
 import { HostMonitor } from "../host/monitor.ts";
 import { PauseTimes } from "../host/pause_times.ts";
 import { Hypervisor } from "../libvirt/hypervisor.ts";
+import { startLibvirtCommand } from "../posix/distribution.ts";
 import { Libc } from "../posix/libc.ts";
 import { InstanceLock } from "./instance_lock.ts";
 import type { StartContext } from "./start_context.ts";
@@ -33,7 +34,7 @@ export async function openHost(held: AsyncDisposableStack, context: StartContext
   const nameOf = (uuid: string) => `VM "${inventory.vm(uuid)?.name ?? uuid}"`;
   const hypervisor = held.use(
     await step(
-      "is libvirtd running (systemctl start libvirtd)? Another hypervisor can be named by --libvirt-uri",
+      `is libvirtd running (${startLibvirtCommand()})? Another hypervisor can be named by --libvirt-uri`,
       () =>
         Hypervisor.open({
           uri: config.libvirtUri,

@@ -8,10 +8,11 @@ import { Libc } from "../posix/libc.ts";
 import { type HostPlan, planHost, requireRoot } from "../setup/examination.ts";
 import { passingHostUuid } from "../setup/libvirt_setup.ts";
 import { PKI_DIRECTORY } from "../setup/membership.ts";
+import { platformAdvice } from "../setup/platform_advice.ts";
 import { type Problem, Problems } from "../setup/problems.ts";
 import { onSharedStorage } from "../setup/shared_files.ts";
 import { Systemd } from "../setup/systemd.ts";
-import { settlesWithin } from "../std/timeout.ts";
+import { attempt } from "./attempt.ts";
 import { bridgeProblems } from "./bridge_problems.ts";
 import { clusterProblems } from "./cluster_problems.ts";
 import { credentialProblems, NEW_CERTIFICATE } from "./credential_problems.ts";
@@ -26,9 +27,6 @@ import { startProblems } from "./start_problems.ts";
 import { sameClientProblems, storageAdvice, storageProblems } from "./storage_problems.ts";
 import { timingProblems } from "./timing_problems.ts";
 import { askVirtxd } from "./told.ts";
-
-/** How long each group of checks may take. */
-const LIMIT_MS = 60_000;
 
 /** The state of a host and its cluster. */
 export interface Diagnosis {
@@ -49,12 +47,20 @@ export async function diagnose(version: string): Promise<Diagnosis> {
   requireRoot();
   using libc = Libc.open();
   const problems = new Problems();
-  const credentials = await problems.unless(NEW_CERTIFICATE, () => new CredentialStore(PKI_DIRECTORY).read());
+  const credentials = await attempt(
+    problems,
+    "the credentials",
+    () => problems.unless(NEW_CERTIFICATE, () => new CredentialStore(PKI_DIRECTORY).read()),
+  );
   const isMember = credentials !== undefined || problems.found.length > 0;
-  const plan = await planHost({ address: undefined, force: !isMember, replaceInsecure: false }, problems);
-  const config = await readConfig(problems);
+  const plan = await attempt(
+    problems,
+    "the host",
+    () => planHost({ address: undefined, force: !isMember, replaceInsecure: false }, problems),
+  );
+  const config = await attempt(problems, "the configuration", () => readConfig(problems));
   const systemd = await Systemd.find();
-  const told = await askVirtxd();
+  const told = await attempt(problems, "virtxd", askVirtxd) ?? { away: "its check failed" };
   if (isMember && "away" in told) {
     const todo = "systemctl restart virtxd; if that does not help, journalctl -u virtxd -n 20 shows why";
     problems.add({ what: `virtxd does not answer: ${told.away}`, todo });
@@ -63,31 +69,35 @@ export async function diagnose(version: string): Promise<Diagnosis> {
   const others = "away" in told ? [] : told.hosts.filter(({ uuid }) => uuid !== plan?.uuid);
   const forHa = (hypervisor: Hypervisor) =>
     haProblems("away" in told ? { vms: [] } : told.ha, hypervisor, systemd);
-  problems.add(
-    ...await withinLimit("the services", isMember && systemd ? serviceProblems(systemd) : []),
-    ...await withinLimit("the shared storage", storageProblems(libc, others.length > 0)),
-    ...("away" in told ? [] : sameClientProblems(told.pools, plan?.uuid)),
-    ...await withinLimit("the leases", leaseProblems(systemd, isMember)),
-    ...await withinLimit("sanlock's times", timingProblems("away" in told ? [] : told.hosts)),
-    ...(plan ? await passingHostUuid(systemd, plan.uuid) : []),
-    ...await withinLimit("libvirt", config ? hypervisorProblems(libc, config, others.length > 0, forHa) : []),
-    ...await withinLimit(
-      "the fence devices",
-      plan && others.length > 0 ? fenceProblems(plan.uuid, others) : [],
-    ),
-    ...await withinLimit("the VMs' images", config ? startProblems(libc, config, allowedDevices) : []),
-    ...bridgeProblems(libc),
-    ...await permissionProblems(plan?.program),
-    ...("away" in told
-      ? await withinLimit("the certificate", certificateProblems(credentials, plan))
-      : clusterProblems(told, version)),
-    ...await withinLimit("the other hosts", credentials ? neighbourProblems(others, credentials) : []),
+  const checks: Readonly<Record<string, () => readonly Problem[] | Promise<readonly Problem[]>>> = {
+    "the services": () => isMember && systemd ? serviceProblems(systemd) : [],
+    "the shared storage": () => storageProblems(libc, others.length > 0),
+    "the NFS clients": () => "away" in told ? [] : sameClientProblems(told.pools, plan?.uuid),
+    "the leases": () => leaseProblems(systemd, isMember),
+    "sanlock's timeouts": () => timingProblems("away" in told ? [] : told.hosts),
+    "the host's UUID": () => plan ? passingHostUuid(systemd, plan.uuid) : [],
+    "libvirt": () => config ? hypervisorProblems(libc, config, others.length > 0, forHa) : [],
+    "the fence devices": () => plan && others.length > 0 ? fenceProblems(plan.uuid, others) : [],
+    "the VMs' images": () => config ? startProblems(libc, config, allowedDevices) : [],
+    "the bridges": () => bridgeProblems(libc),
+    "the permissions": () => permissionProblems(plan?.program),
+    "the certificate": () => "away" in told ? certificateProblems(credentials, plan) : [],
+    "the cluster": () => "away" in told ? [] : clusterProblems(told, version),
+    "the other hosts": () => credentials ? neighbourProblems(others, credentials) : [],
+  };
+  for (const [what, check] of Object.entries(checks)) {
+    problems.add(...await attempt(problems, what, check) ?? []);
+  }
+  const advice = await attempt(
+    problems,
+    "the platform",
+    async () => [...storageAdvice(libc), ...await platformAdvice(libc)],
   );
   return {
     host: plan?.name ?? libc.readKernelFile("/proc/sys/kernel/hostname").trim(),
     cluster: credentials?.cluster ?? null,
     problems: problems.found,
-    advice: storageAdvice(libc),
+    advice: advice ?? [],
   };
 }
 
@@ -112,14 +122,4 @@ async function readConfig(problems: Problems): Promise<Config | undefined> {
     }
     return undefined;
   }
-}
-
-/** Waits for checks, but not for ever: a dead storage, for example, never answers. */
-async function withinLimit(
-  what: string,
-  checks: readonly Problem[] | Promise<readonly Problem[]>,
-): Promise<readonly Problem[]> {
-  const running = Promise.resolve(checks);
-  if (await settlesWithin(LIMIT_MS, running)) return await running;
-  return [{ what: `The checks of ${what} have not ended within ${LIMIT_MS / 1_000} s` }];
 }

@@ -8,6 +8,7 @@ import { domainTypeOf } from "../host/local_host.ts";
 import { Hypervisor } from "../libvirt/hypervisor.ts";
 import { VirtxError } from "../model/error.ts";
 import { Firmware } from "../model/enums.ts";
+import { installCommand } from "../posix/distribution.ts";
 import type { Libc } from "../posix/libc.ts";
 import type { Problem } from "../setup/problems.ts";
 import { autostartProblems } from "./autostart_problems.ts";
@@ -62,7 +63,7 @@ export async function capabilityProblems(
   if (!parseDomainCapabilities(offered).firmware.has("efi")) {
     problems.push({
       what: "VMs with UEFI cannot be created here: the firmware is missing",
-      todo: "apt-get install ovmf",
+      todo: installCommand(["ovmf"]),
     });
   }
   return problems;

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { errorMessage, VirtxError } from "../model/error.ts";
 import { isIscsiName } from "../model/iscsi.ts";
+import { installCommand } from "../posix/distribution.ts";
 import { parseAddress } from "../std/address.ts";
 import { Fields } from "../std/fields.ts";
 import { Semaphore } from "../std/semaphore.ts";
@@ -122,7 +123,7 @@ function readAnswer(json: unknown, question: Question): Told {
 /** Says what to do about a failure. libiscsi puts the status of a login into its text (RFC 7143 §11.13.5). */
 function explained(failed: string, reason: string, { portal, target, initiator, secret }: Question): string {
   if (failed === "library") {
-    return "libiscsi is not installed; on Debian the package qemu-block-extra brings it";
+    return `libiscsi is not installed; ${installCommand(["qemu-block-extra"])}`;
   }
   if (failed === "list") return `the target does not list its LUNs: ${reason}`;
   const status = Number(/\((\d+)\)$/.exec(reason)?.[1]);

@@ -3,6 +3,7 @@ import { basename } from "node:path/posix";
 import { VirtxError } from "../model/error.ts";
 import { awaitedLater } from "../std/background.ts";
 import { settlesWithin } from "../std/timeout.ts";
+import { installCommand } from "./distribution.ts";
 
 /** A program of the system's administration. */
 export interface Tool {
@@ -53,7 +54,7 @@ export async function runTool(
   } catch (error) {
     // The runtime permits only programs that were there when it started.
     if (!(error instanceof Deno.errors.NotFound || error instanceof Deno.errors.NotCapable)) throw error;
-    throw new VirtxError("conflict", `there is no ${path}; apt-get install ${from}`);
+    throw new VirtxError("conflict", `there is no ${path}; ${installCommand([from])}`);
   }
   const ended = awaitedLater(child.output());
   if (!await settlesWithin(timeoutMs, ended)) {

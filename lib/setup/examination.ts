@@ -5,6 +5,7 @@ import { parseCapabilities } from "../domain_xml/capabilities.ts";
 import { Hypervisor } from "../libvirt/hypervisor.ts";
 import { VirtxError } from "../model/error.ts";
 import { IMAGES_ROOT } from "../model/paths.ts";
+import { installCommand, serfAdvice, startLibvirtCommand } from "../posix/distribution.ts";
 import { Libc } from "../posix/libc.ts";
 import { readIfAny } from "../posix/read_if_any.ts";
 import { reasonOf } from "../posix/reason.ts";
@@ -169,10 +170,11 @@ export async function examineBasics(
   ask: (uri: string) => Promise<LibvirtHost> = askLibvirt,
 ): Promise<LibvirtHost | undefined> {
   if (await firstOf(["/usr/bin/qemu-img"]) === undefined) {
-    problems.add({ what: "There is no /usr/bin/qemu-img", todo: "apt-get install qemu-utils" });
+    problems.add({ what: "There is no /usr/bin/qemu-img", todo: installCommand(["qemu-utils"]) });
   }
+  const install = installCommand(["libvirt-daemon-system", "qemu-system-x86"]);
   const host = await problems.unless(
-    "systemctl start libvirtd; if there is none: apt-get install libvirt-daemon-system qemu-system-x86",
+    `${startLibvirtCommand()}; if there is none: ${install}`,
     () => ask(libvirtUri),
   );
   if (host !== undefined) problems.add(...await otherHostUuid(await Systemd.find(), host.uuid));
@@ -198,7 +200,7 @@ async function earlierAddress(): Promise<string | undefined> {
 async function requireSerf(problems: Problems): Promise<string | undefined> {
   const path = (Deno.env.get("PATH") ?? "").split(":").filter((directory) => directory.startsWith("/"));
   const serf = await firstOf(path.map((directory) => `${directory}/serf`));
-  if (serf === undefined) problems.add({ what: "Serf is not installed", todo: "apt-get install serf" });
+  if (serf === undefined) problems.add({ what: "Serf is not installed", todo: serfAdvice() });
   return serf;
 }
 

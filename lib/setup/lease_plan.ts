@@ -3,6 +3,7 @@ import { DEFAULT_CONFIG_PATH } from "../daemon/settings.ts";
 import { DEFAULT_FIRE_TIMEOUT_S, HostSetup } from "../lease/host_setup.ts";
 import { LOCK_DIRECTORY, timeIn, TIMING_FILE } from "../model/lease.ts";
 import { IMAGES_ROOT, SHARED_ROOT } from "../model/paths.ts";
+import { installCommand } from "../posix/distribution.ts";
 import { readIfAny } from "../posix/read_if_any.ts";
 import { unlessMissing } from "../posix/unless_missing.ts";
 import { valuesOf } from "./key_value_files.ts";
@@ -67,7 +68,7 @@ export async function leaseObstacles(fireTimeoutS: number | undefined): Promise<
   if (!isInstalled || !await hasAny(PLUGINS)) {
     problems.push({
       what: `Leases need ${isInstalled ? "libvirt's plugin for sanlock" : "sanlock"}, which is not installed`,
-      todo: "apt-get install sanlock libvirt-sanlock",
+      todo: installCommand(["sanlock", "libvirt-sanlock"]),
     });
   }
   if (await leaseMode() === "off") {

@@ -29,7 +29,7 @@ export function serviceUnit(program: string, { isAlone = false } = {}): string {
   return `${UNIT_MARK} To change it: systemctl edit virtxd
 [Unit]
 Description=virtxd, a manager of virtual machines
-After=network-online.target${serf} libvirtd.service
+After=network-online.target${serf} libvirtd.service virtqemud.service
 Wants=network-online.target${serf}
 RequiresMountsFor=/vms
 
@@ -86,7 +86,9 @@ export function isOurUnit(unit: string): boolean {
 /** Whether virtxd has made a unit, but an earlier version of it. */
 export function isOutdatedUnit(unit: string): boolean {
   const [, program = ""] = /^ExecStart=(.*)$/m.exec(unit) ?? [];
-  return isOurUnit(unit) && unit !== serviceUnit(program);
+  // virtqemud starts by its socket, so that order alone is no reason to set a host up again.
+  const essence = (text: string): string => text.replace(" virtqemud.service", "");
+  return isOurUnit(unit) && essence(unit) !== essence(serviceUnit(program));
 }
 
 /** Directories whose files come and go, or belong to somebody. */

@@ -6,7 +6,10 @@ import { Interrupts } from "../cli/core/interrupts.ts";
 import { type Terminal, terminalOf } from "../cli/output/terminal.ts";
 import { VirtxError } from "../model/error.ts";
 import type { Backup } from "../pki/backup.ts";
+import { Libc } from "../posix/libc.ts";
 import { readIfAny } from "../posix/read_if_any.ts";
+import { platformAdvice } from "./platform_advice.ts";
+import { problemText } from "./problems.ts";
 import { Report } from "./report.ts";
 import { parseSetupArguments, type SetupCommand } from "./setup_arguments.ts";
 import { setupHelp } from "./setup_help.ts";
@@ -53,12 +56,20 @@ export async function setup(command: SetupCommand, args: readonly string[]): Pro
         break;
       }
     }
+    if (request.kind !== "help" && request.kind !== "leave") await advise(err);
     // All is done, but the command that the other hosts need may be lost.
     if (out.failure !== undefined) throw out.failure;
     return ExitCode.ok;
   } catch (error) {
     return reportFailure(error, program, err);
   }
+}
+
+/** On standard error, because scripts take the join command from the end of the output. */
+async function advise(err: Terminal): Promise<void> {
+  using libc = Libc.open();
+  const advice = await platformAdvice(libc);
+  if (advice.length > 0) err.line(`\nAdvice:${advice.map(problemText).join("")}`);
 }
 
 /** Reads a backup. The passphrase comes from standard input. @throws VirtxError */

@@ -27,7 +27,7 @@ Summary: ${SUMMARY}
 License: ${project.license}
 AutoReqProv: no
 Requires: coreutils, gzip, tar, /usr/bin/flock
-Recommends: (libvirt-daemon-kvm or libvirt-daemon-qemu), (qemu-img or qemu-tools), (serf or hashicorp-serf)
+Recommends: (libvirt-daemon-kvm or libvirt-daemon-qemu), (qemu-img or qemu-tools), hashicorp-serf
 
 %description
 ${DESCRIPTION.join("\n")}

@@ -38,10 +38,27 @@ Deno.test("a single host gets its service by one command, and can begin a cluste
     );
   });
 
+  await t.step("a Serf agent that its package has started is named", async () => {
+    const said = await sh("systemctl start serf && virtxd install 2>&1 && systemctl stop serf");
+    assert.match(said, /Advice:\n.*Serf agent.*\n +-> systemctl disable --now serf/);
+  });
+
   await t.step("it begins a cluster with its VMs, and stays in that", async () => {
     await sh("virtxd init --force");
     assert.match(await sh("virtx vm list"), /web1/);
     assert.match(await refusal(), /is in a cluster/);
     assert.doesNotMatch(await sh(`cat ${UNIT}`), /--serf-rpc/);
+  });
+
+  await t.step("doctor goes on after a dead mount, and names the packages of the distribution", async () => {
+    const script = `mount -i -t fuse -o fd=3,rootmode=40000,user_id=0,group_id=0 dead /vms 3<>/dev/fuse
+      echo ID=fedora >/run/os-release && mount --bind /run/os-release /etc/os-release
+      mount -t tmpfs none /run/libvirt && chmod 666 ${SETTINGS} && virtxd doctor`;
+    const { code, stdout, stderr } = await host.run(["unshare", "--mount", "sh", "-ec", script], LIMIT);
+    assert.deepEqual([code, stderr], [1, ""]);
+    assert.match(
+      stdout,
+      /dnf install libvirt-daemon-kvm[^]*-> mount \/vms again[^]*may change \/etc\/virtxd/,
+    );
   });
 });

@@ -143,7 +143,7 @@ Deno.test("the unit of a single host is as confined as the others, and does not 
   const alone = serviceUnit("/opt/virtxd", { isAlone: true }).split("\n");
   assert.equal(alone.length, member.length);
   assert.deepEqual(alone.filter((line) => !member.includes(line)), [
-    "After=network-online.target libvirtd.service",
+    "After=network-online.target libvirtd.service virtqemud.service",
     "Wants=network-online.target",
     "ExecStart=/opt/virtxd --serf-rpc none",
   ]);

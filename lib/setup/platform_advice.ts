@@ -1,0 +1,49 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import type { Libc } from "../posix/libc.ts";
+import { isNfs, mountOf, MOUNTS_FILE, mountsIn } from "../posix/mounts.ts";
+import { readIfAny } from "../posix/read_if_any.ts";
+import type { Problem } from "./problems.ts";
+import { UNIT_PATH } from "./service_unit.ts";
+import { Systemd } from "./systemd.ts";
+
+const PORTS = "{7946/udp,7946/tcp,8080/tcp,8443/tcp,16514/tcp,49152-49215/tcp}";
+
+/**
+ * Defaults of the distribution that may get in the way. They are advice, not problems: a local SELinux module
+ * or a trusted firewall zone can make them harmless.
+ */
+export async function platformAdvice(libc: Libc): Promise<readonly Problem[]> {
+  const systemd = await Systemd.find();
+  if (systemd === undefined) return [];
+  const advice = [...selinuxAdvice(libc, await systemd.isActive("sanlock"))];
+  const isAlone = (await readIfAny(UNIT_PATH))?.includes("--serf-rpc none") ?? false;
+  if (isAlone && await systemd.isActive("serf")) {
+    advice.push({
+      what: "A single host does not need the Serf agent, which by default listens on port 7946 without a key",
+      todo: "systemctl disable --now serf",
+    });
+  }
+  if (!isAlone && await systemd.isActive("firewalld")) {
+    advice.push({
+      what: "firewalld is running. Open the cluster's ports if you have not yet",
+      todo: `firewall-cmd --permanent --add-port=${PORTS} && firewall-cmd --reload`,
+    });
+  }
+  return advice;
+}
+
+/** The SELinux booleans that this host's storage needs, if they are off and enforced. */
+export function selinuxAdvice(libc: Pick<Libc, "findKernelFile">, hasLeases: boolean): readonly Problem[] {
+  if (libc.findKernelFile("/sys/fs/selinux/enforce")?.trim() !== "1") return [];
+  const mounts = mountsIn(libc.findKernelFile(MOUNTS_FILE) ?? "");
+  const hasNfs = [mountOf("/vms", mounts), ...mounts.filter(({ path }) => path.startsWith("/vms/"))]
+    .some((mount) => mount !== undefined && isNfs(mount));
+  const needs = { virt_use_nfs: hasNfs, virt_use_sanlock: hasLeases, sanlock_use_nfs: hasNfs && hasLeases };
+  // Each file has the current value, then the pending one.
+  const off = Object.entries(needs).filter(([name, isNeeded]) =>
+    isNeeded && libc.findKernelFile(`/sys/fs/selinux/booleans/${name}`)?.startsWith("0")
+  );
+  if (off.length === 0) return [];
+  const todo = `setsebool -P ${off.map(([name]) => `${name}=on`).join(" ")}`;
+  return [{ what: "SELinux may deny guests their disks or leases", todo }];
+}

@@ -1,0 +1,38 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import assert from "node:assert/strict";
+import { distributionFamily, installCommand } from "../../../lib/posix/distribution.ts";
+import { selinuxAdvice } from "../../../lib/setup/platform_advice.ts";
+import { isOutdatedUnit, serviceUnit } from "../../../lib/setup/service_unit.ts";
+
+Deno.test("packages have the names of the distribution", () => {
+  for (
+    const [release, command] of Object.entries({
+      "ID=ubuntu\nID_LIKE=debian": "apt-get install qemu-utils lvm2",
+      'ID="rocky"\nID_LIKE="rhel centos fedora"': "dnf install qemu-img lvm2",
+      'NAME="SLES"\nID="sles"': "zypper install qemu-tools lvm2",
+      'ID="opensuse-leap"': "zypper install qemu-tools lvm2",
+      "VARIANT_ID=fedora": "apt-get install qemu-utils lvm2",
+    })
+  ) assert.equal(installCommand(["qemu-utils", "lvm2"], distributionFamily(release)), command);
+});
+
+Deno.test("only SELinux booleans that are needed, off and enforced are named", () => {
+  const todo = (enforce: string, type: string, hasLeases: boolean) => {
+    const files: Record<string, string> = {
+      "/sys/fs/selinux/enforce": enforce,
+      "/sys/fs/selinux/booleans/virt_use_nfs": "0 1",
+      "/sys/fs/selinux/booleans/virt_use_sanlock": "1 1",
+      "/sys/fs/selinux/booleans/sanlock_use_nfs": "0 0",
+      "/proc/self/mountinfo": `9 1 0:5 / /vms rw - ${type} filer:/vms rw`,
+    };
+    return selinuxAdvice({ findKernelFile: (path) => files[path] }, hasLeases)[0]?.todo;
+  };
+  assert.equal(todo("1", "nfs4", true), "setsebool -P virt_use_nfs=on sanlock_use_nfs=on");
+  assert.equal(todo("1", "nfs4", false), "setsebool -P virt_use_nfs=on");
+  assert.equal(todo("1", "xfs", true), undefined);
+  assert.equal(todo("0", "nfs4", true), undefined);
+});
+
+Deno.test("a unit that only lacks the order after virtqemud is not outdated", () => {
+  assert.ok(!isOutdatedUnit(serviceUnit("/usr/bin/virtxd").replace(" virtqemud.service", "")));
+});
