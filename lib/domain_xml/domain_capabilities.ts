@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import { type CpuModel, readCpuModel } from "./cpu_model.ts";
 import { attribute, child, children, descend, integer, trimmedText, type XmlElement } from "./element.ts";
 import { readXml } from "./read.ts";
 
@@ -26,6 +27,8 @@ export interface DomainCapabilities {
   readonly knownCpuModels: ReadonlySet<string>;
   /** Named models that this host can run. */
   readonly cpuModels: ReadonlySet<string>;
+  /** The most that a guest can get here, which is less than the physical CPU has. Undefined if unknown. */
+  readonly hostCpu: CpuModel | undefined;
   readonly diskDevices: ReadonlySet<string>;
   readonly diskBuses: ReadonlySet<string>;
   /** Undefined, here and below, if this libvirt does not list them. */
@@ -42,6 +45,9 @@ export function parseDomainCapabilities(xml: string): DomainCapabilities {
   const cpu = child(root, "cpu");
   const devices = child(root, "devices");
   const custom = children(cpu, "mode").find((mode) => attribute(mode, "name") === "custom");
+  const hostCpu = readCpuModel(
+    children(cpu, "mode").find((mode) => attribute(mode, "name") === "host-model"),
+  );
   return {
     emulator: trimmedText(child(root, "path")),
     domainType: trimmedText(child(root, "domain")),
@@ -58,6 +64,7 @@ export function parseDomainCapabilities(xml: string): DomainCapabilities {
     cpuModels: new Set(
       children(custom, "model").filter((model) => attribute(model, "usable") === "yes").map(trimmedText),
     ),
+    hostCpu: hostCpu.model === "" ? undefined : hostCpu,
     diskDevices: enumValues(child(devices, "disk"), "diskDevice") ?? new Set(),
     diskBuses: enumValues(child(devices, "disk"), "bus") ?? new Set(),
     videoModels: enumValues(child(devices, "video"), "modelType"),

@@ -18,6 +18,6 @@ export {
 } from "./domain_capabilities.ts";
 export { showDomain } from "./show.ts";
 export { parseDomainXml } from "./parse.ts";
-export { hostCpuOf, parsePlatform, type Platform } from "./platform.ts";
+export { parsePlatform, type Platform } from "./platform.ts";
 export { type DomainSummary, outlinedSummary, parseSummary } from "./summary.ts";
 export { parseSysinfo, type Sysinfo } from "./sysinfo.ts";

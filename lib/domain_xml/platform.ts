@@ -177,11 +177,6 @@ function unmovableDevices(devices: XmlElement | undefined): readonly string[] {
   ];
 }
 
-/** The host's own `<cpu>` element in the result of virConnectGetCapabilities. */
-export function hostCpuOf(capabilitiesXml: string): string {
-  return /\n {4}(<cpu>[^]*?\n {4}<\/cpu>)/.exec(capabilitiesXml)?.[1] ?? "";
-}
-
 /**
  * Relies on libvirt's indentation, so that a deeper element, such as one in metadata, is not mistaken for it.
  */

@@ -93,12 +93,10 @@ async function machineAndProcessor(
   if (machine === "") return; // libvirt's test driver, which knows neither machine types nor processors
   if (live) {
     const qemu = await libvirt.hypervisorVersion();
-    const older = minor(qemu) < minor(request.qemuVersion);
-    obstacles.require(
-      !older,
-      "qemu_version",
-      `QEMU ${dotted(qemu)} is older than ${dotted(request.qemuVersion)}`,
-    );
+    // QEMU supports this if the machine type is the same, but it is tested less.
+    if (minor(qemu) < minor(request.qemuVersion)) {
+      obstacles.warn("qemu_version", `QEMU ${dotted(qemu)} is older than ${dotted(request.qemuVersion)}`);
+    }
   }
   const kind = { arch, machine, virttype: domainType, emulator: emulator || guest.emulator };
   const offered = await orRefusal(libvirt.domainCapabilities(kind));

@@ -1,7 +1,14 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import { cpuModelXml, readCpuModel } from "../../domain_xml/cpu_model.ts";
 import { isGuarded } from "../../domain_xml/leases.ts";
-import { hostCpuOf, parseDomainXml, parsePlatform, type Platform } from "../../domain_xml/mod.ts";
+import {
+  parseDomainCapabilities,
+  parseDomainXml,
+  parsePlatform,
+  type Platform,
+} from "../../domain_xml/mod.ts";
 import { needsInXml } from "../../domain_xml/needs.ts";
+import { readXml } from "../../domain_xml/read.ts";
 import type { KeptState } from "../../libvirt/domain.ts";
 import type { Hypervisor } from "../../libvirt/hypervisor.ts";
 import { DiskDevice, Firmware } from "../../model/enums.ts";
@@ -159,12 +166,19 @@ function keptHere({ autostartOnce, managedSave, snapshots, checkpoints }: KeptSt
 /**
  * The processor features that the target needs. A named model always has to be supported, and so does the
  * model that libvirt recorded for "host-model" in a running guest. In the other modes a running guest needs
- * this host's processor. An emulated processor comes from QEMU, whose versions are compared instead.
+ * all that KVM offers here. An emulated processor comes from QEMU, whose versions are compared instead.
  */
 async function processorOf(hypervisor: Hypervisor, platform: Platform, live: boolean): Promise<string> {
-  const { cpu, cpuMode, domainType } = platform;
+  const { cpu, cpuMode, domainType, arch, machine, emulator } = platform;
   if (cpuMode === "custom") return cpu;
-  return live && domainType === "kvm" ? hostCpuOf(await hypervisor.capabilities()) : "";
+  if (!live || domainType !== "kvm" || cpu === "") return "";
+  const offered = await hypervisor.domainCapabilities({ arch, machine, emulator, virttype: domainType });
+  const { hostCpu } = parseDomainCapabilities(offered);
+  if (hostCpu === undefined) return "";
+  const { removed } = readCpuModel(readXml(cpu, "cpu"));
+  // QEMU withholds invtsc from a migratable guest.
+  const added = hostCpu.added.filter((name) => name !== "invtsc");
+  return cpuModelXml({ ...hostCpu, added, removed: [...hostCpu.removed, ...removed] });
 }
 
 /** libvirt's test driver returns a version too. If a driver does not, the oldest one is assumed. */

@@ -152,7 +152,8 @@ export class MigrationUseCases {
     const { state, target, reason } = await migration;
     if (state === MigrationState.completed) return { host: target };
     const kind = state === MigrationState.cancelled ? "cancelled" : "refused";
-    throw new VirtxError(kind, `Cannot migrate VM "${name}": ${reason}`);
+    const cannot = `Cannot migrate VM "${name}"`;
+    throw new VirtxError(kind, reason?.startsWith(cannot) ? reason : `${cannot}: ${reason}`);
   }
 
   async targets(uuid: string, options: VmMigrateOptions): Promise<readonly MigrationVerdict[]> {

@@ -20,6 +20,8 @@ const PATIENCE_MS = 120_000;
 export interface LabDaemonOptions {
   /** The executable of another version, to start instead of the one that was built. */
   readonly executable?: string;
+  /** Emulation by default: nested KVM may run firmware, but no operating system. */
+  readonly domainType?: "kvm" | "qemu";
   /** Additional flags. */
   readonly args?: readonly string[];
   readonly env?: Readonly<Record<string, string>>;
@@ -75,7 +77,7 @@ export class LabDaemon implements AsyncDisposable {
     const process = await HostProcess.spawn(
       host,
       [
-        ...[INSTALLED, "--listen", listen, "--domain-type", "qemu"],
+        ...[INSTALLED, "--listen", listen, "--domain-type", options.domainType ?? "qemu"],
         ...isSecured ? [] : ["--insecure"],
         ...options.args ?? [],
       ],

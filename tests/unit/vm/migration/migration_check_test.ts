@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import type { CpuComparison } from "../../../../lib/libvirt/cpu.ts";
 import { DiskProvisioning, NetType } from "../../../../lib/model/enums.ts";
 import { VirtxError } from "../../../../lib/model/error.ts";
-import { hostCpuOf, parsePlatform } from "../../../../lib/domain_xml/mod.ts";
+import { parsePlatform } from "../../../../lib/domain_xml/mod.ts";
 import { HostSettingsRecords } from "../../../../lib/registry/host_settings.ts";
 import { TargetChecker, type TargetCheckerOptions } from "../../../../lib/vm/migration/migration_check.ts";
 import { parseTargetCheck, type TargetCheck } from "../../../../lib/wire/migrations.ts";
@@ -102,7 +102,7 @@ class Target implements AsyncDisposable {
     });
     const verdict = await checker.check(parseTargetCheck(JSON.parse(JSON.stringify(request))));
     assert.equal(verdict.host, HERE);
-    assert.equal(verdict.fits, verdict.obstacles.length === 0);
+    assert.equal(verdict.fits, verdict.obstacles.every(({ code }) => code === "qemu_version"));
     for (const { code } of verdict.obstacles) assert.ok(code in OBSTACLES, code);
     return verdict.obstacles.map(({ code, message }) => [code, message]);
   }
@@ -525,7 +525,4 @@ Deno.test("the properties that tie a guest to certain hosts are read from libvir
   assert.match(live.unmovable[0] ?? "", /^a qemu-vdagent channel, .*migrate it cold, or remove the channel/);
   assert.deepEqual([live.bound, live.local], [[], []]);
   assert.deepEqual(live.devices, [{ kind: "graphics", type: "vnc" }, { kind: "video", type: "virtio" }]);
-  const cpu = hostCpuOf(fixture("domain_xml/libvirt-9.0/capabilities.xml"));
-  assert.match(cpu, /^<cpu>\n[^]*<model>kvm64<\/model>[^]*<\/cpu>$/);
-  assert.ok(!cpu.includes("<cpus"));
 });
