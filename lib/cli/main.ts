@@ -8,7 +8,7 @@ import { ExitCode } from "./core/exit_code.ts";
 import { reportFailure, reportMistake } from "./core/failure.ts";
 import type { Input } from "./core/input.ts";
 import { Interrupts } from "./core/interrupts.ts";
-import { parseFormat } from "./output/format.ts";
+import { isForPeople, parseFormat } from "./output/format.ts";
 import { Printer } from "./output/printer.ts";
 import { sanitize } from "./output/sanitize.ts";
 import { OutputClosed, type Terminal, terminalOf } from "./output/terminal.ts";
@@ -73,24 +73,30 @@ async function run(command: Command, given: Input, call: Call): Promise<ExitCode
     const format = parseFormat(input.string("output") ?? "table");
     const headers = !input.flag("no-headers");
     const connection: { cluster?: Promise<Cluster> } = {};
+    const printer = new Printer(out, format, headers, compatHeadings(command, input), input.flag("quiet"));
+    const prose = isForPeople(format) ? out : err;
     const context: Context = {
       program: call.program,
       version: call.version,
       catalogue: CATALOGUE,
-      out,
+      out: prose,
       err,
-      printer: new Printer(out, format, headers, compatHeadings(command, input)),
+      printer,
       options: { format, headers, quiet: input.flag("quiet"), timeoutMs },
       env: (name) => Deno.env.get(name),
       interrupts,
       signal: interrupts.signal,
       now: Date.now,
-      secureCluster: () => call.secureCluster(out, interrupts.signal),
+      secureCluster: () => call.secureCluster(prose, interrupts.signal),
       cluster: () =>
         connection.cluster ??= connect(command, input, call, { signal: interrupts.signal, resources, err }),
     };
     const { run } = await command.load();
-    const code = await run(context, input);
+    const code = await run(context, input).catch(async (error) => {
+      await printer.finish(false); // what was done before the failure
+      throw error;
+    });
+    await printer.finish(code === ExitCode.ok);
     if (code === ExitCode.ok && connection.cluster) await learn(await connection.cluster, input);
     return finish(code, out, call);
   } catch (error) {

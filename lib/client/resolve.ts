@@ -21,6 +21,8 @@ const MISSING = {
 const PREFIX_MIN = 4;
 /** From this length on, the start of a UUID is a short ID. Fewer digits can be a name, such as "db01". */
 const SHORT_ID_MIN = 8;
+/** The same for operations and trash entries, whose first 15 characters only identify a host. */
+const SHORT_OPERATION_ID_MIN = 18;
 /** The most candidates that are listed. */
 const LISTED_MAX = 10;
 
@@ -62,11 +64,13 @@ export function exactMatch<T extends Named>(
   what: ObjectKind,
   distinction: Distinction<T> = {},
 ): T | undefined {
+  const isOperationId = ["no_such_operation", "no_such_trash_entry"].includes(MISSING[what]);
+  const shortId = isOperationId ? SHORT_OPERATION_ID_MIN : SHORT_ID_MIN;
   const rules: ((candidate: T) => boolean)[] = [
     ({ name }) => name === ref,
     ({ uuid }) => uuid === ref.toLowerCase(),
     (candidate) => distinction.path?.(candidate) === ref,
-    ({ uuid }) => ref.length >= SHORT_ID_MIN && uuid.startsWith(ref.toLowerCase()),
+    ({ uuid }) => ref.length >= shortId && uuid.startsWith(ref.toLowerCase()),
   ];
   for (const rule of ref === "" ? [] : rules) {
     const found = all.filter(rule);

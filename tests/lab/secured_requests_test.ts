@@ -56,6 +56,34 @@ Deno.test("secured hosts ask each other by mutual TLS, and nobody else gets an a
     );
   }
 
+  await t.step("backup commands on a deleted VM leave a VM with a longer name alone", async () => {
+    const virtx = (line: string) => here.exec(["virtx", ...line.split(" ")]);
+    const json = async (line: string) => JSON.parse(await virtx(`${line} -o json`));
+    const diskOf = async (vm: string) => (await virtx(`vm disks ${vm} -o name`)).trim();
+    const io = (disk: string, command: string) => here.exec(["qemu-io", "-c", `${command} 0 4k`, disk]);
+    const backedUp = async (vm: string, pattern: number) => {
+      await virtx(`vm create --name ${vm} --host virt1 --memory 64MiB --disk size=1MiB`);
+      await io(await diskOf(vm), `write -P ${pattern}`);
+      return (await json(`vm backup ${vm}`))[0].backup;
+    };
+    await backedUp("app1", 1);
+    const backup = await backedUp("app10", 10);
+    await io(await diskOf("app10"), "write -P 11");
+    await virtx("vm delete app1 --storage --yes");
+
+    await virtx("backup restore app1 --name rescued --host virt1");
+    await virtx("backup restore app1 --yes --host virt1");
+    for (const vm of ["rescued", "app1"]) await io(await diskOf(vm), "read -P 1");
+    await virtx("vm delete app1 --storage --now --yes");
+    await virtx("backup delete app1 --all --yes");
+    await virtx("trash empty --all --yes");
+    for (const line of ["backup delete app1 --all --yes", "backup restore app1 --yes"]) {
+      await assert.rejects(virtx(line), /a prefix is not enough/);
+    }
+    assert.equal(await virtx("backup list -o template={vmname}/{name}"), `app10/${backup}\n`);
+    await io(await diskOf("app10"), "read -P 11");
+  });
+
   await t.step("a certificate of the cluster is needed", async () => {
     const url = `https://${there.address}:${SETTINGS.hostPort.default}/cluster/vector`;
     const ask = async (...flags: string[]) =>

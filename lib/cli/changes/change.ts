@@ -30,6 +30,8 @@ export interface Change {
    * @param warning of the answer, or empty
    */
   readonly done: (result: unknown, warning: string) => string;
+  /** More fields for programs. The result is undefined if the command does not wait. */
+  readonly details?: (result: unknown) => Readonly<Record<string, unknown>>;
   /** The text if the command does not wait: "starting". */
   readonly begun: string;
   /** What follows after the end of the operation. */
@@ -75,14 +77,22 @@ export async function carryOut(
     });
     const operation = reply.headers.get(HEADERS.operation) ?? undefined;
     task.stage = operation === undefined ? { kind: "waiting" } : { kind: "operation", id: operation };
-    if (noWait) return { vm, said: change.begun, operation, state: "running" };
+    if (noWait) {
+      const details = { warning: null, ...change.details?.(undefined) };
+      return { vm, said: change.begun, operation, state: "running", details };
+    }
     const followed = reply.status === 202 && operation !== undefined
       ? await tracker.complete(operation, task)
       : undefined;
     const result = followed ? followed.result : resultOf(reply);
+    const warning = followed?.warning || warningIn(reply.headers);
     const outcome = {
       vm,
-      said: change.done(result, followed?.warning || warningIn(reply.headers)),
+      said: change.done(result, warning),
+      details: {
+        warning: warning || looseFields(result).text("warning") || null,
+        ...change.details?.(result),
+      },
       operation,
       state: "completed",
     } as const;

@@ -50,7 +50,15 @@ export async function createVm(
   await using tracker = await Tracker.start(context, cluster, [body.vmdef.name]);
   const options = { context, cluster, tracker, noWait: isNoWait(input) };
   const created = await create(body, chosen, input, options);
-  return input.flag("start") && created.state === "completed" ? await start(created, options) : ExitCode.ok;
+  let started = false;
+  try {
+    if (!input.flag("start") || created.state !== "completed") return ExitCode.ok;
+    const code = await start(created, options);
+    started = code === ExitCode.ok;
+    return code;
+  } finally {
+    context.printer.collect(OUTCOME_VIEW, [{ ...created, details: { ...created.details, started } }]);
+  }
 }
 
 /** Prints the definition, and whether the host could create it. */
@@ -60,11 +68,13 @@ async function tryOut(
   body: VmCreateOptions,
   input: Input,
 ): Promise<ExitCode> {
-  const { out, options } = context;
+  const { printer, options } = context;
   // Finds out whether a host of the prototype answers. It would ignore the parameter for dry runs and create
   // the VM.
   await cluster.vms({ name: body.vmdef.name });
-  out.write(await printDefinition(body.vmdef, options.format.kind === "json" ? "json" : "yaml"));
+  const text = await printDefinition(body.vmdef, options.format.kind === "json" ? "json" : "yaml");
+  const out = printer.raw();
+  out.data(out.isTerminal ? out.shown(text) : text);
   return await dryRun(context, cluster, { method: "POST", path: pathFor(body, input), body });
 }
 
@@ -91,8 +101,8 @@ async function create(
   }, options);
   const outcome = { ...created, vm: { uuid, name: vmdef.name } };
   const { format, quiet } = context.options;
-  if (!isForPeople(format)) await context.printer.list(OUTCOME_VIEW, [outcome]);
-  else if (!quiet) tracker.print(outcomeLineWithOperation(outcome));
+  if (!isForPeople(format)) return outcome;
+  if (!quiet) tracker.print(outcomeLineWithOperation(outcome));
   else tracker.print(outcome.state === "running" ? outcome.operation ?? "" : uuid);
   return outcome;
 }
@@ -106,7 +116,7 @@ async function start(created: Outcome, options: ChangeOptions): Promise<ExitCode
     return ExitCode.interrupted;
   }
   const started = await carryOut(starting(created.vm), options);
-  if (!context.options.quiet) tracker.print(outcomeLine(started));
+  if (isForPeople(context.options.format) && !context.options.quiet) tracker.print(outcomeLine(started));
   return ExitCode.ok;
 }
 

@@ -20,6 +20,10 @@ export function migrating(
     path: `/vms/${vm.uuid}/runstate/migrate`,
     body,
     done: (result) => `migrated from ${from}${arrival(result, hostName) || to}`,
+    details: (result) => {
+      const target = looseFields(result).text("host") ?? body.host;
+      return { source: from, target: target === "" ? null : hostName(target) };
+    },
     begun: `migrating from ${from}${to}`,
   };
 }

@@ -18,19 +18,22 @@ export interface Outcome {
   readonly state: "completed" | "running" | "failed" | "cancelled" | "unknown" | "unbegun";
   /** Why it failed. */
   readonly error?: unknown;
+  /** More fields for programs, such as the name of a new backup. */
+  readonly details?: Readonly<Record<string, unknown>>;
 }
 
 /** Outcomes for programs. */
 export const OUTCOME_VIEW: View<Outcome> = {
   columns: [],
   name: ({ vm }) => vm.name,
-  record: ({ vm, said, operation, state, error }) => ({
+  record: ({ vm, said, operation, state, error, details }) => ({
     uuid: vm.uuid,
     name: vm.name,
     state,
     result: said,
     operation: operation ?? null,
     error: error === undefined ? null : errorMessage(error),
+    ...details,
   }),
 };
 

@@ -7,11 +7,13 @@ import { delay } from "../../std/delay.ts";
 import type { Context } from "../core/command.ts";
 import { shortFailure } from "../core/failure.ts";
 import { type EndingSignal, Interrupted } from "../core/interrupts.ts";
+import { isForPeople } from "../output/format.ts";
 import { span } from "../output/human.ts";
 import { LiveLines } from "../output/live_lines.ts";
 import { progressLine, progressWords } from "../output/progress_bar.ts";
 import { sanitize } from "../output/sanitize.ts";
 import { measureFor } from "../output/width.ts";
+import { type Outcome, OUTCOME_VIEW, outcomeLineWithOperation } from "./outcome.ts";
 import { canAsk, readLine } from "./prompt.ts";
 import { Detached, Task } from "./task.ts";
 import { type BatchStatus, farewellText, lostError, questionText, timeoutError } from "./tracker_texts.ts";
@@ -183,6 +185,13 @@ export class Tracker implements AsyncDisposable {
   /** Prints a line of output above the progress. */
   print(line: string): void {
     this.#print(() => this.#context.out.line(line));
+  }
+
+  /** Reports the outcome of a single change in the requested format. */
+  report(outcome: Outcome): void {
+    const { printer, options } = this.#context;
+    printer.collect(OUTCOME_VIEW, [outcome]);
+    if (isForPeople(options.format) && !options.quiet) this.print(outcomeLineWithOperation(outcome));
   }
 
   /** Prints a line about a failure above the progress. */

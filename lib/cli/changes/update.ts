@@ -15,6 +15,7 @@ import { diffDefinitions } from "../definition/diff.ts";
 import { takenPaths } from "../definition/free_paths.ts";
 import { sanitize } from "../output/sanitize.ts";
 import { type Change, warningOf } from "./change.ts";
+import { OUTCOME_VIEW } from "./outcome.ts";
 
 /** The path of a request that creates or changes a VM, with what --allow-duplicate-name asks for. */
 export function definitionPath(path: string, input: Input): string {
@@ -41,6 +42,7 @@ export function updating(
     body: { vmdef, deletestorage, ...(apply && { apply }) },
     ifMatch: read.tag,
     done: (result) => `changed${warningOf(result)}`,
+    details: () => ({ changes: diffDefinitions(read.def, def) }),
     begun: "changing",
   };
 }
@@ -101,15 +103,22 @@ export function showDifferences({ out, options }: Context, before: Vmdef, after:
   return differences.length > 0;
 }
 
+/** Tells programs that an update has nothing to do. */
+export function reportUnchanged({ printer }: Context, { name, uuid }: Named, input: Input): void {
+  const verdict = input.flag("dry-run") &&
+    { dryrun: true, fits: true, steps: [], obstacles: [], warnings: [] };
+  printer.done({ name, uuid, result: "unchanged", warning: null, changes: [], ...verdict });
+}
+
 /**
  * Asks the host whether it could create or change a VM, and prints the answer on standard error.
  * @param options goesOn: the change may follow, so it is not said that nothing was done
  * @returns ok if it could, otherwise refused
  */
 export async function dryRun(
-  { err, options }: Context,
+  { err, options, printer }: Context,
   cluster: Cluster,
-  change: Pick<Change, "method" | "path" | "body">,
+  change: Pick<Change, "method" | "path" | "body"> & Partial<Pick<Change, "vm" | "details">>,
   { goesOn = false } = {},
 ): Promise<ExitCode> {
   const separator = change.path.includes("?") ? "&" : "?";
@@ -132,7 +141,20 @@ export async function dryRun(
   const obstacles = verdict.list("obstacles");
   for (const obstacle of obstacles) show(obstacle, colours.paint("refused:", "red"));
   for (const warning of verdict.list("warnings")) show(warning, colours.paint("warning:", "yellow"));
-  if (verdict.raw("fits") !== true) {
+  const fits = verdict.raw("fits") === true;
+  if (change.vm !== undefined && !(goesOn && fits)) {
+    const lists = ["steps", "obstacles", "warnings"].map((key) => [key, verdict.raw(key) ?? []]);
+    const details = {
+      ...change.details?.(undefined),
+      dryrun: true,
+      fits,
+      host,
+      ...Object.fromEntries(lists),
+    };
+    const said = fits ? "would be changed" : "would be refused";
+    printer.collect(OUTCOME_VIEW, [{ vm: change.vm, said, operation: undefined, state: "unbegun", details }]);
+  }
+  if (!fits) {
     err.line(`Host ${host} would refuse this.`);
     return ExitCode.refused;
   }

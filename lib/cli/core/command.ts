@@ -119,6 +119,7 @@ export interface Context {
   readonly program: string;
   readonly version: string;
   readonly catalogue: Catalogue;
+  /** For prose. It is standard error if -o asks for data: only the printer writes that. */
   readonly out: Terminal;
   readonly err: Terminal;
   readonly printer: Printer;

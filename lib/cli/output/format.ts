@@ -26,3 +26,8 @@ export function parseFormat(text: string): Format {
 export function isForPeople({ kind }: Format): boolean {
   return kind === "table" || kind === "wide";
 }
+
+/** Whether the output is one JSON or YAML document. */
+export function isDocument({ kind }: Format): boolean {
+  return kind === "json" || kind === "yaml";
+}

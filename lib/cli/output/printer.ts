@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { type Format, isForPeople } from "./format.ts";
+import { type Format, isDocument, isForPeople } from "./format.ts";
 import { sanitize, sanitizeLines } from "./sanitize.ts";
 import { type Column, renderTable } from "./table.ts";
 import type { Terminal } from "./terminal.ts";
@@ -16,21 +16,32 @@ export interface View<T> {
   readonly record: (item: T) => Readonly<Record<string, unknown>>;
 }
 
-/** Prints the results of a command in the requested format. */
+/** What a change was about: a name for -o name, and more fields for programs. */
+type Subject = { readonly name: string } & Readonly<Record<string, unknown>>;
+
+/**
+ * Prints the results of a command in the requested format. People get them at once. For programs they are
+ * collected, and {@link finish} prints them as one document.
+ */
 export class Printer {
+  readonly #items: { readonly name: string; readonly record: unknown }[] = [];
+  /** What was reported so far. `written`: standard output has its content already. */
+  #shape: "nothing" | "list" | "object" | "written" = "nothing";
+
   /** @param compatHeadings the columns of lists under --compat */
   constructor(
     readonly terminal: Terminal,
     readonly format: Format,
     readonly headers: boolean,
     readonly compatHeadings?: readonly string[],
+    readonly quiet = false,
   ) {}
 
-  /** Prints a list. */
+  /** Prints a list. For programs, several lists become one. */
   async list<T>(view: View<T>, items: readonly T[]): Promise<void> {
     const columns = view.columns.filter(({ heading }) => this.compatHeadings?.includes(heading) ?? true);
     if (isForPeople(this.format)) this.terminal.write(await this.table({ columns }, items));
-    else await this.#data(view, items, items.map(view.record));
+    else this.collect(view, items);
   }
 
   /** Prints one item. For people the caller formats it. */
@@ -40,7 +51,55 @@ export class Printer {
     asText: (item: T) => string | Promise<string>,
   ): Promise<void> {
     if (isForPeople(this.format)) this.terminal.write(await asText(item));
-    else await this.#data(view, [item], view.record(item));
+    else {
+      const isOnly = this.#shape === "nothing";
+      this.collect(view, [item]);
+      if (isOnly) this.#shape = "object";
+    }
+  }
+
+  /** Reports items to programs only. The caller tells people in its own words. */
+  collect<T>(view: Omit<View<T>, "columns">, items: readonly T[]): void {
+    if (isForPeople(this.format)) return;
+    if (this.#shape === "written") throw new TypeError("the command has printed its result already");
+    this.#shape = "list";
+    for (const item of items) this.#items.push({ name: view.name(item), record: view.record(item) });
+  }
+
+  /**
+   * Reports a completed change, with the same basic fields as a change of a VM.
+   * @param line for people, unless --quiet was given: "web1: deleted"
+   */
+  done({ name, ...fields }: Subject, line?: string): void {
+    if (line !== undefined && isForPeople(this.format) && !this.quiet) this.terminal.line(sanitize(line));
+    const result = line?.startsWith(`${name}: `) ? line.slice(name.length + 2) : line ?? "done";
+    const record = { name, state: "completed", result, operation: null, error: null, ...fields };
+    this.collect({ name: () => name, record: () => record }, [record]);
+  }
+
+  /** Prints a result that is a text, such as a log. JSON and YAML have it in the field `text`. */
+  async text(text: string): Promise<void> {
+    if (isDocument(this.format)) await this.one({ name: String, record: () => ({ text }) }, text, String);
+    else this.raw().data(text);
+  }
+
+  /** Returns a function that prints each event at once: as text, a JSON line, or an entry of a YAML list. */
+  async stream(): Promise<(record: () => unknown, line: () => string) => void> {
+    const yaml = this.format.kind === "yaml" ? await import("./yaml.ts") : undefined;
+    if (!yaml) this.raw(); // no event, no line
+    return (record, line) => {
+      const out = this.raw();
+      if (yaml) out.data(this.#safe(yaml.yamlText([record()])));
+      else if (this.format.kind === "json") out.data(`${jsonLine(record())}\n`);
+      else out.line(line());
+      out.throwIfClosed();
+    };
+  }
+
+  /** Takes over standard output for data with a format of its own, such as a definition or a console. */
+  raw(): Terminal {
+    this.#shape = "written";
+    return this.terminal;
   }
 
   /**
@@ -80,8 +139,15 @@ export class Printer {
     for (const item of items) for (const { text } of columns) yield text(item);
   }
 
-  async #data<T>(view: Pick<View<T>, "name" | "record">, items: readonly T[], data: unknown): Promise<void> {
-    const { format } = this;
+  /**
+   * Prints what was collected. Only the first call prints.
+   * @param succeeded a command that succeeded without results prints an empty list, a failed one nothing
+   */
+  async finish(succeeded: boolean): Promise<void> {
+    const [format, shape, items] = [this.format, this.#shape, this.#items];
+    this.#shape = "written";
+    if (shape === "written" || (shape === "nothing" && !succeeded)) return;
+    const data = shape === "object" ? items[0]?.record : items.map(({ record }) => record);
     if (format.kind === "json") this.terminal.data(`${jsonText(data)}\n`);
     else if (format.kind === "yaml") {
       const { yamlText } = await import("./yaml.ts");
@@ -89,10 +155,10 @@ export class Printer {
     } else if (format.kind === "template") {
       const { fillTemplate } = await import("./template.ts");
       for (const item of items) {
-        const text = fillTemplate(format.template, view.record(item));
+        const text = fillTemplate(format.template, item.record);
         this.terminal.data(this.#safe(/\n$/.test(text) ? text : `${text}\n`));
       }
-    } else for (const item of items) this.terminal.data(`${sanitize(view.name(item))}\n`);
+    } else for (const item of items) this.terminal.data(`${sanitize(item.name)}\n`);
   }
 
   /** Sanitizes a text if it goes to a terminal. Programs get it as it is. */
@@ -107,7 +173,7 @@ export function jsonText(data: unknown): string {
 }
 
 /** The same on one line. */
-export function jsonLine(data: unknown): string {
+function jsonLine(data: unknown): string {
   return escaped(JSON.stringify(data));
 }
 

@@ -21,7 +21,7 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
   if (chosen.length > 0 && !await confirm(context, question, input.flag("yes"))) return ExitCode.refused;
   for (const { name } of chosen.toReversed()) {
     await cluster.server.request("DELETE", `/vms/${vm.uuid}/backups?name=${encodeURIComponent(name)}`);
-    if (!context.options.quiet) context.out.line(sanitize(`${vm.name}: backup ${name} deleted`));
+    context.printer.done({ name, vmname: vm.name, vmuuid: vm.uuid }, `${vm.name}: backup ${name} deleted`);
   }
   return ExitCode.ok;
 }

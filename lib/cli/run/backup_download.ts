@@ -6,20 +6,24 @@ import type { Context } from "../core/command.ts";
 import { ExitCode } from "../core/exit_code.ts";
 import type { Input } from "../core/input.ts";
 import { printDefinition } from "../definition/print.ts";
-import { sanitize } from "../output/sanitize.ts";
 
 /** `backup download`. */
 export async function run(context: Context, input: Input): Promise<ExitCode> {
   const [cluster, directory] = [await context.cluster(), input.required("directory")];
   const { vm, backups } = await backupsOf(cluster, input.required("vm"));
   const backup = chooseBackup(backups, vm, input.argument("backup"));
+  const source = { backup: backup.name, vmname: vm.name, vmuuid: vm.uuid };
   using files = UserFiles.open();
   files.createDirectory(directory);
   for (const [index, disk] of backup.disks.entries()) {
     const path = `${directory}/disk${index}.raw`;
     await files.createSparse(path, disk.bytes, backupData(cluster.server, backup, index));
-    if (!context.options.quiet) context.out.line(sanitize(`${path}: ${disk.path} of backup ${backup.name}`));
+    context.printer.done(
+      { name: path, disk: disk.path, ...source },
+      `${path}: ${disk.path} of backup ${backup.name}`,
+    );
   }
   files.create(`${directory}/vm.yaml`, await printDefinition(backup.vmdef, "yaml"));
+  context.printer.done({ name: `${directory}/vm.yaml`, disk: null, ...source });
   return ExitCode.ok;
 }

@@ -38,6 +38,8 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
     ],
     record: (backup) => ({
       ...backup,
+      vmname: backup.vmdef.name,
+      vmuuid: backup.vm,
       taken: instantOrNull(backup.taken),
       vmdef: definitionTree(backup.vmdef),
     }),

@@ -31,6 +31,7 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
     ...updating(vm, read, withRestoredDisks(read.def, backup, pool), input, true),
     title: `Restoring ${vm.name}`,
     done: (result: unknown) => `has the disks of backup ${backup.name}${warningOf(result)}`,
+    details: () => ({ backup: backup.name }),
     begun: "restoring",
   };
   if (input.flag("dry-run")) return await dryRun(context, cluster, change);

@@ -28,10 +28,11 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
     throw new VirtxError("invalid", "These were two different passphrases; nothing was written");
   }
   const text = await sealBackup(backup, passphrase);
-  if (path === "-") context.out.data(text);
+  if (path === "-") context.printer.raw().data(text);
   else {
     using files = UserFiles.open();
     files.create(path, text);
+    context.printer.done({ name: path, result: "written" });
   }
   if (!context.options.quiet) {
     context.err.line("With this file and the passphrase, any host can take over the part of the first one:");

@@ -30,6 +30,10 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
   const hostName = hostNames(hosts);
   const { format, quiet } = context.options;
   if (moves.length > 0 || !isForPeople(format)) await context.printer.list(moveView(hostName), moves);
+  const isAsked = input.flag("apply") && !input.flag("yes") && moves.length > 0;
+  if (isAsked && !isForPeople(format)) {
+    context.err.write(await context.printer.table(moveView(hostName), moves));
+  }
   const sent = moves.reduce((sum, move) => sum + move.sent, 0);
   const summary = moves.length === 0
     ? `No move is worth it. The highest load of a host is ${percent(before, 1)}.`

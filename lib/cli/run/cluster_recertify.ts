@@ -3,7 +3,7 @@ import { Tracker } from "../changes/tracker.ts";
 import type { Context } from "../core/command.ts";
 import { ExitCode } from "../core/exit_code.ts";
 import type { Input } from "../core/input.ts";
-import { instant } from "../output/human.ts";
+import { instant, instantOrNull } from "../output/human.ts";
 import { sanitize } from "../output/sanitize.ts";
 
 /** `cluster recertify`. */
@@ -13,6 +13,13 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
   const { signsFrom, fingerprint } = await tracker.track("Rotating the CA", async (task) => {
     task.stage = { kind: "requested" };
     return await cluster.replaceAuthority(input.flag("now"));
+  });
+  context.printer.done({
+    name: "ca",
+    state: "running",
+    result: "rotating",
+    fingerprint,
+    signsfrom: instantOrNull(signsFrom),
   });
   if (context.options.quiet) return ExitCode.ok;
   const learning = input.flag("now")

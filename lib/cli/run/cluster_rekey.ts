@@ -12,5 +12,6 @@ export async function run(context: Context): Promise<ExitCode> {
     await cluster.replaceGossipKey();
   });
   if (!context.options.quiet) tracker.printError("All hosts use a new key.");
+  context.printer.done({ name: "gossip-key", result: "rotated" });
   return ExitCode.ok;
 }

@@ -11,5 +11,6 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
     "tokens.";
   if (!await confirm(context, question, input.flag("yes"))) return ExitCode.refused;
   await context.secureCluster();
+  context.printer.done({ name: "cluster", result: "secured" });
   return ExitCode.ok;
 }

@@ -7,9 +7,9 @@ import type { Input } from "../core/input.ts";
 const SHELLS: readonly Shell[] = ["bash", "zsh", "fish"];
 
 /** `completion`. */
-export function run({ out, program }: Context, input: Input): Promise<ExitCode> {
+export async function run({ printer, program }: Context, input: Input): Promise<ExitCode> {
   const word = input.required("shell");
   const shell = SHELLS.find((shell) => shell === word) ?? "bash";
-  out.data(completionScript(shell, program));
-  return Promise.resolve(ExitCode.ok);
+  await printer.text(completionScript(shell, program));
+  return ExitCode.ok;
 }

@@ -7,7 +7,7 @@ import { ExitCode } from "../core/exit_code.ts";
 import type { Input } from "../core/input.ts";
 
 /** `config remove`. */
-export async function run({ env, out, options }: Context, input: Input): Promise<ExitCode> {
+export async function run({ env, printer }: Context, input: Input): Promise<ExitCode> {
   const path = configPath(env);
   const config = await readProfiles(path);
   const name = input.required("profile");
@@ -16,6 +16,6 @@ export async function run({ env, out, options }: Context, input: Input): Promise
   profiles.delete(name);
   await writeProfiles(path, { default: config.default === name ? undefined : config.default, profiles });
   await removeCredentials(path, name);
-  if (!options.quiet) out.line(`${name}: removed`);
+  printer.done({ name }, `${name}: removed`);
   return ExitCode.ok;
 }

@@ -8,7 +8,7 @@ import { ExitCode } from "../core/exit_code.ts";
 import type { Input } from "../core/input.ts";
 
 /** `config set`. */
-export async function run({ env, out, options }: Context, input: Input): Promise<ExitCode> {
+export async function run({ env, printer }: Context, input: Input): Promise<ExitCode> {
   const path = configPath(env);
   const config = await readProfiles(path);
   const name = input.required("profile");
@@ -22,8 +22,9 @@ export async function run({ env, out, options }: Context, input: Input): Promise
     default: input.flag("default") ? name : config.default,
     profiles: new Map(config.profiles).set(name, { servers }),
   });
-  if (!options.quiet) {
-    out.line(`${name}: ${servers.join(", ")}${input.flag("default") ? ", the default" : ""}`);
-  }
+  printer.done(
+    { name, servers },
+    `${name}: ${servers.join(", ")}${input.flag("default") ? ", the default" : ""}`,
+  );
   return ExitCode.ok;
 }

@@ -16,7 +16,6 @@ import { awayText } from "../core/failure.ts";
 import type { Input } from "../core/input.ts";
 import { isEndOfWatching } from "../core/interrupts.ts";
 import { instant } from "../output/human.ts";
-import { jsonLine } from "../output/printer.ts";
 import { sanitize } from "../output/sanitize.ts";
 import { haStateRecord, nextText } from "../views/ha_status.ts";
 import { hostListView } from "../views/host_list.ts";
@@ -32,7 +31,8 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
   const directory = await directoryOf(cluster);
   const vm = input.string("vm");
   const types = input.strings("type");
-  const { out, err, options, now, signal } = context;
+  const print = await context.printer.stream();
+  const { err, options, now, signal } = context;
   let left = countOf(input);
   let lost: string | undefined;
   try {
@@ -52,11 +52,10 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
       },
       onEvent: async (event) => {
         const why = await whyPaused(event, cluster);
-        const line = options.format.kind === "json"
-          ? jsonLine({ type: event.type, ...recordOf(event, directory, why) })
-          : out.shown(`${instant(now())} ${describe(event, directory, why)}`);
-        out.data(`${line}\n`);
-        out.throwIfClosed();
+        print(
+          () => ({ type: event.type, ...recordOf(event, directory, why) }),
+          () => `${instant(now())} ${describe(event, directory, why)}`,
+        );
         if (--left === 0) throw new CountReached();
       },
     });

@@ -1,13 +1,11 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { Context } from "../core/command.ts";
 import { ExitCode } from "../core/exit_code.ts";
-import { isForPeople } from "../output/format.ts";
 
 /** `ha thaw`. */
 export async function run(context: Context): Promise<ExitCode> {
   const { server } = await context.cluster();
   await server.request("DELETE", "/ha/freeze");
-  const { format, quiet } = context.options;
-  if (isForPeople(format) && !quiet) context.out.line("VMs are restarted again.");
+  context.printer.done({ name: "active" }, "VMs are restarted again.");
   return ExitCode.ok;
 }

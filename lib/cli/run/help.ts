@@ -7,10 +7,10 @@ import { help } from "../help/help.ts";
 import { parse } from "../parse/parse.ts";
 
 /** `help [command…]`. */
-export async function run({ catalogue, out, program }: Context, input: Input): Promise<ExitCode> {
+export async function run({ catalogue, printer, program }: Context, input: Input): Promise<ExitCode> {
   if (input.flag("markdown")) {
     const { referencePage } = await import("../help/reference.ts");
-    out.data(referencePage(catalogue));
+    await printer.text(referencePage(catalogue));
     return ExitCode.ok;
   }
   const words = input.words("command");
@@ -18,6 +18,7 @@ export async function run({ catalogue, out, program }: Context, input: Input): P
   if (request.kind !== "help") {
     throw new VirtxError("invalid", `There is no command ${JSON.stringify(words.join(" "))}`);
   }
-  out.write(help(request.about, { catalogue, program, out }));
+  const out = printer.terminal;
+  await printer.text(out.shown(help(request.about, { catalogue, program, out })));
   return ExitCode.ok;
 }

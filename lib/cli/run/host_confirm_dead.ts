@@ -22,5 +22,6 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
     (signal) => confirmDead(cluster.server, uuid, signal),
   );
   if (!context.options.quiet) tracker.printError(`${sanitize(name)}: confirmed dead; its leases are free`);
+  context.printer.done({ name, uuid, result: "confirmed dead" });
   return ExitCode.ok;
 }

@@ -21,9 +21,11 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
   const isAsked = !isUnasked && canAsk(context);
   if (!input.flag("status") && (input.flag("dry-run") || isAsked)) {
     const vms = await previewDrain(cluster, host.uuid, options).catch(unlessTooOld(host));
+    const view = drainView(followed.hostName, "WOULD BE");
     if (vms.length === 0 && isForPeople(context.options.format)) {
       context.err.line(`${sanitize(host.name)} has no VMs.`);
-    } else await context.printer.list(drainView(followed.hostName, "WOULD BE"), vms);
+    } else if (input.flag("dry-run")) await context.printer.list(view, vms);
+    else context.out.write(await context.printer.table(view, vms));
     if (input.flag("dry-run")) {
       return vms.some(({ state }) => state === "stayed") ? ExitCode.refused : ExitCode.ok;
     }

@@ -4,7 +4,6 @@ import { isUuid } from "../../model/uuid.ts";
 import type { Context } from "../core/command.ts";
 import { ExitCode } from "../core/exit_code.ts";
 import type { Input } from "../core/input.ts";
-import { sanitize } from "../output/sanitize.ts";
 
 /** `host fence remove`. A host that was removed from the cluster is named by its UUID. */
 export async function run(context: Context, input: Input): Promise<ExitCode> {
@@ -12,6 +11,6 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
   const ref = input.required("host");
   const { uuid, name } = isUuid(ref) ? { uuid: ref, name: ref } : await cluster.findHost(ref);
   await removeFenceDevice(cluster.server, uuid);
-  if (!context.options.quiet) context.out.line(`${sanitize(name)}: fence device removed`);
+  context.printer.done({ name, uuid }, `${name}: fence device removed`);
   return ExitCode.ok;
 }

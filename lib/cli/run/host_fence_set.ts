@@ -22,11 +22,10 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
     poweron: input.flag("power-on"),
     password: await readPassword(context, input.string("file")),
   });
-  if (!context.options.quiet) {
-    context.out.line(
-      sanitize(`${name}: fence device set; virtx host fence test ${name} asks it from all hosts`),
-    );
-  }
+  context.printer.done(
+    { name, uuid, warning: warning || null },
+    `${name}: fence device set; virtx host fence test ${name} asks it from all hosts`,
+  );
   if (warning !== "") context.err.line(`Warning: ${sanitize(warning)}`);
   return ExitCode.ok;
 }

@@ -2,7 +2,6 @@
 import type { Context } from "../core/command.ts";
 import { ExitCode } from "../core/exit_code.ts";
 import type { Input } from "../core/input.ts";
-import { sanitize } from "../output/sanitize.ts";
 
 /** `host mapping delete`. */
 export async function run(context: Context, input: Input): Promise<ExitCode> {
@@ -10,6 +9,6 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
   const host = await cluster.findHost(input.required("host"));
   const name = input.required("name");
   await cluster.server.request("DELETE", `/hosts/${host.uuid}/mappings?name=${encodeURIComponent(name)}`);
-  if (!context.options.quiet) context.out.line(sanitize(`${host.name}: ${name} deleted`));
+  context.printer.done({ name, host: host.name }, `${host.name}: ${name} deleted`);
   return ExitCode.ok;
 }

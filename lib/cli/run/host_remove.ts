@@ -33,6 +33,7 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
     const what = warning === "" ? "the other hosts follow within a minute" : sanitize(warning);
     tracker.printError(`${sanitize(name)}: removed; ${what}`);
   }
+  context.printer.done({ name, uuid, result: "removed", warning: warning || null });
   return ExitCode.ok;
 }
 

@@ -4,7 +4,6 @@ import { labelsIn } from "../../model/placement_rules.ts";
 import type { Context } from "../core/command.ts";
 import { ExitCode } from "../core/exit_code.ts";
 import type { Input } from "../core/input.ts";
-import { sanitize } from "../output/sanitize.ts";
 
 /** `host set`. */
 export async function run(context: Context, input: Input): Promise<ExitCode> {
@@ -16,6 +15,6 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
   const { uuid, name } = await cluster.findHost(input.required("host"));
   const body = { tags: tags === undefined ? undefined : labelsIn(tags), failuredomain };
   await cluster.server.request("PUT", `/hosts/${uuid}/settings`, body);
-  if (!context.options.quiet) context.out.line(`${sanitize(name)}: changed`);
+  context.printer.done({ name, uuid, ...body }, `${name}: changed`);
   return ExitCode.ok;
 }

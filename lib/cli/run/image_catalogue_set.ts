@@ -2,7 +2,6 @@
 import type { Context } from "../core/command.ts";
 import { ExitCode } from "../core/exit_code.ts";
 import type { Input } from "../core/input.ts";
-import { sanitize } from "../output/sanitize.ts";
 
 /** `image catalogue set`. */
 export async function run(context: Context, input: Input): Promise<ExitCode> {
@@ -10,6 +9,6 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
   await (await context.cluster()).server.request("PUT", "/defaults/catalogue", {
     url: url === "none" ? "" : url,
   });
-  if (!context.options.quiet) context.out.line(`The catalogue is ${sanitize(url)}`);
+  context.printer.done({ name: url }, `The catalogue is ${url}`);
   return ExitCode.ok;
 }

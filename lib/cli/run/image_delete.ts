@@ -13,6 +13,6 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
     return ExitCode.refused;
   }
   await cluster.server.request("DELETE", `/images/${encodeURIComponent(name)}`);
-  if (!context.options.quiet) context.out.line(sanitize(`${name}: deleted`));
+  context.printer.done({ name }, `${name}: deleted`);
   return ExitCode.ok;
 }

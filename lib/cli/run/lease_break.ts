@@ -5,7 +5,6 @@ import { VirtxError } from "../../model/error.ts";
 import type { Context } from "../core/command.ts";
 import { ExitCode } from "../core/exit_code.ts";
 import type { Input } from "../core/input.ts";
-import { sanitize } from "../output/sanitize.ts";
 import { holderName } from "../views/lease_list.ts";
 
 /** `lease break`. */
@@ -30,7 +29,7 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
     const outcome = holder === undefined
       ? "it was free"
       : `taken from ${holderName(holder, directory.hostName)}`;
-    if (!context.options.quiet) context.out.line(sanitize(`${key}: ${outcome}`));
+    context.printer.done({ name: key }, `${key}: ${outcome}`);
   }
   return ExitCode.ok;
 }

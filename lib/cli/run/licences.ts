@@ -7,7 +7,7 @@ import { ExitCode } from "../core/exit_code.ts";
 const NOTICES = "licences.js";
 
 /** `licences`. */
-export async function run({ out }: Context): Promise<ExitCode> {
+export async function run({ printer }: Context): Promise<ExitCode> {
   let notices;
   try {
     notices = await import(new URL(NOTICES, Deno.mainModule).href);
@@ -16,6 +16,6 @@ export async function run({ out }: Context): Promise<ExitCode> {
       cause,
     });
   }
-  out.data(notices.default);
+  await printer.text(notices.default);
   return ExitCode.ok;
 }

@@ -31,7 +31,7 @@ const PAUSE_MS = 1_000;
 
 /** `login`. */
 export async function run(context: Context, input: Input): Promise<ExitCode> {
-  const { env, out, options } = context;
+  const { env, printer } = context;
   const server = input.required("server");
   const endpoint = parseEndpoint(server, "https");
   if (!endpoint.startsWith("https:")) {
@@ -66,10 +66,12 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
     default: fallback,
     profiles: new Map(profiles.profiles).set(profile, { servers }),
   });
-  if (!options.quiet) {
-    const use = fallback === profile ? "" : `; use it by --profile ${sanitize(profile)}`;
-    out.line(`${shortEndpoint(endpoint)}: logged in as ${sanitize(name)}, ${sanitize(role)}${use}`);
-  }
+
+  const use = fallback === profile ? "" : `; use it by --profile ${sanitize(profile)}`;
+  printer.done(
+    { name, role, profile, server: endpoint },
+    `${shortEndpoint(endpoint)}: logged in as ${sanitize(name)}, ${sanitize(role)}${use}`,
+  );
   return ExitCode.ok;
 }
 

@@ -4,7 +4,7 @@ import { ExitCode } from "../core/exit_code.ts";
 import { manPage } from "../help/man.ts";
 
 /** `man`. */
-export function run({ catalogue, out, version }: Context): Promise<ExitCode> {
-  out.data(manPage(catalogue, version));
-  return Promise.resolve(ExitCode.ok);
+export async function run({ catalogue, printer, version }: Context): Promise<ExitCode> {
+  await printer.text(manPage(catalogue, version));
+  return ExitCode.ok;
 }

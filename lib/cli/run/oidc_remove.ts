@@ -3,8 +3,8 @@ import type { Context } from "../core/command.ts";
 import { ExitCode } from "../core/exit_code.ts";
 
 /** `oidc remove`. */
-export async function run({ cluster, out, options }: Context): Promise<ExitCode> {
+export async function run({ cluster, printer }: Context): Promise<ExitCode> {
   await (await cluster()).removeOidc();
-  if (!options.quiet) out.line("Only tokens of the cluster are accepted from now on.");
+  printer.done({ name: "oidc" }, "Only tokens of the cluster are accepted from now on.");
   return ExitCode.ok;
 }

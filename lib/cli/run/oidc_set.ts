@@ -9,7 +9,7 @@ import { loginCommand } from "./token_create.ts";
 
 /** `oidc set`. */
 export async function run(context: Context, input: Input): Promise<ExitCode> {
-  const { out, err, options, signal } = context;
+  const { printer, err, options, signal } = context;
   const roles = {
     viewer: input.strings("viewer"),
     operator: input.strings("operator"),
@@ -22,8 +22,11 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
   const { issuer, keys, devices } = await discoverIssuer(input.required("issuer"), signal);
   const client = input.string("client") ?? "virtx";
   await cluster.setOidc({ issuer, keys, client, claim: input.string("claim") ?? "groups", roles });
+  printer.done(
+    { name: issuer, keys, client, roles },
+    `${sanitize(issuer)}: its users can log in. Hosts read its keys from ${sanitize(keys)}`,
+  );
   if (options.quiet) return ExitCode.ok;
-  out.line(`${sanitize(issuer)}: its users can log in. Hosts read its keys from ${sanitize(keys)}`);
   if (devices === undefined) err.line("It has no device flow, so virtx login cannot be used with it.");
   else err.line(`On their machines: ${await loginCommand(cluster)}`);
   return ExitCode.ok;

@@ -8,6 +8,8 @@ import type { Context } from "../core/command.ts";
 import { ExitCode } from "../core/exit_code.ts";
 import { shortFailure } from "../core/failure.ts";
 import type { Input } from "../core/input.ts";
+import { isForPeople } from "../output/format.ts";
+import { operationRecord } from "../views/operation_list.ts";
 
 /** `operation wait`. */
 export async function run(context: Context, input: Input): Promise<ExitCode> {
@@ -20,16 +22,22 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
   let failed = 0;
   await using tracker = await Tracker.start(context, cluster, directory.vms.map(({ name }) => name));
   await Promise.all(ids.map(async (id) => {
-    const { op, vm } = await cluster.operation(id);
+    let operation = await cluster.operation(id);
+    const { op, vm } = operation;
     const title = `${operationWord(op)} of ${nameOf(vm)}`;
     try {
-      await tracker.track(title, (task) => tracker.complete(id, task));
-      if (!context.options.quiet) tracker.print(`${id}: ${title} completed`);
+      operation = await tracker.track(title, (task) => tracker.complete(id, task));
+      if (isForPeople(context.options.format) && !context.options.quiet) {
+        tracker.print(`${id}: ${title} completed`);
+      }
     } catch (error) {
       if (context.signal.aborted) throw error;
       failed++;
+      operation = await cluster.operation(id).catch(() => operation);
       if (ids.length === 1) throw error;
       tracker.printError(`${id}: ${title}: ${shortFailure(error)}`);
+    } finally {
+      context.printer.collect({ name: () => id, record: () => operationRecord(operation, directory) }, [id]);
     }
   }));
   return failed > 0 ? ExitCode.refused : ExitCode.ok;

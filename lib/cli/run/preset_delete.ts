@@ -2,12 +2,11 @@
 import type { Context } from "../core/command.ts";
 import { ExitCode } from "../core/exit_code.ts";
 import type { Input } from "../core/input.ts";
-import { sanitize } from "../output/sanitize.ts";
 
 /** `preset delete`. */
 export async function run(context: Context, input: Input): Promise<ExitCode> {
   const name = input.required("name");
   await (await context.cluster()).server.request("DELETE", `/defaults/presets/${encodeURIComponent(name)}`);
-  if (!context.options.quiet) context.out.line(`${sanitize(name)}: deleted`);
+  context.printer.done({ name }, `${name}: deleted`);
   return ExitCode.ok;
 }

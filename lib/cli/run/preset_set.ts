@@ -6,7 +6,6 @@ import type { Context } from "../core/command.ts";
 import { ExitCode } from "../core/exit_code.ts";
 import type { Input } from "../core/input.ts";
 import { definitionFromFlags } from "../definition/flags.ts";
-import { sanitize } from "../output/sanitize.ts";
 
 /** What a preset may leave to each VM. */
 const REST = normaliseVmdef({
@@ -27,6 +26,6 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
   );
   const { server } = await context.cluster();
   await server.request("PUT", `/defaults/presets/${encodeURIComponent(name)}`, { flags });
-  if (!context.options.quiet) context.out.line(`${sanitize(name)}: set`);
+  context.printer.done({ name, flags }, `${name}: set`);
   return ExitCode.ok;
 }

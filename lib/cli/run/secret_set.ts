@@ -23,9 +23,10 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
   const { server } = await context.cluster();
   const value = await readPassword(context, input.string("file"));
   const warning = await setSecret(server, name, chap, value);
-  if (!context.options.quiet) {
-    context.out.line(sanitize(`${name}: disks at ${peerText(chap)} log in with it`));
-  }
+  context.printer.done(
+    { name, warning: warning || null },
+    `${name}: disks at ${peerText(chap)} log in with it`,
+  );
   if (warning !== "") context.err.line(`Warning: ${sanitize(warning)}`);
   return ExitCode.ok;
 }
@@ -43,9 +44,10 @@ async function forCloudInit(context: Context, input: Input): Promise<ExitCode> {
     ? `#cloud-config\n${await settings()}\n`
     : await readText(file);
   const warning = await setCloudInitSecret(server, name, value);
-  if (!context.options.quiet) {
-    context.out.line(sanitize(`${name}: VMs get it by --cloud-init-secret ${name}`));
-  }
+  context.printer.done(
+    { name, warning: warning || null },
+    `${name}: VMs get it by --cloud-init-secret ${name}`,
+  );
   if (warning !== "") context.err.line(`Warning: ${sanitize(warning)}`);
   return ExitCode.ok;
 }

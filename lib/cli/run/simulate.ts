@@ -4,19 +4,21 @@ import { VirtxError } from "../../model/error.ts";
 import type { Context } from "../core/command.ts";
 import { ExitCode } from "../core/exit_code.ts";
 import type { Input } from "../core/input.ts";
+import { jsonText } from "../output/printer.ts";
 import { EXAMPLE } from "../simulation/example.ts";
 import { readScenario } from "../simulation/read_scenario.ts";
 import { timelineText } from "../simulation/timeline.ts";
 import { readText } from "../changes/definition_input.ts";
 
 /** `simulate`. */
-export async function run({ out, printer }: Context, input: Input): Promise<ExitCode> {
+export async function run({ printer }: Context, input: Input): Promise<ExitCode> {
   const file = input.argument("file");
   if ((file === undefined) !== input.flag("example")) {
     throw new VirtxError("invalid", "Give either a file with a scenario, or --example to print one");
   }
   if (file === undefined) {
-    out.write(EXAMPLE);
+    const { parse } = await import("yaml");
+    printer.raw().write(printer.format.kind === "json" ? `${jsonText(parse(EXAMPLE))}\n` : EXAMPLE);
     return ExitCode.ok;
   }
   const where = file === "-" ? "standard input" : JSON.stringify(file);

@@ -18,6 +18,7 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
     path: `/vms/${vm.uuid}/snapshots`,
     body: { name, description: input.string("description"), memory: input.flag("memory"), exclude },
     done: (_result, warning) => `snapshot ${name} taken${warning && `; ${warning}`}`,
+    details: () => ({ snapshot: name }),
     begun: "taking a snapshot",
   }));
 }

@@ -19,6 +19,7 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
     method: "DELETE",
     path: `/vms/${vm.uuid}/snapshots?name=${encodeURIComponent(name)}`,
     done: (_result, warning) => `snapshot ${name} deleted${warning && `; ${warning}`}`,
+    details: () => ({ snapshot: name }),
     begun: "deleting a snapshot",
   }));
 }

@@ -41,13 +41,18 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
       path: `/vms/${vm.uuid}/snapshots/revert`,
       body: { name },
       done: (_result, warning) => `reverted to ${name}${warned = warning && `; ${warning}`}`,
+      details: () => ({ snapshot: name }),
       begun: "reverting",
     }, options);
     const hasMemory = snapshot.consistency === "memory";
     if (input.flag("no-start") || !(hasGuest || hasMemory)) return reverted;
     const done = () =>
       `reverted to ${name}, and ${hasMemory ? "goes on from its memory" : "started"}${warned}`;
-    return await carryOut({ ...starting(vm), ...hasMemory && { body: { snapshot: name } }, done }, options)
+    const details = () => ({ ...reverted.details });
+    return await carryOut(
+      { ...starting(vm), ...hasMemory && { body: { snapshot: name } }, done, details },
+      options,
+    )
       .catch((error) => {
         throw error instanceof VirtxError
           ? VirtxError.wrap(error, `VM "${vm.name}" is reverted, and off`)

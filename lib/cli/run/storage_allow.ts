@@ -33,7 +33,7 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
     await cluster.allowDevices(pattern);
     const isPortal = /^iscsi:\/\/[^/]+\/?$/.test(pattern);
     const effect = isPortal ? "VMs may use those of its LUNs that are allowed, too" : "VMs may use it";
-    if (!context.options.quiet) context.out.line(`${sanitize(pattern)}: ${effect}`);
+    context.printer.done({ name: pattern }, `${pattern}: ${effect}`);
   }
   return ExitCode.ok;
 }

@@ -7,7 +7,6 @@ import { selectLun } from "../changes/select_lun.ts";
 import type { Context } from "../core/command.ts";
 import { ExitCode } from "../core/exit_code.ts";
 import type { Input } from "../core/input.ts";
-import { sanitize } from "../output/sanitize.ts";
 
 /** As virtxd writes such names in its messages. */
 const WORLD_WIDE_NAME = /^(?:[0-9a-f]{16}|[0-9a-f]{32}|(?:uuid\.|LVM-|rbd-|CRYPT-|iscsi:).+)(?:-part\d+)?$/;
@@ -27,7 +26,10 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
     : cluster.server.request("DELETE", path));
   const said = host ? `belongs to host ${host.name}` : "stays on the host of its VM";
   const unless = lun.guard === "lease" ? " where no lease guards it" : "";
-  if (!context.options.quiet) context.out.line(sanitize(`${lun.source}: ${said}${unless}`));
+  context.printer.done(
+    { name: lun.source, uuid: lun.uuid, host: host?.name ?? null },
+    `${lun.source}: ${said}${unless}`,
+  );
   return ExitCode.ok;
 }
 

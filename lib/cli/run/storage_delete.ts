@@ -23,6 +23,6 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
   const cluster = await context.cluster();
   if (!await confirm(context, `Delete ${path} permanently?`, input.flag("yes"))) return ExitCode.refused;
   await deleteVolume(cluster, poolId(volumePoolPath(volume.pool)), volume.name);
-  if (!context.options.quiet) context.out.line(`${path}: deleted`);
+  context.printer.done({ name: path }, `${path}: deleted`);
   return ExitCode.ok;
 }

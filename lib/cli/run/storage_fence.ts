@@ -3,7 +3,6 @@ import { selectLun } from "../changes/select_lun.ts";
 import type { Context } from "../core/command.ts";
 import { ExitCode } from "../core/exit_code.ts";
 import type { Input } from "../core/input.ts";
-import { sanitize } from "../output/sanitize.ts";
 
 /** `storage fence`. */
 export async function run(context: Context, input: Input): Promise<ExitCode> {
@@ -13,6 +12,6 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
   const host = lun.hosts.find(({ health }) => health === "ok")?.host ?? "";
   await cluster.server.request("PUT", `/storage/${lun.uuid}/fence`, { fence, host });
   const said = fence ? "fenced from the next start of its VM" : "every host can write to it";
-  if (!context.options.quiet) context.out.line(sanitize(`${lun.source}: ${said}`));
+  context.printer.done({ name: lun.source, uuid: lun.uuid, fence }, `${lun.source}: ${said}`);
   return ExitCode.ok;
 }

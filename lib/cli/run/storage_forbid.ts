@@ -2,14 +2,13 @@
 import type { Context } from "../core/command.ts";
 import { ExitCode } from "../core/exit_code.ts";
 import type { Input } from "../core/input.ts";
-import { sanitize } from "../output/sanitize.ts";
 
 /** `storage forbid`. */
 export async function run(context: Context, input: Input): Promise<ExitCode> {
   const cluster = await context.cluster();
   for (const pattern of input.words("lun")) {
     await cluster.forbidDevices(pattern);
-    if (!context.options.quiet) context.out.line(`${sanitize(pattern)}: no other VM gets it`);
+    context.printer.done({ name: pattern }, `${pattern}: no other VM gets it`);
   }
   return ExitCode.ok;
 }

@@ -3,7 +3,6 @@ import { findPool, forgetPool, isPool } from "../../client/pools.ts";
 import type { Context } from "../core/command.ts";
 import { ExitCode } from "../core/exit_code.ts";
 import type { Input } from "../core/input.ts";
-import { sanitize } from "../output/sanitize.ts";
 
 /** `storage forget`. */
 export async function run(context: Context, input: Input): Promise<ExitCode> {
@@ -14,10 +13,9 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
     (await cluster.storage()).items.filter(isPool),
   );
   await forgetPool(cluster, uuid, input.flag("force"));
-  if (!context.options.quiet) {
-    context.out.line(
-      `${sanitize(name)}: forgotten; it is an ordinary ${kind === "lvm" ? "LUN" : "directory"} now`,
-    );
-  }
+  context.printer.done(
+    { name, uuid },
+    `${name}: forgotten; it is an ordinary ${kind === "lvm" ? "LUN" : "directory"} now`,
+  );
   return ExitCode.ok;
 }

@@ -2,14 +2,13 @@
 import type { Context } from "../core/command.ts";
 import { ExitCode } from "../core/exit_code.ts";
 import type { Input } from "../core/input.ts";
-import { sanitize } from "../output/sanitize.ts";
 
 /** `token revoke`. */
 export async function run(context: Context, input: Input): Promise<ExitCode> {
   const cluster = await context.cluster();
   for (const token of input.words("token")) {
     await cluster.revokeToken(token);
-    if (!context.options.quiet) context.out.line(`${sanitize(token)}: revoked`);
+    context.printer.done({ name: token }, `${token}: revoked`);
   }
   return ExitCode.ok;
 }

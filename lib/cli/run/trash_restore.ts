@@ -22,7 +22,8 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
       `Restoring ${vm.name}`,
       (signal) => cluster.restore(vm.id, host, { signal }),
     );
-    return { vm, said: wordsFor(restored), operation: undefined, state: "completed" };
+    const details = { vmuuid: vm.vm, files: restored.files };
+    return { vm, said: wordsFor(restored), operation: undefined, state: "completed", details };
   });
 }
 

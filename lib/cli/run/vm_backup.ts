@@ -3,6 +3,7 @@ import { basename } from "node:path/posix";
 import { readBackup } from "../../client/backups.ts";
 import { fieldsOf } from "../../client/fields.ts";
 import type { Backup } from "../../model/backup.ts";
+import { looseFields } from "../../std/fields.ts";
 import { changeEach } from "../changes/bulk.ts";
 import { excludedDisks } from "../changes/disk_names.ts";
 import { pathOfPool } from "../changes/disk_pools.ts";
@@ -28,6 +29,7 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
     path: `/vms/${vm.uuid}/backups`,
     body: { ...options, exclude: excluded.get(vm.uuid) },
     done: (result, warning) => told(readBackup(fieldsOf(result, "the backup"))) + (warning && `; ${warning}`),
+    details: (result) => ({ backup: looseFields(result).text("name") ?? null }),
     begun: "backing up",
   }));
 }

@@ -10,11 +10,12 @@ import { Session, type SessionEnd } from "../console/session.ts";
 import type { Context } from "../core/command.ts";
 import { ExitCode } from "../core/exit_code.ts";
 import type { Input } from "../core/input.ts";
+import { isDocument } from "../output/format.ts";
 import { sanitize } from "../output/sanitize.ts";
 
 /** `vm console`. The guest's output goes to the terminal unchanged, because that is what a console is for. */
 export async function run(context: Context, input: Input): Promise<ExitCode> {
-  const { out, err, options, interrupts, signal, program } = context;
+  const { printer, err, options, interrupts, signal, program } = context;
   const key = input.string("escape") ?? DEFAULT_ESCAPE;
   const escape = parseEscape(key);
   const cluster = await context.cluster();
@@ -22,9 +23,11 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
   const { server } = cluster;
   if (input.flag("log")) {
     const text = plainText(await consoleLog(server, uuid)).trimEnd();
-    if (text !== "") out.line(text);
+    const log = text && `${text}\n`;
+    await printer.text(isDocument(options.format) ? log : printer.terminal.shown(log));
     return ExitCode.ok;
   }
+  const out = printer.raw();
   const connect = (force: boolean) => (signal: AbortSignal) =>
     dial({ ...server.connection, uuid, force, signal });
   const line = await connect(input.flag("force"))(signal);

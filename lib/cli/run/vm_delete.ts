@@ -14,7 +14,7 @@ import { selectVms } from "../changes/select.ts";
 import type { Context } from "../core/command.ts";
 import { ExitCode } from "../core/exit_code.ts";
 import type { Input } from "../core/input.ts";
-import { counted, instant, nameList, span } from "../output/human.ts";
+import { counted, instant, instantOrNull, nameList, span } from "../output/human.ts";
 import { sanitize } from "../output/sanitize.ts";
 import { sizeOf } from "../output/units.ts";
 import { vmListView } from "../views/vm_list.ts";
@@ -61,6 +61,9 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
     // Earlier versions refuse this field. They have no trash, so the disks are removed at once anyway.
     body: { deletestorage, wipe, wiperate, ...(now && (hours.get(vm.host) ?? 0) > 0 && { now }) },
     done: (result) => `deleted${trashOf(result)}${warningOf(result)}`,
+    details: (result) => ({
+      trashuntil: instantOrNull(looseFields(result).object("trash").number("until") ?? 0),
+    }),
     begun: "deleting",
   }));
 }

@@ -15,6 +15,7 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
     method: "POST",
     path: `/vms/${vm.uuid}/dump`,
     done: (path) => `its memory is on its host in ${path}`,
+    details: (result) => ({ path: result ?? null }),
     begun: "dumping",
   }));
 }

@@ -6,10 +6,16 @@ import type { Vmdef } from "../../model/vm.ts";
 import { reasonOf } from "../../posix/reason.ts";
 import { UserFiles } from "../../posix/user_files.ts";
 import { carryOut } from "../changes/change.ts";
-import { outcomeLine } from "../changes/outcome.ts";
 import { canAsk, confirm } from "../changes/prompt.ts";
 import { Tracker } from "../changes/tracker.ts";
-import { dryRun, showDifferences, showOtherChanges, updating, withFreePaths } from "../changes/update.ts";
+import {
+  dryRun,
+  reportUnchanged,
+  showDifferences,
+  showOtherChanges,
+  updating,
+  withFreePaths,
+} from "../changes/update.ts";
 import { handOver } from "../console/hand_over.ts";
 import type { Context } from "../core/command.ts";
 import { ExitCode } from "../core/exit_code.ts";
@@ -35,6 +41,7 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
     const after = await edited(context, read.def, format, parse);
     if (after === undefined || !showDifferences(context, read.def, after)) {
       context.err.line("Nothing changes.");
+      reportUnchanged(context, vm, input);
       return ExitCode.ok;
     }
     const change = updating(vm, read, after, input);
@@ -48,7 +55,7 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
     try {
       await using tracker = await Tracker.start(context, cluster, [vm.name]);
       const outcome = await carryOut(change, { context, cluster, tracker, noWait: false });
-      if (!context.options.quiet) tracker.print(outcomeLine(outcome));
+      tracker.report(outcome);
       return ExitCode.ok;
     } catch (error) {
       const now = await showOtherChanges(error, vm, read, { context, cluster });

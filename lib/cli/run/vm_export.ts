@@ -20,7 +20,8 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
     );
   }
   const text = await printDefinition(def, formatFlag(input, context), { comments: input.flag("comments") });
-  context.out.data(context.out.isTerminal ? sanitizeLines(text) : text);
+  const out = context.printer.raw();
+  out.data(out.isTerminal ? sanitizeLines(text) : text);
   return ExitCode.ok;
 }
 

@@ -18,6 +18,7 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
     path: `/vms/${vm.uuid}/ova`,
     body: { path },
     done: () => `exported to ${path}`,
+    details: () => ({ path }),
     begun: "exporting",
   }));
 }

@@ -5,7 +5,6 @@ import { readPassword } from "../changes/password_input.ts";
 import type { Context } from "../core/command.ts";
 import { ExitCode } from "../core/exit_code.ts";
 import type { Input } from "../core/input.ts";
-import { sanitize } from "../output/sanitize.ts";
 
 /** `vm guest password`. */
 export async function run(context: Context, input: Input): Promise<ExitCode> {
@@ -16,6 +15,6 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
     user,
     password: await readPassword(context, input.string("file")),
   });
-  if (!context.options.quiet) context.out.line(sanitize(`${vm.name}: the password of ${user} is set`));
+  context.printer.done({ name: vm.name, uuid: vm.uuid, user }, `${vm.name}: the password of ${user} is set`);
   return ExitCode.ok;
 }

@@ -6,7 +6,6 @@ import { readText } from "../changes/password_input.ts";
 import type { Context } from "../core/command.ts";
 import { ExitCode } from "../core/exit_code.ts";
 import type { Input } from "../core/input.ts";
-import { sanitize } from "../output/sanitize.ts";
 
 /** `vm guest ssh-key`. */
 export async function run(context: Context, input: Input): Promise<ExitCode> {
@@ -25,6 +24,6 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
   const done = `${remove ? "no longer accepts" : "accepts"} ${
     keys.length === 1 ? "the key" : `${keys.length} keys`
   }`;
-  if (!context.options.quiet) context.out.line(sanitize(`${vm.name}: ${user} ${done}`));
+  context.printer.done({ name: vm.name, uuid: vm.uuid, user }, `${vm.name}: ${user} ${done}`);
   return ExitCode.ok;
 }

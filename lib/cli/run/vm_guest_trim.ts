@@ -4,13 +4,12 @@ import { askAgent } from "../../client/guest.ts";
 import type { Context } from "../core/command.ts";
 import { ExitCode } from "../core/exit_code.ts";
 import type { Input } from "../core/input.ts";
-import { sanitize } from "../output/sanitize.ts";
 
 /** `vm guest trim`. */
 export async function run(context: Context, input: Input): Promise<ExitCode> {
   const cluster = await context.cluster();
   const vm = await findVm(cluster, input.required("vm"));
   await askAgent(cluster.server, vm.uuid, "trim");
-  if (!context.options.quiet) context.out.line(sanitize(`${vm.name}: its file systems are trimmed`));
+  context.printer.done({ name: vm.name, uuid: vm.uuid }, `${vm.name}: its file systems are trimmed`);
   return ExitCode.ok;
 }

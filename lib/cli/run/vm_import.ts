@@ -5,12 +5,12 @@ import { readImport } from "../../client/imports.ts";
 import { VirtxError } from "../../model/error.ts";
 import { carryOut, isNoWait } from "../changes/change.ts";
 import { readText } from "../changes/definition_input.ts";
-import { outcomeLine } from "../changes/outcome.ts";
 import { confirm } from "../changes/prompt.ts";
 import { Tracker } from "../changes/tracker.ts";
 import type { Context } from "../core/command.ts";
 import { ExitCode } from "../core/exit_code.ts";
 import type { Input } from "../core/input.ts";
+import { isForPeople } from "../output/format.ts";
 import { sanitize } from "../output/sanitize.ts";
 import { IMPORT_VIEW, importLines } from "../views/import_list.ts";
 
@@ -28,7 +28,9 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
   );
   const verdict = readImport(told);
   const isDry = input.flag("dry-run");
-  if (isDry || !options.quiet) await printer.list(IMPORT_VIEW, importLines(verdict));
+  const findings = importLines(verdict);
+  if (isDry || (!verdict.fits && !options.quiet)) await printer.list(IMPORT_VIEW, findings);
+  else if (!options.quiet) context.out.write(await printer.table(IMPORT_VIEW, findings));
   const { name: host, vmname, fits } = verdict;
   if (!fits) {
     err.line(`Host ${sanitize(host)} would refuse this.`);
@@ -53,9 +55,11 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
       uuid = String(result);
       return `imported, ${uuid}`;
     },
+    details: () => ({ host, findings }),
     begun: "importing",
   }, { context, cluster, tracker, noWait: isNoWait(input) });
-  tracker.print(options.quiet ? uuid : outcomeLine(outcome));
+  tracker.report({ ...outcome, vm: { uuid, name: vmname } });
+  if (options.quiet && isForPeople(options.format)) tracker.print(uuid);
   return ExitCode.ok;
 }
 

@@ -33,6 +33,8 @@ export async function run(context: Context): Promise<ExitCode> {
   const inventory = ansibleInventory(
     vms.map((vm) => ({ ...vm, hostName: names(vm.host), addresses: addresses.get(vm.uuid) ?? [] })),
   );
-  context.out.data(JSON.stringify(inventory, null, 2) + "\n");
+  if (context.options.format.kind === "yaml") {
+    await context.printer.one({ name: String, record: () => ({ ...inventory }) }, inventory, String);
+  } else context.printer.raw().data(JSON.stringify(inventory, null, 2) + "\n");
   return ExitCode.ok;
 }

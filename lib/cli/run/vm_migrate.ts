@@ -11,6 +11,7 @@ import { selectVms } from "../changes/select.ts";
 import type { Context } from "../core/command.ts";
 import { ExitCode } from "../core/exit_code.ts";
 import type { Input } from "../core/input.ts";
+import { isForPeople } from "../output/format.ts";
 import { sanitize } from "../output/sanitize.ts";
 import { countOf, parseDuration, sizeOf } from "../output/units.ts";
 import { VERDICT_VIEW } from "../views/migration.ts";
@@ -28,9 +29,12 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
   if (input.flag("dry-run")) {
     let fits = true;
     for (const vm of vms) {
-      if (vms.length > 1) context.out.line(`${sanitize(vm.name)}:`);
+      if (vms.length > 1 && isForPeople(context.options.format)) context.out.line(`${sanitize(vm.name)}:`);
       const verdicts = await cluster.verdicts(vm.uuid, options(vm, host, input));
-      await context.printer.list(VERDICT_VIEW, verdicts);
+      await context.printer.list({
+        ...VERDICT_VIEW,
+        record: (verdict) => ({ ...VERDICT_VIEW.record(verdict), vmname: vm.name, vmuuid: vm.uuid }),
+      }, verdicts);
       fits &&= verdicts.some((verdict) => verdict.fits);
     }
     return fits ? ExitCode.ok : ExitCode.refused;

@@ -27,6 +27,7 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
         const did = steps.length === 0 ? "up to date" : `done: ${steps.map(({ what }) => what).join("; ")}`;
         return [did, ...warnings].join("; ");
       },
+      details: (result) => ({ steps: result === undefined ? null : readModernization(result).steps }),
       begun: "being modernized",
     }));
   }

@@ -6,7 +6,6 @@ import { HostState, Runstate } from "../../model/enums.ts";
 import { isNotFound } from "../../model/error.ts";
 import { isUuid } from "../../model/uuid.ts";
 import { carryOut } from "../changes/change.ts";
-import { outcomeLine } from "../changes/outcome.ts";
 import { confirm } from "../changes/prompt.ts";
 import { Tracker } from "../changes/tracker.ts";
 import type { Context } from "../core/command.ts";
@@ -45,7 +44,7 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
         : `${RESULTS.defined}; ${warning}`,
     begun: "registering",
   }, { context, cluster, tracker, noWait: false });
-  if (!context.options.quiet) tracker.print(outcomeLine(outcome));
+  tracker.report(outcome);
   return ExitCode.ok;
 }
 

@@ -18,7 +18,7 @@ const LOOPBACK = "127.0.0.1";
 
 /** `vm screen`. */
 export async function run(context: Context, input: Input): Promise<ExitCode> {
-  const { out, err, options, signal, program } = context;
+  const { printer, err, options, signal, program } = context;
   const say = (text: string) => options.quiet || err.line(`${program}: ${sanitize(text)}`);
   const wanted = portOf(input.string("port") ?? "0");
   const cluster = await context.cluster();
@@ -34,7 +34,9 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
   const listener = listen(wanted);
   signal.addEventListener("abort", () => listener.close(), { once: true });
   const { port } = listener.addr;
-  out.line(`vnc://${LOOPBACK}:${port}`);
+  const url = `vnc://${LOOPBACK}:${port}`;
+  await printer.one({ name: () => url, record: () => ({ name, uuid, url, port }) }, url, () => `${url}\n`);
+  await printer.finish(true); // the caller needs the port while this runs
   say(
     `Connect a VNC viewer to see the VNC console of ${name}: vncviewer ${LOOPBACK}::${port}. Ctrl-C stops.`,
   );

@@ -12,16 +12,18 @@ import { outputError } from "../output/terminal.ts";
 /** `vm screenshot`. */
 export async function run(context: Context, input: Input): Promise<ExitCode> {
   const file = input.required("file");
-  if (file === "-" && context.out.isTerminal) {
+  if (file === "-" && context.printer.raw().isTerminal) {
     throw new VirtxError("invalid", "A terminal cannot show a PNG: name a file, or redirect the output");
   }
   const cluster = await context.cluster();
-  const picture = await screenshot(cluster.server, (await findVm(cluster, input.required("vm"))).uuid);
+  const { name, uuid } = await findVm(cluster, input.required("vm"));
+  const picture = await screenshot(cluster.server, uuid);
   if (file === "-") {
     await writeAll(Deno.stdout, picture).catch((error) => Promise.reject(outputError(error)));
   } else {
     using files = UserFiles.open();
     files.create(file, picture);
+    context.printer.done({ name, uuid, result: "written", file });
   }
   return ExitCode.ok;
 }

@@ -11,8 +11,9 @@ import type { Input } from "../core/input.ts";
 export async function run(context: Context, input: Input): Promise<ExitCode> {
   const presses = input.words("keys").map((word) => word.toLowerCase().split(/[-+]/).map(keyNamed));
   const cluster = await context.cluster();
-  const { uuid } = await findVm(cluster, input.required("vm"));
+  const { uuid, name } = await findVm(cluster, input.required("vm"));
   for (const keys of presses) await cluster.server.request("POST", `/vms/${uuid}/runstate/keys`, { keys });
+  context.printer.done({ name, uuid, result: "sent", keys: presses });
   return ExitCode.ok;
 }
 

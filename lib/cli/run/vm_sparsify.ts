@@ -17,6 +17,7 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
     path: `/vms/${vm.uuid}/disks/sparsify`,
     done: (result, warning) =>
       `${amount(looseFields(result).number("freed") ?? 0)} freed${warning && `; ${warning}`}`,
+    details: (result) => ({ freed: looseFields(result).number("freed") ?? null }),
     begun: "sparsifying its disks",
   }));
 }

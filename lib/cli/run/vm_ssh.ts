@@ -25,6 +25,7 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
     );
   }
   const [user, identity] = [input.string("user"), input.string("identity")];
+  context.printer.raw();
   return await handOver(context, [
     "ssh",
     // A guest may tell the address of another machine. That one does not have its key.

@@ -16,6 +16,7 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
     path: `/vms/${vm.uuid}/template`,
     body: { name },
     done: (_result, warning) => `template ${name} made${warning && `; ${warning}`}`,
+    details: () => ({ template: name }),
     begun: "making a template",
   }));
 }

@@ -1,9 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { findVm } from "../../client/directory.ts";
 import { carryOut, isNoWait } from "../changes/change.ts";
-import { outcomeLine } from "../changes/outcome.ts";
 import { Tracker } from "../changes/tracker.ts";
-import { dryRun, showDifferences, showOtherChanges, updating } from "../changes/update.ts";
+import { dryRun, reportUnchanged, showDifferences, showOtherChanges, updating } from "../changes/update.ts";
 import { requestedUpdate } from "../changes/update_input.ts";
 import type { Context } from "../core/command.ts";
 import { ExitCode } from "../core/exit_code.ts";
@@ -18,6 +17,7 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
   const { after, confirmRemovals } = await requestedUpdate(context, input, vm, read);
   if (!showDifferences(context, def, after)) {
     if (!context.options.quiet) context.err.line("Nothing changes.");
+    reportUnchanged(context, vm, input);
     return ExitCode.ok;
   }
   const change = updating(vm, read, after, input);
@@ -31,7 +31,7 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
       tracker,
       noWait: isNoWait(input),
     });
-    if (!context.options.quiet) tracker.print(outcomeLine(outcome));
+    tracker.report(outcome);
     return ExitCode.ok;
   } catch (error) {
     await showOtherChanges(error, vm, read, { context, cluster });

@@ -8,7 +8,6 @@ import type { Context } from "../core/command.ts";
 import { ExitCode } from "../core/exit_code.ts";
 import type { Input } from "../core/input.ts";
 import { runstateQuery } from "../core/runstates.ts";
-import { sanitize } from "../output/sanitize.ts";
 
 /** `vm wait`. */
 export async function run(context: Context, input: Input): Promise<ExitCode> {
@@ -23,7 +22,7 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
       `Waiting for ${name} to be ${word}`,
       () => waitForState(cluster, uuid, [state], context.signal),
     );
-    if (!context.options.quiet) tracker.print(`${sanitize(name)}: ${word}`);
+    tracker.report({ vm: { uuid, name }, said: word, operation: undefined, state: "completed" });
   }));
   return ExitCode.ok;
 }

@@ -10,7 +10,6 @@ import type { Input } from "../core/input.ts";
 import { isEndOfWatching } from "../core/interrupts.ts";
 import { counted, instant } from "../output/human.ts";
 import { LiveView } from "../output/live_view.ts";
-import { jsonLine } from "../output/printer.ts";
 import { sanitize } from "../output/sanitize.ts";
 import { measureAll } from "../output/width.ts";
 import { vmListView } from "../views/vm_list.ts";
@@ -61,25 +60,25 @@ async function watchInPlace(
 
 /** Prints a line for each VM, and then for each change. */
 async function watchLines(
-  { out, err, options, now }: Context,
+  { printer, err, options, now }: Context,
   watch: ClusterWatch,
   isWanted: (uuid: string) => boolean,
 ): Promise<void> {
+  const print = await printer.stream();
   const told = new Map<string, string>();
   const tell = (vm: VmItem | undefined, uuid: string) => {
     const view = vmListView({ hostName: watch.hostName, now: now() });
-    const line = options.format.kind === "json"
-      ? jsonLine(vm === undefined ? { uuid, removed: true } : view.record(vm))
-      : vm === undefined
+    const line = vm === undefined
       ? `${uuid} deleted`
       : `${sanitize(vm.name)} ${runstateWord(vm.runstate)} on ${sanitize(watch.hostName(vm.host))}`;
     const essence = vm === undefined ? "" : `${vm.name} ${vm.runstate} ${vm.host}`;
     if (told.get(uuid) === essence || (vm === undefined && !told.has(uuid))) return;
     if (vm === undefined) told.delete(uuid);
     else told.set(uuid, essence);
-    if (options.format.kind === "json") out.data(`${line}\n`);
-    else out.line(`${instant(now())} ${line}`);
-    out.throwIfClosed();
+    print(
+      () => vm === undefined ? { uuid, removed: true } : view.record(vm),
+      () => `${instant(now())} ${line}`,
+    );
   };
   let lost: string | undefined;
   await watch.follow((uuids) => {

@@ -64,6 +64,7 @@ export function operationRecord(
     id: operation.id,
     op: operation.op,
     vm: vmNames(directory)(operation.vm),
+    vmname: vmNames(directory)(operation.vm),
     vmuuid: operation.vm,
     host: directory.hostName(operation.host),
     hostuuid: operation.host,

@@ -19,7 +19,7 @@ function trashListView(hostName: (uuid: string) => string): View<TrashItem> {
   return {
     name: ({ id }) => id,
     columns: [
-      { heading: "ID", text: ({ id }) => id, minWidth: 9 },
+      { heading: "ID", text: ({ id }) => id, minWidth: 19 },
       { heading: "VM", text: ({ name }) => name === "" ? "-" : name, minWidth: 8 },
       { heading: "HOST", text: ({ host }) => hostName(host), minWidth: 8, spare: 3 },
       { heading: "DELETED", text: ({ deleted }) => instant(deleted), spare: 2 },
@@ -36,6 +36,7 @@ function trashListView(hostName: (uuid: string) => string): View<TrashItem> {
     record: (item) => ({
       id: item.id,
       vm: item.name,
+      vmname: item.name,
       vmuuid: item.vm,
       host: item.host === "" ? null : hostName(item.host),
       hostuuid: item.host,

@@ -1,0 +1,214 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+/** A command line for every command, with what its JSON or YAML must contain. */
+import assert from "node:assert/strict";
+import { parse } from "yaml";
+
+export const DOCUMENT_FORMATS = ["json", "yaml"] as const;
+
+/** Reads cases, one per line: `command line => checks`. See {@link checkDocument}. */
+function cases(text: string): readonly { readonly line: string; readonly checks: string }[] {
+  return text.trim().split("\n").map((row) => {
+    const [line = "", checks = ""] = row.split(" => ");
+    return { line, checks };
+  });
+}
+
+const SMALL = "--memory 64MiB --disk size=1MiB";
+
+/** In this order on libvirt's test driver. $operation and $backup are the latest that a command has printed. */
+export const DRIVER_CASES = cases(`
+vm create --name web ${SMALL} --dry-run => name=web memory
+vm create --name web ${SMALL} => 0.uuid 0.started=false
+vm create --name no ${SMALL} --start => length=1 0.name=no 0.started=true
+vm create --name late ${SMALL} --no-wait => 0.state=running 0.operation
+operation wait $operation => 0.state=completed 0.result
+operation get $operation => id vmname=late
+operation list => 0.id
+vm list => 0.uuid
+vm list --name nothing => length=0
+vm get web => uuid
+vm inventory => _meta
+vm export web => name=web
+vm disks web => 0.path
+vm log web => 0.op
+vm top => length
+vm update web --memory 96MiB --dry-run => 0.dryrun=true 0.fits=true 0.changes.0.field=memory
+vm update web --memory 96MiB --quiet => 0.state=completed 0.changes.length=1
+vm update web --memory 96MiB => 0.result=unchanged 0.changes.length=0
+vm update web --memory 96MiB --dry-run => 0.result=unchanged 0.fits=true
+vm update web --memory 64MiB --no-wait => 0.state=running
+operation wait $operation => 0.vmname=web
+vm edit web --dry-run => 0.dryrun=true
+vm edit web --yes => 0.changes.length=1
+vm edit web --yes => 0.result=unchanged
+vm clone web copy --dry-run => name=copy
+vm clone web copy => 0.uuid
+vm move-disk late disk0.qcow2 /vms/ds/late.raw --dry-run => 0.fits=true
+vm move-disk late disk0.qcow2 /vms/ds/late.raw => 0.changes.0.after=/vms/ds/late.raw
+vm sparsify web => 0.freed
+vm modernize web --dry-run => 0.kind
+vm modernize web => 0.steps
+vm register web => 0.uuid
+vm template web base => 0.template=base
+vm export-ova web /vms/ds/web.ova => 0.path
+vm import-ova /vms/ds/web.ova --name ova --dry-run => name=ova
+vm import-ova /vms/ds/web.ova --name ova => 0.uuid
+vm backup web --no-wait => 0.operation 0.backup=null
+operation wait $operation => 0.result.name
+vm backup web => 0.backup
+backup list web => 0.vmname=web 0.vmuuid
+backup restore web $backup --dry-run => 0.dryrun=true
+backup restore web $backup --yes => 0.backup
+backup download web $dir/download => 0.disk 1.name
+backup delete web --all --yes => length=2 0.name
+backup delete web --all --yes => length=0
+snapshot create web a => 0.snapshot=a
+snapshot list web => 0.name=a
+snapshot revert web a --yes => 0.snapshot=a
+snapshot delete web a --yes => 0.snapshot=a
+snapshot forget web --yes => 0.uuid
+vm start web copy => length=2 1.state=completed
+vm start web => exit=5 0.state=failed 0.error
+vm wait web copy => length=2 0.result=running
+vm pause web => 0.operation
+vm resume web => 0.operation
+vm reset web --yes => 0.operation
+vm send-key web a => 0.name=web
+vm restart web => 0.operation
+vm stop web => 0.operation
+vm kill copy no --yes => length=2
+vm kill --selector name=nothing => length=0
+vm delete copy --dry-run => 0.name=copy
+vm delete copy ova --storage --yes => 0.trashuntil
+trash list => 0.vmname 0.vmuuid
+trash restore copy => 0.vmuuid 0.files.0
+trash empty --all --yes => 0.uuid
+trash empty --all --yes => length=0
+image add raw /vms/ds/late.raw => 0.name=raw
+image list => 0.name=base
+image dependents base => length=0
+image delete base --yes => 0.name=base
+image catalogue set $mirror => 0.name
+image catalogue list => 0.name=linux
+preset set small --cpus 2 => 0.flags.cpus.0=2
+preset list => 0.name=small
+preset delete small => 0.name=small
+host list => 0.uuid
+host get $host => uuid
+host top => 0.name
+host set $host --tags ssd => 0.tags.0=ssd
+host fence set $host $bmc --file $dir/password => 0.uuid
+host fence list => 0.address
+host fence test => 0.power
+host fence remove $host => 0.uuid
+placement explain web => 0.fits
+plan --add 64MiB => fits
+ha freeze => until
+ha status => freeze
+ha thaw => 0.state=completed
+storage list => 0.uuid
+storage get /vms => uuid
+storage allow 600a0980* 600b0980* => length=2
+storage allow => 0.lun
+storage forbid 600a0980* => 0.name
+secret set pw --cloud-init password --file $dir/password => 0.name=pw
+secret list => 0.name=pw
+secret delete pw => 0.name=pw
+token create ci => token
+token list => 0.name=ci
+token revoke ci unknown => exit=4 length=1 0.name=ci
+oidc set $issuer --viewer staff => 0.keys
+oidc show => issuer
+oidc remove => 0.state=completed
+cluster rebalance --apply --yes => length=0
+audit => 0.operation
+config set lab virt1 => 0.servers.0=virt1
+config show => profiles.lab
+config remove lab => 0.name=lab
+simulate --example => hosts
+version => version
+help vm => text
+man => text
+completion bash => text
+`);
+
+/** What needs real hosts: in this order on virt1 of a secured lab with leases, where web1 runs. */
+export const LAB_CASES = cases(`
+cluster status => hosts=2
+cluster verify => length=0
+licences => text
+vm guest get web1 => name=web1
+vm guest password web1 <<< secret => 0.user=root
+vm guest ssh-key web1 key.pub => 0.user=root
+vm guest set-time web1 => 0.uuid
+vm guest trim web1 => 0.uuid
+vm console web1 --log => text
+vm screenshot web1 web1.png => 0.file=web1.png
+vm screen web1 --timeout 10s => port url
+vm rescan web1 => length
+vm dump web1 => 0.path
+vm import --file old.xml --dry-run => 0.what
+vm import --file old.xml --yes => 0.uuid 0.findings.0.what
+vm migrate web1 old --dry-run => 0.vmname=web1 1.vmname=old
+vm migrate old --host virt2 => 0.target=virt2
+vm migrate web1 --host virt2 --bandwidth 1MiB --no-wait => 0.state=running
+operation cancel $(virtx operation list --state running -o name) => 0.operation
+lease list => 0.key
+ha enable web1 --accept-no-watchdog => 0.name=web1
+ha disable web1 => 0.name=web1
+vm kill web1 --yes => 0.name=web1
+lease break web1 => 0.name
+host mapping set virt1 data directory /srv/data => 0.source=/srv/data
+host mapping list => 0.name=data
+host mapping delete virt1 data => 0.name=data
+storage add fast => 0.verdict=ok
+storage check fast => 0.verdict=ok
+storage forget fast => 0.uuid
+storage allow $lun iscsi://$portal => length=2
+storage assign $lun virt1 => 0.host=virt1
+storage fence $lun off => 0.fence=false
+storage wipe $lun --yes => 0.operation
+storage iscsi discover $portal => 0.path
+host drain virt2 --dry-run => 0.name=old
+host drain virt2 => 0.name=old
+host resume virt2 => length
+ha evict virt2 --yes => length=0
+host invite => token
+cluster backup cluster.backup <<< a-long-passphrase => 0.name=cluster.backup
+cluster rekey => 0.state=completed
+`);
+
+/** After those, when virt2 has crashed. */
+export const LOST_HOST_CASES = cases(`
+host confirm-dead virt2 --yes => 0.uuid
+host remove virt2 --force --yes => 0.result=removed
+login virt1 --fingerprint $(cat fingerprint) < token => 0.role=admin
+cluster recertify => 0.fingerprint
+`);
+
+/**
+ * Parses the output as exactly one document, checks it, and returns it.
+ * @param checks `0.uuid` must have a value, and `0.name=web` this one. `exit=5` is the exit code, by default 0
+ */
+export function checkDocument(
+  { code, stdout, stderr }: { readonly code: number; readonly stdout: string; readonly stderr: string },
+  format: string,
+  checks: string,
+): unknown {
+  assert.equal(code, Number(/^exit=(\d+)/.exec(checks)?.[1] ?? 0), stderr + stdout);
+  const document: unknown = format === "json" ? JSON.parse(stdout) : parse(stdout, { version: "1.1" });
+  assert.ok(document instanceof Object, `no document: ${stdout}`);
+  for (const check of checks.replace(/^exit=\d+ /, "").split(" ")) {
+    const [path = "", wanted] = check.split("=");
+    const value = fieldAt(document, path);
+    assert.ok(
+      wanted === undefined ? (value ?? "") !== "" : String(value) === wanted,
+      `no ${check} in ${stdout}`,
+    );
+  }
+  return document;
+}
+
+export function fieldAt(document: unknown, path: string): unknown {
+  return path.split(".").reduce((at, key) => Object(at)[key], document);
+}
