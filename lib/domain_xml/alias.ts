@@ -3,7 +3,7 @@ import { DiskBus, DiskManagement, DiskProvisioning } from "../model/enums.ts";
 import type { Disk } from "../model/vm.ts";
 
 /**
- * Disk aliases (protocol.md §4): `ua-<man>_<prov>_<controller type>_<controller model>_<index>`. libvirt
+ * Disk aliases (domain-xml.md): `ua-<man>_<prov>_<controller type>_<controller model>_<index>`. libvirt
  * keeps aliases that begin with "ua-" in inactive XML, so they hold what the XML has no element for.
  */
 

@@ -20,7 +20,7 @@ export interface DiskLayout {
 export const SATA_PORTS = 6;
 
 /**
- * Lays out the disks (protocol.md §4):
+ * Lays out the disks (domain-xml.md):
  * - A virtio-blk disk has its own I/O thread.
  * - A scsi disk has its own controller, either virtio-scsi with an I/O thread or lsilogic. These begin at
  *   index 1, because controller 0 is reserved for the cloud-init seed.

@@ -5,7 +5,7 @@ import type { XmlNode } from "./document.ts";
 import { attribute, child, element, namespaceOf, printXml, trimmedText } from "./element.ts";
 import type { XmlElement } from "./element.ts";
 
-/** Namespace of `data-vm`, which has the custom fields (protocol.md §4). */
+/** Namespace of `data-vm`, which has the custom fields (domain-xml.md). */
 export const VM_NAMESPACE = "virtx-vm";
 
 /**

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /**
- * Converts VM definitions to libvirt's domain XML and back (protocol.md §4), and reads what libvirt reports
+ * Converts VM definitions to libvirt's domain XML and back (domain-xml.md), and reads what libvirt reports
  * about hosts. Pure: text in, data out.
  */
 export { buildDomainXml, machineType } from "./build.ts";

@@ -144,7 +144,7 @@ function parseCpu(cpu: XmlElement | undefined, total: number, asked: string | un
 
 /**
  * libvirt omits the firmware attribute from migratable XML. There a pflash loader or its variables indicate
- * UEFI, and `<bios>` indicates BIOS (protocol.md §4). aarch64 machines only have UEFI.
+ * UEFI, and `<bios>` indicates BIOS (domain-xml.md). aarch64 machines only have UEFI.
  */
 function parseFirmware(os: XmlElement | undefined): Firmware {
   const chosen = attribute(os, "firmware");

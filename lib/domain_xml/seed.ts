@@ -14,7 +14,7 @@ interface Place {
 const places = (bus: Place["bus"], ...at: readonly (readonly [channel: number, unit: number])[]) =>
   at.map(([channel, unit]): Place => ({ bus, address: driveAddress(0, unit, channel) }));
 
-/** virtio-scsi controller 0 is reserved for the seed (protocol.md §3, §4). */
+/** virtio-scsi controller 0 is reserved for the seed (on-disk-format.md, domain-xml.md). */
 const OWN_PLACE: Place = { bus: "scsi", address: driveAddress(0, 0) };
 /** The places to try in VMs of other tools, on controllers that they already have. */
 const PLACES: readonly Place[] = [

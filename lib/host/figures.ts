@@ -31,7 +31,7 @@ export interface VmDemand {
   readonly mhzUsed: number;
 }
 
-/** The host's resources (protocol.md §5). Without a previous sample the CPU use is unknown, and 0. */
+/** The host's resources (accounting.md). Without a previous sample the CPU use is unknown, and 0. */
 export function hostResources(
   capacity: HostCapacity,
   before: HostSample | undefined,

@@ -3,7 +3,7 @@
 
 /** CPU time of the whole host since boot, in clock ticks. */
 export interface CpuTimes {
-  /** Kernel, user and I/O wait time (protocol.md §5). */
+  /** Kernel, user and I/O wait time (accounting.md). */
   readonly busy: number;
   readonly all: number;
 }
@@ -16,7 +16,7 @@ export interface MemoryFigures {
   readonly hp: { readonly total: number; readonly free: number };
 }
 
-/** The default of protocol.md §5: a vcpu is expected to use 25 % of a CPU. */
+/** The default of accounting.md: a vcpu is expected to use 25 % of a CPU. */
 const DEFAULT_LOAD_FACTOR = 25;
 
 /** The first line of /proc/stat, see proc_stat(5). User time already includes guest time. */

@@ -65,7 +65,7 @@ export interface VmSample {
 }
 
 /**
- * Calculates a VM's figures (protocol.md §5).
+ * Calculates a VM's figures (accounting.md).
  * @param previous the figures so far; they are kept where libvirt could not provide new ones
  */
 export function vmFigures(sample: VmSample, previous: VmFigures): VmFigures {

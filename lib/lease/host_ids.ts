@@ -9,8 +9,8 @@ import { type FaultHook, noFault } from "../std/fault.ts";
 const FILE_BYTES = 64;
 
 /**
- * The ids of hosts in the lockspace (protocol.md §3). A host claims an id by creating `lock/.ids/<id>` with
- * link(2), which only one can do. Then it stores the id in `xml/<host>/lockid`, as the prototype does.
+ * The ids of hosts in the lockspace (on-disk-format.md). A host claims an id by creating `lock/.ids/<id>`
+ * with link(2), which only one can do. Then it stores the id in `xml/<host>/lockid`, as the prototype does.
  */
 export class HostIds {
   readonly #tree: Tree;

@@ -35,7 +35,7 @@ export interface LockDirectoryOptions {
 }
 
 /**
- * The files in /vms/lock (protocol.md §3). The lockspace and each lease are written in a directory of this
+ * The files in /vms/lock (on-disk-format.md). The lockspace and each lease are written in a directory of this
  * host, which is then renamed. rename(2) never replaces a directory that has files. So of several hosts one
  * succeeds, and nobody sees half a file.
  */

@@ -22,7 +22,7 @@ export interface Hostdef {
   readonly osv: string;
 }
 
-/** One resource, in MiB for memory and hugepages, in MHz for CPU (protocol.md §5). */
+/** One resource, in MiB for memory and hugepages, in MHz for CPU (accounting.md). */
 export interface Hostresource {
   readonly total: number;
   readonly used: number;

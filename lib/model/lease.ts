@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { SHARED_ROOT } from "./paths.ts";
 
-/** The name of sanlock's lockspace, which the prototype has chosen (protocol.md §3). */
+/** The name of sanlock's lockspace, which the prototype has chosen (on-disk-format.md). */
 export const LOCKSPACE = "__VIRTX__DISKS__";
 /** The directory of the lockspace and of the leases, below the shared storage. */
 export const LOCK_DIRECTORY = "lock";

@@ -28,7 +28,7 @@ function md5(text: string): string {
 }
 
 /**
- * The key of a managed disk's lease in the prototype's lockspace (protocol.md §3). For a file it is
+ * The key of a managed disk's lease in the prototype's lockspace (on-disk-format.md). For a file it is
  * {@link imageKey}; for a LUN it is the identifier in its name in /dev/disk/by-id. Undefined if the disk
  * cannot have a lease.
  */

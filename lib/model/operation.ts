@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /**
- * The operations that leave a record in a VM's metadata (protocol.md §4), by the name of their API operation.
+ * The operations that leave a record in a VM's metadata (domain-xml.md), by the name of their API operation.
  */
 export const RECORDED_OPERATIONS = ["VmBoot", "VmMigrate", "VmPause", "VmResume", "VmShutdown"] as const;
 export type RecordedOperation = (typeof RECORDED_OPERATIONS)[number];

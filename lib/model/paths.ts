@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-/** Where things are on the storage that the hosts share (protocol.md §3). */
+/** Where things are on the storage that the hosts share (on-disk-format.md). */
 
 /** The root of the shared storage. */
 export const SHARED_ROOT = "/vms";

@@ -68,7 +68,7 @@ export function nameProblem(name: string, maxLength: number): string | undefined
   return textProblem(name, maxLength);
 }
 
-/** The problem with a path, or undefined. It must be absolute and normalised (protocol.md §3). */
+/** The problem with a path, or undefined. It must be absolute and normalised (on-disk-format.md). */
 export function pathProblem(path: string): string | undefined {
   if (!path.startsWith("/")) return "must be an absolute path";
   const components = path.slice(1).split("/");

@@ -110,7 +110,7 @@ function validateDevice(issues: Issues, at: string, { device, bus }: Disk): void
   );
 }
 
-/** Checks that the path is in a place where disks may be (protocol.md §3). */
+/** Checks that the path is in a place where disks may be (on-disk-format.md). */
 function validatePlace(issues: Issues, field: string, path: string): boolean {
   if (isBelow(path, DEVICES_ROOT)) return true;
   return issues.check(

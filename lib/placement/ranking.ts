@@ -17,7 +17,7 @@ export interface Usage {
   readonly cpuTotal: number;
 }
 
-/** Memory counts when it is reserved or used by the host itself, and CPU when it is used (protocol.md §5). */
+/** Memory counts when it is reserved or used by the host itself, and CPU when it is used (accounting.md). */
 export function usageOf({ memory, hp, cpu }: Hostresources): Usage {
   return {
     memory: memory.total - memory.availablevms,

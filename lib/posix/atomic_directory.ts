@@ -21,7 +21,7 @@ export interface AtomicDirectoryOptions {
 
 /**
  * A directory on shared storage with small files that are replaced atomically. After a crash at any moment,
- * each has its old or its new content (protocol.md §3): the content is written to a temporary file in the
+ * each has its old or its new content (on-disk-format.md): the content is written to a temporary file in the
  * same directory, which is fsynced and renamed; then the directory is fsynced.
  *
  * The directory is created at the first write, and again if another host has just removed it because it was

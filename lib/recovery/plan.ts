@@ -47,8 +47,8 @@ const Plan = z.object({
 });
 
 /**
- * A recovery that is under way (protocol.md §3). It keeps what ran, because the recovery removes the leases
- * and records that tell it. So each step can be repeated.
+ * A recovery that is under way (on-disk-format.md). It keeps what ran, because the recovery removes the
+ * leases and records that tell it. So each step can be repeated.
  */
 export type RecoveryPlan = Readonly<Omit<z.output<typeof Plan>, "format">>;
 

@@ -96,8 +96,8 @@ const RecordSchema = z.looseObject({
 const FreezeSchema = z.object({ since: z.int(), until: z.int(), by: z.string(), reason: z.string() });
 
 /**
- * The records of high availability, in /vms/.virtxd/ha (protocol.md §3): one for each VM that has it, and the
- * freeze. Earlier versions do not touch that directory. A record is only read again if its generation has
+ * The records of high availability, in /vms/.virtxd/ha (on-disk-format.md): one for each VM that has it, and
+ * the freeze. Earlier versions do not touch that directory. A record is only read again if its generation has
  * changed, so looking at it writes nothing.
  *
  * Errors: those of {@link Generations}. A record that cannot be used is no error, but has a `flaw`.

@@ -58,7 +58,7 @@ export interface RegistryOptions {
 
 /**
  * The definitions of one host's VMs on shared storage, so that another host can take them over: the inactive
- * domain XML in /vms/xml/<host uuid>/<vm uuid>.xml (protocol.md §3). Each file is replaced atomically and
+ * domain XML in /vms/xml/<host uuid>/<vm uuid>.xml (on-disk-format.md). Each file is replaced atomically and
  * durably. Errors: VirtxError of kind `storage`.
  */
 export class Registry {
@@ -151,7 +151,7 @@ export class Registry {
   }
 
   /**
-   * Moves a definition to another host's directory, as the migration of a VM requires (protocol.md §3). If
+   * Moves a definition to another host's directory, as the migration of a VM requires (on-disk-format.md). If
    * that host already has one, that one is newer, and only this host's is removed. So there is always at
    * least one. Does nothing if it is missing.
    */
@@ -307,7 +307,7 @@ export class Registry {
   /**
    * Removes the remains of interrupted writes, at the start of the daemon. Returns their number. It also
    * creates the directory: hosts of the prototype rename the file of a VM that they migrate to this host into
-   * it (protocol.md §3).
+   * it (on-disk-format.md).
    */
   async sweep(): Promise<number> {
     return await onStorage("Cannot tidy the registry", async () => {

@@ -42,7 +42,7 @@ const Stored = z.looseObject({
   encrypted: z.unknown(),
 });
 
-/** The part of the access list that has the secrets (protocol.md §3). */
+/** The part of the access list that has the secrets (trust.md). */
 export type StoredSecrets = z.output<typeof Stored>;
 export type StoredSecret = z.output<typeof Item>;
 /** A host to which the values are encrypted. */

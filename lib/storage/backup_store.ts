@@ -21,7 +21,7 @@ import { PRIVATE_FILE } from "./workshop.ts";
 
 const MANIFEST = "backup.json", MANIFEST_MAX_BYTES = 1 << 20;
 
-/** protocol.md §3 describes it. */
+/** on-disk-format.md describes it. */
 const ManifestSchema = z.object({
   format: z.literal(1),
   /** Random. It tells this backup from another one with its name, and names its bitmaps in the VM's disks. */

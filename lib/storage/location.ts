@@ -4,7 +4,7 @@ import { isIscsi } from "../model/iscsi.ts";
 import { isOwn, OWN_DIRECTORY } from "../model/paths.ts";
 import { isVolume } from "../model/volume.ts";
 
-/** The format in which QEMU reads an image. The extension decides, never the content (protocol.md §3). */
+/** The format in which QEMU reads an image. The extension decides, never the content (on-disk-format.md). */
 export type ImageFormat = "qcow2" | "raw";
 
 const FORMATS: Readonly<Record<string, ImageFormat>> = { qcow2: "qcow2", raw: "raw", iso: "raw" };

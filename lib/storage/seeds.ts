@@ -11,7 +11,7 @@ const FILE = "seed.iso";
 /** The volume label by which cloud-init's NoCloud finds a seed. */
 const LABEL = "cidata";
 
-/** The cloud-init seeds, /vms/ds/ci/<vm uuid>/seed.iso (protocol.md §3). */
+/** The cloud-init seeds, /vms/ds/ci/<vm uuid>/seed.iso (on-disk-format.md). */
 export class Seeds {
   readonly #tree: Tree;
   readonly #fault: FaultHook;

@@ -112,7 +112,7 @@ export interface BackingFile {
 
 /**
  * The storage of disks: image files below /vms/ds, and volumes of LVM, which it creates, inspects and
- * deletes, and block devices, which it only inspects (protocol.md §3). A {@link DiskSource} has what is
+ * deletes, and block devices, which it only inspects (on-disk-format.md). A {@link DiskSource} has what is
  * special about each kind. Storage never follows a symbolic link below /vms/ds, never overwrites a file, and
  * never lets the content of an image decide how it is read.
  *

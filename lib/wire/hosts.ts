@@ -5,7 +5,7 @@ import { INT32_MAX, TOLD_TEXT_MAX } from "../model/limits.ts";
 import { enumeration, int16, int32, int64, text, timestamp, Uuid } from "./fields.ts";
 import * as z from "./zod.ts";
 
-/** Hosts as JSON, between hosts and for clients (protocol.md §1, "Shapes", and §5). */
+/** Hosts as JSON, between hosts and for clients (protocol.md §1, "Shapes", and accounting.md). */
 
 export const HostStateSchema = enumeration("HostState", "State of a host in the cluster", HostState);
 

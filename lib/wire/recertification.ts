@@ -2,7 +2,7 @@
 import { text, timestamp } from "./fields.ts";
 import * as z from "./zod.ts";
 
-/** What hosts and clients say while the cluster's authority is replaced by a new one. See protocol.md §7. */
+/** What hosts and clients say while the cluster's authority is replaced by a new one. See trust.md. */
 
 /** More than a few certificates have. */
 const AUTHORITIES_MAX = 65_536;

@@ -1,8 +1,8 @@
 #!/bin/sh
 # SPDX-License-Identifier: GPL-2.0-or-later
-# Makes a new Debian (see fresh_root.sh) the system of a real host: with a kernel, and with what the README says to install.
+# Makes a new Debian (see fresh_root.sh) the system of a real host: with a kernel, and with what the manual says to install.
 #
-#     real_root.sh 'apt-get install …' 'ssh-ed25519 …'      the README's line; the key that lets root in
+#     real_root.sh 'apt-get install …' 'ssh-ed25519 …'      the manual's line; the key that lets root in
 set -eu
 install=$1 key=$2
 export DEBIAN_FRONTEND=noninteractive

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /**
- * The first host has no virtxd. It does by sanlock's own client what the prototype does (protocol.md §3),
+ * The first host has no virtxd. It does by sanlock's own client what the prototype does (on-disk-format.md),
  * since the prototype's daemon needs a sanlock that Debian does not have yet.
  */
 import assert from "node:assert/strict";

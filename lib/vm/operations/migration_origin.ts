@@ -6,7 +6,7 @@ const ORIGIN = "from host ", AUTOSTART = ", started with its host";
 /**
  * The message in the record of a migration until it fails. The record moves with the VM. It tells the target
  * where the VM came from and whether to start it with the host, which libvirt forgets. This has to be in the
- * message: records have the fields of the prototype (protocol.md §4), which has no others for it.
+ * message: records have the fields of the prototype (domain-xml.md), which has no others for it.
  */
 export function originMessage(source: string, { autostart }: { readonly autostart: boolean }): string {
   return ORIGIN + source + (autostart ? AUTOSTART : "");

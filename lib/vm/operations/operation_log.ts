@@ -9,7 +9,7 @@ import type { Logger } from "../../diagnostics/log.ts";
 import type { Operation, RecordedOperation } from "../../model/operation.ts";
 
 /**
- * The log of each VM's last operations. It is kept in the VM's libvirt metadata (protocol.md §4), so it moves
+ * The log of each VM's last operations. It is kept in the VM's libvirt metadata (domain-xml.md), so it moves
  * with the VM. Writing it is best effort: a failure never fails the operation.
  */
 export class OperationLog {

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /**
  * A host of the prototype, as others see it. It broadcasts its own record and its VMs by Serf, uses the
- * newest record of each VM, and serves the operations that a migration needs (protocol.md §1–3). It was
+ * newest record of each VM, and serves the operations that a migration needs (protocol.md). It was
  * written from that page and does not use virtxd's code. It reads and moves VMs with virsh.
  *
  * Arguments: JSON of {@link PrototypeArguments}.

@@ -14,7 +14,9 @@ import { leaseKey } from "../../../lib/model/lease_key.ts";
 import type { Vmdef } from "../../../lib/model/vm.ts";
 import { fixture } from "../../support/fixtures.ts";
 
-/** A registry file as the prototype writes it (protocol.md §3, §4), with a lease for its disk. */
+/**
+ * A registry file as the prototype writes it (on-disk-format.md, domain-xml.md), with a lease for its disk.
+ */
 const KEY = leaseKey("/vms/ds/go1/os.qcow2") ?? "";
 const LUN = "/dev/disk/by-id/wwn-0x6001405aaaaaaaaaaaaaaaaaaaaaaaaa";
 const XML = fixture("domain_xml/prototype.xml").replaceAll("KEY", KEY);

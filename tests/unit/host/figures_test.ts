@@ -18,7 +18,7 @@ const VM: VmDemand = {
   mhzUsed: 500,
 };
 
-Deno.test("host figures follow protocol.md §5", () => {
+Deno.test("host figures follow accounting.md", () => {
   const off = { ...VM, residentMiB: 0, active: false, mhzUsed: 0 };
   const huge = { ...VM, residentMiB: 50, hugepages: true };
   const hugeOff = { ...off, hugepages: true, memoryMiB: 512 };
