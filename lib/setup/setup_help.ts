@@ -37,8 +37,8 @@ const SETUP_OPTIONS: readonly (readonly [string, string])[] = [
   ["--force", "Add what is missing to an existing /etc/virtxd/virtxd.toml."],
   [
     "--leases",
-    "Set up sanlock with a watchdog, so that no VM can run twice. A host that cannot end its VMs in time is reset. " +
-    "A host that joins a cluster with leases does this by itself.",
+    "Set up sanlock with a watchdog, so that no VM can run twice. A host that cannot end its VMs in time " +
+    "is reset. A host that joins a cluster with leases does this automatically.",
   ],
   ["--no-watchdog", "Like --leases, without a watchdog. Then a VM can run twice after sanlock was killed."],
   [
@@ -53,11 +53,11 @@ const HELP: Readonly<
 > = {
   init: [
     "virtxd init [options]",
-    "Begins a secure cluster with this host. First it checks everything, and says what to type if something is " +
-    "missing. Then it makes the cluster's keys, configures Serf and virtxd, and starts both. It can be repeated, " +
-    "and if it fails the host is as before.",
+    "Creates a secure cluster with this host. First it checks everything, and says what to type if " +
+    "something is missing. Then it makes the cluster's keys, configures Serf and virtxd, and starts " +
+    "both. It can be repeated, and if it fails the host is as before.",
     [
-      ["virtxd init", "Begin a cluster, and print the command for the next host."],
+      ["virtxd init", "Create a cluster, and print the command for the next host."],
       ["virtxd init --address 10.0.0.1", "On a host with several addresses."],
       ["virtxd init --restore cluster.backup", "On any other host, if the first one is lost."],
     ],
@@ -76,10 +76,10 @@ const HELP: Readonly<
   ],
   recover: [
     "virtxd recover [options]",
-    "Takes over the storage of a cluster whose hosts are all lost: a replica or a restored backup, mounted at /vms. " +
-    "It shows what it finds there, refuses while an old host lives, and asks you. Then it begins a cluster as " +
-    "virtxd init does, removes the old hosts, and defines their VMs on this host. It starts none of them before " +
-    "--start. Both steps can be repeated.",
+    "Disaster recovery: takes over the storage of a cluster whose hosts are all lost: a replica or a " +
+    "restored backup, mounted at /vms. It shows what it finds there, refuses while an old host lives, " +
+    "and asks you. Then it creates a cluster as virtxd init does, removes the old hosts, and defines " +
+    "their VMs on this host. It starts none of them before --start. Both steps can be repeated.",
     [
       ["virtxd recover --restore cluster.backup", "On the first new host. Let the others join afterwards."],
       ["virtxd recover --start", "When all hosts are there, and you have checked the VMs."],

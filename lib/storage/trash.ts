@@ -225,19 +225,19 @@ export class Trash {
    * @returns whether everything is settled; otherwise try again
    */
   async settle(vms: KnownVms): Promise<boolean> {
-    return await onStorage("Cannot settle the trash", async () => {
+    return await onStorage("Cannot recover the trash", async () => {
       let isSettled = true;
       for (const left of await this.#claims.left()) {
         const { id } = left;
         try {
           await this.#claims.takeUp(left, async (directory) => {
             const isOver = await this.#end(id, directory, vms);
-            this.#o.log.info("settled work on the trash that was cut off", { entry: id, finished: isOver });
+            this.#o.log.info("recovered work on the trash that was cut off", { entry: id, finished: isOver });
             return isOver;
           });
         } catch (error) {
           isSettled = false;
-          logFailure(this.#o.log, "warn", "cannot settle work on the trash that was cut off yet", error, {
+          logFailure(this.#o.log, "warn", "cannot recover work on the trash that was cut off yet", error, {
             entry: id,
           });
         }
@@ -268,7 +268,7 @@ export class Trash {
       if (!isTakeable || files.some(({ state }) => state === "foreign")) continue;
       if (!info.files.some((file, at) => file.pool === pool && files[at]?.state === "kept")) continue;
       if (removed && await enough()) break;
-      if (await this.#emptyExpired(id, info, "the trash makes room for a new disk")) removed = true;
+      if (await this.#emptyExpired(id, info, "the trash frees space for a new disk")) removed = true;
     }
     return removed;
   }

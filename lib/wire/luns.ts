@@ -10,7 +10,7 @@ export const WipeModeSchema = z.enum(WIPE_MODES).openapi({
     "zero makes all of them read as zeros",
 });
 
-export const WipeRateSchema = int32("The most MiB that are wiped in a second; 0: no limit");
+export const WipeRateSchema = int32("Wipe rate limit, MiB/s; 0: no limit");
 
 export const WipeOptionsSchema = z.strictObject({
   mode: WipeModeSchema,

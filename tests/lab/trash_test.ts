@@ -177,6 +177,6 @@ Deno.test("on a full pool what was deleted first gives way to a new disk", async
   assert.ok(oldest && later);
   await create();
   assert.deepEqual((await list()).map(({ id }) => id), [later.id]);
-  await daemon.says("the trash makes room for a new disk");
-  assert.match(daemon.process.output, new RegExp(`the trash makes room for a new disk.*${oldest.id}`));
+  await daemon.says("the trash frees space for a new disk");
+  assert.match(daemon.process.output, new RegExp(`the trash frees space for a new disk.*${oldest.id}`));
 });

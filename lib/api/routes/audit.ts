@@ -20,7 +20,7 @@ const AuditListQuery = z.strictObject({
     description: "Only entries about the VM, host or operation with this UUID",
   }),
   before: integer("Only entries with a lower number, for the next page", 1, Number.MAX_SAFE_INTEGER),
-  limit: integer(`The most to answer, ${LIMIT} by default`, 1, LIMIT_MAX),
+  limit: integer(`Maximum number of entries, ${LIMIT} by default`, 1, LIMIT_MAX),
   check: z.enum(["true", "false"]).optional().openapi({
     description: "Whether to check that no entry was changed or removed. Reads the whole log",
   }),

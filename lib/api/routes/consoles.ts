@@ -84,10 +84,9 @@ export function addConsoleOperations(
     tag: "VMs",
     summary: "Get what a VM has printed on its serial console",
     description:
-      `The last ${
-        SERIAL_LOG_BYTES / 1024
-      } KiB that its guests have printed on its present host, also if it is off. ` +
-      "Output is kept if virtxd has started the guest. The guest chooses the bytes, including control sequences.",
+      `The last ${SERIAL_LOG_BYTES / 1024} KiB that its guests have printed on its present host, even if ` +
+      "it is off. Output is kept if virtxd has started the guest. The guest chooses the bytes, including " +
+      "control sequences.",
     answers: { 200: { description: "The output, which may be empty", schema: Bytes, type: BYTES_TYPE } },
     at: "vm",
     failures: ["unavailable", "unreachable", "timeout"],

@@ -27,9 +27,9 @@ export function addDrainOperations(endpoints: Endpoints, { scheduler }: Scheduli
     path: PATH,
     tag: "Hosts",
     summary: "Put a host into maintenance, and move its VMs away",
-    description: "The host takes no VMs until HostResume. The drain goes on in the background, also over " +
-      "restarts of virtxd, and always ends; HostDrainGet follows it. A drain in progress gets the new " +
-      "options. The custom field virtx.drain of a VM may allow postcopy, restart or shutdown, or say " +
+    description: "The host takes no VMs until HostResume. The drain continues in the background, even " +
+      "across restarts of virtxd, and always ends; HostDrainGet follows it. A drain in progress gets the " +
+      "new options. The custom field virtx.drain of a VM may allow postcopy, restart or shutdown, or say " +
       "keep-running.",
     query: z.strictObject({
       dry_run: Switch.openapi({ description: "Only report what would happen to each VM" }),

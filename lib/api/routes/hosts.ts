@@ -17,8 +17,8 @@ import type { AccessUseCases } from "./tokens.ts";
 const HostRemoveQuery = z.strictObject({
   force: z.enum(["true", "false"]).optional().openapi({
     description:
-      "Remove the host even if VMs are registered there. The lists no longer show them, but their files" +
-      " stay. In a secured cluster also if the host is active: its certificate is revoked at once",
+      "Remove the host even if VMs are registered there. The lists no longer show them, but their files " +
+      "stay. In a secured cluster even if the host is active: its certificate is revoked at once",
   }),
   leaving: z.enum(["true", "false"]).optional().openapi({
     description:

@@ -86,8 +86,8 @@ export function addJoinOperations(
     tag: "Hosts",
     summary: "Replace the key that encrypts gossip",
     description:
-      "This happens by itself after a host was removed. All hosts have to be active, because one that is " +
-      "unreachable would not find the cluster again.",
+      "This happens automatically after a host was removed. All hosts have to be active, because one that " +
+      "is unreachable would not find the cluster again.",
     at,
     answers: { 204: { description: "All hosts use the new key, and have forgotten the old one" } },
     failures: ["unavailable", "timeout"],

@@ -38,7 +38,7 @@ export function addMappingOperations(endpoints: Endpoints, mappings: MappingUseC
     id: "HostMappingList",
     access: "operator",
     method: "get",
-    summary: "List the mappings of a host",
+    summary: "List a host's resource mappings",
     answers: { 200: { description: "Its mappings", schema: ListSchema } },
   }, async () => respondJson(200, { items: await (await mappings()).list() }));
 
@@ -47,7 +47,7 @@ export function addMappingOperations(endpoints: Endpoints, mappings: MappingUseC
     id: "HostMappingSet",
     access: "admin",
     method: "post",
-    summary: "Give a name to a device or a directory of a host",
+    summary: "Map a host device or directory for passthrough",
     description:
       "A VM with that name among its mappings gets it at each start, if it is still the same one. A device is " +
       "for one guest at a time. The host loses a PCI device meanwhile. Root in a guest is root in a directory.",
@@ -69,7 +69,7 @@ export function addMappingOperations(endpoints: Endpoints, mappings: MappingUseC
     id: "HostMappingDelete",
     access: "admin",
     method: "delete",
-    summary: "Delete a mapping of a host",
+    summary: "Delete a host's resource mapping",
     description: "Running guests keep what they have got.",
     query: z.strictObject({ name: FIELDS.name }),
     answers: { 204: { description: "No VM starts with it there any more" } },

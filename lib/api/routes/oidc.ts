@@ -89,7 +89,7 @@ export function addOidcOperations(
     tag: "Tokens",
     summary: "Remove the OpenID Connect identity provider",
     description: "Within 5 s no host accepts its tokens any more, and their event streams and consoles end.",
-    answers: { 204: { description: "There is no identity provider any more" } },
+    answers: { 204: { description: "The identity provider was removed" } },
     at: o.signer,
     catchUp,
     failures: ["unimplemented", "storage", "unavailable", "timeout"],

@@ -42,7 +42,7 @@ const OperationListQuery = z.strictObject({
   host: Uuid.optional().openapi({
     description: "Only operations of this host. By default those of all hosts",
   }),
-  limit: integer(`The most to answer, ${LIMIT} by default`, 1, LIMIT_MAX),
+  limit: integer(`Maximum number of entries, ${LIMIT} by default`, 1, LIMIT_MAX),
 });
 
 /** Operations that look up, list and cancel operations. */

@@ -32,7 +32,7 @@ const CONCURRENCY = 128;
 const ForgetQuery = z.strictObject({
   force: z.enum(["true", "false"]).optional().openapi({
     description:
-      "Also if it is not known of some hosts whether they use it. An LVM pool: leave its LUN as it is",
+      "Even if it is not known of some hosts whether they use it. An LVM pool: leave its LUN as it is",
   }),
 });
 
@@ -72,7 +72,7 @@ export function addPoolCheckOperations(endpoints: Endpoints, o: PoolChecking): v
     description:
       "Each host writes a small file, reads it back and locks it. Then it has to find the files and the locks " +
       "of the others. The files are removed afterwards.",
-    answers: { 200: { description: "The verdict of each host, also if it is bad", schema: PoolCheckSchema } },
+    answers: { 200: { description: "The verdict of each host, even if it is bad", schema: PoolCheckSchema } },
     failures: ["not_found"],
   }, async ({ uuid, exchange }) => {
     const { pool: { path } } = find(await collect(o, exchange), uuid, "check");
@@ -91,7 +91,7 @@ export function addPoolCheckOperations(endpoints: Endpoints, o: PoolChecking): v
       "directory from then on. No file of the pool is touched. An LVM pool must be empty, and becomes an " +
       "ordinary LUN.",
     query: ForgetQuery,
-    answers: { 204: { description: "It is no pool any more" } },
+    answers: { 204: { description: "The pool was removed" } },
     failures: ["not_found", "conflict", "storage"],
     dryRun: ({ uuid, query, exchange }) => forget(o, exchange, uuid, query.force === "true", DRY_RUN),
   }, async ({ uuid, query, exchange }) => {

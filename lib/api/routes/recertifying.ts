@@ -30,7 +30,8 @@ export interface RecertificationUseCases {
 
 const ReplaceQuery = z.strictObject({
   now: z.enum(["true", "false"]).optional().openapi({
-    description: "Do not give clients a week to learn the new CA. Those that have not log in again",
+    description:
+      "Do not give clients a week to fetch the new CA certificate. Those without it must log in again",
   }),
 });
 

@@ -23,7 +23,7 @@ export type SecretUseCases = Pick<SecretService, "list" | "set" | "delete" | "ad
 const NAME = /^[A-Za-z0-9][A-Za-z0-9._-]{0,63}$/;
 
 const DeleteQuery = z.strictObject({
-  force: z.enum(["true", "false"]).optional().openapi({ description: "Also if VMs need it" }),
+  force: z.enum(["true", "false"]).optional().openapi({ description: "Even if VMs need it" }),
 });
 
 /** Operations on the secrets of the cluster. None of them tells a value. */

@@ -18,7 +18,7 @@ export function addSessionOperations(
     method: "post",
     path: "/session",
     tag: "Tokens",
-    summary: "Begin a session of a browser",
+    summary: "Start a browser session",
     description:
       "The browser gets a cookie that stands for the token of this request. It counts only at this host, and " +
       "only for pages of this host. The session ends with the token, with virtxd, after 12 hours, and after " +

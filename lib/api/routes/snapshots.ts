@@ -126,7 +126,7 @@ export function addSnapshotOperations(
       summary: "Revert a VM to a snapshot",
       description:
         "The VM must be off. What it has written since its last snapshot is lost. Its definition and all " +
-        "snapshots stay. VmBoot can then go on from the snapshot's memory.",
+        "snapshots stay. VmBoot can then resume from the snapshot's memory state.",
       body: { schema: Named.openapi("SnapshotName"), example: { name: "before-upgrade" } },
       answers: { 204: { description: "Its disks are those of the snapshot" } },
       dryRun: async ({ uuid, body }) => (await disks.snapshots()).check.revert(uuid, body.name),
@@ -142,8 +142,8 @@ export function addSnapshotOperations(
       path: "/vms/{uuid}/snapshots",
       summary: "Delete a snapshot of a VM",
       description:
-        "The snapshot is gone at once. The operation then merges its files. That gives way to other operations " +
-        "on the VM, and goes on later by itself.",
+        "The snapshot is gone at once. The operation then merges its files. That yields to other " +
+        "operations on the VM, and resumes automatically.",
       query: Named,
       answers: { 204: { description: "It is deleted" } },
       dryRun: async ({ uuid, query }) => (await disks.snapshots()).check.delete(uuid, query.name),

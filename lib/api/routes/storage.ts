@@ -53,8 +53,9 @@ export function addStorageOperations(endpoints: Endpoints, o: PoolLookup): void 
     tag: "Storage",
     summary: "List the pools and the LUNs",
     description:
-      "Pools are the storage at /vms, and each file system that is mounted below /vms/ds. All hosts are asked, " +
-      "and answer from memory, also while the storage hangs. The answer names those that did not respond.",
+      "Pools are the storage at /vms, and each file system that is mounted below /vms/ds. All hosts are " +
+      "asked, and answer from memory, even while the storage hangs. The answer names those that did not " +
+      "respond.",
     query: StorageListQuery,
     at: ({ query: { host } }) => host,
     isFiltered: true,

@@ -25,7 +25,7 @@ const POLICY = {
   ),
   maxrestarts: int16("How often in a row a guest that crashes is restarted. Default 3", HA_NUMBER_MAX),
   maxhostlosses: int16(
-    "After so many hosts in a row have died under the VM, it goes to no further host. Default 2",
+    "Failover stops after this many consecutive hosts have died under the VM. Default 2",
     HA_NUMBER_MAX,
     1,
   ),

@@ -60,7 +60,7 @@ function paging<K extends string>(keys: readonly K[]) {
     sort: z.enum(sorts).optional().openapi({
       description: 'What to sort by, name by default; a leading "-": descending',
     }),
-    limit: integer("The most entries in the answer. By default all", 1, LIMIT_MAX),
+    limit: integer("Maximum number of entries. By default all", 1, LIMIT_MAX),
     cursor: z.string().optional().openapi({
       pattern: "^[A-Za-z0-9_-]+$",
       description: "The `next` of the previous page, with the same sort",
@@ -109,10 +109,10 @@ export const HostListQuery = z.strictObject({
   arch: filter("Architecture: x86_64 or aarch64"),
   vendor: filter("Vendor of the CPU"),
   model: filter("CPU model"),
-  nodes: integer("At least so many NUMA nodes", 0, INT16_MAX),
-  sockets: integer("At least so many sockets in each node", 0, INT16_MAX),
-  cores: integer("At least so many cores in each socket", 0, INT16_MAX),
-  threads: integer("At least so many threads of each core", 0, INT16_MAX),
+  nodes: integer("Minimum number of NUMA nodes", 0, INT16_MAX),
+  sockets: integer("Minimum number of sockets in each node", 0, INT16_MAX),
+  cores: integer("Minimum number of cores in each socket", 0, INT16_MAX),
+  threads: integer("Minimum number of threads of each core", 0, INT16_MAX),
   cstate: enumerated(HostState, "State in the cluster"),
   memoryavailable: integer("At least so much memory for further VMs, MiB", 0, INT32_MAX),
   hpavailable: integer("At least so much in hugepages for further VMs, MiB", 0, INT32_MAX),

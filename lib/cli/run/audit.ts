@@ -38,11 +38,11 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
       const { items, flaw } = await cluster.audit({ ...query, host: uuid });
       found.push(...items);
       if (flaw !== "") {
-        problems.push(`The audit trail of host ${sanitize(name)} was changed ${sanitize(flaw)}`);
+        problems.push(`The audit log of host ${sanitize(name)} was changed ${sanitize(flaw)}`);
       }
     } catch (error) {
       if (!isAway(error)) throw error; // a role that is too low, for example, is the same on all hosts
-      problems.push(`The audit trail of host ${sanitize(name)} is missing: ${sanitize(errorMessage(error))}`);
+      problems.push(`The audit log of host ${sanitize(name)} is missing: ${sanitize(errorMessage(error))}`);
     }
   });
   for (const problem of problems) context.err.line(problem);

@@ -18,7 +18,7 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
   if (!await confirm(context, question, isUnasked)) return ExitCode.refused;
   await using tracker = await Tracker.start(context, cluster, [name]);
   await tracker.request(
-    `Looking for signs of life of ${name}`,
+    `Checking for heartbeats of ${name}`,
     (signal) => confirmDead(cluster.server, uuid, signal),
   );
   if (!context.options.quiet) tracker.printError(`${sanitize(name)}: confirmed dead; its leases are free`);

@@ -20,7 +20,7 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
     if (!context.options.quiet) context.err.line("The trash is empty.");
     return ExitCode.ok;
   }
-  const question = `Delete for good what the trash has of ${nameList(vms)}?`;
+  const question = `Permanently delete ${nameList(vms)} from the trash?`;
   if (!await confirm(context, question, input.flag("yes"))) return ExitCode.refused;
   return await doEach({ context, input, cluster, vms }, async (vm, { tracker }) => {
     const force = input.flag("force");
