@@ -143,6 +143,7 @@ async function connect(
     version,
     signal,
     renews: true,
+    isCompat: input.flag("compat"),
     guard: prefixGuard(command, input, { err, signal }),
     onWarning: (text) => err.line(err.colours.paint(`${program}: ${sanitize(text)}`, "yellow")),
   });

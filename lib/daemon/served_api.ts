@@ -19,6 +19,7 @@ import type { HaUseCases } from "../ha/use_cases.ts";
 import type { Access } from "./access.ts";
 import type { Certificates } from "./certificates.ts";
 import type { OtherHosts } from "./cluster.ts";
+import { withDuplicateNames } from "./compat.ts";
 import type { LocalHost } from "./local_host.ts";
 import type { LogThreshold } from "./log.ts";
 import { readiness } from "./readiness.ts";
@@ -60,7 +61,7 @@ export async function serveApi(
   const isOpen = credentials === undefined && config.listen.length > 0;
   const api = createApp({
     audit: { trail, auditing },
-    vms: landing.guard(vms),
+    vms: landing.guard(config.compat === null ? vms : withDuplicateNames(vms)),
     scheduling: { scheduler, hostSettings: parts.hostSettings },
     hosts,
     operations,

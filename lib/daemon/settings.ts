@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { LOG_LEVELS } from "../diagnostics/log.ts";
+import { COMPAT_VERSION } from "../model/compat.ts";
 import { LEASE_MODES } from "../model/lease.ts";
 import {
   absolutePath,
@@ -220,6 +221,12 @@ export const SETTINGS = {
     type: integer(1, 100),
     default: 2,
     help: "How many VMs it may move each time.",
+  }),
+  compat: setting({
+    group: "operation",
+    type: optional(choice(COMPAT_VERSION)),
+    default: null,
+    help: "Behave like this version for old API clients: VMs may have duplicate names. Set it on all hosts.",
   }),
   shutdownTimeout: setting({
     group: "operation",

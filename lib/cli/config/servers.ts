@@ -8,6 +8,8 @@ import { readCredentials } from "./credentials.ts";
 import { configPath, configPathIfAny } from "./paths.ts";
 
 export interface ChoiceOptions {
+  /** --compat */
+  readonly isCompat?: boolean;
   /** --server. */
   readonly servers: string | undefined;
   /** --profile. */
@@ -71,7 +73,9 @@ export function trustOnlyGivenAuthorities(): void {
  * this order. Without any of them it is this host's own server. The credentials are those of the profile,
  * even if the servers are not.
  */
-export async function choose({ servers, profile, env }: ChoiceOptions): Promise<Choice> {
+export async function choose({ servers, profile, env, isCompat }: ChoiceOptions): Promise<Choice> {
+  // Any local user can listen at that port, so it is only tried on request.
+  const own = isCompat ? { ...OWN, endpoints: [...OWN.endpoints, "http://127.0.0.1:8080"] } : OWN;
   const variable = profile === undefined ? env("VIRTX_API_SERVER") || undefined : undefined;
   const [given, because] = servers === undefined ? [variable, "VIRTX_API_SERVER"] : [servers, "--server"];
   const named = profile ?? (env("VIRTX_PROFILE") || undefined);
@@ -79,7 +83,7 @@ export async function choose({ servers, profile, env }: ChoiceOptions): Promise<
   // The TOML library is only loaded if there is a file to read.
   if (path === undefined || !await exists(path)) {
     if (given !== undefined) return { endpoints: parseEndpoints(given), because };
-    if (named === undefined) return OWN;
+    if (named === undefined) return own;
   }
   const { profileOf, readProfiles } = await import("./profiles.ts");
   const config = configPath(env);
@@ -91,7 +95,7 @@ export async function choose({ servers, profile, env }: ChoiceOptions): Promise<
   if (given !== undefined) {
     return { endpoints: parseEndpoints(given, scheme), because, credentials, profile: owner };
   }
-  if (name === undefined) return OWN;
+  if (name === undefined) return own;
   return {
     endpoints: profileOf(profiles, name, config).servers.flatMap((server) => parseEndpoints(server, scheme)),
     because: `profile ${name}`,

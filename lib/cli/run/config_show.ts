@@ -11,7 +11,12 @@ import { type DetailSection, renderDetails } from "../output/details.ts";
 export async function run({ env, printer, out }: Context, input: Input): Promise<ExitCode> {
   const path = configPath(env);
   const config = await readProfiles(path);
-  const choice = await choose({ servers: input.string("server"), profile: input.string("profile"), env });
+  const choice = await choose({
+    isCompat: input.flag("compat"),
+    servers: input.string("server"),
+    profile: input.string("profile"),
+    env,
+  });
   const record = {
     file: path,
     default: config.default ?? null,
