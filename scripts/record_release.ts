@@ -8,8 +8,10 @@
  */
 import { DaemonProcess, daemonStorage } from "../tests/support/daemon_process.ts";
 import { recordCommandLines } from "../tests/support/releases/command_lines.ts";
-import { RECORDINGS } from "../tests/support/releases/recordings.ts";
+import { FIRST_RELEASE, RECORDINGS } from "../tests/support/releases/recordings.ts";
+import { recordSession } from "../tests/support/releases/session.ts";
 import { recordSettings } from "../tests/support/releases/settings.ts";
+import { recordState } from "../tests/support/releases/stored_state.ts";
 import { buildIn, checkOut } from "./checkout.ts";
 import { exists } from "./files.ts";
 import { ROOT } from "./paths.ts";
@@ -43,6 +45,10 @@ async function record(version: string, commit: string, built: string | undefined
   );
   await write("commands.json", await recordCommandLines(source.directory, executable));
   await write("settings.json", await recordSettings(source.directory));
+  if (version !== FIRST_RELEASE) {
+    await write("state.json", await recordState(executable, `${directory}/state.tar.gz`));
+  }
+  await write("session.json", await recordSession(version, executable));
 }
 
 const [version, commit, executable] = Deno.args;

@@ -14,6 +14,7 @@ import { fixture } from "../support/fixtures.ts";
 import { brokenLines, type CommandLines } from "../support/releases/command_lines.ts";
 import { FIRST_RELEASE, recordings } from "../support/releases/recordings.ts";
 import type { RecordedSetting } from "../support/releases/settings.ts";
+import { lostValues, shapeOf } from "../support/releases/shape.ts";
 import { TempDir } from "../support/temp_dir.ts";
 
 for (const [release, lines] of recordings<CommandLines>("commands.json")) {
@@ -39,7 +40,7 @@ for (const [release, lines] of recordings<CommandLines>("commands.json")) {
   Deno.test(`a lost command, flag, letter, choice or repetition of ${release} is noticed`, () => {
     const after = (change: (command: Command) => Command[]) => {
       const nouns = CATALOGUE.nouns.map((noun) => ({ ...noun, commands: noun.commands.flatMap(change) }));
-      return brokenLines(lines, { ...CATALOGUE, nouns });
+      return brokenLines(lines, { ...CATALOGUE, nouns, all: CATALOGUE.all.flatMap(change) });
     };
     const withFlags = (but: Partial<Flag>) =>
       after((command) => [{ ...command, flags: (command.flags ?? []).map((flag) => ({ ...flag, ...but })) }]);
@@ -74,3 +75,22 @@ for (const [release, settings] of recordings<readonly RecordedSetting[]>("settin
     }
   });
 }
+
+Deno.test("outputs may gain fields, last columns and labels, but lose or change none", () => {
+  const metric = (labels: string) => `# HELP up Text\n# TYPE up gauge\nup{${labels}} 1\n`;
+  const cases: readonly (readonly [string, string, ...string[]])[] = [
+    ['{"a":1,"b":null}', '{"a":2,"b":"x","c":3}'],
+    ['[{"a":1}]', '[{"a":"1"}]', "$[].a: number"],
+    ['{"a":null}', "{}", "$.a"],
+    ['{"state":"off"}', '{"state":"stopped"}', "$.state = off"],
+    ["NAME  STATE\n", "NAME  STATE  HOST\n"],
+    ["NAME  STATE\n", "NAME  HOST  STATE\n", "column 2: STATE"],
+    [metric('a="1",b="2"'), metric('a="3",c="2"'), "up{b}"],
+    ["Nothing changes.", "No changes."],
+  ];
+  for (const [old, now, ...lost] of cases) {
+    assert.deepEqual(shapeOf(old).filter((fact) => !shapeOf(now).includes(fact)), lost);
+  }
+  assert.deepEqual(lostValues([{ a: 1 }], [{ a: 1, b: 2 }]), []);
+  assert.deepEqual(lostValues([{ a: 1 }], [{ a: 2 }]), ["$.0.a is 2 instead of 1"]);
+});

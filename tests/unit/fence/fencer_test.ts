@@ -23,6 +23,8 @@ interface Host {
 
 /** Hosts that renew leases, each with a Fencer. All reach all devices, also without the network. */
 class Site implements Disposable {
+  /** Of the host that was started last. */
+  metrics: Metrics | undefined;
   readonly time = new VirtualTime();
   readonly hosts: readonly Host[];
   /** "a cuts b" and "a starts b". */
@@ -124,7 +126,7 @@ class Site implements Disposable {
         now: () => this.time.now(),
         after: (ms, task) => this.#after(ms, task),
       },
-      metrics: new Metrics(),
+      metrics: this.metrics = new Metrics(),
       log: silentLogger,
     });
   }
@@ -164,6 +166,7 @@ const HUNG = { hasStorage: false, hasNetwork: false };
 Deno.test("a host that is found off is dead after one missed renewal, and stays off", async () => {
   using site = await after(10_000, { isOn: false }, new Site("abc", true));
   assert.deepEqual([site.host("b").lease.proof, site.switched], ["fence", []]);
+  assert.match(site.metrics?.text() ?? "", /^virtxd_fence_attempts_total\{result="found_off"\} /m);
 });
 
 Deno.test("a host that hangs loses its power when sanlock calls it failing, by one host", async () => {

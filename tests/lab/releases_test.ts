@@ -1,0 +1,118 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+/** Scripts and data of earlier releases still work. If this fails, fix the product: recordings never change. */
+import assert from "node:assert/strict";
+import { HostProcess } from "../../scripts/lab/host_process.ts";
+import { until } from "../../scripts/lab/until.ts";
+import { FIRST_RELEASE, RECORDINGS, recordings } from "../support/releases/recordings.ts";
+import { type Exchange, replay, SESSION_FLAGS } from "../support/releases/session.ts";
+import { lostValues } from "../support/releases/shape.ts";
+import { openState, type StoredState } from "../support/releases/stored_state.ts";
+import { CliHost } from "./support/cli_host.ts";
+import { LabCluster } from "./support/lab_cluster.ts";
+import { untilJoined } from "./support/leased_lab.ts";
+import { TestLab } from "./support/test_lab.ts";
+
+/** What follows from the daemon's start, or from the time and inode of an unpacked file. */
+const NOT_STORED = /\.(since|added) is "|\.files\.0\.state is "foreign"/;
+
+/** The listener settings of the first release, on a host without certificates. */
+async function listensAsBefore(desk: CliHost): Promise<void> {
+  await desk.cluster.killDaemon(1);
+  await desk.must("mkdir -p /run/virtxd/alone/ds");
+  const cases = [["--listen 127.0.0.1:8080", true], ["--socket none", true], [
+    "--compat 0.1",
+    false,
+  ]] as const;
+  for (const [flags, isOpen] of cases) {
+    const argv = `virtxd --serf-rpc none --libvirt-uri test:///default ${flags}`.split(" ");
+    const env = { VIRTX_TEST_ROOT: "/run/virtxd/alone" };
+    await using daemon = await HostProcess.spawn(desk.host, argv, { log: flags.replace(/\W/g, ""), env });
+    await until(`virtxd ${flags} to start`, () => daemon.output.includes('"ready"') || undefined, 60_000);
+    assert.equal((await desk.sh("curl -fs 127.0.0.1:8080/vms")).code === 0, isOpen, flags);
+    await desk.must("virtx vm list --compat 0.1");
+    assert.equal(daemon.output.includes("every local user controls all VMs"), isOpen, flags);
+  }
+}
+
+for (const [release, session] of recordings<readonly Exchange[]>("session.json")) {
+  Deno.test(`a script for ${release} gets its exit codes, JSON, columns and metrics`, async () => {
+    const isFirst = release === FIRST_RELEASE;
+    await using lab = await TestLab.up({ hosts: 2, sanlock: !isFirst });
+    const args = [...SESSION_FLAGS, ...isFirst ? ["--compat", "0.1"] : []];
+    await using cluster = await LabCluster.start(lab, { args });
+    if (!isFirst) await untilJoined(cluster);
+    const desk = await CliHost.set(cluster);
+    assert.deepEqual(await replay(desk, session, isFirst ? "export VIRTX_COMPAT=0.1; " : ""), []);
+    if (isFirst) await listensAsBefore(desk);
+  });
+}
+
+for (const [release, state] of recordings<StoredState>("state.json")) {
+  Deno.test(`what ${release} has stored opens whole`, async (t) => {
+    await using held = new AsyncDisposableStack();
+    const must = await openState(held, state, `${RECORDINGS}/${release}/state.tar.gz`);
+
+    await t.step("definitions and records read as they did", async () => {
+      for (const [line, old] of Object.entries(state.listings)) {
+        let lost: readonly string[] = [];
+        await until(
+          line,
+          async () => {
+            lost = lostValues(old, JSON.parse(await must(line))).filter((one) => !NOT_STORED.test(one));
+            return lost.length === 0 || undefined;
+          },
+          30_000,
+          1_000,
+        ).catch((cause) => assert.fail(`${cause}\n${lost.join("\n")}`));
+      }
+      await must("virtx audit --check");
+    });
+
+    await t.step("tokens keep their scope, and a revoked one stays revoked", async () => {
+      // The VMs are off, so a pause that is permitted gets 422.
+      const cases = [["admin", "saved", 422], ["blue", "layered", 422], ["blue", "saved", 403], [
+        "revoked",
+        "saved",
+        401,
+      ]];
+      for (const [token, vm, status] of cases) {
+        const url = `https://127.0.0.1:8080/vms/$(virtx vm get ${vm} -o template={uuid})/runstate/pause`;
+        const answer = await must(`curl -sSk -X POST --oauth2-bearer $(cat ${token}.token) ${url}`);
+        assert.equal(JSON.parse(answer).status, status, answer);
+      }
+    });
+
+    await t.step("snapshots merge and revert", async () => {
+      await must("virtx snapshot delete layered one --yes");
+      await must("has layered 0 1 && has layered 1 2 && has layered 2 3");
+      await must("virtx snapshot revert layered two --yes");
+      await must("has layered 0 1 && has layered 1 2 && has layered 2 0");
+    });
+
+    await t.step("the backup chain restores and continues", async () => {
+      await must("virtx backup restore saved --name old && has old 0 4 && has old 1 5");
+      await must(
+        "put saved 2 7 && virtx vm start saved && virtx vm backup saved && virtx vm kill saved --yes",
+      );
+      assert.equal((await must("virtx backup list saved")).match(/incremental/g)?.length, 2);
+      await must("virtx backup restore saved --name new && has new 0 4 && has new 1 5 && has new 2 7");
+    });
+
+    await t.step("the trash restores", async () => {
+      await must("virtx trash restore deleted && has deleted 0 6");
+    });
+
+    await t.step("a secret is decrypted", async () => {
+      await must("virtx vm start seeded && grep -q recorded-secret /vms/ds/ci/*/seed.iso");
+      await must("virtx vm kill seeded --yes");
+    });
+
+    await t.step("a VM with HA is restarted after a crash", async () => {
+      await must("has guarded 0 6 && virtx vm start guarded");
+      const pid = async () => (await must("cat /run/libvirt/qemu/*-*.pid || true")).trim();
+      const first = await pid();
+      await must(`kill -KILL ${first}`);
+      await until("the restart", async () => !["", first].includes(await pid()) || undefined, 120_000, 500);
+    });
+  });
+}

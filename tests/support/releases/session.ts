@@ -1,0 +1,67 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import { setTimeout as sleep } from "node:timers/promises";
+import { CliHost } from "../../lab/support/cli_host.ts";
+import { LabCluster } from "../../lab/support/lab_cluster.ts";
+import { untilJoined } from "../../lab/support/leased_lab.ts";
+import { TestLab } from "../../lab/support/test_lab.ts";
+import { FIRST_RELEASE } from "./recordings.ts";
+import { COMMON_LINES, FIRST_LINES, LATER_LINES } from "./session_lines.ts";
+import { shapeOf } from "./shape.ts";
+
+/** A shell line, with the exit code and the shape of the output that a release gave. */
+export interface Exchange {
+  readonly line: string;
+  readonly code: number;
+  readonly shape: readonly string[];
+}
+
+/** Daemon flags for a session, so that statistics arrive soon. */
+export const SESSION_FLAGS: readonly string[] = ["--sample-interval", "1s"];
+
+/** Lines that only read. Their output can lag behind a change, by gossip or sampling. */
+const READS =
+  /^virtx (\w+ ){0,2}(list|get|log|top|status|verify|inventory|explain|plan|audit|disks|check)\b|--dry-run|\/metrics$/;
+const LAG_MS = 30_000;
+
+/** Runs the session with the executable of a release, on a new lab. */
+export async function recordSession(release: string, executable: string): Promise<Exchange[]> {
+  const isFirst = release === FIRST_RELEASE;
+  await using lab = await TestLab.up({ hosts: 2, certified: !isFirst, sanlock: !isFirst });
+  await using cluster = await LabCluster.start(lab, { executable, args: SESSION_FLAGS });
+  if (!isFirst) await untilJoined(cluster);
+  const desk = await CliHost.set(cluster);
+  const session: Exchange[] = [];
+  for (const line of [...COMMON_LINES, ...isFirst ? FIRST_LINES : LATER_LINES]) {
+    await cluster.agreed();
+    // Record the settled output, which a replay can wait for.
+    if (READS.test(line) && !READS.test(session.at(-1)?.line ?? "")) await sleep(2_500);
+    const { code, stdout } = await desk.sh(line);
+    const facts = shapeOf(stdout);
+    const isImplied = (fact: string) => facts.some((other) => other.startsWith(`${fact}: `));
+    session.push({ line, code, shape: facts.filter((fact) => !isImplied(fact)) });
+  }
+  return session;
+}
+
+/**
+ * Runs a recorded session again, and returns what a program would miss.
+ * @param prelude shell commands before each line
+ */
+export async function replay(desk: CliHost, session: readonly Exchange[], prelude = ""): Promise<string[]> {
+  const breaks: string[] = [];
+  for (const { line, code, shape } of session) {
+    await desk.cluster.agreed();
+    const deadline = performance.now() + (READS.test(line) && breaks.length === 0 ? LAG_MS : 0);
+    for (;; await sleep(500)) {
+      const now = await desk.sh(prelude + line);
+      const facts = new Set(shapeOf(now.stdout));
+      const problems = now.code === code
+        ? shape.filter((fact) => !facts.has(fact)).map((fact) => `lacks ${fact}`)
+        : [`exits with ${now.code} instead of ${code}: ${now.stderr}${now.stdout}`];
+      if (problems.length > 0 && performance.now() < deadline) continue;
+      breaks.push(...problems.map((problem) => `${line}: ${problem}`));
+      break;
+    }
+  }
+  return breaks;
+}

@@ -1,0 +1,145 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+/** The shell lines that are recorded of a release, on the first of two hosts. Add lines for new commands. */
+
+const SMALL = "--memory 64MiB --cpu-model maximum";
+const CURL = "curl -s --unix-socket /run/virtxd/virtxd.sock";
+const LAST_OPERATION = "$(virtx operation list --limit 1 -o name)";
+
+/** Creates a VM named "api" by REST. Prints its UUID, or the problem. */
+function post(disk: string): string {
+  const vmdef = {
+    name: "api",
+    cpudef: { model: "maximum", nodes: 1, sockets: 1, cores: 1, threads: 1 },
+    memory: { total: 64 },
+    osdisk: { path: `/vms/ds/${disk}.qcow2`, man: 1, prov: 1, size: 1 },
+  };
+  return `${CURL} --fail-with-body localhost/vms --json '${JSON.stringify({ vmdef })}'`;
+}
+
+/** Commands that every release has. */
+export const COMMON_LINES: readonly string[] = `
+virtx version -o json
+virtx host list -o json
+virtx host list
+virtx host list -o wide
+virtx vm create --name web1 --host virt1 ${SMALL} --disk size=1MiB --disk size=2MiB --net bridge=br0 --custom team=blue -o json
+virtx vm create --name web2 ${SMALL} --disk size=1MiB --dry-run -o json
+virtx vm export web1 --format json
+virtx vm update web1 --memory 96MiB -o json
+virtx vm start web1 -o json
+virtx vm wait web1 --for running -o json
+virtx vm list -o json
+virtx vm list -o wide
+virtx vm get web1 -o json
+virtx vm get web1 --runstate -o wide
+virtx host get virt1 -o json
+virtx host top --once --interval 1s -o json
+virtx vm update web1 --custom team=red
+virtx vm delete web1 --yes
+virtx vm pause web1 -o json
+virtx vm resume web1 -o json
+virtx vm wait web1 --for paused --timeout 1s
+virtx vm stop web --force --force
+virtx vm kill web1 --yes -o json
+virtx vm migrate web1 --dry-run -o json || test $? = 1
+virtx vm migrate web1 --host virt2 -o json
+virtx vm log web1 -o json
+virtx vm log web1
+virtx operation list -o json
+virtx operation list
+virtx operation get ${LAST_OPERATION} -o json
+virtx operation wait ${LAST_OPERATION} -o json
+virtx cluster status -o json
+virtx cluster verify -o json
+virtx config set lab virt1 && virtx config show -o json > shown && virtx config remove lab
+cat shown
+virtx vm get nothing
+virtx vm list --no-such-flag
+virtx vm list --server unix:/run/virtxd/none.sock
+virtx vm list --profile nothing
+virtxd --check-config --log-level loud
+VIRTXD_LOG_LEVEL=loud virtxd --check-config
+${post("api")}
+${post("api")}
+${post("other")}
+virtx vm create --name api ${SMALL} --disk path=/vms/ds/third.qcow2,size=1MiB -o json
+virtx vm delete web1 --storage --yes -o json
+`.trim().split("\n");
+
+/** Values that only the first release has. */
+export const FIRST_LINES: readonly string[] = `
+virtx vm create --name placed ${SMALL} --disk size=1MiB -q && virtx vm get placed -o 'template={host}' | grep -x virt1
+virtx operation list --vm placed | grep -w VmCreate
+virtx vm delete --selector runstate=poweroff --storage --yes -o json
+`.trim().split("\n");
+
+/** Commands since 0.2.0. */
+export const LATER_LINES: readonly string[] = `
+virtx vm create --name db1 --host virt1 ${SMALL} --disk size=1MiB --net bridge=br0 -o json
+virtx snapshot create db1 first --description text -o json
+virtx snapshot list db1 -o json
+virtx snapshot list db1
+virtx snapshot revert db1 first --yes -o json
+virtx snapshot delete db1 first --yes -o json
+virtx vm backup db1 -o json
+virtx backup list -o json
+virtx backup list
+virtx backup restore db1 --name restored --host virt1 -o json
+virtx vm clone db1 copy -o json
+virtx vm move-disk copy disk0.qcow2 /vms/ds/moved.qcow2 -o json
+virtx vm sparsify copy -o json
+virtx vm export-ova copy /vms/ds/copy.ova -o json
+virtx vm import-ova /vms/ds/copy.ova --name imported --host virt1 --net bridge=br0 -o json
+virtx vm template copy base -o json
+virtx vm create --name linked --image base --host virt1 ${SMALL} -o json
+virtx image list -o json
+virtx image list
+virtx image dependents base -o json
+virtx vm disks -o json
+virtx vm modernize db1 --dry-run -o json
+virtx trash list -o json
+virtx trash list
+virtx trash restore web1 -o json
+virtx trash empty --all --yes -o json
+virtx preset set small --memory 64MiB
+virtx preset list -o json
+virtx token create ci --role operator --custom team=blue --max-vms 3 -o json
+virtx token list -o json
+virtx token list
+virtx token revoke ci -o json
+echo twelve-letters | virtx secret set san --portal 127.0.0.1 --user virtx -o json
+virtx secret list -o json
+virtx host invite -o json
+virtx host set virt1 --tags ssd --failure-domain rack1 -o json
+mkdir -p /srv/media && virtx host mapping set virt1 media directory /srv/media -o json
+virtx host mapping list -o json
+virtx host fence list -o json
+virtx host fence test virt2 -o json
+virtx oidc show -o json
+virtx storage list -o json
+virtx storage list
+virtx storage get /vms -o json
+virtx vm start db1 --no-wait -q | xargs virtx operation wait -o json
+virtx ha enable db1 --accept-no-watchdog --priority 10 -o json
+virtx ha freeze --for 30m --reason test -o json
+virtx ha status -o json
+virtx lease list -o json
+virtx ha thaw -o json
+virtx vm inventory
+virtx vm top --once -o json
+virtx placement explain db1 -o json
+virtx plan --lose virt2 -o json
+virtx cluster rebalance -o json
+virtx storage check -o json
+virtx host drain virt1 --dry-run -o json
+virtx audit --vm db1 -o json
+virtx simulate --example > faults.yaml && virtx simulate faults.yaml -o json
+${CURL} localhost/metrics
+virtx ha disable db1 -o json
+virtx vm reset db1 --yes -o json
+virtx vm migrate db1 --host virt2 -o json
+virtx vm get db1 --migration -o json
+virtx vm stop db1 --force --force -o json
+virtx backup delete db1 --all --yes -o json
+virtx vm delete --selector state=poweroff --storage --now --yes -o json
+`.trim().split("\n");
