@@ -13,9 +13,13 @@ import type { Vmdef } from "../../lib/model/vm.ts";
 import { imagesOf } from "../../scripts/lab/images.ts";
 import { until } from "../../scripts/lab/until.ts";
 import { CliHost } from "../lab/support/cli_host.ts";
-import type { LabCluster } from "../lab/support/lab_cluster.ts";
+import { LabCluster } from "../lab/support/lab_cluster.ts";
 import type { LabDaemonOptions } from "../lab/support/lab_daemon.ts";
+import { untilJoined } from "../lab/support/leased_lab.ts";
 import { MigrationCluster, Traveller } from "../lab/support/migration_cluster.ts";
+import { TestLab } from "../lab/support/test_lab.ts";
+import { recordings } from "../support/releases/recordings.ts";
+import { PATTERNS } from "../support/releases/stored_state.ts";
 import { disk, SMALL_VMDEF } from "../support/vmdef_examples.ts";
 import { versionBefore } from "./support/version_before.ts";
 
@@ -37,7 +41,7 @@ async function isWell(cluster: LabCluster): Promise<void> {
   for (const n of cluster.numbers) {
     let said: unknown;
     await until(`host ${n} to be well`, async () => {
-      said = await (await fetch(`${cluster.daemon(n).url}/readyz`)).json();
+      said = await (await cluster.daemon(n).fetch("/readyz")).json();
       return isDeepStrictEqual(said, WELL) || undefined;
     }, SETTLE_MS).catch((cause) => assert.fail(`${cause}: ${JSON.stringify(said)}`));
   }
@@ -217,5 +221,72 @@ Deno.test("a cluster is upgraded host by host while a VM runs, and taken back", 
     }
     await cluster.settled(SETTLE_MS);
     assert.equal(await imagesOf(cluster.host(1)), "");
+  });
+});
+
+Deno.test("the last release shares a secured cluster, and reads what this version writes", async (t) => {
+  const last = recordings<{ commit: string }>("release.json").at(-1)?.[1];
+  assert.ok(last);
+  const before = { executable: await versionBefore(last.commit) };
+  await using lab = await TestLab.up({ hosts: 2, sanlock: true });
+  await using cluster = await LabCluster.start(lab, before);
+  await untilJoined(cluster);
+  const web = await Traveller.idle(cluster, "web");
+  await web.start();
+  await cluster.startDaemon(1);
+  await cluster.complete();
+  const [one, two] = [await CliHost.set(cluster, 1), await CliHost.set(cluster, 2)];
+  const run = async (desk: CliHost, ...lines: string[]) => {
+    for (const line of lines) {
+      await desk.must(PATTERNS + line);
+      await cluster.agreed();
+    }
+  };
+  const create = "virtx vm create --memory 64MiB --disk size=1MiB --name";
+
+  await t.step("a running VM migrates both ways", async () => {
+    for (const to of [2, 1]) {
+      await arrives(web, to, to);
+      await web.restsOn(to, Runstate.running, SETTLE_MS);
+    }
+  });
+
+  await t.step("either client manages VMs of the other version", async () => {
+    for (const [desk, host] of [[one, "virt2"], [two, "virt1"]] as const) {
+      await run(
+        desk,
+        `${create} on-${host} --host ${host}`,
+        `virtx vm update on-${host} --memory 96MiB`,
+        `virtx vm start on-${host}`,
+        `virtx vm migrate on-${host} --host ${desk.host.name}`,
+        `virtx vm kill on-${host} --yes`,
+        `virtx vm delete on-${host} --storage --now --yes`,
+      );
+    }
+    await isWell(cluster);
+  });
+
+  await t.step("after a downgrade, snapshots, backups, trash, HA and tokens still work", async () => {
+    await run(
+      one,
+      `${create} kept --host virt1 --custom team=blue && put kept 0 1`,
+      "virtx snapshot create kept one && put kept 0 2 && virtx vm backup kept",
+      "virtx ha enable kept --class home --accept-no-watchdog",
+      `${create} gone --host virt1 && put gone 0 3 && virtx vm delete gone --storage --yes`,
+      "virtx token create blue --role operator --custom team=blue --max-vms 3 -q > token",
+    );
+    await cluster.startDaemon(1, before);
+    await cluster.complete();
+    await isWell(cluster);
+    await run(
+      one,
+      "virtx operation list --vm kept | grep completed",
+      "virtx ha status | grep kept",
+      "curl -fsSk --oauth2-bearer $(cat token) https://127.0.0.1:8080/vms | grep kept",
+      "virtx backup restore kept --name copy --host virt1 && has copy 0 2",
+      "virtx snapshot revert kept one --yes && has kept 0 1",
+      "virtx trash restore gone && has gone 0 3",
+    );
+    await web.powerOff();
   });
 });

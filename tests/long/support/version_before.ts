@@ -12,12 +12,13 @@ const CACHE = `${ROOT}/.lab/cache`;
 /**
  * The executable of the version before, built from the history of this checkout; it is kept for the next
  * time.
+ * @param commit of another release
  * @throws as checkOut
  */
-export async function versionBefore(): Promise<string> {
-  const executable = `${CACHE}/virtxd-${COMMIT}`;
+export async function versionBefore(commit: string = COMMIT): Promise<string> {
+  const executable = `${CACHE}/virtxd-${commit}`;
   if (await Deno.stat(executable).then(() => true, () => false)) return executable;
-  await using source = await checkOut(COMMIT);
+  await using source = await checkOut(commit);
   const built = await buildIn(source.directory);
   await Deno.mkdir(CACHE, { recursive: true });
   await Deno.copyFile(built, `${executable}.new`);
