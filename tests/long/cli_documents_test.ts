@@ -49,6 +49,7 @@ for (const format of DOCUMENT_FORMATS) {
     await one.exec(bash(PREPARATION), { timeoutMs: PATIENCE_MS });
     await eventually("virtx vm guest set-time web1");
     await play(LAB_CASES);
+    for (const host of [one, two]) await eventually("umount /vms/ds/fast", host);
     await two.crash();
     await eventually("virtx host list --state failed -o name | grep virt2");
     await play(LOST_HOST_CASES);

@@ -15,7 +15,7 @@ function cases(text: string): readonly { readonly line: string; readonly checks:
 
 const SMALL = "--memory 64MiB --disk size=1MiB";
 
-/** In this order on libvirt's test driver. $operation and $backup are the latest that a command has printed. */
+/** In this order on libvirt's test driver. $operation and $backup are the last ones printed. */
 export const DRIVER_CASES = cases(`
 vm create --name web ${SMALL} --dry-run => name=web memory
 vm create --name web ${SMALL} => 0.uuid 0.started=false
@@ -163,7 +163,6 @@ host mapping list => 0.name=data
 host mapping delete virt1 data => 0.name=data
 storage add fast => 0.verdict=ok
 storage check fast => 0.verdict=ok
-storage forget fast => 0.uuid
 storage allow $lun iscsi://$portal => length=2
 storage assign $lun virt1 => 0.host=virt1
 storage fence $lun off => 0.fence=false
@@ -172,23 +171,23 @@ storage iscsi discover $portal => 0.path
 host drain virt2 --dry-run => 0.name=old
 host drain virt2 => 0.name=old
 host resume virt2 => length
-ha evict virt2 --yes => length=0
 host invite => token
 cluster backup cluster.backup <<< a-long-passphrase => 0.name=cluster.backup
 cluster rekey => 0.state=completed
 `);
 
-/** After those, when virt2 has crashed. */
+/** After those, when the pool is unmounted and virt2 has crashed. */
 export const LOST_HOST_CASES = cases(`
 host confirm-dead virt2 --yes => 0.uuid
 host remove virt2 --force --yes => 0.result=removed
+storage forget fast => 0.uuid
 login virt1 --fingerprint $(cat fingerprint) < token => 0.role=admin
 cluster recertify => 0.fingerprint
 `);
 
 /**
  * Parses the output as exactly one document, checks it, and returns it.
- * @param checks `0.uuid` must have a value, and `0.name=web` this one. `exit=5` is the exit code, by default 0
+ * @param checks `0.uuid` must have a value, and `0.name=web` this one. `exit=5` expects a failure
  */
 export function checkDocument(
   { code, stdout, stderr }: { readonly code: number; readonly stdout: string; readonly stderr: string },

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-/** -o json and -o yaml over the whole command table. tests/long/cli_documents_test.ts runs those that need a lab. */
+/** -o json and -o yaml over the whole command table. tests/long/cli_documents_test.ts has the lab part. */
 import assert from "node:assert/strict";
 import { CATALOGUE } from "../../../lib/cli/commands/catalogue.ts";
 import type { Runner } from "../../../lib/cli/core/command.ts";
@@ -24,6 +24,7 @@ const EXCEPTIONS: Readonly<Record<string, string>> = {
   "vm watch": "a stream; see below",
   "event tail": "a stream; see below",
   "cluster secure": "needs an insecure cluster under systemd",
+  "ha evict": "needs an isolated host",
   "cluster reboot": "needs hosts that reboot",
   "storage delete": "needs LVM, and so hosts with their own kernels",
   "storage iscsi login": "needs the kernel's initiator",
