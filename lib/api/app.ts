@@ -72,7 +72,8 @@ import { addSessionOperations } from "./routes/sessions.ts";
 import { Sessions } from "./pipeline/sessions.ts";
 import { addStorageOperations } from "./routes/storage.ts";
 import { type AccessUseCases, addTokenOperations } from "./routes/tokens.ts";
-import { TokenLimits } from "./pipeline/token_limits.ts";
+import { TokenGuard } from "./pipeline/token_guard.ts";
+import type { StoredData } from "../vm/ownership/stored_data.ts";
 import { Tracking } from "./pipeline/tracking.ts";
 import { discreet } from "./pipeline/unsure.ts";
 import { addLeaseOperations, type LeaseUseCases } from "./routes/leases.ts";
@@ -111,6 +112,8 @@ export interface ApiOptions extends ServiceOptions {
   readonly images?: ImageUseCases;
   /** Snapshots, backups and templates. */
   readonly disks?: DiskUseCases;
+  /** Without it, data that has no VM is closed to scoped tokens. */
+  readonly data?: StoredData;
   /** Without it, deleted VMs cannot be restored. */
   readonly trash?: TrashUseCases;
   /** Without it, no VM of an inactive host can be shown, and no host be removed. */
@@ -217,8 +220,7 @@ export function createApp(o: ApiOptions): Api {
   const endpoints = new Endpoints({
     routing,
     vmHosts,
-    known: o,
-    limits: new TokenLimits({ vms: () => inventory.vms(), definitionOf }),
+    guard: new TokenGuard({ ...o, definitionOf }),
     bodies: new BodyReader(o.bodies),
     authentication,
     auditing: o.audit?.auditing,
@@ -287,7 +289,7 @@ export function createApp(o: ApiOptions): Api {
   addOvaOperations(endpoints, { vms, tracking, storage });
   if (o.images) addImageOperations(endpoints, { images: o.images, tracking, storage });
   for (const add of [addSnapshotOperations, addBackupOperations, addTemplateOperations, addDiskOperations]) {
-    if (o.disks) add(endpoints, { disks: o.disks, tracking, storage });
+    if (o.disks) add(endpoints, { disks: o.disks, tracking, storage, inventory });
   }
   if (trash) addTrashOperations(endpoints, { trash, storage });
   addServiceOperations(endpoints, { ...o, metrics });

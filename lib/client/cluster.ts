@@ -16,7 +16,15 @@ import { readRecertification, type Recertification } from "./recertification.ts"
 import { type Named, type ObjectKind, type PrefixGuard, resolve, type ResolveOptions } from "./resolve.ts";
 import type { Server } from "./server.ts";
 import { type PoolList, readPoolList } from "./storage.ts";
-import { type NewToken, readNewToken, readToken, type TokenItem, type TokenRequest } from "./tokens.ts";
+import {
+  type NewToken,
+  readNewToken,
+  readToken,
+  readWhoami,
+  type TokenItem,
+  type TokenRequest,
+  type Whoami,
+} from "./tokens.ts";
 import { readRestored, readTrashItem, type Restored, type TrashList } from "./trash.ts";
 import { readVm, readVmItem, type VmDetails, type VmItem } from "./vms.ts";
 
@@ -264,12 +272,12 @@ export class Cluster {
   }
 
   /** The name and the role that the cluster knows this client by. */
-  async whoami(): Promise<{ readonly name: string; readonly role: string }> {
+  async whoami(): Promise<Whoami> {
     const fields = fieldsOf(
       (await this.server.request("GET", "/whoami")).body,
       "the identity of this client",
     );
-    return { name: fields.text("name"), role: fields.text("role") };
+    return readWhoami(fields);
   }
 
   /** The certificates of the cluster's authorities, as PEM. */
@@ -311,7 +319,9 @@ export class Cluster {
       const found = readRecertification(body);
       return found.phase === "none" ? undefined : found;
     } catch (error) {
-      const isUnknown = error instanceof VirtxError && ["not_found", "unimplemented"].includes(error.kind);
+      // A token for certain hosts may not ask about the whole cluster.
+      const isUnknown = error instanceof VirtxError &&
+        ["not_found", "unimplemented", "denied"].includes(error.kind);
       if (isAway(error) || isUnknown) return undefined;
       throw error;
     }

@@ -16,7 +16,7 @@ export async function getDefaults(server: Server): Promise<Defaults> {
       flags: Object.fromEntries(names.map((name) => [name, flags.texts(name)])),
     };
   });
-  return { presets, catalogue: defaults.text("catalogue") };
+  return { presets, catalogue: defaults.text("catalogue"), offers: defaults.textsOr("offers", undefined) };
 }
 
 /**

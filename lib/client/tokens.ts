@@ -43,15 +43,24 @@ function readScope(scope: Fields): VmScope {
   };
 }
 
+/** Who the server takes this client for. */
+export type Whoami = Pick<TokenItem, "name" | "role" | "scope">;
+
+export function readWhoami(fields: Fields): Whoami {
+  return {
+    name: fields.text("name"),
+    role: fields.text("role"),
+    scope: fields.raw("scope") === undefined ? undefined : readScope(fields.object("scope")),
+  };
+}
+
 export function readToken(fields: Fields): TokenItem {
   return {
     id: fields.text("id"),
-    name: fields.text("name"),
-    role: fields.text("role"),
+    ...readWhoami(fields),
     created: fields.number("created"),
     expires: fields.number("expires"),
     by: fields.text("by"),
-    scope: fields.raw("scope") === undefined ? undefined : readScope(fields.object("scope")),
     certificate: fields.textOr("certificate", undefined),
   };
 }

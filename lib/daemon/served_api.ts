@@ -12,6 +12,7 @@ import { StorageRoom } from "../storage/free_space.ts";
 import { VmConsoles } from "../vm/guest/consoles.ts";
 import { VmScreens } from "../vm/guest/screens.ts";
 import { LocalPools } from "../vm/local_pools.ts";
+import { StoredData } from "../vm/ownership/stored_data.ts";
 import { IscsiSessions } from "../vm/luns/iscsi_sessions.ts";
 import type { Admission } from "../cluster/admission.ts";
 import type { GossipKeys } from "../cluster/gossip_keys.ts";
@@ -59,6 +60,7 @@ export async function serveApi(
   );
   const { landing, scheduler } = openScheduling(held, context, parts);
   const isOpen = credentials === undefined && config.listen.length > 0;
+  const defaults = new DefaultsRecord(parts.tree);
   const api = createApp({
     audit: { trail, auditing },
     vms: landing.guard(config.compat === null ? vms : withDuplicateNames(vms)),
@@ -83,7 +85,8 @@ export async function serveApi(
     leases: storage.leases,
     fencing: parts.fencing,
     pools: new LocalPools({ watch: parts.poolWatch, monitor, storage: parts.storage }),
-    defaults: new DefaultsRecord(parts.tree),
+    defaults,
+    data: new StoredData({ storage, files, defaults, lastOwners: parts.lastOwners }),
     dump: (uuid, mode) =>
       vms.dump(uuid, { directory: directories.stateFile(hostUuid, "dumps"), libc: parts.libc }, mode),
     mappings: () => parts.equipment.mappings(),

@@ -10,7 +10,7 @@ import { Journal } from "../registry/journal.ts";
 import { lunRecords } from "../registry/lun_record.ts";
 import { machineRecords } from "../registry/machine_record.ts";
 import { MigrationRecords } from "../registry/migration_record.ts";
-import { type DiskRecords, diskRecords, type VmRecords, vmRecords } from "../registry/ownership.ts";
+import { diskRecords, lastOwnerRecords, vmRecords } from "../registry/ownership.ts";
 import { Registry } from "../registry/registry.ts";
 import { SecretDefinitions } from "../registry/secret_definitions.ts";
 import { SignsOfLife } from "../registry/signs_of_life.ts";
@@ -20,6 +20,7 @@ import { Autostart } from "../vm/guest/autostart.ts";
 import { MixedPeers } from "../vm/migration/mixed_peers.ts";
 import { Operations } from "../vm/operations/operations.ts";
 import { KnownHosts } from "../vm/ownership/known_hosts.ts";
+import { LastOwners } from "../vm/ownership/last_owners.ts";
 import { VmService } from "../vm/service.ts";
 import type { Access } from "./access.ts";
 import type { OtherHosts } from "./cluster.ts";
@@ -36,12 +37,13 @@ export interface VmManagement {
   readonly operations: Operations;
   readonly hosts: KnownHosts;
   readonly deleted: DeletedVms;
+  readonly lastOwners: LastOwners;
   readonly autostart: Autostart;
   readonly registry: Registry;
   readonly hostSettings: HostSettingsRecords;
   readonly haRecords: HaRecords;
   /** Records that have to be removed when nobody needs them. */
-  readonly ownership: readonly (DiskRecords | VmRecords | HaRecords)[];
+  readonly ownership: readonly { sweep(): Promise<void> }[];
 }
 
 /**
@@ -70,6 +72,8 @@ export async function openVms(
   const registry = new Registry({ tree, hostUuid, seal: seals?.definitions, fault });
   const disks = diskRecords({ tree, fault });
   const holders = vmRecords({ tree, fault });
+  const detached = lastOwnerRecords(tree);
+  const lastOwners = new LastOwners({ records: detached, storage, hostUuid, log });
   const haRecords = new HaRecords({ tree, seal: seals?.ha, fault });
   const records = hostRecords(tree);
   const hostSettings = new HostSettingsRecords(tree);
@@ -94,6 +98,7 @@ export async function openVms(
       secrets: new SecretDefinitions(directories.stateFile(hostUuid, "secrets"), fault),
       trashSecrets,
       diskRecords: disks,
+      lastOwners,
       vmRecords: holders,
       hostRecords: records,
       hostSettings,
@@ -172,10 +177,11 @@ export async function openVms(
     operations,
     hosts,
     deleted,
+    lastOwners,
     autostart,
     registry,
     hostSettings,
     haRecords,
-    ownership: [disks, holders, haRecords],
+    ownership: [disks, holders, haRecords, detached],
   };
 }

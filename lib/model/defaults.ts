@@ -4,6 +4,8 @@ export interface Defaults {
   readonly presets: readonly Preset[];
   /** The URL of a catalogue of images in simplestreams form, or empty. */
   readonly catalogue: string;
+  /** Files that scoped tokens may attach as CDs or read-only disks. `*` stands for anything. */
+  readonly offers?: readonly string[] | undefined;
 }
 
 /** A named set of flags for `virtx vm create`. */

@@ -4,7 +4,7 @@ import {
   type DiskBus,
   DiskDevice,
   DiskManagement,
-  type DiskProvisioning,
+  DiskProvisioning,
   type Firmware,
   type MigrationState,
   MigrationType,
@@ -470,6 +470,11 @@ export function namedDisks(def: Vmdef): readonly (readonly [field: string, disk:
 /** Whether deleting the VM with its storage deletes this disk's: it is managed and not a CD-ROM. */
 export function ownsStorage(disk: Disk): boolean {
   return disk.man === DiskManagement.managed && disk.device === DiskDevice.disk;
+}
+
+/** Whether the disk is to be created: it is managed, and has a provisioning and a size. */
+export function isProvisioned(disk: Disk): boolean {
+  return ownsStorage(disk) && disk.prov !== DiskProvisioning.none && disk.size > 0;
 }
 
 /** Whether a guest can write to a disk. Copies and snapshots of its VM leave the other disks as they are. */

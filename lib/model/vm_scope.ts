@@ -19,7 +19,7 @@ export const LIMITED = { vms: "VMs", vcpus: "vCPUs", memory: "MiB of memory", di
 export type VmAmounts = { readonly [What in keyof typeof LIMITED]?: number | undefined };
 
 /** The fields of a VM, or of a new definition, that are compared with a scope. */
-interface Scoped {
+export interface Scoped {
   readonly name: string;
   readonly custom: readonly CustomField[];
   /** Undefined if the host was checked already. */
@@ -28,7 +28,7 @@ interface Scoped {
 
 /** Whether a VM, or the definition of a new one, is among those of a scope. */
 export function isInScope(vm: Scoped, { name, custom, hosts }: VmScope): boolean {
-  const isNamed = name === undefined || patternOf(name).test(vm.name);
+  const isNamed = name === undefined || matchesPattern(vm.name, name);
   const isThere = hosts === undefined || vm.host === undefined || hosts.includes(vm.host);
   return isNamed && isThere &&
     (custom === undefined ||
@@ -55,6 +55,9 @@ export function scopeText(
   ].join(", ");
 }
 
-function patternOf(name: string): RegExp {
-  return new RegExp(`^${name.split("*").map((part) => RegExp.escape(part)).join("[^]*")}$`);
+/** Whether a text matches a pattern in which `*` stands for anything. */
+export function matchesPattern(text: string, pattern: string): boolean {
+  // Not RegExp.escape: this also runs in browsers.
+  const parts = pattern.split("*").map((part) => part.replaceAll(/[\\^$.+?()[\]{}|]/g, "\\$&"));
+  return new RegExp(`^${parts.join("[^]*")}$`).test(text);
 }

@@ -11,12 +11,14 @@ import { Generations } from "./generations.ts";
 const DefaultsSchema = z.looseObject({
   presets: z.array(z.looseObject({ name: z.string(), flags: z.record(z.string(), z.array(z.string())) })),
   catalogue: z.string(),
+  offers: z.array(z.string()).optional(),
 });
 
 /** A cluster has one such record. */
 const KEY = "00000000-0000-0000-0000-000000000000";
 const NONE: Defaults = { presets: [], catalogue: "" };
 const PRESETS_MAX = 100;
+const OFFERS_MAX = 50;
 
 /** The presets and the catalogue, on the shared storage. Errors: those of {@link Generations}. */
 export class DefaultsRecord {
@@ -55,6 +57,23 @@ export class DefaultsRecord {
   /** @param catalogue its URL, or empty for none */
   async setCatalogue(catalogue: string, mode?: Mode): Promise<void> {
     await this.#change(() => ({ catalogue }), mode);
+  }
+
+  /** @throws VirtxError conflict: there are too many */
+  async offer(pattern: string, mode?: Mode): Promise<void> {
+    await this.#change(({ offers = [] }) => {
+      const others = offers.filter((offer) => offer !== pattern);
+      if (others.length < OFFERS_MAX) return { offers: [...others, pattern].sort() };
+      throw new VirtxError("conflict", `Cannot offer "${pattern}": the limit is ${OFFERS_MAX} offers; use *`);
+    }, mode);
+  }
+
+  /** @throws VirtxError not_found */
+  async withdraw(pattern: string, mode?: Mode): Promise<void> {
+    await this.#change(({ offers = [] }) => {
+      if (offers.includes(pattern)) return { offers: offers.filter((offer) => offer !== pattern) };
+      throw new VirtxError("not_found", `Cannot withdraw "${pattern}": there is no such offer`);
+    }, mode);
   }
 
   /** @param edit is called again if another host was faster */

@@ -2,6 +2,7 @@
 import * as z from "zod";
 import type { FaultHook } from "../std/fault.ts";
 import { isUuid } from "../model/uuid.ts";
+import type { CustomField } from "../model/vm.ts";
 import type { Tree } from "../posix/tree.ts";
 import { Generations } from "./generations.ts";
 
@@ -27,6 +28,19 @@ export interface VmRecord {
   readonly host: string;
 }
 
+/** The VM that last wrote to a disk, as it was then, and the DiskIdentity of that disk. */
+export interface LastOwner {
+  readonly path: string;
+  readonly vm: string;
+  readonly name: string;
+  readonly custom: readonly CustomField[];
+  readonly host: string;
+  readonly identity: string;
+  readonly born?: string | undefined;
+  readonly sizeMiB: number;
+}
+
+export type LastOwnerRecords = Generations<LastOwner>;
 export type DiskRecords = Generations<DiskRecord>;
 export type VmRecords = Generations<VmRecord>;
 
@@ -81,5 +95,24 @@ export function vmRecords({ tree, fault }: Place): VmRecords {
     schema: z.object({ vm: Uuid, host: Uuid }),
     called: "which host has a VM",
     fault: fault && ((point) => fault(`vms.${point}`)),
+  });
+}
+
+/** The owners of detached disks. They are apart from {@link diskRecords}, where a value reserves the disk. */
+export function lastOwnerRecords(tree: Tree): LastOwnerRecords {
+  return new Generations<LastOwner>({
+    tree,
+    directory: ".virtxd/last-owners",
+    schema: z.object({
+      path: z.string(),
+      vm: Uuid,
+      name: z.string(),
+      custom: z.array(z.object({ name: z.string(), value: z.string() })),
+      host: Uuid,
+      identity: z.string(),
+      born: z.string().optional(),
+      sizeMiB: z.number(),
+    }),
+    called: "the last owner of a disk",
   });
 }

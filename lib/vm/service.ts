@@ -68,6 +68,7 @@ import { CloneBases } from "./ownership/clone_bases.ts";
 import { DiskUsers } from "./ownership/disk_users.ts";
 import { KnownDevices } from "./ownership/known_devices.ts";
 import { UndefinedDisks } from "./ownership/undefined_disks.ts";
+import type { LastOwners } from "./ownership/last_owners.ts";
 import { LinkedClones } from "./ownership/linked_clones.ts";
 import { LunGuests } from "./ownership/lun_guests.ts";
 import { LiveDisks } from "./ownership/live_disks.ts";
@@ -95,6 +96,7 @@ export interface VmServiceOptions {
   readonly secrets: SecretDefinitions;
   readonly trashSecrets: SecretDefinitions;
   readonly diskRecords: DiskRecords;
+  readonly lastOwners?: LastOwners | undefined;
   readonly vmRecords: VmRecords;
   readonly hostRecords: Pick<HostRecords, "read">;
   readonly hostSettings: HostSettingsRecords;

@@ -28,7 +28,7 @@ const Scope = z.strictObject({
     example: "web*",
   }),
   custom: z.strictObject({ name: z.string().min(1), value: z.string() }).optional().openapi({
-    description: "A custom field of the VM",
+    description: "A custom field of the VM. It is added to definitions that lack it",
   }),
   hosts: z.array(Uuid).min(1).max(SCOPE_HOSTS_MAX).readonly().optional().openapi({
     description: "The hosts of the VM. The user sees nothing of other hosts",
@@ -37,7 +37,7 @@ const Scope = z.strictObject({
     vms: most("How many there are"),
     vcpus: most("Their virtual CPUs"),
     memory: most("Their memory, MiB"),
-    disk: most("The virtual size of their managed disks, MiB"),
+    disk: most("The virtual size of their writable or managed disks, MiB"),
   }).optional().openapi({
     description:
       "The most that all VMs of the scope may have together, whether they run or not. What would exceed it is " +
@@ -99,4 +99,5 @@ function isForViewer(role: Role, { hosts, ...changes }: z.output<typeof Scope>):
 export const WhoamiSchema = z.object({
   name: text("The name of the token, or `local` on the host's unix socket"),
   role: RoleSchema,
+  scope: Scope.optional(),
 }).openapi("Whoami");

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { Runstate } from "../../lib/model/enums.ts";
 import { crowdedPage } from "./support/crowded_page.ts";
-import { press, rowOf, sees } from "./support/page_lab.ts";
+import { press, rowOf, sees } from "../lab/support/page_lab.ts";
 
 Deno.test("10,000 VMs with 100 changes a second", async (t) => {
   await using crowd = await crowdedPage();

@@ -5,8 +5,8 @@ import { operationsOf } from "../../lib/api/docs/openapi.ts";
 import { LabCluster } from "../lab/support/lab_cluster.ts";
 import { TestLab } from "../lab/support/test_lab.ts";
 import { ApiCluster } from "../support/api_cluster.ts";
-import { Browser, signIn } from "./support/browser.ts";
-import { button, sees } from "./support/page_lab.ts";
+import { Browser, signIn } from "../lab/support/browser.ts";
+import { button, sees } from "../lab/support/page_lab.ts";
 
 const answerIn = (page: Page) => page.getByRole("group", { name: "The answer" });
 

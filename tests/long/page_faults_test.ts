@@ -4,8 +4,8 @@ import assert from "node:assert/strict";
 import { delay } from "../../lib/std/delay.ts";
 import { GuestConsole } from "../../scripts/lab/guest_console.ts";
 import { dependentSteps } from "../support/dependent_steps.ts";
-import { signIn } from "./support/browser.ts";
-import { button, pageLab, press, rowOf, sees } from "./support/page_lab.ts";
+import { signIn } from "../lab/support/browser.ts";
+import { button, pageLab, press, rowOf, sees } from "../lab/support/page_lab.ts";
 
 Deno.test("the page stays true", async (t) => {
   const step = dependentSteps(t);

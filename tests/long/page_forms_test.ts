@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
 import { CliHost } from "../lab/support/cli_host.ts";
-import { button, pageLab, sees } from "./support/page_lab.ts";
+import { button, pageLab, sees } from "../lab/support/page_lab.ts";
 
 Deno.test("forms keep what they do not show", async (t) => {
   await using lab = await pageLab();

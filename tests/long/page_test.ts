@@ -5,8 +5,8 @@ import type { Page } from "playwright-core";
 import { Runstate } from "../../lib/model/enums.ts";
 import { until } from "../../scripts/lab/until.ts";
 import { dependentSteps } from "../support/dependent_steps.ts";
-import { signIn } from "./support/browser.ts";
-import { button, pageLab, press, rowOf, sees, tabTo } from "./support/page_lab.ts";
+import { signIn } from "../lab/support/browser.ts";
+import { button, pageLab, press, rowOf, sees, tabTo } from "../lab/support/page_lab.ts";
 
 /** Waits until the guest's screen is connected, and has something else than black on it. */
 async function seesPicture(page: Page): Promise<void> {

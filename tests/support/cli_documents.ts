@@ -91,6 +91,8 @@ image delete base --yes => 0.name=base
 image catalogue set $mirror => 0.name
 image catalogue list => 0.name=linux
 preset set small --cpus 2 => 0.flags.cpus.0=2
+storage offer /vms/ds/a.iso /vms/ds/b.iso => length=2
+storage offer --withdraw /vms/ds/a.iso => 0.path=/vms/ds/b.iso
 preset list => 0.name=small
 preset delete small => 0.name=small
 host list => 0.uuid

@@ -17,8 +17,7 @@ import type { Access, Operation, OperationHandler } from "./operation.ts";
 import { NO_QUERY } from "./query.ts";
 import type { Routing } from "./routing.ts";
 import { serveOperation } from "./serve_operation.ts";
-import type { TokenLimits } from "./token_limits.ts";
-import { type KnownObjects, requireScope } from "./token_scope.ts";
+import type { TokenGuard } from "./token_guard.ts";
 import type { VmHosts } from "./vm_hosts.ts";
 
 interface Environment {
@@ -44,8 +43,7 @@ export class Endpoints {
   readonly #hot: HotPath[] = [];
   readonly #routing: Routing;
   readonly #vmHosts: VmHosts;
-  readonly #known: KnownObjects;
-  readonly #limits: TokenLimits;
+  readonly #guard: TokenGuard;
   readonly #bodies: BodyReader;
   readonly #authentication: Authentication;
   readonly #auditing: Auditing | undefined;
@@ -55,8 +53,7 @@ export class Endpoints {
     o: {
       readonly routing: Routing;
       readonly vmHosts: VmHosts;
-      readonly known: KnownObjects;
-      readonly limits: TokenLimits;
+      readonly guard: TokenGuard;
       readonly bodies: BodyReader;
       readonly authentication: Authentication;
       readonly auditing?: Auditing | undefined;
@@ -65,8 +62,7 @@ export class Endpoints {
   ) {
     this.#routing = o.routing;
     this.#vmHosts = o.vmHosts;
-    this.#known = o.known;
-    this.#limits = o.limits;
+    this.#guard = o.guard;
     this.#bodies = o.bodies;
     this.#authentication = o.authentication;
     this.#auditing = o.auditing;
@@ -138,11 +134,7 @@ export class Endpoints {
     operation: Operation<Query, Body>,
     handler: OperationHandler<Query, Body>,
   ): OperationHandler<Query, Body> {
-    return (input) => {
-      const checked = requireScope(operation, input, this.#known);
-      const answer = () => this.#limits.answer(operation, input, handler);
-      return checked === undefined ? answer() : checked.then(answer);
-    };
+    return (input) => this.#guard.answer(operation, input, handler);
   }
 
   /**

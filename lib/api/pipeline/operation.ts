@@ -86,6 +86,11 @@ export interface Operation<Query extends z.ZodObject, Body extends z.ZodType> {
    */
   readonly isOwn?: (input: Input<Query, Body>, user: User) => Promise<boolean>;
   /**
+   * The data that it is about, if that outlasts its VM: the name of a backup of the VM in the path, or the id
+   * of an entry of the trash. Its owner decides for scoped tokens, see TokenGuard.
+   */
+  readonly data?: (input: Input<Query, Body>) => { readonly backup: string } | { readonly trash: string };
+  /**
    * Called after another host has carried it out, before the client is answered, so that this host shows the
    * result as well. Changes of VMs do not need it.
    */

@@ -5,13 +5,11 @@ import type { VmEntry } from "../../cluster/inventory/inventory.ts";
 import { backupRuleOf } from "../../model/backup.ts";
 import { DiskManagement } from "../../model/enums.ts";
 import { isNotFound, VirtxError } from "../../model/error.ts";
-import { allDisks, vcpus, type VmCreateOptions, type Vmdef, type VmUpdateOptions } from "../../model/vm.ts";
+import { allDisks, type Disk, isWritten, vcpus, type Vmdef, type VmUpdateOptions } from "../../model/vm.ts";
 import { isInScope, LIMITED, type VmAmounts, type VmScope } from "../../model/vm_scope.ts";
 import { forEachConcurrently } from "../../std/concurrently.ts";
 import { KeyedMutex } from "../../std/mutex.ts";
 import type { Input, Operation, OperationHandler } from "./operation.ts";
-import { namesReserved, requireReservedKept } from "./reserved_settings.ts";
-import { definitionIn } from "./token_scope.ts";
 
 /** How many definitions are read at a time. */
 const CONCURRENCY = 16;
@@ -25,6 +23,19 @@ export interface TokenLimitsOptions {
   readonly vms: () => Iterable<VmEntry>;
   /** Reads a definition, with the sizes of its disks. */
   readonly definitionOf: (vm: VmEntry) => Promise<Vmdef>;
+  /** The virtual size of a disk, or 0 if this host does not find it. */
+  readonly sizeMiB: (path: string) => Promise<number>;
+}
+
+/** A VM as a request would leave it. */
+export interface DefinedVm {
+  /** Empty for a new one. */
+  readonly uuid: string;
+  readonly def: Vmdef;
+  /** The recorded sizes of the existing disks that it gets, in MiB by path. */
+  readonly sizes: ReadonlyMap<string, number>;
+  /** Whether it comes back from the trash. */
+  readonly isRestored?: boolean;
 }
 
 /** A change that is not answered yet. */
@@ -58,42 +69,25 @@ export class TokenLimits {
 
   /**
    * Answers a request, unless that would exceed a limit of its user.
-   * @throws VirtxError limit_exceeded; denied: it changes a reserved setting; what reading definitions throws
+   * @throws VirtxError limit_exceeded; what reading definitions throws
    */
   answer<Query extends z.ZodObject, Body extends z.ZodType>(
-    operation: Operation<Query, Body>,
-    input: Input<Query, Body>,
-    handler: OperationHandler<Query, Body>,
-  ): Response | Promise<Response> {
-    const { uuid, body, exchange: { principal: user } } = input;
-    const isLimited = user?.kind === "user" && user.scope !== undefined && operation.access !== "viewer";
-    const definition = isLimited ? definitionIn(body) : undefined;
-    if (definition === undefined || !namesReserved(definition)) {
-      return this.#within(operation, input, handler);
-    }
-    const named = uuid || (body as VmCreateOptions).clone_of;
-    const vm = [...this.#o.vms()].find((vm) => vm.uuid === named);
-    return Promise.resolve(vm && this.#o.definitionOf(vm)).then((before) => {
-      requireReservedKept(operation.id, definition, before);
-      return this.#within(operation, input, handler);
-    });
-  }
-
-  #within<Query extends z.ZodObject, Body extends z.ZodType>(
     { id, starts = false, takesSpace = false }: Operation<Query, Body>,
     input: Input<Query, Body>,
     handler: OperationHandler<Query, Body>,
+    defined: DefinedVm | undefined,
   ): Response | Promise<Response> {
     const { uuid, body, exchange: { principal: user } } = input;
     if (user?.kind !== "user" || user.scope?.limits === undefined) return handler(input);
     const { name, scope } = user;
     if (takesSpace && scope.limits?.disk !== undefined) throw uncounted(id, "this");
     if (starts) return this.#require(id, scope, { user: name, uuid }).then(() => handler(input));
-    const definition = definitionIn(body);
-    if (definition === undefined) return handler(input);
+    if (defined === undefined) return handler(input);
     return this.#turns.run(name, async () => {
+      const { uuid, def, sizes, isRestored = false } = defined;
       const isLive = (body as Partial<VmUpdateOptions>).apply !== undefined;
-      const after = await this.#require(id, scope, { user: name, uuid, definition, isLive });
+      const definition = scope.limits?.disk === undefined ? def : await this.#measured(def, sizes);
+      const after = await this.#require(id, scope, { user: name, uuid, definition, isLive, isRestored });
       const change = { user: name, uuid, name: definition.name, after };
       this.#open.add(change);
       return change;
@@ -114,7 +108,8 @@ export class TokenLimits {
   async #require(
     id: string,
     scope: VmScope,
-    { user, uuid, definition, isLive = false }: {
+    { user, uuid, definition, isLive = false, isRestored = false }: {
+      readonly isRestored?: boolean;
       /** Whether the VM may have a guest while it is changed. */
       readonly isLive?: boolean;
       readonly user: string;
@@ -124,16 +119,20 @@ export class TokenLimits {
   ): Promise<Amounts> {
     const { limits = {} } = scope;
     const vms = [...this.#o.vms()].filter((vm) => isInScope(vm, scope));
+    // Taken with the VMs: a change that ends while definitions are read would be in neither list.
+    const underWay = [...this.#open];
     const needsDefinitions = limits.memory !== undefined || limits.disk !== undefined;
     // Disks can grow without a new definition.
     const mayBeOld = definition === undefined || limits.disk === undefined;
-    const definitions = needsDefinitions ? await this.#read(vms, mayBeOld) : new Map<VmEntry, Vmdef>();
+    const definitions = needsDefinitions
+      ? await this.#read(vms, mayBeOld, limits)
+      : new Map<VmEntry, Vmdef>();
     const has = (vm: VmEntry): Amounts => {
       const known = definitions.get(vm);
       return { ...NOTHING, ...known && amountsOf(known), vms: 1, vcpus: vm.vcpus };
     };
     const changed = vms.find((vm) => vm.uuid === uuid);
-    const rule = definition && backupRuleOf(definition.custom);
+    const rule = definition && !isRestored ? backupRuleOf(definition.custom) : undefined;
     const ruleBefore = changed && backupRuleOf(definitions.get(changed)?.custom ?? []);
     if (limits.disk !== undefined && rule !== undefined && !isDeepStrictEqual(rule, ruleBefore)) {
       throw uncounted(id, "scheduled backups");
@@ -152,7 +151,7 @@ export class TokenLimits {
       throw new VirtxError("limit_exceeded", `${id} is not allowed: ${why}`);
     }
     const others = new Map(vms.map((vm) => [vm.uuid, has(vm)]));
-    for (const open of this.#open) {
+    for (const open of underWay) {
       if (open.user !== user) continue;
       const vm = open.uuid || (vms.find(({ name }) => name === open.name)?.uuid ?? open.name);
       others.set(vm, largest(open.after, others.get(vm) ?? NOTHING));
@@ -171,15 +170,33 @@ export class TokenLimits {
     return after;
   }
 
-  async #read(vms: readonly VmEntry[], mayBeOld: boolean): Promise<ReadonlyMap<VmEntry, Vmdef>> {
+  /** A definition whose existing disks have their real sizes, unless it enlarges them. */
+  async #measured(def: Vmdef, recorded: ReadonlyMap<string, number> = new Map()): Promise<Vmdef> {
+    const measure = async (disk: Disk): Promise<Disk> => {
+      const { path, size } = disk;
+      if (!isCounted(disk) || (size > 0 && !recorded.has(path))) return disk;
+      return { ...disk, size: Math.max(size, recorded.get(path) ?? 0, await this.#o.sizeMiB(path)) };
+    };
+    const [osdisk = def.osdisk, ...disks] = await Promise.all(allDisks(def).map(measure));
+    return { ...def, osdisk, disks };
+  }
+
+  async #read(
+    vms: readonly VmEntry[],
+    mayBeOld: boolean,
+    limits: VmAmounts,
+  ): Promise<ReadonlyMap<VmEntry, Vmdef>> {
     const found = new Map<VmEntry, Vmdef>();
     await forEachConcurrently(CONCURRENCY, vms, async (vm) => {
       try {
-        const definition = (mayBeOld ? this.#definitions.get(vm) : undefined) ??
+        const told = (mayBeOld ? this.#definitions.get(vm) : undefined) ??
           await this.#o.definitionOf(vm);
+        const definition = limits.disk === undefined ? told : await this.#measured(told);
         found.set(vm, definition);
         // A size is 0 if it cannot be read now.
-        if (managedDisks(definition).every(({ size }) => size > 0)) this.#definitions.set(vm, definition);
+        if (allDisks(definition).filter(isCounted).every(({ size }) => size > 0)) {
+          this.#definitions.set(vm, definition);
+        }
       } catch (error) {
         if (isNotFound(error)) return; // it was deleted in the meantime
         throw VirtxError.wrap(
@@ -210,11 +227,12 @@ function amountsOf(definition: Vmdef, before?: Vmdef): Amounts {
     vms: 1,
     vcpus: vcpus(definition.cpudef),
     memory: definition.memory.total,
-    disk: managedDisks(definition).reduce((sum, { path, size }) => sum + (size || (sizes.get(path) ?? 0)), 0),
+    disk: allDisks(definition).filter(isCounted)
+      .reduce((sum, { path, size }) => sum + Math.max(size, sizes.get(path) ?? 0), 0),
   };
 }
 
-/** The disks that virtxd makes and deletes. */
-function managedDisks(definition: Vmdef) {
-  return allDisks(definition).filter(({ man }) => man === DiskManagement.managed);
+/** Only CDs and shared read-only disks are free. */
+function isCounted(disk: Disk): boolean {
+  return isWritten(disk) || disk.man === DiskManagement.managed;
 }

@@ -1,9 +1,10 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type * as z from "zod";
 import type { HostEntry, VmEntry } from "../../cluster/inventory/inventory.ts";
+import { invalidRequest } from "../../http/body.ts";
 import { VirtxError } from "../../model/error.ts";
-import { isInScope, scopeText } from "../../model/vm_scope.ts";
-import { allDisks, type VmCreateOptions, type Vmdef } from "../../model/vm.ts";
+import { scopeText, type VmScope } from "../../model/vm_scope.ts";
+import type { Vmdef } from "../../model/vm.ts";
 import type { Input, Operation } from "./operation.ts";
 
 /** What is known of the objects of requests. */
@@ -12,53 +13,41 @@ export interface KnownObjects {
   readonly hostUuid: string;
   readonly inventory: {
     vm(uuid: string): VmEntry | undefined;
+    vms(): Iterable<VmEntry>;
     host(uuid: string): HostEntry | undefined;
   };
 }
 
+/** The refusal of an operation on something that a token is not for. */
+export function outOfScope(id: string, scope: VmScope, { inventory }: KnownObjects): VirtxError {
+  const limits = scopeText(scope, (host) => inventory.host(host)?.def.name);
+  return new VirtxError("denied", `${id} is not allowed here: your token is for the VMs with ${limits}`);
+}
+
 /**
- * Checks that a user whose token is limited changes only the VMs that it is for, and makes none that would
- * not be among them. If it is for certain hosts, nothing of others can be seen. Only the host that receives a
- * request checks this.
- *
- * @returns what to wait for, or undefined if it is decided
- * @throws VirtxError denied
+ * Adds the custom field of a scope to a definition that lacks it.
+ * @throws VirtxError invalid: the definition has no room for it
  */
-export function requireScope<Query extends z.ZodObject, Body extends z.ZodType>(
+export function withScopeField<Query extends z.ZodObject, Body extends z.ZodType>(
   operation: Operation<Query, Body>,
   input: Input<Query, Body>,
-  known: KnownObjects,
-): Promise<void> | undefined {
-  const { id, access, path, isOwn } = operation;
-  const { uuid, body, exchange: { principal: user } } = input;
-  if (user?.kind !== "user" || user.scope === undefined || access === "public") return;
-  const { scope } = user;
-  const require = (isAllowed: boolean) => {
-    if (isAllowed) return;
-    const limits = scopeText(scope, (host) => known.inventory.host(host)?.def.name);
-    throw new VirtxError("denied", `${id} is not allowed here: your token is for the VMs with ${limits}`);
-  };
-  if (scope.hosts) require(isVisible(operation, input, scope.hosts, known));
-  if (access === "viewer") return;
-  if (isOwn) return isOwn(input, user).then(require);
-  const isOfVm = path.startsWith("/vms/{uuid}");
-  const definition = definitionIn(body);
-  // A clone has the data of its original, and a restored disk that of the VM of its backup.
-  const { clone_of } = Object(body) as Partial<VmCreateOptions>;
-  const restored = (definition ? allDisks(definition) : []).flatMap(({ backup }) =>
-    backup?.split("/")[0] ?? []
-  );
-  const read = [...clone_of ? [clone_of] : [], ...restored];
-  const named = [...isOfVm ? [uuid] : [], ...read].map((vm) => known.inventory.vm(vm));
-  if (read.length > 0) {
-    require(named.every((vm) => vm !== undefined && (scope.hosts?.includes(vm.host) ?? true)));
-  }
-  const changed = [...named, ...definition ? [definition] : []];
-  require(changed.length > 0 && changed.every((vm) => vm !== undefined && isInScope(vm, scope)));
+  { custom: field }: VmScope,
+): Input<Query, Body> {
+  const def = definitionIn(input.body);
+  if (!field || !def || def.custom.some(({ name }) => name === field.name)) return input;
+  const labelled = (body: unknown) => ({
+    ...Object(body),
+    vmdef: { ...definitionIn(body), custom: [...def.custom, field] },
+  });
+  const body = labelled(input.body), issues = operation.body?.rules?.(body) ?? [];
+  if (issues.length > 0) throw invalidRequest(issues);
+  // The bytes are what another host gets.
+  const sent = JSON.stringify(labelled(JSON.parse(new TextDecoder().decode(input.bytes))));
+  return { ...input, body, bytes: new TextEncoder().encode(sent) };
 }
 
 /** Whether a request is only about these hosts. */
-function isVisible<Query extends z.ZodObject, Body extends z.ZodType>(
+export function isVisible<Query extends z.ZodObject, Body extends z.ZodType>(
   { path, namedHost, isFiltered = false }: Operation<Query, Body>,
   input: Input<Query, Body>,
   hosts: readonly string[],

@@ -1,10 +1,12 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import type { Inventory } from "../../cluster/inventory/inventory.ts";
 import { BYTES_TYPE, respond, respondEmpty, respondJson } from "../../http/respond.ts";
 import { type Backup, BACKUP_DEADLINE_S, BACKUP_NAME, type BackupOptions } from "../../model/backup.ts";
 import { DRY_RUN } from "../../model/dry_run.ts";
 import { VirtxError } from "../../model/error.ts";
 import { EXTRA_DISKS_MAX } from "../../model/limits.ts";
 import { SHARED_ROOT } from "../../model/paths.ts";
+import { maySee, type Principal } from "../../model/principal.ts";
 import { ALWAYS_RESPONSIVE } from "../../posix/files.ts";
 import type { BackupUseCases } from "../../vm/interfaces/disk_use_cases.ts";
 import { flag, int32, int64, text, timestamp, Uuid } from "../../wire/fields.ts";
@@ -64,7 +66,7 @@ const ExtentsSchema = z.object({
 /** Operations on backups. Only a new one needs the VM's host: any host reads them, also if the VM is gone. */
 export function addBackupOperations(
   endpoints: Endpoints,
-  o: DiskRouteOptions,
+  o: DiskRouteOptions & { readonly inventory: Pick<Inventory, "vm"> },
 ): void {
   const { disks, tracking, storage = ALWAYS_RESPONSIVE } = o;
   const common = {
@@ -73,8 +75,12 @@ export function addBackupOperations(
   } as const;
   const use = <T>(what: string, task: (backups: BackupUseCases) => Promise<T>) =>
     onStorage(storage, what, async () => await task(await disks.backups()));
-  const list = async (vm?: string) =>
-    respondJson(200, { items: await use("list backups", (all) => all.list(vm)) });
+  const list = async (user: Principal | undefined, vm?: string) => {
+    const found = await use("list backups", (all) => all.list(vm));
+    return respondJson(200, {
+      items: found.filter(({ vm }) => maySee(user, o.inventory.vm(vm)?.host ?? "")),
+    });
+  };
   const listing = {
     ...common,
     access: "viewer",
@@ -83,12 +89,12 @@ export function addBackupOperations(
   } as const;
 
   endpoints.add(
-    { ...listing, id: "BackupList", path: "/backups", summary: "List all backups" },
-    () => list(),
+    { ...listing, id: "BackupList", path: "/backups", summary: "List all backups", isFiltered: true },
+    ({ exchange }) => list(exchange.principal),
   );
   endpoints.add(
     { ...listing, id: "VmBackupList", path: "/vms/{uuid}/backups", summary: "List the backups of a VM" },
-    ({ uuid }) => list(uuid),
+    ({ uuid, exchange }) => list(exchange.principal, uuid),
   );
 
   endpoints.add({
@@ -136,6 +142,7 @@ export function addBackupOperations(
     {
       ...common,
       id: "BackupExtents",
+      data: ({ query }) => ({ backup: query.name }),
       access: "operator",
       method: "get",
       path: "/vms/{uuid}/backups/extents",
@@ -158,6 +165,7 @@ export function addBackupOperations(
   endpoints.add({
     ...common,
     id: "BackupData",
+    data: ({ query }) => ({ backup: query.name }),
     access: "operator",
     method: "get",
     path: "/vms/{uuid}/backups/data",

@@ -4,8 +4,9 @@ import { respondEmpty, respondJson } from "../../http/respond.ts";
 import { catalogueProblem, type Defaults, PRESET_FLAGS } from "../../model/defaults.ts";
 import { DRY_RUN } from "../../model/dry_run.ts";
 import type { FieldIssue } from "../../model/error.ts";
+import { IMAGES_ROOT, isBelow } from "../../model/paths.ts";
 import { LABEL, LABEL_RULE } from "../../model/placement_rules.ts";
-import { Issues } from "../../model/rules.ts";
+import { Issues, pathProblem } from "../../model/rules.ts";
 import { ALWAYS_RESPONSIVE, type Responsive } from "../../posix/files.ts";
 import type { DefaultsRecord } from "../../registry/defaults.ts";
 import { text } from "../../wire/fields.ts";
@@ -14,10 +15,14 @@ import type { Endpoints } from "../pipeline/endpoints.ts";
 import { onStorage } from "../pipeline/on_storage.ts";
 
 /** What the API does with the presets and the catalogue. */
-export type DefaultsUseCases = Pick<DefaultsRecord, "read" | "setPreset" | "deletePreset" | "setCatalogue">;
+export type DefaultsUseCases = Pick<
+  DefaultsRecord,
+  "read" | "setPreset" | "deletePreset" | "setCatalogue" | "offer" | "withdraw"
+>;
 
 /** Characters of a preset as JSON, and of a URL. */
 const TEXT_MAX = 2_048;
+const OFFER_MAX = 256;
 
 const Flags = z.record(z.string(), z.array(z.string())).openapi({
   description: "The values of flags of virtx vm create, by their names without dashes",
@@ -26,6 +31,7 @@ const Flags = z.record(z.string(), z.array(z.string())).openapi({
 const DefaultsSchema = z.object({
   presets: z.array(z.object({ name: text("Its name"), flags: Flags })),
   catalogue: text("The URL of a catalogue of images in simplestreams form, or empty"),
+  offers: z.array(text("Files that scoped tokens may read, see OfferAdd")).optional(),
 }).openapi("Defaults") satisfies z.ZodType<Defaults>;
 
 /** Operations on what clients use for new VMs. Any host answers from the shared storage. */
@@ -101,6 +107,36 @@ export function addDefaultsOperations(
     target: ({ body }) => body.url,
     dryRun: ({ body }) => defaults.setCatalogue(body.url, DRY_RUN),
   }, ({ body }) => change("name the catalogue", () => defaults.setCatalogue(body.url)));
+
+  const offering = { ...changing, tag: "Storage", path: "/defaults/offers/{name}" } as const;
+  endpoints.add({
+    ...offering,
+    id: "OfferAdd",
+    method: "put",
+    summary: "Offer files to scoped tokens",
+    description: "The name is a path below /vms/ds, in which * stands for anything, including /. " +
+      "Scoped tokens may attach these files as CDs or read-only disks.",
+    dryRun: ({ name }) => defaults.offer(offerIn(name), DRY_RUN),
+  }, ({ name }) => change("offer files", () => defaults.offer(offerIn(name))));
+
+  endpoints.add({
+    ...offering,
+    id: "OfferDelete",
+    method: "delete",
+    summary: "Withdraw an offer",
+    description: "VMs that have these files keep them.",
+    failures: ["not_found", ...failures],
+    dryRun: ({ name }) => defaults.withdraw(name, DRY_RUN),
+  }, ({ name }) => change("withdraw an offer", () => defaults.withdraw(name)));
+}
+
+/** @throws VirtxError invalid */
+function offerIn(name: string): string {
+  const message = isBelow(name, IMAGES_ROOT) && name.length <= OFFER_MAX
+    ? pathProblem(name)
+    : `must be a path below ${IMAGES_ROOT} of at most ${OFFER_MAX} characters`;
+  if (message === undefined) return name;
+  throw invalidRequest([{ field: "name", message }]);
 }
 
 /** @throws VirtxError invalid */

@@ -138,11 +138,12 @@ export function addTokenOperations(
     method: "get",
     path: "/whoami",
     tag: "Tokens",
-    summary: "Get the name and the role of the sender",
+    summary: "Get the name, role and scope of the sender",
     isFiltered: true,
     answers: { 200: { description: "Who sent the request", schema: WhoamiSchema } },
   }, ({ exchange: { principal } }) => {
-    return respondJson(200, principal && { name: nameOf(principal), role: roleOf(principal) });
+    const scope = principal?.kind === "user" ? principal.scope : undefined;
+    return respondJson(200, principal && { name: nameOf(principal), role: roleOf(principal), scope });
   });
 }
 

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import { maySee, visibleHosts } from "../../model/principal.ts";
 import { ALWAYS_RESPONSIVE, type Responsive } from "../../posix/files.ts";
 import type { TrashUseCases } from "../../vm/interfaces/use_cases.ts";
 import type { Endpoints } from "../pipeline/endpoints.ts";
@@ -33,11 +34,14 @@ export function addTrashOperations(
     summary: "List deleted VMs and disks that can be restored",
     description: "Any host answers from the shared storage.",
     query: TrashListQuery,
-    at: ({ query: { host } }) => host,
+    // Another host would not know which hosts the user may see.
+    at: ({ query: { host }, exchange }) => visibleHosts(exchange.principal) ? undefined : host,
+    isFiltered: true,
     answers: { 200: { description: "The trash", schema: TrashListSchema } },
     failures: ["not_found", "storage", "unavailable", "timeout"],
-  }, async () => {
-    const items = await answering("list the trash", () => trash.list());
+  }, async ({ exchange }) => {
+    const all = await answering("list the trash", () => trash.list());
+    const items = all.filter(({ host }) => maySee(exchange.principal, host));
     return respondJson(200, { hours: trash.hours, items });
   });
 
@@ -55,6 +59,8 @@ export function addTrashOperations(
     body: { schema: TrashRestoreOptionsSchema, optional: true, example: { host: "" } },
     answers: { 200: { description: "The entry is restored", schema: RestoredVmSchema } },
     at: ({ body }) => body.host,
+    namedHost: ({ body }) => body.host,
+    data: ({ uuid }) => ({ trash: uuid }),
     failures: ["not_found", "conflict", "refused", "storage", "unavailable", "timeout"],
     dryRun: ({ uuid }) => trash.checkRestore(uuid),
   }, async ({ uuid }) => {

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import { ifAnswered } from "../../client/placement.ts";
 import type { Named } from "../../client/resolve.ts";
 import type { VmDetails } from "../../client/vms.ts";
 import { VirtxError } from "../../model/error.ts";
@@ -35,7 +36,8 @@ export async function requestedUpdate(
   }
   const existing = new ExistingVm(old, flags);
   const after = await withFreePaths({ cluster: await context.cluster(), input, vm, read }, async (taken) => {
-    const base = await readFile?.({ name: flags.name, taken, old, existing }) ?? old;
+    const written = await readFile?.({ name: flags.name, taken, old, existing }) ?? old;
+    const base = await withTokenField(context, written, old);
     return definitionFromFlags({ ...withoutDoneRemovals(flags, old, base), taken }, base, old);
   });
   for (const note of context.options.quiet ? [] : existing.notes) context.err.line(sanitize(note));
@@ -52,4 +54,13 @@ export async function requestedUpdate(
     return true;
   };
   return { after, confirmRemovals };
+}
+
+/** The server adds the custom field of a scoped token to its VMs, so a file need not repeat it. */
+async function withTokenField(context: Context, def: Vmdef, old: Vmdef): Promise<Vmdef> {
+  const missing = old.custom.filter(({ name }) => !def.custom.some((field) => field.name === name));
+  if (missing.length === 0) return def;
+  const user = await ifAnswered((await context.cluster()).whoami());
+  const field = missing.find(({ name }) => name === user?.scope?.custom?.name);
+  return field ? { ...def, custom: def.custom.toSpliced(old.custom.indexOf(field), 0, field) } : def;
 }

@@ -136,6 +136,25 @@ export const STORAGE_COMMANDS: readonly Command[] = [
     load: () => import("../run/storage_forbid.ts"),
   },
   {
+    path: ["storage", "offer"],
+    summary: "Offer ISOs and read-only disks to scoped tokens, or list the offers",
+    description:
+      "A scoped token can only attach files that it creates, that its VMs had, or that are offered.",
+    arguments: [{
+      name: "path",
+      summary: "Files below /vms/ds; * matches anything, including /",
+      kind: "word",
+      many: true,
+      optional: true,
+    }],
+    flags: [{ name: "withdraw", summary: "Withdraw these offers; VMs keep what they have attached" }],
+    examples: [
+      { command: "virtx storage offer '/vms/ds/*.iso'", summary: "Offer all ISOs" },
+      { command: "virtx storage offer", summary: "List the offers" },
+    ],
+    load: () => import("../run/storage_offer.ts"),
+  },
+  {
     path: ["storage", "assign"],
     summary: "Assign a LUN that no lease protects to one host",
     description:

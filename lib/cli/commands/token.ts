@@ -25,7 +25,7 @@ export const TOKEN_COMMANDS: readonly Command[] = [
       {
         name: "custom",
         value: "<name=value>",
-        summary: "An operator may only change VMs with this custom field",
+        summary: "An operator may only change VMs with this custom field; new VMs get it",
       },
       {
         name: "host",
@@ -38,7 +38,7 @@ export const TOKEN_COMMANDS: readonly Command[] = [
       { name: "max-vms", value: "<number>", summary: "Quota: number of VMs in its scope" },
       { name: "max-vcpus", value: "<number>", summary: "Quota: total vCPUs of these VMs" },
       { name: "max-memory", value: "<size>", summary: "Quota: total memory, such as 64GiB" },
-      { name: "max-disk", value: "<size>", summary: "Quota: total size of managed disks, such as 2TiB" },
+      { name: "max-disk", value: "<size>", summary: "Quota: total size of writable disks, such as 2TiB" },
       {
         name: "certificate",
         value: "<file>",

@@ -162,9 +162,9 @@ export const ALL_ACTIONS: readonly Action[] = Object.values(ACTIONS);
 
 /** Those of the VMs with which an action is possible now. */
 export function targetsOf(action: Action, vms: readonly VmRow[]): readonly VmRow[] {
-  if (!cluster.isLive || !cluster.may("operator") || (action.tab && vms.length > 1)) return [];
+  if (!cluster.isLive || (action.tab && vms.length > 1)) return [];
   if (action === ACTIONS.migrate && cluster.hosts.size < 2) return [];
-  return vms.filter(({ runstate }) => action.states.includes(runstate));
+  return vms.filter((vm) => cluster.mayOperate(vm) && action.states.includes(vm.runstate));
 }
 
 /** Why an action is possible with none of the VMs, as the end of a sentence. */
@@ -174,6 +174,7 @@ export function whyNot(action: Action, vms: readonly VmRow[]): string {
   if (!cluster.may("operator")) return "it needs the role operator";
   if (action === ACTIONS.migrate && cluster.hosts.size < 2) return "there is no other host";
   if (vm === undefined) return "select a VM first";
+  if (!vms.some((one) => cluster.mayOperate(one))) return "your token is for other VMs";
   if (vms.length > 1) {
     return action.tab ? "it is for one VM at a time" : "no selected VM is in a state for it";
   }

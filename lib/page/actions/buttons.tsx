@@ -9,7 +9,7 @@ const { start, resume, screen, stop, migrate } = ACTIONS;
 
 /** The usual actions as buttons, and the others in a menu. Only what is possible has a button. */
 export function ActionButtons({ vms }: { readonly vms: readonly VmRow[] }) {
-  if (!cluster.may("operator")) return null;
+  if (!vms.some((vm) => cluster.mayOperate(vm))) return null;
   const isPossible = (action: Action) => targetsOf(action, vms).length > 0;
   const usual = ([start, resume, screen, stop, migrate] as readonly Action[]).filter(isPossible);
   // Delete stays in the menu with its reason, or nobody would find out how to delete a VM that runs.

@@ -15,16 +15,17 @@ export function ConsoleScreen(
 ) {
   const vm = cluster.vms.get(uuid);
   useTitle(`${cluster.vmName(uuid)}: ${kind === "screen" ? "screen" : "serial console"}`);
-  if (vm && cluster.may("operator")) {
+  if (vm && cluster.mayOperate(vm)) {
     return kind === "screen" ? <Screen vm={vm} notes={notes} /> : <Serial vm={vm} notes={notes} />;
   }
+  const refusal = cluster.may("operator") ? "Your token is for other VMs" : "Consoles need the role operator";
   return (
     <main class="login">
       <h1 class="unseen">Console</h1>
       {notes}
       <Empty
         icon="screen"
-        title={vm ? "Consoles need the role operator" : "The cluster does not have this VM"}
+        title={vm ? refusal : "The cluster does not have this VM"}
       >
         <a href="/ui/vms">Show all VMs</a>
       </Empty>

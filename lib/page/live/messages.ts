@@ -4,6 +4,7 @@ import type { Cpuarch } from "../../model/host.ts";
 import type { HostCondition } from "../../model/host_condition.ts";
 import type { Role } from "../../model/principal.ts";
 import type { Cpudef, CustomField } from "../../model/vm.ts";
+import type { VmScope } from "../../model/vm_scope.ts";
 import type { OperationListJson, TrackedOperationJson } from "../../wire/operations.ts";
 
 /** An item of VmList with its fields. */
@@ -47,7 +48,7 @@ export interface Link {
   readonly state: "connecting" | "live" | "lost" | "signed-out";
   /** When the host was last heard before the connection was lost, by the browser's clock. */
   readonly lostAt?: number;
-  readonly user?: { readonly name: string; readonly role: Role };
+  readonly user?: { readonly name: string; readonly role: Role; readonly scope?: VmScope };
   /** Whether everybody may do everything. */
   readonly isInsecure?: boolean;
   /** Why the host itself does not trust what it tells, in sentences. */

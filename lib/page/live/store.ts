@@ -2,6 +2,7 @@
 import { HostState } from "../../model/enums.ts";
 import { virtxdAway } from "../../model/host_condition.ts";
 import { type Role, ROLES } from "../../model/principal.ts";
+import { isInScope } from "../../model/vm_scope.ts";
 import type { Changes, HostRow, Link, News, Operation, TabMessage, VmRow } from "./messages.ts";
 import { Observable } from "./observable.ts";
 
@@ -97,6 +98,11 @@ class Cluster {
   /** Whether the user has at least this role. */
   may(role: Role): boolean {
     return ROLES.indexOf(this.link.user?.role ?? "viewer") >= ROLES.indexOf(role);
+  }
+
+  /** Whether the user may change a VM and open its consoles. */
+  mayOperate({ name, host, customs: custom }: VmRow): boolean {
+    return this.may("operator") && isInScope({ name, host, custom }, this.link.user?.scope ?? {});
   }
 }
 

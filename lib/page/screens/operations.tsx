@@ -107,8 +107,9 @@ export function OperationTable({ operations }: { readonly operations: readonly O
 
 function Row({ operation }: { readonly operation: Operation }) {
   const { id, op, vm, host, by, started, ended, error, warning, progress } = operation;
+  const { user } = cluster.link;
   const canCancel = cluster.isLive && cluster.may("operator") && cluster.isUnderWay(operation) &&
-    CANCELLABLE.test(op);
+    CANCELLABLE.test(op) && (!user?.scope || by === user.name);
   const cancel = () =>
     void request("DELETE", `/operations/${id}`).catch((error) => tell("bad", messageOf(error)));
   const remark = error?.detail ?? warning ?? progress?.waitsfor;

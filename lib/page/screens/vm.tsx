@@ -46,7 +46,7 @@ export function VmScreen({ uuid, tab }: { readonly uuid: string; readonly tab: s
     );
   }
   const activity = activityOf(uuid) ?? (isAwaited(uuid) && "Waiting");
-  const tabs = [["", "Overview"], ...cluster.may("operator") ? [["edit", "Edit"]] : [], [
+  const tabs = [["", "Overview"], ...cluster.mayOperate(vm) ? [["edit", "Edit"]] : [], [
     "operations",
     "Operations",
   ]];
@@ -91,7 +91,7 @@ export function VmScreen({ uuid, tab }: { readonly uuid: string; readonly tab: s
       {error && cluster.isLive && <Note tone="bad">{error}</Note>}
       {tab === "operations"
         ? <VmOperations uuid={uuid} />
-        : tab === "edit" && cluster.may("operator")
+        : tab === "edit" && cluster.mayOperate(vm)
         ? <EditForm vm={vm} latest={value} />
         : value && <Overview row={vm} vm={value} />}
     </>
@@ -131,7 +131,7 @@ function Overview({ row, vm }: { readonly row: VmRow; readonly vm: Vm }) {
       <div class="columns">
         <Card
           title="Details"
-          more={cluster.may("operator") && <a href={`/ui/vms/new?like=${uuid}`}>New VM like this</a>}
+          more={cluster.mayOperate(row) && <a href={`/ui/vms/new?like=${uuid}`}>New VM like this</a>}
         >
           <Facts
             facts={{
@@ -163,7 +163,7 @@ function Overview({ row, vm }: { readonly row: VmRow; readonly vm: Vm }) {
             }}
           />
         </Card>
-        {cluster.may("operator") && <Thumbnail vm={row} hasGuest={hasGuest} />}
+        {cluster.mayOperate(row) && <Thumbnail vm={row} hasGuest={hasGuest} />}
       </div>
       {hasGuest && <Charts path={`/vms/${uuid}/samples`} cpus={cpus} />}
     </>

@@ -150,7 +150,7 @@ export function VmGrid({ vms, chosen, choose, cursor, setCursor }: VmGridProps) 
             load={loads(vm)}
             address={addressOf(vm)}
             activity={activityOf(vm.uuid) ?? (isAwaited(vm.uuid) ? "Waiting" : undefined)}
-            context={`${cluster.isLive} ${cluster.hostName(vm.host)} ${cluster.may("operator")}`}
+            context={`${cluster.isLive} ${cluster.hostName(vm.host)} ${cluster.mayOperate(vm)}`}
             toggle={toggle}
           />
         ))}

@@ -15,6 +15,7 @@ import type { FileMark } from "../../storage/file_mark.ts";
 import type { Storage } from "../../storage/storage.ts";
 import { type OperationControl, unlessCancelled } from "../operations/operation_handle.ts";
 import type { DiskOwners } from "../ownership/disk_owners.ts";
+import type { LastOwners } from "../ownership/last_owners.ts";
 import { disksOf, mayHold } from "../ownership/registered_disks.ts";
 import type { VmHolders } from "../ownership/vm_holders.ts";
 import { type ChangeOutcome, withWarning } from "../interfaces/use_cases.ts";
@@ -44,6 +45,7 @@ export interface ChangesOptions {
   /** This host's UUID. */
   readonly host: string;
   readonly owners: Pick<DiskOwners, "take" | "hold" | "release" | "users">;
+  readonly lastOwners?: LastOwners | undefined;
   readonly holders: Pick<VmHolders, "take" | "release" | "elsewhere">;
   readonly clock: Clock;
   readonly log: Logger;
@@ -303,6 +305,7 @@ export class Changes {
       ...running.map((path) => [path, "the VM itself, which runs with it"] as const),
     ]);
     const removed = this.#unlessTaken(change, change.removed, users);
+    await this.#recordOwner(change, users, others !== NOBODY);
     const discarded = await this.#removal.discard({ ...change, removed });
     const outcome = [await this.#removal.endLeases(change, running), unresumed].reduce(
       withWarning,
@@ -346,6 +349,21 @@ export class Changes {
     await this.#faultPoint(change, "released");
     await this.#forget(change);
     return true;
+  }
+
+  /**
+   * Keeps track of who owns disks without a VM.
+   * @param users the disks that are in use by now
+   * @param isLate whether recovery found the change
+   */
+  async #recordOwner(change: Change, users: ReadonlyMap<string, string>, isLate: boolean): Promise<void> {
+    const { lastOwners } = this.#o, { oldXml = "", newXml, removed } = change;
+    const left = lost(change).filter((path) => !users.has(path));
+    // The trash has the definition of a deleted VM, which tells the owner.
+    const deleted = newXml === undefined ? left.filter((path) => removed.includes(path)) : [];
+    await lastOwners?.supersede(gained(change), newXml);
+    await lastOwners?.supersede(deleted);
+    await lastOwners?.record(left.filter((path) => !deleted.includes(path)), oldXml, isLate);
   }
 
   /** Removes the record of a change that is finished, undone or called off. */

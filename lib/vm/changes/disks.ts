@@ -4,7 +4,15 @@ import { DiskDevice, DiskManagement, DiskProvisioning } from "../../model/enums.
 import { type ErrorKind, VirtxError } from "../../model/error.ts";
 import { isIscsi } from "../../model/iscsi.ts";
 import { withoutSettings } from "../../model/settings.ts";
-import { allDisks, type Disk, isCopy, namedDisks, ownsStorage, type Vmdef } from "../../model/vm.ts";
+import {
+  allDisks,
+  type Disk,
+  isCopy,
+  isProvisioned,
+  namedDisks,
+  ownsStorage,
+  type Vmdef,
+} from "../../model/vm.ts";
 import type { CreatedDisk } from "../../storage/created_disk.ts";
 import type { NewDisk } from "../../storage/disk_source.ts";
 import { toMiB } from "../../storage/image.ts";
@@ -33,11 +41,6 @@ export interface DiskPlan {
   readonly provision: readonly PlannedDisk[];
   /** Managed disks of the old definition that the new one no longer has. */
   readonly dropped: readonly Disk[];
-}
-
-/** Whether the disk is to be created: it is managed, and has a provisioning and a size. */
-function isProvisioned(disk: Disk): boolean {
-  return ownsStorage(disk) && disk.prov !== DiskProvisioning.none && disk.size > 0;
 }
 
 /**

@@ -3,7 +3,7 @@ import { Listeners } from "../../../lib/api/listeners/listen.ts";
 import { Runstate } from "../../../lib/model/enums.ts";
 import { apiFixture } from "../../support/api_fixture.ts";
 import { hostEntry, numberedUuid, vmInfo } from "../../support/vm_info.ts";
-import { Browser } from "./browser.ts";
+import { Browser } from "../../lab/support/browser.ts";
 
 const [HOSTS, VMS, UPDATES_PER_S] = [100, 10_000, 100];
 

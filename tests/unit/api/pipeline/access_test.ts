@@ -147,6 +147,8 @@ Deno.test("no operation can be called by a name that somebody else's DNS may poi
  * The operations that leave out what a user may not see, or have nothing of hosts. Think before you add one.
  */
 const FILTERED = [
+  "BackupList",
+  "TrashList",
   "PrometheusTargets",
   "HostSettingsList",
   "VmList",
@@ -160,9 +162,11 @@ const FILTERED = [
 Deno.test("a token for another host is good for no operation that shows or changes something of this one", async () => {
   await using tokens = await withTokens();
   const { access } = tokens;
-  const { app, call } = apiFixture({ ...ALL_PARTS, access });
+  const list = () => Promise.resolve([{ vm, host: HERE }]);
+  const stored = { trash: { list }, disks: { backups: () => ({ list }) } } as unknown as typeof ALL_PARTS;
+  const { app, call } = apiFixture({ ...ALL_PARTS, ...stored, access });
   const created = await call("POST", "/vms", { vmdef: SMALL_VMDEF, host: "" });
-  const vm = await created.json();
+  const vm: string = await created.json();
   const ids = {
     vms: vm,
     hosts: HERE,

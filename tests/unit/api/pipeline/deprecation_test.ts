@@ -5,16 +5,16 @@ import { Authentication } from "../../../../lib/api/pipeline/authentication.ts";
 import { BrowserGuard } from "../../../../lib/api/pipeline/browser_guard.ts";
 import { Endpoints } from "../../../../lib/api/pipeline/endpoints.ts";
 import { RequestPipeline } from "../../../../lib/api/pipeline/request_pipeline.ts";
-import { TokenLimits } from "../../../../lib/api/pipeline/token_limits.ts";
+import { TokenGuard, type TokenGuardOptions } from "../../../../lib/api/pipeline/token_guard.ts";
 import { Metrics } from "../../../../lib/diagnostics/metrics.ts";
 import { respondEmpty } from "../../../../lib/http/respond.ts";
 import { recordingLogger } from "../../../support/api_fixture.ts";
 
 Deno.test("a deprecated operation says so in the document, and in its answers and errors", async () => {
   const authentication = new Authentication(undefined);
-  const limits = new TokenLimits({ vms: () => [], definitionOf: () => Promise.reject(new Error("no VMs")) });
+  const guard = new TokenGuard({} as TokenGuardOptions);
   // A read that is not forwarded needs nothing else.
-  const endpoints = new Endpoints({ authentication, limits } as ConstructorParameters<typeof Endpoints>[0]);
+  const endpoints = new Endpoints({ authentication, guard } as ConstructorParameters<typeof Endpoints>[0]);
   const common = { access: "viewer", method: "get", tag: "Service", summary: "Ask", answers: {} } as const;
   const deprecated = { since: "2027-01-31", instead: "Use New." };
   endpoints.add({ ...common, id: "Old", path: "/old", deprecated }, () => respondEmpty(204));

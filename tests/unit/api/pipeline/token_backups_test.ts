@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
 import { BACKUP_FIELDS } from "../../../../lib/model/backup.ts";
+import { DiskManagement, DiskProvisioning } from "../../../../lib/model/enums.ts";
 import { apiFixture } from "../../../support/api_fixture.ts";
 import { disk, SMALL_VMDEF } from "../../../support/vmdef_examples.ts";
 import { AccessHosts } from "../../access/support/access_hosts.ts";
@@ -24,7 +25,11 @@ Deno.test("a token with a limit of disk space keeps a schedule of backups, but c
   const definition = (name: string, every: string, keep = "7") => ({
     ...SMALL_VMDEF,
     name,
-    osdisk: disk(`/vms/ds/${name}.qcow2`, { size: 8 }),
+    osdisk: disk(`/vms/ds/${name}.qcow2`, {
+      man: DiskManagement.managed,
+      prov: DiskProvisioning.thin,
+      size: 8,
+    }),
     custom: [{ name: BACKUP_FIELDS.every, value: every }, { name: BACKUP_FIELDS.keep, value: keep }],
   });
   assert.equal(await ask("POST", "/vms", { vmdef: definition("web1", "1m"), host: "" }), "limit_exceeded");

@@ -4,7 +4,7 @@ import { sign } from "node:crypto";
 import { readSignedList } from "../../../../lib/access/signed_list.ts";
 import { VisibleEvents } from "../../../../lib/api/events/feed_event.ts";
 import { Inventory } from "../../../../lib/cluster/inventory/inventory.ts";
-import { DiskManagement, Runstate } from "../../../../lib/model/enums.ts";
+import { DiskManagement, DiskProvisioning, Runstate } from "../../../../lib/model/enums.ts";
 import type { Vmdef } from "../../../../lib/model/vm.ts";
 import { isInScope, type VmScope } from "../../../../lib/model/vm_scope.ts";
 import { settlesWithin } from "../../../../lib/std/timeout.ts";
@@ -19,7 +19,8 @@ import { AccessHosts } from "../../access/support/access_hosts.ts";
 
 const HOUR_MS = 3_600_000;
 const BLUE = { name: "team", value: "blue" };
-const MANAGED = { man: DiskManagement.managed, size: 8 };
+const RED = { name: "team", value: "red" };
+const MANAGED = { man: DiskManagement.managed, prov: DiskProvisioning.thin, size: 8 };
 const PATH = { loopback: false, principal: undefined, client: () => "192.0.2.7" };
 
 Deno.test("a user whose token is for certain VMs can change only these, and sees all", async () => {
@@ -28,7 +29,7 @@ Deno.test("a user whose token is for certain VMs can change only these, and sees
   const { app, call } = apiFixture({ access: signer.access });
   type Custom = readonly { name: string; value: string }[];
   const vmdef = (name: string, custom: Custom) => ({
-    vmdef: { ...SMALL_VMDEF, name, custom, osdisk: disk(`/vms/ds/${name}.qcow2`, { size: 8 }) },
+    vmdef: { ...SMALL_VMDEF, name, custom, osdisk: disk(`/vms/ds/${name}.qcow2`, MANAGED) },
     host: "",
   });
   const update = (name: string, custom: Custom) => ({
@@ -65,18 +66,18 @@ Deno.test("a user whose token is for certain VMs can change only these, and sees
     assert.match(detail, new RegExp(`cannot change ${field},`));
   }
   const reading = tuned({ disks: [disk("/vms/ds/theirs.qcow2", { readonly: true })] });
-  assert.match((await (await asUser("PUT", `/vms/${own}`, reading)).json()).detail, /which disks are shared/);
+  assert.match((await (await asUser("PUT", `/vms/${own}`, reading)).json()).detail, /is not offered/);
   const greedy = { ...vmdef("web3", [BLUE]).vmdef, mappings: ["gpu"] };
   assert.equal((await asUser("POST", "/vms", { vmdef: greedy, host: "" })).status, 403);
   assert.equal((await asUser("POST", `/vms/${own}/runstate/boot`)).status, 204);
   const refused: readonly (readonly [string, string, unknown?])[] = [
     ["POST", `/vms/${others}/runstate/boot`],
     ["DELETE", `/vms/${others}`, { deletestorage: true }],
-    ["POST", "/vms", vmdef("web3", [])],
+    ["POST", "/vms", vmdef("web3", [RED])],
     ["POST", "/vms", vmdef("db1", [BLUE])],
     ["POST", "/vms", { ...vmdef("web3", [BLUE]), clone_of: others }],
     ["POST", "/vms", { ...vmdef("web3", [BLUE]), clone_of: numberedUuid(404) }],
-    ["PUT", `/vms/${own}`, update("web2", [])],
+    ["PUT", `/vms/${own}`, update("web2", [RED])],
     ["PUT", `/vms/${others}`, update("web1", [BLUE])],
     ["DELETE", `/operations/${madeByOthers.headers.get("x-virtx-operation")}`],
   ];
@@ -152,7 +153,7 @@ Deno.test("a token for a host shows and changes nothing of others, whichever hos
     const { items } = await (await ask(host, "GET", path)).json();
     return items.map(({ uuid }: { uuid: string }) => uuid);
   };
-  const vmdef = { ...SMALL_VMDEF, name: "new", osdisk: disk("/vms/ds/new.qcow2", { size: 8 }) };
+  const vmdef = { ...SMALL_VMDEF, name: "new", osdisk: disk("/vms/ds/new.qcow2", MANAGED) };
   for (const host of [a, b]) {
     // Somebody who may see everything has asked the same before, so that answers are cached.
     const all = await host.call("GET", "/vms");

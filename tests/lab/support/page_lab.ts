@@ -3,17 +3,17 @@ import type { Locator, Page } from "playwright-core";
 import type { Role } from "../../../lib/model/principal.ts";
 import type { Vm } from "../../../lib/model/vm.ts";
 import { until } from "../../../scripts/lab/until.ts";
-import { LabCluster } from "../../lab/support/lab_cluster.ts";
-import { installGuestImage } from "../../lab/support/lab_daemon.ts";
-import { TestLab } from "../../lab/support/test_lab.ts";
+import { LabCluster } from "./lab_cluster.ts";
+import { installGuestImage } from "./lab_daemon.ts";
+import { TestLab } from "./test_lab.ts";
 import { Browser, signIn } from "./browser.ts";
 
 const PATIENCE_MS = 120_000;
 
-/** Three secured hosts with the lab's guest as an image, and a browser. */
-export async function pageLab() {
+/** Secured hosts with the lab's guest as an image, and a browser. */
+export async function pageLab(hosts = 3) {
   await using held = new AsyncDisposableStack();
-  const lab = held.use(await TestLab.up({ hosts: 3 }));
+  const lab = held.use(await TestLab.up({ hosts }));
   const cluster = held.use(await LabCluster.start(lab));
   await installGuestImage(lab.host(1), "/vms/ds/guest.qcow2");
   await cluster.daemon(1).json("POST", "/images", { name: "tiny-linux", from: "/vms/ds/guest.qcow2" });

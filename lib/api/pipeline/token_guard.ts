@@ -1,0 +1,198 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import type * as z from "zod";
+import type { VmEntry } from "../../cluster/inventory/inventory.ts";
+import { addWarning } from "../../http/warning.ts";
+import { parseBackupId } from "../../model/backup.ts";
+import { DiskDevice } from "../../model/enums.ts";
+import { VirtxError } from "../../model/error.ts";
+import type { User } from "../../model/principal.ts";
+import {
+  allDisks,
+  type Disk,
+  isProvisioned,
+  isWritten,
+  type VmCreateOptions,
+  type Vmdef,
+} from "../../model/vm.ts";
+import { isInScope, matchesPattern, type Scoped, type VmScope } from "../../model/vm_scope.ts";
+import { ALWAYS_RESPONSIVE, type Responsive } from "../../posix/files.ts";
+import type { StoredData } from "../../vm/ownership/stored_data.ts";
+import { onStorage } from "./on_storage.ts";
+import type { Input, Operation, OperationHandler } from "./operation.ts";
+import { requireReservedKept } from "./reserved_settings.ts";
+import { type DefinedVm, TokenLimits } from "./token_limits.ts";
+import { definitionIn, isVisible, type KnownObjects, outOfScope, withScopeField } from "./token_scope.ts";
+
+/** Dependencies of {@link TokenGuard}. */
+export interface TokenGuardOptions extends KnownObjects {
+  /** Reads a definition, with the sizes of its disks. */
+  readonly definitionOf: (vm: VmEntry) => Promise<Vmdef>;
+  /** Without it, data that has no VM is closed to scoped tokens. */
+  readonly data?: StoredData | undefined;
+  readonly storage?: Responsive | undefined;
+}
+
+/** Who asks for which operation. */
+interface Asker {
+  readonly id: string;
+  readonly scope: VmScope;
+}
+
+/**
+ * The one place that confines scoped tokens: to their VMs, to their quotas, and to data that they create, that
+ * their VMs had, or that an administrator offers. An operation for operators that names none of these is
+ * refused. Only the host that receives a request checks this.
+ */
+export class TokenGuard {
+  readonly #o: TokenGuardOptions;
+  readonly #limits: TokenLimits;
+
+  constructor(options: TokenGuardOptions) {
+    this.#o = options;
+    this.#limits = new TokenLimits({
+      vms: () => options.inventory.vms(),
+      definitionOf: options.definitionOf,
+      sizeMiB: async (path) => await this.#ask((data) => data.sizeMiB(path)) ?? 0,
+    });
+  }
+
+  /** Answers a request if its sender's scope allows it. @throws VirtxError denied, limit_exceeded */
+  answer<Query extends z.ZodObject, Body extends z.ZodType>(
+    operation: Operation<Query, Body>,
+    input: Input<Query, Body>,
+    handler: OperationHandler<Query, Body>,
+  ): Response | Promise<Response> {
+    const { id, access } = operation, user = input.exchange.principal;
+    if (user?.kind !== "user" || user.scope === undefined || access === "public") return handler(input);
+    const { scope } = user;
+    if (scope.hosts && !isVisible(operation, input, scope.hosts, this.#o)) {
+      throw outOfScope(id, scope, this.#o);
+    }
+    if (access === "viewer") return handler(input);
+    const labelled = withScopeField(operation, input, scope);
+    return this.#check(operation, labelled, user, { id, scope }).then(async (defined) => {
+      const response = await this.#limits.answer(operation, labelled, handler, defined);
+      const isKept = labelled !== input && input.uuid !== "" && response.ok &&
+        !response.headers.has("warning");
+      const warning = `the custom field "${scope.custom?.name}" is kept: your token needs it`;
+      return addWarning(response, isKept ? warning : undefined);
+    });
+  }
+
+  /** @returns the VM that the request defines, if any */
+  async #check<Query extends z.ZodObject, Body extends z.ZodType>(
+    { path, isOwn, data }: Operation<Query, Body>,
+    input: Input<Query, Body>,
+    user: User,
+    asker: Asker,
+  ): Promise<DefinedVm | undefined> {
+    const { inventory, hostUuid, definitionOf } = this.#o;
+    const { uuid, body } = input;
+    if (isOwn) {
+      if (await isOwn(input, user)) return undefined;
+      throw outOfScope(asker.id, asker.scope, this.#o);
+    }
+    const { host, clone_of } = Object(body) as Partial<VmCreateOptions>;
+    const named = data?.(input);
+    if (named && "trash" in named) return await this.#checkTrash(asker, named.trash, host || hostUuid);
+    if (named) return void await this.#checkBackup(asker, uuid, named.backup);
+
+    const vm = path.startsWith("/vms/{uuid}") ? this.#own(asker, inventory.vm(uuid)) : undefined;
+    const def = definitionIn(body);
+    this.#own(asker, def ?? vm);
+    if (def === undefined) return undefined;
+    const from = clone_of ? this.#own(asker, inventory.vm(clone_of)) : vm;
+    const before = from && await definitionOf(from);
+    requireReservedKept(asker.id, def, before);
+    const had = before ? allDisks(before) : [];
+    const readable = [...had, ...await this.#checkCopies(asker, def, had)];
+    const attached = allDisks(def).filter((disk) => {
+      const kept = vm && had.find(({ path }) => path === disk.path);
+      if (kept) return isWritten(disk) && !isWritten(kept);
+      // Storage refuses to create a disk where one exists.
+      return !isProvisioned(disk) && (isWritten(disk) || !readable.some(({ path }) => path === disk.path));
+    });
+    return { uuid, def, sizes: await this.#checkDisks(asker, attached, host || from?.host || hostUuid) };
+  }
+
+  /**
+   * Checks what new disks are copies of. Images and templates are offered to all.
+   * @param had the disks of the VM that is changed or cloned
+   * @returns the CDs and shared disks that come with the backups and templates
+   */
+  async #checkCopies(asker: Asker, def: Vmdef, had: readonly Disk[]): Promise<readonly Disk[]> {
+    const included: Disk[] = [];
+    for (const { path, source, backup, image } of allDisks(def)) {
+      // A repeated request names a source that its copy has replaced by now.
+      if (source !== undefined && !had.some((disk) => disk.path === source || disk.path === path)) {
+        throw new VirtxError("denied", `${asker.id} is not allowed: "${source}" is not a disk of this VM`);
+      }
+      if (backup !== undefined) {
+        const { vm = "", name = "" } = parseBackupId(backup) ?? {};
+        const recorded = await this.#checkBackup(asker, vm, name);
+        if (recorded) included.push(...allDisks(recorded).filter(isCd));
+      }
+      const template = image && await this.#ask((data) => data.template(image));
+      if (template) included.push(...allDisks(template).filter((disk) => !isWritten(disk) && !disk.image));
+    }
+    return included;
+  }
+
+  /** A backup belongs to its VM, and after that to the definition in it, which is returned. */
+  async #checkBackup(asker: Asker, vm: string, name: string): Promise<Vmdef | undefined> {
+    const recorded = await this.#ask((data) => data.backup(vm, name));
+    // A backup records no host.
+    this.#own(asker, this.#o.inventory.vm(vm) ?? (asker.scope.hosts ? undefined : recorded));
+    return recorded;
+  }
+
+  async #checkTrash(asker: Asker, id: string, host: string): Promise<DefinedVm | undefined> {
+    const entry = await this.#ask((data) => data.trashed(id));
+    const vm = entry && this.#o.inventory.vm(entry.vm);
+    this.#own(asker, vm ?? entry?.owner);
+    if (entry?.def === undefined) return undefined;
+    // Disks that were not deleted with the VM may belong to others by now.
+    const kept = allDisks(entry.def).filter((disk) => !isCd(disk) && !entry.sizes.has(disk.path));
+    const sizes = new Map([...entry.sizes, ...await this.#checkDisks(asker, kept, host)]);
+    return { uuid: entry.vm, def: entry.def, sizes, isRestored: true };
+  }
+
+  /** Checks existing disks that a VM on `host` gets. Returns their recorded sizes in MiB. */
+  async #checkDisks(
+    { id, scope }: Asker,
+    disks: readonly Disk[],
+    host: string,
+  ): Promise<ReadonlyMap<string, number>> {
+    const sizes = new Map<string, number>();
+    for (const disk of disks.filter(({ path }) => path !== "")) {
+      const { path } = disk;
+      const owner = await this.#ask((data) => data.disk(path, host));
+      if (owner && isInScope(owner, scope)) {
+        sizes.set(path, owner.sizeMiB);
+        continue;
+      }
+      const offers = isWritten(disk) ? [] : await this.#ask((data) => data.offers());
+      if (offers?.some((pattern) => matchesPattern(path, pattern))) continue;
+      const why = isWritten(disk)
+        ? "was not detached from one of your token's VMs; an administrator can attach it for you"
+        : "is not offered to scoped tokens; an administrator can offer it with virtx storage offer";
+      throw new VirtxError("denied", `${id} is not allowed: "${path}" ${why}`);
+    }
+    return sizes;
+  }
+
+  #own<Vm extends Scoped>({ id, scope }: Asker, vm: Vm | undefined): Vm {
+    if (vm !== undefined && isInScope(vm, scope)) return vm;
+    throw outOfScope(id, scope, this.#o);
+  }
+
+  async #ask<T>(question: (data: StoredData) => Promise<T>): Promise<T | undefined> {
+    const { data, storage = ALWAYS_RESPONSIVE } = this.#o;
+    return data && await onStorage(storage, "check what your token may use", () => question(data));
+  }
+}
+
+/** No token can create an ISO file, so a recorded CD was once chosen or offered by an administrator. */
+function isCd({ device }: Disk): boolean {
+  return device === DiskDevice.cdrom;
+}

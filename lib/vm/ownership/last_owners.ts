@@ -1,0 +1,112 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import { logFailure, unlessDefect } from "../../diagnostics/defect.ts";
+import type { Logger } from "../../diagnostics/log.ts";
+import { parseSummary } from "../../domain_xml/summary.ts";
+import { iscsiProblem, isIscsi, isLunPath } from "../../model/iscsi.ts";
+import { deviceKey, imageKey } from "../../model/lease_key.ts";
+import { pathProblem } from "../../model/rules.ts";
+import { isVolume } from "../../model/volume.ts";
+import type { LastOwner, LastOwnerRecords } from "../../registry/ownership.ts";
+import { settlesWithin } from "../../std/timeout.ts";
+import type { DiskIdentity } from "../../storage/disk_source.ts";
+import type { Storage } from "../../storage/storage.ts";
+import { isCommon } from "./registered_disks.ts";
+
+/** A pool that hangs must not keep a VM from losing a disk there. */
+const IDENTIFY_MS = 10_000;
+
+/** Dependencies of {@link LastOwners}. */
+export interface LastOwnersOptions {
+  readonly records: LastOwnerRecords;
+  readonly storage: Pick<Storage, "identify" | "identifyDevice" | "worldWideName" | "pools">;
+  readonly hostUuid: string;
+  readonly log: Logger;
+}
+
+/**
+ * Remembers which VM last wrote to a detached disk. A failed write is only logged: a full storage must not
+ * prevent a deletion, and a disk without a record is closed to all scoped tokens.
+ */
+export class LastOwners {
+  readonly #o: LastOwnersOptions;
+
+  constructor(options: LastOwnersOptions) {
+    this.#o = options;
+  }
+
+  /**
+   * Records the VM of a domain XML as the owner of disks that it loses. May be repeated.
+   * @param isLate whether another VM may have had them since; its record then stays
+   */
+  async record(paths: readonly string[], xml: string, isLate = false): Promise<void> {
+    await this.#each(paths, async (path, key) => {
+      const value = await this.#describe(path, xml);
+      if (value === undefined) return;
+      await this.#o.records.update(key, (now) => {
+        const isOvertaken = isLate && now?.value !== undefined && now.value.vm !== value.vm;
+        return Promise.resolve(isOvertaken ? undefined : { value });
+      });
+    });
+  }
+
+  /** Ends the claims of earlier owners: the disks now belong to the VM of `xml`, or are deleted. */
+  async supersede(paths: readonly string[], xml?: string): Promise<void> {
+    await this.#each(paths, async (path, key) => {
+      if (await this.#o.records.glance(key) === 0) return;
+      const value = xml === undefined ? undefined : await this.#describe(path, xml);
+      await this.#o.records.update(key, (now) => Promise.resolve(now?.value && { value }));
+    });
+  }
+
+  /** The record for a path, whatever is there now. */
+  async recorded(path: string): Promise<LastOwner | undefined> {
+    if (isIscsi(path) ? iscsiProblem(path) : pathProblem(path)) return undefined;
+    return (await this.#o.records.read(this.#key(path)))?.value;
+  }
+
+  /** The owner of the disk that `host` has at a path. Undefined if another disk has taken its place. */
+  async find(path: string, host: string): Promise<LastOwner | undefined> {
+    const { storage, hostUuid } = this.#o;
+    const owner = await this.recorded(path);
+    if (owner === undefined) return undefined;
+    const now = await this.#identify(path);
+    const isSame = now?.identity === owner.identity && (!now.born || !owner.born || now.born === owner.born);
+    if (now && isCommon(path) && !storage.pools.isLocal(path)) return isSame ? owner : undefined;
+    // Each host may have another disk at this path, and only that host can look at it.
+    const isThere = host === hostUuid ? isSame : owner.path === path && isCommon(path);
+    return owner.host === host && isThere ? owner : undefined;
+  }
+
+  async #each(paths: readonly string[], task: (path: string, key: string) => Promise<void>): Promise<void> {
+    for (const path of paths) {
+      try {
+        await task(path, this.#key(path));
+      } catch (error) {
+        logFailure(this.#o.log, "warn", "cannot record the last owner of a disk", error, { path });
+      }
+    }
+  }
+
+  /** All paths and partitions of a LUN share a key, so a new owner of one ends the claims on the others. */
+  #key(path: string): string {
+    if (isVolume(path)) return deviceKey(path);
+    return imageKey(path) ?? deviceKey(this.#o.storage.worldWideName(path)?.replace(/-part\d+$/, "") ?? path);
+  }
+
+  async #describe(path: string, xml: string): Promise<LastOwner | undefined> {
+    const disk = await this.#identify(path);
+    const { uuid: vm, name, custom } = parseSummary(xml);
+    return disk && { ...disk, path, vm, name, custom, host: this.#o.hostUuid };
+  }
+
+  async #identify(path: string): Promise<DiskIdentity | undefined> {
+    const { storage, log } = this.#o;
+    if (isLunPath(path) && !isVolume(path)) {
+      const [identity, device] = [storage.worldWideName(path), storage.identifyDevice(path)];
+      return identity && device ? { identity, sizeMiB: device.sizeMiB } : undefined;
+    }
+    const found = storage.identify(path, { atGlance: true })
+      .catch(unlessDefect(log, "cannot identify a disk", { path }));
+    return await settlesWithin(IDENTIFY_MS, found) && await found || undefined;
+  }
+}

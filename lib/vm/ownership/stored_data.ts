@@ -1,0 +1,103 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import { ifReadable } from "../../domain_xml/if_readable.ts";
+import { parseDomainXml } from "../../domain_xml/parse.ts";
+import { isInvalid, isNotFound, VirtxError } from "../../model/error.ts";
+import type { Vmdef } from "../../model/vm.ts";
+import type { Scoped } from "../../model/vm_scope.ts";
+import type { Files } from "../../posix/files.ts";
+import { onStorage } from "../../posix/storage_error.ts";
+import type { DefaultsRecord } from "../../registry/defaults.ts";
+import type { LastOwner } from "../../registry/ownership.ts";
+import { measureImage, toMiB } from "../../storage/image.ts";
+import type { Storage } from "../../storage/storage.ts";
+import { storedVmdef } from "../../storage/stored_vmdef.ts";
+import type { LastOwners } from "./last_owners.ts";
+
+/** Dependencies of {@link StoredData}. */
+export interface StoredDataOptions {
+  readonly storage: Pick<Storage, "backups" | "images" | "trash" | "measure">;
+  readonly files: Files;
+  readonly lastOwners: LastOwners;
+  readonly defaults: Pick<DefaultsRecord, "read">;
+}
+
+/** What an entry of the trash would bring back. */
+export interface TrashedData {
+  /** The UUID of its VM. */
+  readonly vm: string;
+  /** That VM as it was recorded, if it was. */
+  readonly owner: Scoped | undefined;
+  /** Undefined if only disks were deleted. */
+  readonly def: Vmdef | undefined;
+  /** The virtual size of each file in MiB, by its original path. */
+  readonly sizes: ReadonlyMap<string, number>;
+}
+
+/** Tells the owner and the size of data that may have no VM. The API decides who may use it. */
+export class StoredData {
+  readonly #o: StoredDataOptions;
+
+  constructor(options: StoredDataOptions) {
+    this.#o = options;
+  }
+
+  /** See {@link LastOwners.find}. */
+  disk(path: string, host: string): Promise<LastOwner | undefined> {
+    return this.#o.lastOwners.find(path, host);
+  }
+
+  /** The virtual size of a disk in MiB, or 0 if this host has no such disk. */
+  async sizeMiB(path: string): Promise<number> {
+    try {
+      return toMiB((await this.#o.storage.measure(path)).capacity);
+    } catch (error) {
+      if (error instanceof VirtxError && ["invalid", "denied", "not_found"].includes(error.kind)) return 0;
+      throw error;
+    }
+  }
+
+  /** The patterns of the files that every token may read. */
+  async offers(): Promise<readonly string[]> {
+    return (await this.#o.defaults.read()).offers ?? [];
+  }
+
+  /** The definition in a backup, or undefined if there is no such backup. */
+  async backup(vm: string, name: string): Promise<Vmdef | undefined> {
+    const store = await this.#o.storage.backups();
+    const found = await onStorage("Cannot read the backup", () => store.find(vm, name)).catch(unlessAbsent);
+    return found && storedVmdef(found.manifest.vmdef);
+  }
+
+  /** The definition in a template, or undefined for any other image. */
+  async template(image: string): Promise<Vmdef | undefined> {
+    const read = () => this.#o.storage.images.template(image);
+    return (await onStorage("Cannot read the template", read).catch(unlessAbsent))?.def;
+  }
+
+  /** Undefined if there is no such entry, or if it is damaged. */
+  async trashed(id: string): Promise<TrashedData | undefined> {
+    const { storage, files, lastOwners } = this.#o;
+    const { info, images = [] } = (await storage.trash.list()).find((entry) => entry.id === id) ?? {};
+    if (info === undefined) return undefined;
+    const { vm, host, xml } = info;
+    const sizes = new Map<string, number>();
+    for (const { n, path, sizeBytes } of info.files) {
+      const image = images.find((image) => image.endsWith(`/${n}`));
+      const measured = image === undefined ? undefined : await onStorage(
+        `Cannot measure "${path}" in the trash`,
+        () => measureImage(files, image, "qcow2"),
+      ).catch(unlessAbsent);
+      sizes.set(path, toMiB(measured?.capacity ?? sizeBytes));
+    }
+    if (xml !== undefined) {
+      const def = ifReadable(() => parseDomainXml(xml).def);
+      return def && { vm, owner: { ...def, host }, def, sizes };
+    }
+    const last = info.files[0] && await lastOwners.recorded(info.files[0].path);
+    return { vm, owner: last?.vm === vm ? last : undefined, def: undefined, sizes };
+  }
+}
+
+function unlessAbsent(error: unknown): undefined {
+  if (!isNotFound(error) && !isInvalid(error)) throw error;
+}

@@ -1,0 +1,263 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import assert from "node:assert/strict";
+import { DiskBus, DiskDevice, DiskManagement, DiskProvisioning } from "../../../../lib/model/enums.ts";
+import type { Disk, Vmdef } from "../../../../lib/model/vm.ts";
+import type { VmScope } from "../../../../lib/model/vm_scope.ts";
+import { SecuredDaemon } from "../../../support/secured_daemon.ts";
+import { disk, SMALL_VMDEF } from "../../../support/vmdef_examples.ts";
+
+const NEW = { man: DiskManagement.managed, prov: DiskProvisioning.thin, size: 8 };
+const CD = { device: DiskDevice.cdrom, bus: DiskBus.sata };
+
+/** The text fields of a definition that cannot name stored data. */
+const PLAIN_SETTING = new RegExp(
+  "^vmdef\\.(name|description|genid|cpudef\\.model|cpu_pin|cpu_features|(osdisk|disks)\\.serial|" +
+    "nets\\.(name|mac)|custom\\.(name|value)|smbios\\.\\w+|" +
+    "cloud_init\\.(user|ssh_keys|packages|address|gateway|dns))$",
+);
+
+/** All other text fields that need no check of their own, by the reason. */
+const UNCHECKED: Readonly<Record<string, RegExp>> = {
+  "a host": /^(VmCreate|VmMigrate|TrashRestore) host$/,
+  "text for the guest": /^(VmBoot cloud_init\.value|VmGuest(Password|Keys) (user|password|keys))$/,
+  "a part of the VM in the path":
+    /^(VmBoot snapshot|Snapshot\w+ (name|description|exclude)|VmBackup exclude|Backup(Data|Extents) (name|since))$/,
+  "a pool, in which each VM has its own directory": /^VmBackup pool$/,
+  "an image, which an administrator has added for all": /^Vm(Create|Update) vmdef\.(osdisk|disks)\.image$/,
+};
+
+interface Schema {
+  readonly $ref?: string;
+  readonly type?: string | readonly string[];
+  readonly enum?: unknown;
+  readonly properties?: Readonly<Record<string, Schema>>;
+  readonly additionalProperties?: Schema | boolean;
+  readonly items?: Schema;
+  readonly allOf?: readonly Schema[];
+  readonly anyOf?: readonly Schema[];
+  readonly oneOf?: readonly Schema[];
+}
+
+interface Route {
+  readonly operationId: string;
+  readonly "x-virtx-access": string;
+  readonly parameters?: readonly { name: string; in: string; required?: boolean; schema: Schema }[];
+  readonly requestBody?: { content: Record<string, { schema: Schema; example?: unknown }> };
+  readonly responses: Readonly<Record<string, { content?: object }>>;
+}
+
+/** The dotted names of all fields that take free text. */
+function textFields(schema: Schema, named: Readonly<Record<string, Schema>>, at = ""): readonly string[] {
+  const { $ref, properties = {}, additionalProperties, items, allOf = [], anyOf = [], oneOf = [] } = schema;
+  const parts = [
+    $ref && named[$ref.replace(/.*\//, "")],
+    items,
+    additionalProperties,
+    ...allOf,
+    ...anyOf,
+    ...oneOf,
+  ];
+  return [
+    ...schema.type?.includes("string") && !schema.enum ? [at.slice(1)] : [],
+    ...parts.flatMap((part) => typeof part === "object" ? textFields(part, named, at) : []),
+    ...Object.entries(properties).flatMap(([name, part]) => textFields(part, named, `${at}.${name}`)),
+  ];
+}
+
+function file(name: string): string {
+  return `/vms/ds/${name}.qcow2`;
+}
+
+function defined(name: string, ...disks: readonly Disk[]): { readonly vmdef: Vmdef } {
+  return { vmdef: { ...SMALL_VMDEF, name, osdisk: disk(file(name), NEW), disks } };
+}
+
+/** A user of the API, whose requests are written as `PUT /vms/…`. */
+function userOf(url: string, client: Deno.HttpClient, token: string) {
+  const send = async (line: string, body?: unknown) => {
+    const [method = "", path] = line.split(" ");
+    const headers = { "authorization": `Bearer ${token}`, "content-type": "application/json" };
+    const response = await fetch(url + path, { client, method, headers, body: JSON.stringify(body) });
+    return { status: response.status, text: await response.text() };
+  };
+  return {
+    async does(line: string, body?: unknown) {
+      const { status, text } = await send(line, body);
+      assert.ok(status < 300, `${line}: ${text}`);
+      return JSON.parse(text || "null");
+    },
+    async isRefused(line: string, body?: unknown, why = /"denied"/, expected = 403) {
+      const { status, text } = await send(line, body);
+      assert.equal(status, expected, `${line} ${JSON.stringify(body)}: ${text}`);
+      assert.match(text, why);
+    },
+  };
+}
+
+Deno.test("a scoped token reaches only data that it made, that its VMs had, or that is offered", async (t) => {
+  await using host = await SecuredDaemon.start();
+  using client = Deno.createHttpClient({ caCerts: [host.authority.certificate] });
+  const admin = userOf(host.url, client, await host.createToken("root", "admin"));
+  const team = async (name: string, scope: VmScope) => {
+    const request = { name, role: "operator", expires: Date.now() + 3_600_000, scope };
+    return userOf(host.url, client, (await admin.does("POST /tokens", request)).token);
+  };
+  const restoring = async (vm: string) => {
+    const { items } = await admin.does("GET /trash");
+    return `POST /trash/${items.find((entry: { vm: string }) => entry.vm === vm).id}/restore`;
+  };
+  const [blue, red] = [await team("blue", { name: "blue*" }), await team("red", { name: "red*" })];
+  const own: string = await blue.does("POST /vms", defined("blue"));
+  const attaching = (...disks: readonly Disk[]) => [`PUT /vms/${own}`, defined("blue", ...disks)] as const;
+  const live: string = await red.does("POST /vms", defined("red"));
+  const gone: string = await red.does("POST /vms", defined("red-gone", disk(file("kept"), NEW)));
+  await red.does(`PUT /vms/${gone}`, defined("red-gone"));
+  const backups = new Map<string, string>();
+  for (const vm of [live, gone]) backups.set(vm, (await red.does(`POST /vms/${vm}/backups`)).name);
+  await red.does(`DELETE /vms/${gone}`, { deletestorage: true });
+  for (const name of ["tools.iso", "stray.raw"]) {
+    await Deno.writeFile(host.root.at(`ds/${name}`), new Uint8Array(1 << 20));
+  }
+
+  const { paths, components: { schemas } } = await admin.does("GET /openapi.json");
+  const routes = Object.entries<Record<string, Route>>(paths).flatMap(([path, methods]) =>
+    Object.entries(methods).map(([method, route]) => ({
+      ...route,
+      line: `${method.toUpperCase()} ${path}`,
+      access: route["x-virtx-access"],
+      query: route.parameters?.filter((parameter) => parameter.in === "query") ?? [],
+      json: route.requestBody?.content["application/json"],
+    }))
+  );
+
+  await t.step("every route refuses the VMs, backups and trash of others", async () => {
+    const entry = (await restoring(gone)).split("/")[2] ?? "";
+    assert.ok(routes.length > 100);
+    for (const { line, access, query, json, responses } of routes) {
+      if (access === "viewer" || access === "public") {
+        const types = Object.values(responses).flatMap(({ content = {} }) => Object.keys(content));
+        assert.deepEqual(
+          types.filter((type) => !/json$|pem-cert|^text\//.test(type)),
+          [],
+          `${line} sends data`,
+        );
+        assert.match(line, /^GET | \/(placement\/\w+|session|cluster\/hosts)$/, "a change without a check");
+        continue;
+      }
+      for (const uuid of access === "operator" ? [live, gone, entry] : [own]) {
+        const name = backups.get(uuid) ?? "20260101-000000";
+        const search = query.some((one) => one.name === "name") ? `?name=${name}` : "";
+        await blue.isRefused(
+          line.replace(/\{\w+\}/, uuid) + search,
+          json?.example,
+          /"(denied|role_required)"/,
+        );
+      }
+    }
+  });
+
+  await t.step("every field that can name data refuses that of others", async () => {
+    const files = [file("kept"), file("red"), "/vms/ds/stray.raw"];
+    const ofDisks: Readonly<Record<string, readonly Disk[]>> = {
+      path: [
+        ...[{}, { readonly: true }, { ...NEW, size: 0 }, { ...NEW, prov: DiskProvisioning.none }]
+          .flatMap((how) => files.map((path) => disk(path, how))),
+        disk("/vms/ds/tools.iso", CD),
+        disk("/dev/disk/by-id/wwn-0x5000", { ...NEW, device: DiskDevice.lun, bus: DiskBus.virtioScsi }),
+        disk("/dev/virtxd.san/red"),
+        disk("iscsi://127.0.0.1/iqn.2026-01.org.example:red/1"),
+      ],
+      source: [...files, "/vms/ds/red.ova/disk.vmdk"].map((source) => disk(file("copy"), { ...NEW, source })),
+      backup: [...backups].map(([vm, name]) => disk(file("copy"), { ...NEW, backup: `${vm}/${name}/0` })),
+    };
+    const changed = (more: Partial<Vmdef>) => ({ vmdef: { ...defined("blue2").vmdef, ...more } });
+    const probes = new Map<string, readonly unknown[]>([
+      ["clone_of", [live, gone].map((clone_of) => ({ ...changed({}), clone_of }))],
+      ["vmdef.mappings", [changed({ mappings: ["share"] })]],
+      ["vmdef.cloud_init_secret", [changed({ cloud_init_secret: "red" })]],
+    ]);
+    for (const [field, disks] of Object.entries(ofDisks)) {
+      probes.set(`vmdef.osdisk.${field}`, disks.map((osdisk) => changed({ osdisk })));
+      probes.set(`vmdef.disks.${field}`, disks.map((one) => changed({ disks: [one] })));
+    }
+    const unused = new Set(probes.keys());
+    for (const { operationId, line, query, json } of routes.filter(({ access }) => access === "operator")) {
+      const properties = Object.fromEntries(query.map(({ name, schema }) => [name, schema]));
+      for (const field of textFields({ properties, allOf: json ? [json.schema] : [] }, schemas)) {
+        const named = `${operationId} ${field}`, bodies = probes.get(field);
+        if (PLAIN_SETTING.test(field) || Object.values(UNCHECKED).some((rule) => rule.test(named))) continue;
+        assert.ok(bodies, `${named}: if it can name data, check it in TokenGuard and probe it; else list it`);
+        for (const body of bodies) await blue.isRefused(line.replace("{uuid}", own), body);
+        unused.delete(field);
+      }
+    }
+    assert.deepEqual([...unused], []);
+    await blue.isRefused(...attaching(disk(file("kept"), NEW)), /already exists/, 507);
+    for (const path of ["/dev/\0", "/vms/ds/x/../kept.qcow2", "iscsi://", "kept"]) {
+      await blue.isRefused(...attaching(disk(path)));
+    }
+  });
+
+  await t.step("the owner gets all of that back", async () => {
+    const copy = disk(file("copy"), { ...NEW, backup: `${gone}/${backups.get(gone)}/0` });
+    await red.does(`GET /vms/${gone}/backups/extents?name=${backups.get(gone)}`);
+    await red.does(`PUT /vms/${live}`, defined("red", disk(file("kept")), copy));
+    assert.equal((await red.does(await restoring(gone))).vm, gone);
+    await red.does(`PUT /vms/${live}`, { ...defined("red"), deletestorage: true });
+    await red.does(`DELETE /vms/${live}`);
+    await blue.isRefused(await restoring(live));
+    await red.does(await restoring(live));
+    await red.does(`PUT /vms/${gone}`, defined("red-gone", disk(file("copy")), disk(file("red"))));
+  });
+
+  await t.step("what is offered can be read, but not written", async () => {
+    const offer = `/defaults/offers/${encodeURIComponent("/vms/ds/*s*.*")}`;
+    const offered = attaching(disk("/vms/ds/tools.iso", CD), disk("/vms/ds/stray.raw", { readonly: true }));
+    await admin.isRefused("PUT /defaults/offers/%2Fetc%2F*", undefined, /below \/vms\/ds/, 400);
+    await admin.does(`PUT ${offer}`);
+    await blue.does(...offered);
+    await blue.isRefused(...attaching(disk("/vms/ds/stray.raw")));
+    await admin.does(`DELETE ${offer}`);
+    await blue.does(...offered);
+    await blue.does(...attaching());
+    await blue.isRefused(...offered);
+  });
+
+  await t.step("a claim ends when the disk goes to another team, or is replaced", async () => {
+    const kept = disk(file("kept"));
+    const trashed = await red.does("POST /vms", defined("red3", kept));
+    await red.does(`DELETE /vms/${trashed}`, { deletestorage: true });
+    await admin.does(...attaching(kept));
+    await blue.does(...attaching());
+    await red.isRefused("POST /vms", defined("red4", kept));
+    await red.isRefused(await restoring(trashed), undefined, /kept\.qcow2/);
+    await blue.does("POST /vms?dry_run=true", defined("blue2", kept));
+    await Deno.copyFile(host.root.at("ds/red.qcow2"), host.root.at("ds/other"));
+    await Deno.rename(host.root.at("ds/other"), host.root.at("ds/kept.qcow2"));
+    await blue.isRefused(...attaching(kept));
+  });
+
+  await t.step("a backing file is no way to another disk", async () => {
+    await blue.does(...attaching(disk(file("top"), NEW)));
+    await blue.does(...attaching());
+    const args = ["rebase", "-u", "-F", "qcow2", "-b", "kept.qcow2", host.root.at("ds/top.qcow2")];
+    assert.ok((await new Deno.Command("qemu-img", { args }).output()).success);
+    await blue.isRefused(...attaching(disk(file("top"))));
+  });
+
+  await t.step("VMs get the token's field, and its quota counts real sizes", async () => {
+    const scope = { custom: { name: "team", value: "green" }, limits: { disk: 20 } };
+    const green = await team("green", scope);
+    assert.deepEqual(await green.does("GET /whoami"), { name: "green", role: "operator", scope });
+    const vm = await green.does("POST /vms", defined("green", disk(file("a"), NEW)));
+    await green.does(`PUT /vms/${vm}`, defined("green", disk(file("b"), NEW)));
+    assert.deepEqual((await green.does(`GET /vms/${vm}`)).def.custom, [scope.custom]);
+    for (const how of [{}, { size: 1 }, { man: DiskManagement.managed }]) {
+      const both = defined("green", disk(file("a"), how), disk(file("b"), how));
+      await green.isRefused(`PUT /vms/${vm}`, both, /would have 24/);
+    }
+    await green.does(`DELETE /vms/${vm}`, { deletestorage: true });
+    await green.does("POST /vms", { vmdef: { ...SMALL_VMDEF, osdisk: disk(file("a")) } });
+    await green.isRefused(await restoring(vm), undefined, /other VMs have 8, and this one would have 16/);
+  });
+});
