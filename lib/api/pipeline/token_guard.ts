@@ -39,7 +39,7 @@ interface Asker {
 }
 
 /**
- * The one place that confines scoped tokens: to their VMs, to their quotas, and to data that they create, that
+ * The one place that confines scoped tokens: to their VMs and quotas, and to data that they create, that
  * their VMs had, or that an administrator offers. An operation for operators that names none of these is
  * refused. Only the host that receives a request checks this.
  */
