@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { CapacityPlan, Rebalancing, RebalancingLimits, WhatIf } from "../model/capacity.ts";
+import type { ClusterCpu } from "../model/cluster_cpu.ts";
 import { VirtxError } from "../model/error.ts";
 import type { HostSettings } from "../model/host_settings.ts";
 import type { MigrationVerdict, Vmdef } from "../model/vm.ts";
@@ -36,6 +37,23 @@ export async function hostSettingsIfKnown({ server }: Cluster): Promise<Readonly
       maintenance,
     }];
   }));
+}
+
+/** The CPU model and the machine types that all hosts have. */
+export async function clusterCpu({ server }: Cluster): Promise<ClusterCpu> {
+  const cpu = fieldsOf((await server.request("GET", "/placement/cpu")).body, "the cluster's CPU model");
+  return {
+    model: cpu.text("model"),
+    removed: cpu.texts("removed"),
+    extra: cpu.texts("extra"),
+    machines: cpu.texts("machines"),
+    hosts: cpu.list("hosts").map((host) => ({
+      name: host.text("name"),
+      model: host.text("model"),
+      machines: host.texts("machines"),
+    })),
+    skipped: cpu.texts("skipped"),
+  };
 }
 
 /** Finds out what would not fit. */

@@ -58,6 +58,8 @@ export interface VmDetails {
   readonly def: Vmdef;
   /** Its name in libvirt if that differs, otherwise empty. */
   readonly libvirtName: string;
+  /** The machine type that it starts with. Empty if the host does not tell. */
+  readonly machine: string;
   /** What keeps it from running twice: lease, records or lost. Empty if it is not known. */
   readonly guard: string;
   /** Why `def` is only a part of the definition, or empty if it is complete. */
@@ -89,6 +91,7 @@ export function readVm(body: unknown): Omit<VmDetails, "tag"> {
     uuid: vm.text("uuid"),
     // Not checked in detail: a server with definitions of another shape would refuse ours as well.
     def: normaliseVmdef(vm.raw("def") as Vmdef),
+    machine: vm.textOr("machine", ""),
     libvirtName: vm.textOr("libvirtname", ""),
     guard: vm.textOr("guard", ""),
     flaw: vm.textOr("flaw", ""),

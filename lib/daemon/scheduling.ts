@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { onStorage } from "../api/pipeline/on_storage.ts";
-import { logFailure } from "../diagnostics/defect.ts";
+import { logFailure, logPeriodicFailure } from "../diagnostics/defect.ts";
 import { HEADERS } from "../http/headers.ts";
 import { HostState } from "../model/enums.ts";
 import { VirtxError } from "../model/error.ts";
@@ -20,6 +20,9 @@ import type { VmManagement } from "./vm_management.ts";
 
 /** The longest answer of another host: it may describe all its VMs. */
 const ANSWER_MAX_BYTES = 16 * 1024 * 1024;
+
+/** How often this host checks whether an upgrade has changed its CPU models or machine types. */
+const PLATFORM_MS = 30_000;
 
 /** Placement, plans and maintenance. */
 export interface Scheduling {
@@ -60,6 +63,9 @@ export function openScheduling(
     if (last !== undefined && !/"phase":"(drained|resumed)"/.test(last)) await (await scheduler()).drains();
   };
   inBackground(continueDrain().catch((error) => logFailure(log, "error", "cannot continue a drain", error)));
+  const failure = "cannot record the CPU models and machine types of this host";
+  inBackground(parts.platform.publish().catch((error) => logPeriodicFailure(log, failure, error)));
+  held.use(lookRegularly(() => parts.platform.publish(), { intervalMs: PLATFORM_MS, failure, log }));
   if (config.rebalanceInterval > 0) {
     held.use(lookRegularly(async () => await (await scheduler()).rebalance(config.rebalanceMoves), {
       intervalMs: config.rebalanceInterval,

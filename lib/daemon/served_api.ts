@@ -64,7 +64,7 @@ export async function serveApi(
   const api = createApp({
     audit: { trail, auditing },
     vms: landing.guard(config.compat === null ? vms : withDuplicateNames(vms)),
-    scheduling: { scheduler, hostSettings: parts.hostSettings },
+    scheduling: { scheduler, hostSettings: parts.hostSettings, platform: parts.platform },
     hosts,
     operations,
     admission: parts.admission,

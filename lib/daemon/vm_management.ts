@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import { ClusterPlatform } from "../host/cluster_platform.ts";
 import { Equipment } from "../host/equipment.ts";
 import { HttpMigrationPeers } from "../peers/http_migrations.ts";
 import { unlessMissing } from "../posix/unless_missing.ts";
@@ -11,6 +12,7 @@ import { lunRecords } from "../registry/lun_record.ts";
 import { machineRecords } from "../registry/machine_record.ts";
 import { MigrationRecords } from "../registry/migration_record.ts";
 import { diskRecords, lastOwnerRecords, vmRecords } from "../registry/ownership.ts";
+import { platformRecords } from "../registry/platform_record.ts";
 import { Registry } from "../registry/registry.ts";
 import { SecretDefinitions } from "../registry/secret_definitions.ts";
 import { SignsOfLife } from "../registry/signs_of_life.ts";
@@ -34,6 +36,7 @@ import { step } from "./start_failure.ts";
 export interface VmManagement {
   readonly vms: VmService;
   readonly equipment: Equipment;
+  readonly platform: ClusterPlatform;
   readonly operations: Operations;
   readonly hosts: KnownHosts;
   readonly deleted: DeletedVms;
@@ -86,9 +89,11 @@ export async function openVms(
     mappingsFile: directories.stateFile(hostUuid, "mappings"),
     secretFor: async (name) => await parts.secrets.stored?.forCloudInit(name),
   });
+  const platform = new ClusterPlatform({ ...parts, records: platformRecords(tree), clock });
   const vms = held.use(
     new VmService({
       equipment,
+      platform,
       hypervisor,
       monitor,
       inventory,
@@ -174,6 +179,7 @@ export async function openVms(
   return {
     vms,
     equipment,
+    platform,
     operations,
     hosts,
     deleted,

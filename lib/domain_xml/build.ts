@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { DiskBus, Firmware, NetModel, NetType } from "../model/enums.ts";
 import { VirtxError } from "../model/error.ts";
+import { chipsetOf, resolveMachine, XAPIC_VCPUS_MAX } from "../model/machine_type.ts";
 import type { Operation } from "../model/operation.ts";
 import { variablesPath } from "../model/paths.ts";
 import { withKeptSettings } from "../model/settings.ts";
@@ -93,7 +94,7 @@ const OTHER_PCI_DEVICES = 7;
 
 /** libvirt would only add the root ports that the devices need, and one more. */
 function pciControllers(def: Vmdef, context: DomainContext): readonly XmlElement[] {
-  if (machineName(def, context) === undefined || def.firmware !== Firmware.uefi) return [];
+  if (!["q35", "virt"].includes(chipsetOf(machineName(def, context) ?? ""))) return [];
   const disks = allDisks(def).filter(({ bus }) => bus !== DiskBus.sata);
   return [
     element("controller", { type: "pci", index: 0, model: "pcie-root" }),
@@ -169,7 +170,10 @@ function osElement(uuid: string, def: Vmdef, context: DomainContext): XmlElement
 
 /** The test driver has no machine types. */
 function machineName(def: Vmdef, context: DomainContext): string | undefined {
-  return context.domainType === "test" ? undefined : machineType(context.arch, def.firmware);
+  if (context.domainType === "test") return undefined;
+  const isLarge = context.arch === "x86_64" && vcpus(def.cpudef) > XAPIC_VCPUS_MAX;
+  const machine = def.machine ?? (isLarge ? "q35" : machineType(context.arch, def.firmware));
+  return resolveMachine(machine, context.clusterMachines);
 }
 
 function featuresElement(context: DomainContext): XmlElement {

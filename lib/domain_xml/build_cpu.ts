@@ -29,8 +29,7 @@ export function cpuElement(def: Vmdef, context: DomainContext): XmlElement {
   const { cpudef, memory } = def;
   const model = effectiveCpuModel(cpudef.model, context);
   const inner = [
-    // QEMU leaves 1 GiB for the alignment of each slot.
-    ...maxPhysicalAddress(memory.max ? memory.max + 1024 * MEMORY_SLOTS : memory.total, context),
+    ...maxPhysicalAddress(addressBitsOf(def), context),
     element("topology", {
       sockets: cpudef.nodes * cpudef.sockets,
       cores: cpudef.cores,
@@ -51,12 +50,23 @@ export function cpuElement(def: Vmdef, context: DomainContext): XmlElement {
 
 /**
  * Uses the address width of the host, limited to what the memory needs, so that guests can move to hosts with
- * a narrower one. libvirt before 9.3 does not support the limit. There the element is omitted, because it
- * would tie the guest to hosts like this one; QEMU's default does not.
+ * a narrower one. libvirt before 9.3 does not support the limit. There, and without KVM, the width is
+ * fixed if QEMU's default is too small.
  */
-function maxPhysicalAddress(memoryMiB: number, context: DomainContext): readonly XmlElement[] {
-  if (context.domainType !== "kvm" || context.arch !== "x86_64" || !libvirtAtLeast(context, 9, 3)) return [];
-  return [element("maxphysaddr", { mode: "passthrough", limit: addressBits(memoryMiB) })];
+function maxPhysicalAddress(bits: number, context: DomainContext): readonly XmlElement[] {
+  if (context.arch !== "x86_64" || !libvirtAtLeast(context, 8, 7)) return [];
+  if (context.domainType === "kvm" && libvirtAtLeast(context, 9, 3)) {
+    return [element("maxphysaddr", { mode: "passthrough", limit: bits })];
+  }
+  return bits > DEFAULT_ADDRESS_BITS ? [element("maxphysaddr", { mode: "emulate", bits })] : [];
+}
+
+/** The address width of QEMU's CPU models. */
+export const DEFAULT_ADDRESS_BITS = 40;
+
+/** {@link addressBits} with room for memory hotplug. QEMU leaves 1 GiB for the alignment of each slot. */
+export function addressBitsOf({ memory }: Pick<Vmdef, "memory">): number {
+  return addressBits(memory.max ? memory.max + 1024 * MEMORY_SLOTS : memory.total);
 }
 
 /**

@@ -17,6 +17,8 @@ export interface HostCapabilities {
   readonly vendor: string;
   /** Empty if unknown. */
   readonly model: string;
+  /** The width of physical addresses. Undefined if unknown. */
+  readonly addressBits?: number;
   /** Hz, or 0 if unknown. */
   readonly tscFrequencyHz: number;
   /** libvirt counts the `sockets` of one NUMA node. Undefined if unknown. */
@@ -50,12 +52,14 @@ function parseHost(host: XmlElement | undefined): HostCapabilities {
   const cpu = child(host, "cpu");
   const counter = children(cpu, "counter").find((entry) => attribute(entry, "name") === "tsc");
   const topology = child(cpu, "topology");
+  const addressBits = integer(attribute(child(cpu, "maxphysaddr"), "bits"));
   const count = (name: string) => integer(attribute(topology, name)) ?? 1;
   return {
     uuid: trimmedText(child(host, "uuid")) || undefined,
     arch: trimmedText(child(cpu, "arch")),
     vendor: trimmedText(child(cpu, "vendor")),
     model: trimmedText(child(cpu, "model")),
+    ...addressBits && { addressBits },
     tscFrequencyHz: integer(attribute(counter, "frequency")) ?? 0,
     topology: topology && {
       sockets: count("sockets"),

@@ -16,6 +16,9 @@ export interface DomainContext {
    * report them.
    */
   readonly capabilities: DomainCapabilities | undefined;
+  /** The machine types of this host, and those that all hosts have. */
+  readonly machines?: ReadonlySet<string> | undefined;
+  readonly clusterMachines?: ReadonlySet<string> | undefined;
   /** Whether a bridge is one of Linux or of Open vSwitch. Undefined if that is not known. */
   readonly bridgeKind?: (name: string) => "linux" | "switch" | undefined;
 }

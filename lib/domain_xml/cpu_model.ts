@@ -34,3 +34,6 @@ export function cpuModelXml({ model, vendor, added, removed }: CpuModel): string
     ),
   ));
 }
+
+/** Features that libvirt counts among some models, but that QEMU leaves out of them under KVM. */
+export const UNPROMISED_FEATURES: readonly string[] = ["svm", "monitor", "acpi"];

@@ -34,6 +34,7 @@ export interface DomainCapabilities {
   /** Undefined, here and below, if this libvirt does not list them. */
   readonly videoModels: ReadonlySet<string> | undefined;
   readonly rngBackends: ReadonlySet<string> | undefined;
+  readonly enlightenments: ReadonlySet<string> | undefined;
   readonly genid: boolean;
   /** Whether swtpm is installed. True if this libvirt does not tell. */
   readonly tpm: boolean;
@@ -69,6 +70,7 @@ export function parseDomainCapabilities(xml: string): DomainCapabilities {
     diskBuses: enumValues(child(devices, "disk"), "bus") ?? new Set(),
     videoModels: enumValues(child(devices, "video"), "modelType"),
     rngBackends: enumValues(child(devices, "rng"), "backendModel"),
+    enlightenments: enumValues(descend(root, "features", "hyperv"), "features"),
     genid: isSupported(descend(root, "features", "genid")),
     tpm: enumValues(child(devices, "tpm"), "backendModel")?.has("emulator") ?? true,
   };

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { vcpus } from "../model/vm.ts";
-import { cellCpus, cpuElement } from "./build_cpu.ts";
+import { addressBitsOf, cellCpus, cpuElement, DEFAULT_ADDRESS_BITS } from "./build_cpu.ts";
 import { memoryBackingElement, numatuneElement } from "./build.ts";
 import type { XmlNode } from "./document.ts";
 import { type Edit, refusal } from "./editing.ts";
@@ -11,6 +11,7 @@ import { hasForeignCpuList, writeOnlineCpus } from "./online_cpus.ts";
 /** Changes the number, model and topology of the processors. */
 export function editCpu({ domain, from, to, context }: Edit): void {
   const [before, wanted] = [cpuElement(from, context), cpuElement(to, context)];
+  editAddressWidth(domain, addressBitsOf(to), before, wanted);
   if (printXml(before) === printXml(wanted)) return;
   editCount(
     domain,
@@ -25,13 +26,21 @@ export function editCpu({ domain, from, to, context }: Edit): void {
     for (const name of ["model", "vendor"]) replace(cpu, name, wanted);
   }
   if (differ(before, wanted, "topology")) setTopology(cpu, child(wanted, "topology"));
-  if (differ(before, wanted, "maxphysaddr") && child(cpu, "maxphysaddr")) replace(cpu, "maxphysaddr", wanted);
   if (from.cpudef.nodes !== to.cpudef.nodes) {
     if (!isOwnNuma(cpu.child("numa"))) {
       throw refusal(to, "cpudef.nodes", "cannot be changed: <numa> has settings that virtxd did not make");
     }
     replace(cpu, "numa", wanted);
   }
+}
+
+/** A VM without an address width only gets one if QEMU's default is too small. */
+function editAddressWidth(domain: XmlNode, bits: number, before: XmlElement, wanted: XmlElement): void {
+  const present = domain.child("cpu")?.child("maxphysaddr");
+  const isOutdated = present
+    ? differ(before, wanted, "maxphysaddr")
+    : bits > DEFAULT_ADDRESS_BITS && child(wanted, "maxphysaddr") !== undefined;
+  if (isOutdated) replace(domain.child("cpu") ?? domain.append(element("cpu")), "maxphysaddr", wanted);
 }
 
 function editCount(domain: XmlNode, before: number, after: number, listed: () => Error): void {

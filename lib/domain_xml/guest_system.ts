@@ -15,6 +15,8 @@ const NAMESPACE = "virtxd-os";
  * None of these depends on the host's processor or prevents a migration.
  */
 const ENLIGHTENMENTS = ["relaxed", "vapic", "spinlocks", "vpindex", "runtime", "synic", "stimer"];
+/** These need a newer kernel, so they are only used if libvirt lists them. */
+const NEWER_ENLIGHTENMENTS = ["frequencies", "tlbflush", "ipi"];
 const SPINLOCK_RETRIES = 0x1fff;
 
 /** Undefined if none was chosen, or one of a later version. */
@@ -31,7 +33,11 @@ export function writeGuestSystem(domain: XmlNode, os: GuestSystem | undefined, c
   if (os === "windows" || before === "windows") suitWindows(domain, os === "windows", context);
 }
 
-function suitWindows(domain: XmlNode, isWindows: boolean, { domainType, arch }: DomainContext): void {
+function suitWindows(
+  domain: XmlNode,
+  isWindows: boolean,
+  { domainType, arch, capabilities }: DomainContext,
+): void {
   const clock = domain.child("clock") ?? domain.append(element("clock"));
   clock.set("offset", isWindows ? "localtime" : "utc");
   const devices = domain.child("devices");
@@ -46,8 +52,19 @@ function suitWindows(domain: XmlNode, isWindows: boolean, { domainType, arch }: 
     features.remove(features.child("hyperv"));
     clock.remove(timer);
   } else if (domainType === "kvm" && arch === "x86_64" && !features.child("hyperv")) {
-    const enabled = ENLIGHTENMENTS.map((name) =>
-      element(name, { state: "on", retries: name === "spinlocks" ? SPINLOCK_RETRIES : undefined })
+    const offered = capabilities?.enlightenments;
+    const names = offered
+      ? [...ENLIGHTENMENTS, ...NEWER_ENLIGHTENMENTS].filter((name) => offered.has(name))
+      : ENLIGHTENMENTS;
+    // libvirt lists spinlocks even if the kernel has no Hyper-V support.
+    if (!names.includes("relaxed")) return;
+    const enabled = names.map((name) =>
+      element(
+        name,
+        { state: "on", retries: name === "spinlocks" ? SPINLOCK_RETRIES : undefined },
+        // Each kernel that can list its enlightenments (5.11) has direct timers (5.0).
+        name === "stimer" && offered ? element("direct", { state: "on" }) : undefined,
+      )
     );
     features.append(element("hyperv", {}, enabled));
     clock.put(timer, element("timer", { name: "hypervclock", present: "yes" }));

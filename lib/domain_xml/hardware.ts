@@ -8,6 +8,7 @@ import { readCpuTuning, writeCpuTuning } from "./cpu_tuning.ts";
 import type { XmlNode } from "./document.ts";
 import { refusal } from "./editing.ts";
 import { attribute, child, children, descend, element, type XmlElement } from "./element.ts";
+import { readChosenMachine } from "./machine.ts";
 import { readMappings, writeMappings } from "./mappings.ts";
 import { memoryMiB } from "./memory_size.ts";
 import { readSmbios, writeSmbios } from "./smbios.ts";
@@ -19,6 +20,7 @@ export function readHardware(domain: XmlElement): Hardware {
     ...readCpuTuning(domain),
     ...given({
       hugepage_size: hasGiantPages(domain) ? GIANT_PAGE_MIB : undefined,
+      machine: readChosenMachine(domain),
       video: readVideo(devices),
       serial_ports: ports > 1 ? ports : undefined,
       smbios: readSmbios(domain),

@@ -4,8 +4,12 @@
  * to whoever can write one. The devices are added to the XML of each start.
  */
 import { isDeepStrictEqual } from "node:util";
+import { addressBitsOf } from "./build_cpu.ts";
+import { type DomainContext, libvirtAtLeast } from "./context.ts";
 import { XmlDocument, type XmlNode } from "./document.ts";
 import { attribute, child, children, descend, element, type XmlElement } from "./element.ts";
+import { readMaxMemory } from "./max_memory.ts";
+import { memoryMiB } from "./memory_size.ts";
 import { localChildren, metadataEntry, putMetadata } from "./metadata.ts";
 import { readXml } from "./read.ts";
 
@@ -57,7 +61,11 @@ export function mappingOf(device: XmlElement): string | undefined {
 }
 
 /** The XML for a start of the guest. @param mapped the sources by the names of their mappings */
-export function withMappedDevices(xml: string, mapped: ReadonlyMap<string, MappedSource>): string {
+export function withMappedDevices(
+  xml: string,
+  mapped: ReadonlyMap<string, MappedSource>,
+  context?: DomainContext,
+): string {
   const document = XmlDocument.parse(xml, "domain");
   const { root } = document;
   const devices = root.child("devices") ?? root.append(element("devices"));
@@ -68,6 +76,10 @@ export function withMappedDevices(xml: string, mapped: ReadonlyMap<string, Mappe
   for (const [name, source] of mapped) {
     devices.append(deviceElement(source, name)).append(element("alias", { name: ALIAS_PREFIX + name }));
   }
+  connectUsb(devices);
+  if (context && mapped.values().some(({ kind }) => kind === "pci" || kind === "mdev")) {
+    widenAddresses(root, context);
+  }
   if (mapped.values().some(({ kind }) => kind === "directory")) {
     // virtiofsd is another process, which works in the memory of the guest.
     const backing = root.child("memoryBacking") ?? root.append(element("memoryBacking"));
@@ -75,6 +87,42 @@ export function withMappedDevices(xml: string, mapped: ReadonlyMap<string, Mappe
     backing.put(backing.child("access"), element("access", { mode: "shared" }));
   }
   return document.print();
+}
+
+/** The most ports of a qemu-xhci controller. */
+const XHCI_PORTS = 15;
+
+/** Puts mapped USB devices on USB 3 controllers. libvirt would choose USB 1.1 on i440fx, or behind a hub. */
+function connectUsb(devices: XmlNode): void {
+  const usb = (kind: string): XmlNode[] =>
+    devices.children.filter((one) => one.name === kind && attribute(one, "type") === "usb");
+  let bus = 0;
+  for (const [at, device] of usb("hostdev").filter(mappingOf).entries()) {
+    if (at % XHCI_PORTS === 0) {
+      devices.remove(usb("controller").find((one) => attribute(one, "model") === "none"));
+      bus = 1 + Math.max(-1, ...usb("controller").map((one) => Number(attribute(one, "index") ?? 0)));
+      devices.append(
+        element("controller", { type: "usb", index: bus, model: "qemu-xhci", ports: XHCI_PORTS }),
+      );
+    }
+    device.append(element("address", { type: "usb", bus, port: 1 + at % XHCI_PORTS }));
+  }
+}
+
+/**
+ * Gives the guest the host's address width, so that large BARs fit. It cannot migrate live anyway. A width
+ * that other tools have set stays: some IOMMUs are narrower than their CPU.
+ */
+function widenAddresses(domain: XmlNode, context: DomainContext): void {
+  if (attribute(domain, "type") !== "kvm" || context.arch !== "x86_64" || !libvirtAtLeast(context, 8, 7)) {
+    return;
+  }
+  const cpu = domain.child("cpu"), width = cpu?.child("maxphysaddr");
+  const memory = { total: memoryMiB(child(domain, "memory")), max: readMaxMemory(domain), hp: false };
+  if (width && Number(attribute(width, "limit") ?? attribute(width, "bits")) !== addressBitsOf({ memory })) {
+    return;
+  }
+  cpu?.put(width, element("maxphysaddr", { mode: "passthrough" }));
 }
 
 /** Whether a guest has a device of the host, by a mapping or by other tools. */

@@ -1,8 +1,14 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import { CLUSTER_CPU } from "../model/cluster_cpu.ts";
 import { canonicalCpus } from "../model/cpu_list.ts";
-import { NEEDS_MAX, needsIn, SNAPSHOTS_NEED } from "../model/needs.ts";
+import { NEED_MAX, NEEDS_MAX, needsIn, SNAPSHOTS_NEED } from "../model/needs.ts";
+import type { Vmdef } from "../model/vm.ts";
+import { addressBitsOf, CPU_MODES, DEFAULT_ADDRESS_BITS } from "./build_cpu.ts";
+import { readCpuModel } from "./cpu_model.ts";
 import { threadPins } from "./cpu_tuning.ts";
+import { attribute, child, descend, trimmedText } from "./element.ts";
 import { ifReadable } from "./if_readable.ts";
+import { machineOf } from "./machine.ts";
 import { metadataEntry, WORK_NAMESPACES } from "./metadata.ts";
 import { parseDomain } from "./parse.ts";
 import { readXml } from "./read.ts";
@@ -16,5 +22,34 @@ export function needsInXml(xml: string): readonly string[] {
     const needs = needsIn({ ...def, cpu_pin: canonicalCpus([...pins].join()) });
     const hasSnapshots = metadataEntry(domain, WORK_NAMESPACES.snapshots) !== undefined;
     return hasSnapshots ? [SNAPSHOTS_NEED, ...needs].slice(0, NEEDS_MAX) : needs;
+  }) ?? [];
+}
+
+/** These promise no features. libvirt fills in qemu64 or qemu32 where nobody has named a model. */
+const UNNAMED_MODELS = ["", "qemu64", "qemu32", CLUSTER_CPU, ...CPU_MODES];
+
+/** What a definition needs of a host's CPU and QEMU. */
+export function platformNeeds(def: Vmdef): readonly string[] {
+  const { cpudef: { model }, cpu_features = [], machine, numa } = def, bits = addressBitsOf(def);
+  const removed = cpu_features.filter((feature) => feature.startsWith("-"));
+  return [
+    ...machine ? [`machine:${machine}`] : [],
+    ...UNNAMED_MODELS.includes(model) ? [] : [`model:${[model, ...removed].join(" ")}`],
+    ...bits > DEFAULT_ADDRESS_BITS ? [`address:${bits}`] : [],
+    ...numa.placement ? ["numa:auto"] : [],
+  ].filter(({ length }) => length <= NEED_MAX);
+}
+
+/** The same with what libvirt has filled in. None if the XML cannot be read. */
+export function platformNeedsInXml(xml: string): readonly string[] {
+  return ifReadable(() => {
+    const domain = readXml(xml, "domain", "kept");
+    const emulator = trimmedText(descend(domain, "devices", "emulator"));
+    const cpu_features = readCpuModel(child(domain, "cpu")).removed.map((name) => `-${name}`);
+    return [
+      ...attribute(domain, "type") === "kvm" ? ["accelerator:kvm"] : [],
+      ...emulator ? [`emulator:${emulator}`.slice(0, NEED_MAX)] : [],
+      ...platformNeeds({ ...parseDomain(domain).def, cpu_features, machine: machineOf(domain) }),
+    ];
   }) ?? [];
 }

@@ -10,6 +10,7 @@ import { refusal } from "./editing.ts";
 import { attribute, child, element, trimmedText, type XmlElement } from "./element.ts";
 import { writeGuestSystem } from "./guest_system.ts";
 import { writeHardware } from "./hardware.ts";
+import { writeInterruptRemapping, writeMachine } from "./machine.ts";
 import { writeMaxMemory } from "./max_memory.ts";
 import { readNetSettings, writeNetSettings, writePort } from "./net_settings.ts";
 import { hasForeignCpuList, readOnlineCpus, writeOnlineCpus } from "./online_cpus.ts";
@@ -39,6 +40,8 @@ export function writeSettings(domain: XmlNode, def: Vmdef, context: DomainContex
   writeCloudInit(domain, def.cloud_init);
   writeNetworkBoot(domain, def);
   const devices = domain.child("devices") ?? domain.append(element("devices"));
+  writeMachine(domain, def, context);
+  writeInterruptRemapping(domain, devices, def);
   writeTpm(devices, def.tpm ?? false, context);
   writeHardware(domain, devices, def);
   writeThreadSettings(domain, allDisks(def));

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { element, printXml } from "../domain_xml/element.ts";
+import { basename, dirname } from "node:path/posix";
+import { type GuestCapabilities, parseCapabilities } from "../domain_xml/capabilities.ts";
+import { type CpuModel, cpuModelXml, UNPROMISED_FEATURES } from "../domain_xml/cpu_model.ts";
 import { type MappedSource, withMappedDevices } from "../domain_xml/mappings.ts";
 import type { Hypervisor } from "../libvirt/hypervisor.ts";
 import { cpusIn } from "../model/cpu_list.ts";
@@ -13,7 +15,7 @@ import type { HostMonitor } from "./monitor.ts";
 /** Dependencies of {@link Equipment}. */
 export interface EquipmentOptions {
   readonly libc: Pick<Libc, "findKernelFile" | "kernelNames">;
-  readonly hypervisor: Pick<Hypervisor, "compareCpu" | "liveXml">;
+  readonly hypervisor: Pick<Hypervisor, "capabilities" | "compareCpu" | "liveXml">;
   readonly monitor: Pick<HostMonitor, "context" | "domains">;
   /** The local file with the mappings. */
   readonly mappingsFile: string;
@@ -22,6 +24,14 @@ export interface EquipmentOptions {
   /** Where sysfs is mounted. */
   readonly sysfs?: string | undefined;
 }
+
+/** The programs that libvirt asks where to place a guest. SUSE has numa-preplace. */
+const NUMA_ADVISORS = [
+  "/usr/bin/numad",
+  "/usr/sbin/numad",
+  "/usr/bin/numa-preplace",
+  "/usr/sbin/numa-preplace",
+];
 
 /** A need that this host does not meet. */
 export interface Lack {
@@ -74,7 +84,7 @@ export class Equipment {
   async mapping(names: readonly string[], vm: string): Promise<(definition: string) => string> {
     const mapped = new Map<string, MappedSource>();
     for (const name of names) mapped.set(name, await (await this.mappings()).resolve(name, vm));
-    return (definition) => withMappedDevices(definition, mapped);
+    return (definition) => withMappedDevices(definition, mapped, this.#o.monitor.context(Firmware.bios));
   }
 
   /** The value of a secret for cloud-init. @throws VirtxError conflict, unavailable */
@@ -99,6 +109,14 @@ export class Equipment {
       }
       case "feature":
         return await this.#whyNoFeature(value);
+      case "model":
+        return await this.#whyNoModel(value);
+      case "accelerator":
+      case "emulator":
+      case "machine":
+      case "address":
+      case "numa":
+        return await this.#whyNoPlatform(kind, value);
       case "mapping":
         return void await (await this.mappings()).resolve(value, vm);
       case "secret":
@@ -110,24 +128,75 @@ export class Equipment {
     }
   }
 
-  /** QEMU would start the guest without the feature, and only warn in its log. */
+  async #whyNoPlatform(
+    kind: "accelerator" | "emulator" | "machine" | "address" | "numa",
+    value: string,
+  ): Promise<string | undefined> {
+    const { libc, hypervisor, monitor } = this.#o;
+    const { domainType, capabilities, machines } = monitor.context(Firmware.bios);
+    if (domainType === "test") return undefined;
+    const exists = (path: string): boolean => libc.kernelNames(dirname(path)).includes(basename(path));
+    // libvirt is asked again before a refusal, because QEMU may have been upgraded.
+    const offers = async (has: (guest: GuestCapabilities) => boolean): Promise<boolean> =>
+      parseCapabilities(await hypervisor.capabilities()).guests.some(has);
+    switch (kind) {
+      case "accelerator":
+        if (domainType === value || await offers((guest) => guest.domainTypes.includes(value))) {
+          return undefined;
+        }
+        return "this host does not have it";
+      case "machine":
+        if (machines?.has(value) || await offers((guest) => guest.machines.has(value))) return undefined;
+        return "QEMU on this host does not have it (virtx vm update --machine)";
+      case "emulator":
+        // The path is untrusted: libvirt would run it to answer, and other file systems may hang.
+        if (value === capabilities?.emulator || !/^\/usr(\/\w[\w.-]*)+$/.test(value)) return undefined;
+        return exists(value) ? undefined : "this host does not have it";
+      case "address": {
+        const { addressBits = Infinity } = parseCapabilities(await hypervisor.capabilities()).host;
+        return domainType !== "kvm" || addressBits >= Number(value)
+          ? undefined
+          : `this host has ${addressBits}`;
+      }
+      case "numa":
+        return NUMA_ADVISORS.some(exists) ? undefined : "the package numad is not installed on this host";
+    }
+  }
+
+  /**
+   * libvirt's own checks do not help: "partial" compares with the physical CPU, and "full" refuses the
+   * features that QEMU always adds.
+   */
+  async #whyNoModel(value: string): Promise<string | undefined> {
+    const [model = "", ...removed] = value.split(" -");
+    if (this.#o.monitor.context(Firmware.bios).capabilities?.cpuModels.has(model)) return undefined;
+    return await this.#whyNoCpu(
+      { model, added: [], removed: [...removed, ...UNPROMISED_FEATURES] },
+      (reason) => {
+        const missing = /required features: (.*)/.exec(reason)?.[1];
+        return `${
+          missing ? `this host lacks ${missing}` : reason
+        } (choose another --cpu-model, see virtx cluster ` +
+          "cpu, or remove features with --cpu-features)";
+      },
+    );
+  }
+
+  /** libvirt only compares whole processors. This is the simplest one, without what emulation lacks. */
   async #whyNoFeature(name: string): Promise<string | undefined> {
+    const cpu = { model: "486", added: [name], removed: name === "vme" ? [] : ["vme"] };
+    return await this.#whyNoCpu(cpu, () => "this host cannot give it to a guest");
+  }
+
+  /** QEMU would start the guest without the missing features, and only warn in its log. */
+  async #whyNoCpu(cpu: CpuModel, explain: (reason: string) => string): Promise<string | undefined> {
     const { arch, domainType, capabilities } = this.#o.monitor.context(Firmware.bios);
     if (capabilities === undefined || arch !== "x86_64") return undefined; // only QEMU can tell there
-    const feature = (policy: string, name: string) => element("feature", { policy, name });
-    // libvirt only compares whole processors. This is the simplest one, without what emulation lacks.
-    const cpu = element(
-      "cpu",
-      { mode: "custom", match: "exact" },
-      element("model", {}, "486"),
-      name === "vme" ? undefined : feature("disable", "vme"),
-      feature("require", name),
-    );
     const { emulator, machine } = capabilities;
     try {
       const kind = { arch, machine, emulator, virttype: domainType };
-      const { verdict } = await this.#o.hypervisor.compareCpu(printXml(cpu), kind);
-      return verdict === "incompatible" ? "this host cannot give it to a guest" : undefined;
+      const comparison = await this.#o.hypervisor.compareCpu(cpuModelXml(cpu), kind);
+      return comparison.verdict === "incompatible" ? explain(comparison.reason) : undefined;
     } catch (error) {
       if (!(error instanceof VirtxError) || isAway(error)) throw error;
       return "libvirt on this host does not know it";

@@ -88,12 +88,13 @@ async function learnContexts(
   const { driver, libvirtVersion } = hypervisor;
   const { arch } = capabilities.host;
   const domainType = domainTypeOf(driver, capabilities, setting);
+  const machines = capabilities.guests.find((guest) => guest.arch === arch)?.machines;
   const contexts = Object.values(Firmware).map(async (firmware): Promise<[Firmware, DomainContext]> => {
     const guest = { arch, machine: machineType(arch, firmware), virttype: domainType };
     const offered = await unlessRefused<DomainCapabilities>(
       hypervisor.domainCapabilities(guest).then(parseDomainCapabilities),
     );
-    return [firmware, { arch, domainType, libvirtVersion, capabilities: offered }];
+    return [firmware, { arch, domainType, libvirtVersion, capabilities: offered, machines }];
   });
   return new Map(await Promise.all(contexts));
 }

@@ -2,7 +2,7 @@
 import { VirtxError } from "../model/error.ts";
 import type { Connection } from "./connection.ts";
 import { CompareCpuFlag, CpuCompareResult, ErrorCode } from "./constants.ts";
-import { cString, optionalCString } from "./memory.ts";
+import { cString, cStrings, optionalCString, takeString } from "./memory.ts";
 import type { GuestKind } from "./node.ts";
 
 /**
@@ -42,4 +42,17 @@ export async function compareCpu(
     }
     throw error;
   }
+}
+
+/** VIR_CONNECT_BASELINE_CPU_EXPAND_FEATURES. */
+const EXPAND_FEATURES = 1;
+
+/** virConnectBaselineCPU of one host `<cpu>`: lists all its features, also those that its model implies. */
+export async function expandCpu(connection: Connection, cpuXml: string): Promise<string> {
+  const { libvirt } = connection;
+  const cpus = cStrings([cpuXml]);
+  return takeString(
+    libvirt,
+    await connection.pointer((c) => libvirt.virConnectBaselineCPU(c, cpus, 1, EXPAND_FEATURES)),
+  );
 }

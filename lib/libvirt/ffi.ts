@@ -95,6 +95,13 @@ const SYMBOLS = {
     result: "i32",
     nonblocking: true,
   },
+  // char *virConnectBaselineCPU(virConnectPtr conn, const char **xmlCPUs, unsigned int ncpus,
+  //     unsigned int flags);
+  virConnectBaselineCPU: {
+    parameters: ["pointer", "buffer", "u32", "u32"],
+    result: "pointer",
+    nonblocking: true,
+  },
   // int virConnectListAllNetworks(virConnectPtr conn, virNetworkPtr **nets, unsigned int flags);
   virConnectListAllNetworks: { parameters: ["pointer", "buffer", "u32"], result: "i32", nonblocking: true },
   // const char *virNetworkGetName(virNetworkPtr network);

@@ -11,7 +11,7 @@ import { Queue } from "../std/queue.ts";
 import { GuestBackups } from "./backups.ts";
 import type { Console } from "./console.ts";
 import { Consoles } from "./consoles.ts";
-import { compareCpu, type CpuComparison } from "./cpu.ts";
+import { compareCpu, type CpuComparison, expandCpu } from "./cpu.ts";
 import { LifecycleEvent, ShutdownFlag } from "./constants.ts";
 import { settlesWithin } from "../std/timeout.ts";
 import { type Definitions, DefinitionsJob } from "./definitions.ts";
@@ -249,6 +249,11 @@ export class Hypervisor implements AsyncDisposable {
   /** Checks whether the host's processor provides what a `<cpu>` element requires. See {@link compareCpu}. */
   compareCpu(cpuXml: string, guest: node.GuestKind): Promise<CpuComparison> {
     return this.#scheduler.ask("compare CPUs", (c) => compareCpu(c, cpuXml, guest));
+  }
+
+  /** See {@link expandCpu}. */
+  expandCpu(cpuXml: string): Promise<string> {
+    return this.#scheduler.ask("list the features of a CPU model", (c) => expandCpu(c, cpuXml));
   }
 
   /** The names of the virtual networks that are active. */

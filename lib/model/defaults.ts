@@ -20,7 +20,7 @@ export const PRESET_FLAGS: readonly string[] = [
   ...["cpus", "max-cpus", "cpu-model", "cpu-features", "cpu-shares", "cpu-quota", "memory", "max-memory"],
   ...["hugepages", "hugepage-size", "numa-placement", "firmware", "secure-boot", "tpm", "os", "video"],
   ...["serial-ports", "image", "disk", "cdrom", "net", "vlan", "on-io-error", "watchdog", "custom"],
-  ...["autostart", "user", "package", "dns", "cloud-init-secret", "map"],
+  ...["autostart", "user", "package", "dns", "cloud-init-secret", "map", "machine"],
 ];
 
 /**

@@ -31,6 +31,8 @@ export interface Hardware {
   readonly cpu_features?: readonly string[] | undefined;
   /** {@link GIANT_PAGE_MIB} if its hugepages are not those of the host's default size. */
   readonly hugepage_size?: number | undefined;
+  /** QEMU's machine type: pc-q35-7.2, or an alias for the newest version that all hosts have. */
+  readonly machine?: string | undefined;
   readonly video?: VideoModel | undefined;
   readonly serial_ports?: number | undefined;
   readonly smbios?: Smbios | undefined;
@@ -47,6 +49,7 @@ export const NEUTRAL_HARDWARE = {
   cpu_quota: 0,
   cpu_features: [],
   hugepage_size: 0,
+  machine: "",
   video: "virtio",
   serial_ports: 1,
   smbios: {},

@@ -14,6 +14,13 @@ const KINDS = {
   mapping: { field: "mappings", words: (name: string) => `the mapping "${name}"` },
   secret: { field: "cloud_init_secret", words: (name: string) => `the secret "${name}"` },
   format: { field: "disks", words: (name: string) => `a virtxd that knows its ${name}` },
+  // Platform needs. Nearly every VM has some, so they travel in a list that earlier versions ignore.
+  accelerator: { field: "cpudef", words: (name: string) => name.toUpperCase() },
+  emulator: { field: "machine", words: (path: string) => `the emulator ${path}` },
+  machine: { field: "machine", words: (name: string) => `the machine type ${name}` },
+  model: { field: "cpudef.model", words: (model: string) => `the CPU model ${model}` },
+  address: { field: "memory", words: (bits: string) => `${bits} physical address bits` },
+  numa: { field: "numa.placement", words: () => "automatic NUMA placement" },
 } as const;
 type NeedKind = keyof typeof KINDS;
 
@@ -53,4 +60,9 @@ export function needText(need: string): string {
 export function fieldOfNeed(need: string): string {
   const { kind } = parseNeed(need);
   return kind === undefined ? "vmdef" : `vmdef.${KINDS[kind].field}`;
+}
+
+/** Whether a need names QEMU itself: its path, its accelerator or a machine type. */
+export function isAboutQemu(need: string): boolean {
+  return /^(accelerator|emulator|machine):/.test(need);
 }

@@ -113,6 +113,7 @@ export function normaliseHardware(loose: Loose<Hardware>): Hardware {
       ...Object.fromEntries(SMBIOS_FIELDS.map((name) => [name, smbios[name] || undefined])),
       oem: smbios.oem?.length ? list(smbios.oem) : undefined,
     }),
+    machine: loose?.machine,
     mappings: list(loose?.mappings),
     cloud_init_secret: loose?.cloud_init_secret,
   });

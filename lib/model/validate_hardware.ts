@@ -25,6 +25,11 @@ export function validateHardware(issues: Issues, def: Vmdef): void {
     "cpu_features",
     `must be at most ${HARDWARE_ITEMS_MAX} different features, each with + or - before it: +aes`,
   );
+  issues.check(
+    !def.machine || /^[a-z][\w.-]{0,63}$/.test(def.machine),
+    "machine",
+    "must be a machine type of QEMU: pc, q35, pc-q35-7.2",
+  );
   validatePages(issues, def);
   issues.range("serial_ports", serial_ports, 1, SERIAL_PORTS_MAX);
   validateSmbios(issues, def.smbios ?? {});

@@ -211,6 +211,8 @@ export interface Vm {
   readonly def: Vmdef;
   /** libvirt's name for the VM, if it is neither the VM's UUID nor its name. */
   readonly libvirtname?: string | undefined;
+  /** The machine type that it starts with, whether or not `def` names one. */
+  readonly machine?: string | undefined;
   /** Why the definition cannot be read. If set, `def` only contains what is known nevertheless. */
   readonly flaw?: string | undefined;
   /** Undefined if it is not known. */

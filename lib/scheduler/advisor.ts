@@ -44,7 +44,7 @@ export class Advisor {
     const open = new Set(hosts.filter(({ closed }) => !closed).map(({ uuid }) => uuid));
     const best = new Placement(hosts, residents).rank({ ...placementVm(uuid, host, def), arch })
       .map(({ host }) => host).slice(0, ASKED);
-    const needs = needsOf(uuid, def);
+    const needs = needsOf(uuid, def, undefined, known && await this.#facts.platformOf(known));
     const question = questionFor([needs], () => true);
     const asked = [...new Set([...best, host]).intersection(open)];
     const reach = new Reach(question, await this.#facts.ask(asked, question));

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { Inventory } from "../cluster/inventory/inventory.ts";
 import { isDefect } from "../diagnostics/defect.ts";
+import { platformNeedsInXml } from "../domain_xml/needs.ts";
 import { OFF } from "../model/desired_state.ts";
 import { errorMessage, VirtxError } from "../model/error.ts";
 import { NEEDS_MAX } from "../model/needs.ts";
@@ -78,7 +79,8 @@ export class ClusterFacts {
     });
     const question = questionFor([...needs.values()], (path) => isBelow(path, DEVICES_ROOT));
     const answering = open.filter((host) => typeof told.get(host) !== "string");
-    const isNeeded = question.nets.length + question.disks.length > 0 || question.needs !== undefined;
+    const isNeeded = question.nets.length + question.disks.length > 0 ||
+      (question.needs ?? question.platform) !== undefined;
     const surveys = new Map([...told, ...isNeeded ? await this.ask(answering, question) : []]);
     const reach = new Reach(question, surveys);
     const vms = known.flatMap((vm) => {
@@ -87,6 +89,12 @@ export class ClusterFacts {
       return its ? [{ ...reach.vm(vm, its), arch, isOff: OFF.includes(vm.lastrunstate) }] : [];
     });
     return { hosts: hosts.map((host) => reach.host(host)), vms };
+  }
+
+  /** The platform needs of a registered VM. Only its XML has them all. */
+  async platformOf({ uuid, host }: Pick<VmInfo, "uuid" | "host">): Promise<readonly string[] | undefined> {
+    const xml = await this.#o.registry.of(host).read(uuid);
+    return xml === undefined ? undefined : platformNeedsInXml(xml);
   }
 
   /** Asks hosts. This one is asked like the others, because its storage may hang. */
@@ -127,8 +135,10 @@ export function questionFor(vms: readonly VmNeeds[], isAsked: (path: string) => 
   const nets = new Map(vms.flatMap(({ nets }) => nets).map((net) => [networkName(net), net]));
   const disks = new Set(vms.flatMap(({ disks }) => disks).filter(isAsked));
   const needs = new Set(vms.flatMap(({ needs = [] }) => needs));
+  const platform = new Set(vms.flatMap(({ platform = [] }) => platform));
   return {
     vms: false,
+    ...platform.size > 0 && { platform: [...platform].slice(0, NEEDS_MAX) },
     ...needs.size > 0 && { needs: [...needs].slice(0, NEEDS_MAX) },
     nets: [...nets.values()].slice(0, SURVEYED_MAX),
     disks: [...disks].slice(0, SURVEYED_MAX),
@@ -144,6 +154,7 @@ export class Reach {
   readonly #nets: ReadonlySet<string>;
   readonly #disks: ReadonlySet<string>;
   readonly #needs: ReadonlySet<string>;
+  readonly #platform: readonly string[];
   /** The pools below /vms/ds, the deepest first. A host without /vms is closed anyway. */
   readonly #pools: readonly string[];
 
@@ -151,7 +162,8 @@ export class Reach {
     const answers = [...surveys.values()].filter((survey) => typeof survey !== "string");
     const pools = new Set(answers.flatMap(({ pools }) => pools.map(({ path }) => path)));
     this.#surveys = surveys;
-    this.#needs = new Set(question.needs);
+    this.#platform = question.platform ?? [];
+    this.#needs = new Set([...question.needs ?? [], ...this.#platform]);
     this.#nets = new Set(question.nets.map(networkName));
     this.#disks = new Set(answers.flatMap(({ disks }) => disks)).intersection(new Set(question.disks));
     this.#pools = [...pools].filter((path) => isBelow(path, IMAGES_ROOT)).sort((a, b) => b.length - a.length);
@@ -175,7 +187,8 @@ export class Reach {
         cpu,
       },
       networks: survey.nets.map(networkName),
-      meets: survey.needs ?? [],
+      // An earlier version does not tell its platform. A migration still checks it there.
+      meets: [...survey.needs ?? [], ...survey.platform ?? this.#platform],
       lacksStorage: [
         ...this.#pools.filter((path) => !usable.includes(path)).map(poolName),
         ...[...this.#disks].filter((path) => !survey.disks.includes(path)).map(diskName),
@@ -208,7 +221,7 @@ export class Reach {
       bound,
       networks,
       storage,
-      needs: needs.needs?.filter((need) => this.#needs.has(need)),
+      needs: [...needs.needs ?? [], ...needs.platform ?? []].filter((need) => this.#needs.has(need)),
     };
   }
 }

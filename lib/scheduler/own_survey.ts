@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { Inventory } from "../cluster/inventory/inventory.ts";
 import { ifReadable } from "../domain_xml/if_readable.ts";
-import { needsInXml } from "../domain_xml/needs.ts";
+import { needsInXml, platformNeeds, platformNeedsInXml } from "../domain_xml/needs.ts";
 import { parsePlatform } from "../domain_xml/platform.ts";
 import { showDomain } from "../domain_xml/show.ts";
 import type { DomainSummary } from "../domain_xml/summary.ts";
@@ -41,7 +41,7 @@ export class OwnSurvey {
   }
 
   /** @throws VirtxError unavailable: libvirt is away */
-  async answer({ vms, nets, disks, needs }: SurveyQuestion): Promise<Survey> {
+  async answer({ vms, nets, disks, needs, platform }: SurveyQuestion): Promise<Survey> {
     const { inventory, monitor, hypervisor, poolWatch } = this.#o;
     const host = inventory.host(monitor.uuid);
     if (host === undefined) throw new VirtxError("starting", "this host has not measured itself yet");
@@ -50,7 +50,8 @@ export class OwnSurvey {
       : [];
     const reached: string[] = [];
     for (const path of disks) if (await this.#reaches(path)) reached.push(path);
-    const lacks = await this.#o.equipment.lacks(needs ?? []);
+    const lacks = await this.#o.equipment.lacks([...needs ?? [], ...platform ?? []]);
+    const isMet = (need: string): boolean => !lacks.some((lack) => lack.need === need);
     const { memory, hp } = monitor.withPresentVms(host).resources;
     return {
       memory: memory.availablevms,
@@ -59,7 +60,8 @@ export class OwnSurvey {
         nettype === NetType.network ? networks.includes(name) : monitor.hasBridge(name, { orSwitch: true })
       ),
       disks: reached,
-      ...needs && { needs: needs.filter((need) => !lacks.some((lack) => lack.need === need)) },
+      ...needs && { needs: needs.filter(isMet) },
+      ...platform && { platform: platform.filter(isMet) },
       pools: poolWatch.list().map(({ path, fault }) => ({ path, usable: fault === undefined })),
       vms: vms ? [...monitor.domains()].flatMap((domain) => this.#needsOf(domain)) : [],
     };
@@ -96,10 +98,16 @@ export class OwnSurvey {
 }
 
 /** What a definition needs. iSCSI disks are left out, because a host would have to log in to check them. */
-export function needsOf(uuid: string, def: Vmdef, needs = needsIn(def)): VmNeeds {
+export function needsOf(
+  uuid: string,
+  def: Vmdef,
+  needs = needsIn(def),
+  platform = platformNeeds(def),
+): VmNeeds {
   return {
     uuid,
     ...needs.length > 0 && { needs },
+    ...platform.length > 0 && { platform },
     memory: countedMiB(def),
     hp: def.memory.hp,
     vcpus: vcpus(def.cpudef),
@@ -113,6 +121,6 @@ export function needsOf(uuid: string, def: Vmdef, needs = needsIn(def)): VmNeeds
 /** The same for libvirt's XML, which also shows what ties a VM to its host. */
 export function needsOfXml(uuid: string, xml: string): VmNeeds {
   const [tie] = ifReadable(() => parsePlatform(xml).bound) ?? [];
-  const needs = needsOf(uuid, showDomain(uuid, xml).def, needsInXml(xml));
+  const needs = needsOf(uuid, showDomain(uuid, xml).def, needsInXml(xml), platformNeedsInXml(xml));
   return tie === undefined ? needs : { ...needs, bound: `the VM has ${tie}`.slice(0, TOLD_TEXT_MAX) };
 }

@@ -3,6 +3,7 @@ import type { Inventory } from "../cluster/inventory/inventory.ts";
 import { logFailure } from "../diagnostics/defect.ts";
 import type { Health } from "../diagnostics/health.ts";
 import type { Logger } from "../diagnostics/log.ts";
+import type { ClusterPlatform } from "../host/cluster_platform.ts";
 import type { Equipment } from "../host/equipment.ts";
 import type { HostMonitor } from "../host/monitor.ts";
 import type { Hypervisor } from "../libvirt/hypervisor.ts";
@@ -89,6 +90,7 @@ export interface VmServiceOptions {
   readonly hypervisor: Hypervisor;
   readonly monitor: HostMonitor;
   readonly equipment: Equipment;
+  readonly platform: ClusterPlatform;
   readonly inventory: Inventory;
   readonly storage: Storage;
   readonly registry: Registry;

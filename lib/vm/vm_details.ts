@@ -15,6 +15,7 @@ import type { PendingChanges } from "./local/pending_changes.ts";
 import type { GuestLeases } from "./leases/guest_leases.ts";
 import type { LocalVms } from "./local/local_vms.ts";
 import type { RegisteredVms } from "./ownership/registered_vms.ts";
+import { machineInXml } from "../domain_xml/machine.ts";
 
 /** Dependencies of {@link VmDetails}. */
 export interface VmDetailsOptions {
@@ -48,6 +49,7 @@ export class VmDetails {
     const { def, operations } = parsed;
     const flaw = domain.xml === undefined ? this.#whyUntold(uuid) : domain.flaw;
     const name = domain.xml === undefined ? undefined : libvirtName(domain.xml);
+    const machine = machineInXml(domain.xml);
     const pause = monitor.ioPauses.get(uuid);
     const [guard, pending, sized] = await Promise.all([
       this.#o.guestLeases.guardOf(domain),
@@ -58,6 +60,7 @@ export class VmDetails {
       uuid,
       def: sized,
       ...(name !== undefined && ![uuid, def.name].includes(name) && { libvirtname: name }),
+      ...(machine && { machine }),
       ...(flaw !== undefined && { flaw }),
       ...(guard && { guard }),
       ...(pending && { pending }),

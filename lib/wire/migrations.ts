@@ -60,6 +60,8 @@ const TargetCheckSchema = z.object({
   leases: z.literal(true).optional(),
   /** See model/needs.ts. Earlier versions do not check them, nor say `equipped` in their verdict. */
   needs: z.array(z.string().max(NEED_MAX)).max(NEEDS_MAX).optional(),
+  /** The platform needs of its definition that no other field tells. Earlier versions ignore them. */
+  platform: z.array(z.string().max(NEED_MAX)).max(NEEDS_MAX).optional(),
   /** Set if this host is chosen and a live migration follows. Only sent for a VM with volumes. */
   follows: z.literal(true).optional(),
   /** The id of the storage with its disks, if there is one and it is known. */

@@ -27,6 +27,7 @@ export const SurveyQuestionSchema = z.object({
   nets: z.array(Net).max(SURVEYED_MAX),
   disks: z.array(Path).max(SURVEYED_MAX),
   needs: Needs,
+  platform: Needs,
 }).openapi("SurveyQuestion");
 
 export const SurveySchema = z.object({
@@ -35,6 +36,7 @@ export const SurveySchema = z.object({
   nets: z.array(Net).max(SURVEYED_MAX).openapi({ description: "Those of the question that the host has" }),
   disks: z.array(Path).max(SURVEYED_MAX).openapi({ description: "Likewise" }),
   needs: Needs,
+  platform: Needs,
   pools: z.array(z.object({ path: Path, usable: z.boolean() })),
   vms: z.array(z.object({
     uuid: Uuid,
@@ -45,6 +47,7 @@ export const SurveySchema = z.object({
     nets: z.array(Net),
     disks: z.array(Path),
     needs: Needs,
+    platform: Needs,
     bound: Text.optional().openapi({ description: "What ties it to its host" }),
   })).max(HOST_VMS_MAX),
 }).openapi("Survey");

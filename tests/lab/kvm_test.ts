@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /** Guests under KVM. Their disks are empty, because nested KVM may run nothing but firmware. */
 import assert from "node:assert/strict";
+import { type MappedSource, withMappedDevices } from "../../lib/domain_xml/mappings.ts";
+import type { ClusterCpu } from "../../lib/model/cluster_cpu.ts";
 import { exists } from "../../scripts/files.ts";
 import { CliHost } from "./support/cli_host.ts";
 import { LabCluster } from "./support/lab_cluster.ts";
@@ -8,28 +10,89 @@ import { TestLab } from "./support/test_lab.ts";
 
 const SMALL = "--host virt1 --memory 128MiB --disk size=16MiB";
 
+/** Makes libvirt on a host believe that its QEMU ends at the machine types 6.2. */
+async function downgradeQemu(lab: TestLab, n: number): Promise<void> {
+  const host = lab.host(n);
+  await host.exec(["virsh", "capabilities"]);
+  await host.stopDaemon("libvirtd");
+  const edit = String.raw`/<machine /s/(pc-i440fx|pc-q35)-([7-9]|[1-9][0-9])\.[0-9]+/\1-6.2/g`;
+  // All labs share this cache, so the host gets a copy.
+  const cache = "/var/cache/libvirt/qemu/capabilities";
+  await host.exec(["sh", "-ec", `cp -a ${cache} /tmp/older; sed -Ei '${edit}' /tmp/older/*.xml`]);
+  await host.exec(["mount", "--bind", "/tmp/older", cache]);
+  await lab.lab.boot(host);
+}
+
 Deno.test("guests start, change and migrate under KVM (skipped without /dev/kvm)", {
   ignore: !await exists("/dev/kvm"),
 }, async (t) => {
   await using lab = await TestLab.up({ hosts: 2 });
+  await downgradeQemu(lab, 2);
   await using cluster = await LabCluster.start(lab, { domainType: "kvm" });
   const [one, two] = [await CliHost.set(cluster, 1), await CliHost.set(cluster, 2)];
   const create = async (name: string, flags: string): Promise<string> =>
     (await one.must(`virtx vm create --name ${name} ${SMALL} ${flags} -q`)).trim();
+  const refuses = async (line: string, why: RegExp): Promise<void> => {
+    const { code, stdout, stderr } = await one.sh(line);
+    assert.match((stdout + stderr).replace(/\s+/g, " "), why);
+    assert.notEqual(code, 0, line);
+  };
+  await one.shows("virtx cluster cpu", /Machine types:? +pc-i440fx-6\.2, pc-q35-6\.2\n/);
+  const cpu: ClusterCpu = JSON.parse(await one.must("virtx cluster cpu -o json"));
+
+  await t.step("a VM keeps to its CPU model, and to hosts with its machine type", async () => {
+    // No current CPU has its 3DNow!.
+    const vm = await create("picky", "--cpu-model athlon --machine pc-i440fx-7.2");
+    await refuses("virtx vm start picky", /CPU model athlon, but this host lacks .*3dnow/);
+    assert.match(await one.must("virtx placement explain picky -o json"), /machine type pc-i440fx-7\.2/);
+    await refuses("virtx vm update picky --machine q35 --dry-run", /another chipset/);
+    await refuses("virtx vm update picky --max-cpus 256", /more than 255 vCPUs need the machine type q35/);
+    const update = "virtx vm update picky --cpu-model cluster --machine pc 2>&1";
+    assert.match(await one.must(`${update} && ${update}`), /Nothing changes|No changes/);
+    await one.must("virtx vm migrate picky --host virt2");
+    assert.match(await two.must(`virsh dumpxml ${vm}`), new RegExp(`'pc-i440fx-6.2'.*>${cpu.model}<`, "s"));
+  });
+
+  await t.step("a Windows guest with room for 256 vCPUs and 1 TiB starts", async () => {
+    const bits = Number(/(\d+) bits physical/.exec(await one.must("cat /proc/cpuinfo"))?.[1]);
+    const vm = await create("large", "--os windows --max-cpus 256 --max-memory 1TiB");
+    if (bits < 42) return await refuses("virtx vm start large", /42 physical address bits/);
+    await one.must("virtx vm start large");
+    assert.match(await one.must(`virsh domstate ${vm} && virsh destroy ${vm}`), /running/);
+  });
+
+  await t.step("a mapped USB device gets a port that takes high speed", async () => {
+    const vm = await create("usb", "");
+    const mapped = new Map<string, MappedSource>([["key", { kind: "usb", bus: 1, device: 2 }]]);
+    // An emulated disk takes the place of the device.
+    const stdin = withMappedDevices(await one.must(`virsh dumpxml ${vm}`), mapped).replace(
+      /<hostdev.*?<\/source>(.*?)<\/hostdev>/s,
+      "<disk type='file'><source file='/tmp/key'/><target dev='sdz' bus='usb'/>$1</disk>",
+    );
+    await one.host.exec(["sh", "-c", "truncate -s 1M /tmp/key; virsh create --paused /dev/stdin"], { stdin });
+    assert.match(
+      await one.must(`virsh qemu-monitor-command --hmp ${vm} info usb; virsh destroy ${vm}`),
+      /5000 Mb/,
+    );
+  });
 
   await t.step("a drain moves guests of each CPU mode live, after hotplug and a snapshot", async () => {
-    const models = ["host-passthrough", "host-model", "maximum"];
+    const models = ["host-passthrough", "host-model", "maximum", "cluster"];
     const vms: string[] = [];
-    for (const model of models) vms.push(await create(model, `--cpu-model ${model} --max-cpus 2 --start`));
+    for (const model of models) {
+      vms.push(await create(model, `--cpu-model ${model} --max-cpus 2 --start`));
+      // Nested KVM may emulate the firmware, which takes a whole CPU.
+      await one.must(`virsh suspend ${vms.at(-1)}`);
+    }
     await one.must("virtx vm update host-passthrough --cpus 2");
     await one.must("virtx snapshot create host-model before");
+    await one.must("virtx vm resume host-passthrough");
     await one.must("virtx host drain virt1 --yes");
     for (const vm of vms) {
-      assert.match(await two.must(`virsh domstate --reason ${vm}`), /running \(migrated\)/);
+      assert.match(await two.must(`virsh domstate ${vm}`), vm === vms[0] ? /running/ : /paused/);
       assert.match(await two.must(`virsh dumpxml ${vm}`), /<domain type='kvm'/);
     }
     assert.equal(Number(await two.must(`virsh vcpucount --live --active ${vms[0]}`)), 2);
     await two.must("virtx snapshot delete host-model before --yes");
-    await two.must(`virtx vm kill ${models.join(" ")} --yes`);
   });
 });

@@ -30,7 +30,10 @@ export const ALL_PARTS = {
   leases: {} as LeaseUseCases,
   fencing: {} as FencingUseCases,
   ha: { watch: () => new DisposableStack() } as unknown as HaUseCases,
-  scheduling: { hostSettings: { all: () => Promise.resolve(new Map()) } } as unknown as SchedulingUseCases,
+  scheduling: {
+    hostSettings: { all: () => Promise.resolve(new Map()) },
+    platform: { cpu: () => Promise.resolve({ hosts: [], skipped: [] }) },
+  } as unknown as SchedulingUseCases,
   trash: {} as TrashUseCases,
   images: {} as ImageUseCases,
   disks: {} as DiskUseCases,

@@ -15,6 +15,7 @@ export const TUNED_VMDEF: Vmdef = {
   cpu_features: ["+aes", "-hle"],
   hugepage_size: 1024,
   video: "vga",
+  machine: "pc-i440fx-6.2",
   serial_ports: 3,
   smbios: { manufacturer: "A <&> B", serial: "ds=nocloud", oem: ["a,b", "c"] },
   mappings: ["gpu", "data"],

@@ -2,6 +2,8 @@
 import { systemClock } from "../../lib/std/clock.ts";
 import type { FaultHook } from "../../lib/std/fault.ts";
 import { type Logger, silentLogger } from "../../lib/diagnostics/log.ts";
+import { ClusterPlatform } from "../../lib/host/cluster_platform.ts";
+import { platformRecords } from "../../lib/registry/platform_record.ts";
 import { Equipment } from "../../lib/host/equipment.ts";
 import { VirtxError } from "../../lib/model/error.ts";
 import { baseRecords } from "../../lib/registry/base_record.ts";
@@ -88,9 +90,18 @@ export class VmHost implements AsyncDisposable {
     const storage = shared.storage(more.storage);
     const mappingsFile = `${resources.use(await TempDir.create()).path}/mappings`;
     const equipment = new Equipment({ libc: shared.libc, hypervisor, monitor, mappingsFile });
+    const platform = new ClusterPlatform({
+      hypervisor,
+      monitor,
+      inventory,
+      storage,
+      records: platformRecords(shared.tree),
+      clock: Date.now,
+    });
     const startVms = () =>
       new VmService({
         equipment,
+        platform,
         hypervisor,
         monitor,
         inventory,

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { Inventory, VmEntry } from "../../cluster/inventory/inventory.ts";
+import type { ClusterPlatform } from "../../host/cluster_platform.ts";
 import { respondEmpty, respondJson } from "../../http/respond.ts";
 import { VirtxError } from "../../model/error.ts";
 import { maySee } from "../../model/principal.ts";
@@ -14,6 +15,7 @@ import type { Endpoints } from "../pipeline/endpoints.ts";
 import { onStorage } from "../pipeline/on_storage.ts";
 import {
   CapacityPlanSchema,
+  ClusterCpuSchema,
   HostSettingsChangeSchema,
   HostSettingsListSchema,
   RankingSchema,
@@ -28,6 +30,7 @@ import { NetworkListSchema, VmdefSchema } from "../schema/vms.ts";
 export interface SchedulingUseCases {
   readonly scheduler: () => Promise<Scheduler>;
   readonly hostSettings: HostSettingsRecords;
+  readonly platform: Pick<ClusterPlatform, "cpu">;
 }
 
 /** Operations that tell where VMs should be, and the settings of hosts for that. */
@@ -112,6 +115,28 @@ export function addPlacementOperations(
     ({ body, request }) =>
       advised("plan a rebalancing", (advisor) => advisor.rebalancing(body, request.signal)),
   );
+
+  endpoints.add({
+    id: "ClusterCpu",
+    access: "viewer",
+    method: "get",
+    path: "/placement/cpu",
+    tag: "Hosts",
+    summary: "Get the best CPU model and the newest machine types that all hosts have",
+    description: "Hosts that are down count until they are removed.",
+    isFiltered: true,
+    answers: { 200: { description: "What the hosts have in common", schema: ClusterCpuSchema } },
+    failures,
+  }, async ({ exchange }) => {
+    const cpu = await onStorage(storage, "compare the CPUs of the hosts", () => o.platform.cpu());
+    const seen = new Set(
+      [...inventory.hosts()].filter(({ uuid }) => maySee(exchange.principal, uuid)).map(({ def }) =>
+        def.name
+      ),
+    );
+    const hosts = cpu.hosts.filter(({ name }) => seen.has(name));
+    return respondJson(200, { ...cpu, hosts, skipped: cpu.skipped.filter((name) => seen.has(name)) });
+  });
 
   endpoints.add({
     id: "HostSettingsList",

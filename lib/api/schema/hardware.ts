@@ -21,6 +21,9 @@ export const HARDWARE = {
   cpu_quota: int32(`CPU time limit, in percent of one CPU; 0: no limit. ${RESERVED}`).optional(),
   cpu_features: names("+aes or -hle", `CPU flags added to or removed from the model. ${KEPT}`),
   hugepage_size: int32(`With memory.hp: 1024 for pages of 1 GiB; 0: the host's default. ${KEPT}`).optional(),
+  machine: text(
+    `QEMU's machine type: pc-q35-7.2, or pc or q35 for the newest that all hosts have; empty: not pinned. ${KEPT}`,
+  ).optional(),
   video: z.enum(VIDEO_MODELS).optional().openapi({
     description: `Its video card; virtio by default. ${KEPT}`,
   }),

@@ -94,3 +94,14 @@ export const RebalancingSchema = z.object({
   before: Load,
   after: Load,
 }).openapi("Rebalancing") satisfies z.ZodType<Rebalancing>;
+
+const Machines = z.array(text("The newest machine type of a chipset"));
+
+export const ClusterCpuSchema = z.object({
+  model: text("The best CPU model that all hosts have; empty if there is none"),
+  removed: z.array(text("A feature of the model that some host lacks")),
+  extra: z.array(text("A feature that all hosts have beyond the model")),
+  machines: Machines,
+  hosts: z.array(z.object({ name: text("Its name"), model: text("Its host-model"), machines: Machines })),
+  skipped: z.array(text("A host with an earlier version, or another architecture or accelerator")),
+}).openapi("ClusterCpu");

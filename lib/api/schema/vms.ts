@@ -62,7 +62,9 @@ const RunstateSchema = enumeration("Runstate", "State of a VM", Runstate);
 const KEPT = "An update without this field keeps it";
 
 const Cpudef = z.strictObject({
-  model: text("A CPU model of libvirt, or host-model, host-passthrough, maximum").openapi({
+  model: text(
+    "A CPU model of libvirt, or host-model, host-passthrough, maximum; cluster is replaced by the model of ClusterCpu",
+  ).openapi({
     example: "maximum",
   }),
   nodes: int16("NUMA nodes; 0: 1", VCPUS_MAX).optional(),
@@ -261,6 +263,7 @@ const PendingChange = z.object({
 export const VmSchema = z.object({
   uuid: Uuid,
   def: VmdefSchema,
+  machine: text("The machine type that it starts with: pc-q35-7.2").optional(),
   libvirtname: text(
     "The VM's name in libvirt, if another tool gave it a title, which is then its name here",
   ).optional(),

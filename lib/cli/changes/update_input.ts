@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { ifAnswered } from "../../client/placement.ts";
+import { clusterCpu, ifAnswered } from "../../client/placement.ts";
 import type { Named } from "../../client/resolve.ts";
 import type { VmDetails } from "../../client/vms.ts";
+import { CLUSTER_CPU, withClusterCpu } from "../../model/cluster_cpu.ts";
 import { VirtxError } from "../../model/error.ts";
 import type { Vmdef } from "../../model/vm.ts";
 import type { Context } from "../core/command.ts";
@@ -53,7 +54,9 @@ export async function requestedUpdate(
     context.err.line(`warning: ${lacks} Removing from ${sanitize(vm.name)}.`);
     return true;
   };
-  return { after, confirmRemovals };
+  // The host chooses the model. It is looked up here to see whether the VM has it already.
+  const cpu = after.cpudef.model === CLUSTER_CPU ? await clusterCpu(await context.cluster()) : undefined;
+  return { after: cpu?.model === old.cpudef.model ? withClusterCpu(after, cpu) : after, confirmRemovals };
 }
 
 /** The server adds the custom field of a scoped token to its VMs, so a file need not repeat it. */

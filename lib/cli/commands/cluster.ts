@@ -18,6 +18,15 @@ export const CLUSTER_COMMANDS: readonly Command[] = [
     load: () => import("../run/cluster_status.ts"),
   },
   {
+    path: ["cluster", "cpu"],
+    summary: "Show the best CPU model that all hosts have",
+    description:
+      "A VM with --cpu-model cluster gets this model, so it can migrate live to any host. Also shows the " +
+      "machine types of new VMs. Hosts that are down count until they are removed.",
+    examples: [{ command: "virtx cluster cpu", summary: "The common model, and that of each host" }],
+    load: () => import("../run/cluster_cpu.ts"),
+  },
+  {
     path: ["cluster", "verify"],
     summary: "Compare the views of all hosts",
     description:

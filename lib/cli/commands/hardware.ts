@@ -14,6 +14,11 @@ export const MACHINE_FLAGS: readonly Flag[] = [
   { name: "cpu-features", value: "<list>", summary: "CPU flags to add or remove: +aes,-hle; or none" },
   { name: "hugepage-size", value: "<size>", summary: "1GiB for hugepages of that size, or none" },
   {
+    name: "machine",
+    value: "<type>",
+    summary: "Machine type: pc, q35, a version such as pc-q35-7.2, or none",
+  },
+  {
     name: "video",
     value: "<model>",
     choices: ["virtio", "vga", "bochs", "qxl", "cirrus", "none"],

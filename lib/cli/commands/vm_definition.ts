@@ -44,7 +44,7 @@ const DEFINITION_FLAGS: readonly Flag[] = [
   {
     name: "cpu-model",
     value: "<model>",
-    summary: "host-model, host-passthrough, maximum, or one of libvirt's",
+    summary: "host-model, host-passthrough, maximum, cluster, or one of libvirt's",
   },
   { name: "memory", short: "m", value: "<size>", summary: "Its memory: 2GiB, 512MiB" },
   {

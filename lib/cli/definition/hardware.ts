@@ -23,6 +23,7 @@ export const HARDWARE_FLAGS: Readonly<Record<keyof Hardware, string>> = {
   cpu_quota: "cpu-quota",
   cpu_features: "cpu-features",
   hugepage_size: "hugepage-size",
+  machine: "machine",
   video: "video",
   serial_ports: "serial-ports",
   smbios: "smbios",
@@ -52,6 +53,7 @@ export function readHardware(get: (key: keyof Hardware) => Field | undefined): H
     cpu_quota: get("cpu_quota")?.count(),
     cpu_features: texts(get("cpu_features")),
     hugepage_size: get("hugepage_size")?.size(0, GIANT_PAGE_MIB),
+    machine: get("machine")?.text(),
     video: readChoice(get("video"), VIDEO_MODELS),
     serial_ports: get("serial_ports")?.count(),
     smbios: smbios && {
@@ -105,6 +107,7 @@ export function hardwareWords(def: Hardware): Readonly<Record<string, string>> {
     "CPU quota": cpu_quota && `${cpu_quota} % of one CPU`,
     "CPU features": cpu_features?.join(" "),
     "Hugepage size": hugepage_size && formatSize(hugepage_size),
+    "Machine type": others.machine,
     "Video": others.video === "none" ? "no card" : others.video,
     "Serial ports": others.serial_ports,
     "SMBIOS": smbios && smbiosText(smbios),

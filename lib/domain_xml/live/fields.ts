@@ -4,6 +4,7 @@ import { isDeepStrictEqual } from "node:util";
 import { vcpus, type Vmdef } from "../../model/vm.ts";
 import { writtenFeatures } from "../cpu_tuning.ts";
 import { attribute, child, descend } from "../element.ts";
+import { machineOf } from "../machine.ts";
 import { pluggableCpus } from "../online_cpus.ts";
 import { missingDevices, STANDARD_DEVICES } from "../standard_devices.ts";
 import { AT_START, type Difference, type Machine } from "./difference.ts";
@@ -48,6 +49,9 @@ export function* fieldDifferences(live: Machine, wanted: Machine): Generator<Dif
   if (hasOtherModel(live, wanted)) yield changed("cpudef.model", "the model of the CPUs", AT_START);
   if (writtenFeatures(live.domain) !== writtenFeatures(wanted.domain)) {
     yield changed("cpu_features", "the features of the CPUs", AT_START);
+  }
+  if (machineOf(live.domain) !== machineOf(wanted.domain)) {
+    yield changed("machine", "the machine type", AT_START);
   }
   yield* onlineCpus(live, wanted);
   for (const [field, words, of] of FIXED) if (differs(of)) yield changed(field, words, AT_START);

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { hasLocalTpm } from "../../domain_xml/left_behind.ts";
-import { needsInXml } from "../../domain_xml/needs.ts";
+import { needsInXml, platformNeedsInXml } from "../../domain_xml/needs.ts";
 import { parsePlatform } from "../../domain_xml/platform.ts";
 import { showDomain } from "../../domain_xml/show.ts";
 import { localVariables } from "../../domain_xml/variables.ts";
@@ -73,7 +73,7 @@ export async function lacking(
     // A login to an iSCSI target is left to the start: repeated every few seconds, it would flood the target.
     const isSeen = (path: string) => !isIscsi(path) && !networkDisks.includes(path) && !volumes.has(path);
     for (const path of diskPaths(uuid, xml).filter(isSeen)) await storage.identify(path, { atGlance: true });
-    return (await equipment.lacks(needsInXml(xml), uuid))[0]?.message;
+    return (await equipment.lacks([...needsInXml(xml), ...platformNeedsInXml(xml)], uuid))[0]?.message;
   } catch (error) {
     if (error instanceof VirtxError) return errorMessage(error);
     throw error;

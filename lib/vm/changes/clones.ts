@@ -104,9 +104,13 @@ export class Original {
    * The parts of the change that creates the clone.
    * @throws VirtxError conflict: it would have something of the host
    */
-  plan(uuid: string, def: Vmdef): { readonly newXml: string } & Pick<ChangePlan, "copies" | "complete"> {
+  plan(
+    uuid: string,
+    def: Vmdef,
+    context = this.o.monitor.context(def.firmware),
+  ): { readonly newXml: string } & Pick<ChangePlan, "copies" | "complete"> {
     const variables = variablesFile(this.xml);
-    const newXml = editDomainXml(cloneXml(this.xml, uuid), def, this.o.monitor.context(def.firmware));
+    const newXml = editDomainXml(cloneXml(this.xml, uuid), def, context);
     const reaching = this.o.shared.reachesOut(newXml).join("; ");
     if (reaching !== "") {
       throw new VirtxError(

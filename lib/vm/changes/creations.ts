@@ -2,6 +2,7 @@
 import type { Logger } from "../../diagnostics/log.ts";
 import { buildDomainXml } from "../../domain_xml/build.ts";
 import { parseDomainXml } from "../../domain_xml/parse.ts";
+import type { ClusterPlatform } from "../../host/cluster_platform.ts";
 import type { HostMonitor } from "../../host/monitor.ts";
 import type { Hypervisor } from "../../libvirt/hypervisor.ts";
 import { ignoreNotFound } from "../../libvirt/ignore_not_found.ts";
@@ -48,6 +49,7 @@ import type { SharedDefinitions } from "./shared_definitions.ts";
 export interface CreationsOptions {
   readonly hypervisor: Hypervisor;
   readonly monitor: HostMonitor;
+  readonly platform: ClusterPlatform;
   readonly storage: Storage;
   readonly registry: Registry;
   readonly vms: LocalVms;
@@ -79,12 +81,13 @@ export class Creations {
     uuid: string,
     control?: OperationControl,
   ): Promise<string> {
-    const { hypervisor, monitor, storage, vms, work, changes, claims, log, clock } = this.#o;
+    const { hypervisor, platform, storage, vms, work, changes, claims, log, clock } = this.#o;
     const verb = `create VM "${vmdef.name}"`;
     this.#requireHere(verb, host);
     return await work.onStorage(uuid, verb, async () => {
       const started = clock();
       const original = await this.#original({ vmdef, clone_of, ova }, verb);
+      vmdef = await platform.resolve(vmdef, undefined, control);
       using claim = claims.take(uuid, vmdef);
       const checked = await this.#check(uuid, vmdef, claim, duplicateName);
       requireNone(checked.obstacles, verb);
@@ -92,8 +95,9 @@ export class Creations {
         await onStorage(`Cannot import "${ova}"`, () => storage.appliances.verify(ova, control?.signal));
       }
       const { plan } = checked;
-      const made = original?.plan(uuid, plan.def) ?? {
-        newXml: buildDomainXml(uuid, plan.def, monitor.context(plan.def.firmware)),
+      const context = await platform.context(plan.def.firmware);
+      const made = original?.plan(uuid, plan.def, context) ?? {
+        newXml: buildDomainXml(uuid, plan.def, context),
         ...await this.#storedVariables(uuid, vmdef),
       };
       if (this.#o.wipesLuns) await this.#o.wipes.wipe(provisioningWipes(uuid, vmdef), control);
@@ -132,6 +136,7 @@ export class Creations {
     const uuid = crypto.randomUUID();
     return await this.#o.work.onStorage(uuid, verb, async () => {
       const original = await this.#original({ vmdef, clone_of, ova }, verb, true);
+      vmdef = await this.#o.platform.resolve(vmdef);
       const claim = { issues: this.#o.claims.issues(uuid, vmdef) };
       const checked = await this.#check(uuid, vmdef, claim, duplicateName);
       if (checked.obstacles.length === 0) original?.plan(uuid, checked.plan.def);

@@ -2,6 +2,8 @@
 import type { Inventory } from "../../cluster/inventory/inventory.ts";
 import { CPU_MODES, FALLBACK_CPU_MODE } from "../../domain_xml/build_cpu.ts";
 import { libvirtAtLeast } from "../../domain_xml/context.ts";
+import { machineInXml } from "../../domain_xml/machine.ts";
+import { platformNeeds } from "../../domain_xml/needs.ts";
 import type { Equipment } from "../../host/equipment.ts";
 import type { HostMonitor } from "../../host/monitor.ts";
 import type { Hypervisor } from "../../libvirt/hypervisor.ts";
@@ -10,6 +12,7 @@ import { type FieldIssue, VirtxError } from "../../model/error.ts";
 import { countedMiB } from "../../model/hardware.ts";
 import { isLunPath } from "../../model/iscsi.ts";
 import { isKeptNet } from "../../model/kept.ts";
+import { chipsetOf, XAPIC_VCPUS_MAX } from "../../model/machine_type.ts";
 import { fieldOfNeed, needsIn } from "../../model/needs.ts";
 import { IMAGES_ROOT, isBelow } from "../../model/paths.ts";
 import { didYouMean } from "../../model/suggest.ts";
@@ -29,7 +32,7 @@ import { isExclusive } from "../ownership/registered_disks.ts";
 /** Dependencies of {@link DefinitionChecker}. */
 export interface DefinitionCheckerOptions {
   readonly hypervisor: Pick<Hypervisor, "activeNetworks">;
-  readonly monitor: Pick<HostMonitor, "uuid" | "context" | "hasBridge">;
+  readonly monitor: Pick<HostMonitor, "uuid" | "context" | "domain" | "hasBridge">;
   readonly equipment: Pick<Equipment, "lacks">;
   readonly inventory: Pick<Inventory, "host" | "vm" | "vms">;
   readonly registry: Pick<Registry, "ofOthers">;
@@ -119,6 +122,7 @@ export class DefinitionChecker {
         ...isRestored ? [] : doubledLuns(this.#o.storage, def, gainedDisks(def, old, plan)),
         ...rooms.flatMap(({ obstacles }) => obstacles),
         ...this.#platform(def, old),
+        ...isRestored ? [] : this.#machine(vm, def, old),
       ],
       warnings: [
         ...this.#capacity(def, guestMiB),
@@ -300,25 +304,52 @@ export class DefinitionChecker {
     }
   }
 
+  /** A machine type that this host lacks, or that cannot have so many vCPUs. */
+  *#machine(vm: string, def: Vmdef, old: Vmdef | undefined): Generator<DefinitionObstacle> {
+    const { monitor } = this.#o, { machine, cpudef } = def;
+    const { machines, arch, domainType } = monitor.context(def.firmware);
+    if (machine && machine !== old?.machine && machines?.size && !machines.has(machine)) {
+      const message = `QEMU on this host has no machine type "${machine}"${
+        didYouMean(machine, [...machines])
+      }`;
+      yield { code: "invalid", field: "vmdef.machine", message };
+    }
+    if (arch !== "x86_64" || vcpus(cpudef) <= Math.max(XAPIC_VCPUS_MAX, old ? vcpus(old.cpudef) : 0)) return;
+    const type = machine || machineInXml(monitor.domain(vm)?.xml) || "q35";
+    if (chipsetOf(type) === "q35" && domainType === "kvm") return;
+    const needed = domainType === "kvm" ? `the machine type q35, not ${type}` : "KVM";
+    yield {
+      code: "invalid",
+      field: "vmdef.cpudef",
+      message: `more than ${XAPIC_VCPUS_MAX} vCPUs need ${needed}`,
+    };
+  }
+
   /** Why the VM cannot start on this host, now or ever. It may start on others. */
   *#capacity(def: Vmdef, guestMiB: number): Generator<FieldIssue> {
     const { monitor, inventory } = this.#o;
-    const { capabilities } = monitor.context(def.firmware);
+    const { capabilities, domainType } = monitor.context(def.firmware);
+    if (
+      def.os === "windows" && domainType === "kvm" && capabilities?.enlightenments?.has("relaxed") === false
+    ) {
+      yield {
+        field: "vmdef.os",
+        message: "KVM on this host offers no Hyper-V enlightenments, so Windows runs slower",
+      };
+    }
     const { model } = def.cpudef;
     const isReplaced = CPU_MODES.includes(model) && model !== FALLBACK_CPU_MODE;
     if (isReplaced && capabilities?.cpuModes.has(model) === false) {
       const message = `this host cannot give a guest the CPU ${model}: here it gets ${FALLBACK_CPU_MODE}`;
       yield { field: "vmdef.cpudef.model", message };
     }
-    if (capabilities?.knownCpuModels.has(model) && !capabilities.cpuModels.has(model)) {
-      const message = `it cannot start here: this host's processor lacks what ${model} has`;
-      yield { field: "vmdef.cpudef.model", message };
-    }
-    const maxVcpus = capabilities?.maxVcpus ?? 0;
+    // The machine type for UEFI is the one that large VMs get.
+    const largest = monitor.context(Firmware.uefi).capabilities;
+    const maxVcpus = largest?.maxVcpus ?? 0;
     if (maxVcpus > 0 && vcpus(def.cpudef) > maxVcpus) {
       const message =
         `it cannot start here: ${vcpus(def.cpudef)} virtual CPUs are more than the ${maxVcpus} ` +
-        `that ${capabilities?.machine} can have`;
+        `that ${largest?.machine} can have`;
       yield { field: "vmdef.cpudef", message };
     }
     const resources = inventory.host(monitor.uuid)?.resources;
@@ -337,8 +368,9 @@ export class DefinitionChecker {
 
   /** The new needs of the VM that this host does not meet now. */
   async #unequipped(vm: string, def: Vmdef, old: Vmdef | undefined): Promise<readonly FieldIssue[]> {
-    const had = old === undefined ? [] : needsIn(old);
-    const lacks = await this.#o.equipment.lacks(needsIn(def).filter((need) => !had.includes(need)), vm);
+    const needs = (def: Vmdef): string[] => [...needsIn(def), ...platformNeeds(def)];
+    const had = old === undefined ? [] : needs(old);
+    const lacks = await this.#o.equipment.lacks(needs(def).filter((need) => !had.includes(need)), vm);
     return lacks.map(({ need, message }) => ({
       field: fieldOfNeed(need),
       message: `it cannot start here now: ${message}`,

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { hasLocalTpm } from "../../domain_xml/left_behind.ts";
+import { machineInXml, withMachine } from "../../domain_xml/machine.ts";
+import { parseDomainXml } from "../../domain_xml/parse.ts";
 import { hasListeningScreen, withClosedScreens } from "../../domain_xml/screens.ts";
 import {
   shortcomings,
@@ -8,8 +10,10 @@ import {
   withRootPorts,
 } from "../../domain_xml/standard_devices.ts";
 import { localVariables, withVariablesFile } from "../../domain_xml/variables.ts";
+import type { ClusterPlatform } from "../../host/cluster_platform.ts";
 import type { Hypervisor } from "../../libvirt/hypervisor.ts";
 import { VirtxError } from "../../model/error.ts";
+import { chipsetOf, machineVersion, resolveMachine } from "../../model/machine_type.ts";
 import { variablesPath } from "../../model/paths.ts";
 import type { Storage } from "../../storage/storage.ts";
 import type { Variables } from "./variables.ts";
@@ -17,6 +21,7 @@ import type { Variables } from "./variables.ts";
 /** What the steps work with. */
 export interface StepParts {
   readonly hypervisor: Pick<Hypervisor, "isActive" | "liveXml" | "kept">;
+  readonly platform: Pick<ClusterPlatform, "context">;
   readonly storage: Pick<Storage, "variables">;
   readonly variables: Pick<Variables, "putAway">;
 }
@@ -49,6 +54,7 @@ const STEPS: readonly ((parts: StepParts, vm: string, xml: string) => Promise<St
   shareVariables,
   addDevices,
   closeScreens,
+  upgradeMachine,
 ];
 
 /** The steps that a VM of this host needs. */
@@ -91,6 +97,18 @@ async function shareVariables(
     },
     tidy: () => variables.putAway(vm, file),
   }];
+}
+
+/** A pinned version stays. So does that of Windows, which may take its NICs and disks for new ones. */
+async function upgradeMachine({ platform }: StepParts, _vm: string, xml: string): Promise<Steps> {
+  const { def } = parseDomainXml(xml), machine = machineInXml(xml) ?? "";
+  if (
+    machineVersion(machine) === 0 || def.machine === machine || def.os === "windows" || /<hyperv\b/.test(xml)
+  ) return [];
+  const newest = resolveMachine(chipsetOf(machine), (await platform.context(def.firmware)).clusterMachines);
+  if (machineVersion(newest) <= machineVersion(machine)) return [];
+  const what = `upgrade its machine type from ${machine} to ${newest}`;
+  return [{ name: "machine", what, edit: (xml) => withMachine(xml, newest) }];
 }
 
 function closeScreens(_parts: StepParts, _vm: string, xml: string): Steps {

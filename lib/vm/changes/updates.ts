@@ -5,6 +5,7 @@ import { parseDomainXml } from "../../domain_xml/parse.ts";
 import { withholdSecrets } from "../../domain_xml/secrets.ts";
 import { showDomain } from "../../domain_xml/show.ts";
 import { variablesFile } from "../../domain_xml/variables.ts";
+import type { ClusterPlatform } from "../../host/cluster_platform.ts";
 import { readDefinition } from "../../host/definition.ts";
 import type { DefinedDomain, HostMonitor } from "../../host/monitor.ts";
 import { OFF } from "../../model/desired_state.ts";
@@ -60,6 +61,7 @@ import type { Variables } from "./variables.ts";
 /** Dependencies of {@link Updates}. */
 export interface UpdatesOptions extends GuestEditOptions {
   readonly monitor: HostMonitor;
+  readonly platform: ClusterPlatform;
   readonly pending: Pick<PendingChanges, "forget">;
   readonly vms: LocalVms;
   readonly work: VmWork;
@@ -99,13 +101,14 @@ export class Updates {
     { vmdef, apply, duplicateName }: VmUpdateOptions & DefinitionPermissions,
     precondition?: Precondition,
   ): Promise<DefinitionVerdict> {
-    const { monitor, vms, work, claims, checker } = this.#o;
+    const { platform, vms, work, claims, checker } = this.#o;
     return await work.onStorage(uuid, "update", async () => {
       const domain = await vms.require(uuid, "update", apply ? CHANGEABLE : OFF);
       await this.#requireTag(uuid, precondition, "update");
       await this.#requireNoSavedMemory(uuid, "update");
       const { def: old } = readable(domain, "update");
       requireValidChange(vmdef, old);
+      vmdef = await platform.resolve(vmdef, old);
       const guest = await this.#beginEdit(domain, old, vmdef, apply, true);
       const taken = claims.issues(uuid, vmdef, old);
       const { def } = guest;
@@ -118,9 +121,10 @@ export class Updates {
         duplicateName,
         guestMiB: guestMiB(domain),
       });
+      if (guest instanceof OfflineEdit && checked.obstacles.length > 0) return checker.verdict(checked);
+      const newXml = editDomainXml(domain.xml, checked.plan.def, await platform.context(def.firmware));
       if (guest instanceof OfflineEdit) return checker.verdict(checked);
       const barred = onlyWhileOff(old, vmdef);
-      const newXml = editDomainXml(domain.xml, checked.plan.def, monitor.context(def.firmware));
       const { steps, obstacles } = await guest.preview(domain.xml, newXml);
       return {
         ...checker.verdict({ ...checked, obstacles: [...checked.obstacles, ...barred, ...obstacles] }),
@@ -135,7 +139,7 @@ export class Updates {
     control?: OperationControl,
     precondition?: Precondition,
   ): Promise<ChangeOutcome> {
-    const { monitor, vms, work, holders, claims, checker, changes, log, clock } = this.#o;
+    const { platform, vms, work, holders, claims, checker, changes, log, clock } = this.#o;
     return await work.onStorage(uuid, "update", async () => {
       const started = clock();
       const domain = await vms.require(uuid, "update", apply ? CHANGEABLE : OFF);
@@ -145,6 +149,7 @@ export class Updates {
       const { xml, secretXml } = await this.#editable(uuid);
       const { def: old } = parseDomainXml(xml);
       requireValidChange(vmdef, old);
+      vmdef = await platform.resolve(vmdef, old, control);
       using claim = claims.take(uuid, vmdef, old);
       const tag = `${uuid}.${started}`;
       const taken = claim.issues;
@@ -162,7 +167,7 @@ export class Updates {
         await this.#o.wipes.wipe(updateWipes(uuid, vmdef, { def: old, xml }, this.#o.storage), control);
       }
       const loss = { vm: uuid, old, def: plan.def, removed: [...remove.keys()], hasGuest };
-      const context = monitor.context(plan.def.firmware);
+      const context = await platform.context(plan.def.firmware);
       const edited = (before: string) =>
         withNewDevices(this.#o.storage, editDomainXml(before, plan.def, context), before);
       const outcome = await this.#carryOut(edit, control, {

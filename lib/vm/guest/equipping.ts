@@ -1,12 +1,13 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { withSerialLog } from "../../domain_xml/character_devices.ts";
-import { needsInXml } from "../../domain_xml/needs.ts";
+import { needsInXml, platformNeedsInXml } from "../../domain_xml/needs.ts";
 import { withOwnScreenClosed } from "../../domain_xml/screens.ts";
 import { showDomain } from "../../domain_xml/show.ts";
 import type { Equipment } from "../../host/equipment.ts";
 import type { DefinedDomain } from "../../host/monitor.ts";
 import type { Hypervisor } from "../../libvirt/hypervisor.ts";
 import { VirtxError } from "../../model/error.ts";
+import { isAboutQemu } from "../../model/needs.ts";
 import { serialLogPath } from "../../model/paths.ts";
 
 /** Turns a definition into the XML of one start. */
@@ -30,7 +31,8 @@ export async function equip(
   { uuid, xml }: DefinedDomain,
   what: string,
 ): Promise<Equipped> {
-  const needs = needsInXml(xml);
+  // libvirt checks the machine type itself, and knows it for any emulator.
+  const needs = [...needsInXml(xml), ...platformNeedsInXml(xml).filter((need) => !isAboutQemu(need))];
   if (needs.length === 0) return {};
   const { mappings, cloud_init_secret: secret } = showDomain(uuid, xml).def;
   try {

@@ -7,6 +7,7 @@ import { NetType } from "../../model/enums.ts";
 import { errorMessage, VirtxError } from "../../model/error.ts";
 import { maintenanceReason } from "../../model/host_settings.ts";
 import { isIscsi, isLunPath } from "../../model/iscsi.ts";
+import { parseNeed } from "../../model/needs.ts";
 import { DEVICES_ROOT, IMAGES_ROOT, isBelow } from "../../model/paths.ts";
 import type { MigrationVerdict } from "../../model/vm.ts";
 import type { HostSettingsRecords } from "../../registry/host_settings.ts";
@@ -59,7 +60,12 @@ export class TargetChecker {
       const phantom = await this.#o.hypervisor.phantom(request.vm);
       obstacles.require(phantom === undefined, "defined", phantom ?? "");
       await Promise.all([
-        checkLibvirt(this.#o.hypervisor, request, obstacles),
+        // A VM that is off needs what a start needs. libvirt's comparison would ask for more.
+        checkLibvirt(
+          this.#o.hypervisor,
+          request.platform && !request.live ? { ...request, cpu: "" } : request,
+          obstacles,
+        ),
         this.#storage(request, obstacles),
         this.#leases(request, obstacles),
         this.#needs(request, obstacles),
@@ -89,9 +95,13 @@ export class TargetChecker {
     if (maintenance) obstacles.require(false, "maintenance", maintenanceReason(maintenance));
   }
 
-  async #needs({ vm, needs = [] }: TargetCheck, obstacles: Obstacles): Promise<void> {
-    const lacks = await this.#o.equipment.lacks(needs, vm);
-    for (const { message } of lacks) obstacles.require(false, "equipment", message);
+  async #needs({ vm, live, needs = [], platform = [] }: TargetCheck, obstacles: Obstacles): Promise<void> {
+    for (const { need, message } of await this.#o.equipment.lacks([...needs, ...platform], vm)) {
+      // A running guest is compared as it runs. An earlier version may have started it without some features.
+      if (parseNeed(need).kind !== "model") obstacles.require(false, "equipment", message);
+      else if (live) obstacles.warn("cpu", `at its next start ${message}`);
+      else obstacles.require(false, "cpu", message);
+    }
   }
 
   async #leases(request: TargetCheck, obstacles: Obstacles): Promise<void> {

@@ -7,7 +7,7 @@ import {
   parsePlatform,
   type Platform,
 } from "../../domain_xml/mod.ts";
-import { needsInXml } from "../../domain_xml/needs.ts";
+import { needsInXml, platformNeedsInXml } from "../../domain_xml/needs.ts";
 import { readXml } from "../../domain_xml/read.ts";
 import type { KeptState } from "../../libvirt/domain.ts";
 import type { Hypervisor } from "../../libvirt/hypervisor.ts";
@@ -16,7 +16,7 @@ import { VirtxError } from "../../model/error.ts";
 import { countedMiB } from "../../model/hardware.ts";
 import { isKeptNet } from "../../model/kept.ts";
 import { DEVICES_ROOT, IMAGES_ROOT, isBelow, seedPath } from "../../model/paths.ts";
-import { COPIES_NEED } from "../../model/needs.ts";
+import { COPIES_NEED, isAboutQemu } from "../../model/needs.ts";
 import { allDisks, type LocalDisk, vcpus } from "../../model/vm.ts";
 import type { Storage } from "../../storage/storage.ts";
 import { Seed } from "../guest/seed.ts";
@@ -85,6 +85,7 @@ export async function describeForTarget(
   const needs = [
     ...new Set([...copied.length > 0 ? [COPIES_NEED] : [], ...ofGuest, ...needsInXml(definition)]),
   ];
+  const described = platformNeedsInXml(xml);
   return {
     check: {
       vm: uuid,
@@ -107,6 +108,9 @@ export async function describeForTarget(
       nets: nets.filter((net) => !isKeptNet(net)).map(({ name, nettype }) => ({ name, nettype })),
       ...(isGuarded(xml) && { leases: true }),
       ...(needs.length > 0 && { needs }),
+      platform: platformNeedsInXml(definition).filter((need) =>
+        !isAboutQemu(need) || !described.includes(need)
+      ),
       storage: paths.some((path) => isBelow(path, IMAGES_ROOT)) ? storage.id : undefined,
     },
     bound: [

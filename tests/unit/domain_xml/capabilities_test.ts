@@ -6,6 +6,7 @@ import { fixture } from "../../support/fixtures.ts";
 Deno.test("a host's capabilities are read from libvirt 9.0's QEMU driver", () => {
   const { host, guests } = parseCapabilities(fixture("domain_xml/libvirt-9.0/capabilities.xml"));
   assert.deepEqual(host, {
+    addressBits: 48,
     uuid: "61909b5c-1dea-4863-b6ce-0e9100e9d172",
     arch: "x86_64",
     vendor: "AMD",
@@ -46,7 +47,9 @@ Deno.test("the capabilities of a machine type are read from libvirt 9.0", () => 
     cpuModels: [q35.cpuModels.has("Westmere"), q35.cpuModels.has("EPYC")],
     knownCpuModels: [q35.knownCpuModels.has("Westmere"), q35.knownCpuModels.has("EPYC")],
   };
-  assert.deepEqual({ ...q35, ...models, loaders: q35.loaders.length }, {
+  assert.deepEqual({ ...q35, ...models, loaders: q35.loaders.length, hostCpu: q35.hostCpu?.model }, {
+    hostCpu: "EPYC",
+    enlightenments: new Set(["spinlocks", "vendor_id"]),
     emulator: "/usr/bin/qemu-system-x86_64",
     domainType: "qemu",
     machine: "pc-q35-7.2",

@@ -150,6 +150,7 @@ const FILTERED = [
   "BackupList",
   "TrashList",
   "PrometheusTargets",
+  "ClusterCpu",
   "HostSettingsList",
   "VmList",
   "HostList",

@@ -1,0 +1,196 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import type { Inventory } from "../cluster/inventory/inventory.ts";
+import type { DomainContext } from "../domain_xml/context.ts";
+import { readCpuModel, UNPROMISED_FEATURES } from "../domain_xml/cpu_model.ts";
+import { element, printXml } from "../domain_xml/element.ts";
+import { readXml } from "../domain_xml/read.ts";
+import type { Hypervisor } from "../libvirt/hypervisor.ts";
+import { CLUSTER_CPU, type ClusterCpu, withClusterCpu } from "../model/cluster_cpu.ts";
+import { Firmware } from "../model/enums.ts";
+import { isAway, VirtxError } from "../model/error.ts";
+import { machineVersion, resolveMachine } from "../model/machine_type.ts";
+import type { Vmdef } from "../model/vm.ts";
+import type { PlatformRecord, PlatformRecords } from "../registry/platform_record.ts";
+import type { Clock } from "../std/clock.ts";
+import { forEachConcurrently } from "../std/concurrently.ts";
+import { isSameData } from "../std/json.ts";
+import type { HostMonitor } from "./monitor.ts";
+
+/** Dependencies of {@link ClusterPlatform}. */
+export interface ClusterPlatformOptions {
+  readonly hypervisor: Pick<Hypervisor, "expandCpu">;
+  readonly monitor: Pick<HostMonitor, "uuid" | "context">;
+  readonly inventory: Pick<Inventory, "hosts">;
+  readonly storage: { refusal(): Promise<VirtxError | undefined> };
+  readonly records: PlatformRecords;
+  readonly clock: Clock;
+}
+
+/** How many records are read at a time. */
+const READERS = 8;
+/** How long a record is cached, to keep creates cheap in a large cluster: a minute at 1,000 hosts. */
+const CACHE_MS_PER_HOST = 60;
+
+interface Cached {
+  readonly at: number;
+  readonly generation: number;
+  readonly record: PlatformRecord | undefined;
+}
+
+/** The CPU models and machine types that all hosts have. Throws errors of libvirt and the storage. */
+export class ClusterPlatform {
+  readonly #o: ClusterPlatformOptions;
+  readonly #cache = new Map<string, Cached>();
+  /** By CPU model. libvirt never redefines one. */
+  readonly #features = new Map<string, readonly string[]>();
+  #published: PlatformRecord | undefined;
+
+  constructor(options: ClusterPlatformOptions) {
+    this.#o = options;
+  }
+
+  /** Records what this host has, if that has changed. */
+  async publish(): Promise<void> {
+    const { records, monitor, storage } = this.#o;
+    const value = await this.#own();
+    if (value.domainType === "test" || isSameData(value, this.#published) || await storage.refusal()) return;
+    await records.update(
+      monitor.uuid,
+      (now) => Promise.resolve(isSameData(now?.value, value) ? undefined : { value }),
+    );
+    this.#published = value;
+  }
+
+  /** This host's context, with the machine types that all hosts have. */
+  async context(firmware: Firmware): Promise<DomainContext> {
+    const context = this.#o.monitor.context(firmware);
+    if (!context.machines?.size) return context;
+    const { hosts } = await this.#hosts();
+    return { ...context, clusterMachines: common(hosts, "machines") };
+  }
+
+  /** The best CPU model: one that all hosts run as a whole if possible, and the one with most features. */
+  async cpu(): Promise<ClusterCpu> {
+    const { hosts, skipped } = await this.#hosts();
+    const shared = common(hosts, "features"), usable = common(hosts, "usable");
+    const candidates: { model: string; features: readonly string[]; removed: string[]; flaws: number }[] = [];
+    for (const model of [...common(hosts, "known")].sort()) {
+      const features = await this.#featuresOf(model);
+      if (!features.includes("lm")) continue; // 32 bits
+      const removed = usable.has(model) ? [] : features.filter((name) => !shared.has(name));
+      candidates.push({ model, features, removed, flaws: usable.has(model) ? 0 : 1 + removed.length });
+    }
+    // Only Intel's models list details of nested virtualisation, and no guest gets them without vmx.
+    const counted = (features: Iterable<string>): string[] =>
+      [...features].filter((name) => !name.startsWith("vmx-"));
+    const [best] = candidates.sort((a, b) =>
+      a.flaws - b.flaws || counted(b.features).length - counted(a.features).length
+    );
+    return {
+      model: best?.model ?? "",
+      removed: best?.removed ?? [],
+      extra: counted(shared.difference(new Set(best?.features))).sort(),
+      machines: newestMachines(common(hosts, "machines")),
+      hosts: hosts.map(({ name, model, machines }) => ({ name, model, machines: newestMachines(machines) })),
+      skipped,
+    };
+  }
+
+  /** Replaces the CPU model "cluster". @throws VirtxError conflict: the hosts have no model in common */
+  async resolve(def: Vmdef, old?: Vmdef, control?: { warn(message: string): void }): Promise<Vmdef> {
+    if (def.cpudef.model !== CLUSTER_CPU) return def;
+    const cpu = await this.cpu();
+    if (cpu.model === "") {
+      const issues = [{
+        field: "vmdef.cpudef.model",
+        message: "the hosts have no named CPU model in common",
+      }];
+      throw new VirtxError("conflict", `Cannot choose a CPU model for VM "${def.name}"`, { issues });
+    }
+    if (cpu.skipped.length > 0) {
+      control?.warn(`the CPU model ${cpu.model} was not checked against all hosts (virtx cluster cpu)`);
+    }
+    return withClusterCpu(def, cpu, old);
+  }
+
+  async #own(): Promise<PlatformRecord> {
+    const { arch, domainType, capabilities, machines = [] } = this.#o.monitor.context(Firmware.bios);
+    const { model = "", added = [], removed = [] } = capabilities?.hostCpu ?? {};
+    // invtsc would prevent migrations.
+    const features = new Set([...await this.#featuresOf(model), ...added]).difference(
+      new Set([...removed, "invtsc"]),
+    );
+    return {
+      arch,
+      domainType,
+      machines: [...machines].filter((name) => machineVersion(name) > 0),
+      model,
+      features: [...features],
+      known: [...capabilities?.knownCpuModels ?? []],
+      usable: [...capabilities?.cpuModels ?? []],
+    };
+  }
+
+  /** Empty if libvirt cannot tell. It only describes the models of x86. */
+  async #featuresOf(model: string): Promise<readonly string[]> {
+    const { arch } = this.#o.monitor.context(Firmware.bios);
+    if (model !== "" && arch === "x86_64" && !this.#features.has(model)) {
+      const cpu = printXml(element("cpu", {}, element("arch", {}, arch), element("model", {}, model)));
+      try {
+        const { added } = readCpuModel(readXml(await this.#o.hypervisor.expandCpu(cpu), "cpu"));
+        this.#features.set(model, added.filter((name) => !UNPROMISED_FEATURES.includes(name)));
+      } catch (error) {
+        if (!(error instanceof VirtxError) || isAway(error)) throw error;
+      }
+    }
+    return this.#features.get(model) ?? [];
+  }
+
+  /** The hosts to which a VM of this host could move, with this one, and the names of the others. */
+  async #hosts(): Promise<{ hosts: (PlatformRecord & { name: string })[]; skipped: string[] }> {
+    const { inventory, monitor } = this.#o;
+    const own = await this.#own(),
+      all = [...inventory.hosts()].sort((a, b) => a.def.name < b.def.name ? -1 : 1);
+    const others = all.filter(({ uuid }) => uuid !== monitor.uuid);
+    await forEachConcurrently(
+      READERS,
+      others,
+      ({ uuid }) => this.#refresh(uuid, CACHE_MS_PER_HOST * all.length),
+    );
+    const hosts = [], skipped = [];
+    for (const { uuid, def: { name } } of all) {
+      const record = uuid === monitor.uuid ? own : this.#cache.get(uuid)?.record;
+      if (record?.arch === own.arch && record.domainType === own.domainType) hosts.push({ ...record, name });
+      else skipped.push(name);
+    }
+    return { hosts, skipped };
+  }
+
+  async #refresh(host: string, maxAgeMs: number): Promise<void> {
+    const { records, clock } = this.#o;
+    const cached = this.#cache.get(host), at = clock();
+    if (cached && Math.abs(at - cached.at) < maxAgeMs) return;
+    const generation = await records.glance(host);
+    let record = cached?.record;
+    try {
+      if (generation !== (cached?.generation ?? 0)) record = (await records.read(host))?.value;
+    } catch (error) {
+      // A damaged record must not stop all creates.
+      if (!(error instanceof VirtxError) || error.kind !== "conflict") throw error;
+    }
+    this.#cache.set(host, { at, generation, record });
+  }
+}
+
+function common(
+  [first, ...others]: readonly PlatformRecord[],
+  list: "machines" | "features" | "known" | "usable",
+): ReadonlySet<string> {
+  return others.reduce((all, host) => all.intersection(new Set(host[list])), new Set(first?.[list]));
+}
+
+function newestMachines(machines: Iterable<string>): string[] {
+  return ["pc", "q35", "virt"].map((alias) => resolveMachine(alias, machines)).filter((name) =>
+    machineVersion(name) > 0
+  );
+}

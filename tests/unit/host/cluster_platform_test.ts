@@ -1,0 +1,96 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+/** Unequal hosts. libvirt's test driver has the real definitions of CPU models. */
+import assert from "node:assert/strict";
+import { buildDomainXml, type DomainContext, parseDomainCapabilities } from "../../../lib/domain_xml/mod.ts";
+import { lacking } from "../../../lib/ha/observe/fitness.ts";
+import type { HaParts } from "../../../lib/ha/observe/parts.ts";
+import { ClusterPlatform } from "../../../lib/host/cluster_platform.ts";
+import { Equipment } from "../../../lib/host/equipment.ts";
+import { placementHost } from "../../../lib/placement/from_inventory.ts";
+import { platformRecords } from "../../../lib/registry/platform_record.ts";
+import { Reach } from "../../../lib/scheduler/cluster_facts.ts";
+import { type StepParts, stepsFor } from "../../../lib/vm/changes/modernization.ts";
+import { fixture } from "../../support/fixtures.ts";
+import { VmHost } from "../../support/vm_host.ts";
+import { hostEntry, numberedUuid } from "../../support/vm_info.ts";
+import { SMALL_VMDEF } from "../../support/vmdef_examples.ts";
+
+const OFFERED = parseDomainCapabilities(fixture("domain_xml/libvirt-9.0/domcapabilities-pc.xml"));
+const VM = numberedUuid(9);
+
+/** @param usable the first one is its host-model */
+function contextOf(usable: readonly string[], versions: readonly string[]): DomainContext {
+  const hostCpu = { model: usable[0] ?? "", added: ["ssbd", "invtsc"], removed: [] };
+  return {
+    arch: "x86_64",
+    domainType: "kvm",
+    libvirtVersion: 9_000_000,
+    capabilities: { ...OFFERED, hostCpu, cpuModels: new Set([...usable, "Nehalem", "qemu64", "486"]) },
+    machines: new Set(versions.map((version) => `pc-i440fx-${version}`)),
+  };
+}
+const NEW = contextOf(["Skylake-Server", "Haswell", "IvyBridge"], ["10.0", "7.2", "6.2"]);
+const OLD = contextOf(["Haswell", "IvyBridge"], ["7.2", "6.2"]);
+
+Deno.test("each host finds the same best CPU model and machine type", async () => {
+  await using scene = await VmHost.start();
+  const hosts = [0, 1, 2].map((n) => hostEntry({ uuid: numberedUuid(n + 1) })); // the last one records nothing
+  const platforms = [NEW, OLD].map((context, n) =>
+    new ClusterPlatform({
+      hypervisor: scene.host.hypervisor,
+      monitor: { uuid: numberedUuid(n + 1), context: () => context },
+      inventory: { hosts: () => new Map(hosts.entries()).values() },
+      storage: scene.shared.storage(),
+      records: platformRecords(scene.shared.tree),
+      clock: () => 0,
+    })
+  );
+  for (const platform of platforms) await platform.publish();
+  for (const platform of platforms) {
+    const { model, removed, extra, machines, skipped } = await platform.cpu();
+    assert.deepEqual([model, removed, extra, machines, skipped.length], ["Haswell", [], ["ssbd"], [
+      "pc-i440fx-7.2",
+    ], 1]);
+  }
+
+  const aged = { ...OLD, clusterMachines: new Set(["pc-i440fx-6.2"]) };
+  for (
+    const [more, isUpgraded] of [[{}, true], [{ machine: "pc-i440fx-6.2" }, false], [
+      { os: "windows" },
+      false,
+    ]] as const
+  ) {
+    const xml = buildDomainXml(VM, { ...SMALL_VMDEF, ...more }, aged);
+    const steps = await stepsFor({ platform: platforms[0] } as unknown as StepParts, VM, xml);
+    assert.equal(steps.some((step) => step.edit(xml).includes("pc-i440fx-7.2")), isUpgraded);
+  }
+});
+
+Deno.test("a host is no failover target without the machine type, the emulator or numad", async () => {
+  await using scene = await VmHost.start();
+  const equipment = new Equipment({
+    libc: { findKernelFile: () => undefined, kernelNames: () => [] },
+    hypervisor: scene.host.hypervisor,
+    monitor: { context: () => OLD, domains: () => scene.host.monitor.domains() },
+    mappingsFile: "",
+  });
+  const why = (xml: string): Promise<string | undefined> =>
+    lacking({ equipment } as unknown as HaParts, { uuid: VM, xml: xml.replace(/<disk .*<\/disk>/s, "") });
+  const def = { ...SMALL_VMDEF, nets: [], machine: "pc-i440fx-7.2" }, xml = buildDomainXml(VM, def, NEW);
+  assert.equal(await why(xml), undefined);
+  assert.match(await why(xml.replaceAll("-7.2", "-10.0")) ?? "", /machine type pc-i440fx-10\.0/);
+  assert.match(await why(xml.replace(OFFERED.emulator, "/usr/libexec/qemu-kvm")) ?? "", /emulator/);
+  assert.match(
+    await why(buildDomainXml(VM, { ...def, numa: { placement: true } }, NEW)) ?? "",
+    /package numad/,
+  );
+});
+
+Deno.test("a host whose version tells nothing of its platform still gets VMs", () => {
+  const host = placementHost(hostEntry({}), undefined), platform = ["machine:pc-i440fx-7.2"];
+  const survey = { memory: 1, hp: 0, nets: [], disks: [], pools: [], vms: [] };
+  for (const [answer, meets] of [[survey, platform], [{ ...survey, platform: [] }, []]] as const) {
+    const reach = new Reach({ vms: false, nets: [], disks: [], platform }, new Map([[host.uuid, answer]]));
+    assert.deepEqual(reach.host(host).meets, meets);
+  }
+});
