@@ -34,6 +34,7 @@ export async function hostSettingsIfKnown({ server }: Cluster): Promise<Readonly
     return [item.text("host"), {
       tags: item.texts("tags"),
       failureDomain: item.text("failuredomain"),
+      migrationAddress: item.textOr("migrationaddress", ""),
       maintenance,
     }];
   }));

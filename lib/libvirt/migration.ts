@@ -13,6 +13,8 @@ import { remoteUri } from "./uri.ts";
 export interface MigrationOptions {
   /** The target's IP address. */
   readonly address: string;
+  /** Another address of the target, for memory and disks. */
+  readonly dataAddress?: string | undefined;
   /** How to migrate a running guest. Without it, only the definition is moved, and the domain must be off. */
   readonly live?: LiveMigrationOptions;
   /** The definition for the target, if it differs from this host's (`persistent_xml`). */
@@ -129,11 +131,14 @@ export function migrationFlags({ live }: MigrationOptions, secured: boolean): nu
 }
 
 /** The VIR_MIGRATE_PARAM_* that are set. */
-export function migrationParameters({ address, live, persistentXml }: MigrationOptions): TypedParameter[] {
+export function migrationParameters(
+  { address, dataAddress, live, persistentXml }: MigrationOptions,
+): TypedParameter[] {
   const { int, ullong } = TypedParameterType;
   return [
-    ...text("migrate_uri", live && migrationUri(address)),
-    ...text("listen_address", live && address), // QEMU only listens there for the source's QEMU
+    ...text("migrate_uri", live && migrationUri(dataAddress ?? address)),
+    ...text("listen_address", live && (dataAddress ?? address)), // QEMU only listens there for the source's QEMU
+    ...text("tls.destination", live && dataAddress && address), // the address in its certificate
     ...text("destination_xml", live?.xml),
     ...text("persistent_xml", persistentXml),
     ...live?.copiedDisks?.flatMap((disk) => text("migrate_disks", disk)) ?? [],

@@ -15,6 +15,8 @@ export interface DrainOptions {
   readonly pertarget: number;
   /** MiB/s for each migration, or 0 for no limit. */
   readonly bandwidth: number;
+  /** Parallel connections for each migration that cannot switch to post-copy. Earlier versions refuse it. */
+  readonly connections?: number | undefined;
   /** Whether all VMs have the policy of that name, see DrainPolicy. */
   readonly postcopy: boolean;
   readonly shutdown: boolean;

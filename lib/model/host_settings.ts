@@ -14,6 +14,8 @@ export interface Maintenance {
 export interface HostSettings {
   readonly tags?: readonly string[] | undefined;
   readonly failureDomain?: string | undefined;
+  /** The IP address at which it receives live migrations, instead of its cluster address. */
+  readonly migrationAddress?: string | undefined;
   readonly maintenance?: Maintenance | undefined;
 }
 

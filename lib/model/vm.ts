@@ -363,6 +363,8 @@ export interface MigrationVerdict {
   readonly leases?: true | undefined;
   /** Likewise for the needs of the VM (needs.ts). */
   readonly equipped?: true | undefined;
+  /** Its migration address, if it has one and the migration is live. */
+  readonly address?: string | undefined;
   /** All obstacles. */
   readonly obstacles: readonly MigrationObstacle[];
   /**

@@ -10,6 +10,7 @@ import { Generations } from "./generations.ts";
 const SettingsSchema = z.looseObject({
   tags: z.array(z.string()).optional(),
   failureDomain: z.string().optional(),
+  migrationAddress: z.string().optional(),
   maintenance: z.looseObject({ purpose: z.string(), by: z.string(), since: z.int() }).optional(),
 });
 

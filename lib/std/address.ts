@@ -47,3 +47,12 @@ export function ipv6Text(bytes: Uint8Array): string {
     groups.slice(from, to).map((group) => group.toString(16)).join(":");
   return length < 2 ? hex(0) : `${hex(0, start)}::${hex(start + length)}`;
 }
+
+/** Whether a text is the IP address of one interface: not a name, a wildcard, loopback or multicast. */
+export function isUnicastAddress(text: string): boolean {
+  if (!/^([\d.]+|[\da-f]*:[\da-f:]+)$/i.test(text)) return false;
+  const host = URL.parse(`http://${bracketed(text)}`)?.hostname ?? "";
+  if (host.startsWith("[")) return !/^\[(::|ff..:|fe80:)/.test(host);
+  const first = parseInt(host);
+  return host === text && first > 0 && first !== 127 && first < 224;
+}

@@ -19,6 +19,7 @@ const OPTIONS = {
   parallel: int16("Migrations at a time", 16, 1).default(DEFAULT_DRAIN.parallel),
   pertarget: int16("Migrations at a time to one host", 16, 1).default(DEFAULT_DRAIN.pertarget),
   bandwidth: int32("The limit for each migration, MiB/s; 0 for none").default(0),
+  connections: int16("Parallel connections for each migration, unless it may use post-copy", 64).optional(),
   postcopy: flag("Allow post-copy for all VMs").default(false),
   shutdown: flag("Shut down guests that cannot migrate live, unless their policy is keep-running").default(
     false,

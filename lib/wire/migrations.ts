@@ -4,6 +4,7 @@ import { isIscsiName } from "../model/iscsi.ts";
 import { NEED_MAX, NEEDS_MAX } from "../model/needs.ts";
 import { isUuid } from "../model/uuid.ts";
 import type { MigrationVerdict } from "../model/vm.ts";
+import { isUnicastAddress } from "../std/address.ts";
 import { parse } from "./check.ts";
 import { flag, text, Uuid, UUID_RULE } from "./fields.ts";
 import * as z from "./zod.ts";
@@ -98,6 +99,10 @@ export const MigrationVerdictSchema = z.object({
   equipped: z.literal(true).optional().openapi({
     description: "The VM has pinned CPUs, mappings or the like, and the host has checked for them",
   }),
+  address: text("The migration address of the host, if it has one").refine(
+    isUnicastAddress,
+    "must be an IP address",
+  ).optional(),
   registered: z.literal(true).optional().openapi({
     description: "The host can write to the fenced LUNs of the VM",
   }),

@@ -84,15 +84,27 @@ Deno.test("guests start, change and migrate under KVM (skipped without /dev/kvm)
       // Nested KVM may emulate the firmware, which takes a whole CPU.
       await one.must(`virsh suspend ${vms.at(-1)}`);
     }
+    await one.must("virtx vm resume host-passthrough && virtx snapshot create host-passthrough before");
     await one.must("virtx vm update host-passthrough --cpus 2");
-    await one.must("virtx snapshot create host-model before");
-    await one.must("virtx vm resume host-passthrough");
-    await one.must("virtx host drain virt1 --yes");
+
+    // The migration network is a second subnet on the lab's switch.
+    const dryRun = "virtx vm migrate maximum --host virt2 --dry-run -o json";
+    await one.must(
+      "virtx host set virt2 --migration-address 192.0.2.2 && ip address add 192.0.2.1/24 dev br0",
+    );
+    await refuses(dryRun, /no interface here has the migration address/);
+    await two.must("ip address add 192.0.2.2/24 dev br0");
+    await two.must("iptables -I INPUT -d 192.0.2.2 -p tcp -j REJECT --reject-with icmp-host-prohibited");
+    await refuses(dryRun, /migration address 192\.0\.2\.2 is unreachable/);
+    await two.must("iptables -R INPUT 1 -d 192.0.2.2 -p tcp --syn --dport 49152:49214");
+    await one.must("virtx host drain virt1 --connections 2 --yes");
+    const connections = parseInt(await two.must("iptables -vxnL INPUT 1"));
+    assert.ok(connections >= 3 * vms.length, `${connections} connections`);
     for (const vm of vms) {
       assert.match(await two.must(`virsh domstate ${vm}`), vm === vms[0] ? /running/ : /paused/);
       assert.match(await two.must(`virsh dumpxml ${vm}`), /<domain type='kvm'/);
     }
     assert.equal(Number(await two.must(`virsh vcpucount --live --active ${vms[0]}`)), 2);
-    await two.must("virtx snapshot delete host-model before --yes");
+    await two.must("virtx snapshot delete host-passthrough before --yes");
   });
 });

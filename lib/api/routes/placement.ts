@@ -151,8 +151,8 @@ export function addPlacementOperations(
   }, async ({ exchange }) => {
     const all = await onStorage(storage, "read the settings of hosts", () => hostSettings.all());
     const items = [...all].filter(([host]) => inventory.host(host) && maySee(exchange.principal, host))
-      .map(([host, { tags = [], failureDomain = "", maintenance }]) => {
-        return { host, tags, failuredomain: failureDomain, maintenance };
+      .map(([host, { tags = [], failureDomain = "", migrationAddress, maintenance }]) => {
+        return { host, tags, failuredomain: failureDomain, migrationaddress: migrationAddress, maintenance };
       });
     return respondJson(200, { items });
   });
@@ -177,17 +177,18 @@ export function addPlacementOperations(
     method: "put",
     path: "/hosts/{uuid}/settings",
     tag: "Hosts",
-    summary: "Set the tags and the failure domain of a host",
+    summary: "Set the tags, failure domain and migration address of a host",
     description: "Any host answers. No VM is moved for it; PlacementRebalancing shows which should be.",
     body: { schema: HostSettingsChangeSchema, example: { tags: ["ssd"], failuredomain: "rack1" } },
     answers: { 204: { description: "All hosts use them from now on" } },
     failures: ["not_found", "conflict", ...failures],
     dryRun: ({ uuid }) => hostSettings.of(known(uuid)),
-  }, async ({ uuid, body: { tags, failuredomain } }) => {
+  }, async ({ uuid, body: { tags, failuredomain, migrationaddress } }) => {
     const what = `change the settings of host ${known(uuid)}`;
     const change = {
       ...tags && { tags: [...new Set(tags)].sort() },
       ...failuredomain !== undefined && { failureDomain: failuredomain || undefined },
+      ...migrationaddress !== undefined && { migrationAddress: migrationaddress || undefined },
     };
     await onStorage(storage, what, () => hostSettings.change(uuid, () => change));
     return respondEmpty(204);

@@ -7,6 +7,7 @@ import {
 } from "../../model/capacity.ts";
 import { MEMORY_MAX_MIB, VCPUS_MAX } from "../../model/limits.ts";
 import { LABEL, LABEL_RULE } from "../../model/placement_rules.ts";
+import { isUnicastAddress } from "../../std/address.ts";
 import { flag, int16, int32, list, text, timestamp, Uuid } from "../../wire/fields.ts";
 import { MigrationVerdictSchema } from "../../wire/migrations.ts";
 import * as z from "../../wire/zod.ts";
@@ -27,6 +28,9 @@ export const HostSettingsChangeSchema = z.strictObject({
     pattern: `^$|${LABEL.source}`,
     description: "Hosts that may fail together have the same one; empty for none. If missing, it stays",
   }),
+  migrationaddress: text("Its IP address for incoming live migrations; empty for none. If missing, it stays")
+    .refine((text) => text === "" || isUnicastAddress(text), "must be an IP address that other hosts reach")
+    .optional(),
 }).openapi("HostSettingsChange");
 
 export const HostSettingsListSchema = z.object({
@@ -34,6 +38,7 @@ export const HostSettingsListSchema = z.object({
     host: Uuid,
     tags: z.array(z.string()),
     failuredomain: text("Empty for none"),
+    migrationaddress: text("Missing if migrations use its cluster address").optional(),
     maintenance: z.object({
       purpose: text("What it is for"),
       by: text("Who has begun it"),

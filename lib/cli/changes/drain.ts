@@ -37,6 +37,7 @@ export function drainOptions(input: Input): DrainOptions {
     parallel: countOf(input.string("parallel"), "--parallel") ?? DEFAULT_DRAIN.parallel,
     pertarget: countOf(input.string("per-target"), "--per-target") ?? DEFAULT_DRAIN.pertarget,
     bandwidth: sizeOf(input.string("bandwidth"), "--bandwidth") ?? 0,
+    connections: countOf(input.string("connections"), "--connections"),
     postcopy: input.flag("postcopy"),
     shutdown: input.flag("shutdown"),
     force: input.flag("force"),

@@ -21,6 +21,11 @@ const DRAIN_FLAGS: readonly Flag[] = [
   { name: "parallel", value: "<number>", summary: "Concurrent migrations (default: 2)" },
   { name: "per-target", value: "<number>", summary: "Concurrent migrations per target host (default: 1)" },
   { name: "bandwidth", value: "<size>", summary: "Bandwidth limit per migration, per second" },
+  {
+    name: "connections",
+    value: "<number>",
+    summary: "Parallel connections per migration; not with post-copy",
+  },
 ];
 
 const NO_WAIT: Flag = { name: "no-wait", summary: "Return once it has started" };
@@ -28,7 +33,7 @@ const NO_WAIT: Flag = { name: "no-wait", summary: "Return once it has started" }
 export const HOST_MAINTENANCE_COMMANDS: readonly Command[] = [
   {
     path: ["host", "set"],
-    summary: "Set the tags or the failure domain of a host",
+    summary: "Set the tags, failure domain or migration address of a host",
     description:
       "A VM with the custom field virtx.host-tags only goes to hosts with all of those tags. The VMs " +
       "of a group in virtx.spread are spread over the failure domains. No VM is moved at once: see cluster rebalance.",
@@ -40,10 +45,15 @@ export const HOST_MAINTENANCE_COMMANDS: readonly Command[] = [
         value: "<name>",
         summary: 'The same for hosts that may fail together; "" for none',
       },
+      {
+        name: "migration-address",
+        value: "<ip>",
+        summary: 'Its address on the migration network; "" for none',
+      },
     ],
     examples: [{
       command: "virtx host set virt1 --tags ssd,gpu --failure-domain rack1",
-      summary: "Both at once",
+      summary: "Two settings at once",
     }],
     load: () => import("../run/host_set.ts"),
   },

@@ -8,12 +8,13 @@ import type { Input } from "../core/input.ts";
 /** `host set`. */
 export async function run(context: Context, input: Input): Promise<ExitCode> {
   const [tags, failuredomain] = [input.string("tags"), input.string("failure-domain")];
-  if (tags === undefined && failuredomain === undefined) {
-    throw new VirtxError("invalid", "Say what to set: --tags, --failure-domain, or both");
+  const migrationaddress = input.string("migration-address");
+  if (tags === undefined && failuredomain === undefined && migrationaddress === undefined) {
+    throw new VirtxError("invalid", "Say what to set: --tags, --failure-domain or --migration-address");
   }
   const cluster = await context.cluster();
   const { uuid, name } = await cluster.findHost(input.required("host"));
-  const body = { tags: tags === undefined ? undefined : labelsIn(tags), failuredomain };
+  const body = { tags: tags === undefined ? undefined : labelsIn(tags), failuredomain, migrationaddress };
   await cluster.server.request("PUT", `/hosts/${uuid}/settings`, body);
   context.printer.done({ name, uuid, ...body }, `${name}: changed`);
   return ExitCode.ok;

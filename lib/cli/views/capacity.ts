@@ -64,7 +64,7 @@ export function moveView(hostName: (uuid: string) => string): View<RebalancingMo
 
 /** The settings of a host that has any, as lines of its details. */
 export function settingsLines(
-  { tags = [], failureDomain, maintenance }: HostSettings,
+  { tags = [], failureDomain, migrationAddress, maintenance }: HostSettings,
   now: number,
 ): DetailLine[] {
   const told = maintenance &&
@@ -73,11 +73,19 @@ export function settingsLines(
     ...told ? [["Maintenance", told, "yellow"] as const] : [],
     ...tags.length > 0 ? [["Tags", tags.join(", ")] as const] : [],
     ...failureDomain ? [["Failure domain", failureDomain] as const] : [],
+    ...migrationAddress ? [["Migration address", migrationAddress] as const] : [],
   ];
 }
 
 /** The settings of a host, for programs. */
-export function settingsRecord({ tags = [], failureDomain, maintenance }: HostSettings = {}) {
+export function settingsRecord(
+  { tags = [], failureDomain, migrationAddress, maintenance }: HostSettings = {},
+) {
   const told = maintenance && { ...maintenance, since: instantOrNull(maintenance.since) };
-  return { tags, failuredomain: failureDomain || null, maintenance: told ?? null };
+  return {
+    tags,
+    failuredomain: failureDomain || null,
+    migrationaddress: migrationAddress || null,
+    maintenance: told ?? null,
+  };
 }

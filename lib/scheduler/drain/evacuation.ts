@@ -220,7 +220,7 @@ export class Evacuation {
       deadline: Math.max(1, Math.floor((leftMs - reservedMs) / 1_000)),
       convergence: ["downtime", "throttle", postcopy ? "postcopy" : "giveup"],
       bandwidth: options.bandwidth,
-      connections: 0,
+      connections: postcopy ? 0 : options.connections ?? 0,
     };
   }
 }

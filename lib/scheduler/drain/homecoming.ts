@@ -92,7 +92,7 @@ export class Homecoming {
       deadline: Math.ceil(job.leftMs / 1_000),
       convergence: ["downtime", "throttle", "giveup"],
       bandwidth: options.bandwidth,
-      connections: 0,
+      connections: options.connections ?? 0,
     };
     const request = { path: `/vms/${vm}/runstate/migrate`, timeoutMs: ANSWER_MS, by };
     await host.others.ask(from, { ...request, method: "POST", body });

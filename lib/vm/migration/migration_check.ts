@@ -11,6 +11,7 @@ import { parseNeed } from "../../model/needs.ts";
 import { DEVICES_ROOT, IMAGES_ROOT, isBelow } from "../../model/paths.ts";
 import type { MigrationVerdict } from "../../model/vm.ts";
 import type { HostSettingsRecords } from "../../registry/host_settings.ts";
+import { isUnicastAddress } from "../../std/address.ts";
 import { isSameDevice, worldWideName } from "../../storage/block_devices.ts";
 import type { Storage } from "../../storage/storage.ts";
 import type { IscsiLogins } from "../guest/iscsi_logins.ts";
@@ -53,13 +54,15 @@ export class TargetChecker {
   async check(request: TargetCheck): Promise<MigrationVerdict> {
     const { monitor, inventory } = this.#o;
     const obstacles = new Obstacles();
+    let address: string | undefined;
     try {
       this.#bridges(request, obstacles);
       const unencrypted = request.live ? this.#o.hypervisor.encryptionProblem : undefined;
       obstacles.require(unencrypted === undefined, "certificate", `QEMU here ${unencrypted}`);
       const phantom = await this.#o.hypervisor.phantom(request.vm);
       obstacles.require(phantom === undefined, "defined", phantom ?? "");
-      await Promise.all([
+      [address] = await Promise.all([
+        this.#settings(request, obstacles),
         // A VM that is off needs what a start needs. libvirt's comparison would ask for more.
         checkLibvirt(
           this.#o.hypervisor,
@@ -69,7 +72,6 @@ export class TargetChecker {
         this.#storage(request, obstacles),
         this.#leases(request, obstacles),
         this.#needs(request, obstacles),
-        this.#maintenance(obstacles),
         this.#disks(request, obstacles),
       ]);
     } catch (error) {
@@ -81,18 +83,26 @@ export class TargetChecker {
     const hasIscsi = request.disks.some(({ path }) => isIscsi(path));
     return {
       ...verdict,
+      ...address && { address },
       ...request.leases && { leases: true },
       ...request.needs && { equipped: true },
       ...hasIscsi && { initiator: await this.#o.storage.iscsi.initiatorName() },
     };
   }
 
-  /** A source with an earlier version does not look at the maintenance of hosts. */
-  async #maintenance(obstacles: Obstacles): Promise<void> {
+  /**
+   * A source with an earlier version does not look at the maintenance of hosts.
+   * @returns the migration address, if this migration uses one
+   */
+  async #settings({ live }: TargetCheck, obstacles: Obstacles): Promise<string | undefined> {
     const { storage, hostSettings, monitor } = this.#o;
-    if (await storage.refusal()) return;
-    const { maintenance } = await hostSettings.of(monitor.uuid);
+    if (await storage.refusal()) return undefined;
+    const { maintenance, migrationAddress: address } = await hostSettings.of(monitor.uuid);
     if (maintenance) obstacles.require(false, "maintenance", maintenanceReason(maintenance));
+    if (!live || address === undefined) return undefined;
+    const message =
+      `no interface here has the migration address ${address} (virtx host set --migration-address)`;
+    return obstacles.require(isOwnAddress(address), "migration_address", message) ? address : undefined;
   }
 
   async #needs({ vm, live, needs = [], platform = [] }: TargetCheck, obstacles: Obstacles): Promise<void> {
@@ -191,5 +201,16 @@ export class TargetChecker {
       const user = users.get(path) ?? (await owners.recorded(path, vm))?.description;
       obstacles.require(user === undefined, "disk_taken", `disk "${path}" belongs to ${user}`);
     }
+  }
+}
+
+/** Whether QEMU can listen there. */
+function isOwnAddress(hostname: string): boolean {
+  if (!isUnicastAddress(hostname)) return false;
+  try {
+    Deno.listen({ hostname, port: 0 }).close();
+    return true;
+  } catch (error) {
+    return !(error instanceof Deno.errors.AddrNotAvailable);
   }
 }

@@ -19,6 +19,7 @@ export const OBSTACLES = {
   unreachable: "the host does not answer",
   libvirt: "its libvirt cannot be reached by that of the VM's host",
   ports: "the ports for the memory of guests do not answer (soft: qemu.conf may have others)",
+  migration_address: "the host does not have its migration address, or is not reachable there",
   device: "the VM has a device that ties it to its host, or what its host alone keeps of it",
   disk_host: "no lease guards a LUN, and no administrator has named the host for it",
   disk_unseen:

@@ -34,6 +34,8 @@ export interface MigrationPlannerOptions {
 /** The target of a migration, with what was found out about the VM. */
 export interface MigrationPlan {
   readonly target: string;
+  /** Its migration address, if it has one. */
+  readonly dataAddress: string | undefined;
   /** Whether the guest has a disk that QEMU's image locks do not protect; see Migrations. */
   readonly unlocked: boolean;
   /** Whether libvirt starts the VM with its host. The target has to be told. */
@@ -86,7 +88,14 @@ export class MigrationPlanner {
       if (!ready.fits) throw this.#refusal(verb, [ready], options);
     }
     const { unlocked, autostart, copied } = request;
-    return { target: best.host, unlocked, autostart, copied, initiator: best.initiator };
+    return {
+      target: best.host,
+      dataAddress: best.address,
+      unlocked,
+      autostart,
+      copied,
+      initiator: best.initiator,
+    };
   }
 
   #describe(uuid: string, definition: string, { migration_type, copy_disks }: VmMigrateOptions) {
@@ -164,7 +173,10 @@ export class MigrationPlanner {
         ),
         this.#way(peers.address(host) ?? "", check.live),
       ]);
-      return adding(verdict, [...unreached, ...await this.#unregistered(verdict, check)]);
+      return adding(verdict, [
+        ...await this.#viaMigrationNetwork(verdict, unreached),
+        ...await this.#unregistered(verdict, check),
+      ]);
     } catch (error) {
       if (isDefect(error)) throw error;
       return refused("unreachable", errorMessage(error));
@@ -217,6 +229,21 @@ export class MigrationPlanner {
       ...unencrypted === undefined ? [] : [against("certificate", `QEMU on the VM's host ${unencrypted}`)],
       ...isOpen ? [] : [{ ...against("ports", closed), soft: true as const }],
     ];
+  }
+
+  /** With a migration address, the ports at the cluster address only tell whether the probe is meaningful. */
+  async #viaMigrationNetwork(
+    { address }: MigrationVerdict,
+    found: MigrationObstacle[],
+  ): Promise<MigrationObstacle[]> {
+    if (address === undefined) return found;
+    const others = found.filter(({ code }) => code !== "ports");
+    if (await this.#o.hypervisor.remotes.reachesQemu(address)) return others;
+    const obstacle = against(
+      "migration_address",
+      `port 49215 at its migration address ${address} is unreachable (virtx host set --migration-address)`,
+    );
+    return [...others, others.length < found.length ? { ...obstacle, soft: true } : obstacle];
   }
 
   #refusal(verb: string, verdicts: readonly MigrationVerdict[], { host }: VmMigrateOptions): VirtxError {

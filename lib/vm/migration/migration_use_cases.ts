@@ -94,7 +94,7 @@ export class MigrationUseCases {
       await owners.requireOwn(domain, "migrate", { running: isLive });
       const verb = `migrate VM "${name}"`;
       if (!isLive) await this.#o.guestLeases.requireIdle(domain, verb);
-      const { target, unlocked, autostart, initiator, copied } = await planner
+      const { target, dataAddress, unlocked, autostart, initiator, copied } = await planner
         .plan(uuid, domain.xml, options, verb);
       const copies = await beginCopies(this.#o.storage, uuid, copied);
       unlessCancelled(control, `Cannot ${verb}`);
@@ -118,6 +118,7 @@ export class MigrationUseCases {
           ...copies && { copies },
         }, {
           autostart,
+          dataAddress,
           rewrite: initiator === undefined ? undefined : this.#o.iscsiLogins.forHost(initiator),
         });
       } finally {

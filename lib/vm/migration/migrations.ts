@@ -139,7 +139,7 @@ export class Migrations implements AsyncDisposable {
    */
   async begin(
     record: MigrationRecord,
-    o: { readonly autostart: boolean } & Pick<MigrationOptions, "rewrite">,
+    o: { readonly autostart: boolean } & Pick<MigrationOptions, "rewrite" | "dataAddress">,
   ): Promise<void> {
     const { records, operationLog, monitor, inventory, vms, peers, log } = this.#o;
     const { vm, target } = record;
@@ -159,7 +159,8 @@ export class Migrations implements AsyncDisposable {
     await monitor.refresh(vm).catch(unlessDefect(log, "cannot refresh VM", { vm }));
     await this.#faultPoint("begun");
     run.info = { ...run.info, ts };
-    this.#background(this.#migrate(run, { ...migrationOf(record, address), rewrite: o.rewrite }));
+    const { rewrite, dataAddress } = o;
+    this.#background(this.#migrate(run, { ...migrationOf(record, address), rewrite, dataAddress }));
   }
 
   /**

@@ -1,6 +1,12 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
-import { bracketed, formatAddress, ipv6Text, parseAddress } from "../../../lib/std/address.ts";
+import {
+  bracketed,
+  formatAddress,
+  ipv6Text,
+  isUnicastAddress,
+  parseAddress,
+} from "../../../lib/std/address.ts";
 
 Deno.test("an address is read as it is written, IPv6 in brackets", () => {
   for (const text of ["127.0.0.1:7373", "serf.example:0", "[::1]:65535", "[fe80::1]:80"]) {
@@ -39,3 +45,11 @@ function bytesOf(text: string): Uint8Array {
   const all = [...groups(head), ...Array.from({ length: zeros }, () => "0"), ...groups(tail)];
   return new Uint8Array(all.flatMap((group) => [parseInt(group, 16) >> 8, parseInt(group, 16) & 0xff]));
 }
+
+Deno.test("only the plain IP address of an interface is a unicast address", () => {
+  for (const text of ["10.1.0.2", "fd00::2", "2001:DB8:0::1"]) assert.ok(isUnicastAddress(text), text);
+  const others = ["", "virt2", "10.1", "010.1.0.2", "10.1.0.2/24", "10.1.0.2:1", "10.1.0.256", "fd00:::2"];
+  for (const text of [...others, "0.0.0.0", "127.0.0.1", "224.0.0.1", "::", "0::1", "fe80::1", "ff02::1"]) {
+    assert.ok(!isUnicastAddress(text), text);
+  }
+});
