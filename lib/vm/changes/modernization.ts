@@ -3,6 +3,7 @@ import { hasLocalTpm } from "../../domain_xml/left_behind.ts";
 import { machineInXml, withMachine } from "../../domain_xml/machine.ts";
 import { parseDomainXml } from "../../domain_xml/parse.ts";
 import { hasListeningScreen, withClosedScreens } from "../../domain_xml/screens.ts";
+import { readTree } from "../../domain_xml/snapshots.ts";
 import {
   shortcomings,
   STANDARD_DEVICES,
@@ -105,6 +106,8 @@ async function upgradeMachine({ platform }: StepParts, _vm: string, xml: string)
   if (
     machineVersion(machine) === 0 || def.machine === machine || def.os === "windows" || /<hyperv\b/.test(xml)
   ) return [];
+  // A saved memory only fits its own machine type.
+  if (readTree(xml).snapshots.some(({ consistency }) => consistency === "memory")) return [];
   const newest = resolveMachine(chipsetOf(machine), (await platform.context(def.firmware)).clusterMachines);
   if (machineVersion(newest) <= machineVersion(machine)) return [];
   const what = `upgrade its machine type from ${machine} to ${newest}`;
