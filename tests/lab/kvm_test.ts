@@ -76,6 +76,13 @@ Deno.test("guests start, change and migrate under KVM (skipped without /dev/kvm)
     );
   });
 
+  await t.step("a guest with the default CPU model continues from a memory snapshot", async () => {
+    const vm = await create("saved", "--start");
+    await one.must(`virtx snapshot create saved warm --memory && virtx vm kill saved --yes`);
+    await one.must("virtx snapshot revert saved warm --yes");
+    assert.match(await one.must(`virsh domstate --reason ${vm} && virsh destroy ${vm}`), /running/);
+  });
+
   await t.step("a drain moves guests of each CPU mode live, after hotplug and a snapshot", async () => {
     const models = ["host-passthrough", "host-model", "maximum", "cluster"];
     const vms: string[] = [];

@@ -36,6 +36,8 @@ export const AT_START = "only a start can change that";
 
 /** A guest or a definition. */
 export interface Machine {
+  /** Marks the XML of a guest even if it has no id, like that of a saved memory. */
+  readonly isGuest?: true;
   readonly domain: XmlElement;
   readonly devices: XmlElement | undefined;
   readonly def: Vmdef;

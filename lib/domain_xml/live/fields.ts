@@ -69,7 +69,7 @@ function changed(field: string, words: string, remedy: Difference["remedy"]): Di
 
 /** In a guest, libvirt has replaced host-model by a model with a vendor, and a missing model by QEMU's. */
 function hasOtherModel(live: Machine, { def: { cpudef: { model } } }: Machine): boolean {
-  const isExpanded = attribute(live.domain, "id") !== undefined &&
+  const isExpanded = (live.isGuest || attribute(live.domain, "id") !== undefined) &&
     descend(live.domain, "cpu", "vendor") !== undefined;
   return model !== live.def.cpudef.model && model !== "" && !(model === "host-model" && isExpanded);
 }

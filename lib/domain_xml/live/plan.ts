@@ -30,7 +30,8 @@ export function planEdit(live: string, before: string, after: string): readonly 
 
 /** What the next start of a guest changes. Throws as {@link planEdit}. */
 export function pendingChanges(live: string, definition: string): readonly PendingChange[] {
-  return [...differences(readMachine(live), readMachine(definition))].filter(({ isInternal }) => !isInternal)
+  const guest: Machine = { ...readMachine(live), isGuest: true };
+  return [...differences(guest, readMachine(definition))].filter(({ isInternal }) => !isInternal)
     .map(({ field, what }) => ({ field, what }));
 }
 

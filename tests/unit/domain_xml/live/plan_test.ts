@@ -152,6 +152,11 @@ Deno.test("what libvirt fills in at a start is not pending", () => {
   const expanded = "<vcpu>2</vcpu><cpu mode='custom'><model>EPYC</model><vendor>AMD</vendor></cpu>";
   const definition = domain("", { top: "<vcpu>2</vcpu><cpu mode='host-model'/>", current: 512 });
   assert.deepEqual(pendingChanges(domain("", { top: expanded, id: "id='3'" }), definition), []);
+  assert.deepEqual(
+    pendingChanges(domain("", { top: expanded, current: 512 }), definition),
+    [],
+    "a saved memory",
+  );
 });
 
 Deno.test("a balloon that tells a little more memory than there is leaves nothing pending", () => {
