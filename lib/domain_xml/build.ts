@@ -28,7 +28,7 @@ export function machineType(arch: string, firmware: Firmware): string {
 }
 
 /**
- * Writes a definition as libvirt domain XML (protocol.md §4), for virDomainDefineXMLFlags on the host of the
+ * Writes a definition as libvirt domain XML (domain-xml.md), for virDomainDefineXMLFlags on the host of the
  * context. Whatever that host does not support and the guest does not strictly need is left out. What the
  * owner requested and the XML cannot express is kept in the metadata, so that {@link parseDomainXml} returns
  * the same definition. The definition must be valid.
@@ -233,7 +233,7 @@ export function interfaceElement(net: Net, vlanid: number): XmlElement {
 }
 
 /**
- * The devices that are the same for every guest. There is no channel for a SPICE agent (protocol.md §4):
+ * The devices that are the same for every guest. There is no channel for a SPICE agent (domain-xml.md):
  * libvirt refuses "spicevmc" without SPICE graphics, and a guest with QEMU's own implementation
  * ("qemu-vdagent") cannot be migrated.
  */

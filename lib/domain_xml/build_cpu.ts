@@ -22,7 +22,7 @@ export function effectiveCpuModel(model: string, context: DomainContext): string
 }
 
 /**
- * The `<cpu>` element (protocol.md §4). libvirt counts the sockets of all nodes. A definition with several
+ * The `<cpu>` element (domain-xml.md). libvirt counts the sockets of all nodes. A definition with several
  * nodes has a NUMA cell for each, with an equal share of CPUs and memory.
  */
 export function cpuElement(def: Vmdef, context: DomainContext): XmlElement {
@@ -82,7 +82,7 @@ const AMD_HOLE_MIB = 1012 * 1024;
 const AMD_HOLE_END_MIB = 1024 * 1024;
 
 /**
- * The number of physical address bits that a guest needs. The size of its memory alone (protocol.md §4) would
+ * The number of physical address bits that a guest needs. The size of its memory alone (domain-xml.md) would
  * give too few: QEMU does not start a q35 guest of 32 GiB with 36 bits ("phys-bits too low").
  */
 export function addressBits(memoryMiB: number): number {

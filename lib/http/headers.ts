@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-/** The names of the headers that virtxd adds to HTTP (protocol.md §1, "Requests that are passed on"). */
+/** The names of the headers that virtxd adds to HTTP (protocol.md §1, "Forwarding"). */
 export const HEADERS = {
   /** On a request of another host: that host does not forward it again. */
   loop: "x-virtx-loop",

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
+import { existsSync } from "node:fs";
 import { readPages } from "../support/manual.ts";
 
 const ROOT = new URL("../../", import.meta.url);
@@ -22,7 +23,6 @@ async function* sources(directory: URL): AsyncGenerator<URL> {
 
 /** The text of a page that is named in a file: beside it, or in the manual. */
 async function pageOf(name: string, file: URL): Promise<string | undefined> {
-  if (name === "protocol.md") return await Deno.readTextFile(new URL("lib/protocol.md", ROOT));
   return await Deno.readTextFile(new URL(name, file)).catch(() =>
     PAGES.find(([path]) => path.endsWith(`/${name}`))?.[1]
   );
@@ -48,7 +48,7 @@ Deno.test("every file and name that architecture.md mentions is in the source", 
     const isThere = path === undefined
       ? word !== undefined && words.has(word)
       : path.includes("/")
-      ? files.has(path)
+      ? files.has(path) || path.startsWith("tests/") && existsSync(new URL(path, ROOT))
       : paths.some((known) => known.endsWith(`/${path}`));
     if (!isThere) wrong.push(citation);
   }
