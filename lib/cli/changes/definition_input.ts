@@ -4,7 +4,6 @@ import { BACKUP_FIELDS } from "../../model/backup.ts";
 import { VirtxError } from "../../model/error.ts";
 import { START_FIELDS } from "../../model/start_order.ts";
 import type { CloudInit, Vmdef } from "../../model/vm.ts";
-import { reasonOf } from "../../posix/reason.ts";
 import { given } from "../../std/given.ts";
 import type { Context } from "../core/command.ts";
 import type { Input } from "../core/input.ts";
@@ -16,6 +15,7 @@ import { parseDefinition } from "../definition/parse.ts";
 import type { ReadOptions } from "../definition/read.ts";
 import { durationOf } from "../output/units.ts";
 import { withPoolPaths } from "./disk_pools.ts";
+import { readPublicKeys, readText } from "./text_input.ts";
 
 /**
  * The flags that describe a definition. The cluster is only asked if they name a pool or an image.
@@ -40,10 +40,9 @@ async function cloudInitFlags(input: Input): Promise<CloudInit | undefined> {
     input.flag(flag) ? input.strings(flag).filter((one) => one !== "none") : undefined;
   const text = (flag: string) => list(flag) && (list(flag)?.at(-1) ?? "");
   const files = list("ssh-key");
-  const keys = files && (await Promise.all(files.map((path) => readText(path)))).join("\n");
   return unlessEmpty(given({
     user: text("user"),
-    ssh_keys: keys?.split("\n").map((line) => line.trim()).filter((line) => !/^(#|$)/.test(line)),
+    ssh_keys: files && (await Promise.all(files.map(readPublicKeys))).flat(),
     packages: list("package"),
     address: text("address"),
     gateway: text("gateway"),
@@ -125,22 +124,9 @@ export async function definitionReader(
   const [path] = named;
   if (path === undefined) return undefined;
   if (named.length > 1) throw new VirtxError("invalid", "Name one file: by --file, or as an argument");
-  const text = await readText(path, /[./]/.test(path) ? "" : `; a VM of that name is made by --name ${path}`);
+  const text = await readText(path, {
+    hint: /[./]/.test(path) ? "" : `; a VM of that name is made by --name ${path}`,
+  });
   return (options) =>
     parseDefinition(text, formatOf(path, text), path === "-" ? "standard input" : path, options);
-}
-
-/**
- * Reads a file, or standard input if the path is "-".
- * @param hint is added to the message if there is no such file
- * @throws VirtxError invalid
- */
-export async function readText(path: string, hint = ""): Promise<string> {
-  try {
-    return path === "-" ? await new Response(Deno.stdin.readable).text() : await Deno.readTextFile(path);
-  } catch (error) {
-    const missing = error instanceof Deno.errors.NotFound;
-    const why = missing ? `there is no such file${hint}` : reasonOf(error);
-    throw new VirtxError("invalid", `Cannot read ${JSON.stringify(path)}: ${why}`, { cause: error });
-  }
 }

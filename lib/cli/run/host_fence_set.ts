@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { setFenceDevice } from "../../client/fencing.ts";
 import { VirtxError } from "../../model/error.ts";
-import { readPassword, readText } from "../changes/password_input.ts";
+import { readPassword } from "../changes/password_input.ts";
+import { readText } from "../changes/text_input.ts";
 import type { Context } from "../core/command.ts";
 import { ExitCode } from "../core/exit_code.ts";
 import type { Input } from "../core/input.ts";

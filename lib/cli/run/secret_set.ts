@@ -2,7 +2,8 @@
 import { setCloudInitSecret, setSecret } from "../../client/secrets.ts";
 import { VirtxError } from "../../model/error.ts";
 import { peerText } from "../../model/secret.ts";
-import { readPassword, readText } from "../changes/password_input.ts";
+import { readPassword } from "../changes/password_input.ts";
+import { readText } from "../changes/text_input.ts";
 import type { Context } from "../core/command.ts";
 import { ExitCode } from "../core/exit_code.ts";
 import type { Input } from "../core/input.ts";

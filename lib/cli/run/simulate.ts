@@ -8,7 +8,7 @@ import { jsonText } from "../output/printer.ts";
 import { EXAMPLE } from "../simulation/example.ts";
 import { readScenario } from "../simulation/read_scenario.ts";
 import { timelineText } from "../simulation/timeline.ts";
-import { readText } from "../changes/definition_input.ts";
+import { readText } from "../changes/text_input.ts";
 
 /** `simulate`. */
 export async function run({ printer }: Context, input: Input): Promise<ExitCode> {

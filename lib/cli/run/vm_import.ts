@@ -4,7 +4,7 @@ import { directoryOf } from "../../client/directory.ts";
 import { readImport } from "../../client/imports.ts";
 import { VirtxError } from "../../model/error.ts";
 import { carryOut, isNoWait } from "../changes/change.ts";
-import { readText } from "../changes/definition_input.ts";
+import { readText } from "../changes/text_input.ts";
 import { confirm } from "../changes/prompt.ts";
 import { Tracker } from "../changes/tracker.ts";
 import type { Context } from "../core/command.ts";
