@@ -14,20 +14,36 @@ const NAMESPACE = "virtxd-cloud-init";
 export function readCloudInit(domain: XmlElement): CloudInit | undefined {
   const entry = metadataEntry(domain, NAMESPACE);
   if (entry === undefined) return undefined;
-  const [user, address, gateway] = ["user", "address", "gateway"].map((name) => attribute(entry, name));
-  const [ssh_keys, packages, dns] = ["ssh-key", "package", "dns"].map((name) =>
-    localChildren(entry, name).map(({ text }) => text)
-  );
-  return normaliseCloudInit({ user, ssh_keys, packages, address, gateway, dns });
+  const [user, address, gateway, extra_gateway] = ["user", "address", "gateway", "extra-gateway"].map((
+    name,
+  ) => attribute(entry, name));
+  const [ssh_keys, packages, dns, extra_addresses] = ["ssh-key", "package", "dns", "extra-address"].map((
+    name,
+  ) => localChildren(entry, name).map(({ text }) => text));
+  return normaliseCloudInit({
+    user,
+    ssh_keys,
+    packages,
+    address,
+    gateway,
+    dns,
+    extra_addresses,
+    extra_gateway,
+  });
 }
 
 /** Changes nothing if the domain has these settings already. */
 export function writeCloudInit(domain: XmlNode, wanted: CloudInit | undefined): void {
   if (isDeepStrictEqual(readCloudInit(domain), wanted)) return;
-  const { user, ssh_keys, packages, address, gateway, dns } = wanted ?? {};
+  const { user, ssh_keys, packages, address, gateway, dns, extra_addresses, extra_gateway } = wanted ?? {};
   const list = (name: string, items: readonly string[] = []) => items.map((item) => element(name, {}, item));
-  const items = [...list("ssh-key", ssh_keys), ...list("package", packages), ...list("dns", dns)];
-  const attributes = { xmlns: NAMESPACE, user, address, gateway };
+  const items = [
+    ...list("ssh-key", ssh_keys),
+    ...list("package", packages),
+    ...list("dns", dns),
+    ...list("extra-address", extra_addresses),
+  ];
+  const attributes = { xmlns: NAMESPACE, user, address, gateway, "extra-gateway": extra_gateway };
   putMetadata(domain, NAMESPACE, wanted && element("data-cloud-init", attributes, items));
 }
 

@@ -1,38 +1,74 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { createHash } from "node:crypto";
+import { gatewaysOf, isOutsideSubnets, staticAddresses } from "./cloud_init.ts";
 import type { CloudInit, CloudInitName, Vmdef } from "./vm.ts";
 
-/**
- * The NoCloud documents for the `cloud_init` of a definition; none without it. They are JSON, which is YAML,
- * too. cloud-init only acts once for an instance id. So the id changes with the settings, and with the VM.
- */
-export function cloudInitDocuments(uuid: string, def: Vmdef): ReadonlyMap<CloudInitName, string> {
+/** The NoCloud documents for the `cloud_init` of a definition; none without it. They are JSON, which is YAML, too. */
+export function cloudInitDocuments(
+  uuid: string,
+  def: Vmdef,
+  id = instanceId(uuid, def),
+): ReadonlyMap<CloudInitName, string> {
   if (def.cloud_init === undefined) return new Map();
-  const { user, ssh_keys, packages } = def.cloud_init;
-  const json = (value: object) => JSON.stringify(value, undefined, 2) + "\n";
-  const settings = json({ user: user && { name: user }, ssh_authorized_keys: ssh_keys, packages });
-  const network = networkConfig(def.cloud_init, def.nets[0]?.mac);
-  const digest = createHash("sha256").update(settings + json({ network })).digest("hex").slice(0, 8);
   const documents = new Map<CloudInitName, string>([
-    ["ci-metadata", json({ "instance-id": `${uuid}-${digest}`, "local-hostname": hostName(def.name) })],
-    ["ci-userdata", `#cloud-config\n${settings}`],
+    ["ci-metadata", json({ "instance-id": id, "local-hostname": hostName(def.name) })],
+    ["ci-userdata", `#cloud-config\n${cloudConfig(def.cloud_init)}`],
   ]);
-  return network === undefined ? documents : documents.set("ci-networkconfig", json(network));
+  const mac = def.nets[0]?.mac;
+  return mac === undefined
+    ? documents
+    : documents.set("ci-networkconfig", networkConfig(def.cloud_init, mac));
 }
 
-/** cloud-init's "Networking config Version 2". Without one, it asks for DHCP on the first interface. */
-function networkConfig(
-  { address, gateway, dns }: CloudInit,
-  macaddress: string | undefined,
-): object | undefined {
-  if (macaddress === undefined || (address === undefined && dns === undefined)) return undefined;
-  const first = {
+/**
+ * cloud-init provisions a guest once for each instance ID, so the ID changes with the VM and its settings.
+ * The hashed text is a stored format: changing it would give every existing guest new SSH host keys.
+ */
+export function instanceId(uuid: string, { cloud_init, nets: [nic] }: Vmdef): string {
+  if (cloud_init === undefined) return uuid;
+  const network = nic && !isPlainDhcp(cloud_init)
+    ? { version: 2, ethernets: { first: ethernet(cloud_init, nic.mac) } }
+    : undefined;
+  const digest = createHash("sha256").update(cloudConfig(cloud_init) + json({ network })).digest("hex");
+  return `${uuid}-${digest.slice(0, 8)}`;
+}
+
+function json(value: object): string {
+  return JSON.stringify(value, undefined, 2) + "\n";
+}
+
+function cloudConfig({ user, ssh_keys, packages }: CloudInit): string {
+  return json({ user: user && { name: user }, ssh_authorized_keys: ssh_keys, packages });
+}
+
+function isPlainDhcp({ address, dns }: CloudInit): boolean {
+  return address === undefined && dns === undefined;
+}
+
+/** The user's settings for the first NIC. They are part of the instance ID. */
+function ethernet(settings: CloudInit, macaddress: string) {
+  const routes = gatewaysOf(settings).map((via) => ({ to: via.includes(":") ? "::/0" : "0.0.0.0/0", via }));
+  return {
     match: { macaddress },
-    ...address === undefined ? { dhcp4: true } : { addresses: [address] },
-    routes: gateway && [{ to: gateway.includes(":") ? "::/0" : "0.0.0.0/0", via: gateway }],
-    nameservers: dns && { addresses: dns },
+    ...settings.address === undefined ? { dhcp4: true } : { addresses: staticAddresses(settings) },
+    routes: routes.length > 0 ? routes : undefined,
+    nameservers: settings.dns && { addresses: settings.dns },
   };
-  return { version: 2, ethernets: { first } };
+}
+
+/** cloud-init's "Networking config Version 2". */
+function networkConfig(settings: CloudInit, mac: string): string {
+  const chosen = ethernet(settings, mac);
+  const nic = {
+    ...chosen,
+    // systemd-networkd derives the client ID from /etc/machine-id, which a copy shares with its original.
+    ...settings.address === undefined && { "dhcp-identifier": "mac" },
+    routes: chosen.routes?.map((route) =>
+      isOutsideSubnets(route.via, settings) ? { ...route, "on-link": true } : route
+    ),
+  };
+  // Without netplan, old versions of cloud-init take the key for the name of the device.
+  return json({ version: 2, ethernets: { [isPlainDhcp(settings) ? "eth0" : "first"]: nic } });
 }
 
 /** The name of a VM with only the characters of RFC 1123 §2.1. */

@@ -46,7 +46,12 @@ export function normaliseVmdef(loose: Loose<Vmdef>): Vmdef {
       tpm: loose?.tpm,
       secure_boot: loose?.secure_boot,
       network_boot: loose?.network_boot,
-      cloud_init: loose?.cloud_init && normaliseCloudInit(loose.cloud_init),
+      cloud_init: loose?.cloud_init && {
+        ...normaliseCloudInit(loose.cloud_init),
+        // Neutral values, which remove these settings.
+        ...loose.cloud_init.extra_addresses?.length === 0 && { extra_addresses: [] },
+        ...loose.cloud_init.extra_gateway === "" && { extra_gateway: "" },
+      },
     }),
     ...normaliseHardware(loose),
     custom: loose?.custom?.map(normaliseField) ?? [],
@@ -97,6 +102,8 @@ export function normaliseCloudInit(loose: Loose<CloudInit>): CloudInit {
     packages: list(loose?.packages),
     address: loose?.address || undefined,
     gateway: loose?.gateway || undefined,
+    extra_addresses: list(loose?.extra_addresses),
+    extra_gateway: loose?.extra_gateway || undefined,
     dns: list(loose?.dns),
   });
 }

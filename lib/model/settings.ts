@@ -86,8 +86,14 @@ function merged(def: Vmdef, old: Vmdef | undefined, choose: Choice): Vmdef {
   const [osdisk = def.osdisk, ...disks] = allDisks(def).map((disk, index) =>
     merge(disk, oldDisks[diskAt[index] ?? -1], OF_DISK)
   );
+  // Further addresses go with the first one.
+  const cloud_init = def.cloud_init &&
+    merge(def.cloud_init, def.cloud_init.address ? old?.cloud_init : undefined, {
+      extra_addresses: [],
+      extra_gateway: "",
+    });
   return {
-    ...merge(def, old, OF_VM),
+    ...merge<Vmdef>({ ...def, ...cloud_init && { cloud_init } }, old, OF_VM),
     cpudef: merge(def.cpudef, old?.cpudef, { online: 0 }),
     memory: merge(def.memory, old?.memory, { max: 0 }),
     osdisk,

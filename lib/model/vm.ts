@@ -113,6 +113,9 @@ export interface CloudInit {
   /** Of the first interface, with its prefix: 192.0.2.10/24. Without it, the guest uses DHCP. */
   readonly address?: string | undefined;
   readonly gateway?: string | undefined;
+  /** More addresses of that interface, and the gateway of the other IP version. Settings. */
+  readonly extra_addresses?: readonly string[] | undefined;
+  readonly extra_gateway?: string | undefined;
   readonly dns?: readonly string[] | undefined;
 }
 

@@ -70,6 +70,8 @@ const anySettings = withOneOf(
     cloud_init: [{}, { user: "me", ssh_keys: ["ssh-ed25519 AAAA me@desk "], packages: ["vim", "git"] }, {
       address: "192.0.2.5/24",
       gateway: "192.0.2.1",
+      extra_addresses: ["2001:db8::5/64"],
+      extra_gateway: "fe80::1",
       dns: ["192.0.2.53"],
     }],
     cloud_init_secret: ["", "vendor"],

@@ -149,6 +149,9 @@ const CloudInit = z.strictObject({
   packages: z.array(text("A package to install")).max(CLOUD_INIT_ITEMS_MAX).optional(),
   address: text("Of the first NIC, such as 192.0.2.10/24; empty: DHCP").optional(),
   gateway: text("IP address").optional(),
+  extra_addresses: z.array(text("IP address with prefix length")).max(CLOUD_INIT_ITEMS_MAX).optional()
+    .openapi({ description: `More addresses of that interface, IPv4 or IPv6. ${KEPT}` }),
+  extra_gateway: text(`The gateway of the other IP version; empty: none. ${KEPT}`).optional(),
   dns: z.array(text("IP address")).max(CLOUD_INIT_ITEMS_MAX).optional(),
 }).openapi("CloudInit", {
   description:

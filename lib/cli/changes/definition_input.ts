@@ -39,13 +39,18 @@ async function cloudInitFlags(input: Input): Promise<CloudInit | undefined> {
   const list = (flag: string) =>
     input.flag(flag) ? input.strings(flag).filter((one) => one !== "none") : undefined;
   const text = (flag: string) => list(flag) && (list(flag)?.at(-1) ?? "");
-  const files = list("ssh-key");
+  const [files, addresses, gateways] = ["ssh-key", "address", "gateway"].map(list);
+  if (gateways && gateways.length > 2) {
+    throw new VirtxError("invalid", "--gateway can be given once for IPv4 and once for IPv6");
+  }
   return unlessEmpty(given({
     user: text("user"),
     ssh_keys: files && (await Promise.all(files.map(readPublicKeys))).flat(),
     packages: list("package"),
-    address: text("address"),
-    gateway: text("gateway"),
+    address: addresses && (addresses[0] ?? ""),
+    extra_addresses: addresses?.slice(1),
+    gateway: gateways && (gateways[0] ?? ""),
+    extra_gateway: gateways && (gateways[1] ?? ""),
     dns: list("dns"),
   }));
 }

@@ -130,8 +130,18 @@ const DEFINITION_FLAGS: readonly Flag[] = [
     summary: "cloud-init: public keys, or none",
   },
   { name: "package", value: "<name>", repeat: true, summary: "cloud-init: a package to install" },
-  { name: "address", value: "<address>", summary: "cloud-init: such as 192.0.2.10/24, or none for DHCP" },
-  { name: "gateway", value: "<address>", summary: "cloud-init: the gateway for that address" },
+  {
+    name: "address",
+    value: "<address>",
+    repeat: true,
+    summary: "cloud-init: static IPv4 or IPv6 address (192.0.2.10/24), or none for DHCP",
+  },
+  {
+    name: "gateway",
+    value: "<address>",
+    repeat: true,
+    summary: "cloud-init: default gateway, one per IP version",
+  },
   { name: "dns", value: "<address>", repeat: true, summary: "cloud-init: a name server" },
   ...MACHINE_FLAGS,
 ];

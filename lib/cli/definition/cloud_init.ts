@@ -1,9 +1,19 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import { gatewaysOf, staticAddresses } from "../../model/cloud_init.ts";
 import { normaliseCloudInit } from "../../model/normalise.ts";
 import type { CloudInit } from "../../model/vm.ts";
 import type { Field } from "./field.ts";
 
-const KEYS = { user: [], ssh_keys: [], packages: [], address: [], gateway: [], dns: [] } as const;
+const KEYS = {
+  user: [],
+  ssh_keys: [],
+  packages: [],
+  address: [],
+  gateway: [],
+  extra_addresses: [],
+  extra_gateway: [],
+  dns: [],
+} as const;
 
 /** Reads the table `cloud_init` of a definition. */
 export function readCloudInit(field: Field | undefined): CloudInit | undefined {
@@ -16,6 +26,8 @@ export function readCloudInit(field: Field | undefined): CloudInit | undefined {
     packages: list("packages"),
     address: text("address"),
     gateway: text("gateway"),
+    extra_addresses: list("extra_addresses"),
+    extra_gateway: text("extra_gateway"),
     dns: list("dns"),
   }));
 }
@@ -26,14 +38,15 @@ export function unlessEmpty(settings: CloudInit): CloudInit | undefined {
 }
 
 /** For people. A key is shown by its comment, or by its end. */
-export function cloudInitText({ user, ssh_keys = [], packages, address, gateway, dns }: CloudInit): string {
+export function cloudInitText(settings: CloudInit): string {
+  const { user, ssh_keys = [], packages, address, gateway, dns } = settings;
   const keys = ssh_keys.map((key) => key.split(" ").slice(2).join(" ") || `…${key.slice(-8)}`);
   return [
     user && `user ${user}`,
     keys.length > 0 && `keys ${keys.join(" and ")}`,
     packages && `packages ${packages.join(" ")}`,
-    address && `address ${address}`,
-    gateway && `gateway ${gateway}`,
+    address && `address ${staticAddresses(settings).join(" ")}`,
+    gateway && `gateway ${gatewaysOf(settings).join(" ")}`,
     dns && `DNS ${dns.join(" ")}`,
   ].filter(Boolean).join(", ");
 }

@@ -79,7 +79,8 @@ export function copyOfDisk(disk: Disk, path: string): Disk {
 
 /** Leaves out what two VMs cannot both have. @param own has the IP addresses to use instead */
 export function withOwnIdentity({ cloud_init, ...def }: Vmdef, name: string, own: CloudInit = {}): Vmdef {
-  const shared = given({ ...cloud_init, address: own.address, gateway: own.gateway });
+  const { address, gateway, extra_addresses, extra_gateway } = own;
+  const shared = given({ ...cloud_init, address, gateway, extra_addresses, extra_gateway });
   return {
     ...def,
     ...given({ cloud_init: unlessEmpty(shared) }),

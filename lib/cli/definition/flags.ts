@@ -108,6 +108,8 @@ const FLAG_OF: Readonly<Record<string, string>> = {
   "cloud_init.packages": "--package",
   "cloud_init.address": "--address",
   "cloud_init.gateway": "--gateway",
+  "cloud_init.extra_addresses": "--address",
+  "cloud_init.extra_gateway": "--gateway",
   "cloud_init.dns": "--dns",
   "vlanid": "--vlan",
   "genid": "--genid",

@@ -29,7 +29,36 @@ Deno.test("cloud-init is told the account, the keys and the address", () => {
     addresses: ["fd00::2/64"],
     routes: [{ to: "::/0", via: "fd00::1" }],
   });
-  assert.equal(read("ci-networkconfig", told({ user: "me" })), null);
+  assert.deepEqual(read("ci-networkconfig", told({ user: "me" })).ethernets, {
+    eth0: { "match": { macaddress: NET.mac }, "dhcp4": true, "dhcp-identifier": "mac" },
+  });
+});
+
+Deno.test("a gateway outside all subnets is on-link", () => {
+  const cases = [
+    ["192.0.2.10/32", "198.51.100.1", true],
+    ["192.0.2.130/25", "192.0.2.1", true],
+    ["192.0.2.126/25", "192.0.2.1", undefined],
+    ["2001:db8::5/64", "2001:DB8:0:0:1::1", undefined],
+    ["2001:db8::5/64", "2001:db8:0:1::1", true],
+    ["2001:db8::5/64", "fe80::1", undefined],
+  ] as const;
+  for (const [address, gateway, onLink] of cases) {
+    const def = told({ address: "10.0.0.2/8", extra_addresses: [address], gateway });
+    assert.deepEqual(validateVmdef(def), []);
+    const { addresses, routes } = read("ci-networkconfig", def).ethernets.first;
+    assert.deepEqual([addresses, routes[0]["on-link"]], [["10.0.0.2/8", address], onLink], gateway);
+  }
+});
+
+Deno.test("an upgrade keeps the instance IDs of earlier releases", () => {
+  const recorded: readonly (readonly [CloudInit, string])[] = [
+    [{ user: "me", ssh_keys: ["ssh-rsa AAAA"], packages: ["vim"] }, "a-ad23a569"],
+    [{ dns: ["192.0.2.53"] }, "a-5a5640d2"],
+    [{ address: "192.0.2.10/32", gateway: "198.51.100.1" }, "a-0b3be767"],
+    [{ address: "fd00::2/64", dns: ["fd00::1"] }, "a-11b08a81"],
+  ];
+  for (const [settings, id] of recorded) assert.equal(read("ci-metadata", told(settings))["instance-id"], id);
 });
 
 Deno.test("the instance is a new one for a clone and for other settings, and only then", () => {
@@ -48,6 +77,9 @@ Deno.test("what cloud-init would misread is refused, and so is a private key", (
     { address: "192.0.2.9" },
     { gateway: "fd00::1", address: "192.0.2.9/24" },
     { dns: ["example.org"] },
+    { extra_addresses: ["fd00::2/64"] },
+    { extra_addresses: ["fd00::2"], address: "192.0.2.9/24" },
+    { extra_gateway: "192.0.2.2", gateway: "192.0.2.1", address: "192.0.2.9/24" },
   ];
   for (const one of wrong) {
     assert.deepEqual(validateVmdef(told(one)).map(({ field }) => field), [
