@@ -17,7 +17,9 @@ export function starting(vm: Named, documents: VmBootOptions["cloud_init"] = [],
     method: "POST",
     path: `/vms/${vm.uuid}/runstate/boot`,
     body: documents.length > 0 || once ? { cloud_init: documents, ...(once && { once }) } : null,
-    done: () => once ? `started from ${once}; it is powered off when it reboots` : "started",
+    done: (_result, warning) =>
+      (once ? `started from ${once}; it is powered off when it reboots` : "started") +
+      (warning && `; ${warning}`),
     begun: "starting",
   };
 }

@@ -18,6 +18,7 @@ import type { Inventory } from "../../cluster/inventory/inventory.ts";
 import type { Logger } from "../../diagnostics/log.ts";
 import { isGuarded } from "../../domain_xml/leases.ts";
 import { libvirtName } from "../../domain_xml/libvirt_name.ts";
+import { readCloudInstance } from "../../domain_xml/cloud_instance.ts";
 import { showDomain } from "../../domain_xml/show.ts";
 import { heldDisks } from "../../domain_xml/writable_disks.ts";
 import type { DefinedDomain, HostMonitor } from "../../host/monitor.ts";
@@ -128,18 +129,22 @@ export class Guests {
       await knownDevices.take(domain);
       await this.#o.iscsiLogins.adopt(domain);
       const start = () =>
-        this.#seed.around(domain, { ...options, vendorData }, () =>
-          this.#locks.around(uuid, async () => {
-            const [{ reach }, what] = [storage, vms.what(uuid, "start")];
-            const chains = await requireContainedFiles({ hypervisor, reach }, domain, `Cannot ${what}`);
-            await lastCheck?.();
-            await this.#o.fences.seize(domain.xml, what);
-            await this.#o.guestVolumes.around(
-              domain,
-              what,
-              () => startKeepingOwners(this.#o, uuid, chains, what, launch),
-            );
-          }, control));
+        this.#seed.around(
+          domain,
+          { ...options, vendorData, control },
+          () =>
+            this.#locks.around(uuid, async () => {
+              const [{ reach }, what] = [storage, vms.what(uuid, "start")];
+              const chains = await requireContainedFiles({ hypervisor, reach }, domain, `Cannot ${what}`);
+              await lastCheck?.();
+              await this.#o.fences.seize(domain.xml, what);
+              await this.#o.guestVolumes.around(
+                domain,
+                what,
+                () => startKeepingOwners(this.#o, uuid, chains, what, launch),
+              );
+            }, control),
+        );
       await this.#o.guestLeases.start(domain, start, control);
     });
   }
@@ -403,7 +408,8 @@ export class Guests {
     const images = (def ? allDisks(def) : []).map(({ path }) => path).filter((path) =>
       isBelow(path, IMAGES_ROOT)
     );
-    const hasSeed = def?.cloud_init || def?.cloud_init_secret || cloud_init.length > 0;
+    const hasSeed = def?.cloud_init || def?.cloud_init_secret || cloud_init.length > 0 ||
+      readCloudInstance(xml);
     if (def !== undefined && !hasSeed && images.length === 0) return;
     const verb = `start VM "${summary.name}"`;
     await work.requireStorage(verb);

@@ -1,12 +1,15 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import { cloudInstanceChange, readCloudInstance } from "../../domain_xml/cloud_instance.ts";
 import { seedDeviceXml } from "../../domain_xml/seed.ts";
 import type { DefinedDomain } from "../../host/monitor.ts";
 import type { Hypervisor } from "../../libvirt/hypervisor.ts";
 import { showDomain } from "../../domain_xml/show.ts";
-import { cloudInitDocuments } from "../../model/cloud_init_documents.ts";
 import { seedPath } from "../../model/paths.ts";
-import type { CloudInitName, VmBootOptions } from "../../model/vm.ts";
+import type { VmBootOptions } from "../../model/vm.ts";
+import { isSameData } from "../../std/json.ts";
 import type { Storage } from "../../storage/storage.ts";
+import type { OperationControl } from "../operations/operation_handle.ts";
+import { planSeed } from "./seed_plan.ts";
 
 /**
  * The cloud-init documents for one boot: a NoCloud seed image on shared storage. It is attached to the
@@ -27,21 +30,25 @@ export class Seed {
     return xml.includes(seedPath(vm));
   }
 
-  /** Starts the guest, with a seed if the request or the definition has something for cloud-init. */
+  /**
+   * Starts the guest, with a seed if the request or the definition has something for cloud-init, or if it had
+   * one before: without a seed, cloud-init would take it for a new machine.
+   */
   async around(
     domain: DefinedDomain,
-    { cloud_init, vendorData }: VmBootOptions & { readonly vendorData?: string | undefined },
+    { cloud_init, vendorData, control }: VmBootOptions & {
+      readonly vendorData?: string | undefined;
+      readonly control?: OperationControl | undefined;
+    },
     start: () => Promise<void>,
   ): Promise<void> {
     const { uuid } = domain;
     await this.detach(uuid, domain.xml);
-    const given = new Map([
-      ...cloudInitDocuments(uuid, showDomain(uuid, domain.xml).def),
-      ...cloud_init.map(({ name, value }) => [name, value] as const),
-    ]);
-    if (given.size === 0 && vendorData === undefined) return await start();
+    const { def } = showDomain(uuid, domain.xml), last = readCloudInstance(domain.xml);
+    if ((def.cloud_init ?? last ?? cloud_init[0] ?? vendorData) === undefined) return await start();
+    const { files, instance, warnings } = await planSeed(uuid, def, last, cloud_init);
     const secret = vendorData === undefined ? {} : { "vendor-data": vendorData };
-    await this.#storage.writeSeed(uuid, { ...documents(uuid, given), ...secret });
+    await this.#storage.writeSeed(uuid, { ...files, ...secret });
     const device = seedDeviceXml(uuid, domain.xml);
     await this.#hypervisor.attachDevice(uuid, device);
     try {
@@ -49,20 +56,12 @@ export class Seed {
     } finally {
       await this.#hypervisor.detachDevice(uuid, device);
     }
+    if (!isSameData(instance, last)) await this.#hypervisor.setMetadata(uuid, cloudInstanceChange(instance));
+    for (const warning of warnings) control?.warn(warning);
   }
 
   /** Removes a forgotten seed from the definition. */
   async detach(vm: string, xml: string): Promise<void> {
     if (Seed.isAttached(vm, xml)) await this.#hypervisor.detachDevice(vm, seedDeviceXml(vm, xml));
   }
-}
-
-/** The files of the seed. NoCloud ignores a seed without an instance id in its meta-data. */
-function documents(vm: string, given: ReadonlyMap<CloudInitName, string>): Record<string, string> {
-  const network = given.get("ci-networkconfig");
-  return {
-    "meta-data": given.get("ci-metadata") ?? `instance-id: ${vm}\n`,
-    "user-data": given.get("ci-userdata") ?? "#cloud-config\n",
-    ...(network !== undefined && { "network-config": network }),
-  };
 }

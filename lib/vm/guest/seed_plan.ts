@@ -1,0 +1,61 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import type { CloudInstance } from "../../domain_xml/cloud_instance.ts";
+import { cloudInitDocuments, instanceId } from "../../model/cloud_init_documents.ts";
+import type { VmBootOptions, Vmdef } from "../../model/vm.ts";
+
+/** What cloud-init gets at one boot. */
+export interface SeedPlan {
+  readonly files: Readonly<Record<string, string>>;
+  /** Undefined if the user's meta-data has no ID that can be recorded. */
+  readonly instance: CloudInstance | undefined;
+  /** Where the request does not have the effect that a user would expect. */
+  readonly warnings: readonly string[];
+}
+
+/** Keeps the instance ID of the last boot, unless the VM is a new clone or its cloud-init settings changed. */
+export async function planSeed(
+  vm: string,
+  def: Vmdef,
+  last: CloudInstance | undefined,
+  request: VmBootOptions["cloud_init"],
+): Promise<SeedPlan> {
+  const given = new Map(request.map(({ name, value }) => [name, value]));
+  const derived = instanceId(vm, def);
+  const isSame = last?.vm === vm && (def.cloud_init === undefined || last.derived === derived);
+  const isClone = last !== undefined && (last.vm !== vm || last.isClone);
+  const metaData = given.get("ci-metadata");
+  const id = metaData !== undefined ? await idIn(metaData) : isSame ? last.id : derived;
+  // Even without settings, a clone needs its own hostname and DHCP lease.
+  const cloud_init = def.cloud_init ?? (isClone ? {} : undefined);
+  const documents = new Map([...cloudInitDocuments(vm, { ...def, cloud_init }, id), ...given]);
+  const network = documents.get("ci-networkconfig");
+  const { user, ssh_keys, packages, address, dns } = cloud_init ?? {};
+  const [hasUserData, hasNetwork] = [given.has("ci-userdata"), given.has("ci-networkconfig")];
+  return {
+    files: {
+      "meta-data": documents.get("ci-metadata") ?? `instance-id: ${id === vm ? id : JSON.stringify(id)}\n`,
+      "user-data": documents.get("ci-userdata") ?? "#cloud-config\n",
+      ...network !== undefined && { "network-config": network },
+    },
+    instance: id === undefined ? undefined : { vm, id, derived, isClone },
+    warnings: [
+      hasUserData && (user ?? ssh_keys ?? packages) &&
+      "the user-data replaces the VM's cloud-init user, SSH keys and packages",
+      hasNetwork && (address ?? dns) &&
+      "the network-config replaces the VM's cloud-init addresses and DNS servers",
+      (hasUserData || hasNetwork) && last && last.id === id &&
+      "the guest has booted with this instance ID before, so cloud-init skips most changes: to apply them, pass meta-data with a new instance-id",
+    ].flatMap((text) => text || []),
+  };
+}
+
+/** Only the ID is recorded: the rest may be secret. */
+async function idIn(metaData: string): Promise<string | undefined> {
+  const { parseDocument } = await import("yaml");
+  // Parsing blocks the daemon, and real meta-data is short.
+  if (metaData.length > 65_536) return undefined;
+  const document = parseDocument(metaData, { version: "1.1", uniqueKeys: false, logLevel: "silent" });
+  const id = document.get("instance-id") ?? "nocloud"; // NoCloud's default
+  const isPlain = document.errors.length === 0 && (typeof id === "string" || Number.isSafeInteger(id));
+  return isPlain && /^[ -~]{1,255}$/.test(String(id)) ? String(id) : undefined;
+}
