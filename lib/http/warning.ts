@@ -4,7 +4,9 @@ import { headerText } from "./respond.ts";
 /** Adds a Warning header (RFC 7234 §5.5: code, agent, quoted text), if there is anything to warn of. */
 export function addWarning(response: Response, text: string | undefined): Response {
   if (text === undefined) return response;
-  response.headers.set("warning", `199 virtxd "${headerText(text).replaceAll(/["\\]/g, "\\$&")}"`);
+  const earlier = warningIn(response.headers), added = headerText(text);
+  const all = added.includes(earlier) ? added : `${earlier}; ${added}`;
+  response.headers.set("warning", `199 virtxd "${all.replaceAll(/["\\]/g, "\\$&")}"`);
   return response;
 }
 

@@ -63,6 +63,50 @@ Deno.test("disks are made from images, moved, cloned and exported with all their
     await one.must("virtx vm kill web2 --yes");
   });
 
+  await step(
+    "a guest that once had user-data stays the same instance, and its clone is another",
+    async () => {
+      const seed = (vm: string) =>
+        one.must(`tr -d '\\0' < /vms/ds/ci/$(virtx vm get ${vm} -o 'template={uuid}')/seed.iso`);
+      await one.must(
+        "virtx vm create --name a --host virt1 --cpu-model maximum --memory 64MiB --disk 1MiB --net bridge=br0",
+      );
+      const start = "virtx vm start a --user-data user-data.yaml";
+      assert.equal(
+        await one.must(`echo 'instance-id: mine' > meta; ${start} --meta-data meta`),
+        "a: started\n",
+      );
+      await one.must("virtx vm migrate a --host virt2 && virtx vm kill a --yes && virtx vm start a");
+      assert.match(await seed("a"), /instance-id: "mine"\n#cloud-config\n$/);
+      assert.match(await one.must(`virtx vm kill a --yes && ${start}`), /cloud-init skips most changes/);
+      assert.match(await one.must("virtx vm kill a --yes && virtx vm clone a b --start"), /machine-id/);
+      assert.match(
+        await seed("b"),
+        /"instance-id": "[\w-]{36}".*"local-hostname": "b".*"dhcp-identifier": "mac"/s,
+      );
+      await one.must("virtx vm kill b --yes");
+    },
+  );
+
+  await step("an update tells what cloud-init will and will not do", async () => {
+    await one.must("virtx vm update a --address 192.0.2.5/24 --address 2001:db8::5/64");
+    assert.match(
+      await two.must("virtx vm update web2 --ssh-key none --address 2001:DB8:0::5/64 --gateway fd00::1"),
+      /on-link.*also has 2001:DB8:0::5 .*replaces its SSH host keys.*keeps the old SSH keys/,
+    );
+    assert.match(
+      await one.must(
+        "virtx vm create --name c --host virt1 --memory 64MiB --disk 1MiB --net bridge=br0 --address 192.0.2.5/24",
+      ),
+      /also has 192.0.2.5 /,
+    );
+    assert.doesNotMatch(await one.must("virtx vm update c --vlan 7"), /also has|cloud-init/);
+    assert.doesNotMatch(
+      await one.must("virtx vm update a --address 192.0.2.5/24 -q; virtx vm export a"),
+      /2001:/,
+    );
+  });
+
   await step("it comes back from an OVA", async () => {
     await one.must("virtx vm export-ova web1 /vms/ds/web1.ova");
     assert.equal(await one.must("tar tf /vms/ds/web1.ova"), "vm.ovf\ndisk0.vmdk\ndisk1.vmdk\n");

@@ -41,7 +41,9 @@ export function updating(
     path: definitionPath(`/vms/${vm.uuid}`, input),
     body: { vmdef, deletestorage, ...(apply && { apply }) },
     ifMatch: read.tag,
-    done: (result) => `changed${warningOf(result)}`,
+    // An immediate answer has all warnings in its result, an operation only some.
+    done: (result, warning) =>
+      `changed${warningOf(result)}${warningOf(result).includes(warning) ? "" : `; ${warning}`}`,
     details: () => ({ changes: diffDefinitions(read.def, def) }),
     begun: "changing",
   };

@@ -47,5 +47,13 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
       items,
     );
   }
+  const users = items.flatMap((vm) =>
+    [...new Set(addresses?.get(vm.uuid))].map((address) => ({ address, vm }))
+  );
+  for (const [address, same] of Map.groupBy(users, ({ address }) => address)) {
+    if (same.length < 2 || quiet) continue;
+    const who = same.map(({ vm }) => vm.name).join(", ");
+    context.err.line(sanitize(`warning: ${address} is used by ${who}: a conflict if they share a network`));
+  }
   return ExitCode.ok;
 }

@@ -45,7 +45,7 @@ export async function carryOut(
   if (state !== "completed") {
     throw new ApiError(error?.detail ?? `It was ${state}`, error?.status, error?.errors);
   }
-  return { vm, warning: warning ?? Object(result).warning };
+  return { vm, warning: [Object(result).warning, warning].filter(Boolean).join("; ") || undefined };
 }
 
 function unknownOutcome(why: string): ApiError {

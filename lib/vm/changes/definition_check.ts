@@ -25,6 +25,7 @@ import { idsElsewhere } from "../ownership/claims.ts";
 import { belongsTo, type DiskOwners } from "../ownership/disk_owners.ts";
 import type { DiskUsers } from "../ownership/disk_users.ts";
 import { baseOfClone } from "../ownership/linked_clones.ts";
+import { cloudInitWarnings } from "./cloud_init_warnings.ts";
 import { type DiskPlan, initialMiB, planDisks, type PlannedDisk, unwiped } from "./disks.ts";
 import type { DefinitionObstacle } from "./obstacles.ts";
 import { isExclusive } from "../ownership/registered_disks.ts";
@@ -32,7 +33,7 @@ import { isExclusive } from "../ownership/registered_disks.ts";
 /** Dependencies of {@link DefinitionChecker}. */
 export interface DefinitionCheckerOptions {
   readonly hypervisor: Pick<Hypervisor, "activeNetworks">;
-  readonly monitor: Pick<HostMonitor, "uuid" | "context" | "domain" | "hasBridge">;
+  readonly monitor: Pick<HostMonitor, "uuid" | "context" | "domain" | "hasBridge" | "domains">;
   readonly equipment: Pick<Equipment, "lacks">;
   readonly inventory: Pick<Inventory, "host" | "vm" | "vms">;
   readonly registry: Pick<Registry, "ofOthers">;
@@ -127,6 +128,7 @@ export class DefinitionChecker {
       warnings: [
         ...this.#capacity(def, guestMiB),
         ...networks,
+        ...await cloudInitWarnings(this.#o, vm, def, old),
         ...await this.#unequipped(vm, def, old),
         ...rooms.flatMap(({ warnings }) => warnings),
         ...this.#o.wipesLuns ? [] : unwipedLuns(def, old),

@@ -44,6 +44,7 @@ import { type ChangeOutcome, withWarning } from "../interfaces/use_cases.ts";
 import type { VmWork } from "./work.ts";
 import type { ChangePlan } from "./change_plan.ts";
 import type { Changes } from "./changes.ts";
+import { CLOUD_INIT_FIELD } from "./cloud_init_warnings.ts";
 import type { DefinitionChecker } from "./definition_check.ts";
 import { type Precondition, requireTag } from "../local/definition_tag.ts";
 import { sourceObstacles, sourcesOf } from "./copies.ts";
@@ -186,6 +187,9 @@ export class Updates {
         holdLeases: () => holdEndingLeases(this.#o.storage, loss),
         apply: (change) => changes.apply(change, control),
       });
+      for (const { field, message } of checked.warnings) {
+        if (field === CLOUD_INIT_FIELD) control?.warn(message);
+      }
       log.info("VM updated", { vm: uuid, name: vmdef.name, ms: clock() - started });
       const kept = new Set(allDisks(vmdef).map(({ path }) => path));
       const dropped = allDisks(old).filter(({ path }) => !kept.has(path));

@@ -1,0 +1,96 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+/** What cloud-init settings will do in the guest, where that is not what a user would expect. */
+import type { Inventory } from "../../cluster/inventory/inventory.ts";
+import { showDomain } from "../../domain_xml/show.ts";
+import type { HostMonitor } from "../../host/monitor.ts";
+import { addressBits, gatewaysOf, isOutsideSubnets, staticAddresses } from "../../model/cloud_init.ts";
+import { instanceId } from "../../model/cloud_init_documents.ts";
+import { NetType } from "../../model/enums.ts";
+import type { FieldIssue } from "../../model/error.ts";
+import { withKeptSettings } from "../../model/settings.ts";
+import type { Vmdef } from "../../model/vm.ts";
+import type { Registry } from "../../registry/registry.ts";
+
+/** The field of all these warnings. */
+export const CLOUD_INIT_FIELD = "vmdef.cloud_init";
+
+/** In a larger cluster, a warning is not worth reading the definitions of all other hosts. */
+const SEARCHED_VMS_MAX = 500;
+
+interface Sources {
+  readonly monitor: Pick<HostMonitor, "domains">;
+  readonly inventory: Pick<Inventory, "vms">;
+  readonly registry: Pick<Registry, "ofOthers">;
+}
+
+/** @param old undefined for a new VM */
+export async function cloudInitWarnings(
+  sources: Sources,
+  vm: string,
+  request: Vmdef,
+  old: Vmdef | undefined,
+): Promise<readonly FieldIssue[]> {
+  const def = withKeptSettings(request, old);
+  const outside = ({ cloud_init }: Partial<Vmdef> = {}) =>
+    gatewaysOf(cloud_init).filter((gateway) => isOutsideSubnets(gateway, cloud_init));
+  return [
+    ...outside(def).filter((gateway) => !outside(old).includes(gateway)).map((gateway) =>
+      `gateway ${gateway} is outside the VM's subnets: it gets an on-link route, which guests without netplan may ignore`
+    ),
+    ...await addressConflicts(sources, vm, def, old),
+    ...old ? effectsOfChange(vm, def, old) : [],
+  ].map((message) => ({ field: CLOUD_INIT_FIELD, message }));
+}
+
+function* effectsOfChange(vm: string, def: Vmdef, old: Vmdef): Generator<string> {
+  const [before, after] = [old.cloud_init ?? {}, def.cloud_init ?? {}];
+  // A NIC without a MAC address in the request keeps its own.
+  const nets = def.nets.slice(0, 1).map((net) => ({ ...net, mac: net.mac || (old.nets[0]?.mac ?? "") }));
+  if (def.cloud_init && instanceId(vm, { ...def, nets }) !== instanceId(vm, old)) {
+    yield "cloud-init provisions the guest at its next start and replaces its SSH host keys " +
+      `(forget the old ones: ssh-keygen -R virtx-${vm})`;
+  }
+  const loses = (list: "ssh_keys" | "packages") => before[list]?.some((one) => !after[list]?.includes(one));
+  const staying = [
+    loses("ssh_keys") && "the old SSH keys (revoke them: virtx vm guest ssh-key --remove)",
+    before.user && before.user !== after.user && `the account ${before.user}`,
+    loses("packages") && "installed packages",
+    before.address && !def.cloud_init && "its static address",
+  ].filter(Boolean);
+  if (staying.length > 0) yield `a guest that has booted before keeps ${staying.join(", ")}`;
+}
+
+async function addressConflicts(
+  { monitor, inventory, registry }: Sources,
+  vm: string,
+  def: Vmdef,
+  old: Vmdef | undefined,
+): Promise<readonly string[]> {
+  const wanted = [...addressesByPlace(def)].filter(([place]) => !old || !addressesByPlace(old).has(place));
+  if (wanted.length === 0) return [];
+  const conflicts = new Map<string, string>();
+  const compare = (other: string, xml = "") => {
+    if (other === vm || !xml.includes("data-cloud-init")) return;
+    // Parsing is slow, and an IPv4 address has only one spelling.
+    if (!wanted.some(([, address]) => address.includes(":") || xml.includes(`${address}/`))) return;
+    const used = addressesByPlace(showDomain(other, xml).def);
+    for (const [place, address] of wanted) {
+      if (used.has(place)) conflicts.set(place, `VM ${other} also has ${address} on this network`);
+    }
+  };
+  for (const { uuid, xml } of monitor.domains()) compare(uuid, xml);
+  const isSmall = Iterator.from(inventory.vms()).drop(SEARCHED_VMS_MAX).next().done;
+  // A libvirt network usually ends at its host.
+  if (isSmall && def.nets[0]?.nettype === NetType.bridge) {
+    for await (const { vm: other, xml } of registry.ofOthers()) compare(other, xml);
+  }
+  return [...conflicts.values()];
+}
+
+/** The static addresses of a VM, by a key that is the same for the same address on the same network. */
+function addressesByPlace({ cloud_init, nets: [nic], vlanid }: Vmdef): ReadonlyMap<string, string> {
+  const network = [nic?.nettype, nic?.name, nic?.vlan ?? vlanid].join();
+  return new Map(
+    staticAddresses(cloud_init).map((cidr) => [`${network} ${addressBits(cidr)}`, cidr.replace(/\/.*/, "")]),
+  );
+}
