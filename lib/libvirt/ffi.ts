@@ -396,6 +396,13 @@ const SYMBOLS = {
     result: "i32",
     nonblocking: true,
   },
+  // int virDomainAuthorizedSSHKeysGet(virDomainPtr domain, const char *user, char ***keys,
+  //     unsigned int flags);
+  virDomainAuthorizedSSHKeysGet: {
+    parameters: ["pointer", "buffer", "buffer", "u32"],
+    result: "i32",
+    nonblocking: true,
+  },
   // int virDomainAuthorizedSSHKeysSet(virDomainPtr domain, const char *user, const char **keys,
   //     unsigned int nkeys, unsigned int flags);
   virDomainAuthorizedSSHKeysSet: {

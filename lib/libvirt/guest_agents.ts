@@ -6,7 +6,7 @@ import { AddressSource, AGENT_WAITS_FOREVER, ErrorCode, ShutdownFlag, SshKeysFla
 import { type Domain, withDomain } from "./domain.ts";
 import type { Libvirt } from "./ffi.ts";
 import { checkedInterfaces, readAgentReport } from "./guest_report.ts";
-import { borrowString, cString, cStrings, OutPointer, readPointers } from "./memory.ts";
+import { borrowString, cString, cStrings, OutPointer, readPointers, takeString } from "./memory.ts";
 import type { Scheduler } from "./scheduler.ts";
 import { TypedParameters } from "./typed_params.ts";
 
@@ -55,7 +55,10 @@ export class GuestAgents {
   /** @param what for messages: "set a password in" */
   run(what: string, uuid: string, task: AgentTask): Promise<unknown> {
     const limitS = task.kind === "trim" || task.kind === "freeze" ? WRITING_S : COMMAND_S;
-    return this.#ask(what, uuid, (domain) => domain.call((libvirt, d) => send(libvirt, d, task)), limitS);
+    return this.#ask(what, uuid, async (domain) => {
+      const sent = task.kind === "sshkeys" ? { ...task, keys: await keyLines(domain, task) } : task;
+      return await domain.call((libvirt, d) => send(libvirt, d, sent));
+    }, limitS);
   }
 
   /** virDomainInterfaceAddresses: what the host knows without asking the guest. */
@@ -139,6 +142,46 @@ function send(libvirt: Libvirt, domain: Deno.PointerObject, task: AgentTask): Pr
         0,
       );
   }
+}
+
+/**
+ * The lines to add or remove. The agent compares whole lines, but sshd uses the first line with the key,
+ * whatever its options and comment.
+ * @throws VirtxError conflict: an added key would not let its owner log in
+ */
+async function keyLines(
+  domain: Domain,
+  { user, keys, remove }: Extract<AgentTask, { kind: "sshkeys" }>,
+): Promise<readonly string[]> {
+  const bodyOf = (line: string) => /\sAAAA\S+/.exec(line)?.[0].trim() ?? line;
+  const present = await authorizedKeys(domain, user);
+  const linesWith = (key: string) => present.filter((line) => bodyOf(line) === bodyOf(key));
+  if (remove) return [...new Set([...keys, ...keys.flatMap(linesWith)])];
+  for (const key of keys) {
+    const [first = key] = linesWith(key);
+    if (first === key || !/(^|,)command="/.test(first)) continue;
+    throw new VirtxError(
+      "conflict",
+      `${user} already has this key with a forced command, which cloud-init uses to block root logins; ` +
+        "use another account, or remove the key first",
+    );
+  }
+  return keys;
+}
+
+async function authorizedKeys(domain: Domain, user: string): Promise<readonly string[]> {
+  const list = new OutPointer();
+  const count = await domain.call((libvirt, d) =>
+    libvirt.virDomainAuthorizedSSHKeysGet(d, cString(user), list.buffer, 0)
+  )
+    .catch((error) => {
+      if (!(error instanceof VirtxError) || SILENT.includes(error.libvirt?.code ?? 0)) throw error;
+      return 0; // the account has no such file yet
+    });
+  if (list.value === null) return [];
+  const lines = readPointers(list.value, count).map((line) => takeString(domain.libvirt, line));
+  domain.libvirt.free(list.value);
+  return lines;
 }
 
 async function interfaceAddresses(domain: Domain, source: number): Promise<readonly GuestInterface[]> {

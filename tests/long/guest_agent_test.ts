@@ -42,6 +42,19 @@ Deno.test("the agent of a guest tells and does what it is asked, and cannot hold
     await two.must(`ssh-keygen -F virtx-${uuid} -f known`);
     await two.must("virtx vm guest ssh-key web1 key.pub --remove");
     assert.match((await ssh("hostname")).stderr, /Permission denied/);
+    // The line that cloud-init writes for root.
+    await two.must(`echo "no-pty,command=\\"exit 142\\" $(cat key.pub)" | virtx vm guest ssh-key web1 -`);
+    assert.match((await two.sh("virtx vm guest ssh-key web1 key.pub")).stderr, /forced command/);
+    await two.must("virtx vm guest ssh-key web1 key.pub --remove && virtx vm guest ssh-key web1 key.pub");
+    assert.equal((await ssh("true")).code, 0);
+  });
+
+  await step("the default account is that of cloud-init", async () => {
+    await two.must("virtx vm update web1 --user me");
+    assert.match((await two.sh(`PATH=${DESK}/bin:$PATH virtx vm ssh web1 -i key -- true`)).stderr, /^me@/m);
+    assert.match((await two.sh("virtx vm guest ssh-key web1 key.pub")).stderr, /'me'/);
+    assert.match(await two.must("echo other | virtx vm guest password web1"), /\bme\b/);
+    await two.must("virtx vm update web1 --user none");
   });
 
   await step("a password is set, and is nowhere on the hosts", async () => {

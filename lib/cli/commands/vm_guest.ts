@@ -6,7 +6,7 @@ const USER: Flag = {
   name: "user",
   short: "u",
   value: "<name>",
-  summary: "The account in the guest (default: root)",
+  summary: "The account in the guest (default: the VM's cloud-init user, or root)",
 };
 const NEEDS_AGENT = "qemu-guest-agent must run in the guest.";
 
@@ -27,7 +27,7 @@ export const VM_GUEST_COMMANDS: readonly Command[] = [
       optional: true,
     }],
     flags: [
-      { ...USER, summary: "The account in the guest (default: as for ssh)" },
+      { ...USER, summary: "The account in the guest (default: the VM's cloud-init user, or ssh's default)" },
       { name: "identity", short: "i", value: "<file>", kind: "file", summary: "The private key" },
     ],
     examples: [{ command: "virtx vm ssh web1 --user root -- uptime", summary: "Run one command in web1" }],

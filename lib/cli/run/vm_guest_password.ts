@@ -10,7 +10,7 @@ import type { Input } from "../core/input.ts";
 export async function run(context: Context, input: Input): Promise<ExitCode> {
   const cluster = await context.cluster();
   const vm = await findVm(cluster, input.required("vm"));
-  const user = input.string("user") ?? "root";
+  const user = input.string("user") ?? (await cluster.vm(vm.uuid)).def.cloud_init?.user ?? "root";
   await askAgent(cluster.server, vm.uuid, "password", {
     user,
     password: await readPassword(context, input.string("file")),

@@ -10,7 +10,10 @@ import type { Input } from "../core/input.ts";
 export async function run(context: Context, input: Input): Promise<ExitCode> {
   const cluster = await context.cluster();
   const vm = await findVm(cluster, input.required("vm"));
-  const [user, remove] = [input.string("user") ?? "root", input.flag("remove")];
+  const [user, remove] = [
+    input.string("user") ?? (await cluster.vm(vm.uuid)).def.cloud_init?.user ?? "root",
+    input.flag("remove"),
+  ];
   const keys = await readPublicKeys(input.required("file"));
   await askAgent(cluster.server, vm.uuid, "sshkeys", { user, keys, remove });
   const done = `${remove ? "no longer accepts" : "accepts"} ${

@@ -24,7 +24,7 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
       `Cannot log in to ${vm.name}: ${guest.noagent ?? "its NICs have no address"}`,
     );
   }
-  const [user, identity] = [input.string("user"), input.string("identity")];
+  const [user, identity] = [input.string("user") ?? def.cloud_init?.user, input.string("identity")];
   context.printer.raw();
   return await handOver(context, [
     "ssh",
