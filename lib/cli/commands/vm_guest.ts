@@ -67,7 +67,7 @@ export const VM_GUEST_COMMANDS: readonly Command[] = [
     flags: [USER, { name: "remove", summary: "Remove them" }],
     examples: [{
       command: "virtx vm guest ssh-key web1 ~/.ssh/id_ed25519.pub",
-      summary: "Let yourself in as root",
+      summary: "Let yourself in",
     }],
     load: () => import("../run/vm_guest_ssh_key.ts"),
   },
