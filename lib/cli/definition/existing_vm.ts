@@ -7,8 +7,14 @@ import { withKeptSettings } from "../../model/settings.ts";
 import { allDisks, type Disk, type Net, ownsStorage, type Vmdef } from "../../model/vm.ts";
 import { withOwnIdentity } from "./copy.ts";
 import { completeDisk, type DiskDraft } from "./disks.ts";
-import type { DefinitionFlags } from "./flags.ts";
 import { stemOf } from "./restore.ts";
+
+/** The flags that decide which devices a file means. */
+interface MatchFlags {
+  readonly name?: string | undefined;
+  readonly removeDisk?: readonly string[] | undefined;
+  readonly removeNet?: readonly string[] | undefined;
+}
 
 /**
  * Resolves a definition file against the VM that it updates. What the file leaves open (disk paths, MAC
@@ -20,9 +26,9 @@ export class ExistingVm {
   /** Whether the file gives the current path of every disk that stays, as an export does. */
   namesItsDisks = true;
   readonly #old: Vmdef;
-  readonly #flags: DefinitionFlags;
+  readonly #flags: MatchFlags;
 
-  constructor(old: Vmdef, flags: DefinitionFlags) {
+  constructor(old: Vmdef, flags: MatchFlags) {
     this.#old = old;
     this.#flags = flags;
   }

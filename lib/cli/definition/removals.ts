@@ -2,13 +2,13 @@
 /** What a definition file takes away from a VM by leaving it out. */
 import { DiskDevice } from "../../model/enums.ts";
 import { matchDisks, matchNets } from "../../model/same_devices.ts";
-import { allDisks, isCopy, type Net, ownsStorage, type Vmdef } from "../../model/vm.ts";
+import { allDisks, type Net, ownsStorage, type Vmdef } from "../../model/vm.ts";
 import type { DefinitionFlags } from "./flags.ts";
 
 export interface Removal {
   /** "disk /vms/ds/web1/disk1.qcow2". */
   readonly what: string;
-  /** The guest loses its data: an empty disk takes the place of its own, or the TPM goes with its keys. */
+  /** The guest loses its data: a new disk takes the place of its own, or the TPM goes with its keys. */
   readonly losesData?: boolean;
 }
 
@@ -24,7 +24,7 @@ export function unnamedRemovals(
 ): readonly Removal[] {
   const [diskAt, netAt] = [matchDisks(allDisks(old), allDisks(def)), matchNets(old.nets, def.nets)];
   const losesData = allDisks(def).some((disk, at) =>
-    diskAt[at] === -1 && ownsStorage(disk) && disk.size > 0 && !isCopy(disk)
+    diskAt[at] === -1 && ownsStorage(disk) && disk.size > 0 && (disk.source ?? disk.backup) === undefined
   );
   const disks = allDisks(old).filter(({ path, device }, at) =>
     !anyDisk && !diskAt.includes(at) && path !== "" && device !== DiskDevice.cdrom &&

@@ -161,6 +161,10 @@ Deno.test("vm update with a file", async (t) => {
     await must(`vm create ${file("script", [1, 2])} --tpm`);
     const data = await exported("script");
     const update = (change: object) => virtx(`vm update script ${write(toYaml({ ...data, ...change }))}`);
+    assert.equal(
+      (await update({ disks: [{ path: "/vms/ds/new.raw", size: "1MiB", image: "base" }] })).code,
+      64,
+    );
     assert.equal((await update({ tpm: false })).code, 64);
     assert.equal((await update({ disks: [{ path: "/vms/ds/empty.raw", size: "1MiB" }] })).code, 64);
     assert.match((await update({ disks: data.disks.slice(0, 1) })).text, /warning: .*disk1.qcow2/);
