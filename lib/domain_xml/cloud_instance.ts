@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-/** The record of the cloud-init instance that a VM last booted as. Clones inherit it, as they do the disks. */
+/** The cloud-init instance that a VM last booted as. Clones inherit it, as they do the disks. */
 import { attribute, element, printXml } from "./element.ts";
 import { ifReadable } from "./if_readable.ts";
 import { metadataEntry } from "./metadata.ts";

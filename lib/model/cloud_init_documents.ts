@@ -3,7 +3,7 @@ import { createHash } from "node:crypto";
 import { gatewaysOf, isOutsideSubnets, staticAddresses } from "./cloud_init.ts";
 import type { CloudInit, CloudInitName, Vmdef } from "./vm.ts";
 
-/** The NoCloud documents for the `cloud_init` of a definition; none without it. They are JSON, which is YAML, too. */
+/** The NoCloud documents for the `cloud_init` of a definition, if it has one. JSON is YAML, too. */
 export function cloudInitDocuments(
   uuid: string,
   def: Vmdef,

@@ -28,7 +28,8 @@ export async function cloudInitFiles(
     if (path === undefined) continue;
     const value = await readText(path, { flag: `--${flag}` });
     const isYaml = name !== "ci-userdata" || /^\s*#cloud-config\s/i.test(value);
-    const problem = isYaml ? await yamlProblem(value) : formatProblem(value);
+    const { parseCloudYaml } = await import("../../model/cloud_init_yaml.ts");
+    const problem = isYaml ? parseCloudYaml(value).problem : formatProblem(value);
     if (problem !== undefined) warn(`--${flag}: cloud-init cannot use ${JSON.stringify(path)}: ${problem}`);
     documents.push({ name, value });
   }
@@ -40,16 +41,4 @@ function formatProblem(text: string): string | undefined {
     return undefined;
   }
   return 'its first line must be "#cloud-config", or "#!" for a script';
-}
-
-async function yamlProblem(text: string): Promise<string | undefined> {
-  const { isMap, parseDocument } = await import("yaml");
-  // cloud-init uses PyYAML, which reads YAML 1.1 and allows repeated keys.
-  const { errors: [error], contents } = parseDocument(text, {
-    version: "1.1",
-    uniqueKeys: false,
-    logLevel: "error",
-  });
-  if (error !== undefined) return error.message.replace(/:?\n.*/s, "");
-  return contents === null || isMap(contents) ? undefined : "it must be a YAML mapping (key: value)";
 }

@@ -12,7 +12,7 @@ export interface SeedPlan {
   readonly warnings: readonly string[];
 }
 
-/** Keeps the instance ID of the last boot, unless the VM is a new clone or its cloud-init settings changed. */
+/** Keeps the instance ID of the last boot, unless the VM is a new clone or its settings changed. */
 export async function planSeed(
   vm: string,
   def: Vmdef,
@@ -51,11 +51,11 @@ export async function planSeed(
 
 /** Only the ID is recorded: the rest may be secret. */
 async function idIn(metaData: string): Promise<string | undefined> {
-  const { parseDocument } = await import("yaml");
+  const { parseCloudYaml } = await import("../../model/cloud_init_yaml.ts");
   // Parsing blocks the daemon, and real meta-data is short.
   if (metaData.length > 65_536) return undefined;
-  const document = parseDocument(metaData, { version: "1.1", uniqueKeys: false, logLevel: "silent" });
+  const { document, problem } = parseCloudYaml(metaData);
   const id = document.get("instance-id") ?? "nocloud"; // NoCloud's default
-  const isPlain = document.errors.length === 0 && (typeof id === "string" || Number.isSafeInteger(id));
+  const isPlain = problem === undefined && (typeof id === "string" || Number.isSafeInteger(id));
   return isPlain && /^[ -~]{1,255}$/.test(String(id)) ? String(id) : undefined;
 }
