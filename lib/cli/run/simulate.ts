@@ -17,8 +17,8 @@ export async function run({ printer }: Context, input: Input): Promise<ExitCode>
     throw new VirtxError("invalid", "Give either a file with a scenario, or --example to print one");
   }
   if (file === undefined) {
-    const { parse } = await import("yaml");
-    printer.raw().write(printer.format.kind === "json" ? `${jsonText(parse(EXAMPLE))}\n` : EXAMPLE);
+    const { parseYaml } = await import("../definition/syntax_yaml.ts");
+    printer.raw().write(printer.format.kind === "json" ? `${jsonText(parseYaml(EXAMPLE))}\n` : EXAMPLE);
     return ExitCode.ok;
   }
   const where = file === "-" ? "standard input" : JSON.stringify(file);
