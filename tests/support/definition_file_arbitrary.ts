@@ -81,6 +81,7 @@ const anySettings = withOneOf(
     cpu_features: [[], ["-hle", "+aes"]],
     video: ["virtio", "vga", "none"],
     serial_ports: [1, 3],
+    machine: ["", "q35", "pc-q35-7.2"],
     smbios: [{}, { manufacturer: "m", product: "p", version: "1", serial: "s", sku: "k", family: "f" }, {
       oem: ["b", "a"],
     }],
