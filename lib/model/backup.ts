@@ -132,6 +132,8 @@ export function expiredBackups<B extends Pick<Backup, "name" | "scheduled" | "di
     ...backups.filter(({ scheduled, flaw }) => scheduled && flaw === "").slice(-keep),
     ...backups.filter(({ scheduled }) => !scheduled),
   ]);
+  // Without a sound backup, the damaged ones are all there is.
+  if (backups.every(({ flaw }) => flaw !== "")) return [];
   for (const { disks } of kept) {
     for (const parent of backups) if (disks.some((disk) => disk.parent === parent.name)) kept.add(parent);
   }

@@ -69,6 +69,8 @@ export interface MountedFile extends FileIdentity {
   readonly mountId: bigint;
   /** Whether something is mounted at this path itself. */
   readonly isMountRoot: boolean;
+  /** Whether chattr(1) has made it immutable or append-only. */
+  readonly isImmutable?: boolean;
 }
 
 /**
@@ -257,7 +259,9 @@ export class Libc implements Disposable {
   /** The same, with the mount through which it is reached. */
   async mountedFile(path: string): Promise<MountedFile | undefined> {
     const found = await this.#statxOnPool(path, STATX_TOLD | STATX_MOUNT_ID);
-    return found && { ...identityOf(found), mountId: found.mountId, isMountRoot: found.isMountRoot };
+    if (found === undefined) return undefined;
+    const { mountId, isMountRoot, isImmutable } = found;
+    return { ...identityOf(found), mountId, isMountRoot, isImmutable };
   }
 
   /**

@@ -9,6 +9,8 @@ export const STATX_BTIME = 0x800;
 export const STATX_MOUNT_ID = 0x1000;
 /** STATX_ATTR_MOUNT_ROOT, since Linux 5.8: something is mounted here. */
 const ATTR_MOUNT_ROOT = 0x2000n;
+/** STATX_ATTR_IMMUTABLE and STATX_ATTR_APPEND. */
+const ATTR_IMMUTABLE = 0x30n;
 /** sizeof(struct statvfs) on 64-bit glibc is 112. */
 export const STATVFS_SIZE = 112;
 
@@ -29,6 +31,10 @@ export class Statx {
   /** Whether it is the root of a mount. Always false on older kernels. */
   get isMountRoot(): boolean {
     return (this.#view.getBigUint64(8, true) & ATTR_MOUNT_ROOT) !== 0n;
+  }
+
+  get isImmutable(): boolean {
+    return (this.#view.getBigUint64(8, true) & ATTR_IMMUTABLE) !== 0n;
   }
 
   /** stx_mnt_id, or 0 on older kernels. */

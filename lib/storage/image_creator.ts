@@ -80,7 +80,7 @@ export class ImageCreator implements DiskCreator {
       const isOffloaded = !image.thick && !content.part && pools.copiesItself(content.file, path);
       await qemuImg.fill(content, { ...image, path, maxMiB, isOffloaded }, signal);
     };
-    await room.making(image, () => this.#creation.create(created, fill));
+    await room.making(image, () => this.#creation.create(created, fill), signal);
   }
 
   async writtenMiB(created: CreatedDisk): Promise<number> {

@@ -84,15 +84,25 @@ export class ImageFiles {
   async poolOf(of: string): Promise<string> {
     const [missing] = await this.#tree.missing(of);
     const directory = missing === undefined ? of : splitName(missing).directory;
-    const deviceAt = async (path: string) => (await this.#files.identity(path))?.device;
-    const own = directory === "" ? undefined : await deviceAt(this.#tree.at(directory));
-    if (own === undefined || own === await deviceAt(this.#tree.root)) return "";
+    const own = directory === "" ? undefined : await this.mountAt(directory);
+    if (own === undefined || own === await this.mountAt("")) return "";
     let pool = directory;
     for (let at = splitName(directory).directory; at !== ""; at = splitName(at).directory) {
-      if (await deviceAt(this.#tree.at(at)) !== own) break;
+      if (await this.mountAt(at) !== own) break;
       pool = at;
     }
     return pool;
+  }
+
+  /**
+   * Identifies the mount of a directory, if that exists. rename(2) crosses neither mounts nor devices: bind
+   * mounts share a device, and btrfs subvolumes share a mount.
+   */
+  async mountAt(directory: string): Promise<string | undefined> {
+    const found = await this.#files.mountedFile(
+      directory === "" ? `${this.#tree.root}/.` : this.#tree.at(directory),
+    );
+    return found && `${found.mountId} ${found.device}`;
   }
 
   /** The free space of a pool in bytes, see {@link poolOf}, or undefined if it is unknown. */

@@ -2,6 +2,7 @@
 import { VirtxError } from "../model/error.ts";
 import { DISK_MAX_MIB } from "../model/limits.ts";
 import { onStorage } from "../posix/storage_error.ts";
+import { notify } from "../std/notices.ts";
 import { diskFull, isDiskFull } from "./disk_full.ts";
 import type { ImageFiles } from "./image_files.ts";
 import { nameBelowRoot, splitName } from "./location.ts";
@@ -56,16 +57,34 @@ export class PoolRoom {
     return Math.floor(inPool.reduce((sum, { bytes }) => sum + bytes, 0) / (1 << 20));
   }
 
-  /** Creates an image. If its pool is full, removes files from the trash of the pool, and tries again. */
-  async making({ path, sizeMiB, thick }: NewImage, create: () => Promise<void>): Promise<void> {
+  /**
+   * Creates an image. If its pool is full, purges entries from the pool's trash, and tries again. The
+   * operation's warning or its error names them.
+   */
+  async making(
+    { path, sizeMiB, thick }: NewImage,
+    create: () => Promise<void>,
+    signal?: AbortSignal,
+  ): Promise<void> {
+    const purged: string[] = [];
+    const loss = () =>
+      `the deleted disks of "${purged.join('", "')}" were purged from the trash to make room`;
     for (;;) {
       try {
-        return await create();
+        await create();
+        if (purged.length > 0) notify(signal, { warning: loss() });
+        return;
       } catch (error) {
-        if (!isDiskFull(error)) throw error;
+        const failure = purged.length > 0 && error instanceof VirtxError
+          ? VirtxError.wrap(error, `${loss()}, in vain`)
+          : error;
+        if (!isDiskFull(error)) throw failure;
         const pool = await this.poolOf(path);
-        const enough = async () => !thick || (await this.freeMiB(pool) ?? Infinity) >= sizeMiB;
-        if (!await this.#o.trash.makeRoom(pool, enough)) throw error;
+        const lacking = async () => thick ? sizeMiB - (await this.freeMiB(pool) ?? Infinity) : 0;
+        if (await lacking() > await this.reclaimableMiB(pool)) throw failure;
+        const names = await this.#o.trash.makeRoom(pool, async () => await lacking() <= 0);
+        if (names.length === 0) throw failure;
+        purged.push(...names);
       }
     }
   }

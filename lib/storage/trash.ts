@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { logFailure } from "../diagnostics/defect.ts";
+import type { Mode } from "../model/dry_run.ts";
 import { errorMessage, isInvalid, VirtxError } from "../model/error.ts";
 import type { Clock } from "../std/clock.ts";
 import type { FaultHook } from "../std/fault.ts";
@@ -8,7 +9,7 @@ import type { Logger } from "../diagnostics/log.ts";
 import { type Files, parentOf } from "../posix/files.ts";
 import { onStorage } from "../posix/storage_error.ts";
 import type { Tree } from "../posix/tree.ts";
-import type { FileMark } from "./file_mark.ts";
+import { type FileMark, isSameFile } from "./file_mark.ts";
 import { IMAGE_DIRECTORY_MODE, imageAt, ImageFiles } from "./image_files.ts";
 import { nameBelowRoot, splitName } from "./location.ts";
 import type { Pools } from "./pools.ts";
@@ -20,9 +21,6 @@ import { type Removal, type RemovalOutcome, TrashRemoval } from "./trash_removal
 
 /** The name of a file that is written to read the storage's clock. */
 const PROBE = /^\.now\.[0-9a-f-]{36}\.tmp$/;
-
-/** More than a new entry needs on any file system, beside the files that are moved into it. */
-const ENTRY_BYTES = 1 << 20;
 
 /** What the trash needs to know about VMs. */
 export interface KnownVms {
@@ -83,7 +81,6 @@ export class Trash {
       ...options,
       entries: this.#entries,
       empty: (id) => this.empty(id),
-      makeRoom: (pools) => this.#makeRoomForEntry(pools),
       reportForeign: (id, paths) => this.#reportForeign(id, paths),
     });
   }
@@ -99,6 +96,11 @@ export class Trash {
    */
   async mark(path: string): Promise<FileMark | undefined> {
     return await this.#images.mark(path);
+  }
+
+  /** See {@link TrashRemoval.requireTakes}. */
+  async requireTakes(paths: readonly string[], otherwise: string, mode: Mode = {}): Promise<void> {
+    await this.#removal.requireTakes(paths, otherwise, mode);
   }
 
   /**
@@ -165,7 +167,7 @@ export class Trash {
           await this.#files.syncDirectory(parentOf(file.original));
           await this.#o.fault("linked");
         }
-        await define(info, paths, linked.map(({ path }) => path));
+        await define(info, [...paths, ...await this.#stayed(info, paths)], linked.map(({ path }) => path));
       } catch (error) {
         await this.#takeBack(directory, linked);
         throw error;
@@ -175,6 +177,16 @@ export class Trash {
       await this.#forget(id, directory, info);
       return paths;
     });
+  }
+
+  /** The files of an entry that the trash could not take, and that are still in place. */
+  async #stayed({ files }: TrashInfo, taken: readonly string[]): Promise<readonly string[]> {
+    const stayed: string[] = [];
+    for (const { path, mark } of files.filter(({ path }) => !taken.includes(path))) {
+      const found = await this.#images.mark(path);
+      if (found !== undefined && isSameFile(found, mark)) stayed.push(path);
+    }
+    return stayed;
   }
 
   /**
@@ -259,27 +271,18 @@ export class Trash {
    * one.
    * @param pool the file system that lacks room, see {@link ImageFiles.poolOf}: entries without files on it
    * stay
-   * @returns whether there was any
+   * @returns the names of their VMs
    */
-  async makeRoom(pool: string, enough: () => Promise<boolean>): Promise<boolean> {
-    let removed = false;
+  async makeRoom(pool: string, enough: () => Promise<boolean>): Promise<readonly string[]> {
+    const removed: string[] = [];
     for (const { id, info, busy, bytes, files } of await this.list()) {
       const isTakeable = info !== undefined && !busy && bytes > 0;
       if (!isTakeable || files.some(({ state }) => state === "foreign")) continue;
       if (!info.files.some((file, at) => file.pool === pool && files[at]?.state === "kept")) continue;
-      if (removed && await enough()) break;
-      if (await this.#emptyExpired(id, info, "the trash frees space for a new disk")) removed = true;
+      if (removed.length > 0 && await enough()) break;
+      if (await this.#emptyExpired(id, info, "the trash frees space for a new disk")) removed.push(info.name);
     }
     return removed;
-  }
-
-  /** Makes room for a new entry on those of the pools that are full. */
-  async #makeRoomForEntry(pools: readonly string[]): Promise<boolean> {
-    for (const pool of new Set(pools)) {
-      const free = await this.#images.availableBytes(pool) ?? 0;
-      if (free < ENTRY_BYTES && await this.makeRoom(pool, () => Promise.resolve(true))) return true;
-    }
-    return false;
   }
 
   /**

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import type { Mode } from "../model/dry_run.ts";
 import { errorMessage, VirtxError } from "../model/error.ts";
 import { AtomicDirectory } from "../posix/atomic_directory.ts";
 import { errnoCode, systemReason } from "../posix/errno.ts";
@@ -138,11 +139,7 @@ export class TrashEntries {
   async requirePools(id: string, info: TrashInfo, there: readonly TrashedFile[]): Promise<void> {
     for (const { n, path, pool } of info.files) {
       if (pool === "" || there.some((file) => file.n === n)) continue;
-      const [own, root] = await Promise.all(
-        [this.#tree.at(pool), this.#tree.root].map(async (path) =>
-          (await this.#files.identity(path))?.device
-        ),
-      );
+      const [own, root] = await Promise.all([pool, ""].map((at) => this.#images.mountAt(at)));
       if (own === undefined || own === root) {
         throw new VirtxError("conflict", `no file system is mounted at "${pathOf(pool)}" on this host`);
       }
@@ -202,13 +199,26 @@ export class TrashEntries {
     return await this.#files.lstat(original) !== undefined && await this.#images.isOne(trashed, original);
   }
 
+  /** Checks that a pool's part of an entry can be created. A dry run only looks. */
+  async requireWritable(pool: string, { isDryRun }: Mode): Promise<void> {
+    const trash = pool === "" ? TRASH : `${pool}/${TRASH}`;
+    if (await this.#images.poolOf(trash) !== pool) {
+      throw new VirtxError("conflict", `"${pathOf(trash)}" is on another mount`);
+    }
+    if (isDryRun) return;
+    if (pool === "") return void await this.now();
+    const probe = `${pool}/${entryName(crypto.randomUUID())}`;
+    await this.#tree.make(probe, DIRECTORY_MODE);
+    await this.#files.rmdirIfEmpty(this.#tree.at(probe));
+  }
+
   /** Creates an entry durably, with directories for its files. */
   async begin(id: string, info: Omit<TrashInfo, "format">): Promise<TrashInfo> {
     const content = renderTrashInfo(info);
-    await this.#entryFiles(entryName(id)).write(INFO, () => content, INFO_MODE);
     for (const { pool } of info.files) {
       if (pool !== "") await this.#tree.make(`${pool}/${entryName(id)}`, DIRECTORY_MODE);
     }
+    await this.#entryFiles(entryName(id)).write(INFO, () => content, INFO_MODE); // last: it says that all is ready
     return parseTrashInfo(content);
   }
 

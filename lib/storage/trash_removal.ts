@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { logFailure } from "../diagnostics/defect.ts";
-import { errorMessage } from "../model/error.ts";
+import type { Mode } from "../model/dry_run.ts";
+import { errorMessage, isInvalid, VirtxError } from "../model/error.ts";
 import type { Clock } from "../std/clock.ts";
 import type { FaultHook } from "../std/fault.ts";
 import type { Logger } from "../diagnostics/log.ts";
@@ -56,8 +57,6 @@ export interface TrashRemovalOptions {
   readonly clock: Clock;
   /** Deletes an entry for good. */
   readonly empty: (id: string) => Promise<void>;
-  /** Deletes entries that could still be restored, in pools that are full; returns whether there was any. */
-  readonly makeRoom: (pools: readonly string[]) => Promise<boolean>;
   /** Reports an entry with files that virtxd did not mean to delete. */
   readonly reportForeign: (id: string, paths: readonly string[]) => void;
   readonly log: Logger;
@@ -71,6 +70,8 @@ export interface TrashRemovalOptions {
  * renamed into the trash, where no other tool changes it, and only there compared with what was decided. A
  * different file is put back by link(2), which replaces nothing. If its name is taken by then, it is kept,
  * and reported until an administrator restores or empties it.
+ *
+ * A file that the trash cannot take stays where it is, unless it was to be deleted permanently anyway.
  */
 export class TrashRemoval {
   readonly #o: TrashRemovalOptions;
@@ -82,23 +83,62 @@ export class TrashRemoval {
   }
 
   /**
+   * Checks that the trash can take these files. Call it before the request changes anything.
+   * @param otherwise what the user can ask for instead
+   * @throws VirtxError conflict, no_space
+   */
+  async requireTakes(paths: readonly string[], otherwise: string, mode: Mode): Promise<void> {
+    if (this.#o.graceMs === 0) return;
+    const checked = new Set<string>();
+    for (const path of paths) {
+      try {
+        const { name, directory } = imageAt(path);
+        const file = await this.#files.mountedFile(this.#tree.at(name));
+        if (file === undefined) continue;
+        if (file.isMountRoot) throw new VirtxError("conflict", "it is a mount point");
+        if (file.isImmutable || (await this.#files.mountedFile(parentOf(this.#tree.at(name))))?.isImmutable) {
+          throw new VirtxError("conflict", "it or its directory is immutable (chattr)");
+        }
+        for (const pool of ["", await this.#images.poolOf(directory)]) {
+          if (!checked.has(pool)) await this.#entries.requireWritable(pool, mode);
+          checked.add(pool);
+        }
+      } catch (error) {
+        if (isInvalid(error)) continue; // only image files go to the trash
+        const isRefusal = error instanceof VirtxError
+          ? ["conflict", "storage"].includes(error.kind)
+          : errnoCode(error);
+        if (!isRefusal) throw error;
+        const remedy = isDiskFull(error) ? "free some space (virtx trash empty)" : "fix that";
+        const why = `the trash cannot take "${path}": ${systemReason(error)}; ${remedy}, or ${otherwise}`;
+        throw new VirtxError(isDiskFull(error) ? "no_space" : "conflict", why, { cause: error });
+      }
+    }
+  }
+
+  /**
    * Moves the files of a change into the trash. May be repeated, also after a crash at any point, and then
    * does the rest.
    */
   async put(removal: Removal): Promise<RemovalOutcome> {
     const { id } = removal;
     const failures: string[] = [];
-    const known = await this.#entries.info(entryName(id));
-    const files = known?.files ?? await this.#decided(removal, failures);
-    if (files.length === 0) return { failures, until: undefined };
     const { graceMs, log } = this.#o;
     const isKept = graceMs > 0 && !removal.now;
-    const info = known ?? await this.#record(removal, files, isKept ? graceMs : MOVING_MS);
+    // A permanent deletion must work without the trash: it is how a full storage gets room.
+    const unlessPermanent = (error: unknown): undefined => {
+      if (isKept || errnoCode(error) === undefined) throw error;
+    };
+    const known = await this.#entries.info(entryName(id)).catch(unlessPermanent);
+    const files = known?.files ?? await this.#decided(removal, failures);
+    if (files.length === 0) return { failures, until: undefined };
+    const info = known ??
+      await this.#record(removal, files, isKept ? graceMs : MOVING_MS).catch(unlessPermanent);
     for (const file of files) {
       try {
         await onStorage(`Cannot delete disk "${file.path}"`, async () => {
           if (info === undefined) await this.#unlink(removal, file);
-          else await this.#move(removal, file);
+          else await this.#move(removal, file, isKept);
           await this.#images.prune(splitName(nameBelowRoot(file.path)).directory);
         });
       } catch (error) {
@@ -110,8 +150,14 @@ export class TrashRemoval {
       }
       await this.#o.fault("moved");
     }
-    if (info !== undefined && isKept) return { failures, until: info.until };
-    if (info !== undefined) await this.#o.empty(id).catch((error) => failures.push(errorMessage(error)));
+    if (info === undefined) return { failures, until: undefined };
+    const there = isKept ? await this.#entries.there(id, entryName(id), info) : [];
+    if (there.some(({ isForeign }) => !isForeign)) return { failures, until: info.until };
+    // Only forgotten, not emptied: a file that merely seems to be missing must survive.
+    if (isKept && there.length === 0 && failures.length > 0) {
+      await this.#entries.forget(id, entryName(id), info);
+    }
+    if (!isKept) await this.#o.empty(id).catch((error) => failures.push(errorMessage(error)));
     return { failures, until: undefined };
   }
 
@@ -133,31 +179,22 @@ export class TrashRemoval {
     return files;
   }
 
-  /** Creates the entry, or returns undefined if there is no room for it and none can be made. */
+  /** Creates the entry. */
   async #record(
     { id, vm, name, host, xml }: Removal,
     files: readonly TrashedFile[],
     graceMs: number,
-  ): Promise<TrashInfo | undefined> {
-    try {
-      const deletedAt = Math.max(await this.#entries.now(), this.#o.clock());
-      const until = deletedAt + graceMs;
-      const definition = xml !== undefined && { xml };
-      const info = await this.#entries.begin(id, { vm, name, host, deletedAt, until, ...definition, files });
-      await this.#o.fault("recorded");
-      return info;
-    } catch (error) {
-      if (!isDiskFull(error)) throw error;
-      if (await this.#o.makeRoom(["", ...files.map(({ pool }) => pool)])) {
-        return await this.#record({ id, vm, name, host, xml, files, now: false }, files, graceMs);
-      }
-      this.#o.log.warn("the storage is so full that nothing can be kept in its trash", { vm });
-      return undefined;
-    }
+  ): Promise<TrashInfo> {
+    const deletedAt = Math.max(await this.#entries.now(), this.#o.clock());
+    const until = deletedAt + graceMs;
+    const definition = xml !== undefined && { xml };
+    const info = await this.#entries.begin(id, { vm, name, host, deletedAt, until, ...definition, files });
+    await this.#o.fault("recorded");
+    return info;
   }
 
   /** Moves one file into the trash, and puts it back if it turns out to be a different one. */
-  async #move(removal: Removal, file: TrashedFile): Promise<void> {
+  async #move(removal: Removal, file: TrashedFile, isKept: boolean): Promise<void> {
     const path = this.#tree.at(nameBelowRoot(file.path));
     const trashed = this.#tree.at(trashedName(removal.id, entryName(removal.id), file));
     if (await this.#files.lstat(trashed) === undefined) {
@@ -165,9 +202,7 @@ export class TrashRemoval {
       try {
         await this.#files.rename(path, trashed);
       } catch (error) {
-        // A bind-mounted directory reports the device of its file system, so the trash for it cannot be
-        // found.
-        if (errnoCode(error) !== "EXDEV") throw error;
+        if (isKept || (errnoCode(error) !== "EXDEV" && !isDiskFull(error))) throw error;
         return await this.#unlink(removal, file);
       }
       await this.#o.fault("renamed");
@@ -180,7 +215,7 @@ export class TrashRemoval {
   }
 
   /**
-   * Deletes a file that cannot be moved into the trash. It is compared right before. A different file that
+   * Carries out a permanent deletion without the trash. It is compared right before. A different file that
    * gets the path in between would be lost.
    */
   async #unlink(removal: Removal, file: TrashedFile): Promise<void> {

@@ -25,6 +25,7 @@ Deno.test("deleted disks are kept for a while, for their VM alone, and then gone
     "any host lists a deleted VM, and another one restores it with its data",
     () => isRestored(cluster),
   );
+  await step("a bind-mounted pool has its own trash", () => isKeptInBindMount(cluster));
   await step(
     "without a grace disks are gone at once; any host empties what has expired",
     () => isEmptied(cluster),
@@ -82,6 +83,35 @@ async function isRestored(cluster: LabCluster): Promise<void> {
   assert.match(await desk.must("virtx vm delete data --storage --now --yes"), /^data: deleted$/m);
   assert.equal((await desk.must("virtx trash list -o json")).trim(), "[]");
   assert.equal((await find(one, "/vms/ds", "-type", "f")).trim(), "");
+}
+
+async function isKeptInBindMount(cluster: LabCluster): Promise<void> {
+  const [one, desk] = [cluster.host(1), await CliHost.set(cluster)];
+  const [pool, hosts] = ["/vms/ds/data", [one, cluster.host(2)]];
+  await one.exec(["mkdir", "-p", "/vms/p", pool]);
+  for (const host of hosts) await host.exec(["mount", "--bind", "/vms/p", pool]);
+  await desk.must(`virtx storage add ${pool}`);
+  await cluster.daemon(1).json("POST", "/vms", { vmdef: vmdef("data"), host: cluster.uuid(1) });
+  await fill(one, "0x6b");
+
+  await one.exec(["mount", "-o", "remount,bind,ro", pool]);
+  const refused = await desk.sh("virtx vm delete data --storage --yes");
+  assert.match(refused.stderr, /the trash cannot take .*Read-only file system/);
+  await one.exec(["mount", "-o", "remount,bind,rw", pool]);
+
+  assert.match(await desk.must("virtx vm delete data --storage --yes"), /can be restored until/);
+  assert.doesNotMatch(await desk.must("virtx trash list"), /gone/);
+  await desk.must("virtx trash restore data");
+  assert.ok(await has(one, "0x6b"));
+  assert.match(
+    await desk.must(`virtx vm move-disk data ${PATH} ${pool}/moved.raw`),
+    /old file is in the trash/,
+  );
+
+  await desk.must("virtx vm delete data --storage --now --yes");
+  await desk.must("virtx trash empty --all --yes");
+  for (const host of hosts) await host.exec(["umount", pool]);
+  await desk.must(`virtx storage forget ${pool}`);
 }
 
 /** Without a grace disks are gone at once, and what has expired is emptied by whatever host is there. */

@@ -3,6 +3,7 @@ import { basename } from "node:path/posix";
 import { findVm } from "../../client/directory.ts";
 import { VirtxError } from "../../model/error.ts";
 import { allDisks, ownsStorage } from "../../model/vm.ts";
+import { looseFields } from "../../std/fields.ts";
 import { changeEach } from "../changes/bulk.ts";
 import { warningOf } from "../changes/change.ts";
 import { namedDisk } from "../changes/disk_names.ts";
@@ -34,9 +35,15 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
     ...updating(vm, read, { ...read.def, osdisk, disks }, input, isDeleted),
     title: `Moving ${basename(disk.path)} of ${vm.name}`,
     done: (result: unknown) =>
-      `the disk is at ${path}; the old file is ${isDeleted ? "in the trash" : "kept"}${warningOf(result)}`,
+      `the disk is at ${path}; the old file is ${isDeleted ? fateOf(result) : "kept"}${warningOf(result)}`,
     begun: "moving the disk",
   };
   if (input.flag("dry-run")) return await dryRun(context, cluster, change);
   return await changeEach({ context, input, cluster, vms: [vm] }, () => change);
+}
+
+/** What became of a file that was to be deleted. A host may have no trash; a failure is a warning. */
+function fateOf(result: unknown): string {
+  if (looseFields(result).object("trash").number("until") !== undefined) return "in the trash";
+  return warningOf(result) === "" ? "deleted" : "not in the trash";
 }

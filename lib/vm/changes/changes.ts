@@ -307,7 +307,9 @@ export class Changes {
     const removed = this.#unlessTaken(change, change.removed, users);
     await this.#recordOwner(change, users, others !== NOBODY);
     const discarded = await this.#removal.discard({ ...change, removed });
-    const outcome = [await this.#removal.endLeases(change, running), unresumed].reduce(
+    const spared = change.removed.filter((path) => users.has(path) && !running.includes(path))
+      .map((path) => `disk "${path}" is kept: it belongs to ${users.get(path)}`);
+    const outcome = [...spared, await this.#removal.endLeases(change, running), unresumed].reduce(
       withWarning,
       discarded,
     );

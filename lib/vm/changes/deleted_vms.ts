@@ -18,6 +18,7 @@ import type { EmptiedTrash, RestoredVm, TrashedVm, TrashUseCases } from "../inte
 import type { DiskOwners } from "../ownership/disk_owners.ts";
 import type { LinkedClones } from "../ownership/linked_clones.ts";
 import type { Creations } from "./creations.ts";
+import { hasLocalVariables } from "./variables.ts";
 
 const HOUR_MS = 3_600_000;
 
@@ -125,8 +126,10 @@ export class DeletedVms implements TrashUseCases {
       const locked = lockedScreensWarning(info.vm, restored);
       if (locked !== undefined) warnings.push(locked);
       const isUefi = parseDomainXml(info.xml).def.firmware === Firmware.uefi;
+      const areHere = info.host === this.#o.hostUuid && hasLocalVariables(info.xml);
       if (isUefi && !back.includes(variablesPath(info.vm))) {
-        warnings.push("the trash does not have its UEFI variables: the firmware starts with new ones");
+        const instead = areHere ? "those that this host has kept, if any" : "new ones";
+        warnings.push(`the trash does not have its UEFI variables: the firmware starts with ${instead}`);
       }
       if (info.host !== this.#o.hostUuid && hasLocalTpm(info.xml)) warnings.push(TPM_LEFT_BEHIND);
     }, prepare);

@@ -164,12 +164,12 @@ export class LibvirtStep {
       new VirtxError("conflict", `Cannot delete ${named(change)}: it was started meanwhile; stop it first`);
     if (!await this.#defined(vm)) return;
     if (await hypervisor.isActive(vm)) throw refusal();
-    // UEFI variables on shared storage are moved to the trash with the disks.
-    const keepVariables = keepsFirmware || !hasLocalVariables(oldXml);
     const withSecrets = await hypervisor.definitionWithSecrets(vm);
     if (change.removed.length > 0) await this.#keepSecrets(change, withSecrets);
     // Disks that come back from the trash may be encrypted with keys that only the TPM has.
     const keepTpm = keepsFirmware || (change.removed.length > 0 && !change.now);
+    // They may need the boot entries, too. UEFI variables on shared storage go to the trash with them.
+    const keepVariables = keepTpm || !hasLocalVariables(oldXml);
     await this.#undefine(vm, { keepVariables, keepTpm, keepMemory: keepsFirmware });
     if (!await this.#defined(vm)) return;
     await hypervisor.define(withSecrets, withSecrets);

@@ -27,6 +27,7 @@ import {
   type VmUpdateOptions,
 } from "../../model/vm.ts";
 import { isWipedWithVm } from "../../model/wipe.ts";
+import { onStorage } from "../../posix/storage_error.ts";
 import type { Clock } from "../../std/clock.ts";
 import type { FileMark } from "../../storage/file_mark.ts";
 import type { PendingChanges } from "../local/pending_changes.ts";
@@ -99,7 +100,7 @@ export class Updates {
 
   async checkUpdate(
     uuid: string,
-    { vmdef, apply, duplicateName }: VmUpdateOptions & DefinitionPermissions,
+    { vmdef, deletestorage, apply, duplicateName }: VmUpdateOptions & DefinitionPermissions,
     precondition?: Precondition,
   ): Promise<DefinitionVerdict> {
     const { platform, vms, work, claims, checker } = this.#o;
@@ -122,6 +123,7 @@ export class Updates {
         duplicateName,
         guestMiB: guestMiB(domain),
       });
+      if (deletestorage) await this.#requireTrash(uuid, "update", removable(checked.plan.dropped), DRY_RUN);
       if (guest instanceof OfflineEdit && checked.obstacles.length > 0) return checker.verdict(checked);
       const newXml = editDomainXml(domain.xml, checked.plan.def, await platform.context(def.firmware));
       if (guest instanceof OfflineEdit) return checker.verdict(checked);
@@ -164,6 +166,7 @@ export class Updates {
       const { plan } = checked;
       if (deletestorage && plan.dropped.length > 0) await holders.requireSole(uuid);
       const { remove, kept: keptDisks } = await this.#deletable(uuid, deletestorage ? plan.dropped : []);
+      await this.#requireTrash(uuid, "update", [...remove.keys()]);
       if (this.#o.wipesLuns) {
         await this.#o.wipes.wipe(updateWipes(uuid, vmdef, { def: old, xml }, this.#o.storage), control);
       }
@@ -334,8 +337,11 @@ export class Updates {
           ? new Map([...remove, ...layers, ...await this.#ownVariables(domain)])
           : new Map(),
         removeNow: now === true,
-        keepsFirmware: !deletestorage,
+        // A disk that stays may be encrypted with keys that only the TPM has.
+        keepsFirmware: !deletestorage ||
+          allDisks(def).some((disk) => staysWritten(disk) && !(wipe && isWipedWithVm(disk))),
       };
+      if (!now) await this.#requireTrash(uuid, "delete", [...plan.remove.keys()]);
       let outcome: ChangeOutcome | undefined;
       const deleteIt = async () => {
         await using _leases = await holdEndingLeases(this.#o.storage, loss);
@@ -363,7 +369,7 @@ export class Updates {
   /** The dry run of {@link delete}. Returns a warning of disks that would be kept for another VM. */
   async checkDelete(
     uuid: string,
-    { deletestorage, wipe, wiperate }: VmDeleteOptions,
+    { deletestorage, now, wipe, wiperate }: VmDeleteOptions,
     precondition?: Precondition,
   ): Promise<string | undefined> {
     const { work, owners, wipes } = this.#o;
@@ -374,12 +380,28 @@ export class Updates {
         precondition,
         DRY_RUN,
       );
+      if (deletestorage && !now) await this.#requireTrash(uuid, "delete", removable(allDisks(def)), DRY_RUN);
       if (wipe) await wipes.check(deletionWipes(uuid, { def, xml }, wipe, wiperate));
       const own = deletestorage ? allDisks(def).filter(ownsStorage).map(({ path }) => path) : [];
       const kept = [...await owners.users(own, uuid, "any")];
       return kept.map(([path, user]) => `disk "${path}" is kept: it belongs to ${user}`).join("; ") ||
         undefined;
     }, DRY_RUN);
+  }
+
+  /** Refuses a change whose deleted files could not be restored. */
+  async #requireTrash(
+    uuid: string,
+    verb: "update" | "delete",
+    paths: readonly string[],
+    mode: Mode = {},
+  ): Promise<void> {
+    const { storage, vms } = this.#o;
+    const otherwise = verb === "delete" ? "delete the disks permanently (--now)" : "keep the old disk";
+    await onStorage(
+      `Cannot ${vms.what(uuid, verb)}`,
+      () => storage.trash.requireTakes(paths, otherwise, mode),
+    );
   }
 
   async #requireDeletable(uuid: string, withStorage: boolean, precondition: Precondition, mode: Mode = {}) {
@@ -485,6 +507,11 @@ export class Updates {
 /** The memory that the VM has on this host already. */
 function guestMiB({ runstate, stats }: DefinedDomain): number {
   return OFF.includes(runstate) ? 0 : stats.memory_capacity;
+}
+
+/** The paths of those disks that virtxd would delete. */
+function removable(disks: readonly Disk[]): readonly string[] {
+  return disks.filter((disk) => ownsStorage(disk) && !disk.readonly).map(({ path }) => path);
 }
 
 /** Whether a deletion with storage keeps this disk, although the guest can write to it. */

@@ -47,11 +47,16 @@ export async function measureLocalDisks(
 
 /** What the record of a migration says about these disks. Undefined if there are none. */
 export async function beginCopies(
-  storage: Pick<Storage, "arriving" | "mark">,
+  storage: Pick<Storage, "arriving" | "mark" | "trash">,
   vm: string,
   disks: readonly LocalDisk[],
 ): Promise<DiskCopies | undefined> {
   if (disks.length === 0) return undefined;
+  const paths = disks.map(({ path }) => path);
+  await onStorage(
+    "Cannot migrate local disks",
+    () => storage.trash.requireTakes(paths, "move the disk first (virtx vm move-disk --keep)"),
+  );
   const marked = disks.map(async (disk) => {
     await storage.arriving.keep(vm, disk.path); // the host that it came from may never have said so
     const { inode = "", born } = await storage.mark(disk.path) ?? {};

@@ -6,10 +6,12 @@ import type { Hypervisor } from "../../libvirt/hypervisor.ts";
 import { ignoreNotFound } from "../../libvirt/ignore_not_found.ts";
 import { MigrationState } from "../../model/enums.ts";
 import { VirtxError } from "../../model/error.ts";
+import { errnoCode } from "../../posix/errno.ts";
 import type { MigrationRecords } from "../../registry/migration_record.ts";
 import type { Registry } from "../../registry/registry.ts";
 import type { Clock } from "../../std/clock.ts";
 import type { FaultHook } from "../../std/fault.ts";
+import { isDiskFull } from "../../storage/disk_full.ts";
 import type { Storage } from "../../storage/storage.ts";
 import type { DomainStatus } from "../../wire/migrations.ts";
 import type { Variables } from "../changes/variables.ts";
@@ -106,7 +108,11 @@ export class MigrationSettler {
         await this.#faultPoint("released");
         return true;
       case "start":
-        await this.#leaveDisks(run); // first: from the guest's next write on, the files here are outdated
+        // First: from the guest's next write on, the files here are outdated. But a trash that has run full
+        // must not keep the guest paused: "moved" tries again.
+        await this.#leaveDisks(run).catch((error) => {
+          if (errnoCode(error) === undefined || !isDiskFull(error)) throw error;
+        });
         await peers.resume(target, vm, AbortSignal.timeout(PEER_TIMEOUT_MS));
         await this.#faultPoint("resumed");
         return true;

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { VirtxError } from "../../model/error.ts";
+import { onNotice } from "../../std/notices.ts";
 
 /** The progress of an operation. */
 export interface OperationProgress {
@@ -48,6 +49,14 @@ export class OperationHandle implements OperationControl {
   readonly #begun = Promise.withResolvers<void>();
   #source: ProgressSource = () => undefined;
   readonly #warnings: string[] = [];
+  #waitsFor: string | undefined;
+
+  constructor() {
+    onNotice(this.signal, (notice) => {
+      if ("warning" in notice) this.warn(notice.warning);
+      else this.#waitsFor = notice.waitsFor;
+    });
+  }
 
   get signal(): AbortSignal {
     return this.#cancelled.signal;
@@ -82,6 +91,7 @@ export class OperationHandle implements OperationControl {
 
   /** Its progress, or undefined if that is unknown. */
   async progress(): Promise<OperationProgress | undefined> {
+    if (this.#waitsFor) return { total: 0, done: 0, rate: 0, timeleft: 0, waitsfor: this.#waitsFor };
     try {
       return await this.#source();
     } catch {

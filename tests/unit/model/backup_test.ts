@@ -18,6 +18,7 @@ Deno.test("a schedule deletes no backup that is needed, or that somebody has ask
   assert.equal(expired("a b<a c<b d", 2), "");
   assert.equal(expired("a b<a* c d", 1), "c");
   assert.equal(expired("a b! c!", 1), "cb");
+  assert.equal(expired("a! b!", 1), "");
 });
 
 Deno.test("a rule with values that are not valid has the defaults", () => {

@@ -11,6 +11,7 @@ import { Tree } from "../../../lib/posix/tree.ts";
 import type { Storage } from "../../../lib/storage/storage.ts";
 import type { KnownVms } from "../../../lib/storage/trash.ts";
 import type { Removal } from "../../../lib/storage/trash_removal.ts";
+import { OperationHandle } from "../../../lib/vm/operations/operation_handle.ts";
 import { runKilledAt } from "../../support/killed.ts";
 import { numberedUuid } from "../../support/vm_info.ts";
 import { Mounted } from "../../support/mounted.ts";
@@ -521,17 +522,20 @@ Deno.test("where a new disk would not fit, the oldest of what was deleted goes f
   await using _mount = await Mounted.tmpfs(shared.at("/vms/ds"), "40m");
   const storage = shared.storage();
   const thick = (name: string) => diskAt(`/vms/ds/${name}.raw`, { size: 12, prov: DiskProvisioning.thick });
-  const provision = async (name: string) => {
+  const operation = new OperationHandle();
+  const provision = async (name: string, size = 12) => {
     const created = await storage.plan(thick(name), name);
-    await storage.provision(created, thick(name));
+    await storage.provision(created, { ...thick(name), size }, operation.signal);
     await storage.commit(created);
   };
   for (const [n, name] of ["first", "second", "third"].entries()) {
     await provision(name);
     await storage.discard(await decide(storage, [thick(name).path], numberedUuid(20 + n)));
   }
+  await assert.rejects(provision("hopeless", 50), { code: "no_space" });
   assert.equal(await storage.room.reclaimableMiB(), 36);
   await provision("fourth");
+  assert.match(operation.warning ?? "", /disks of "web" were purged from the trash/);
   assert.deepEqual((await storage.trash.list()).map(({ id }) => id), [21, 22].map(numberedUuid));
   await provision("fifth");
   await provision("sixth");
@@ -539,9 +543,13 @@ Deno.test("where a new disk would not fit, the oldest of what was deleted goes f
   await assert.rejects(provision("seventh"), { kind: "storage", message: /No space left.*MiB are free/ });
   assert.deepEqual(await shared.names(), ["fifth.raw", "fourth.raw", "sixth.raw"]);
 
-  // Not even an entry can be begun, and it must be possible to delete all the same.
+  // Not even an entry can be begun, so only a permanent deletion works.
   await run("sh", "-c", `head -c 40M /dev/zero > ${shared.at("/vms/ds/filler")} 2>/dev/null || true`);
-  await storage.discard(await decide(storage, [thick("fifth").path]));
+  const removal = await decide(storage, [thick("fifth").path]);
+  await assert.rejects(storage.trash.requireTakes([thick("fifth").path], ""), { code: "no_space" });
+  await assert.rejects(storage.discard(removal), /No space left/);
+  assert.ok(await storage.exists(thick("fifth").path));
+  await storage.discard({ ...removal, now: true });
   assert.deepEqual(await shared.names(), ["filler", "fourth.raw", "sixth.raw"]);
 });
 
@@ -703,4 +711,25 @@ Deno.test("UEFI variables go with the disks, and come back with them; the place 
   assert.deepEqual(await shared.names(), ["nvram/"]);
   assert.deepEqual(await storage.trash.restore(ID), [OS, variables]);
   assert.equal(await content(shared, variables), `${variables} old`);
+});
+
+Deno.test("whatever error a move meets, the file stays, and the outcome promises only what is in the trash", async () => {
+  for (const code of ["EXDEV", "ENOSPC", "EDQUOT", "EACCES", "EROFS", "EIO", "EBUSY"]) {
+    await using shared = await SharedStorage.create();
+    const files = new class extends LocalFiles {
+      override async rename(path: string, to: string): Promise<void> {
+        if (path.endsWith("/os.raw")) throw Object.assign(new Error(code), { code });
+        await super.rename(path, to);
+      }
+    }(shared.libc);
+    const storage = shared.storage({ tree: new Tree(shared.root, files) });
+    await make(shared, "old", OS, DATA);
+    const failures = [`Cannot delete disk "${OS}": ${code}`];
+    assert.deepEqual(await storage.discard(await decide(storage, [OS])), { failures, until: undefined });
+    assert.deepEqual(await storage.trash.list(), []);
+
+    assert.deepEqual((await storage.discard(await decide(storage, [OS, DATA]))).failures, failures);
+    await storage.trash.restore(ID, (_, paths) => Promise.resolve(assert.deepEqual(paths, [DATA, OS])));
+    for (const path of [OS, DATA]) assert.equal(await content(shared, path), `${path} old`);
+  }
 });

@@ -4,7 +4,7 @@ import { buildDomainXml } from "../../../../lib/domain_xml/build.ts";
 import { UndefineFlag } from "../../../../lib/libvirt/constants.ts";
 import { undefineFlags } from "../../../../lib/libvirt/domain.ts";
 import { Hypervisor } from "../../../../lib/libvirt/hypervisor.ts";
-import { Firmware, NetType } from "../../../../lib/model/enums.ts";
+import { DiskManagement, DiskProvisioning, Firmware, NetType } from "../../../../lib/model/enums.ts";
 import { imageKey, leaseKey } from "../../../../lib/model/lease_key.ts";
 import { VirtxError } from "../../../../lib/model/error.ts";
 import { silentLogger } from "../../../../lib/diagnostics/log.ts";
@@ -21,6 +21,7 @@ import { VmHost } from "../../../support/vm_host.ts";
 import { SMALL_VMDEF } from "../../../support/vmdef_examples.ts";
 import { hostEntry, numberedUuid, vmInfo } from "../../../support/vm_info.ts";
 import { SealedHosts } from "../../registry/support/sealed_hosts.ts";
+import { Mounted } from "../../../support/mounted.ts";
 
 const PATH = "/vms/ds/web/os.qcow2";
 const WEB = { ...SMALL_VMDEF, name: "web", osdisk: diskAt(PATH) };
@@ -476,4 +477,61 @@ Deno.test("a TPM's state stays on the host while the deletion can be undone, and
   );
   await vms.delete(uuid, { deletestorage: true, now: true });
   assert.equal(flags, tpm | managedSave);
+});
+
+Deno.test("if the trash cannot take a disk, a deletion or an update is refused before anything changes", async (t) => {
+  await using host = await VmHost.start();
+  const { vms, shared } = host;
+  const [pool, disk] = [shared.at("/vms/ds/web"), shared.at(PATH)], trash = `${pool}/.virtxd/trash`;
+  await Deno.mkdir(pool);
+  await using _pool = await Mounted.bind(pool, pool);
+  const uuid = await vms.create({ vmdef: WEB, host: "" });
+  const vmdef = { ...(await vms.get(uuid)).def, osdisk: diskAt("/vms/ds/other.qcow2") };
+  const before = await host.state();
+  const isRefused = async (message: RegExp) => {
+    await assert.rejects(vms.delete(uuid, { deletestorage: true }), { kind: "conflict", message });
+    await assert.rejects(vms.update(uuid, { vmdef, deletestorage: true }), { kind: "conflict", message });
+    assert.deepEqual(await host.state(), before);
+  };
+  await Deno.mkdir(trash, { recursive: true });
+  await t.step("the disk is a mount point", async () => {
+    await using _mount = await Mounted.bind(disk, disk);
+    await isRefused(/the trash cannot take .* it is a mount point/);
+    await assert.rejects(vms.check.delete(uuid, { deletestorage: true }), /it is a mount point/);
+  });
+  await t.step("the trash is another mount", async () => {
+    await using _mount = await Mounted.bind(trash, trash);
+    await isRefused(/is on another mount/);
+  });
+  await t.step("the pool is read-only", async () => {
+    await using _mount = await Mounted.bind(pool, pool);
+    await run("mount", "-o", "remount,bind,ro", pool);
+    await isRefused(/Read-only file system/);
+  });
+  await t.step("the trash is a file, and a permanent deletion still works", async () => {
+    await Deno.remove(trash);
+    await Deno.writeTextFile(trash, "");
+    await isRefused(/is not a directory/);
+    assert.deepEqual(await vms.delete(uuid, { deletestorage: true, now: true }), {});
+    assert.deepEqual(await shared.names(), ["web/"]);
+  });
+});
+
+Deno.test("a disk that outlives its VM keeps the TPM state that may unlock it", async () => {
+  await using host = await VmHost.start();
+  const { vms, shared, host: { hypervisor } } = host;
+  await Deno.writeFile(shared.at("/vms/ds/own.raw"), new Uint8Array(1 << 20));
+  const osdisk = diskAt("/vms/ds/own.raw", {
+    man: DiskManagement.unmanaged,
+    prov: DiskProvisioning.none,
+    size: 0,
+  });
+  const uuid = await vms.create({ vmdef: { ...WEB, osdisk }, host: "" });
+  const kept: unknown[] = [];
+  hypervisor.undefine = (vm, options) => {
+    kept.push(options?.keepTpm, options?.keepVariables);
+    return Hypervisor.prototype.undefine.call(hypervisor, vm, options);
+  };
+  await vms.delete(uuid, { deletestorage: true });
+  assert.deepEqual(kept, [true, true]);
 });

@@ -1,0 +1,74 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import assert from "node:assert/strict";
+import { readdirSync } from "node:fs";
+
+const LIB = new URL("../../lib/", import.meta.url);
+
+/** Calls that remove, replace or overwrite a file, a volume, or what libvirt stores for a VM. */
+const DESTRUCTIVE = new RegExp(
+  [
+    /\.(unlink|rename|writeAt|punchZeros|undefine|truncate|removeAll)\(/,
+    /Deno\.(remove|rename|truncate|write(Text)?File|copyFile|create)(Sync)?\(|truncate: true/,
+    /\b(lvm|layers)\.remove\(|[fF]iles\.(write|remove|replace)\(|\b(rm|unlink|rename|writeFile)Sync\(/,
+    /\b(storage|store)\.discard\(|[tT]rash\.(put|makeRoom)\(/,
+  ].map(({ source }) => source).join("|"),
+  "g",
+);
+
+/** Code that only handles virtxd's own records and configuration, or implements the calls. */
+const OWN_FILES =
+  /^(access|api\/listeners|cli\/(completion|config)|cluster|daemon|lease|pki|posix|registry|setup|vm\/operations)\//;
+
+/** All other such calls: how many a file has, and why they lose nothing that a user wants. */
+const REVIEWED: Readonly<Record<string, readonly [calls: number, why: string]>> = {
+  "cli/run/vm_edit.ts": [1, "its own temporary file"],
+  "host/pause_times.ts": [2, "its own record"],
+  "host/serial_logs.ts": [3, "log rotation"],
+  "libvirt/hypervisor.ts": [1, "the binding"],
+  "libvirt/remote.ts": [1, "the binding"],
+  "recovery/foreign_definitions.ts": [1, "its own record"],
+  "recovery/preparation.ts": [3, "leases and HA records of a lost cluster"],
+  "scheduler/drain/machine.ts": [1, "its own marker"],
+  "storage/appliances.ts": [2, "files in its work directory"],
+  "storage/backup_store.ts": [1, "a backup without a manifest: unfinished or deleted"],
+  "storage/creation.ts": [3, "the file that it has just created, proven by its inode"],
+  "storage/firmware_variables.ts": [2, "both write to new names"],
+  "storage/image_catalogue.ts": [7, "new files, and an unused image on request"],
+  "storage/layers.ts": [2, "holes for zeros, and files of snapshots"],
+  "storage/open_iscsi.ts": [1, "its own node record"],
+  "storage/pool_probe.ts": [3, "its own probes"],
+  "storage/pool_room.ts": [1, "purges the trash for a new disk, and says so"],
+  "storage/pools.ts": [2, "its own records"],
+  "storage/storage.ts": [1, "passes a removal to the trash"],
+  "storage/trash.ts": [5, "second names, and entries that are expired or emptied"],
+  "storage/trash_claims.ts": [2, "renames an entry to claim it"],
+  "storage/trash_entries.ts": [2, "its own probe"],
+  "storage/trash_removal.ts": [3, "moves to the trash; unlinks only for a permanent deletion"],
+  "storage/volumes.ts": [2, "an unfinished volume, or one that is deleted on request"],
+  "storage/workshop.ts": [1, "its work directories"],
+  "vm/backups/backups.ts": [1, "an unfinished backup"],
+  "vm/changes/disk_removal.ts": [1, "to the trash, after requireTakes"],
+  "vm/changes/libvirt_step.ts": [1, "keeps TPM state and UEFI variables while disks may need them"],
+  "vm/guest/autostart.ts": [1, "its own marker"],
+  "vm/migration/disk_copies.ts": [1, "to the trash, after requireTakes"],
+  "vm/migration/migration_settler.ts": [1, "the target has the VM"],
+  "vm/migration/migration_target.ts": [1, "the source has the VM"],
+  "vm/migration/mixed_peers.ts": [1, "the source has the VM"],
+  "vm/registration.ts": [1, "keeps TPM state and UEFI variables"],
+  "vm/restarts.ts": [1, "keeps TPM state and UEFI variables"],
+  "vm/snapshots/tidying.ts": [2, "files that no snapshot needs any more"],
+};
+
+Deno.test("no code destroys data behind the trash's back", () => {
+  const unreviewed = readdirSync(LIB, { recursive: true, encoding: "utf8" })
+    .filter((name) => /\.tsx?$/.test(name) && !OWN_FILES.test(name))
+    .flatMap((name) => {
+      const calls = Deno.readTextFileSync(new URL(name, LIB)).match(DESTRUCTIVE) ?? [];
+      return calls.length === (REVIEWED[name]?.[0] ?? 0) ? [] : [`${name}: ${calls.join(" ")}`];
+    });
+  assert.ok(
+    unreviewed.length === 0,
+    "Users' files are deleted by Trash.requireTakes and Storage.discard. If these calls are safe, update " +
+      `REVIEWED:\n${unreviewed.join("\n")}`,
+  );
+});
