@@ -26,7 +26,7 @@ import { UnsettledChange } from "./unsettled_change.ts";
 
 /** How long an operation is kept after its end. */
 const KEPT_MS = 24 * 60 * 60 * 1000;
-/** How many operations are kept. Running ones are always kept. */
+/** How many operations are kept with a key that prevents a repetition, and how many others. */
 const KEPT_MAX = 10_000;
 /** How long a cancellation waits for the operation to end. */
 const CANCEL_TIMEOUT_MS = 30_000;
@@ -104,6 +104,11 @@ export class Operations implements Disposable {
   /** By id, in the order of their start. */
   readonly #entries = new Map<string, Entry>();
   readonly #ids = new Map<string, string>();
+  /**
+   * The ids of the ended operations, the oldest first. Those whose key prevents a repetition have their own
+   * limit, so that no flood of failed or keyless requests evicts them.
+   */
+  readonly #ended = { keyed: new Set<string>(), other: new Set<string>() };
   readonly #interrupted = new Set<string>();
   readonly #watchers = new Set<(operation: TrackedOperation) => void>();
 
@@ -303,19 +308,27 @@ export class Operations implements Disposable {
     const { operation, key } = entry;
     this.#entries.set(operation.id, entry);
     if (key !== undefined) this.#ids.set(key, operation.id);
+    if (operation.state !== "running") {
+      this.#ended[key === undefined || operation.state === "failed" ? "other" : "keyed"].add(operation.id);
+    }
     for (const watcher of this.#watchers) watcher(operation);
   }
 
   /** Forgets operations that are too old or too many. */
   #evict(): void {
     const oldest = this.#o.clock() - KEPT_MS;
-    let surplus = this.#entries.size - KEPT_MAX;
-    for (const [id, { operation: { state, ended }, key }] of this.#entries) {
-      if (surplus <= 0 && (state === "running" || ended > oldest)) return;
-      if (state === "running") continue;
-      this.#entries.delete(id);
-      if (key !== undefined && this.#ids.get(key) === id) this.#ids.delete(key);
-      surplus--;
+    const { keyed, other } = this.#ended;
+    const running = this.#entries.size - keyed.size - other.size;
+    for (const ids of [keyed, other]) {
+      for (const id of ids) {
+        const { operation, key } = this.#entries.get(id) ?? {};
+        if (ids.size + (ids === other ? running : 0) <= KEPT_MAX && operation && operation.ended > oldest) {
+          break;
+        }
+        ids.delete(id);
+        this.#entries.delete(id);
+        if (key !== undefined && this.#ids.get(key) === id) this.#ids.delete(key);
+      }
     }
   }
 

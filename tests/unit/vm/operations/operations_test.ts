@@ -434,3 +434,17 @@ Deno.test("the file does not grow for ever", async () => {
   for (let count = 0; count < 1_500; count++) await operations.run(start(), () => Promise.resolve()).done;
   assert.ok((await Deno.readTextFile(dir.at("operations"))).split("\n").length < 1_100);
 });
+
+Deno.test("no flood of failed or keyless requests evicts an idempotency key", async () => {
+  const { operations } = fixture();
+  const create = (result: string) =>
+    operations.run(start({ key: "k", fingerprint: "f" }), () => Promise.resolve(result)).done;
+  await create("first");
+  const unknown = new VirtxError("not_found", "no such VM");
+  for (let n = 0; n < 10_100; n++) {
+    await operations.run(start({ key: `${n}` }), () => Promise.reject(unknown)).done.catch(() => {});
+    await operations.run(start(), () => Promise.resolve()).done;
+  }
+  assert.equal(await create("second"), "first");
+  assert.equal(operations.list({ limit: Infinity }).length, 10_001);
+});
