@@ -14,6 +14,7 @@ import {
 } from "./element.ts";
 import { ifReadable } from "./if_readable.ts";
 import { readXml } from "./read.ts";
+import { markupOf } from "./scan.ts";
 
 const CPU = 3, MEMORY = 4, ETHERNET = 10, DISK = 17, SATA = 20;
 /** Far more devices than any VM has. */
@@ -40,7 +41,9 @@ export interface Appliance {
  * @throws VirtxError invalid
  */
 export function readOvf(xml: string): Appliance {
-  const envelope = ifReadable(() => readXml(xml, /<((?:\w+:)?Envelope)\b/.exec(xml)?.[1] ?? "Envelope"));
+  const envelope = ifReadable(() =>
+    readXml(xml, /<((?:\w+:)?Envelope)\b/.exec(markupOf(xml))?.[1] ?? "Envelope")
+  );
   const all = (name: string, root = envelope) => root === undefined ? [] : [...descendants(root, name)];
   const [system, other] = all("VirtualSystem");
   if (system === undefined || other !== undefined) {

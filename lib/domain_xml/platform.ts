@@ -7,6 +7,7 @@ import { sourcePath } from "./parse_devices.ts";
 import { readXml } from "./read.ts";
 import type { PoolVolume } from "./writable_disks.ts";
 import { isBelow, SHARED_ROOT } from "../model/paths.ts";
+import { markupOf } from "./scan.ts";
 
 /** The parts of a domain's XML that decide on which hosts it can run. */
 export interface Platform {
@@ -181,5 +182,5 @@ function unmovableDevices(devices: XmlElement | undefined): readonly string[] {
  * Relies on libvirt's indentation, so that a deeper element, such as one in metadata, is not mistaken for it.
  */
 function cpuElementOf(xml: string): string {
-  return /\n {2}(<cpu(?: [^>\n]*)?\/>|<cpu(?: [^>\n]*)?>[^]*?\n {2}<\/cpu>)/.exec(xml)?.[1] ?? "";
+  return /\n {2}(<cpu(?: [^>\n]*)?\/>|<cpu(?: [^>\n]*)?>[^]*?\n {2}<\/cpu>)/.exec(markupOf(xml))?.[1] ?? "";
 }

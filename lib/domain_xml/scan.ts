@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { unescapeXml } from "./element.ts";
+import { unescapeXml, type UnknownEntities } from "./element.ts";
 import { UnreadableXml } from "./unreadable_xml.ts";
 
 /**
@@ -58,6 +58,7 @@ export function scanXml(xml: string, rootName: string, visitor: XmlVisitor): voi
       at = after("]]>", less);
       aside(less, "cdata");
     } else {
+      if (xml.startsWith("<!DOCTYPE", less)) throw fail("it has a DTD");
       tag.lastIndex = less;
       const match = tag.exec(xml);
       if (match === null) throw fail(`malformed markup at character ${less}`);
@@ -81,18 +82,23 @@ export function scanXml(xml: string, rootName: string, visitor: XmlVisitor): voi
 }
 
 /** The text that a range of characters represents. */
-export function plainText(source: string, kind: CharacterKind): string {
-  if (kind === "text") return unescapeXml(source);
+export function plainText(source: string, kind: CharacterKind, unknown?: UnknownEntities): string {
+  if (kind === "text") return unescapeXml(source, unknown);
   return kind === "cdata" ? source.slice("<![CDATA[".length, -"]]>".length) : "";
 }
 
 /** The attributes of a tag whose syntax has already been checked. */
-export function parseAttributes(attributes: string): Map<string, string> {
+export function parseAttributes(attributes: string, unknown?: UnknownEntities): Map<string, string> {
   const map = new Map<string, string>();
   for (
     const [, name = "", , double, single] of attributes.matchAll(/([^\s=]+)\s*=\s*("([^"]*)"|'([^']*)')/g)
   ) {
-    map.set(name, unescapeXml(double ?? single ?? ""));
+    map.set(name, unescapeXml(double ?? single ?? "", unknown));
   }
   return map;
+}
+
+/** Drops CDATA, comments and processing instructions, whose text a search could mistake for elements. */
+export function markupOf(xml: string): string {
+  return xml.replace(/<!\[CDATA\[[^]*?(?:\]\]>|$)|<!--[^]*?(?:-->|$)|<\?[^]*?(?:\?>|$)/g, "");
 }

@@ -5,6 +5,7 @@ import { unescapeXml } from "./element.ts";
 import { type ParsedDomain, parseDomainXml } from "./parse.ts";
 import { NO_DISK } from "./parse_devices.ts";
 import { outlinedSummary } from "./summary.ts";
+import { markupOf } from "./scan.ts";
 
 /**
  * Describes a definition as well as possible, even if it cannot be read. Never fails. The result is only for
@@ -22,7 +23,7 @@ export function showDomain(uuid: string, xml: string): ParsedDomain {
 /** Finds what it can by relying on the indentation that libvirt prints. */
 function glimpse(uuid: string, xml: string): ParsedDomain {
   const text = (name: string) => {
-    const [, found = ""] = new RegExp(`\\n {2}<${name}(?: [^<>]*)?>([^<]*)<`).exec(xml) ?? [];
+    const [, found = ""] = new RegExp(`\\n {2}<${name}(?: [^<>]*)?>([^<]*)<`).exec(markupOf(xml)) ?? [];
     return unescapeXml(found, "kept");
   };
   const number = (name: string) => Math.trunc(Number(text(name)) || 0);

@@ -3,6 +3,7 @@ import { type DomainSummary, outlinedSummary, parseSummary, showDomain } from ".
 import type { DomainGlimpse } from "../libvirt/domain.ts";
 import { errorMessage, VirtxError } from "../model/error.ts";
 import { vcpus } from "../model/vm.ts";
+import { markupOf } from "../domain_xml/scan.ts";
 
 /** What the figures of a VM depend on in its definition. */
 export interface DomainHardware {
@@ -59,7 +60,8 @@ const NO_TARGETS: ReadonlySet<string> = new Set();
  * elements do not match (metadata may contain anything). That takes a few milliseconds for a thousand
  * definitions, where a parser would take a second.
  */
-export function readHardware(xml: string): DomainHardware {
+export function readHardware(definition: string): DomainHardware {
+  const xml = markupOf(definition);
   const devices = xml.slice(Math.max(0, xml.indexOf("\n  <devices>")));
   const media = devices.matchAll(
     /<disk type='[a-z]+' device='(?:cdrom|floppy)'[^]*?<target dev='([^']+)'/g,
