@@ -15,6 +15,8 @@ export interface VmItem {
   readonly runstate: Runstate;
   /** The last known state. While the host is not active, `runstate` is none. */
   readonly lastrunstate: Runstate;
+  /** Set if it is off with a managed save image, from which its next start resumes. */
+  readonly managedsave?: boolean | undefined;
   /** State of its host. */
   readonly cstate: HostState;
   /** UUIDs of other hosts that have it as well, which is a mistake. */
@@ -42,6 +44,7 @@ export function readVmItem(item: Fields): VmItem {
     runstate,
     lastrunstate: oneOf(Runstate, fields.numberOr("lastrunstate", runstate)),
     cstate: oneOf(HostState, fields.numberOr("cstate", HostState.active)),
+    ...fields.raw("managedsave") === true && { managedsave: true },
     otherhosts: fields.textsOr("otherhosts", []),
     vlanid: fields.number("vlanid"),
     custom: custom.text("name") === ""
@@ -67,6 +70,8 @@ export interface VmDetails {
   /** What its next start changes, or undefined if its host does not tell. */
   readonly pending: readonly PendingChange[] | undefined;
   readonly runstate: Runstate;
+  /** Set if it is off with a managed save image, from which its next start resumes. */
+  readonly managedsave?: boolean | undefined;
   /** The reason for the state, or empty. */
   readonly reason: string;
   /** For `io_error`: which disk has failed, or empty, and since when, UTC milliseconds, or 0. */
@@ -93,6 +98,7 @@ export function readVm(body: unknown): Omit<VmDetails, "tag"> {
     def: normaliseVmdef(vm.raw("def") as Vmdef),
     machine: vm.textOr("machine", ""),
     libvirtName: vm.textOr("libvirtname", ""),
+    ...vm.raw("managedsave") === true && { managedsave: true },
     guard: vm.textOr("guard", ""),
     flaw: vm.textOr("flaw", ""),
     pending: vm.raw("pending") === undefined

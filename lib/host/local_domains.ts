@@ -104,6 +104,8 @@ export class LocalDomains {
   readonly #leaving = new Set<string>();
   /** Those of them that libvirt no longer has. */
   #gone: Set<string> = new Set();
+  /** The domains with a managed save image. */
+  #saved: ReadonlySet<string> = new Set();
 
   readonly #now: () => Moment;
 
@@ -304,6 +306,26 @@ export class LocalDomains {
     this.#entries.set(uuid, { ...entry, domain: Object.freeze({ ...domain, stats }) });
   }
 
+  /** The domains with a managed save image. */
+  get saved(): ReadonlySet<string> {
+    return this.#saved;
+  }
+
+  /** Replaces {@link saved}. @param ts UTC milliseconds, for what has changed */
+  learnSaved(saved: ReadonlySet<string>, ts: number): void {
+    const changed = saved.symmetricDifference(this.#saved);
+    this.#saved = saved;
+    for (const uuid of changed) {
+      const entry = this.#entries.get(uuid);
+      if (entry === undefined) continue;
+      // A new time, because the digest that hosts compare does not cover this field.
+      this.#put({
+        ...entry,
+        domain: Object.freeze({ ...entry.domain, ts: Math.max(ts, entry.domain.ts + 1) }),
+      });
+    }
+  }
+
   /** Removes a domain that is gone. */
   forget(uuid: string): void {
     if (this.#leaving.has(uuid)) return void this.#gone.add(uuid);
@@ -374,6 +396,7 @@ export class LocalDomains {
       custom,
       vcpus,
       memory: Math.min(definition.hardware.memoryMiB, INT32_MAX),
+      ...this.#saved.has(domain.uuid) && !isActive(domain) && { managedsave: true },
       ts: domain.ts,
     };
   }

@@ -3,7 +3,7 @@ import type { Inventory } from "../cluster/inventory/inventory.ts";
 import { ifReadable } from "../domain_xml/if_readable.ts";
 import type { DomainContext } from "../domain_xml/mod.ts";
 import { pathOfDisk } from "../domain_xml/writable_disks.ts";
-import { LifecycleEvent } from "../libvirt/constants.ts";
+import { LifecycleEvent, StoppedDetail } from "../libvirt/constants.ts";
 import type { DomainEvent, HypervisorEvent } from "../libvirt/events.ts";
 import type { Hypervisor } from "../libvirt/hypervisor.ts";
 import type { DomainStats } from "../libvirt/stats.ts";
@@ -107,6 +107,9 @@ export class HostMonitor implements AsyncDisposable {
   readonly #turns = new Mutex();
   readonly #sampling = new Mutex();
   readonly #samples = new Coalescer<"all">(() => this.sample());
+  readonly #saves = new Coalescer<"all">(() => this.#readSaved());
+  /** Whether libvirt may have managed saves that are not known. */
+  #savesUnread = false;
   readonly #listeners = new Set<() => void>();
   readonly #ioErrors: IoErrors;
   readonly #ends = new GuestEnds();
@@ -177,6 +180,11 @@ export class HostMonitor implements AsyncDisposable {
   /** A domain of this host. Does not ask libvirt. */
   domain(uuid: string): LocalDomain | undefined {
     return this.#here.domains.get(uuid);
+  }
+
+  /** Whether a VM is off with a managed save image. Does not ask libvirt. */
+  hasManagedSave(uuid: string): boolean {
+    return this.#o.inventory.claimsOf(this.uuid).get(uuid)?.managedsave === true;
   }
 
   /** The guests that QEMU has paused because of an I/O error, by UUID. Does not ask libvirt. */
@@ -279,6 +287,8 @@ export class HostMonitor implements AsyncDisposable {
     const look = await this.#look();
     this.#takeFigures(look);
     this.#followUp(look);
+    // virsh managedsave-remove causes no event.
+    if (this.#savesUnread || this.#here.domains.saved.size > 0) this.#readSavedSoon();
     for (const listener of this.#listeners) listener();
   }
 
@@ -306,6 +316,7 @@ export class HostMonitor implements AsyncDisposable {
     await this.#sampler;
     await this.#samples.idle();
     await this.#readings.idle();
+    await this.#saves.idle();
   }
 
   get #here(): { host: LocalHost; readonly domains: LocalDomains } {
@@ -380,6 +391,8 @@ export class HostMonitor implements AsyncDisposable {
     }
     if (event.kind !== "lifecycle") return;
     if (event.event === LifecycleEvent.started) this.#ioErrors.forget(event.uuid);
+    const isSaved = event.event === LifecycleEvent.stopped && event.detail === StoppedDetail.saved;
+    if (isSaved || domains.saved.has(event.uuid)) this.#readSavedSoon();
     this.#ends.hear(event.uuid, event.event, event.detail);
     const runstate = runstateAfter(event.event, event.detail);
     if (runstate !== undefined) {
@@ -469,6 +482,7 @@ export class HostMonitor implements AsyncDisposable {
       }];
     });
     domains.learnAll(readings, look.asked, this.#o.clock());
+    this.#readSavedSoon();
     for (const uuid of look.withheld.keys()) this.#unread.add(uuid);
     this.#takeFigures(look);
     this.#followUp(look);
@@ -524,6 +538,18 @@ export class HostMonitor implements AsyncDisposable {
     this.#samples.run("all").catch((error) => {
       logFailure(this.#o.log, "debug", "cannot sample at once", error); // the next sample tells
     });
+  }
+
+  #readSavedSoon(): void {
+    this.#savesUnread = false;
+    this.#saves.run("all").catch((error) => {
+      this.#savesUnread = true;
+      logFailure(this.#o.log, "debug", "cannot list managed saves", error);
+    });
+  }
+
+  async #readSaved(): Promise<void> {
+    this.#here.domains.learnSaved(new Set(await this.#o.hypervisor.savedDomains()), this.#o.clock());
   }
 
   #readSoon(uuid: string): void {

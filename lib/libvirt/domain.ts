@@ -157,6 +157,9 @@ export class Domain implements Disposable {
    */
   async replaceDefinition(before: string, xml: string): Promise<string | undefined> {
     if (await this.definitionWithSecrets() !== before) return undefined;
+    if (!await this.isPersistent()) {
+      throw new VirtxError("conflict", "it is transient; virsh define makes it persistent");
+    }
     using _domain = await defineDomain(this.#connection, xml, before);
     if (await this.definitionWithSecrets() === before && await this.#hasLeftoverXml()) {
       await this.#dropLeftoverXml();
@@ -637,6 +640,12 @@ export async function knownDomains(connection: Connection): Promise<KnownDomain[
     ...persistent.domains.map(({ uuid, name }) => ({ uuid, name, persistent: true })),
     ...transient.domains.map(({ uuid, name }) => ({ uuid, name, persistent: false })),
   ];
+}
+
+/** The UUIDs of the domains that have a managed save image. */
+export async function savedDomains(connection: Connection): Promise<string[]> {
+  using saved = await listDomains(connection, ListFlag.managedSave);
+  return saved.domains.map(({ uuid }) => uuid);
 }
 
 /** What to keep when a domain is undefined. */

@@ -24,6 +24,7 @@ import {
   type KnownDomain,
   knownDomains,
   type MetadataChange,
+  savedDomains,
   type StateReason,
   undefineFlags,
   type UndefineOptions,
@@ -273,6 +274,11 @@ export class Hypervisor implements AsyncDisposable {
 
   domains(): Promise<KnownDomain[]> {
     return this.#scheduler.ask("list the domains", knownDomains);
+  }
+
+  /** See {@link savedDomains}. */
+  savedDomains(): Promise<string[]> {
+    return this.#scheduler.ask("list the domains with a managed save", savedDomains);
   }
 
   /** Whether no VM can be changed because libvirt does not answer calls on too many others. */

@@ -19,6 +19,8 @@ export interface MigrationOptions {
   readonly live?: LiveMigrationOptions;
   /** The definition for the target, if it differs from this host's (`persistent_xml`). */
   readonly persistentXml?: string;
+  /** Whether the domain is transient. {@link migrate} finds that out. */
+  readonly isTransient?: boolean;
   /** Changes the definition and the running domain for the target. The guest must not see a difference. */
   readonly rewrite?: ((xml: string) => string) | undefined;
 }
@@ -85,10 +87,11 @@ const ABORT_RETRY_MS = 100;
  */
 export async function migrate(
   domain: Domain,
-  options: MigrationOptions,
+  asked: MigrationOptions,
   control: MigrationControl,
 ): Promise<MigrationOutcome> {
-  await check(domain, options);
+  await check(domain, asked);
+  const options = { ...asked, isTransient: !await domain.isPersistent() };
   if (control.signal?.aborted) return "aborted";
   const moving = domain.migrate(
     remoteUri(options.address, control.secured),
@@ -117,9 +120,10 @@ export async function migrate(
  * daemons does not carry it. A definition has no memory, but with migrate_tls_force in qemu.conf libvirt
  * refuses to move it without that flag.
  */
-export function migrationFlags({ live }: MigrationOptions, secured: boolean): number {
+export function migrationFlags({ live, isTransient }: MigrationOptions, secured: boolean): number {
   const { peer2peer, persistDestination, undefineSource, offline, abortOnError } = MigrateFlag;
-  const common = peer2peer | persistDestination | undefineSource | (secured ? MigrateFlag.tls : 0);
+  const common = peer2peer | (isTransient ? 0 : persistDestination | undefineSource) |
+    (secured ? MigrateFlag.tls : 0);
   if (live === undefined) return common | offline;
   return common | abortOnError | MigrateFlag.live |
     (live.paused ? MigrateFlag.paused : 0) |

@@ -214,6 +214,8 @@ export interface Vm {
   readonly def: Vmdef;
   /** libvirt's name for the VM, if it is neither the VM's UUID nor its name. */
   readonly libvirtname?: string | undefined;
+  /** Set if it is off with a managed save image, from which its next start resumes. */
+  readonly managedsave?: boolean | undefined;
   /** The machine type that it starts with, whether or not `def` names one. */
   readonly machine?: string | undefined;
   /** Why the definition cannot be read. If set, `def` only contains what is known nevertheless. */
@@ -241,6 +243,8 @@ export interface VmInfo {
   readonly vcpus: number;
   /** MiB. Undefined if unknown: the prototype and earlier versions neither tell it nor pass it on. */
   readonly memory?: number | undefined;
+  /** Set if it is off with a managed save image, from which its next start resumes. */
+  readonly managedsave?: boolean | undefined;
   readonly ts: number;
 }
 

@@ -46,6 +46,23 @@ const NO_DISKS: readonly (readonly [signature: string, what: string])[] = [
   ["# Disk DescriptorFile", "only the descriptor of a VMDK image; use its -flat file, which is a raw image"],
 ];
 
+const FORMATS = [["QFI\xfb", "qcow2"], ["KDMV", "VMDK"], ["vhdxfile", "VHDX"]] as const;
+
+/**
+ * A warning if a file that is read as raw begins like something else. It is still read as raw: a guest may
+ * have written that header to get at the host's files.
+ */
+export async function rawMismatch(files: Files, file: string): Promise<string | undefined> {
+  const text = String.fromCharCode(...await files.readStart(file, 512));
+  const [, format] = FORMATS.find(([signature]) => text.startsWith(signature)) ?? [];
+  const what = format === undefined
+    ? NO_DISKS.find(([signature]) => text.startsWith(signature))?.[1]
+    : `a ${format} image; if so, rename it to .${format.toLowerCase()}${
+      format === "qcow2" ? "" : " and import it (virtx image add)"
+    }`;
+  return what && `is read as raw because of its name, but seems to be ${what}`;
+}
+
 /**
  * The format of an image from elsewhere, by its first bytes. QEMU is never left to guess. A qcow2 header has
  * to be checked afterwards.

@@ -18,7 +18,8 @@ import type { Files } from "../posix/files.ts";
 import { onStorage } from "../posix/storage_error.ts";
 import type { Tree } from "../posix/tree.ts";
 import type { FaultHook } from "../std/fault.ts";
-import { contentOf, type MeasuredContent } from "./content.ts";
+import { contentOf, type MeasuredContent, rawMismatch } from "./content.ts";
+import { notify } from "../std/notices.ts";
 import { onlyDiskIn } from "./foreign_images.ts";
 import { toMiB } from "./image.ts";
 import { makeForGuests } from "./image_files.ts";
@@ -154,6 +155,9 @@ export class ImageCatalogue {
       const content = await onlyDiskIn(files, file);
       if (!file.endsWith(".raw")) {
         await (await import("./ova_manifest.ts")).requireManifestTrue(files, file, addition.signal);
+      } else {
+        const mismatch = await rawMismatch(files, file);
+        if (mismatch) notify(addition.signal, { warning: `"${from}" ${mismatch}` });
       }
       await using made = await workshop.open();
       const path = await made.file(DISK);

@@ -35,7 +35,7 @@ import { BlockDevices } from "./block_devices.ts";
 import { nameWithin } from "./common_path.ts";
 import type { CreatedDisk } from "./created_disk.ts";
 import type { BackupStore, StoredBackup } from "./backup_store.ts";
-import type { MeasuredContent } from "./content.ts";
+import { type MeasuredContent, rawMismatch } from "./content.ts";
 import { Layers } from "./layers.ts";
 import { STORED_VARIABLES, storedVmdef } from "./stored_vmdef.ts";
 import type { DiskCreator, DiskIdentity, DiskSource, NewDisk } from "./disk_source.ts";
@@ -246,6 +246,17 @@ export class Storage {
       `Cannot use disk "${disk.path}"`,
       async () => (await this.#source(disk.path)).inspect(disk.path),
     );
+  }
+
+  /** See {@link rawMismatch}. For a disk that has passed {@link inspect}. */
+  async formatWarning(path: string): Promise<string | undefined> {
+    const location = locateDisk(path);
+    if (location.kind !== "file" || location.format !== "raw") return undefined;
+    const mismatch = await onStorage(
+      `Cannot use disk "${path}"`,
+      () => rawMismatch(this.#files, this.#at(path)),
+    );
+    return mismatch && `disk "${path}" ${mismatch}`;
   }
 
   /** The sizes of an existing disk, whatever else is wrong with it. */

@@ -62,6 +62,7 @@ export class VmDetails {
       ...(name !== undefined && ![uuid, def.name].includes(name) && { libvirtname: name }),
       ...(machine && { machine }),
       ...(flaw !== undefined && { flaw }),
+      ...(monitor.hasManagedSave(uuid) && { managedsave: true }),
       ...(guard && { guard }),
       ...(pending && { pending }),
       runinfo: {

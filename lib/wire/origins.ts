@@ -95,6 +95,7 @@ const VmInfoSchema = z.object({
   ).max(TOLD_FIELDS_MAX),
   vcpus: Int.max(INT16_MAX),
   memory: Int.max(INT32_MAX).optional(),
+  managedsave: z.boolean().optional(),
   ts: Int,
 }) satisfies z.ZodType<VmInfo>;
 

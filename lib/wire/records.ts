@@ -31,7 +31,9 @@ export const RECORD_LIMIT = payloadRoom(RECORD_NAMES.host);
 /** The most bytes that Serf adds to a payload. */
 export const EVENT_OVERHEAD = DEFAULT_EVENT_LIMIT - RECORD_LIMIT;
 
-const STAMP_BYTES = 24, MEMORY_BYTES = 4;
+const STAMP_BYTES = 24, MEMORY_BYTES = 4, FLAGS_BYTES = 2;
+/** A bit of the flags that follow a VM's memory, if any is set. */
+const MANAGED_SAVE = 1;
 
 /** Control characters, which no name has. They would break the line of a list or log. */
 // deno-lint-ignore no-control-regex -- control characters are what is looked for
@@ -157,7 +159,10 @@ export function encodeVmInfo(vm: VmInfo, origin?: Stamp): Uint8Array<ArrayBuffer
   }
   writer.int16(vm.vcpus);
   if (origin) writeStamp(writer, origin);
-  if (origin && vm.memory !== undefined) writer.int32(vm.memory);
+  if (origin && vm.memory !== undefined) {
+    writer.int32(vm.memory);
+    if (vm.managedsave) writer.int16(MANAGED_SAVE);
+  }
   return writer.finish();
 }
 
@@ -212,7 +217,9 @@ export function decodeVmInfo(payload: Uint8Array): VmRecord {
   const vm = { uuid, name, host, runstate, vlanid, custom, vcpus, ts };
   const origin = readStamp(reader);
   const memory = origin && reader.remaining >= MEMORY_BYTES ? reader.int32("memory") : -1;
-  return { kind: "vm", vm: memory < 0 ? vm : { ...vm, memory }, origin };
+  const flags = memory >= 0 && reader.remaining >= FLAGS_BYTES ? reader.int16("flags") : 0;
+  const saved = (flags & MANAGED_SAVE) !== 0 && { managedsave: true };
+  return { kind: "vm", vm: memory < 0 ? vm : { ...vm, memory, ...saved }, origin };
 }
 
 /**

@@ -12,6 +12,7 @@ import { LabDaemon } from "./support/lab_daemon.ts";
 import { fill, has, isThere, PATH, vmdef } from "./support/pattern_disk.ts";
 import { TestLab } from "./support/test_lab.ts";
 import { HALTABLE, haltAt } from "./support/victim.ts";
+import { checkVirshVms } from "./support/virsh_vms.ts";
 
 const RUNNING = 4;
 /** Generous: the trash is checked every 30 s. */
@@ -33,6 +34,10 @@ Deno.test("deleted disks are kept for a while, for their VM alone, and then gone
   await step(
     "a deletion that is finished late takes nothing from the VM that has the path by then",
     (t) => isFinishedLate(t, cluster),
+  );
+  await step(
+    "VMs of virsh keep what they are: transient, saved, or with foreign metadata",
+    () => checkVirshVms(cluster),
   );
 });
 

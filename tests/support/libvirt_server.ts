@@ -34,6 +34,7 @@ export const Procedure = {
   authList: 66,
   lookupPoolByName: 84,
   isActive: 150,
+  isPersistent: 151,
   getLibVersion: 157,
   abortJob: 164,
   create: 196,
@@ -330,6 +331,8 @@ function answerTo({ procedure, body }: Call): Answer {
       return answer.int(1).hyper(65_536).hyper(65_536).int(1).hyper(CPU_TIME_NS);
     case Procedure.create:
       return writeDomain(answer);
+    case Procedure.isPersistent:
+      return answer.int(1);
     case Procedure.isActive:
     case Procedure.migrate: // no cookie
       return answer.int(0);

@@ -49,6 +49,7 @@ export function renderVm(vm: VmEntry, wanted?: VmQuery["custom"], isFull = false
       cstate,
       vcpus,
       memory,
+      managedsave: vm.managedsave,
       customs: isFull ? custom : undefined,
     },
   });

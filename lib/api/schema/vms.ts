@@ -263,6 +263,9 @@ const PendingChange = z.object({
   what: text("The change, in words"),
 }).openapi("PendingChange");
 
+const ManagedSave = flag("Set if it is off with a managed save image, from which its next start resumes")
+  .optional();
+
 export const VmSchema = z.object({
   uuid: Uuid,
   def: VmdefSchema,
@@ -270,6 +273,7 @@ export const VmSchema = z.object({
   libvirtname: text(
     "The VM's name in libvirt, if another tool gave it a title, which is then its name here",
   ).optional(),
+  managedsave: ManagedSave,
   flaw: text("Why the definition is incomplete: it cannot be read, or is not available now")
     .optional(),
   guard: z.enum(GUARDS).optional().openapi({
@@ -304,6 +308,7 @@ export const VmListSchema = z.object({
       ...worth,
       vcpus: int16("Virtual CPUs"),
       memory: int32("Memory, MiB. Missing if unknown, as on hosts of earlier versions").optional(),
+      managedsave: ManagedSave,
       customs: z.array(z.object({ name: text("Name"), value: text("Value") })).optional()
         .openapi({ description: "All custom fields. Only with fields=full" }),
       addresses: z.array(text("An IP address")).optional().openapi({

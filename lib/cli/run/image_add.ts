@@ -20,7 +20,7 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
     method: "POST",
     path: "/images",
     body: { name, from: source, checksum: input.string("checksum") ?? offered?.sha256 ?? "" },
-    done: () => "added",
+    done: (_result, warning) => warning === "" ? "added" : `added; ${warning}`,
     begun: "adding",
   }));
 }

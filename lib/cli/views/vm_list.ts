@@ -56,6 +56,7 @@ export function vmListView(
       uuid: vm.uuid,
       name: vm.name,
       state: runstateWord(vm.runstate),
+      managedsave: vm.managedsave ?? false,
       laststate: runstateWord(vm.lastrunstate),
       ...(why && { why: why.get(vm.uuid) ?? null }),
       host: hostName(vm.host),
@@ -75,11 +76,12 @@ export function vmListView(
  * "running", "unknown (was running)" if its host is away, or "not defined" if its host only has its file in
  * the registry.
  */
-function stateText({ runstate, lastrunstate, cstate }: VmItem): string {
+function stateText({ runstate, lastrunstate, cstate, managedsave }: VmItem): string {
   if (runstate === Runstate.none && lastrunstate === Runstate.none && cstate === HostState.active) {
     return "not defined";
   }
   const word = runstateWord(runstate);
+  if (managedsave && runstate === Runstate.poweroff) return `${word} (saved)`;
   return runstate === Runstate.none && lastrunstate !== Runstate.none
     ? `${word} (was ${runstateWord(lastrunstate)})`
     : word;

@@ -178,6 +178,7 @@ export class Gossip implements Disposable {
     }
     const onlyRunstate = before && before.name === after.name && before.vlanid === after.vlanid &&
       before.vcpus === after.vcpus && before.memory === after.memory &&
+      before.managedsave === after.managedsave &&
       JSON.stringify(before.custom) === JSON.stringify(after.custom);
     return onlyRunstate
       ? this.#send(RECORD_NAMES.event, encodeVmEvent(after, stamp))

@@ -30,6 +30,7 @@ export function toVmEntry(said: VmInfo, cstate: HostState, doubted: boolean): Vm
     custom,
     vcpus,
     ...memory !== undefined && { memory },
+    ...said.managedsave && { managedsave: true },
     ts,
     lastrunstate: runstate,
     cstate,
@@ -40,7 +41,7 @@ export function toVmEntry(said: VmInfo, cstate: HostState, doubted: boolean): Vm
 export function toVmInfo(entry: VmEntry): VmInfo {
   const { uuid, name, host, lastrunstate, vlanid, custom, vcpus, memory, ts } = entry;
   const info = { uuid, name, host, runstate: lastrunstate, vlanid, custom, vcpus, ts };
-  return memory === undefined ? info : { ...info, memory };
+  return memory === undefined ? info : { ...info, memory, ...entry.managedsave && { managedsave: true } };
 }
 
 /** Where a claim comes from: this host's libvirt, another host, or a host of the Go prototype. */

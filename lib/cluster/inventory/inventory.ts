@@ -335,6 +335,7 @@ export class Inventory {
 function isSameReport(claim: VmEntry, info: VmInfo): boolean {
   return claim.lastrunstate === info.runstate && claim.ts === info.ts && claim.name === info.name &&
     claim.vlanid === info.vlanid && claim.vcpus === info.vcpus && claim.memory === info.memory &&
+    claim.managedsave === info.managedsave &&
     claim.custom.length === info.custom.length &&
     claim.custom.every((field, at) =>
       field.name === info.custom[at]?.name && field.value === info.custom[at]?.value

@@ -17,6 +17,7 @@ export interface VmRow {
   readonly vlanid: number;
   readonly vcpus: number;
   readonly memory?: number;
+  readonly managedsave?: boolean;
   readonly customs: readonly CustomField[];
   readonly otherhosts?: readonly string[];
 }

@@ -38,9 +38,11 @@ export function stateWord(runstate: Runstate): string {
 }
 
 /** The state of a VM. One that is not known says what was known last. */
-export function VmState({ vm: { runstate, lastrunstate } }: { readonly vm: VmRow }) {
+export function VmState({ vm: { runstate, lastrunstate, managedsave } }: { readonly vm: VmRow }) {
   const was = runstate === Runstate.none && lastrunstate !== runstate
     ? `, was ${stateWord(lastrunstate)}`
+    : managedsave
+    ? ", saved"
     : "";
   return <Badge tone={TONES[runstate] ?? "busy"} text={stateWord(runstate) + was} />;
 }

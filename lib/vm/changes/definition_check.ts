@@ -46,6 +46,7 @@ export interface DefinitionCheckerOptions {
     | "requireUnusedDevice"
     | "room"
     | "volumes"
+    | "formatWarning"
     | "worldWideName"
   >;
   readonly diskUsers: Pick<DiskUsers, "find">;
@@ -61,6 +62,8 @@ export interface CheckedDefinition {
   readonly obstacles: readonly DefinitionObstacle[];
   /** What does not prevent it, but may surprise: for example that the VM cannot start here. */
   readonly warnings: readonly FieldIssue[];
+  /** Those warnings that are about newly attached files whose content does not match their name. */
+  readonly misnamed: readonly FieldIssue[];
 }
 
 /** Checks on this host whether a VM can get a definition, without changing anything. */
@@ -96,7 +99,7 @@ export class DefinitionChecker {
       readonly mayBeBases?: readonly string[] | undefined;
     },
   ): Promise<CheckedDefinition> {
-    const [{ plan, obstacles }, networks, ids] = await Promise.all([
+    const [{ plan, obstacles, misnamed }, networks, ids] = await Promise.all([
       planDisks(this.#o.storage, def, old, tag),
       this.#networks(def),
       this.#idsElsewhere(vm, def, old),
@@ -125,7 +128,9 @@ export class DefinitionChecker {
         ...this.#platform(def, old),
         ...isRestored ? [] : this.#machine(vm, def, old),
       ],
+      misnamed,
       warnings: [
+        ...misnamed,
         ...this.#capacity(def, guestMiB),
         ...networks,
         ...await cloudInitWarnings(this.#o, vm, def, old),

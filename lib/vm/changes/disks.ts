@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { isDeepStrictEqual } from "node:util";
 import { DiskDevice, DiskManagement, DiskProvisioning } from "../../model/enums.ts";
-import { type ErrorKind, VirtxError } from "../../model/error.ts";
+import { type ErrorKind, type FieldIssue, VirtxError } from "../../model/error.ts";
 import { isIscsi } from "../../model/iscsi.ts";
 import { withoutSettings } from "../../model/settings.ts";
 import {
@@ -52,14 +52,21 @@ export interface DiskPlan {
  * @throws VirtxError if the storage cannot be read
  */
 export async function planDisks(
-  storage: Pick<Storage, "plan" | "inspect" | "contentFor">,
+  storage: Pick<Storage, "plan" | "inspect" | "contentFor" | "formatWarning">,
   def: Vmdef,
   old: Vmdef | undefined,
   tag: string,
-): Promise<{ readonly plan: DiskPlan; readonly obstacles: readonly DefinitionObstacle[] }> {
+): Promise<
+  {
+    readonly plan: DiskPlan;
+    readonly obstacles: readonly DefinitionObstacle[];
+    readonly misnamed: readonly FieldIssue[];
+  }
+> {
   const before = new Map(old === undefined ? [] : allDisks(old).map((disk) => [disk.path, disk]));
   const provision: PlannedDisk[] = [];
   const obstacles: DefinitionObstacle[] = [];
+  const misnamed: FieldIssue[] = [];
   const disks: Disk[] = [];
   for (const [field, disk] of namedDisks(def)) {
     const kept = before.get(disk.path);
@@ -84,6 +91,8 @@ export async function planDisks(
         throw new VirtxError("invalid", `disk "${disk.path}" exists, and only a new one can be a copy`);
       }
       const facts = await storage.inspect(disk);
+      const warning = kept === undefined && await storage.formatWarning(disk.path);
+      if (warning) misnamed.push({ field: `${field}.path`, message: warning });
       const isLun = disk.device === DiskDevice.lun; // prov does not describe a LUN, and is kept as requested
       const prov = isLun ? disk.prov : ownsStorage(disk) ? kept?.prov || facts.prov : DiskProvisioning.none;
       if (disk.size !== 0 && disk.size !== facts.sizeMiB) {
@@ -117,7 +126,7 @@ export async function planDisks(
     provision,
     dropped: [...before.values()].filter(ownsStorage),
   };
-  return { plan, obstacles };
+  return { plan, obstacles, misnamed };
 }
 
 /**

@@ -196,7 +196,11 @@ export class Updates {
       log.info("VM updated", { vm: uuid, name: vmdef.name, ms: clock() - started });
       const kept = new Set(allDisks(vmdef).map(({ path }) => path));
       const dropped = allDisks(old).filter(({ path }) => !kept.has(path));
-      return withWarning(withWarning(outcome, keptDisks), deletestorage ? unwiped(dropped) : undefined);
+      const misnamed = checked.misnamed.map(({ message }) => message);
+      return [...misnamed, keptDisks, deletestorage ? unwiped(dropped) : undefined].reduce(
+        withWarning,
+        outcome,
+      );
     }, { signal: control?.signal });
   }
 
@@ -266,6 +270,9 @@ export class Updates {
           steps.some(({ needsOff }) => needsOff) ? OFF : CHANGEABLE,
         );
         await this.#requireNoSavedMemory(uuid, verb);
+        if (!await this.#o.hypervisor.isPersistent(uuid)) {
+          throw new VirtxError("conflict", `${cannot}: it is transient`);
+        }
         await this.#requireHeld(domain, verb, { isDryRun });
         return domain;
       };

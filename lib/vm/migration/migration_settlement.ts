@@ -151,8 +151,15 @@ function stands(record: MigrationRecord, here: DomainStatus, there: DomainStatus
       return wait("libvirt there has not ended it yet");
     case "halved":
       return wait("libvirt there has not ended it yet");
-    case "absent":
-      return { kind: "stayed", resume: here.presence === "outgoing" && record.running, leftover: "none" };
+    case "absent": {
+      // A transient guest may have run there and ended without a trace. One that is held has not.
+      const isCurrent = here.persistent || record.held;
+      return {
+        kind: "stayed",
+        resume: here.presence === "outgoing" && record.running && isCurrent,
+        leftover: "none",
+      };
+    }
     default:
       return { kind: "release" };
   }

@@ -202,6 +202,7 @@ export class MigrationSettler {
     }
     if (!run.hasStayed) {
       const reason = run.failure ?? (run.cancelled ? "aborted on request" : "interrupted");
+      const isPersistent = await hypervisor.isPersistent(vm).catch(ignoreNotFound);
       await operationLog.end("VmMigrate", vm, run.info.ts, reason);
       monitor.leaving(vm, false);
       const domain = await monitor.refresh(vm); // clients that are told of the end see its new state
@@ -211,7 +212,7 @@ export class MigrationSettler {
         reason,
       );
       run.hasStayed = true;
-      if (domain?.xml !== undefined) await registry.write(vm, domain.xml);
+      if (domain?.xml !== undefined && isPersistent) await registry.write(vm, domain.xml);
       run.end();
     }
     if (leftover === "unknown") {

@@ -19,6 +19,7 @@ const LUN: Disk = {
 /** Storage in which that LUN exists, and nothing can be made of it. */
 const STORAGE = {
   plan: () => Promise.reject(new Error("nothing is to be made")),
+  formatWarning: () => Promise.resolve(undefined),
   contentFor: () => Promise.resolve(undefined),
   inspect: () =>
     Promise.resolve({

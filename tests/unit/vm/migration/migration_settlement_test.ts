@@ -160,3 +160,14 @@ Deno.test("in no situation may a guest come to run here while there could be one
     }
   }
 });
+
+Deno.test("a transient guest that may have run on the target is not resumed", () => {
+  const here = { ...look("outgoing"), persistent: false };
+  for (const record of [RECORD, HELD]) {
+    assert.deepEqual(settlementOf(record, here, look("absent")), {
+      kind: "stayed",
+      resume: record.held,
+      leftover: "none",
+    });
+  }
+});
