@@ -177,13 +177,13 @@ export const SETTINGS = {
     group: "storage",
     type: integer(1, 64),
     default: 2,
-    help: "How many disks are created at the same time.",
+    help: "How many disks are copied at the same time. Short jobs have their own queues of this size.",
   }),
   provisionTimeout: setting({
     group: "storage",
     type: duration(1_000, 86_400_000),
     default: 3_600_000,
-    help: "The time limit for creating a disk. After it, the creation is undone.",
+    help: "How long creating, copying or merging a disk may make no progress before it fails.",
   }),
   trashHours: setting({
     group: "storage",

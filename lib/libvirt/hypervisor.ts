@@ -420,8 +420,7 @@ export class Hypervisor implements AsyncDisposable {
   start(uuid: string, adapt?: (definition: string) => string): Promise<void> {
     return this.#scheduler.start(
       uuid,
-      async (domain) =>
-        await (adapt ? domain.startWith(adapt(await domain.definitionWithSecrets())) : domain.start()),
+      async (domain) => adapt?.(await domain.definitionWithSecrets()),
     );
   }
 

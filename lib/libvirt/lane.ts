@@ -61,6 +61,8 @@ export interface LaneOptions {
 /** Options of one task, which replace those of its {@link Lane}. */
 export interface TaskOptions {
   readonly timeoutMs?: number | undefined;
+  /** Asked at the deadline: whether the task is past the point of no return, and is followed to its end. */
+  readonly isCommitted?: () => boolean;
   /** Ends the wait for a turn. It does not stop a running task. */
   readonly signal?: AbortSignal | undefined;
 }
@@ -111,7 +113,7 @@ export class Lane implements AsyncDisposable {
     const turn = new Turn();
     const timer = timeoutMs === undefined
       ? undefined
-      : setTimeout(() => this.#expire(turn, timeoutMs), timeoutMs);
+      : setTimeout(() => options.isCommitted?.() || this.#expire(turn, timeoutMs), timeoutMs);
     const leave = () => {
       if (!turn.begun) this.#giveUp(turn, VirtxError.wrap(signal?.reason, "it was given up"));
     };

@@ -178,9 +178,18 @@ export class Scheduler implements AsyncDisposable {
     return this.#withDomain("job", what, uuid, task, { timeoutMs: this.#o.timeoutsMs.change });
   }
 
-  /** Runs the task that starts a domain. */
-  start(uuid: string, task: (domain: Domain) => Promise<void>): Promise<void> {
-    return this.#withDomain("start", "start", uuid, task);
+  /**
+   * Starts a domain. Once libvirt has the request, there is no deadline: allocating or restoring a large
+   * memory takes minutes, and the guest would run after its start had "failed".
+   * @param xmlOf returns the XML for this run, or undefined for the definition
+   */
+  start(uuid: string, xmlOf: (domain: Domain) => Promise<string | undefined>): Promise<void> {
+    let isRequested = false;
+    return this.#withDomain("start", "start", uuid, async (domain) => {
+      const xml = await xmlOf(domain);
+      isRequested = true;
+      await (xml === undefined ? domain.start() : domain.startWith(xml));
+    }, { isCommitted: () => isRequested });
   }
 
   /** Runs the task that ends a domain. It waits for no other call on it. */

@@ -71,3 +71,9 @@ export const HOST_VMS_MAX = 50_000;
 /** Ranges of the prototype's integers. */
 export const INT16_MAX = 0x7fff;
 export const INT32_MAX = 0x7fffffff;
+
+/**
+ * How long a request to another host may take that writes whole disks. That host ends work that stalls, so
+ * this only has to exceed any real copy, and fit a timer.
+ */
+export const LONG_WORK_MS = 21 * 86_400_000;

@@ -12,6 +12,7 @@ import {
 } from "../wire/migrations.ts";
 import type { MigrationPeers } from "../vm/interfaces/migration_peers.ts";
 import { cannotAsk, type PeerClient } from "./peer_client.ts";
+import { LONG_WORK_MS } from "../model/limits.ts";
 
 /** The paths for migrations; see api/routes/migrations.ts. */
 export const CHECK_PATH = "/cluster/migration-check";
@@ -75,7 +76,9 @@ export class HttpMigrationPeers implements MigrationPeers {
   }
 
   async copies(host: string, vm: string, step: CopyStep, signal: AbortSignal): Promise<void> {
-    await this.#ask(host, "POST", COPIES_PATH.replace("{uuid}", vm), signal, { step });
+    await this.#ask(host, "POST", COPIES_PATH.replace("{uuid}", vm), signal, { step }, {
+      timeoutMs: LONG_WORK_MS,
+    });
   }
 
   /** The JSON of the answer, or undefined if it has no body. */
@@ -85,7 +88,7 @@ export class HttpMigrationPeers implements MigrationPeers {
     path: string,
     signal: AbortSignal,
     body?: unknown,
-    { active } = { active: true },
+    { active = true, ...limits }: { readonly active?: boolean; readonly timeoutMs?: number } = {},
   ): Promise<unknown> {
     const peer = this.#cluster.member(host)?.peer;
     if (peer === undefined || (active && this.address(host) === undefined)) {
@@ -95,6 +98,7 @@ export class HttpMigrationPeers implements MigrationPeers {
       method,
       path,
       signal,
+      ...limits,
       body: body === undefined ? undefined : JSON.stringify(body),
     });
   }

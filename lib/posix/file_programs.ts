@@ -33,6 +33,7 @@ export interface ProgramEnd {
 /** Runs programs on files. See {@link Files.run}. */
 export class FilePrograms {
   readonly #running = new Map<string, AbortController>();
+  readonly #pids = new Map<string, number>();
 
   async run(path: string, id: string, options: FileProgram): Promise<ProgramEnd> {
     const { program, args, limits, others = [], literal = [] } = options;
@@ -60,6 +61,7 @@ export class FilePrograms {
         stdout: "null",
         stderr: "piped",
       }).spawn();
+      this.#pids.set(id, child.pid);
       const ended = child.output();
       stop.signal.addEventListener("abort", () => {
         try {
@@ -84,7 +86,13 @@ export class FilePrograms {
       };
     } finally {
       this.#running.delete(id);
+      this.#pids.delete(id);
     }
+  }
+
+  /** The process of the running program with this id, if there is one. */
+  pidOf(id: string): number | undefined {
+    return this.#pids.get(id);
   }
 
   /** Kills the running program with this id, if there is one. */

@@ -130,6 +130,8 @@ export interface Files {
   run(path: string, id: string, program: FileProgram): Promise<ProgramEnd>;
   /** Kills the running program with this id, if there is one. */
   stop(id: string): Promise<void>;
+  /** A text that changes while the program that runs on this file reads, writes or allocates. */
+  activity(path: string, id: string): Promise<string>;
 
   /**
    * The reason why the storage cannot be used at the moment, or undefined if it can, as far as is known.
@@ -164,7 +166,7 @@ export type FileCall = Exclude<keyof Files, "refusal">;
  * cannot, because it may take effect at any time. The duration of a bulk write says nothing about the
  * storage.
  */
-export type CallKind = "read" | "write" | "bulk";
+export type CallKind = "read" | "write" | "bulk" | "program";
 
 export const CALL_KINDS: Readonly<Record<FileCall, CallKind>> = {
   lstat: "read",
@@ -191,7 +193,8 @@ export const CALL_KINDS: Readonly<Record<FileCall, CallKind>> = {
   syncDirectory: "write",
   syncDirectoryIfAny: "write",
   sync: "bulk",
-  run: "bulk",
+  run: "program",
+  activity: "bulk", // NFS flushes a file before it tells its size
   punchZeros: "bulk",
   // Locks wait for the whole grace period of an NFS server that has restarted.
   lock: "bulk",

@@ -10,7 +10,12 @@ import { writeAll } from "../std/bytes.ts";
 /** The functions that Deno itself lacks. */
 type Told =
   & Pick<Libc, "identity" | "mountedFile" | "fileSystem">
-  & Partial<Pick<Libc, "hasNfsClient" | "revalidate" | "readUndelegated" | "lock" | "isLocked" | "close">>;
+  & Partial<
+    Pick<
+      Libc,
+      "hasNfsClient" | "revalidate" | "readUndelegated" | "lock" | "isLocked" | "close" | "findKernelFile"
+    >
+  >;
 
 const UNTOLD: Told = {
   identity: () => Promise.resolve(undefined),
@@ -251,6 +256,13 @@ export class LocalFiles implements Files {
 
   async run(path: string, id: string, program: FileProgram): Promise<ProgramEnd> {
     return await this.#programs.run(path, id, program);
+  }
+
+  async activity(path: string, id: string): Promise<string> {
+    const pid = this.#programs.pidOf(id);
+    const io = pid && this.#libc.findKernelFile?.(`/proc/${pid}/io`);
+    const { blocks, modifiedAt } = await this.lstat(path) ?? {}; // fallocate(2) counts as no I/O
+    return `${io} ${blocks} ${modifiedAt}`;
   }
 
   stop(id: string): Promise<void> {

@@ -31,9 +31,9 @@ import { regularly } from "../std/regularly.ts";
 
 /**
  * How many calls of each kind are open at a time on one file system. Together they are fewer than the 32
- * threads of its Worker.
+ * threads of its Worker. Programs take no thread, and their caller limits them.
  */
-const PLACES: Readonly<Record<CallKind, number>> = { read: 12, write: 12, bulk: 6 };
+const PLACES: Readonly<Record<CallKind, number>> = { read: 12, write: 12, bulk: 6, program: Infinity };
 /** How many calls of a kind may wait for one file system. */
 const MAX_WAITING = 4_000;
 
@@ -92,6 +92,7 @@ export class RemoteFiles implements Files, Responsive, Disposable {
     read: new Lane("read", PLACES.read),
     write: new Lane("write", PLACES.write),
     bulk: new Lane("bulk", PLACES.bulk),
+    program: new Lane("program", PLACES.program),
   };
   /** Ends the waits of {@link whileAnswering} once the storage hangs. */
   readonly #impatient = new Set<(reason: string) => void>();
@@ -285,6 +286,10 @@ export class RemoteFiles implements Files, Responsive, Disposable {
 
   run(path: string, id: string, program: FileProgram): Promise<ProgramEnd> {
     return this.#call("run", path, id, program);
+  }
+
+  activity(path: string, id: string): Promise<string> {
+    return this.#call("activity", path, id);
   }
 
   stop(id: string): Promise<void> {
@@ -524,8 +529,8 @@ export class RemoteFiles implements Files, Responsive, Disposable {
 
   /** Whether any call is open. */
   get #isWaiting(): boolean {
-    const { read, write, bulk } = this.#lanes;
-    return !(read.isIdle && write.isIdle && bulk.isIdle);
+    const { read, write, bulk, program } = this.#lanes;
+    return !(read.isIdle && write.isIdle && bulk.isIdle && program.isIdle);
   }
 
   get #allLanes(): readonly Lane[] {

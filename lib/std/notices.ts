@@ -18,3 +18,13 @@ export function notify(signal: AbortSignal | undefined, notice: Notice): void {
 export function onNotice(signal: AbortSignal, listener: (notice: Notice) => void): void {
   signal.addEventListener(EVENT, (event) => listener((event as CustomEvent<Notice>).detail));
 }
+
+/** AbortSignal.any for an operation's signal and others. Notices still reach the operation. */
+export function alsoAbortedBy(
+  operation: AbortSignal | undefined,
+  ...others: readonly AbortSignal[]
+): AbortSignal {
+  const signal = AbortSignal.any([...others, ...operation ? [operation] : []]);
+  onNotice(signal, (notice) => notify(operation, notice));
+  return signal;
+}

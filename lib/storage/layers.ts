@@ -109,7 +109,9 @@ export class Layers {
 
   /** Writes the first layer of a chain into the second. The first reads the same at every moment. */
   async merge(chain: readonly string[], signal?: AbortSignal): Promise<void> {
-    await this.#o.qemuImg.commit(await this.content(chain), signal);
+    // Only the first layer's data is copied.
+    const content = { ...await this.content(chain), physicalMiB: await this.physicalMiB(chain[0] ?? "") };
+    await this.#o.qemuImg.commit(content, signal);
     await this.#files.sync(await this.#at(chain[1] ?? ""));
   }
 

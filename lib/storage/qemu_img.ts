@@ -3,24 +3,27 @@ import { VirtxError } from "../model/error.ts";
 import { DISK_MAX_MIB } from "../model/limits.ts";
 import { inBackground } from "../std/background.ts";
 import type { Logger } from "../diagnostics/log.ts";
+import { delay } from "../std/delay.ts";
+import { notify } from "../std/notices.ts";
 import { Semaphore } from "../std/semaphore.ts";
 import { settlesWithin } from "../std/timeout.ts";
 import { type ProgramEnd, THE_FILE, theOther } from "../posix/file_programs.ts";
 import type { Files } from "../posix/files.ts";
 import type { ProgramLimits } from "../posix/confinement.ts";
-import type { Content } from "./content.ts";
+import type { Content, MeasuredContent } from "./content.ts";
 import type { ImageFormat } from "./location.ts";
 
 export interface QemuImgOptions {
   /** Name or path of the program. */
   readonly program: string;
-  /** How many processes may run at the same time. */
+  /** How many processes of each {@link Queue} may run at the same time. */
   readonly concurrency: number;
+  /** How long a process may make no progress. */
   readonly timeoutMs: number;
   /** Instead of {@link GRACE_MS}. */
   readonly graceMs?: number | undefined;
   /** The storage of the images. */
-  readonly files: Pick<Files, "run" | "stop">;
+  readonly files: Pick<Files, "run" | "stop" | "activity">;
   readonly log: Logger;
 }
 
@@ -37,6 +40,12 @@ const KILL_AGAIN_MS = 1_000;
 
 /** More than qemu-img needs for the largest image. */
 const MEMORY_MIB = 1_024;
+/** More for each backing file: a large image has 32 MiB of cache, and its tables. */
+const BASE_MEMORY_MIB = 64;
+/** A copy of at most this much data does not wait for longer ones. */
+const SMALL_COPY_MIB = 64;
+/** How often progress is checked within the timeout. */
+const CHECKS = 4;
 /** The tables of a qcow2 image take at most this and a thousandth of the image's size. */
 const METADATA_MIB = 64;
 
@@ -48,12 +57,18 @@ const NO_MEMORY = /memory|failed to allocate|Could not allocate metadata caches/
 /** What qemu-img says if a guest or another program has an image open. */
 const LOCKED = /Failed to get (?:shared )?"[a-z ]+" lock/;
 
+/** Jobs only wait for their own kind, so that short ones never wait for long ones. */
+type Queue = "image changes" | "disk allocations" | "small disk copies" | "disk copies";
+
 /** One run of qemu-img, which writes to the file at `path`. */
 interface Job {
   readonly path: string;
   readonly args: readonly string[];
   /** The most that the file holds afterwards, without the tables of its format. */
   readonly maxMiB: number;
+  /** What it copies. */
+  readonly content?: Content & Partial<MeasuredContent>;
+  readonly thick?: boolean;
   /** See FileProgram. */
   readonly others?: readonly string[];
   readonly literal?: readonly string[];
@@ -73,7 +88,7 @@ export interface NewImage {
 }
 
 /**
- * Runs qemu-img(1): a limited number of processes at a time, each for a limited time, after which it is
+ * Runs qemu-img(1): a limited number of processes at a time. One that stops making progress is
  * killed. The caller continues only when the process has ended, since it may write until then. But a process
  * that never ends does not block others.
  *
@@ -85,9 +100,10 @@ export class QemuImg {
   readonly #program: string;
   readonly #timeoutMs: number;
   readonly #graceMs: number;
-  readonly #files: Pick<Files, "run" | "stop">;
+  readonly #files: Pick<Files, "run" | "stop" | "activity">;
   readonly #log: Logger;
-  readonly #places: Semaphore;
+  readonly #concurrency: number;
+  readonly #queues = new Map<Queue, Semaphore>();
   #stuck = 0;
 
   constructor({ program, concurrency, timeoutMs, graceMs = GRACE_MS, files, log }: QemuImgOptions) {
@@ -96,7 +112,7 @@ export class QemuImg {
     this.#graceMs = graceMs;
     this.#files = files;
     this.#log = log;
-    this.#places = new Semaphore(concurrency);
+    this.#concurrency = concurrency;
   }
 
   /**
@@ -110,7 +126,7 @@ export class QemuImg {
   async create(image: NewImage, signal?: AbortSignal): Promise<void> {
     const { path, format, sizeMiB } = image;
     const args = ["create", "-q", "-f", format, "-o", preallocation(image), THE_FILE, sizeOf(image)];
-    await this.#run({ path, args, maxMiB: sizeMiB }, signal);
+    await this.#run({ path, args, maxMiB: sizeMiB, thick: image.thick }, signal);
   }
 
   /**
@@ -125,14 +141,14 @@ export class QemuImg {
     const { path, format, maxMiB, isOffloaded } = target;
     const how = ["-n", "--target-is-zero", ...isOffloaded ? ["-C"] : []];
     const args = ["convert", ...how, "-O", format, opened(content), THE_FILE];
-    await this.#run({ path, args, maxMiB, others: filesOf(content) }, signal);
+    await this.#run({ path, args, maxMiB, content }, signal);
   }
 
   /** Writes content in another format to an existing file of ours. Throws as {@link fill}. */
   async convert(content: Content, { path, format, maxMiB }: Target, signal?: AbortSignal): Promise<void> {
     const options = format === "vmdk" ? ["-o", "subformat=streamOptimized"] : []; // as in an OVA
     const args = ["convert", "-O", format, ...options, opened(content), THE_FILE];
-    await this.#run({ path, args, maxMiB, others: filesOf(content) }, signal);
+    await this.#run({ path, args, maxMiB, content }, signal);
   }
 
   /**
@@ -153,7 +169,7 @@ export class QemuImg {
   /** Writes an image into its first base, and leaves it as it is. Throws as {@link fill}. */
   async commit(content: Content, signal?: AbortSignal): Promise<void> {
     const args = ["commit", "-q", "-d", "-t", "writeback", opened(content)];
-    await this.#run({ path: content.file, args, others: filesOf(content), maxMiB: DISK_MAX_MIB }, signal);
+    await this.#run({ path: content.file, args, content, maxMiB: DISK_MAX_MIB }, signal);
   }
 
   /** Enlarges an image. qemu-img refuses to make it smaller. Throws as {@link fill}. */
@@ -161,29 +177,31 @@ export class QemuImg {
     const { path, format } = image;
     const args = ["resize", "-q", `--${preallocation(image)}`, opened({ file: path, format }), sizeOf(image)];
     // Internal snapshots can make a file larger than its disk.
-    await this.#run({ path, args, others: [path], maxMiB: DISK_MAX_MIB });
+    await this.#run({ path, args, others: [path], thick: image.thick, maxMiB: DISK_MAX_MIB });
   }
 
   async #run(job: Job, signal?: AbortSignal): Promise<void> {
     const stop = new AbortController();
-    const timer = setTimeout(
-      () => stop.abort(new VirtxError("timeout", `qemu-img took longer than ${this.#timeoutMs} ms`)),
-      this.#timeoutMs,
-    );
+    const queue = queueOf(job), places = this.#queues.get(queue) ?? new Semaphore(this.#concurrency);
+    this.#queues.set(queue, places);
     const cancel = () =>
       stop.abort(new VirtxError("cancelled", "it was cancelled", { cause: signal?.reason }));
     signal?.addEventListener("abort", cancel);
     try {
       if (signal?.aborted) cancel();
-      const { ended } = await this.#places.run(async () => {
+      notify(signal, {
+        waitsFor: `other ${queue} on its host (provision-concurrency is ${this.#concurrency})`,
+      });
+      const { ended } = await places.run(async () => {
+        notify(signal, { waitsFor: undefined });
         stop.signal.throwIfAborted();
-        const ended = this.#start(job, stop.signal);
+        const ended = this.#start(job, stop);
         await this.#endedOrStuck(ended, job.path, stop.signal);
         return { ended };
       }, stop.signal);
       await ended;
     } finally {
-      clearTimeout(timer);
+      notify(signal, { waitsFor: undefined });
       signal?.removeEventListener("abort", cancel);
     }
   }
@@ -203,29 +221,64 @@ export class QemuImg {
   }
 
   /** Resolves when the process has ended, also if it was killed. */
-  async #start({ path, maxMiB, ...job }: Job, killed: AbortSignal): Promise<void> {
-    const id = crypto.randomUUID();
+  async #start(
+    { path, maxMiB, args, literal, content, others = content && filesOf(content) }: Job,
+    stop: AbortController,
+  ): Promise<void> {
+    const [id, killed, over] = [crypto.randomUUID(), stop.signal, new AbortController()];
+    const copiedMiB = content ? Math.max(maxMiB, (content.bytes ?? 0) / 2 ** 20) : 0;
     const limits = {
-      memoryBytes: MEMORY_MIB << 20,
-      cpuSeconds: Math.ceil(this.#timeoutMs / 1_000), // the kernel enforces it even after virtxd has ended
+      memoryBytes: (MEMORY_MIB + BASE_MEMORY_MIB * (content?.bases?.length ?? 0)) * 2 ** 20,
+      // The kernel enforces it even after virtxd has ended. No working copy needs a second for a MiB.
+      cpuSeconds: Math.ceil(this.#timeoutMs / 1_000 + copiedMiB),
       fileBytes: (Math.ceil(maxMiB * 1.001) + METADATA_MIB) * (1 << 20),
     };
-    const ended = this.#files.run(path, id, { ...job, program: this.#program, limits });
+    const ended = this.#files.run(path, id, { args, literal, others, program: this.#program, limits });
+    inBackground(this.#stopIfStalled(path, id, stop, over.signal));
     const kill = () => inBackground(this.#kill(id, ended));
     killed.addEventListener("abort", kill);
     try {
       const end = await ended;
       if (end.code !== 0) throw failureOf(end, path, limits);
     } finally {
+      over.abort();
       killed.removeEventListener("abort", kill);
       killed.throwIfAborted(); // the reason for killing it counts more than how it ended
     }
+  }
+
+  async #stopIfStalled(path: string, id: string, stop: AbortController, over: AbortSignal): Promise<void> {
+    let last: string | undefined, isAsking = false, idle = 0;
+    while (idle <= CHECKS) {
+      await delay(this.#timeoutMs / CHECKS, over).catch(() => {});
+      if (over.aborted) return;
+      idle++;
+      if (isAsking) continue; // the storage hangs
+      isAsking = true;
+      inBackground(
+        this.#files.activity(path, id).catch(() => last).then((now) => {
+          if (now !== last) idle = 0;
+          [last, isAsking] = [now, false];
+        }),
+      );
+    }
+    stop.abort(
+      new VirtxError(
+        "timeout",
+        `qemu-img made no progress for ${this.#timeoutMs / 1_000} s (provision-timeout)`,
+      ),
+    );
   }
 
   /** Tries to kill the process until it has ended, because requests fail while the storage hangs. */
   async #kill(id: string, ended: Promise<unknown>): Promise<void> {
     do await this.#files.stop(id).catch(() => {}); while (!await settlesWithin(KILL_AGAIN_MS, ended));
   }
+}
+
+function queueOf({ content, thick }: Job): Queue {
+  if (content === undefined) return thick ? "disk allocations" : "image changes";
+  return (content.physicalMiB ?? Infinity) <= SMALL_COPY_MIB ? "small disk copies" : "disk copies";
 }
 
 function preallocation({ thick }: NewImage): string {
@@ -269,7 +322,7 @@ function failureOf({ code, signal, stderr }: ProgramEnd, path: string, limits: P
     : signal === "SIGXFSZ"
     ? `${limits.fileBytes / (1 << 20)} MiB in a file`
     : NO_MEMORY.test(words)
-    ? `${MEMORY_MIB} MiB of memory`
+    ? `${limits.memoryBytes / 2 ** 20} MiB of memory`
     : undefined;
   if (limit !== undefined) return new VirtxError("storage", `qemu-img took more than ${limit}`);
   return new VirtxError(

@@ -87,7 +87,7 @@ export interface StorageOptions {
   readonly initiator?: IscsiDisksOptions["initiator"];
   /** How many disks are created at the same time. Default: 2. */
   readonly concurrency?: number | undefined;
-  /** How long the creation of one disk may take, including the wait for others. Default: half an hour. */
+  /** How long work on a disk may make no progress. Default: half an hour. */
   readonly timeoutMs?: number | undefined;
   /** How long deleted disks can be restored. With 0 they are deleted at once. Default: one day. */
   readonly trashMs?: number | undefined;

@@ -57,6 +57,7 @@ export function addRunstateOperations(
     answers: { 204: { description: "The VM runs" } },
     at: "vm",
     starts: true,
+    timeoutClass: "storage", // it may read a whole memory state
     tracked: true,
     failures: [...FAILURES, "storage"],
     dryRun: ({ uuid, body }) => vms.check.boot(uuid, body),

@@ -31,7 +31,9 @@ export function progressWords(progress: Progress): string {
 }
 
 function figuresOf({ total, done, rate, timeleft, waitsfor }: Progress): readonly string[] {
-  if (waitsfor !== undefined) return [`waits for ${sanitize(waitsfor)}`, `at most ${span(timeleft)}`];
+  if (waitsfor !== undefined) {
+    return [`waits for ${sanitize(waitsfor)}`, ...timeleft > 0 ? [`at most ${span(timeleft)}`] : []];
+  }
   return [
     percent(Math.min(done, total), total).padStart(5),
     ...(timeleft > 0 ? [`${span(timeleft)} left`] : []),

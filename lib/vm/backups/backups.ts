@@ -33,6 +33,7 @@ import { warnOfLocalVariables } from "../../domain_xml/variables.ts";
 import { writtenDisks } from "../../domain_xml/disk_files.ts";
 import type { BackupRuns } from "../local/backup_runs.ts";
 import { beginGuestBackup, endGuestBackup, type PlannedBackupDisk } from "./guest_backup.ts";
+import { alsoAbortedBy } from "../../std/notices.ts";
 
 /** Dependencies of {@link Backups}. Fault points: `backup.` and `marked`, `begun`, `copied`, `finished`. */
 export type BackupsOptions = OriginalOptions & FreezeOptions & {
@@ -76,7 +77,7 @@ export class Backups implements BackupUseCases {
     runs.requireNone(uuid, what);
     const run = async (stopped: AbortSignal) => {
       try {
-        const signal = AbortSignal.any([stopped, work.closing, ...control ? [control.signal] : []]);
+        const signal = alsoAbortedBy(control?.signal, stopped, work.closing);
         return await this.#copy(uuid, request, signal, control);
       } finally {
         await locks.run(uuid, () => this.close(uuid)).catch((error) =>

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { VirtxError } from "../../model/error.ts";
 import type { KeyedMutex } from "../../std/mutex.ts";
+import { notify } from "../../std/notices.ts";
 
 /** An operation on a VM that waits for its turn or is running. */
 interface Turn {
@@ -57,9 +58,12 @@ export class VmTurns {
     signal?.addEventListener("abort", leave);
     this.#turns.add(turn);
     let begun = false;
+    const ahead = this.#holders.get(vm);
+    if (ahead) notify(signal, { waitsFor: `another operation (${ahead.what})` });
     try {
       return await this.#locks.run(vm, async () => {
         begun = true;
+        notify(signal, { waitsFor: undefined });
         clearTimeout(timer);
         this.#holders.set(vm, { what, since: performance.now() });
         try {

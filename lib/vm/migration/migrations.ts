@@ -6,6 +6,7 @@ import type { MigrationOptions, MigrationOutcome } from "../../libvirt/migration
 import type { Mode } from "../../model/dry_run.ts";
 import { MigrationState } from "../../model/enums.ts";
 import { errorMessage, VirtxError } from "../../model/error.ts";
+import { LONG_WORK_MS } from "../../model/limits.ts";
 import type { Operation } from "../../model/operation.ts";
 import type { MigrationInfo } from "../../model/vm.ts";
 import type { MigrationRecord, MigrationRecords } from "../../registry/migration_record.ts";
@@ -40,7 +41,7 @@ const LEFTOVER_MS = 3_000;
 /** The interval after a defect. */
 const DEFECT_MS = 60_000;
 /** How long the target may take to create the files for local disks. Thick ones can be slow. */
-const CREATION_TIMEOUT_MS = 600_000;
+const CREATION_TIMEOUT_MS = 600_000, THICK_MS_PER_MIB = 50;
 /** How long an abort waits for the migration to end. */
 const ABORT_TIMEOUT_MS = 25_000;
 
@@ -282,7 +283,9 @@ export class Migrations implements AsyncDisposable {
   /** libvirt only copies into files that exist. */
   async #createCopies({ record: { vm, target, copies }, abort }: MigrationRun): Promise<void> {
     if (copies === undefined) return;
-    const signal = AbortSignal.any([abort.signal, AbortSignal.timeout(CREATION_TIMEOUT_MS)]);
+    const thickMiB = copies.disks.reduce((sum, { thick, neededMiB }) => sum + (thick ? neededMiB : 0), 0);
+    const timeoutMs = Math.min(LONG_WORK_MS, CREATION_TIMEOUT_MS + THICK_MS_PER_MIB * thickMiB);
+    const signal = AbortSignal.any([abort.signal, AbortSignal.timeout(timeoutMs)]);
     await this.#o.peers.copies(target, vm, "create", signal);
     await this.#faultPoint("prepared");
   }

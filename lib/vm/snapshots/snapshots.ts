@@ -22,6 +22,7 @@ import type { OperationControl } from "../operations/operation_handle.ts";
 import { LayeredVm, type LayeredVmOptions } from "./layered_vm.ts";
 import { checkSnapshot, takeSnapshot, withNewTops } from "./taking.ts";
 import { ALL, QUICK, Tidying, URGENT } from "./tidying.ts";
+import { alsoAbortedBy } from "../../std/notices.ts";
 
 /** Dependencies of {@link Snapshots}. */
 export interface SnapshotsOptions extends LayeredVmOptions {
@@ -209,7 +210,7 @@ export class Snapshots implements SnapshotUseCases {
     const awaited = new AbortController();
     const timer = setInterval(() => (work.isClosing || turns.isAwaited(vm.uuid)) && awaited.abort(), LOOK_MS);
     try {
-      const signal = AbortSignal.any([awaited.signal, ...control ? [control.signal] : []]);
+      const signal = alsoAbortedBy(control?.signal, awaited.signal);
       await new Tidying(this.#o, vm, signal, control).run(kinds);
     } catch (error) {
       const hasGivenWay = awaited.signal.aborted && error instanceof VirtxError && error.kind === "cancelled";

@@ -271,14 +271,20 @@ Deno.test("an end waits for no call, however many hang, about its domain or othe
   });
   const held = [Procedure.suspend, Procedure.getState, Procedure.create];
   for (const procedure of held) server.hold(procedure);
-  const calls = Array.from({ length: 20 }, (_, number) => [
-    refusal(hypervisor.suspend(otherDomain(number))),
-    refusal(hypervisor.start(otherDomain(number + 50))),
-  ]).flat();
+  const starts: Promise<unknown>[] = [];
+  const calls = Array.from({ length: 20 }, (_, number) => {
+    const call = refusal(hypervisor.suspend(otherDomain(number)));
+    starts.push(hypervisor.start(otherDomain(number + 50)).then(() => "started", ({ kind }) => kind));
+    return call;
+  });
   await hypervisor.destroy(otherDomain(0), { graceful: false });
   await Promise.all(calls);
   await hypervisor.destroy(otherDomain(0), { graceful: true });
   for (const procedure of held) server.release(procedure);
+  // The deadline has passed, but each start that libvirt has got is followed to its end.
+  const started = (await Promise.all(starts)).filter((end) => end === "started");
+  assert.ok(started.length > 0);
+  assert.equal(started.length, server.calls(Procedure.create));
 });
 
 Deno.test("a sample that a hung QEMU holds up is followed by one without it, and what is known without QEMU", async () => {

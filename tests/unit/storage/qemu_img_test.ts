@@ -5,6 +5,9 @@ import { LocalFiles } from "../../../lib/posix/local_files.ts";
 import { QemuImg, type QemuImgOptions } from "../../../lib/storage/qemu_img.ts";
 import { until } from "../../../scripts/lab/until.ts";
 import { TempDir } from "../../support/temp_dir.ts";
+import { Libc } from "../../../lib/posix/libc.ts";
+import { OperationHandle } from "../../../lib/vm/operations/operation_handle.ts";
+import { run } from "../../support/run.ts";
 
 const IMAGE = { format: "qcow2", sizeMiB: 1, thick: false } as const;
 
@@ -144,4 +147,77 @@ Deno.test("a qemu-img that takes too much memory, space or time is ended, and th
   }
   await using busy = await Script.create(() => "while :; do :; done");
   await assert.rejects(busy.qemuImg({ timeoutMs: 500 }).create(busy.image), { kind: "timeout" });
+});
+
+Deno.test("a copy that only reads outlasts the timeout, and ends when it stalls", async () => {
+  using libc = Libc.open();
+  await using script = await Script.create((at) => `while read line; do echo; done <"${at("pipe")}"`);
+  await run("mkfifo", script.dir.at("pipe"));
+  using pipe = await Deno.open(script.dir.at("pipe"), { read: true, write: true });
+  let checks = 0;
+  const files = new class extends LocalFiles {
+    override activity(path: string, id: string): Promise<string> {
+      if (++checks <= 6) pipe.writeSync(Uint8Array.of(10));
+      return super.activity(path, id);
+    }
+  }(libc);
+  const { image } = script;
+  await assert.rejects(
+    script.qemuImg({ files, timeoutMs: 2_000 }).fill({ file: image.path, format: "raw" }, {
+      ...image,
+      maxMiB: 1,
+    }),
+    { kind: "timeout", message: "qemu-img made no progress for 2 s (provision-timeout)" },
+  );
+  assert.ok(checks > 6, `it ended after ${checks} checks`);
+});
+
+Deno.test("short jobs pass long copies, and a copy that waits says for what", async () => {
+  await using script = await Script.create(() => `case "$*" in *vmdk*) exec /bin/sleep 600 ;; esac`);
+  const { image } = script, qemuImg = script.qemuImg();
+  const source = { file: image.path, format: "raw" } as const, small = { ...source, physicalMiB: 1 };
+  const [first, second] = [new OperationHandle(), new OperationHandle()];
+  const [one, two] = [first, second].map(({ signal }) =>
+    assert.rejects(qemuImg.convert(source, { ...image, format: "vmdk", maxMiB: 1 }, signal), {
+      kind: "cancelled",
+    })
+  );
+  await qemuImg.create(image);
+  await qemuImg.create({ ...image, thick: true });
+  await qemuImg.createOverlay(image.path, undefined, 512);
+  await qemuImg.commit(small);
+  assert.equal(await first.progress(), undefined);
+  assert.match((await second.progress())?.waitsfor ?? "", /^other disk copies/);
+  first.cancel();
+  await one;
+  await until(
+    "the second to begin",
+    async () => await second.progress() === undefined || undefined,
+    60_000,
+    5,
+  );
+  second.cancel();
+  await two;
+});
+
+Deno.test("a chain of 32 images of 10 TiB is copied within the limits", async () => {
+  await using dir = await TempDir.create();
+  const qemuImg = new QemuImg({
+    program: "qemu-img",
+    concurrency: 1,
+    timeoutMs: 600_000,
+    files: new LocalFiles(),
+    log: silentLogger,
+  });
+  for (const name of ["from", "to"]) {
+    await run("qemu-img", "create", "-q", "-f", "qcow2", dir.at(name), "10T");
+  }
+  await run("qemu-io", "-c", "write -P 7 9T 64k", dir.at("from"));
+  const layer = { file: dir.at("from"), format: "qcow2" } as const;
+  await qemuImg.fill({ ...layer, bases: Array(31).fill(layer) }, {
+    path: dir.at("to"),
+    format: "qcow2",
+    maxMiB: 10 << 20,
+  });
+  await run("qemu-io", "-c", "read -P 7 9T 64k", dir.at("to"));
 });

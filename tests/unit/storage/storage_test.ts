@@ -146,7 +146,7 @@ Deno.test("qemu-img is killed when the caller gives up or the time is over, and 
 
   await assert.rejects(attempt(2_000), {
     kind: "timeout",
-    message: /sub\/a\.qcow2".*longer than 2000 ms/,
+    message: /sub\/a\.qcow2".*no progress for 2 s/,
   });
   await assertGone();
 

@@ -4,6 +4,8 @@ import { VirtxError } from "../../../lib/model/error.ts";
 import { KeyedMutex } from "../../../lib/std/mutex.ts";
 import { VmTurns } from "../../../lib/vm/local/turns.ts";
 import { refusal } from "../../support/libvirt_connections.ts";
+import { OperationHandle } from "../../../lib/vm/operations/operation_handle.ts";
+import { alsoAbortedBy } from "../../../lib/std/notices.ts";
 
 const VM = "web1";
 
@@ -80,4 +82,17 @@ Deno.test("a power-off that fails has no part in how other operations end", asyn
   const resume = turns.run(VM, () => Promise.resolve("resumed"), { what: "resume it", onGuest: true });
   assert.equal(await pause, away);
   assert.equal(await resume, "resumed");
+});
+
+Deno.test("an operation that waits for its turn names the one ahead", async () => {
+  const [turns, operation] = [new VmTurns(new KeyedMutex(), 60_000), new OperationHandle()];
+  const { next } = await turns.run("vm", async () => {
+    const next = turns.run("vm", () => operation.progress(), {
+      what: "update",
+      signal: alsoAbortedBy(operation.signal),
+    });
+    assert.equal((await operation.progress())?.waitsfor, "another operation (export)");
+    return { next };
+  }, { what: "export" });
+  assert.equal(await next, undefined);
 });

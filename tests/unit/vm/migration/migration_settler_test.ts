@@ -43,6 +43,7 @@ for (const isAbandoned of [false, true]) {
       copies: await beginCopies(
         {
           arriving: IDLE as typeof storage.arriving,
+          trash: storage.trash,
           mark: (path) => storage.mark(path),
         },
         VM,
