@@ -90,12 +90,11 @@ import { VmHosts } from "./pipeline/vm_hosts.ts";
 import { addVmOperations } from "./routes/vms.ts";
 import { addVolumePoolOperations } from "./routes/volume_pools.ts";
 import { VmSchema } from "./schema/vms.ts";
+import { LONG_WORK_MS } from "../model/limits.ts";
 
 /** How long another host may take to answer a read, and a change that writes no disk. */
 const READ_MS = 10_000;
 const CHANGE_MS = 300_000;
-/** The default for how long a disk may take to write. */
-const PROVISION_MS = 3_600_000;
 
 /** Dependencies of the API. */
 export interface ApiOptions extends ServiceOptions {
@@ -165,8 +164,6 @@ export interface ApiOptions extends ServiceOptions {
   readonly peers?: PeerClient | undefined;
   /** Whether the shared storage answers. By default it always does. */
   readonly storage?: Responsive | undefined;
-  /** How long a host may take to write a disk. Forwarded requests have {@link CHANGE_MS} more. */
-  readonly provisionTimeoutMs?: number;
   /** Free space on the shared storage in MiB, or undefined if unknown. Must be quick. */
   readonly storageMiB?: () => Promise<number | undefined>;
   /** Since when libvirt has been away, UTC milliseconds; undefined while it is connected. */
@@ -188,7 +185,7 @@ export function createApp(o: ApiOptions): Api {
   const timeoutsMs = {
     read: READ_MS,
     change: CHANGE_MS,
-    storage: (o.provisionTimeoutMs ?? PROVISION_MS) + CHANGE_MS,
+    storage: LONG_WORK_MS,
   };
   const unsure = discreet(() => cluster?.unsure ?? o.hosts?.unsure);
   const forwarder = new Forwarder({ inventory, others, unsure, timeoutsMs });

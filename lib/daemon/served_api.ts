@@ -108,7 +108,6 @@ export async function serveApi(
     cluster,
     peers,
     storage: files,
-    provisionTimeoutMs: config.provisionTimeout,
     version,
     stale: () => monitor.staleSince,
     storageMiB: () => room.mib(),
