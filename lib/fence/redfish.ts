@@ -122,7 +122,7 @@ function refusal(status: number, request: string): VirtxError {
   return new VirtxError("conflict", `it answers ${request} with the status ${status}${hint}`);
 }
 
-/** iLO and others redirect to a trailing slash. A 303 says that the request was carried out, so it is not repeated. */
+/** iLO and others redirect to a trailing slash. After a 303 the request must not be repeated. */
 function redirectedPath({ status, headers }: Response, from: string): string | undefined {
   const location = [301, 302, 307, 308].includes(status) ? headers.get("location") : null;
   const to = location === null ? null : URL.parse(location, from);

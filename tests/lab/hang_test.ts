@@ -149,8 +149,8 @@ Deno.test("guests that hang cost others nothing, are told at /readyz, and powere
       await within(DESTROY_MS, "a power-off", powerOff(daemon, first));
       assert.match(await host.exec(["virsh", "domstate", first]), /shut off/);
       await daemon.until(first, Runstate.poweroff);
-      // libvirt locks a guest for the 10 s of its end. If the ends overlap, in the order in which libvirt walks
-      // its domains, a query about all of them waits for each in turn and times out. The host stays ready.
+      // libvirt locks a guest for the 10 s of its end. If the ends overlap in libvirt's own order, a query
+      // about all domains waits for each in turn and times out. The host stays ready.
       const walk = await host.exec(["virsh", "domstats", "--state", "--nowait"]);
       const inOrder = others.slice(1).sort((a, b) => walk.indexOf(a) - walk.indexOf(b));
       await forEachConcurrently(ENDS_AT_ONCE, inOrder, async (uuid) => {

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-/** Scripts and data of earlier releases still work. If this fails, fix the product: recordings never change. */
+/** Scripts and data of earlier releases still work. If not, fix the product, never the recordings. */
 import assert from "node:assert/strict";
 import { HostProcess } from "../../scripts/lab/host_process.ts";
 import { until } from "../../scripts/lab/until.ts";

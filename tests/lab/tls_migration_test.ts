@@ -166,7 +166,7 @@ async function letsOnlyMembersIn({ source, target }: MigrationLab, secured: Secu
     [{ age: 31 }, /whose certificate expired on/],
     [{ age: -2 }, /is not valid before .* clock/],
     [{ as: source }, /not for this address/],
-    [{ CA: stranger }, /not for this address, or of a CA/],
+    [{ authority: stranger }, /not for this address, or of a CA/],
   ];
   for (const [flaws, message] of problems) {
     // libvirt refuses to load what is not valid, but it starts with it.

@@ -137,6 +137,7 @@ completion bash => text
 /** What needs real hosts: in this order on virt1 of a secured lab with leases, where web1 runs. */
 export const LAB_CASES = cases(`
 cluster status => hosts=2
+cluster cpu => hosts.length=2
 cluster verify => length=0
 licences => text
 vm guest get web1 => name=web1

@@ -89,7 +89,7 @@ export async function recordState(executable: string, archive: string): Promise<
 
 /**
  * Starts the built executable on the files of an archive. Its clock goes on from the time of the recording,
- * so certificates, tokens and the trash never expire. Returns a shell with that clock, whose lines must succeed.
+ * so certificates, tokens and the trash never expire. Returns a strict shell with that clock.
  */
 export async function openState(
   held: AsyncDisposableStack,

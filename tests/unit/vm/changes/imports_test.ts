@@ -135,7 +135,7 @@ Deno.test("a copy of a definition that has another VM's UEFI variables is refuse
   const copy = xmlOf({ uuid }).replace("<name>legacy", "<name>copy");
   const clashes = async (nvram: string, o?: Partial<VmImportOptions>) => {
     const { obstacles, changes } = await host.vms.checkImport(file(uefi(copy, nvram), o), uuid);
-    return [obstacles.some(({ field }) => field === "nvram"), changes.some((line) => line.includes("anew"))];
+    return [obstacles.some(({ field }) => field === "nvram"), changes.some((line) => line.includes("reset"))];
   };
   const [local, shared] = ["/var/lib/libvirt/qemu/nvram", "/vms/ds/nvram"];
   assert.deepEqual(await clashes(""), [false, false]);
