@@ -62,7 +62,7 @@ function screenAt(section: string, uuid: string, tab: string): ComponentChildren
   return (
     <>
       <Heading title="Not found" />
-      <Empty icon="search" title="There is no such screen">
+      <Empty icon="search" title="There is no such page">
         <a href="/ui/">Show the cluster</a>
       </Empty>
     </>
@@ -128,7 +128,7 @@ function Shell({ section, children }: Parent & { readonly section: string }) {
           </>
         )}
       </header>
-      <nav aria-label="Screens">
+      <nav aria-label="Main navigation">
         {SECTIONS.map(({ path, title, icon }) => (
           <a key={path} href={`/ui/${path}`} aria-current={path === section ? "page" : undefined}>
             <Icon name={icon} />
@@ -161,9 +161,9 @@ function LinkNotes() {
   if (state !== "lost") return <>{doubts.map((doubt) => <Note key={doubt} tone="warn">{doubt}</Note>)}</>;
   return (
     <Note tone="bad">
-      <strong>The host of this page, {location.hostname}, does not answer.</strong>{" "}
+      <strong>The host of this web UI, {location.hostname}, does not answer.</strong>{" "}
       {lostAt ? `This is how things were at ${new Date(lostAt).toLocaleTimeString()}. ` : ""}
-      The page reconnects by itself. Every other host has this page as well.
+      The web UI reconnects automatically. Every other host serves it too.
     </Note>
   );
 }

@@ -40,7 +40,9 @@ Deno.test("a team does a day's work with a scoped token, and reaches nothing of 
     await button(page, "Create VM").click();
     await sees(page, "team=green");
     await button(page, "Shut down").waitFor();
-    const actions = button(page, "(Start|Migrate|More)").or(page.getByRole("link", { name: /^Edit|screen/ }));
+    const actions = button(page, "(Start|Migrate|More)").or(
+      page.getByRole("link", { name: /^Edit|VNC console/ }),
+    );
     assert.ok(await actions.count() >= 3);
     await team.does("vm stop shop --force");
 

@@ -8,7 +8,7 @@ import { ApiCluster } from "../support/api_cluster.ts";
 import { Browser, signIn } from "../lab/support/browser.ts";
 import { button, sees } from "../lab/support/page_lab.ts";
 
-const answerIn = (page: Page) => page.getByRole("group", { name: "The answer" });
+const answerIn = (page: Page) => page.getByRole("group", { name: "Response" });
 
 Deno.test("the documentation can be searched, read and tried", async (t) => {
   await using lab = await TestLab.up({ hosts: 1 });
@@ -20,7 +20,7 @@ Deno.test("the documentation can be searched, read and tried", async (t) => {
 
   await t.step("anybody can read it, and search for a field by keys", async () => {
     await open("");
-    await sees(page, "The API of virtxd");
+    await sees(page, "The virtxd API");
     await browser.inspect(page, "docs-overview");
     await page.keyboard.press("/");
     await page.keyboard.type("lastrunstate");

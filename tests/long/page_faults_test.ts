@@ -63,7 +63,7 @@ Deno.test("the page stays true", async (t) => {
     await sees(viewer, "128 MiB");
     assert.equal(await viewer.getByRole("main").getByRole("button").count(), 0);
     await press(viewer, "X");
-    await sees(viewer, "it needs the role operator");
+    await sees(viewer, "it needs the operator role");
     await cluster.daemon(1).json("DELETE", "/tokens/vic");
     await viewer.getByLabel("Token").waitFor();
     await viewer.context().close();

@@ -35,7 +35,7 @@ Deno.test("a newcomer does all jobs in a browser", async (t) => {
   const dialog = page.getByRole("dialog");
   const heading = page.locator(".heading");
   const menu = (name: string) =>
-    page.getByRole("navigation", { name: "Screens" }).getByRole("link", { name }).click();
+    page.getByRole("navigation", { name: "Main navigation" }).getByRole("link", { name }).click();
   const stateOf = async (name: string) => (await lab.vm(name)).runinfo.runstate;
 
   await step(
@@ -105,7 +105,7 @@ Deno.test("a newcomer does all jobs in a browser", async (t) => {
     "mouse: the screen shows the guest, and takes keys and text unless it is only viewed",
     async () => {
       await screen.goto(page.url());
-      await button(screen, "Screen").click();
+      await button(screen, "VNC console").click();
       await seesPicture(screen);
       await screen.getByLabel("View only").check();
       await seesPicture(screen);
@@ -208,7 +208,7 @@ Deno.test("a newcomer does all jobs in a browser", async (t) => {
     await page.getByLabel("Name").fill("db1");
     await page.getByLabel("Host").selectOption({ label: "virt3" });
     await page.getByLabel("Network").selectOption({ label: "Bridge br7" });
-    await page.getByLabel("System").selectOption({ label: "None: an empty disk" });
+    await page.getByLabel("Source").selectOption({ label: "None: an empty disk" });
     await sees(page, '"total": 192');
     await button(page, "Create VM").click();
     await sees(page, "db1 was started");

@@ -69,7 +69,7 @@ export const ACTIONS = {
     run: (vms) => changeEach(vms, runstateChange("DELETE", "pause"), { done: "resumed" }),
   },
   screen: {
-    label: "Screen",
+    label: "VNC console",
     icon: "screen",
     key: "c",
     command: ["screen"],
@@ -170,8 +170,8 @@ export function targetsOf(action: Action, vms: readonly VmRow[]): readonly VmRow
 /** Why an action is possible with none of the VMs, as the end of a sentence. */
 export function whyNot(action: Action, vms: readonly VmRow[]): string {
   const [vm] = vms;
-  if (!cluster.isLive) return "the page is not live";
-  if (!cluster.may("operator")) return "it needs the role operator";
+  if (!cluster.isLive) return "the web UI is disconnected";
+  if (!cluster.may("operator")) return "it needs the operator role";
   if (action === ACTIONS.migrate && cluster.hosts.size < 2) return "there is no other host";
   if (vm === undefined) return "select a VM first";
   if (!vms.some((one) => cluster.mayOperate(one))) return "your token is for other VMs";

@@ -79,8 +79,7 @@ export function DeleteDialog({ vms }: Chosen) {
       <Form submit={submit}>
         <Names vms={vms} />
         <p>
-          The cluster forgets{" "}
-          {only ? "this VM" : "these VMs"}. Disks stay on the storage unless you delete them too.
+          This deletes {only ? "this VM" : "these VMs"}. Disks stay on the storage unless you delete them too.
         </p>
         {disks?.length !== 0 && <Check value={withDisks} set={setWithDisks}>Also delete {its}</Check>}
         {withDisks && (
@@ -90,7 +89,7 @@ export function DeleteDialog({ vms }: Chosen) {
               label={`Type “${names}” to confirm`}
               value={typed}
               set={setTyped}
-              hint="Disks below /vms/ds go to the trash, from which virtx trash restore brings them back, usually for a day. Disks below /dev are gone for good."
+              hint="Disks below /vms/ds go to the trash, from which virtx trash restore brings them back, usually for a day. Disks below /dev are deleted permanently."
             />
           </>
         )}
@@ -135,7 +134,7 @@ export function MigrateDialog({ vms }: Chosen) {
         <Names vms={vms} />
         <p>
           {only === undefined
-            ? "Each one moves to the best other host for it. Those that run go on running."
+            ? "Each one moves to the best other host for it. Running VMs migrate live."
             : `It is on ${cluster.hostName(only.host)}, and ${
               only.runstate === Runstate.running ? "keeps running" : `stays ${stateWord(only.runstate)}`
             } while it moves.`}

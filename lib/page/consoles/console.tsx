@@ -14,11 +14,11 @@ export function ConsoleScreen(
   { uuid, kind, notes }: Pick<ConsoleProps, "notes"> & { uuid: string; kind: "screen" | "serial" },
 ) {
   const vm = cluster.vms.get(uuid);
-  useTitle(`${cluster.vmName(uuid)}: ${kind === "screen" ? "screen" : "serial console"}`);
+  useTitle(`${cluster.vmName(uuid)}: ${kind === "screen" ? "VNC console" : "serial console"}`);
   if (vm && cluster.mayOperate(vm)) {
     return kind === "screen" ? <Screen vm={vm} notes={notes} /> : <Serial vm={vm} notes={notes} />;
   }
-  const refusal = cluster.may("operator") ? "Your token is for other VMs" : "Consoles need the role operator";
+  const refusal = cluster.may("operator") ? "Your token is for other VMs" : "Consoles need the operator role";
   return (
     <main class="login">
       <h1 class="unseen">Console</h1>

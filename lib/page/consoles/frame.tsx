@@ -72,7 +72,7 @@ export function Frame(
           {activity && <span class="activity">{activity}</span>}
         </div>
         <nav class="segments" aria-label="Console">
-          <a href={`${path}/screen`} aria-current={kind === "screen" ? "page" : undefined}>Screen</a>
+          <a href={`${path}/screen`} aria-current={kind === "screen" ? "page" : undefined}>VNC console</a>
           <a href={`${path}/serial`} aria-current={kind === "serial" ? "page" : undefined}>Serial</a>
         </nav>
         <div class="row">

@@ -51,7 +51,7 @@ export function Screen({ vm, notes }: ConsoleProps) {
       <button type="button" disabled={!keyboard} onClick={pressReset}>Ctrl Alt Del</button>
     </>
   );
-  const refusal = <p>The host does not open the screen. The VM may have none, or too many viewers.</p>;
+  const refusal = <p>Cannot open the VNC console. The VM may have none, or too many viewers.</p>;
   return (
     <Frame vm={vm} notes={notes} kind="screen" state={state} tools={tools} refusal={refusal}>
       <div ref={element} class="display" />
@@ -72,7 +72,7 @@ function show(
   viewer.background = "transparent";
   const canvas = element.lastElementChild?.querySelector("canvas");
   canvas?.setAttribute("role", "img");
-  canvas?.setAttribute("aria-label", "The screen of the guest");
+  canvas?.setAttribute("aria-label", "The guest's VNC console");
   canvas?.setAttribute("tabindex", "0");
   const forget = () => element.querySelectorAll(".last").forEach((last) => last.remove());
   viewer.addEventListener("connect", () => {

@@ -4,7 +4,7 @@ import { type OpenApiDocument, operationsOf, type Schema } from "../../api/docs/
 import { Method } from "./prose.tsx";
 import { SHAPE_PREFIX } from "./shapes.tsx";
 
-const SHAPES = "Shapes";
+const SHAPES = "Schemas";
 
 /** A line of the table of contents. */
 interface Entry {
@@ -84,7 +84,7 @@ export function Contents({ api, place }: { readonly api: OpenApiDocument; readon
     </ul>
   );
   return (
-    <nav aria-label="Operations and shapes">
+    <nav aria-label="Operations and schemas">
       <input
         ref={input}
         type="search"

@@ -49,7 +49,7 @@ function Docs({ api }: { readonly api: OpenApiDocument }) {
 function Overview({ api }: { readonly api: OpenApiDocument }) {
   return (
     <article>
-      <h1>The API of virtxd</h1>
+      <h1>The virtxd API</h1>
       <p>
         Begin with <a href="#VmList">the list of VMs</a>, and then <a href="#VmCreate">create one</a>,{" "}
         <a href="#VmBoot">start it</a> and{" "}

@@ -52,7 +52,7 @@ export function OperationPage(
           );
         })}
         <section>
-          <h2>Answers</h2>
+          <h2>Responses</h2>
           {answers.filter(([status]) => status < "4").map(([status, answer], at) => (
             <Answer key={status} api={api} status={status} answer={answer} isOpen={at === 0} />
           ))}

@@ -95,7 +95,7 @@ export function Trial(
           />
         </label>
       )}
-      <pre role="group" aria-label="The command for curl" tabIndex={0}>
+      <pre role="group" aria-label="curl command" tabIndex={0}>
         {curlOf(request, access !== "public" && !caller?.isInsecure)}
       </pre>
       <div class="row">
@@ -117,10 +117,10 @@ export function Trial(
         </p>
       </div>
       {error && <p role="alert" class="problem">{error}</p>}
-      {answer?.text && <pre role="group" aria-label="The answer" tabIndex={0}>{answer.text}</pre>}
+      {answer?.text && <pre role="group" aria-label="Response" tabIndex={0}>{answer.text}</pre>}
       {answer && (
         <details>
-          <summary>Headers of the answer</summary>
+          <summary>Response headers</summary>
           <pre tabIndex={0}>{answer.headers}</pre>
         </details>
       )}

@@ -126,7 +126,7 @@ export class Mirror {
         await delay(500, signal);
         const now = Date.now();
         if (now - heard.host > LOST_AFTER_MS || now - heard.stream > STREAM_SILENCE_MAX_MS) {
-          throw new ApiError("The host is silent");
+          throw new ApiError("The host is not responding");
         }
         // Also between events: the answer tells what the host doubts.
         if (now - probed < PROBE_AFTER_MS) continue;
@@ -144,7 +144,7 @@ export class Mirror {
     const incomplete = headers.get("x-virtx-incomplete");
     const doubts = [
       ...headers.has("x-virtx-cluster-stale")
-        ? ["This host has lost Serf, so what it tells of other hosts may be out of date."]
+        ? ["This host has lost Serf, so what it reports about other hosts may be out of date."]
         : [],
       ...incomplete === null ? [] : [`VMs may be missing: ${incomplete}.`],
     ];

@@ -23,7 +23,7 @@ export function lazy<Props extends object>(
     return hasFailed
       ? (
         <Note tone="bad">
-          This part cannot be loaded. The host is away, or has another version now.{" "}
+          This part cannot be loaded. The host is unreachable, or has another version now.{" "}
           <button type="button" class="link" onClick={() => location.reload()}>Load the page again</button>
         </Note>
       )

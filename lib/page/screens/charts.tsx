@@ -22,7 +22,7 @@ interface Picture {
 /** Four pictures of the last hour of a VM or a host. @param cpus how many it has */
 export function Charts({ path, cpus, isHost = false }: { path: string; cpus: number; isHost?: boolean }) {
   const { value: samples, error } = useJson<Samples>(path, { everyMs: FIGURES_MS });
-  if (error) return <p class="muted">There are no figures: {error}</p>;
+  if (error) return <p class="muted">There are no metrics: {error}</p>;
   if (samples === undefined) return null;
   const of = isHost ? " of its guests" : "";
   const pictures: readonly Picture[] = [

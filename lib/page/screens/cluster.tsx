@@ -64,7 +64,7 @@ export function ClusterScreen() {
         <Tile path="/ui/hosts" title="Memory left for VMs" value={amount(left)} of={amount(total)} />
         <Tile
           path="/ui/operations?state=running"
-          title="Operations under way"
+          title="Operations in progress"
           value={cluster.underWay.length}
         />
       </div>
@@ -156,7 +156,7 @@ function concernsOf(
     faulty.length > LINES_MAX && (
       <a href="/ui/hosts">{counted(faulty.length - LINES_MAX, "more host")} with faults</a>
     ),
-    busy.length > 0 && `The processors of ${listed(busy.map(({ name }) => name))} are almost fully used.`,
+    busy.length > 0 && `The CPUs of ${listed(busy.map(({ name }) => name))} are almost fully used.`,
     vms("unknown", Runstate.none, "The state is unknown for"),
     vms("crashed", Runstate.crashed, "Crashed:"),
     ...twice.slice(0, LINES_MAX).map(({ uuid }) => (

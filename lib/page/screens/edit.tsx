@@ -132,7 +132,9 @@ function LoadedForm(
       // The end of the operation makes the screen read the VM again, which brings the other change.
       const isStale = error instanceof ApiError && error.status === 412;
       setSent({
-        failure: isStale ? "Nothing was saved, because somebody else was first." : failureText(error),
+        failure: isStale
+          ? "Nothing was saved, because somebody else changed the VM first."
+          : failureText(error),
       });
     }
   };
@@ -270,7 +272,7 @@ function Fields(
               value={sizes[path] ?? formatSize(size)}
               set={(text) =>
                 change({ sizes: { ...sizes, [path]: text === formatSize(size) ? undefined : text } })}
-              hint={removed.includes(path) && "The VM loses it. Its data stays on the storage."}
+              hint={removed.includes(path) && "It is detached. Its data stays on the storage."}
             />
             {path !== def.osdisk.path && remover(path)}
           </div>
@@ -307,7 +309,7 @@ function Fields(
         {newNets.map((word, at) => (
           <div key={at} class="device">
             <Field
-              label="New interface"
+              label="New NIC"
               options={networks}
               value={word}
               set={(text) => change({ newNets: newNets.with(at, text) })}
@@ -322,7 +324,7 @@ function Fields(
             type="button"
             onClick={() => change({ newNets: [...newNets, firstNetwork[0]] })}
           >
-            <Icon name="plus" />Add an interface
+            <Icon name="plus" />Add a NIC
           </button>
         )}
       </fieldset>

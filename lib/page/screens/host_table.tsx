@@ -68,9 +68,9 @@ export function HostTable(
           <th>Host</th>
           <th>State</th>
           <th>CPU</th>
-          <th>Memory taken</th>
+          <th>Memory reserved</th>
           <th>VMs</th>
-          {isFull && <th class="spare">System</th>}
+          {isFull && <th class="spare">OS</th>}
           {isFull && <th class="spare">virtxd</th>}
         </tr>
       </thead>
@@ -94,7 +94,7 @@ export function HostTable(
                   </Meter>
                 )}
               </td>
-              <td data-label={answers ? "Memory taken" : undefined}>
+              <td data-label={answers ? "Memory reserved" : undefined}>
                 {answers ? <MemoryMeter host={host} /> : <Loss host={host} />}
               </td>
               <td data-label="VMs">

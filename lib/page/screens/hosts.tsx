@@ -74,12 +74,12 @@ export function HostScreen({ uuid }: { readonly uuid: string }) {
         <Card title="Details">
           <Facts
             facts={{
-              "Processors": `${cpusOf(host)} × ${cpudef.model} (${cpuarch.arch})`,
-              "Memory taken": answers && <MemoryMeter host={host} />,
+              "CPUs": `${cpusOf(host)} × ${cpudef.model} (${cpuarch.arch})`,
+              "Memory reserved": answers && <MemoryMeter host={host} />,
               "Hugepages": answers && hptotal > 0 && `${amount(host.hpavailable)} of ${amount(hptotal)} left`,
               "Networks": networks?.map(networkTitle).join(", "),
               "Tags": settings?.tags?.join(", "),
-              "System": `${host.osid} ${host.osv}`,
+              "OS": `${host.osid} ${host.osv}`,
               "virtxd": versionOf(host),
               "Last seen": !answers && host.seen > 0 && <Ago time={host.seen} />,
               "UUID": <code>{uuid}</code>,

@@ -69,7 +69,7 @@ export function NewVmScreen() {
             like={like.value?.def}
           />
         )
-        : <Empty icon="vm" title="Creating a VM needs the role operator" />}
+        : <Empty icon="vm" title="Creating a VM needs the operator role" />}
     </>
   );
 }
@@ -159,7 +159,7 @@ function NewVmForm(
         </div>
         <div class="whole">
           <Field
-            label="System"
+            label="Source"
             options={[
               ...images.map(({ name, size }) => [name, `Image ${name} (${amount(size)})`] as const),
               [FROM_CD, "Install from an ISO file"],

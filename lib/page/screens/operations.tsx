@@ -88,8 +88,8 @@ export function OperationTable({ operations }: { readonly operations: readonly O
                   <th>State</th>
                   <th>Host</th>
                   <th>By</th>
-                  <th>Began</th>
-                  <th>Took</th>
+                  <th>Started</th>
+                  <th>Duration</th>
                 </tr>
               </thead>
               <tbody>{operations.slice(0, shown).map((one) => <Row key={one.id} operation={one} />)}</tbody>
@@ -128,10 +128,10 @@ function Row({ operation }: { readonly operation: Operation }) {
         <HostLink uuid={host} />
       </td>
       <td data-label="By">{by}</td>
-      <td data-label="Began">
+      <td data-label="Started">
         <Ago time={started} />
       </td>
-      <td data-label={ended > 0 ? "Took" : undefined}>
+      <td data-label={ended > 0 ? "Duration" : undefined}>
         {ended > 0
           ? elapsed(ended - started)
           : canCancel && <button type="button" onClick={cancel}>Cancel</button>}

@@ -80,7 +80,7 @@ export function VmScreen({ uuid, tab }: { readonly uuid: string; readonly tab: s
       </nav>
       {vm.runstate === Runstate.none && (
         <Note tone="warn">
-          Its host does not tell what it does. It may still run. Nothing can be done with it now.
+          Its host does not report its state. It may still run. Nothing can be done with it now.
         </Note>
       )}
       {vm.otherhosts && (
@@ -136,7 +136,7 @@ function Overview({ row, vm }: { readonly row: VmRow; readonly vm: Vm }) {
           <Facts
             facts={{
               "Description": def.description && <p class="lines">{def.description}</p>,
-              "Processors": <>{cpus} × {def.cpudef.model} {later("cpudef")}</>,
+              "CPUs": <>{cpus} × {def.cpudef.model} {later("cpudef")}</>,
               "Memory": (
                 <>{amount(def.memory.total)}{def.memory.hp && " in hugepages"} {later("memory.total")}</>
               ),
@@ -153,7 +153,7 @@ function Overview({ row, vm }: { readonly row: VmRow; readonly vm: Vm }) {
               )),
               "Addresses": guest &&
                 reachableAddresses(guest.interfaces, def.nets.map(({ mac }) => mac)).join(", "),
-              "System": guest?.os,
+              "OS": guest?.os,
               "VLAN": def.vlanid,
               "Firmware": def.firmware === Firmware.uefi ? "UEFI" : "BIOS",
               "Custom fields": def.custom.map(({ name, value }) => (
@@ -176,12 +176,12 @@ function Thumbnail({ vm, hasGuest }: { readonly vm: VmRow; readonly hasGuest: bo
   }, { everyMs: THUMBNAIL_MS });
   useEffect(() => () => URL.revokeObjectURL(url ?? ""), [url]);
   const canOpen = targetsOf(ACTIONS.screen, [vm]).length > 0;
-  const instead = !hasGuest ? `The VM is ${stateWord(vm.runstate)}` : error && "No picture now";
+  const instead = !hasGuest ? `The VM is ${stateWord(vm.runstate)}` : error && "No screenshot available";
   return (
-    <Card title="Screen" more={canOpen && <a href={`/ui/vms/${vm.uuid}/serial`}>Serial console</a>}>
+    <Card title="VNC console" more={canOpen && <a href={`/ui/vms/${vm.uuid}/serial`}>Serial console</a>}>
       <a class="thumbnail" href={`/ui/vms/${vm.uuid}/screen`} title={error}>
         {url ? <img src={url} alt="" /> : <span>{instead}</span>}
-        <span class="button">Open the screen</span>
+        <span class="button">Open the VNC console</span>
       </a>
     </Card>
   );
