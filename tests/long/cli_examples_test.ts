@@ -95,6 +95,7 @@ const ELSEWHERE: ReadonlySet<string> = new Set([
   "token list",
   "token revoke",
   "login",
+  "logout",
   "oidc set",
   "oidc show",
   "oidc remove",

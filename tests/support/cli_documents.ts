@@ -67,9 +67,21 @@ snapshot list web => 0.name=a
 snapshot revert web a --yes => 0.snapshot=a
 snapshot delete web a --yes => 0.snapshot=a
 snapshot forget web --yes => 0.uuid
+vm start --selector name=web --dry-run => 0.name=web 0.state=poweroff
+vm backup --selector name=web --dry-run => 0.name=web 0.state=poweroff
+vm sparsify --selector name=web --dry-run => 0.name=web 0.state=poweroff
+vm disks --selector name=web --dry-run => 0.name=web 0.state=poweroff
+ha enable --selector name=web --dry-run => 0.name=web 0.state=poweroff
+ha disable --selector name=web --dry-run => 0.name=web 0.state=poweroff
 vm start web copy => length=2 1.state=completed
 vm start web => exit=5 0.state=failed 0.error
 vm wait web copy => length=2 0.result=running
+vm stop --selector name=web --dry-run => 0.name=web 0.state=running
+vm kill --selector name=web --dry-run => 0.name=web 0.state=running
+vm pause --selector name=web --dry-run => 0.name=web 0.state=running
+vm restart --selector name=web --dry-run => 0.name=web 0.state=running
+vm reset --selector name=web --dry-run => 0.name=web 0.state=running
+vm resume --selector name=web --dry-run => 0.name=web 0.state=running
 vm pause web => 0.operation
 vm resume web => 0.operation
 vm reset web --yes => 0.operation
@@ -117,6 +129,7 @@ secret set pw --cloud-init password --file $dir/password => 0.name=pw
 secret list => 0.name=pw
 secret delete pw => 0.name=pw
 token create ci => token
+whoami => name=local role=admin scope=null
 token list => 0.name=ci
 token revoke ci unknown => exit=4 length=1 0.name=ci
 oidc set $issuer --viewer staff => 0.keys
@@ -126,6 +139,7 @@ cluster rebalance --apply --yes => length=0
 audit => 0.operation
 config set lab virt1 => 0.servers.0=virt1
 config show => profiles.lab
+logout --profile lab => 0.name=lab
 config remove lab => 0.name=lab
 simulate --example => hosts
 version => version

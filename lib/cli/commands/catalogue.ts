@@ -2,6 +2,7 @@
 import type { Catalogue, Noun } from "../core/command.ts";
 import { CLUSTER_COMMANDS, EVENT_COMMANDS } from "./cluster.ts";
 import { COMMON_FLAGS } from "./common.ts";
+import { withDryRun } from "./dry_run.ts";
 import { CONFIG_COMMANDS, GENERAL_COMMANDS } from "./general.ts";
 import { HA_COMMANDS } from "./ha.ts";
 import { HOST_COMMANDS } from "./host.ts";
@@ -24,14 +25,22 @@ import { TRASH_COMMANDS } from "./trash.ts";
 import { VM_COMMANDS } from "./vm.ts";
 
 const NOUNS: readonly Noun[] = [
-  { name: "vm", summary: "Virtual machines: create, run, migrate and monitor them", commands: VM_COMMANDS },
+  {
+    name: "vm",
+    summary: "Virtual machines: create, run, migrate and monitor them",
+    commands: VM_COMMANDS.map(withDryRun),
+  },
   {
     name: "host",
     summary: "The hosts of the cluster, and their free capacity",
     commands: [...HOST_COMMANDS, ...HOST_MAINTENANCE_COMMANDS],
   },
   { name: "placement", summary: "Which hosts can run a VM, and why", commands: PLACEMENT_COMMANDS },
-  { name: "ha", summary: "High availability: automatic failover and restart of VMs", commands: HA_COMMANDS },
+  {
+    name: "ha",
+    summary: "High availability: automatic failover and restart of VMs",
+    commands: HA_COMMANDS.map(withDryRun),
+  },
   {
     name: "operation",
     summary: "Tasks and their results",

@@ -113,6 +113,21 @@ export const GENERAL_COMMANDS: readonly Command[] = [
     load: () => import("../run/login.ts"),
   },
   {
+    path: ["logout"],
+    summary: "Remove a profile's credentials from this machine",
+    description:
+      "The profile keeps its servers and the CA certificate, for the next login. The token is not " +
+      "revoked: use token revoke for that.",
+    examples: [{ command: "virtx logout", summary: "Log out of the default profile" }],
+    load: () => import("../run/logout.ts"),
+  },
+  {
+    path: ["whoami"],
+    summary: "Show your name, role and scope, as the server sees them",
+    examples: [{ command: "virtx whoami", summary: "Check your login" }],
+    load: () => import("../run/whoami.ts"),
+  },
+  {
     path: ["simulate"],
     summary: "Show what high availability would do after faults",
     description:

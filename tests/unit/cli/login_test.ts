@@ -43,7 +43,7 @@ Deno.test("a user with a token logs in, and then uses the cluster over the netwo
   const virtx = clientAt(home);
   const server = host.url.replace("https://", "");
 
-  const created = await onHost("token create ci --role operator --expires 1h");
+  const created = await onHost("token create ci --role operator --vms t* --expires 1h");
   assert.match(created.stdout, /^vxt_[0-9a-f]{12}_[0-9a-f]{64}\n$/);
   const fingerprint = fingerprintText(host.authority.certificate);
   assert.ok(created.stderr.includes(`--fingerprint ${fingerprint}\n`), created.stderr);
@@ -88,7 +88,11 @@ Deno.test("a user with a token logs in, and then uses the cluster over the netwo
 
   await Deno.chmod(home.at("credentials/127.0.0.1.token"), 0o644);
   assert.match((await virtx("vm list")).stderr, /Others can read your token/);
+  assert.equal((await virtx("logout")).stdout, "127.0.0.1: logged out\n");
+  assert.deepEqual([...Deno.readDirSync(home.at("credentials"))].map(({ name }) => name), ["127.0.0.1.pem"]);
+  assert.match((await virtx("whoami")).stderr, /virtx login /);
   assert.equal((await virtx(`login ${server}`, token)).code, 0, "the authority is known");
+  assert.match((await virtx("whoami")).stdout, /^Name +ci\nRole +operator\nScope +.*t\*/);
 
   assert.equal((await onHost("token revoke ci")).stdout, "ci: revoked\n");
   const late = await virtx("vm list");

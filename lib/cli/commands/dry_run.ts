@@ -1,0 +1,20 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import type { Command } from "../core/command.ts";
+import { SELECTOR_FLAG } from "./common.ts";
+
+/** Gives a command with --selector a --dry-run that previews the selection, unless it has its own. */
+export function withDryRun(command: Command): Command {
+  const { flags = [], load } = command;
+  if (!flags.includes(SELECTOR_FLAG) || flags.some(({ name }) => name === "dry-run")) return command;
+  return {
+    ...command,
+    flags: [...flags, { name: "dry-run", summary: "Only list the selected VMs" }],
+    load: () =>
+      Promise.resolve({
+        async run(context, input) {
+          const runner = await (input.flag("dry-run") ? import("../run/vm_selection.ts") : load());
+          return await runner.run(context, input);
+        },
+      }),
+  };
+}
