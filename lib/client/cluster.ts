@@ -189,7 +189,7 @@ export class Cluster {
   /** The latest entries of the audit trail of one host. */
   async audit(query: Query = {}): Promise<AuditList> {
     const { body } = await this.server.request("GET", withQuery("/audit", query));
-    return readAuditList(fieldsOf(body, "the audit trail"));
+    return readAuditList(fieldsOf(body, "the audit log"));
   }
 
   /**

@@ -24,7 +24,7 @@ function most(what: string) {
 
 const Scope = z.strictObject({
   name: z.string().min(1).max(128).optional().openapi({
-    description: "The name of the VM, in which * stands for anything",
+    description: "The name of the VM, in which * is a wildcard",
     example: "web*",
   }),
   custom: z.strictObject({ name: z.string().min(1), value: z.string() }).optional().openapi({
@@ -40,8 +40,8 @@ const Scope = z.strictObject({
     disk: most("The virtual size of their writable or managed disks, MiB"),
   }).optional().openapi({
     description:
-      "The most that all VMs of the scope may have together, whether they run or not. What would exceed it is " +
-      "refused (403): a VmCreate, a VmUpdate that adds to it, and a VmBoot while they have more. Changes that " +
+      "Quotas for all VMs of the scope together, whether they run or not. What would exceed it is refused " +
+      "(403): a VmCreate, a VmUpdate that adds to it, and a VmBoot while they have more. Changes that " +
       "are made at the same time by several hosts, or continue in the background, can exceed it together",
   }),
 }).refine(
@@ -83,8 +83,8 @@ export const TokenCreateOptionsSchema = z.strictObject({
   scope: Scope.optional(),
   certificate: z.string().max(CERTIFICATE_MAX_CHARS).optional().openapi({
     description:
-      "A client certificate, as PEM. Who has its key is the user, at hosts whose `client-ca` has signed it. The " +
-      "token then has no text, and ends with the certificate at the latest",
+      "A client certificate, as PEM. Whoever has its key is the user, at hosts whose `client-ca` has " +
+      "signed it. The token then has no text, and expires with the certificate at the latest",
   }),
 }).refine(({ role, scope }) => scope === undefined || role === "operator" || isForViewer(role, scope), {
   path: ["scope"],

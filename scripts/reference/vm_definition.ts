@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import type { OpenApiDocument, Schema } from "../../lib/api/docs/openapi.ts";
+import { type OpenApiDocument, referenceTo, resolved, type Schema } from "../../lib/api/docs/openapi.ts";
 import { hyphenated } from "../../lib/model/words.ts";
 import { code, page, table } from "./markdown.ts";
 
@@ -41,9 +41,8 @@ custom:
 
 const KEPT = /\.? An update without this field keeps it/;
 
-export function vmDefinitionPage({ components: { schemas } }: OpenApiDocument): string {
-  const resolve = ({ $ref, allOf = [], ...own }: Schema): Schema =>
-    Object.assign({}, $ref && schemas[$ref.replace(/.*\//, "")], ...allOf.map(resolve), own);
+export function vmDefinitionPage(api: OpenApiDocument): string {
+  const resolve = (schema: Schema): Schema => resolved(api, schema);
   const sections = (title: string, { properties = {} }: Schema): readonly string[] => {
     const fields = Object.entries(properties).map(([field, reference]) => {
       const schema = resolve(reference);
@@ -69,7 +68,7 @@ export function vmDefinitionPage({ components: { schemas } }: OpenApiDocument): 
     "```yaml\n" + EXAMPLE + "\n```",
     "Files write sizes with units (`512MiB`, `20GiB`) and choices as words. The API's `Vmdef` uses MiB, " +
     "and the numbers in parentheses. † marks fields that an API update keeps if it omits them.",
-    ...sections("Top level", resolve({ $ref: "Vmdef" })),
+    ...sections("Top level", resolve({ $ref: referenceTo("Vmdef") })),
   ]);
 }
 

@@ -151,7 +151,7 @@ export function addBackupOperations(
         "Without since, all outside the extents is zero. With it, all outside them is as in that backup.",
       query: DiskQuery.extend({
         since: Name.optional(),
-        offset: integer("Where to begin, in bytes", 0, Number.MAX_SAFE_INTEGER).optional(),
+        offset: integer("Start offset, in bytes", 0, Number.MAX_SAFE_INTEGER).optional(),
       }),
       answers: { 200: { description: "In order", schema: ExtentsSchema } },
     },

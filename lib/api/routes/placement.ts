@@ -73,7 +73,7 @@ export function addPlacementOperations(
     path: "/vms/{uuid}/placement",
     tag: "VMs",
     summary: "Rank the hosts for a VM",
-    description: "Any host answers, also if the VM's host is unreachable. That host is among the hosts.",
+    description: "Any host answers, even if the VM's host is unreachable. That host is among the hosts.",
     namedHost: () => undefined,
     answers: { 200: { description: "The hosts, each with its reasons", schema: RankingSchema } },
     failures: ["not_found", ...failures],

@@ -80,7 +80,7 @@ export const CapacityPlanSchema = z.object({
 }).openapi("CapacityPlan") satisfies z.ZodType<CapacityPlan>;
 
 export const RebalancingLimitsSchema = z.strictObject({
-  moves: int16("The most migrations", 1_000, 1).default(DEFAULT_REBALANCING.moves),
+  moves: int16("Maximum number of migrations", 1_000, 1).default(DEFAULT_REBALANCING.moves),
   gain: z.number().min(0).max(1).default(DEFAULT_REBALANCING.gain).openapi({
     description: "By how much the load of a host must fall to be worth a migration",
   }),

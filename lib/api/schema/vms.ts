@@ -100,8 +100,8 @@ const Disk = z.strictObject({
   )
     .optional(),
   size: int32("Virtual size, MiB; 0: that of the existing storage", DISK_MAX_MIB).optional(),
-  iops: int32(`The most requests in a second; 0: no limit. ${KEPT}`).optional(),
-  bandwidth: int32(`The most MiB in a second; 0: no limit. ${KEPT}`).optional(),
+  iops: int32(`IOPS limit; 0: no limit. ${KEPT}`).optional(),
+  bandwidth: int32(`Bandwidth limit, MiB/s; 0: no limit. ${KEPT}`).optional(),
   discard: flag(`Free the blocks on the storage that the guest discards. ${KEPT}`).optional(),
   cache: z.enum(DISK_CACHES).optional().openapi({
     description: `How the host caches it; none by default. writeback rules out high availability. ${KEPT}`,
@@ -135,7 +135,7 @@ const Net = z.strictObject({
     description: `Further VLANs, which the guest sees with their tags. ${KEPT}`,
   }),
   mtu: int32(`The largest packet in bytes; 0: the usual one. ${KEPT}`).optional(),
-  bandwidth: int32(`The most MiB in a second, in each direction; 0: no limit. ${KEPT}`).optional(),
+  bandwidth: int32(`Bandwidth limit, MiB/s, in each direction; 0: no limit. ${KEPT}`).optional(),
   queues: int32(`How many CPUs can work on its packets; 0: one. ${KEPT}`).optional(),
 }).openapi("Net", { description: "A NIC" });
 
@@ -338,8 +338,9 @@ export const VmUpdateOptionsSchema = z.strictObject({
     .default(false),
   apply: z.enum(APPLY_MODES).optional().openapi({
     description:
-      "When the change reaches a guest that runs. now: as far as possible, and the rest at its next start. next: " +
-      "at its next start. now-or-refuse: all of it now, or nothing changes. Without this field the VM must be off",
+      "When the change reaches a running guest. now: as far as possible, and the rest at its next start. " +
+      "next: at its next start. now-or-refuse: all of it now, or nothing changes. Without this field the " +
+      "VM must be off",
   }),
 }).openapi("VmUpdateOptions") satisfies z.ZodType<model.VmUpdateOptions>;
 
@@ -359,7 +360,8 @@ export const VmBootOptionsSchema = z.strictObject({
   once: z.enum(model.BOOT_DEVICES).optional().openapi({
     description: "Boot from this instead of the disk. The guest is powered off when it reboots",
   }),
-  snapshot: text("Go on from the memory of this snapshot, to which the VM was just reverted").optional(),
+  snapshot: text("Resume from the memory state of this snapshot, to which the VM was just reverted")
+    .optional(),
 }).openapi("VmBootOptions") satisfies z.ZodType<model.VmBootOptions>;
 
 export const VmShutdownOptionsSchema = z.strictObject({

@@ -59,7 +59,7 @@ function Overview({ api }: { readonly api: OpenApiDocument }) {
       <p>
         In a secured cluster that command needs two variables. <code>TOKEN</code> is what{" "}
         <code>virtx token create</code> prints. <code>CURL_CA_BUNDLE</code> is the path of a file with{" "}
-        <a href="#ClusterAuthority">the cluster's authority</a>.
+        <a href="#ClusterAuthority">the cluster CA</a>.
       </p>
       <h2>Rules for all operations</h2>
       <Prose text={api.info.description} />

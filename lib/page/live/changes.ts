@@ -38,7 +38,7 @@ export async function carryOut(
     const operation = accepted.state === "running" ? cluster.operations.get(accepted.id) : accepted;
     if (operation && operation.state !== "running") return operation;
     if (!cluster.answers(accepted.host) || (isListed && !operation)) {
-      throw unknownOutcome(`${cluster.hostName(accepted.host)} has stopped telling of it`);
+      throw unknownOutcome(`${cluster.hostName(accepted.host)} has stopped reporting on it`);
     }
     isListed = operation !== undefined;
   });
