@@ -15,7 +15,7 @@ import {
 const PREFIX = "VIRTXD_";
 /** The path of the configuration file. It cannot be set in the file itself. */
 const CONFIG_VARIABLE = `${PREFIX}CONFIG`;
-/** `--socket none` without `--listen` has meant this address since 0.1.0. */
+/** What `--socket none` without `--listen` served in 0.1.0, without authentication. */
 const WITHOUT_SOCKET = { hostname: "127.0.0.1", port: 8080 } as const;
 
 export type Source = "flag" | "environment" | "file" | "default";
@@ -156,10 +156,11 @@ class Loading {
     return { values, origins };
   }
 
-  #checkListeners({ listen, socket }: Config, origins: Record<SettingName, Origin>): void {
+  #checkListeners({ listen, socket, compat }: Config, origins: Record<SettingName, Origin>): void {
     if (listen.length > 0 || socket !== null) return;
-    if (origins.listen.source === "default") this.#put("listen", [WITHOUT_SOCKET], origins.socket);
-    else this.#problem(origins.listen, "no address and no socket to listen at: nobody could reach virtxd");
+    if (origins.listen.source !== "default") {
+      this.#problem(origins.listen, "no address and no socket to listen at: nobody could reach virtxd");
+    } else if (compat !== null) this.#put("listen", [WITHOUT_SOCKET], origins.compat);
   }
 
   #read(

@@ -126,6 +126,10 @@ export async function serveApi(
     log.warn("every local user controls all VMs: the API is on loopback without authentication", {
       hint: "use only the unix socket, or run virtxd init to get TLS and tokens",
     });
+  } else if (config.listen.length === 0 && config.socket === null) {
+    log.warn("the API is off: there is neither a socket nor an address", {
+      hint: "--listen 127.0.0.1:8080 serves it on loopback",
+    });
   }
   const group = await step(
     "groupadd --system makes one, and usermod --append --groups puts users into it",

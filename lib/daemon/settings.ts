@@ -81,7 +81,7 @@ export const SETTINGS = {
     type: optional(absolutePath),
     default: "/run/virtxd/virtxd.sock",
     help: "Serve this unix socket below /run/virtxd. Whoever may open it controls all VMs. " +
-      "With none, --listen defaults to 127.0.0.1:8080.",
+      "With none and --compat, --listen defaults to 127.0.0.1:8080.",
   }),
   socketGroup: setting({
     group: "listening",

@@ -19,17 +19,20 @@ const NOT_STORED = /\.(since|added) is "|\.files\.0\.state is "foreign"/;
 async function listensAsBefore(desk: CliHost): Promise<void> {
   await desk.cluster.killDaemon(1);
   await desk.must("mkdir -p /run/virtxd/alone/ds");
-  const cases = [["--listen 127.0.0.1:8080", true], ["--socket none", true], [
-    "--compat 0.1",
-    false,
-  ]] as const;
+  const cases = [
+    ["--listen 127.0.0.1:8080", true],
+    ["--socket none --compat 0.1", true],
+    ["--socket none", false],
+    ["--compat 0.1", false],
+  ] as const;
   for (const [flags, isOpen] of cases) {
     const argv = `virtxd --serf-rpc none --libvirt-uri test:///default ${flags}`.split(" ");
     const env = { VIRTX_TEST_ROOT: "/run/virtxd/alone" };
     await using daemon = await HostProcess.spawn(desk.host, argv, { log: flags.replace(/\W/g, ""), env });
     await until(`virtxd ${flags} to start`, () => daemon.output.includes('"ready"') || undefined, 60_000);
     assert.equal((await desk.sh("curl -fs 127.0.0.1:8080/vms")).code === 0, isOpen, flags);
-    await desk.must("virtx vm list --compat 0.1");
+    if (flags === "--socket none") assert.match(daemon.output, /the API is off/);
+    else await desk.must("virtx vm list --compat 0.1");
     assert.equal(daemon.output.includes("every local user controls all VMs"), isOpen, flags);
   }
 }

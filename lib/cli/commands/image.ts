@@ -46,7 +46,7 @@ export const IMAGE_COMMANDS: readonly Command[] = [
     path: ["image", "delete"],
     summary: "Delete an image permanently",
     description:
-      "VMs with copies of it keep them. It is refused while a disk is linked to it, except in the trash.",
+      "VMs with copies of it keep them. It is refused while a disk is linked to it, even from the trash.",
     arguments: [{ name: "name", summary: "Its name", kind: "image" }],
     flags: [YES_FLAG],
     examples: [{ command: "virtx image delete base --yes", summary: "Without asking" }],

@@ -27,8 +27,8 @@ export const TRASH_COMMANDS: readonly Command[] = [
     summary: "Restore deleted VMs and disks",
     description:
       "All disks of an entry return to their paths. If one of the paths is taken, nothing changes. A " +
-      "deleted VM is defined again, unless a VM with its UUID exists. UEFI variables are restored if " +
-      "they were on the shared storage; otherwise the firmware starts with new ones.",
+      "deleted VM is defined again, unless a VM with its UUID exists. TPM state and host-local UEFI " +
+      "variables are only on the VM's last host.",
     arguments: [ENTRIES],
     flags: [
       {

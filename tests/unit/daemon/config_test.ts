@@ -145,7 +145,9 @@ Deno.test("the default of each setting, as the help has it, can be given", async
 Deno.test("listening nowhere at all is refused", async () => {
   assert.equal((await problems(loadConfig(flags({ listen: "", socket: "none" }), {}, ABSENT))).length, 1);
   const alone = await loadConfig(flags({ socket: "none" }), {}, ABSENT);
-  assert.deepEqual(alone.values.listen, [{ hostname: "127.0.0.1", port: 8080 }]);
+  assert.deepEqual(alone.values.listen, []);
+  const old = await loadConfig(flags({ socket: "none", compat: "0.1" }), {}, ABSENT);
+  assert.deepEqual(old.values.listen, [{ hostname: "127.0.0.1", port: 8080 }]);
 });
 
 Deno.test("values outside their rules are refused from each source", async () => {
