@@ -12,6 +12,7 @@ import { installCommand } from "../posix/distribution.ts";
 import type { Libc } from "../posix/libc.ts";
 import type { Problem } from "../setup/problems.ts";
 import { autostartProblems } from "./autostart_problems.ts";
+import { cpuProblems } from "./cpu_problems.ts";
 
 /** QEMU 9.0 in the format of virConnectGetVersion. */
 const QEMU_9 = 9_000_000;
@@ -33,6 +34,7 @@ export async function hypervisorProblems(
       ...isShared ? await autostartProblems(hypervisor) : [],
       ...await more(hypervisor),
       ...await capabilityProblems(hypervisor, libc, domainType),
+      ...await cpuProblems(hypervisor, domainType),
     ];
   } catch (error) {
     if (error instanceof VirtxError && !error.isDefect) return [];

@@ -1,15 +1,15 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { basename, dirname } from "node:path/posix";
 import { type GuestCapabilities, parseCapabilities } from "../domain_xml/capabilities.ts";
-import { type CpuModel, cpuModelXml, UNPROMISED_FEATURES } from "../domain_xml/cpu_model.ts";
 import { type MappedSource, withMappedDevices } from "../domain_xml/mappings.ts";
 import type { Hypervisor } from "../libvirt/hypervisor.ts";
 import { cpusIn } from "../model/cpu_list.ts";
 import { Firmware } from "../model/enums.ts";
-import { isAway, VirtxError } from "../model/error.ts";
+import { VirtxError } from "../model/error.ts";
 import { COPIES_NEED, needText, parseNeed, SNAPSHOTS_NEED } from "../model/needs.ts";
 import type { Libc } from "../posix/libc.ts";
 import { once } from "../std/once.ts";
+import { type CpuHost, whyNoFeature, whyNoModel } from "./cpu_support.ts";
 import type { HostMonitor } from "./monitor.ts";
 
 /** Dependencies of {@link Equipment}. */
@@ -94,6 +94,10 @@ export class Equipment {
     throw new VirtxError("conflict", "the cluster has none of that name for cloud-init (virtx secret set)");
   }
 
+  get #cpuHost(): CpuHost {
+    return { ...this.#o.monitor.context(Firmware.bios), hypervisor: this.#o.hypervisor };
+  }
+
   async #whyNot(need: string, vm: string): Promise<string | undefined> {
     const { kind, value } = parseNeed(need);
     const fact = (path: string) => this.#o.libc.findKernelFile(`${this.#sysfs}/${path}`)?.trim() ?? "0";
@@ -108,9 +112,9 @@ export class Equipment {
         return free >= Number(value) ? undefined : `this host has ${free}`;
       }
       case "feature":
-        return await this.#whyNoFeature(value);
+        return await whyNoFeature(this.#cpuHost, value);
       case "model":
-        return await this.#whyNoModel(value);
+        return await whyNoModel(this.#cpuHost, value);
       case "accelerator":
       case "emulator":
       case "machine":
@@ -160,46 +164,6 @@ export class Equipment {
       }
       case "numa":
         return NUMA_ADVISORS.some(exists) ? undefined : "the package numad is not installed on this host";
-    }
-  }
-
-  /**
-   * libvirt's own checks do not help: "partial" compares with the physical CPU, and "full" refuses the
-   * features that QEMU always adds.
-   */
-  async #whyNoModel(value: string): Promise<string | undefined> {
-    const [model = "", ...removed] = value.split(" -");
-    if (this.#o.monitor.context(Firmware.bios).capabilities?.cpuModels.has(model)) return undefined;
-    return await this.#whyNoCpu(
-      { model, added: [], removed: [...removed, ...UNPROMISED_FEATURES] },
-      (reason) => {
-        const missing = /required features: (.*)/.exec(reason)?.[1];
-        return `${
-          missing ? `this host lacks ${missing}` : reason
-        } (choose another --cpu-model, see virtx cluster ` +
-          "cpu, or remove features with --cpu-features)";
-      },
-    );
-  }
-
-  /** libvirt only compares whole processors. This is the simplest one, without what emulation lacks. */
-  async #whyNoFeature(name: string): Promise<string | undefined> {
-    const cpu = { model: "486", added: [name], removed: name === "vme" ? [] : ["vme"] };
-    return await this.#whyNoCpu(cpu, () => "this host cannot give it to a guest");
-  }
-
-  /** QEMU would start the guest without the missing features, and only warn in its log. */
-  async #whyNoCpu(cpu: CpuModel, explain: (reason: string) => string): Promise<string | undefined> {
-    const { arch, domainType, capabilities } = this.#o.monitor.context(Firmware.bios);
-    if (capabilities === undefined || arch !== "x86_64") return undefined; // only QEMU can tell there
-    const { emulator, machine } = capabilities;
-    try {
-      const kind = { arch, machine, emulator, virttype: domainType };
-      const comparison = await this.#o.hypervisor.compareCpu(cpuModelXml(cpu), kind);
-      return comparison.verdict === "incompatible" ? explain(comparison.reason) : undefined;
-    } catch (error) {
-      if (!(error instanceof VirtxError) || isAway(error)) throw error;
-      return "libvirt on this host does not know it";
     }
   }
 }

@@ -44,6 +44,7 @@ Deno.test("guests start, change and migrate under KVM (skipped without /dev/kvm)
     // No current CPU has its 3DNow!.
     const vm = await create("picky", "--cpu-model athlon --machine pc-i440fx-7.2");
     await refuses("virtx vm start picky", /CPU model athlon, but this host lacks .*3dnow/);
+    await refuses("virtxd doctor", /will not start VM "picky".* CPU model athlon, but this host lacks/);
     assert.match(await one.must("virtx placement explain picky -o json"), /machine type pc-i440fx-7\.2/);
     await refuses("virtx vm update picky --machine q35 --dry-run", /another chipset/);
     await refuses("virtx vm update picky --max-cpus 256", /more than 255 vCPUs need the machine type q35/);
