@@ -82,6 +82,8 @@ Deno.test("secured hosts ask each other by mutual TLS, and nobody else gets an a
     }
     assert.equal(await virtx("backup list -o template={vmname}/{name}"), `app10/${backup}\n`);
     await io(await diskOf("app10"), "read -P 11");
+    const none = await here.run(["virtx", "backup", "delete", "rescued", "--all", "--yes"]);
+    assert.deepEqual([none.code, none.stdout, none.stderr], [0, "", "rescued has no backups.\n"]);
   });
 
   await t.step("a certificate of the cluster is needed", async () => {

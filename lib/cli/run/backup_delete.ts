@@ -17,6 +17,7 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
   const { vm, backups } = await backupsOf(cluster, input.required("vm"));
   for (const name of names) chooseBackup(backups, vm, name);
   const chosen = backups.filter(({ name }) => input.flag("all") || names.includes(name));
+  if (chosen.length === 0 && !context.options.quiet) context.err.line(sanitize(`${vm.name} has no backups.`));
   const question = sanitize(`Delete ${counted(chosen.length, "backup")} of ${vm.name} permanently?`);
   if (chosen.length > 0 && !await confirm(context, question, input.flag("yes"))) return ExitCode.refused;
   for (const { name } of chosen.toReversed()) {
