@@ -100,6 +100,8 @@ export async function planDisks(
         const message = `is ${facts.sizeMiB} MiB and ${
           mayGrow
             ? "can only be resized while the VM is off, or at once while its guest runs"
+            : disk.size < facts.sizeMiB
+            ? "cannot shrink"
             : "cannot be changed"
         }`;
         obstacles.push({ code: "invalid", field: `${field}.size`, message });

@@ -35,7 +35,7 @@ export async function editGuest(step: ReturnType<typeof dependentSteps>, guest: 
       await cli.must(`virsh blkdeviotune ${uuid} ${DATA}`),
       /total_bytes_sec *: 10485760\n.*total_iops_sec *: 500\n/s,
     );
-    assert.match((await cli.sh(`virtx vm update web1 --disk ${DATA},size=8MiB`)).stderr, /cannot be changed/);
+    assert.match((await cli.sh(`virtx vm update web1 --disk ${DATA},size=8MiB`)).stderr, /cannot shrink/);
     await update(`--remove-disk ${scsi} --storage`);
     await guest.shows("ls /sys/block", /^(?!.*sd)/);
     assert.equal((await cli.sh(`test -e ${scsi}`)).code, 1);

@@ -436,7 +436,7 @@ Deno.test("an update cannot shrink a disk, and says which one", async () => {
   const before = await host.state();
   await assert.rejects(
     host.vms.update(uuid, { vmdef: { ...WEB, osdisk: { ...OS_DISK, size: 4 } }, deletestorage: false }),
-    failsWith("invalid", /vmdef\.osdisk\.size: is 8 MiB and cannot be changed/),
+    failsWith("invalid", /vmdef\.osdisk\.size: is 8 MiB and cannot shrink/),
   );
   assert.deepEqual(await host.state(), before);
 });

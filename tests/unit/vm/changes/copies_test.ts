@@ -37,7 +37,7 @@ Deno.test("the disk of a VM that is off moves and grows with its data", async ()
   assert.deepEqual(await shared.names(), ["new.qcow2"]);
   const sized = (size: number) => ({ vmdef: named("web", diskAt(NEW, { size })), deletestorage: false });
   await vms.update(vm, sized(8));
-  await assert.rejects(vms.update(vm, sized(6)), /is 8 MiB and cannot be changed/);
+  await assert.rejects(vms.update(vm, sized(6)), /is 8 MiB and cannot shrink/);
   const huge = diskAt(NEW, { size: 2 ** 23, prov: DiskProvisioning.thick });
   await assert.rejects(vms.update(vm, { ...MOVE, vmdef: named("web", huge) }), { code: "no_space" });
   await has(vm, NEW);
