@@ -374,11 +374,11 @@ Deno.test("a newcomer does all jobs in a browser", async (t) => {
   await step("mouse: disks are only deleted after the name was typed", async () => {
     await button(page, "More").click();
     await button(page, "Delete").click();
-    await dialog.getByLabel("Also delete its disk").check();
+    await dialog.getByLabel("Also delete its 2 disks").check();
     assert.ok(await button(dialog, "Delete web2").isDisabled());
     await dialog.getByLabel("to confirm").fill("web2");
     await browser.inspect(page, "delete");
-    await button(dialog, "Delete web2 and its disk").click();
+    await button(dialog, "Delete web2 and its 2 disks").click();
     await sees(page, "web2 was deleted");
     const disks = await cluster.host(1).exec(["sh", "-c", "ls /vms/ds/*/disk0.qcow2"]);
     assert.equal(disks, "/vms/ds/db1/disk0.qcow2\n/vms/ds/web1/disk0.qcow2\n");
