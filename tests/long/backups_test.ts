@@ -146,10 +146,12 @@ Deno.test("a slow backup gives way to a migration, a drain and a power-off", asy
 Deno.test("a QEMU that is not root reaches layers, backups and templates", async () => {
   await using lab = await TestLab.up({ hosts: 1 });
   const host = lab.host(1);
-  // Without the use of /dev/kvm, libvirt would probe QEMU again at each call.
-  const { gid } = await Deno.stat("/dev/kvm").catch(() => ({ gid: 0 }));
-  const stdin = QEMU_CONF.replace(/^(user|group|dynamic_ownership|remember_owner) .*$/gm, "") +
-    `group = "+${gid}"\n`;
+  // libvirt probes QEMU again at each call if KVM works for root but not for QEMU's user. So this host has
+  // no KVM, and a cache of its own.
+  const hideKvm = "install -m 600 /dev/null /run/no-kvm && mount --bind /run/no-kvm /dev/kvm";
+  await host.exec(["sh", "-c", `[ ! -e /dev/kvm ] || { ${hideKvm}; }`]);
+  await host.exec(["mount", "-t", "tmpfs", "own", "/var/cache/libvirt/qemu/capabilities"]);
+  const stdin = QEMU_CONF.replace(/^(user|group|dynamic_ownership|remember_owner) .*$/gm, "");
   await host.exec(["tee", "/etc/libvirt/qemu.conf"], { stdin });
   await host.stopDaemon("libvirtd");
   await startLibvirtd(host);
