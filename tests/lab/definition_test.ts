@@ -86,6 +86,9 @@ Deno.test("a dry run says what the host, its libvirt and its storage would say, 
   // A host looks at the records of hosts now and then, for which it makes a name and removes it.
   const left = ["-path", "/vms/.virtxd/hosts*", "-prune", "-o", "-path", "/vms/.virtxd/disks"];
   const listing = () => find(host, "/vms", ...left, "-o", "-print");
+  // The host publishes its platform in the background after its start.
+  const isPublished = async () => /\/platforms\/.*\/1\.json$/m.test(await listing()) || undefined;
+  await until("the platform record", isPublished, 60_000);
   const before = await listing();
   const wrong =
     "virtx vm create --name a --cpu-model Westmeer --memory 900GiB --disk /vms/ds/missing.qcow2 " +
