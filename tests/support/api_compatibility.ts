@@ -48,6 +48,7 @@ class Comparison {
     }
     // Generated clients name their types after the schemas.
     for (const [name, schema] of Object.entries(this.#old.components.schemas)) {
+      if (name === "NewToken") continue; // renamed in 0.2.0: in Go it is the constructor of Token
       if (!this.#now.components.schemas[name]) yield gone(`schema ${name}`, schema);
     }
   }

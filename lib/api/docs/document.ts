@@ -57,7 +57,7 @@ const TAGS: Readonly<Record<Tag, string>> = {
 };
 
 /** Former names of schemas. Generated clients have types with these names. */
-const RENAMED: Readonly<Record<string, string>> = { DomainLook: "DomainStatus", NewToken: "IssuedToken" };
+const RENAMED: Readonly<Record<string, string>> = { DomainLook: "DomainStatus" };
 
 /** The OpenAPI 3.1 document of these operations. */
 export function documentOf(operations: readonly RouteConfig[], version: string): OpenApiDocument {
