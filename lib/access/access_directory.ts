@@ -67,13 +67,19 @@ export class AccessDirectory {
 
   /** The list with the highest number, with that number. Undefined if there is none. */
   async newest(): Promise<NumberedList | undefined> {
-    const number = Math.max(0, ...await this.#numbers());
-    return number === 0 ? undefined : { number, text: await this.#read(`${number}.json`) ?? "" };
+    for (let last = 0;;) {
+      const number = Math.max(0, ...await this.#numbers());
+      if (number === 0) return undefined;
+      const text = await this.#read(`${number}.json`);
+      // A missing list has just been replaced by a later one.
+      if (text !== undefined || number <= last) return { number, text: text ?? "" };
+      last = number;
+    }
   }
 
   /**
    * Makes the list with that number, and removes older ones.
-   * @returns false if there is such a list or a later one already
+   * @returns false if there is such a list or a later one already. The later one may build on this one
    */
   async add({ number, text }: NumberedList): Promise<boolean> {
     const { files } = this.#tree;
@@ -81,6 +87,7 @@ export class AccessDirectory {
     try {
       await this.#write(text, (temp) => files.link(temp, this.#at(name)));
     } catch (error) {
+      if (errnoCode(error) === "ENOENT") return false; // another signer has started, and swept the file
       if (errnoCode(error) !== "EEXIST") throw error;
       // It is ours if the answer to the first attempt was lost, and the client of NFS repeated it.
       if (await this.#read(name) !== text) return false;

@@ -22,6 +22,8 @@ import { type AccessList, isForeign, readSignedList, signList } from "./signed_l
 const READ_MS = 2_500;
 /** How often a change is tried if other writers are faster. */
 const ATTEMPTS = 10;
+/** How many changes a list names. */
+const WRITES_KEPT = 32;
 /** How long closing waits for the storage. */
 const CLOSE_MS = 1_000;
 const CAUSE = "access list";
@@ -129,14 +131,20 @@ export class SharedList implements AsyncDisposable {
       if (signer === undefined) {
         throw new VirtxError("unavailable", "no active host has the key of the cluster CA");
       }
+      const write = crypto.randomUUID();
       for (let attempt = 0; attempt < ATTEMPTS; attempt++) {
         // Its writer may not have published it yet. If it is not valid, only its number is taken.
         const newest = await this.#directory.newest();
         if (newest && newest.number > this.current.number) await this.#acceptIfValid(newest.text);
+        if (this.current.writes?.includes(write)) return;
         const edited = await edit(this.current, signer.key);
         if (isDryRun || (edited === this.current && edited.number > 0)) return;
         const number = Math.max(newest?.number ?? 0, edited.number) + 1;
-        const list = { ...edited, number };
+        const list = {
+          ...edited,
+          number,
+          writes: [write, ...this.current.writes ?? []].slice(0, WRITES_KEPT),
+        };
         const text = signList(list, credentials.current.cluster, signer.key);
         if (!await this.#directory.add({ number, text })) continue;
         await this.#accept({ list, text });

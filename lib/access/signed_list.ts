@@ -97,6 +97,7 @@ const List = z.object({
   cluster: Uuid,
   /** Each list has a higher number than the one before. */
   number: z.int().min(1),
+  writes: z.array(z.string()).optional(),
   tokens: z.array(Token),
   /** Tokens that are limited to certain VMs. Earlier versions, which know no limits, refuse them. */
   limited: z.array(LimitedToken).optional(),
@@ -116,6 +117,8 @@ const List = z.object({
 /** Who has access to the cluster. */
 export interface AccessList {
   readonly number: number;
+  /** The ids of the latest changes. A writer that was overtaken learns from them whether it succeeded. */
+  readonly writes?: readonly string[];
   readonly tokens: readonly StoredToken[];
   readonly revoked: readonly RevokedHost[];
   /** Undefined if people cannot log in by OpenID Connect. */
@@ -168,6 +171,7 @@ export function readSignedList(
     number,
     tokens: [...tokens, ...limited, ...known],
     revoked,
+    ...(list.writes && { writes: list.writes }),
     ...(oidc && { oidc }),
     ...(devices && { devices }),
     ...(list.secrets !== undefined && { secrets: list.secrets }),

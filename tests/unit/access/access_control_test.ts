@@ -350,6 +350,26 @@ Deno.test("two writers at the same instant both succeed, one after the other", a
   }
 });
 
+Deno.test("a change that another writer builds on at once succeeds, and is applied once", async () => {
+  await using hosts = await AccessHosts.create();
+  let overtake = (): Promise<unknown> => Promise.resolve();
+  const files = new class extends LocalFiles {
+    override async link(from: string, to: string) {
+      await super.link(from, to);
+      await overtake();
+    }
+  }();
+  await using first = await hosts.open({ isSigner: true, files });
+  await create(first, "a");
+  await using second = await hosts.open({ name: "virt2", isSigner: true });
+  overtake = () => create(second, "c");
+  const token = await create(first, "b");
+  for (const { access } of [first, second]) {
+    assert.ok(access.userOf(token));
+    assert.deepEqual(access.tokens.map(({ name }) => name), ["a", "b", "c"]);
+  }
+});
+
 Deno.test("a file in the place of the next list does not keep the writer from its work", async () => {
   await using hosts = await AccessHosts.create();
   await using signer = await hosts.open({ isSigner: true });
