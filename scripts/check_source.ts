@@ -57,7 +57,8 @@ const faults = checked.flatMap(({ file, checker }) => {
 for (const name of findDeadExports(files, ROOT)) {
   const file = name.getSourceFile();
   const path = file.fileName.slice(ROOT.length + 1);
-  if (path !== FIXTURE) faults.push(`${path}:${lineOf(file, name)}: nobody imports ${name.text}`);
+  if (path === FIXTURE || path.endsWith(".gen.ts")) continue;
+  faults.push(`${path}:${lineOf(file, name)}: nobody imports ${name.text}`);
 }
 for (const path of ts.sys.readDirectory(ROOT, [".ts", ".tsx", ".sh", ".c"], ["dist", ".lab"])) {
   if (LICENCE.test(await Deno.readTextFile(path))) continue;

@@ -12,10 +12,13 @@ import { type HostDetails, type HostItem, readHost, readHostItem } from "./hosts
 import { readMigration, readVerdict } from "./migrations.ts";
 import { readOidc } from "./oidc.ts";
 import { type OperationItem, readOperation } from "./operations.ts";
+import { readAnswer } from "./read.ts";
 import { readRecertification, type Recertification } from "./recertification.ts";
 import { type Named, type ObjectKind, type PrefixGuard, resolve, type ResolveOptions } from "./resolve.ts";
+import { type AnswerOf, type Arguments, requestFor, type Route } from "./routes.ts";
 import type { Server } from "./server.ts";
 import { type PoolList, readPoolList } from "./storage.ts";
+import { CHANGE_MS, TIMEOUTS_MS } from "./timeouts.ts";
 import {
   type NewToken,
   readNewToken,
@@ -63,9 +66,6 @@ export interface Invitation {
   readonly expires: number;
 }
 
-/** Time limit for changes that are answered when they are done. */
-const CHANGE_MS = 120_000;
-
 /** The typed client of a virtxd cluster. Failures are VirtxErrors. */
 export class Cluster {
   readonly #guard: PrefixGuard | undefined;
@@ -73,6 +73,26 @@ export class Cluster {
   /** @param guard decides on prefixes of names. Without it, only exact names are found */
   constructor(readonly server: Server, guard?: PrefixGuard) {
     this.#guard = guard;
+  }
+
+  /** Calls a route, and returns its checked answer. */
+  async call<R extends Route>(route: R, ...input: Arguments<R, RequestOptions>): Promise<AnswerOf<R>> {
+    return (await this.send(route, ...input)).body;
+  }
+
+  /** The same with the answer's status and headers. */
+  async send<R extends Route>(
+    route: R,
+    ...input: Arguments<R, RequestOptions>
+  ): Promise<Reply & { readonly body: AnswerOf<R> }> {
+    const { method, path, body } = requestFor(route, ...input);
+    const timeoutMs = TIMEOUTS_MS[route];
+    const options: RequestOptions = input[0] ?? {};
+    const reply = await this.server.request(method, path, body, {
+      ...timeoutMs && { timeoutMs },
+      ...options,
+    });
+    return { ...reply, body: readAnswer(route, reply.body) };
   }
 
   /** Finds the object that the user means, under the running command's rule for prefixes. */

@@ -12,7 +12,7 @@ export function shape<T>(expected: string, read: Shape<T>["read"]): Shape<T> {
 }
 
 export const TEXT = shape("text", (value) => typeof value === "string" ? value : undefined);
-const NUMBER = shape("a number", (value) => typeof value === "number" ? value : undefined);
+export const NUMBER = shape("a number", (value) => typeof value === "number" ? value : undefined);
 export const FLAG = shape("true or false", (value) => typeof value === "boolean" ? value : undefined);
 
 /** A list. Programs in Go send null for an empty one. */

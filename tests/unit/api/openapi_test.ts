@@ -1,12 +1,13 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
 import { type OpenApiDocument, operationsOf, type Schema } from "../../../lib/api/docs/openapi.ts";
+import { clientFiles } from "../../../scripts/api_client.ts";
 import { ALL_PARTS } from "../../support/all_parts.ts";
 import { ApiCluster } from "../../support/api_cluster.ts";
 import { fixture, golden } from "../../support/fixtures.ts";
 import { numberedUuid } from "../../support/vm_info.ts";
 
-Deno.test("the OpenAPI document is the one that was agreed on, byte for byte", async () => {
+Deno.test("the OpenAPI document and the client generated from it are as agreed, byte for byte", async () => {
   await using cluster = await ApiCluster.start(1, ALL_PARTS);
   const text = await (await cluster.host(0).call("GET", "/openapi.json")).text();
   const document = JSON.parse(text);
@@ -14,6 +15,9 @@ Deno.test("the OpenAPI document is the one that was agreed on, byte for byte", a
   assert.equal(text, JSON.stringify(document));
   const readable = JSON.stringify(document, null, 2) + "\n";
   assert.equal(readable, golden("api/openapi.json", readable));
+  for (const [path, source] of Object.entries(clientFiles(document))) {
+    assert.equal(source, golden(`../../lib/${path}`, source));
+  }
 });
 
 /** Operations that change nothing, and are a POST because their question is a body. */

@@ -1,0 +1,50 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import type { Route } from "./routes.ts";
+
+/** For changes that are answered when they are done. */
+export const CHANGE_MS = 120_000;
+/** A host gives a guest agent 30 s. */
+const AGENT_MS = 40_000;
+/** A pool check has three steps, and a host that hangs delays each by half a minute. */
+const POOL_MS = 180_000;
+/** A host gives up on an iSCSI portal after two minutes. */
+const SESSION_MS = 240_000;
+/** Longer than a slow fence device takes, and than the server watches a host. */
+const FENCE_MS = 300_000;
+
+/** The time limits of routes that can take longer than the default. */
+export const TIMEOUTS_MS: { readonly [R in Route]?: number } = {
+  "GET /vms/{uuid}/guest": AGENT_MS,
+  "POST /vms/{uuid}/guest/password": AGENT_MS,
+  "POST /vms/{uuid}/guest/sshkeys": AGENT_MS,
+  "POST /vms/{uuid}/guest/time": AGENT_MS,
+  "POST /vms/{uuid}/guest/trim": AGENT_MS,
+  "POST /storage": POOL_MS,
+  "DELETE /storage/{uuid}": POOL_MS,
+  "POST /storage/{uuid}/check": POOL_MS,
+  "POST /storage/{uuid}/pool": POOL_MS,
+  "DELETE /storage/{uuid}/volumes": POOL_MS,
+  "POST /hosts/{uuid}/iscsi/login": SESSION_MS,
+  "POST /hosts/{uuid}/iscsi/rescan": SESSION_MS,
+  "POST /hosts/{uuid}/iscsi/logout": SESSION_MS,
+  "POST /hosts/{uuid}/confirm-dead": FENCE_MS,
+  "PUT /hosts/{uuid}/fence-device": FENCE_MS,
+  "DELETE /hosts/{uuid}/fence-device": FENCE_MS,
+  "POST /hosts/{uuid}/fence-device/test": FENCE_MS,
+  "POST /hosts/{uuid}/drain?dry_run=true": 300_000, // asks the targets about each VM
+  "DELETE /hosts/{uuid}": CHANGE_MS,
+  "DELETE /operations/{uuid}": CHANGE_MS,
+  "POST /cluster/gossip-key": CHANGE_MS,
+  "POST /cluster/recertification": CHANGE_MS,
+  "POST /iscsi/discoveries": CHANGE_MS,
+  "POST /vms/{uuid}/runstate/rescan": CHANGE_MS,
+  "GET /leases": CHANGE_MS,
+  "POST /leases/{name}/break": CHANGE_MS,
+  "POST /placement/plan": CHANGE_MS,
+  "POST /placement/rebalancing": CHANGE_MS,
+  "PUT /secrets/{name}": CHANGE_MS,
+  "PUT /secrets/{name}/cloud-init": CHANGE_MS,
+  "DELETE /secrets/{name}": CHANGE_MS,
+  "POST /trash/{uuid}/restore": CHANGE_MS,
+  "DELETE /trash/{uuid}": CHANGE_MS,
+};

@@ -1,0 +1,382 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+// deno-fmt-ignore-file
+// @generated from the API's schemas, which document each field. Do not edit or merge by hand:
+// UPDATE_GOLDEN=1 deno test --allow-all --no-check tests/unit/api/openapi_test.ts
+import type { Vmdef } from "./vm.ts";
+
+export interface AllowedDevices { readonly items: readonly string[] }
+export interface AuditEntry { readonly n: number; readonly time: number; readonly request: string; readonly who?: string | undefined; readonly from?: string | undefined; readonly operation?: string | undefined; readonly target?: string | undefined; readonly tracked?: string | undefined; readonly status?: number | undefined; readonly note?: string | undefined; readonly previous: string }
+export interface AuditList { readonly host: string; readonly items: readonly AuditEntry[]; readonly flaw?: string | undefined }
+export interface Backup { readonly vm: string; readonly name: string; readonly pool: string; readonly taken: number; readonly consistency: Consistency; readonly scheduled: boolean; readonly vmdef: Vmdef; readonly disks: readonly BackupDisk[]; readonly flaw: string }
+export interface BackupDisk { readonly path: string; readonly bytes: number; readonly physical: number; readonly parent: string; readonly why: string }
+export interface BackupList { readonly items: readonly Backup[] }
+export interface BackupOptions { readonly pool?: string | undefined; readonly full?: boolean | undefined; readonly exclude?: readonly string[] | undefined; readonly deadline?: number | undefined }
+export interface BrokenLease { readonly holder?: LeaseHost | undefined }
+export interface CapacityPlan { readonly fits: boolean; readonly lost: readonly string[]; readonly vms: number; readonly unplaced: number; readonly homeless: readonly CapacityPlanHomeles[]; readonly load: number; readonly cases: number; readonly failing: number; readonly exhaustive: boolean; readonly unchecked: readonly string[] }
+export interface CapacityPlanHomeles { readonly uuid: string; readonly name: string; readonly memory: number; readonly reason: string }
+export interface CatalogueOptions { readonly url: string }
+export interface CertificateRequest { readonly host: string; readonly names: readonly string[]; readonly addresses: readonly string[]; readonly tlsKey: string; readonly signingKey: string; readonly qemuKey: string; readonly proofs: CertificateRequestProofs }
+export interface CertificateRequestProofs { readonly tls: string; readonly signing: string; readonly qemu: string }
+export interface ChapBinding { readonly portal: string; readonly target?: string | undefined; readonly user: string }
+export interface CloudInitSecret { readonly value: string }
+export interface ClusterCpu { readonly model: string; readonly removed: readonly string[]; readonly extra: readonly string[]; readonly machines: readonly string[]; readonly hosts: readonly ClusterCpuHost[]; readonly skipped: readonly string[] }
+export interface ClusterCpuHost { readonly name: string; readonly model: string; readonly machines: readonly string[] }
+export type Consistency = "off" | "memory" | "frozen" | "crash";
+export interface Cpuarch { readonly arch: string; readonly vendor: string }
+export interface Death { readonly generation: number }
+export interface Defaults { readonly presets: readonly DefaultsPreset[]; readonly catalogue: string; readonly offers?: readonly string[] | undefined }
+export interface DefaultsPreset { readonly name: string; readonly flags: Readonly<Record<string, readonly string[]>> }
+export interface DefinitionIssue { readonly field: string; readonly message: string }
+export interface DefinitionVerdict { readonly host: string; readonly name: string; readonly fits: boolean; readonly obstacles: readonly DefinitionIssue[]; readonly warnings: readonly DefinitionIssue[]; readonly steps?: readonly EditStep[] | undefined }
+export interface DiskUsage { readonly path: string; readonly size: number; readonly physical: number; readonly snapshots: number }
+export interface DiskUsageList { readonly items: readonly DiskUsage[] }
+export interface Drain { readonly phase: "draining" | "drained" | "rebooting" | "resuming" | "resumed"; readonly options: DrainSettings; readonly by: string; readonly started: number; readonly ended: number; readonly bringback: boolean; readonly problem: string; readonly vms: readonly DrainVm[]; readonly guests: readonly string[] }
+export interface DrainOptions { readonly purpose?: "repair" | "upgrade" | undefined; readonly deadline?: number | undefined; readonly parallel?: number | undefined; readonly pertarget?: number | undefined; readonly bandwidth?: number | undefined; readonly connections?: number | undefined; readonly postcopy?: boolean | undefined; readonly shutdown?: boolean | undefined; readonly force?: boolean | undefined; readonly reboot?: boolean | undefined }
+export interface DrainSettings { readonly purpose?: "repair" | "upgrade" | undefined; readonly deadline?: number | undefined; readonly parallel?: number | undefined; readonly pertarget?: number | undefined; readonly bandwidth?: number | undefined; readonly connections?: number | undefined; readonly postcopy?: boolean | undefined; readonly shutdown?: boolean | undefined; readonly force?: boolean | undefined; readonly reboot?: boolean | undefined }
+export interface DrainVm { readonly vm: string; readonly name: string; readonly state: "waiting" | "migrating" | "stopping" | "relocating" | "starting" | "returning" | "moved" | "restarted" | "stopped" | "off" | "stayed" | "gone" | "back" | "away"; readonly host: string; readonly reason: string; readonly interrupted: boolean }
+export interface EditStep { readonly field: string; readonly what: string; readonly when: "now" | "next"; readonly why?: string | undefined }
+export interface EmptiedTrash { readonly emptied: readonly string[]; readonly left: readonly EmptiedTrashLeftItem[] }
+export interface EmptiedTrashLeftItem { readonly id: string; readonly reason: string }
+export type ErrorCode = string;
+export interface Extent { readonly offset: number; readonly length: number }
+export interface Extents { readonly items: readonly Extent[]; readonly next?: number | undefined }
+export interface FenceDeviceList { readonly items: readonly FenceDeviceListItem[] }
+export interface FenceDeviceListItem { readonly host: string; readonly address: string; readonly user: string; readonly system: string; readonly fingerprint?: string | undefined; readonly authority?: string | undefined; readonly poweron: boolean }
+export interface FenceDeviceOptions { readonly address: string; readonly user: string; readonly password: string; readonly system?: string | undefined; readonly fingerprint?: string | undefined; readonly authority?: string | undefined; readonly poweron?: boolean | undefined }
+export interface FenceTest { readonly power: "on" | "off" | "changing" }
+export interface GuestAddresses { readonly items: readonly GuestAddressesItem[] }
+export interface GuestAddressesItem { readonly uuid: string; readonly addresses: readonly string[] }
+export interface GuestFileSystem { readonly mountpoint: string; readonly type: string; readonly total: number; readonly used: number }
+export interface GuestInfo { readonly noagent?: string | undefined; readonly hostname: string; readonly os: string; readonly kernel: string; readonly users: readonly string[]; readonly filesystems: readonly GuestFileSystem[]; readonly interfaces: readonly GuestInterface[]; readonly source: "agent" | "arp" | "dhcp" | "none" }
+export interface GuestInterface { readonly name: string; readonly mac: string; readonly addresses: readonly string[] }
+export interface GuestKeys { readonly user: string; readonly keys: readonly string[]; readonly remove?: boolean | undefined }
+export interface GuestPassword { readonly user: string; readonly password: string }
+export interface HaEvictOptions { readonly seconds?: number | undefined }
+export interface HaEviction { readonly items: readonly HaEvictionItem[] }
+export interface HaEvictionItem { readonly uuid: string; readonly name: string; readonly refusal: string }
+export interface HaFreeze { readonly since: number; readonly until: number; readonly by: string; readonly reason: string }
+export interface HaFreezeOptions { readonly seconds: number; readonly reason?: string | undefined }
+export interface HaHost { readonly uuid: string; readonly name: string; readonly since: number; readonly why: string; readonly next: string; readonly nextin?: number | undefined; readonly state: string }
+export interface HaPolicy { readonly class: "anywhere" | "home"; readonly priority: number; readonly order: number; readonly maxrestarts: number; readonly maxhostlosses: number; readonly nowatchdog: boolean }
+export interface HaPolicyChange { readonly class?: "anywhere" | "home" | undefined; readonly priority?: number | undefined; readonly order?: number | undefined; readonly maxrestarts?: number | undefined; readonly maxhostlosses?: number | undefined; readonly nowatchdog?: boolean | undefined }
+export interface HaStatus { readonly freeze?: HaFreeze | undefined; readonly objection?: string | undefined; readonly deadafter?: number | undefined; readonly hosts: readonly HaHost[]; readonly vms: readonly HaVm[] }
+export interface HaVm { readonly uuid: string; readonly name: string; readonly since: number; readonly why: string; readonly next: string; readonly nextin?: number | undefined; readonly state: string; readonly host: string; readonly desired: "running" | "stopped"; readonly policy: HaPolicy; readonly restarted?: HaVmRestarted | undefined }
+export interface HaVmRestarted { readonly at: number; readonly why: string }
+export interface Health { readonly status: "ok"; readonly version: string }
+export interface Host { readonly uuid: string; readonly def: Hostdef; readonly cstate: HostState; readonly lockid: number; readonly resources: HostResources; readonly ts: number; readonly conditions: readonly HostCondition[]; readonly seen: number; readonly api: string; readonly storage?: string | undefined; readonly version?: string | undefined; readonly gone?: boolean | undefined; readonly signer?: boolean | undefined; readonly unsigned?: boolean | undefined; readonly runs?: "prototype" | "earlier" | undefined; readonly storageavailable?: number | undefined }
+export interface HostCondition { readonly part: "serf" | "virtxd" | "libvirt" | "storage"; readonly reason: string; readonly since: number }
+export interface HostCpudef { readonly model: string; readonly nodes: number; readonly sockets: number; readonly cores: number; readonly threads: number }
+export interface HostDrainAnswer { readonly vms: readonly HostDrainAnswerVm[] }
+export interface HostDrainAnswerVm { readonly vm: string; readonly name: string; readonly state: "waiting" | "migrating" | "stopping" | "relocating" | "starting" | "returning" | "moved" | "restarted" | "stopped" | "off" | "stayed" | "gone" | "back" | "away"; readonly host: string; readonly reason: string; readonly interrupted: boolean }
+export interface HostFigures { readonly ts: number; readonly host: Usage; readonly items: readonly VmUsage[] }
+export interface HostList { readonly items: readonly HostListItem[]; readonly next?: string | undefined }
+export interface HostListFields { readonly name: string; readonly cpuarch: Cpuarch; readonly cpudef: HostCpudef; readonly cstate: HostState; readonly memoryavailable: number; readonly hpavailable: number; readonly osid: string; readonly osv: string; readonly ts: number; readonly conditions: readonly HostCondition[]; readonly memorytotal: number; readonly hptotal: number; readonly cputotal: number; readonly vms: number; readonly seen: number; readonly api: string; readonly storage?: string | undefined; readonly version?: string | undefined; readonly gone?: boolean | undefined; readonly signer?: boolean | undefined; readonly unsigned?: boolean | undefined; readonly runs?: "prototype" | "earlier" | undefined }
+export interface HostListItem { readonly uuid: string; readonly fields: HostListFields }
+export interface HostResources { readonly memory: Hostresource; readonly hp: Hostresource; readonly cpu: Hostresource }
+export interface HostSettingsChange { readonly tags?: readonly string[] | undefined; readonly failuredomain?: string | undefined; readonly migrationaddress?: string | undefined }
+export interface HostSettingsList { readonly items: readonly HostSettingsListItem[] }
+export interface HostSettingsListItem { readonly host: string; readonly tags: readonly string[]; readonly failuredomain: string; readonly migrationaddress?: string | undefined; readonly maintenance?: HostSettingsListItemMaintenance | undefined }
+export interface HostSettingsListItemMaintenance { readonly purpose: string; readonly by: string; readonly since: number }
+export type HostState = 0 | 1 | 2 | 3;
+export interface Hostdef { readonly name: string; readonly cpuarch: Cpuarch; readonly cpudef: HostCpudef; readonly tscfreq: number; readonly sysinfo: HostdefSysinfo; readonly osid: string; readonly osv: string }
+export interface HostdefSysinfo { readonly version: string; readonly date: string }
+export interface Hostresource { readonly total: number; readonly used: number; readonly free: number; readonly usedos: number; readonly reservedvms: number; readonly usedvms: number; readonly availablevms: number }
+export interface Image { readonly name: string; readonly size: number; readonly physical: number; readonly added: number; readonly origin: string; readonly vmdef?: Vmdef | undefined }
+export interface ImageAddOptions { readonly name: string; readonly from: string; readonly checksum?: string | undefined }
+export interface ImageDependents { readonly items: readonly ImageDependentsItem[] }
+export interface ImageDependentsItem { readonly uuid: string; readonly name: string }
+export interface ImageList { readonly items: readonly Image[] }
+export interface ImportVerdict { readonly host: string; readonly name: string; readonly fits: boolean; readonly obstacles: readonly DefinitionIssue[]; readonly warnings: readonly DefinitionIssue[]; readonly steps?: readonly EditStep[] | undefined; readonly vm: string; readonly vmname: string; readonly keeps: readonly string[]; readonly changes: readonly string[] }
+export interface Invitation { readonly token: string; readonly address: string; readonly expires: number }
+export interface IscsiDiscovery { readonly host: string; readonly initiator: string; readonly items: readonly IscsiDiscoveryItem[]; readonly closed: readonly IscsiDiscoveryClosedItem[]; readonly missing: readonly IscsiDiscoveryMissingItem[] }
+export interface IscsiDiscoveryClosedItem { readonly target: string; readonly reason: string }
+export interface IscsiDiscoveryItem { readonly path: string; readonly name: string; readonly size: number; readonly refusal: string; readonly vms: readonly string[] }
+export interface IscsiDiscoveryMissingItem { readonly host: string; readonly name: string; readonly reason: string }
+export interface IscsiDiscoveryOptions { readonly portal: string; readonly host?: string | undefined }
+export interface IscsiNode { readonly portal: string; readonly target: string }
+export interface IssuedToken { readonly id: string; readonly name: string; readonly role: Role; readonly created: number; readonly expires: number; readonly by: string; readonly scope?: TokenScope | undefined; readonly certificate?: string | undefined; readonly token?: string | undefined }
+export interface JoinAnswer { readonly certificate: string; readonly trusted: string; readonly qemu: JoinAnswerQemu; readonly serfKeys: readonly string[]; readonly members: readonly string[] }
+export interface JoinAnswerQemu { readonly certificate: string; readonly trusted: string }
+export interface JoinRequest { readonly secret: string; readonly name: string; readonly certificate: CertificateRequest; readonly earlier?: string | undefined }
+export interface KeyPress { readonly keys: readonly ("0" | "1" | "2" | "3" | "4" | "5" | "6" | "7" | "8" | "9" | "esc" | "minus" | "equal" | "backspace" | "tab" | "q" | "w" | "e" | "r" | "t" | "y" | "u" | "i" | "o" | "p" | "enter" | "ctrl" | "a" | "s" | "d" | "f" | "g" | "h" | "j" | "k" | "l" | "shift" | "backslash" | "z" | "x" | "c" | "v" | "b" | "n" | "m" | "comma" | "dot" | "slash" | "alt" | "space" | "capslock" | "f1" | "f2" | "f3" | "f4" | "f5" | "f6" | "f7" | "f8" | "f9" | "f10" | "f11" | "f12" | "sysrq" | "altgr" | "home" | "up" | "pageup" | "left" | "right" | "end" | "down" | "pagedown" | "insert" | "delete" | "meta")[] }
+export interface Lease { readonly key: string; readonly vm?: string | undefined; readonly holder?: LeaseHost | undefined; readonly flaw?: string | undefined }
+export interface LeaseBreakOptions { readonly hostisoff?: string | undefined }
+export interface LeaseHost { readonly id: number; readonly uuid?: string | undefined; readonly generation: number; readonly state: "live" | "failing" | "dead" | "left" | "unknown" }
+export interface LeaseKeys { readonly items: readonly string[] }
+export interface LeaseList { readonly mode: "auto" | "required" | "off"; readonly objection?: string | undefined; readonly timing?: LeaseListTiming | undefined; readonly hosts: readonly LeaseHost[]; readonly items: readonly Lease[] }
+export interface LeaseListTiming { readonly iotimeout: number; readonly firetimeout: number; readonly deadafter: number }
+export interface LibvirtDomains { readonly items: readonly LibvirtDomainsItem[] }
+export interface LibvirtDomainsItem { readonly uuid: string; readonly libvirtname: string }
+export interface LogLevelOption { readonly level: "debug" | "info" | "warn" | "error" }
+export interface Mapping { readonly name: string; readonly kind: "pci" | "usb" | "mdev" | "directory"; readonly source: string }
+export interface MappingList { readonly items: readonly MappingListItem[] }
+export interface MappingListItem { readonly name: string; readonly kind: "pci" | "usb" | "mdev" | "directory"; readonly source: string; readonly identity: string; readonly problem?: string | undefined }
+export interface MigrationInfo { readonly state: MigrationState; readonly progress: MigrationInfoProgress; readonly source: string; readonly target: string; readonly ts: number; readonly te: number; readonly reason: string }
+export interface MigrationInfoProgress { readonly total: number; readonly transferred: number; readonly remaining: number; readonly rate: number; readonly dirtyrate: number; readonly iteration: number; readonly downtime: number; readonly downtimelimit: number; readonly timeleft: number; readonly throttle: number }
+export type MigrationState = 0 | 1 | 2 | 3 | 4 | 5 | 6 | 7 | 8 | 9;
+export type MigrationType = 0 | 1;
+export interface MigrationVerdict { readonly host: string; readonly name: string; readonly fits: boolean; readonly obstacles: readonly MigrationVerdictObstacle[]; readonly load: number; readonly penalty?: number | undefined; readonly leases?: boolean | undefined; readonly equipped?: boolean | undefined; readonly address?: string | undefined; readonly registered?: boolean | undefined; readonly initiator?: string | undefined }
+export interface MigrationVerdictObstacle { readonly code: string; readonly message: string; readonly soft?: boolean | undefined }
+export interface Modernization { readonly steps: readonly ModernizationStep[]; readonly obstacles: readonly string[]; readonly warnings: readonly string[] }
+export interface ModernizationStep { readonly name: string; readonly what: string }
+export type NetType = 0 | 1;
+export interface Network { readonly name: string; readonly nettype: NetType }
+export interface NetworkList { readonly items: readonly Network[] }
+export interface Oidc { readonly issuer: string; readonly keys: string; readonly client: string; readonly claim: string; readonly roles: OidcRoles }
+export interface OidcClient { readonly issuer: string; readonly client: string }
+export interface OidcRoles { readonly viewer: readonly string[]; readonly operator: readonly string[]; readonly admin: readonly string[] }
+export interface OpenApiAnswer { readonly openapi: string }
+export interface Operation { readonly op: "VmBoot" | "VmMigrate" | "VmPause" | "VmResume" | "VmShutdown"; readonly ts: number; readonly te: number; readonly status: "started" | "failed" | "completed"; readonly msg: string }
+export interface OperationList { readonly items: readonly TrackedOperation[]; readonly missing: readonly OperationListMissingItem[] }
+export interface OperationListMissingItem { readonly host: string; readonly name: string; readonly reason: string }
+export interface OperationProgress { readonly total: number; readonly done: number; readonly rate: number; readonly timeleft: number; readonly waitsfor?: string | undefined; readonly target?: string | undefined }
+export interface OvaExportOptions { readonly path: string }
+export interface OvaImportOptions { readonly ova: string; readonly vmdef: Vmdef; readonly host?: string | undefined }
+export interface OvaProposal { readonly vmdef: Vmdef; readonly warnings: readonly string[] }
+export interface PendingChange { readonly field: string; readonly what: string }
+export interface PlacementRankOptions { readonly vmdef: Vmdef }
+export interface Pool { readonly uuid: string; readonly path: string; readonly kind: "nfs" | "shared" | "local" | "lun" | "lvm"; readonly type: string; readonly source: string; readonly capacity?: number | undefined; readonly free?: number | undefined; readonly health: "ok" | "not_allowed" | "read_only" | "unusable" | "other_storage" | "not_mounted" | "silent"; readonly latency: number; readonly ts: number; readonly lease?: number | undefined; readonly guard?: "lease" | "host" | undefined; readonly fence?: boolean | undefined; readonly assigned?: string | undefined; readonly wipe?: PoolWipe | undefined; readonly volumes?: readonly PoolVolume[] | undefined; readonly hosts: readonly PoolOnHost[]; readonly vms: readonly string[] }
+export interface PoolAddition { readonly path: string }
+export interface PoolAnswer { readonly uuid: string; readonly path: string; readonly kind: "nfs" | "shared" | "local" | "lun" | "lvm"; readonly type: string; readonly source: string; readonly capacity?: number | undefined; readonly free?: number | undefined; readonly health: "ok" | "not_allowed" | "read_only" | "unusable" | "other_storage" | "not_mounted" | "silent"; readonly latency: number; readonly ts: number; readonly lease?: number | undefined; readonly guard?: "lease" | "host" | undefined; readonly fence?: boolean | undefined; readonly assigned?: string | undefined; readonly wipe?: PoolAnswerWipe | undefined; readonly volumes?: readonly PoolAnswerVolume[] | undefined; readonly hosts: readonly PoolOnHost[]; readonly vms: readonly string[]; readonly missing: readonly PoolAnswerMissingItem[] }
+export interface PoolAnswerMissingItem { readonly host: string; readonly name: string; readonly reason: string }
+export interface PoolAnswerVolume { readonly name: string; readonly size: number; readonly vm?: string | undefined }
+export interface PoolAnswerWipe { readonly state: "running" | "unfinished"; readonly host: string }
+export interface PoolCheck { readonly uuid: string; readonly path: string; readonly hosts: readonly PoolVerdict[] }
+export interface PoolList { readonly items: readonly Pool[]; readonly luns?: readonly Pool[] | undefined; readonly lvm?: readonly Pool[] | undefined; readonly paused: readonly PoolListPausedItem[]; readonly missing: readonly PoolListMissingItem[] }
+export interface PoolListMissingItem { readonly host: string; readonly name: string; readonly reason: string }
+export interface PoolListPausedItem { readonly vm: string; readonly host: string; readonly why: string; readonly since: number }
+export interface PoolOnHost { readonly host: string; readonly health: "ok" | "not_allowed" | "read_only" | "unusable" | "other_storage" | "not_mounted" | "silent"; readonly reason: string; readonly flaws: readonly string[]; readonly warnings?: readonly PoolWarning[] | undefined; readonly client?: string | undefined; readonly source: string; readonly latency: number; readonly ts: number }
+export interface PoolVerdict { readonly host: string; readonly name: string; readonly verdict: "ok" | "failed" | "unknown"; readonly problems: readonly string[]; readonly warnings: readonly PoolWarning[]; readonly latency?: number | undefined }
+export interface PoolVolume { readonly name: string; readonly size: number; readonly vm?: string | undefined }
+export interface PoolWarning { readonly code: string; readonly message: string }
+export interface PoolWipe { readonly state: "running" | "unfinished"; readonly host: string }
+export interface PresetOptions { readonly flags: Readonly<Record<string, readonly string[]>> }
+export interface Problem { readonly type: string; readonly title: string; readonly status: number; readonly code?: ErrorCode | undefined; readonly detail: string; readonly instance: string; readonly errors?: readonly ProblemError[] | undefined; readonly libvirt?: ProblemLibvirt | undefined }
+export interface ProblemError { readonly field: string; readonly message: string }
+export interface ProblemLibvirt { readonly code: number; readonly domain: number; readonly level: number; readonly message: string }
+export interface PrometheusTarget { readonly targets: readonly string[]; readonly labels: PrometheusTargetLabels }
+export interface PrometheusTargetLabels { readonly instance: string; readonly arch: string }
+export interface Ranking { readonly items: readonly MigrationVerdict[] }
+export interface Ready { readonly ready: boolean; readonly degraded: readonly string[]; readonly elsewhere?: readonly string[] | undefined }
+export interface Rebalancing { readonly moves: readonly RebalancingMove[]; readonly before: number; readonly after: number }
+export interface RebalancingLimits { readonly moves?: number | undefined; readonly gain?: number | undefined }
+export interface RebalancingMove { readonly vm: string; readonly name: string; readonly source: string; readonly target: string; readonly live: boolean; readonly sent: number; readonly gain: string }
+export interface Recertification { readonly phase: "none" | "trust" | "renew" | "forget"; readonly waiting: readonly string[]; readonly signsFrom: number; readonly fingerprint: string }
+export interface Rescan { readonly items: readonly RescanItem[] }
+export interface RescanItem { readonly path: string; readonly before: number; readonly size: number }
+export interface RestoredVm { readonly vm: string; readonly files: readonly string[]; readonly warnings: readonly string[] }
+export type Role = "viewer" | "operator" | "admin";
+export type Runstate = 0 | 1 | 2 | 3 | 4 | 5 | 6 | 7 | 8 | 9;
+export interface Samples { readonly ts: readonly number[]; readonly cpu: readonly (number | null)[]; readonly memory: readonly (number | null)[]; readonly read: readonly (number | null)[]; readonly written: readonly (number | null)[]; readonly received: readonly (number | null)[]; readonly sent: readonly (number | null)[] }
+export interface SecretList { readonly items: readonly SecretListItem[]; readonly lacking: readonly string[] }
+export interface SecretListItem { readonly name: string; readonly chap?: ChapBinding | undefined; readonly cloud_init?: boolean | undefined; readonly changed: number; readonly by: string; readonly vms: readonly string[] }
+export interface SecretSetOptions { readonly value: string; readonly chap: ChapBinding }
+export interface SecureCheck { readonly problems: readonly string[] }
+export interface SecureRequest { readonly token: string; readonly at: string; readonly address: string; readonly hosts: number }
+export interface Snapshot { readonly name: string; readonly description: string; readonly taken: number; readonly parent: string; readonly current: boolean; readonly consistency: Consistency; readonly disks: readonly string[]; readonly physical: number }
+export interface SnapshotList { readonly items: readonly Snapshot[]; readonly unfinished: boolean }
+export interface SnapshotName { readonly name: string }
+export interface SnapshotOptions { readonly name: string; readonly description?: string | undefined; readonly memory?: boolean | undefined; readonly exclude?: readonly string[] | undefined }
+export interface Sparsified { readonly freed: number }
+export interface StorageAssignment { readonly host: string }
+export interface StorageFenceOptions { readonly fence: boolean; readonly host?: string | undefined }
+export interface StorageWipeOptions { readonly mode: "discard" | "zero"; readonly rate?: number | undefined; readonly partitioned?: boolean | undefined; readonly host?: string | undefined }
+export interface TemplateOptions { readonly name: string }
+export interface Token { readonly id: string; readonly name: string; readonly role: Role; readonly created: number; readonly expires: number; readonly by: string; readonly scope?: TokenScope | undefined; readonly certificate?: string | undefined }
+export interface TokenCreateOptions { readonly name: string; readonly role: Role; readonly expires: number; readonly scope?: TokenScope | undefined; readonly certificate?: string | undefined }
+export interface TokenList { readonly items: readonly Token[] }
+export interface TokenScope { readonly name?: string | undefined; readonly custom?: TokenScopeCustom | undefined; readonly hosts?: readonly string[] | undefined; readonly limits?: TokenScopeLimits | undefined }
+export interface TokenScopeCustom { readonly name: string; readonly value: string }
+export interface TokenScopeLimits { readonly vms?: number | undefined; readonly vcpus?: number | undefined; readonly memory?: number | undefined; readonly disk?: number | undefined }
+export interface TrackedOperation { readonly id: string; readonly op: string; readonly vm: string; readonly host: string; readonly state: "running" | "completed" | "failed" | "cancelled"; readonly started: number; readonly ended: number; readonly by?: string | undefined; readonly error?: Problem | undefined; readonly result?: unknown | undefined; readonly warning?: string | undefined; readonly progress?: OperationProgress | undefined }
+export interface TrashList { readonly hours: number; readonly items: readonly TrashedVm[] }
+export interface TrashRestoreOptions { readonly host?: string | undefined }
+export interface TrashedFile { readonly path: string; readonly state: "kept" | "missing" | "foreign" }
+export interface TrashedVm { readonly id: string; readonly vm: string; readonly name: string; readonly host: string; readonly deleted: number; readonly until: number; readonly definition: boolean; readonly size: number; readonly files: readonly TrashedFile[]; readonly busy: boolean; readonly damage: string }
+export interface Usage { readonly cpu: number; readonly memory: number; readonly read: number; readonly written: number; readonly received: number; readonly sent: number }
+export interface Vm { readonly uuid: string; readonly def: Vmdef; readonly machine?: string | undefined; readonly libvirtname?: string | undefined; readonly managedsave?: boolean | undefined; readonly flaw?: string | undefined; readonly guard?: "lease" | "records" | "lost" | undefined; readonly pending?: readonly PendingChange[] | undefined; readonly runinfo: Vmruninfo; readonly stats: Vmstats; readonly ts: number }
+export interface VmBootOptions { readonly cloud_init?: readonly VmBootOptionsCloudInitItem[] | undefined; readonly once?: "cdrom" | "network" | undefined; readonly snapshot?: string | undefined }
+export interface VmBootOptionsCloudInitItem { readonly name: "ci-userdata" | "ci-metadata" | "ci-networkconfig"; readonly value: string }
+export interface VmCreateOptions { readonly vmdef: Vmdef; readonly host?: string | undefined; readonly clone_of?: string | undefined }
+export interface VmDeleteOptions { readonly deletestorage?: boolean | undefined; readonly now?: boolean | undefined; readonly wipe?: "discard" | "zero" | undefined; readonly wiperate?: number | undefined }
+export interface VmImportOptions { readonly host?: string | undefined; readonly vm?: string | undefined; readonly xml?: string | undefined; readonly newids?: boolean | undefined }
+export interface VmList { readonly items: readonly VmListItem[]; readonly next?: string | undefined }
+export interface VmListFields { readonly name: string; readonly host: string; readonly runstate: Runstate; readonly vlanid: number; readonly custom: VmListFieldsCustom; readonly ts: number; readonly lastrunstate: Runstate; readonly cstate: HostState; readonly seen: number; readonly vcpus: number; readonly memory?: number | undefined; readonly managedsave?: boolean | undefined; readonly customs?: readonly VmListFieldsCustom[] | undefined; readonly addresses?: readonly string[] | undefined; readonly otherhosts?: readonly string[] | undefined }
+export interface VmListFieldsCustom { readonly name: string; readonly value: string }
+export interface VmListItem { readonly uuid: string; readonly fields: VmListFields }
+export interface VmMigrateOptions { readonly host?: string | undefined; readonly migration_type?: MigrationType | undefined; readonly deadline?: number | undefined; readonly convergence?: readonly ("downtime" | "throttle" | "postcopy" | "giveup")[] | undefined; readonly bandwidth?: number | undefined; readonly connections?: number | undefined; readonly copy_disks?: boolean | undefined }
+export interface VmRegisterOptions { readonly host?: string | undefined }
+export interface VmRunstate { readonly runstate: Runstate; readonly host: string; readonly reason?: "io_error" | "host_away" | "not_defined" | undefined; readonly why?: string | undefined; readonly since?: number | undefined; readonly next?: "resume" | "leave" | "kill" | undefined; readonly lastrunstate: Runstate; readonly cstate: HostState; readonly seen: number }
+export interface VmShutdownOptions { readonly force?: 0 | 1 | 2 | undefined }
+export interface VmUpdateOptions { readonly vmdef: Vmdef; readonly deletestorage?: boolean | undefined; readonly apply?: "now" | "next" | "now-or-refuse" | undefined }
+export interface VmUsage { readonly uuid: string; readonly cpu: number; readonly memory: number; readonly read: number; readonly written: number; readonly received: number; readonly sent: number; readonly cpuhistory?: readonly number[] | undefined }
+export interface Vmruninfo { readonly runstate: Runstate; readonly host: string; readonly reason?: "io_error" | "host_away" | "not_defined" | undefined; readonly why?: string | undefined; readonly since?: number | undefined; readonly next?: "resume" | "leave" | "kill" | undefined }
+export interface Vmstats { readonly cpu_utilization: number; readonly mhz_used: number; readonly memory_capacity: number; readonly memory_used: number; readonly disk_capacity: number; readonly disk_allocation: number; readonly disk_physical: number; readonly net_rx_bw: number; readonly net_tx_bw: number; readonly oplog: VmstatsOplog }
+export interface VmstatsOplog { readonly items: readonly Operation[] }
+export interface VolumePoolAddition { readonly name: string }
+export interface WhatIf { readonly lose?: readonly string[] | undefined; readonly loseany?: number | undefined; readonly add?: readonly WhatIfAddItem[] | undefined }
+export interface WhatIfAddItem { readonly count: number; readonly vcpus: number; readonly memory: number }
+export interface Whoami { readonly name: string; readonly role: Role; readonly scope?: TokenScope | undefined }
+
+export interface Routes {
+  "POST /vms": { query?: { duplicate_name?: string }; body: VmCreateOptions; answer: unknown };
+  "POST /vms?dry_run=true": { query?: { duplicate_name?: string }; body: VmCreateOptions; answer: DefinitionVerdict };
+  "GET /vms": { query?: { fields?: string; addresses?: boolean; name?: string; host?: string; runstate?: string; lastrunstate?: string; cstate?: string; vlanid?: number | string; "custom.name"?: string; "custom.value"?: string; ts?: number | string; view?: string; sort?: string; limit?: number | string; cursor?: string }; answer: VmList };
+  "GET /vms/{uuid}": { uuid: string; answer: Vm };
+  "PUT /vms/{uuid}": { uuid: string; query?: { duplicate_name?: string }; body: VmUpdateOptions; answer: unknown };
+  "PUT /vms/{uuid}?dry_run=true": { uuid: string; query?: { duplicate_name?: string }; body: VmUpdateOptions; answer: DefinitionVerdict };
+  "DELETE /vms/{uuid}": { uuid: string; body?: VmDeleteOptions; answer: unknown };
+  "POST /vms/import": { query?: { duplicate_name?: string }; body: VmImportOptions; answer: unknown };
+  "POST /vms/import?dry_run=true": { query?: { duplicate_name?: string }; body: VmImportOptions; answer: ImportVerdict };
+  "GET /hosts/{uuid}/domains": { uuid: string; query: { name: string }; answer: LibvirtDomains };
+  "POST /vms/{uuid}/modernize": { uuid: string; answer: unknown };
+  "POST /vms/{uuid}/modernize?dry_run=true": { uuid: string; answer: Modernization };
+  "PUT /vms/{uuid}/register": { uuid: string; body?: VmRegisterOptions; answer: unknown };
+  "POST /vms/{uuid}/runstate/boot": { uuid: string; body?: VmBootOptions; answer: unknown };
+  "DELETE /vms/{uuid}/runstate/boot": { uuid: string; body?: VmShutdownOptions; answer: unknown };
+  "POST /vms/{uuid}/runstate/pause": { uuid: string; answer: unknown };
+  "DELETE /vms/{uuid}/runstate/pause": { uuid: string; answer: unknown };
+  "POST /vms/{uuid}/runstate/reset": { uuid: string; answer: unknown };
+  "POST /vms/{uuid}/runstate/nmi": { uuid: string; answer: unknown };
+  "POST /vms/{uuid}/runstate/keys": { uuid: string; body: KeyPress; answer: unknown };
+  "POST /vms/{uuid}/runstate/rescan": { uuid: string; answer: Rescan };
+  "POST /vms/{uuid}/runstate/migrate": { uuid: string; body: VmMigrateOptions; answer: unknown };
+  "POST /vms/{uuid}/runstate/migrate?dry_run=true": { uuid: string; body: VmMigrateOptions; answer: readonly MigrationVerdict[] };
+  "GET /vms/{uuid}/runstate/migrate": { uuid: string; answer: MigrationInfo };
+  "DELETE /vms/{uuid}/runstate/migrate": { uuid: string; answer: unknown };
+  "GET /vms/{uuid}/guest": { uuid: string; answer: GuestInfo };
+  "POST /vms/{uuid}/guest/password": { uuid: string; body: GuestPassword; answer: unknown };
+  "POST /vms/{uuid}/guest/sshkeys": { uuid: string; body: GuestKeys; answer: unknown };
+  "POST /vms/{uuid}/guest/trim": { uuid: string; answer: unknown };
+  "GET /hosts/{uuid}/addresses": { uuid: string; answer: GuestAddresses };
+  "POST /vms/{uuid}/guest/time": { uuid: string; answer: unknown };
+  "GET /vms/{uuid}/runstate": { uuid: string; answer: VmRunstate };
+  "GET /hosts": { query?: { name?: string; arch?: string; vendor?: string; model?: string; nodes?: number | string; sockets?: number | string; cores?: number | string; threads?: number | string; cstate?: string; memoryavailable?: number | string; hpavailable?: number | string; osid?: string; osv?: string; ts?: number | string; view?: string; sort?: string; limit?: number | string; cursor?: string }; answer: HostList };
+  "GET /hosts/{uuid}": { uuid: string; answer: Host };
+  "DELETE /hosts/{uuid}": { uuid: string; query?: { force?: boolean; leaving?: boolean }; answer: unknown };
+  "GET /events": { query?: { types?: string; vm?: string; fields?: string }; answer: unknown };
+  "GET /operations/{uuid}": { uuid: string; answer: TrackedOperation };
+  "DELETE /operations/{uuid}": { uuid: string; answer: TrackedOperation };
+  "GET /operations": { query?: { vm?: string; state?: string; host?: string; limit?: number | string }; answer: OperationList };
+  "GET /storage": { query?: { host?: string; path?: string }; answer: PoolList };
+  "POST /storage": { body: PoolAddition; answer: PoolCheck };
+  "GET /storage/{uuid}": { uuid: string; answer: PoolAnswer };
+  "DELETE /storage/{uuid}": { uuid: string; query?: { force?: boolean }; answer: unknown };
+  "PUT /storage/{uuid}/host": { uuid: string; body: StorageAssignment; answer: unknown };
+  "DELETE /storage/{uuid}/host": { uuid: string; answer: unknown };
+  "PUT /storage/{uuid}/fence": { uuid: string; body: StorageFenceOptions; answer: unknown };
+  "POST /storage/{uuid}/wipe": { uuid: string; body: StorageWipeOptions; answer: unknown };
+  "POST /storage/{uuid}/pool": { uuid: string; body: VolumePoolAddition; answer: PoolCheck };
+  "DELETE /storage/{uuid}/volumes": { uuid: string; query: { name: string }; answer: unknown };
+  "POST /iscsi/discoveries": { body: IscsiDiscoveryOptions; answer: IscsiDiscovery };
+  "POST /storage/{uuid}/check": { uuid: string; answer: PoolCheck };
+  "POST /placement/ranking": { body: PlacementRankOptions; answer: Ranking };
+  "GET /vms/{uuid}/placement": { uuid: string; answer: Ranking };
+  "POST /placement/plan": { body: WhatIf; answer: CapacityPlan };
+  "POST /placement/rebalancing": { body?: RebalancingLimits; answer: Rebalancing };
+  "GET /placement/cpu": { answer: ClusterCpu };
+  "GET /placement/hosts": { answer: HostSettingsList };
+  "GET /hosts/{uuid}/networks": { uuid: string; answer: NetworkList };
+  "PUT /hosts/{uuid}/settings": { uuid: string; body: HostSettingsChange; answer: unknown };
+  "POST /hosts/{uuid}/drain": { uuid: string; body?: DrainOptions; answer: Drain };
+  "POST /hosts/{uuid}/drain?dry_run=true": { uuid: string; body?: DrainOptions; answer: HostDrainAnswer };
+  "GET /hosts/{uuid}/drain": { uuid: string; answer: Drain };
+  "DELETE /hosts/{uuid}/drain": { uuid: string; query?: { bringback?: boolean }; answer: Drain };
+  "GET /defaults": { answer: Defaults };
+  "PUT /defaults/presets/{name}": { name: string; body: PresetOptions; answer: unknown };
+  "DELETE /defaults/presets/{name}": { name: string; answer: unknown };
+  "PUT /defaults/catalogue": { body: CatalogueOptions; answer: unknown };
+  "PUT /defaults/offers/{name}": { name: string; answer: unknown };
+  "DELETE /defaults/offers/{name}": { name: string; answer: unknown };
+  "POST /vms/{uuid}/dump": { uuid: string; answer: unknown };
+  "GET /vms/{uuid}/samples": { uuid: string; answer: Samples };
+  "GET /hosts/{uuid}/samples": { uuid: string; answer: Samples };
+  "GET /hosts/{uuid}/figures": { uuid: string; query?: { history?: string }; answer: HostFigures };
+  "GET /hosts/{uuid}/mappings": { uuid: string; answer: MappingList };
+  "POST /hosts/{uuid}/mappings": { uuid: string; body: Mapping; answer: unknown };
+  "DELETE /hosts/{uuid}/mappings": { uuid: string; query: { name: string }; answer: unknown };
+  "POST /hosts/{uuid}/iscsi/login": { uuid: string; body: IscsiNode; answer: unknown };
+  "POST /hosts/{uuid}/iscsi/rescan": { uuid: string; answer: unknown };
+  "POST /hosts/{uuid}/iscsi/logout": { uuid: string; body: IscsiNode; answer: unknown };
+  "GET /devices/allowed": { answer: AllowedDevices };
+  "PUT /devices/allowed/{name}": { name: string; answer: unknown };
+  "DELETE /devices/allowed/{name}": { name: string; answer: unknown };
+  "GET /leases": { query?: { host?: string }; answer: LeaseList };
+  "GET /leases/keys": { answer: LeaseKeys };
+  "POST /leases/{name}/break": { name: string; body?: LeaseBreakOptions; answer: BrokenLease };
+  "GET /ha": { answer: HaStatus };
+  "GET /vms/{uuid}/ha": { uuid: string; answer: HaVm | undefined };
+  "PUT /vms/{uuid}/ha": { uuid: string; body?: HaPolicyChange; answer: unknown };
+  "DELETE /vms/{uuid}/ha": { uuid: string; answer: unknown };
+  "GET /hosts/{uuid}/ha": { uuid: string; answer: HaHost | undefined };
+  "POST /hosts/{uuid}/ha/evict": { uuid: string; body?: HaEvictOptions; answer: HaEviction };
+  "PUT /ha/freeze": { body: HaFreezeOptions; answer: HaFreeze };
+  "DELETE /ha/freeze": { answer: unknown };
+  "GET /ova": { query: { path: string }; answer: OvaProposal };
+  "POST /ova/import": { query?: { duplicate_name?: string }; body: OvaImportOptions; answer: unknown };
+  "POST /ova/import?dry_run=true": { query?: { duplicate_name?: string }; body: OvaImportOptions; answer: DefinitionVerdict };
+  "POST /vms/{uuid}/ova": { uuid: string; body: OvaExportOptions; answer: unknown };
+  "GET /images": { answer: ImageList };
+  "POST /images": { body: ImageAddOptions; answer: unknown };
+  "DELETE /images/{name}": { name: string; answer: unknown };
+  "GET /vms/{uuid}/snapshots": { uuid: string; answer: SnapshotList };
+  "POST /vms/{uuid}/snapshots": { uuid: string; body: SnapshotOptions; answer: unknown };
+  "DELETE /vms/{uuid}/snapshots": { uuid: string; query: { name: string }; answer: unknown };
+  "POST /vms/{uuid}/snapshots/revert": { uuid: string; body: SnapshotName; answer: unknown };
+  "POST /vms/{uuid}/snapshots/forget": { uuid: string; answer: unknown };
+  "GET /backups": { answer: BackupList };
+  "GET /vms/{uuid}/backups": { uuid: string; answer: BackupList };
+  "POST /vms/{uuid}/backups": { uuid: string; body?: BackupOptions; answer: unknown };
+  "DELETE /vms/{uuid}/backups": { uuid: string; query: { name: string }; answer: unknown };
+  "GET /vms/{uuid}/backups/extents": { uuid: string; query: { name: string; disk?: number | string; since?: string; offset?: number | string }; answer: Extents };
+  "GET /vms/{uuid}/backups/data": { uuid: string; query: { name: string; disk?: number | string }; answer: unknown };
+  "POST /vms/{uuid}/template": { uuid: string; body: TemplateOptions; answer: unknown };
+  "GET /images/{name}/dependents": { name: string; answer: ImageDependents };
+  "GET /vms/{uuid}/disks": { uuid: string; answer: DiskUsageList };
+  "POST /vms/{uuid}/disks/sparsify": { uuid: string; answer: unknown };
+  "GET /trash": { query?: { host?: string }; answer: TrashList };
+  "DELETE /trash": { answer: EmptiedTrash };
+  "POST /trash/{uuid}/restore": { uuid: string; body?: TrashRestoreOptions; answer: RestoredVm };
+  "DELETE /trash/{uuid}": { uuid: string; query?: { force?: boolean }; answer: unknown };
+  "GET /healthz": { answer: Health };
+  "GET /readyz": { query?: { view?: string }; answer: Ready };
+  "GET /metrics": { answer: unknown };
+  "GET /loglevel": { answer: LogLevelOption };
+  "PUT /loglevel": { body: LogLevelOption; answer: unknown };
+  "GET /openapi.json": { answer: OpenApiAnswer };
+  "GET /": { answer: unknown };
+  "GET /docs": { answer: unknown };
+  "GET /sd/prometheus": { answer: readonly PrometheusTarget[] };
+  "GET /audit": { query?: { host?: string; who?: string; operation?: string; target?: string; before?: number | string; limit?: number | string; check?: boolean }; answer: AuditList };
+  "POST /tokens": { body: TokenCreateOptions; answer: IssuedToken };
+  "GET /tokens": { answer: TokenList };
+  "DELETE /tokens/{name}": { name: string; answer: unknown };
+  "GET /whoami": { answer: Whoami };
+  "POST /session": { answer: unknown };
+  "DELETE /session": { answer: unknown };
+  "GET /oidc/client": { answer: OidcClient };
+  "GET /oidc": { answer: Oidc };
+  "PUT /oidc": { body: Oidc; answer: unknown };
+  "DELETE /oidc": { answer: unknown };
+  "GET /secrets": { answer: SecretList };
+  "PUT /secrets/{name}": { name: string; body: SecretSetOptions; answer: unknown };
+  "DELETE /secrets/{name}": { name: string; query?: { force?: boolean }; answer: unknown };
+  "PUT /secrets/{name}/cloud-init": { name: string; body: CloudInitSecret; answer: unknown };
+  "POST /hosts/{uuid}/confirm-dead": { uuid: string; answer: Death };
+  "GET /fence-devices": { answer: FenceDeviceList };
+  "PUT /hosts/{uuid}/fence-device": { uuid: string; body: FenceDeviceOptions; answer: unknown };
+  "DELETE /hosts/{uuid}/fence-device": { uuid: string; answer: unknown };
+  "POST /hosts/{uuid}/fence-device/test": { uuid: string; query?: { from?: string }; answer: FenceTest };
+  "GET /cluster/authority": { answer: unknown };
+  "POST /cluster/invitations": { answer: Invitation };
+  "POST /cluster/hosts": { body: JoinRequest; answer: JoinAnswer };
+  "POST /cluster/gossip-key": { answer: unknown };
+  "POST /cluster/recertification": { query?: { now?: boolean }; answer: Recertification };
+  "GET /cluster/recertification": { answer: Recertification };
+  "GET /cluster/secure": { query: { address: string }; answer: SecureCheck };
+  "POST /cluster/secure": { body: SecureRequest; answer: unknown };
+  "GET /vms/{uuid}/console": { uuid: string; query?: { force?: boolean }; answer: unknown };
+  "GET /vms/{uuid}/console/log": { uuid: string; answer: unknown };
+  "GET /vms/{uuid}/screen": { uuid: string; query?: { view?: string }; answer: unknown };
+  "GET /vms/{uuid}/screenshot": { uuid: string; answer: unknown };
+}
