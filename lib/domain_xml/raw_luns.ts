@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { isLunPath } from "../model/iscsi.ts";
+import { needsLease } from "../model/disk_ref.ts";
 import { attribute, child, children } from "./element.ts";
 import { sourcePath } from "./parse_devices.ts";
 import { readXml } from "./read.ts";
@@ -15,7 +15,7 @@ export function rawLuns(xml: string): ReadonlyMap<string, string> {
     // A guest asks a LUN that is passed through for its size. The others have a header or an offset.
     return attribute(disk, "device") === "disk" && attribute(child(disk, "driver"), "type") === "raw" &&
       !(child(source, "slices") ?? child(source, "encryption") ?? child(disk, "encryption")) &&
-      isLunPath(sourcePath(disk));
+      needsLease(sourcePath(disk));
   });
   return new Map(disks.map((disk) => [attribute(child(disk, "target"), "dev") ?? "", sourcePath(disk)]));
 }

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import { needsLease } from "./disk_ref.ts";
 import { DiskDevice, NetType } from "./enums.ts";
-import { isLunPath } from "./iscsi.ts";
 import { IMAGES_ROOT, isBelow } from "./paths.ts";
 import type { Disk, Net } from "./vm.ts";
 
@@ -16,7 +16,7 @@ import type { Disk, Net } from "./vm.ts";
  */
 export function isKeptDisk({ path, device }: Disk): boolean {
   if (path === "") return device !== DiskDevice.cdrom;
-  return !isBelow(path, IMAGES_ROOT) && !isLunPath(path);
+  return !isBelow(path, IMAGES_ROOT) && !needsLease(path);
 }
 
 /** Whether an interface can only be kept: it is neither on a libvirt network nor on a bridge. */

@@ -3,9 +3,10 @@ import type { Inventory } from "../cluster/inventory/inventory.ts";
 import { isDefect } from "../diagnostics/defect.ts";
 import { platformNeedsInXml } from "../domain_xml/needs.ts";
 import { OFF } from "../model/desired_state.ts";
+import { diskRef } from "../model/disk_ref.ts";
 import { errorMessage, VirtxError } from "../model/error.ts";
 import { NEEDS_MAX } from "../model/needs.ts";
-import { DEVICES_ROOT, IMAGES_ROOT, isBelow } from "../model/paths.ts";
+import { isBelow } from "../model/paths.ts";
 import { rulesOf } from "../model/placement_rules.ts";
 import type { VmInfo } from "../model/vm.ts";
 import type { PlacementHost, PlacementVm } from "../placement/facts.ts";
@@ -77,7 +78,7 @@ export class ClusterFacts {
       const xml = await registry.of(vm.host).read(vm.uuid);
       if (xml !== undefined) needs.set(keyOf(vm), needsOfXml(vm.uuid, xml));
     });
-    const question = questionFor([...needs.values()], (path) => isBelow(path, DEVICES_ROOT));
+    const question = questionFor([...needs.values()], (path) => diskRef(path).medium === "block");
     const answering = open.filter((host) => typeof told.get(host) !== "string");
     const isNeeded = question.nets.length + question.disks.length > 0 ||
       (question.needs ?? question.platform) !== undefined;
@@ -166,7 +167,7 @@ export class Reach {
     this.#needs = new Set([...question.needs ?? [], ...this.#platform]);
     this.#nets = new Set(question.nets.map(networkName));
     this.#disks = new Set(answers.flatMap(({ disks }) => disks)).intersection(new Set(question.disks));
-    this.#pools = [...pools].filter((path) => isBelow(path, IMAGES_ROOT)).sort((a, b) => b.length - a.length);
+    this.#pools = [...pools].filter((path) => diskRef(path).inFilePool).sort((a, b) => b.length - a.length);
   }
 
   host(host: PlacementHost): PlacementHost {

@@ -8,10 +8,10 @@ import type { DomainSummary } from "../domain_xml/summary.ts";
 import type { Equipment } from "../host/equipment.ts";
 import type { HostMonitor, LocalDomain } from "../host/monitor.ts";
 import type { Hypervisor } from "../libvirt/hypervisor.ts";
+import { diskRef } from "../model/disk_ref.ts";
 import { NetType } from "../model/enums.ts";
 import { VirtxError } from "../model/error.ts";
 import { countedMiB } from "../model/hardware.ts";
-import { isIscsi } from "../model/iscsi.ts";
 import { isKeptDisk, isKeptNet } from "../model/kept.ts";
 import { TOLD_TEXT_MAX } from "../model/limits.ts";
 import { needsIn } from "../model/needs.ts";
@@ -80,7 +80,7 @@ export class OwnSurvey {
   }
 
   async #reaches(path: string): Promise<boolean> {
-    if (isIscsi(path)) return false; // nobody asks for these, and a question must not open connections
+    if (diskRef(path).access === "login") return false; // nobody asks for these, and a question must not open connections
     try {
       await this.#o.storage.identify(path, { atGlance: true });
       return true;
@@ -114,7 +114,7 @@ export function needsOf(
     mhz: 0,
     nets: def.nets.filter((net) => !isKeptNet(net)).map(({ name, nettype }) => ({ name, nettype })),
     disks: allDisks(def).filter((disk) => !isKeptDisk(disk)).map(({ path }) => path)
-      .filter((path) => path !== "" && !isIscsi(path)),
+      .filter((path) => path !== "" && diskRef(path).access !== "login"),
   };
 }
 

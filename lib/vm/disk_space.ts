@@ -3,11 +3,11 @@ import { plainImageProblem } from "../domain_xml/disk_files.ts";
 import { parseAllDisks } from "../domain_xml/parse.ts";
 import { readTree } from "../domain_xml/snapshots.ts";
 import { OFF } from "../model/desired_state.ts";
+import { supports } from "../model/disk_ref.ts";
 import type { DiskUsage } from "../model/disk_usage.ts";
 import type { Mode } from "../model/dry_run.ts";
 import { DiskDevice, DiskProvisioning } from "../model/enums.ts";
 import { VirtxError } from "../model/error.ts";
-import { IMAGES_ROOT, isBelow } from "../model/paths.ts";
 import { filesOfDisk } from "../model/snapshot_tree.ts";
 import { isWritten } from "../model/vm.ts";
 import { onStorage } from "../posix/storage_error.ts";
@@ -79,7 +79,7 @@ export class DiskSpace implements DiskSpaceUseCases {
 /** The files of the thin disks that a VM writes to, with their layers. It warns about the other disks. */
 function thinFiles(xml: string, control: OperationControl | undefined): readonly string[] {
   const { thin = [], other = [] } = Object.groupBy(parseAllDisks(xml).filter(isWritten), ({ path, prov }) => {
-    const isPlain = isBelow(path, IMAGES_ROOT) && plainImageProblem(xml, path) === undefined;
+    const isPlain = supports(path, "sparsify") && plainImageProblem(xml, path) === undefined;
     return isPlain && prov !== DiskProvisioning.thick ? "thin" : "other";
   });
   if (other.length > 0) {

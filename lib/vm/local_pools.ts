@@ -4,9 +4,9 @@ import type { DomainSummary } from "../domain_xml/summary.ts";
 import { heldDisks } from "../domain_xml/writable_disks.ts";
 import type { IoPause } from "../host/io_errors.ts";
 import type { HostMonitor, LocalDomain } from "../host/monitor.ts";
-import { DEVICES_ROOT, isBelow } from "../model/paths.ts";
+import { needsLease, supports } from "../model/disk_ref.ts";
+import { isBelow } from "../model/paths.ts";
 import type { PoolView } from "../model/pool.ts";
-import { isVolume } from "../model/volume.ts";
 import type { Storage } from "../storage/storage.ts";
 import type { IscsiDiscovery, PoolUseCases, UsedLun, UsedPool } from "./interfaces/use_cases.ts";
 import { IscsiLuns } from "./iscsi_luns.ts";
@@ -51,7 +51,7 @@ export class LocalPools implements PoolUseCases {
     const luns = new Map((await storage.luns()).map((lun) => [lun.name, { lun, vms: new Set<string>() }]));
     for (const domain of monitor.domains()) {
       for (const disk of this.#disksOf(domain)) {
-        const lun = isBelow(disk, DEVICES_ROOT) ? storage.lunAt(disk) : undefined;
+        const lun = storage.lunAt(disk);
         if (lun === undefined) continue;
         const known = luns.get(lun.name) ?? { lun, vms: new Set() };
         known.vms.add(domain.uuid);
@@ -65,7 +65,8 @@ export class LocalPools implements PoolUseCases {
   volumeUsers(): ReadonlyMap<string, string> {
     return new Map(
       [...this.#o.monitor.domains()].flatMap((domain) =>
-        this.#disksOf(domain).filter(isVolume).map((path) => [path, domain.uuid] as const)
+        this.#disksOf(domain).filter((path) => needsLease(path) && supports(path, "create"))
+          .map((path) => [path, domain.uuid] as const)
       ),
     );
   }

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import { needsLease } from "../../model/disk_ref.ts";
 import { DiskManagement, DiskProvisioning } from "../../model/enums.ts";
 import { VirtxError } from "../../model/error.ts";
-import { isLunPath } from "../../model/iscsi.ts";
 import { IMAGES_ROOT, isBelow } from "../../model/paths.ts";
 import { allDisks, type CloudInit, type Disk, isWritten, type Vmdef } from "../../model/vm.ts";
 import { isVolume, volumeAt, volumePoolPath } from "../../model/volume.ts";
@@ -96,7 +96,7 @@ export function withOwnIdentity({ cloud_init, ...def }: Vmdef, name: string, own
  */
 function copiedPath(disk: Disk, from: string, to: string, taken: ReadonlySet<string>): string | undefined {
   if (isVolume(disk.path)) return newPath(disk, to, taken, volumePoolPath(volumeAt(disk.path).pool));
-  if (isLunPath(disk.path)) return undefined;
+  if (needsLease(disk.path)) return undefined;
   const old = `${IMAGES_ROOT}/${from}`;
   const fresh = newPath(disk, to, taken);
   if (fresh === undefined) return undefined;

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import { needsLease } from "../../model/disk_ref.ts";
 import { DiskDevice, DiskManagement } from "../../model/enums.ts";
 import { IMAGE_FIELD } from "../../model/image.ts";
-import { isLunPath } from "../../model/iscsi.ts";
 import { isKeptNet } from "../../model/kept.ts";
 import { allDisks, type Disk, isWritten, vcpus, type Vmdef } from "../../model/vm.ts";
 import { isVolume } from "../../model/volume.ts";
@@ -60,5 +60,5 @@ export function unrepeatableDevices(original: Vmdef): readonly string[] {
 }
 
 function isRepeatable({ path, device, size, readonly = false }: Disk): boolean {
-  return device === DiskDevice.cdrom || readonly || size > 0 && (isVolume(path) || !isLunPath(path));
+  return device === DiskDevice.cdrom || readonly || size > 0 && (isVolume(path) || !needsLease(path));
 }

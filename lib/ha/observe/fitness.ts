@@ -5,12 +5,11 @@ import { parsePlatform } from "../../domain_xml/platform.ts";
 import { showDomain } from "../../domain_xml/show.ts";
 import { localVariables } from "../../domain_xml/variables.ts";
 import { usesWatchdog } from "../../lease/watchdog.ts";
+import { diskRef } from "../../model/disk_ref.ts";
 import { NetType } from "../../model/enums.ts";
 import { errorMessage, VirtxError } from "../../model/error.ts";
 import type { OwnerPolicy } from "../../model/ha.ts";
-import { isIscsi } from "../../model/iscsi.ts";
 import { isKeptNet } from "../../model/kept.ts";
-import { DEVICES_ROOT, isBelow } from "../../model/paths.ts";
 import { allDisks } from "../../model/vm.ts";
 import { isSharedDisk } from "../../vm/leases/lease_plan.ts";
 import { type HaParts, hostName, vmName } from "./parts.ts";
@@ -38,7 +37,7 @@ export async function unfitness(
   }
   // A LUN that this host has lost shows no world-wide name any more. That is when the VM needs another host.
   const isLost = (path: string) =>
-    wasFit && isBelow(path, DEVICES_ROOT) && !parts.storage.identifyDevice(path);
+    wasFit && diskRef(path).medium === "block" && !parts.storage.identifyDevice(path);
   const local = diskPaths(uuid, xml).filter((path) => !isSharedDisk(path, parts.storage) && !isLost(path));
   for (const path of local) reasons.push(`its disk "${path}" is on ${here} only (move it to /vms/ds)`);
   // The kernel of a host that was cut off writes its cache later, when another guest has the disk.
@@ -71,7 +70,8 @@ export async function lacking(
     }
     for (const object of objects) await hypervisor.requireObject(object);
     // A login to an iSCSI target is left to the start: repeated every few seconds, it would flood the target.
-    const isSeen = (path: string) => !isIscsi(path) && !networkDisks.includes(path) && !volumes.has(path);
+    const isSeen = (path: string) =>
+      diskRef(path).access !== "login" && !networkDisks.includes(path) && !volumes.has(path);
     for (const path of diskPaths(uuid, xml).filter(isSeen)) await storage.identify(path, { atGlance: true });
     return (await equipment.lacks([...needsInXml(xml), ...platformNeedsInXml(xml)], uuid))[0]?.message;
   } catch (error) {

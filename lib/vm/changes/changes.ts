@@ -2,8 +2,8 @@
 import { logFailure, unlessDefect } from "../../diagnostics/defect.ts";
 import type { Logger } from "../../diagnostics/log.ts";
 import type { Hypervisor } from "../../libvirt/hypervisor.ts";
+import { supports } from "../../model/disk_ref.ts";
 import { errorMessage, VirtxError } from "../../model/error.ts";
-import { isVolume } from "../../model/volume.ts";
 import type { Change } from "../../registry/change.ts";
 import type { Journal } from "../../registry/journal.ts";
 import type { Registry } from "../../registry/registry.ts";
@@ -158,7 +158,7 @@ export class Changes {
     if (change.marks === undefined) return change;
     const marks = { ...change.marks };
     for (const [path, { inode, born }] of Object.entries(marks)) {
-      if (isVolume(path)) continue;
+      if (!supports(path, "trash")) continue;
       const now = await storage.mark(path).catch(unlessDefect(log, "cannot inspect a disk", { path }));
       if (now && now.inode === inode && now.born === born) marks[path] = now;
     }

@@ -7,14 +7,14 @@ import { platformNeeds } from "../../domain_xml/needs.ts";
 import type { Equipment } from "../../host/equipment.ts";
 import type { HostMonitor } from "../../host/monitor.ts";
 import type { Hypervisor } from "../../libvirt/hypervisor.ts";
+import { diskRef, needsLease } from "../../model/disk_ref.ts";
 import { DiskProvisioning, Firmware, NetType } from "../../model/enums.ts";
 import { type FieldIssue, VirtxError } from "../../model/error.ts";
 import { countedMiB } from "../../model/hardware.ts";
-import { isLunPath } from "../../model/iscsi.ts";
 import { isKeptNet } from "../../model/kept.ts";
 import { chipsetOf, XAPIC_VCPUS_MAX } from "../../model/machine_type.ts";
 import { fieldOfNeed, needsIn } from "../../model/needs.ts";
-import { IMAGES_ROOT, isBelow } from "../../model/paths.ts";
+import { IMAGES_ROOT } from "../../model/paths.ts";
 import { didYouMean } from "../../model/suggest.ts";
 import { allDisks, type DefinitionVerdict, namedDisks, vcpus, type Vmdef } from "../../model/vm.ts";
 import { isVolume, volumeAt, volumePoolPath } from "../../model/volume.ts";
@@ -234,7 +234,7 @@ export class DefinitionChecker {
     for (const { field, path } of gained) {
       // A request cannot declare a device as shared. So no other VM may write to it, even if that one shares
       // it.
-      const users = isLunPath(path) ? found.write : found.own;
+      const users = needsLease(path) ? found.write : found.own;
       const description = users.get(path);
       const owner = description === undefined ? await owners.recorded(path, vm) : { description, isVm: true };
       const clone = found.base.get(path);
@@ -264,7 +264,7 @@ export class DefinitionChecker {
     const obstacles: DefinitionObstacle[] = [];
     for (const { field, path } of disks) {
       try {
-        if (isBelow(path, IMAGES_ROOT)) await this.#o.storage.requireSoleName(path);
+        if (diskRef(path).inFilePool) await this.#o.storage.requireSoleName(path);
         else if (!isRestored) await this.#o.storage.requireUnusedDevice(path);
       } catch (error) {
         if (!(error instanceof VirtxError) || !["invalid", "storage", "conflict"].includes(error.kind)) {
@@ -444,8 +444,8 @@ function* doubledLuns(
   gained: readonly GainedDisk[],
 ): Generator<DefinitionObstacle> {
   const isGained = (path: string) => gained.some((disk) => disk.path === path);
-  const seen = allDisks(def).map(({ path }) => path).filter((path) => isLunPath(path) && !isGained(path));
-  for (const { field, path } of gained.filter(({ path }) => isLunPath(path))) {
+  const seen = allDisks(def).map(({ path }) => path).filter((path) => needsLease(path) && !isGained(path));
+  for (const { field, path } of gained.filter(({ path }) => needsLease(path))) {
     const name = storage.worldWideName(path);
     const twin = name && seen.find((other) => namesOverlap(name, storage.worldWideName(other) ?? ""));
     seen.push(path);

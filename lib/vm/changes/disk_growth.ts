@@ -3,8 +3,8 @@
 import { layersOver, plainImageProblem } from "../../domain_xml/disk_files.ts";
 import { guestTarget } from "../../domain_xml/live/plan.ts";
 import type { Hypervisor } from "../../libvirt/hypervisor.ts";
+import { supports } from "../../model/disk_ref.ts";
 import { VirtxError } from "../../model/error.ts";
-import { IMAGES_ROOT, isBelow } from "../../model/paths.ts";
 import { allDisks, type Disk, ownsStorage, type Vmdef } from "../../model/vm.ts";
 import type { Storage } from "../../storage/storage.ts";
 
@@ -16,7 +16,7 @@ export interface Growth extends Disk {
 
 /** Whether a disk is of the kind that virtxd enlarges. */
 export function canGrow(disk: Disk): boolean {
-  return ownsStorage(disk) && !disk.readonly && isBelow(disk.path, IMAGES_ROOT);
+  return ownsStorage(disk) && !disk.readonly && supports(disk.path, "resize");
 }
 
 /**

@@ -2,9 +2,9 @@
 import { isDefect, logFailure } from "../../diagnostics/defect.ts";
 import type { Logger } from "../../diagnostics/log.ts";
 import { leasesIn } from "../../domain_xml/leases.ts";
+import { supports } from "../../model/disk_ref.ts";
 import { errorMessage, VirtxError } from "../../model/error.ts";
 import { vmLeaseKey } from "../../model/lease_key.ts";
-import { isVolume } from "../../model/volume.ts";
 import type { Change } from "../../registry/change.ts";
 import type { FileMark } from "../../storage/file_mark.ts";
 import type { Storage } from "../../storage/storage.ts";
@@ -47,8 +47,8 @@ export class DiskRemoval {
       const mark = marks[path];
       return mark === undefined ? [] : [{ path, mark }];
     });
-    const files = marked.filter(({ path }) => !isVolume(path));
-    const volumes = marked.filter(({ path }) => isVolume(path));
+    const files = marked.filter(({ path }) => supports(path, "trash"));
+    const volumes = marked.filter(({ path }) => !supports(path, "trash"));
     for (const { path, mark } of volumes) await this.#discardVolume(path, mark);
     try {
       const { failures: failed, until } = await this.#o.storage.discard({

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { isDeepStrictEqual } from "node:util";
+import { diskRef } from "../../model/disk_ref.ts";
 import { DiskDevice, DiskManagement, DiskProvisioning } from "../../model/enums.ts";
 import { type ErrorKind, type FieldIssue, VirtxError } from "../../model/error.ts";
-import { isIscsi } from "../../model/iscsi.ts";
 import { withoutSettings } from "../../model/settings.ts";
 import {
   allDisks,
@@ -112,13 +112,14 @@ export async function planDisks(
       }
       disks.push({ ...disk, prov, size: facts.sizeMiB });
     } catch (error) {
+      const isRemote = diskRef(disk.path).access === "login";
       // A target that is away concerns only its own disks.
-      if (!(error instanceof VirtxError) || !(TELLING.includes(error.kind) || isIscsi(disk.path))) {
+      if (!(error instanceof VirtxError) || !(TELLING.includes(error.kind) || isRemote)) {
         throw error;
       }
       disks.push(disk);
       // Clients send back the last size that is known of an iSCSI disk, which nothing here can change.
-      if (kept !== undefined && staysAsItIs(isIscsi(disk.path) ? { ...disk, size: 0 } : disk, kept)) continue;
+      if (kept !== undefined && staysAsItIs(isRemote ? { ...disk, size: 0 } : disk, kept)) continue;
       obstacles.push({ code: error.code, field: `${field}.path`, message: error.message });
     }
   }

@@ -10,6 +10,7 @@ import { variablesFile } from "../../domain_xml/variables.ts";
 import { UnreadableXml } from "../../domain_xml/unreadable_xml.ts";
 import type { HostMonitor } from "../../host/monitor.ts";
 import type { Hypervisor } from "../../libvirt/hypervisor.ts";
+import { diskRef } from "../../model/disk_ref.ts";
 import { VirtxError } from "../../model/error.ts";
 import { isKeptDisk } from "../../model/kept.ts";
 import { isBelow, VARIABLES_ROOT, variablesPath } from "../../model/paths.ts";
@@ -282,7 +283,7 @@ function diskLines(def: Vmdef): readonly string[] {
 
 function placeOf(disk: Disk): string {
   if (!isKeptDisk(disk)) return "";
-  return disk.path.startsWith("/")
+  return diskRef(disk.path).medium === "file"
     ? ", where it is: it is not below /vms/ds, so the VM cannot leave this host"
     : ", which virtxd keeps and does not change";
 }

@@ -2,9 +2,9 @@
 /** What snapshots mean for changes of a definition. */
 import { layersOver } from "../../domain_xml/disk_files.ts";
 import { knowsLayer, readTree } from "../../domain_xml/snapshots.ts";
+import { supports } from "../../model/disk_ref.ts";
 import { DiskDevice } from "../../model/enums.ts";
 import { VirtxError } from "../../model/error.ts";
-import { IMAGES_ROOT, isBelow } from "../../model/paths.ts";
 import { filesOf } from "../../model/snapshot_tree.ts";
 import { allDisks, type Disk, ownsStorage, type Vmdef } from "../../model/vm.ts";
 import type { Layers } from "../../storage/layers.ts";
@@ -63,7 +63,7 @@ export async function requireKnownLayers(layers: Pick<Layers, "over">, xml: stri
 
 /** The disks of a definition that can have layers. */
 export function imageDisks(xml: string): readonly string[] {
-  return (disksOf(xml) ?? []).filter((path) => isBelow(path, IMAGES_ROOT));
+  return (disksOf(xml) ?? []).filter((path) => supports(path, "snapshot"));
 }
 
 /** Tells each copy the layers over its source. @param xml the definition that has the sources */

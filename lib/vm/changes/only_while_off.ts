@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import { supports } from "../../model/disk_ref.ts";
 import { lostLeases } from "../../model/lease_key.ts";
-import { IMAGES_ROOT, isBelow } from "../../model/paths.ts";
+import { IMAGES_ROOT } from "../../model/paths.ts";
 import { allDisks, type Vmdef } from "../../model/vm.ts";
 import type { DefinitionObstacle } from "./obstacles.ts";
 
@@ -10,7 +11,7 @@ import type { DefinitionObstacle } from "./obstacles.ts";
  */
 export function onlyWhileOff(old: Vmdef, def: Vmdef): readonly DefinitionObstacle[] {
   const [before, after] = [pathsOf(old), pathsOf(def)];
-  const added = after.filter((path) => !before.includes(path) && !isBelow(path, IMAGES_ROOT));
+  const added = after.filter((path) => !before.includes(path) && !supports(path, "hotplug"));
   const unleased = [...lostLeases(old, def).values()].filter((path) => after.includes(path));
   const isAlike = old.memory.hp === def.memory.hp &&
     (def.hugepage_size ?? old.hugepage_size ?? 0) === (old.hugepage_size ?? 0);

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import { diskRef } from "../../model/disk_ref.ts";
 import { DRY_RUN, type Mode } from "../../model/dry_run.ts";
 import { requireContainedFiles } from "../ownership/contained_files.ts";
 import type { Equipment } from "../../host/equipment.ts";
@@ -28,7 +29,7 @@ import { OFF } from "../../model/desired_state.ts";
 import { Runstate } from "../../model/enums.ts";
 import { VirtxError } from "../../model/error.ts";
 import type { RecordedOperation } from "../../model/operation.ts";
-import { IMAGES_ROOT, isBelow, variablesPath } from "../../model/paths.ts";
+import { variablesPath } from "../../model/paths.ts";
 import { allDisks, type VmBootOptions, type VmShutdownOptions } from "../../model/vm.ts";
 import { onStorage } from "../../posix/storage_error.ts";
 import type { VmRecords } from "../../registry/ownership.ts";
@@ -406,7 +407,7 @@ export class Guests {
     const { xml, summary } = vms.find(uuid, "start");
     const def = xml === undefined ? undefined : showDomain(uuid, xml).def;
     const images = (def ? allDisks(def) : []).map(({ path }) => path).filter((path) =>
-      isBelow(path, IMAGES_ROOT)
+      diskRef(path).inFilePool
     );
     const hasSeed = def?.cloud_init || def?.cloud_init_secret || cloud_init.length > 0 ||
       readCloudInstance(xml);

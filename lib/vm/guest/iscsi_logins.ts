@@ -5,7 +5,7 @@ import type { DefinedDomain } from "../../host/monitor.ts";
 import { QEMU_PREFIX } from "../../iscsi/initiator_name.ts";
 import type { Hypervisor } from "../../libvirt/hypervisor.ts";
 import { VirtxError } from "../../model/error.ts";
-import { addressOf } from "../../storage/iscsi_disks.ts";
+import { parseIscsi } from "../../model/iscsi.ts";
 import type { Storage } from "../../storage/storage.ts";
 
 /** Dependencies of {@link IscsiLogins}. */
@@ -65,9 +65,9 @@ export class IscsiLogins {
     throw new VirtxError("conflict", `Cannot start VM "${vmName(uuid)}": ${why}`);
   }
 
-  /** Gives libvirt the secrets of these iSCSI disks. It forgets them when it ends. */
+  /** Gives libvirt the secrets of the iSCSI disks among these. It forgets them when it ends. */
   async provide(paths: readonly string[]): Promise<void> {
-    for (const { portal, target } of paths.map(addressOf)) {
+    for (const { portal, target } of paths.flatMap((path) => parseIscsi(path) ?? [])) {
       await this.#o.storage.iscsi.secrets.provide({ portal, target });
     }
   }

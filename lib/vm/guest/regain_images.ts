@@ -3,7 +3,8 @@ import type { Logger } from "../../diagnostics/log.ts";
 import { imageOwner } from "../../domain_xml/image_owners.ts";
 import { heldDisks } from "../../domain_xml/writable_disks.ts";
 import type { Hypervisor } from "../../libvirt/hypervisor.ts";
-import { IMAGES_ROOT, isBelow, variablesPath } from "../../model/paths.ts";
+import { diskRef } from "../../model/disk_ref.ts";
+import { variablesPath } from "../../model/paths.ts";
 import { onStorage } from "../../posix/storage_error.ts";
 import type { ImageReach } from "../../storage/image_reach.ts";
 
@@ -26,7 +27,7 @@ export async function regainImages(o: RegainImagesOptions, vm: string, what: str
   if (owner === undefined) return;
   const variables = xml.includes(variablesPath(vm)) ? [variablesPath(vm)] : [];
   for (
-    const path of [...heldDisks(xml, "write"), ...variables].filter((path) => isBelow(path, IMAGES_ROOT))
+    const path of [...heldDisks(xml, "write"), ...variables].filter((path) => diskRef(path).inFilePool)
   ) {
     const take = () => o.storage.reach.takeFromRoot(path, owner, "write");
     if (await onStorage(`Cannot ${what}`, take) !== "taken") continue;

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { logFailure } from "../../diagnostics/defect.ts";
 import type { Logger } from "../../diagnostics/log.ts";
+import { diskRef } from "../../model/disk_ref.ts";
 import { errorMessage } from "../../model/error.ts";
 import { leaseKey, lostLeases, vmLeaseKey } from "../../model/lease_key.ts";
-import { IMAGES_ROOT, isBelow } from "../../model/paths.ts";
 import type { Vmdef } from "../../model/vm.ts";
 import { onStorage } from "../../posix/storage_error.ts";
 import type { Storage } from "../../storage/storage.ts";
@@ -56,7 +56,7 @@ export async function endDiskLeases(
     try {
       await onStorage(`Cannot end the lease of disk "${path}"`, async () => {
         const isOfOther = await storage.leases.isOfOther(key, vm);
-        if (isOfOther && (!isBelow(path, IMAGES_ROOT) || await storage.exists(path))) return;
+        if (isOfOther && (!diskRef(path).inFilePool || await storage.exists(path))) return;
         await storage.leases.end(key, vm);
       });
     } catch (error) {

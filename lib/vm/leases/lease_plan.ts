@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { leasesIn } from "../../domain_xml/leases.ts";
 import { showDomain } from "../../domain_xml/show.ts";
+import { diskRef } from "../../model/disk_ref.ts";
 import { DiskManagement } from "../../model/enums.ts";
 import { GUEST_LEASES_MAX } from "../../model/lease.ts";
 import { isLeaseKey, leaseKey, lunLeaseKey, vmLeaseKey } from "../../model/lease_key.ts";
-import { IMAGES_ROOT, isBelow } from "../../model/paths.ts";
 import { allDisks } from "../../model/vm.ts";
 import type { Storage } from "../../storage/storage.ts";
 import { disksOf } from "../ownership/registered_disks.ts";
@@ -22,7 +22,8 @@ export function isSharedDisk(
   path: string,
   storage: Pick<Storage, "worldWideName" | "isOnSharedMount">,
 ): boolean {
-  return !path.startsWith("/") || isBelow(path, IMAGES_ROOT) || storage.isOnSharedMount(path) ||
+  const { medium, inFilePool } = diskRef(path);
+  return medium === "network" || inFilePool || storage.isOnSharedMount(path) ||
     storage.worldWideName(path) !== undefined;
 }
 

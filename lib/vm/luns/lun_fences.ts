@@ -2,11 +2,11 @@
 import { ifReadable } from "../../domain_xml/if_readable.ts";
 import { parseDomainXml } from "../../domain_xml/parse.ts";
 import type { Leases } from "../../lease/leases.ts";
+import { diskRef } from "../../model/disk_ref.ts";
 import type { Mode } from "../../model/dry_run.ts";
 import { DiskDevice } from "../../model/enums.ts";
 import { VirtxError } from "../../model/error.ts";
 import { lunLeaseKey } from "../../model/lease_key.ts";
-import { DEVICES_ROOT, isBelow } from "../../model/paths.ts";
 import { lunId } from "../../model/pool.ts";
 import { allDisks } from "../../model/vm.ts";
 import { changeLun, type LunRecords } from "../../registry/lun_record.ts";
@@ -55,7 +55,7 @@ export class LunFences {
   ): Promise<void> {
     const { lunRecords, storage } = this.#o;
     const name = storage.worldWideName(path);
-    if (name === undefined || !isBelow(path, DEVICES_ROOT)) {
+    if (name === undefined || diskRef(path).medium !== "block") {
       throw new VirtxError("conflict", `Cannot fence "${path}": only LUNs of the kernel have reservations`);
     }
     // Guests register in the name of their host, so the host's registration would replace theirs.
@@ -117,7 +117,7 @@ export class LunFences {
   async fenced(paths: readonly string[]): Promise<readonly Lun[]> {
     const { lunRecords, storage } = this.#o;
     const luns: Lun[] = [];
-    for (const path of paths.filter((path) => isBelow(path, DEVICES_ROOT))) {
+    for (const path of paths.filter((path) => diskRef(path).medium === "block")) {
       const name = storage.worldWideName(path);
       if (name !== undefined && (await lunRecords.read(lunId(name)))?.value?.fence) luns.push({ path, name });
     }

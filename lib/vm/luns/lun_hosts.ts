@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { leasesIn } from "../../domain_xml/leases.ts";
+import { diskRef } from "../../model/disk_ref.ts";
 import type { Mode } from "../../model/dry_run.ts";
 import { VirtxError } from "../../model/error.ts";
 import { lunLeaseKey } from "../../model/lease_key.ts";
 import { lunId } from "../../model/pool.ts";
-import { isVolume } from "../../model/volume.ts";
 import { changeLun, type LunRecord, type LunRecords } from "../../registry/lun_record.ts";
 import type { Storage } from "../../storage/storage.ts";
 import { planLeases } from "../leases/lease_plan.ts";
@@ -124,7 +124,7 @@ export class LunHosts {
     const luns: Lun[] = [];
     for (const path of disksOf(xml) ?? []) {
       const name = storage.worldWideName(path);
-      if (name === undefined || isVolume(path)) continue; // no guest gets a volume without leases
+      if (name === undefined || diskRef(path).identity !== "wwn") continue; // a volume always has a lease
       luns.push({ path, name, record: (await lunRecords.read(lunId(name)))?.value ?? {} });
     }
     return luns;

@@ -1,11 +1,9 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { knownDevicesOf } from "../../domain_xml/parse.ts";
+import { needsLease, supports } from "../../model/disk_ref.ts";
 import { DiskDevice, DiskProvisioning } from "../../model/enums.ts";
 import { VirtxError } from "../../model/error.ts";
-import { isLunPath } from "../../model/iscsi.ts";
-import { DEVICES_ROOT, isBelow } from "../../model/paths.ts";
 import { allDisks, type Vmdef } from "../../model/vm.ts";
-import { isVolume } from "../../model/volume.ts";
 import { isWipedWithVm, type WipeMode } from "../../model/wipe.ts";
 import { namesOverlap, worldWideName } from "../../storage/block_devices.ts";
 import type { Storage } from "../../storage/storage.ts";
@@ -50,7 +48,7 @@ export function updateWipes(
     !paths.includes(path) && !had.some((name) => namesOverlap(name, storage.worldWideName(path) ?? ""))
   );
   const lost = paths.find((path) =>
-    isLunPath(path) && !storage.identifyDevice(path) && known.every((one) => one.path !== path)
+    needsLease(path) && !storage.identifyDevice(path) && known.every((one) => one.path !== path)
   );
   if (luns[0] === undefined || lost === undefined) return { ...request, luns };
   throw new VirtxError(
@@ -67,7 +65,7 @@ export function updateWipes(
  * @throws VirtxError invalid: it has a volume
  */
 export function deletionWipes(vm: string, { def, xml }: Defined, mode: WipeMode, rate = 0): WipeRequest {
-  const volume = allDisks(def).find(({ path }) => isVolume(path));
+  const volume = allDisks(def).find(({ path }) => needsLease(path) && supports(path, "create"));
   if (volume !== undefined) {
     const why = "volumes are not wiped when they are deleted, but before a VM gets their space";
     throw new VirtxError("invalid", `Cannot wipe "${volume.path}": ${why}; delete the VM without a wipe`);
@@ -79,7 +77,7 @@ export function deletionWipes(vm: string, { def, xml }: Defined, mode: WipeMode,
 
 /** A warning about the block devices that {@link deletionWipes} leaves out, or undefined. */
 export function unmanagedDevices(def: Vmdef): string | undefined {
-  const left = allDisks(def).filter((disk) => isBelow(disk.path, DEVICES_ROOT) && !isWipedWithVm(disk));
+  const left = allDisks(def).filter((disk) => supports(disk.path, "wipe") && !isWipedWithVm(disk));
   if (left.length === 0) return undefined;
   return `not wiped, as they are not managed (virtx storage wipe does it): ${
     left.map(({ path }) => `"${path}"`).join(", ")

@@ -2,7 +2,7 @@
 import { join } from "node:path/posix";
 import type { Platform } from "../../domain_xml/mod.ts";
 import type { Hypervisor } from "../../libvirt/hypervisor.ts";
-import { DEVICES_ROOT, IMAGES_ROOT, isBelow } from "../../model/paths.ts";
+import { diskRef } from "../../model/disk_ref.ts";
 import type { Storage } from "../../storage/storage.ts";
 
 /** The disks of a VM that is to migrate, by how virtxd finds out whether the target has them. */
@@ -37,9 +37,9 @@ export async function diskPlaces(
     const volume = volumes.get(disk);
     // Pools on the network have no directory. Those of LUNs and logical volumes have one below /dev.
     const path = volume ? join(await hypervisor.poolDirectory(volume.pool), volume.volume) : disk;
-    const isFile = path.startsWith("/") && !isBelow(path, DEVICES_ROOT);
+    const isFile = diskRef(path).medium === "file";
     const isFar = volume && !isFile || networkDisks.includes(disk) ||
-      isFile && !isBelow(path, IMAGES_ROOT) && storage.isOnSharedMount(path);
+      isFile && !diskRef(path).inFilePool && storage.isOnSharedMount(path);
     if (isFar) unseen.push(disk);
     else comparable.push(path);
   }

@@ -3,12 +3,11 @@ import type { Inventory } from "../../cluster/inventory/inventory.ts";
 import type { Hypervisor } from "../../libvirt/hypervisor.ts";
 import type { Equipment } from "../../host/equipment.ts";
 import type { HostMonitor } from "../../host/monitor.ts";
+import { diskRef, needsLease } from "../../model/disk_ref.ts";
 import { NetType } from "../../model/enums.ts";
 import { errorMessage, VirtxError } from "../../model/error.ts";
 import { maintenanceReason } from "../../model/host_settings.ts";
-import { isIscsi, isLunPath } from "../../model/iscsi.ts";
 import { parseNeed } from "../../model/needs.ts";
-import { DEVICES_ROOT, IMAGES_ROOT, isBelow } from "../../model/paths.ts";
 import type { MigrationVerdict } from "../../model/vm.ts";
 import type { HostSettingsRecords } from "../../registry/host_settings.ts";
 import { isUnicastAddress } from "../../std/address.ts";
@@ -80,7 +79,7 @@ export class TargetChecker {
     }
     const host = inventory.host(monitor.uuid);
     const verdict = verdictOf(host && monitor.withPresentVms(host), monitor.uuid, request, obstacles);
-    const hasIscsi = request.disks.some(({ path }) => isIscsi(path));
+    const hasIscsi = request.disks.some(({ path }) => diskRef(path).access === "login");
     return {
       ...verdict,
       ...address && { address },
@@ -127,7 +126,7 @@ export class TargetChecker {
     }
     await this.#disksFree(request, obstacles);
     if (!request.live || obstacles.found.some(({ soft }) => !soft)) return;
-    await this.#o.iscsiLogins.provide(request.disks.map(({ path }) => path).filter(isIscsi));
+    await this.#o.iscsiLogins.provide(request.disks.map(({ path }) => path));
   }
 
   #bridges({ nets }: TargetCheck, obstacles: Obstacles): void {
@@ -142,7 +141,7 @@ export class TargetChecker {
    */
   async #storage({ storage: theirs, disks }: TargetCheck, obstacles: Obstacles): Promise<void> {
     const { storage } = this.#o;
-    if (!disks.some(({ path }) => isBelow(path, IMAGES_ROOT))) return;
+    if (!disks.some(({ path }) => diskRef(path).inFilePool)) return;
     const refusal = await storage.refusal();
     obstacles.require(refusal === undefined, "storage", refusal?.message ?? "");
     const same = theirs === undefined || storage.id === undefined || theirs === storage.id;
@@ -164,7 +163,7 @@ export class TargetChecker {
       obstacles.require(false, "disk_missing", here.message);
       return;
     }
-    if (isBelow(path, DEVICES_ROOT) && worldWideName(here.identity) === undefined) {
+    if (diskRef(path).medium === "block" && worldWideName(here.identity) === undefined) {
       const message =
         `disk "${path}" has no WWN here, so it may be another one than at the source; if the path leads to ` +
         `the same device on every host, virtx storage allow ${path}`;
@@ -195,7 +194,7 @@ export class TargetChecker {
    */
   async #disksFree({ vm, disks, copies = [], live }: TargetCheck, obstacles: Obstacles): Promise<void> {
     const { localDisks, owners } = this.#o;
-    const paths = [...disks, ...copies].map(({ path }) => path).filter((path) => !live || !isLunPath(path));
+    const paths = [...disks, ...copies].map(({ path }) => path).filter((path) => !live || !needsLease(path));
     const users = await localDisks.users(paths, vm);
     for (const path of paths) {
       const user = users.get(path) ?? (await owners.recorded(path, vm))?.description;

@@ -3,12 +3,12 @@ import type { Inventory } from "../../cluster/inventory/inventory.ts";
 import type { HostMonitor } from "../../host/monitor.ts";
 import type { Hypervisor } from "../../libvirt/hypervisor.ts";
 import { isDefect } from "../../diagnostics/defect.ts";
+import { diskRef } from "../../model/disk_ref.ts";
 import { enumName, HostState, MigrationType } from "../../model/enums.ts";
 import { errorMessage, VirtxError } from "../../model/error.ts";
 import { virtxdAway } from "../../model/host_condition.ts";
 import type { LocalDisk, MigrationObstacle, MigrationVerdict, VmMigrateOptions } from "../../model/vm.ts";
 import { needText } from "../../model/needs.ts";
-import { isVolume } from "../../model/volume.ts";
 import { compareVerdicts, overload } from "../../placement/ranking.ts";
 import type { Storage } from "../../storage/storage.ts";
 import type { TargetCheck } from "../../wire/migrations.ts";
@@ -82,7 +82,7 @@ export class MigrationPlanner {
     const verdicts = await this.#ask(request, definition, options);
     const [best] = verdicts;
     if (best === undefined || !best.fits) throw this.#refusal(verb, verdicts, options);
-    if (request.check.live && request.check.disks.some(({ path }) => isVolume(path))) {
+    if (request.check.live && request.check.disks.some(({ path }) => diskRef(path).access === "activation")) {
       // All hosts were asked, but only this one may activate the volumes.
       const ready = await this.#verdict(best.host, { ...request.check, follows: true });
       if (!ready.fits) throw this.#refusal(verb, [ready], options);

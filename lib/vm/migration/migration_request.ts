@@ -11,11 +11,12 @@ import { needsInXml, platformNeedsInXml } from "../../domain_xml/needs.ts";
 import { readXml } from "../../domain_xml/read.ts";
 import type { KeptState } from "../../libvirt/domain.ts";
 import type { Hypervisor } from "../../libvirt/hypervisor.ts";
+import { diskRef } from "../../model/disk_ref.ts";
 import { DiskDevice, Firmware } from "../../model/enums.ts";
 import { VirtxError } from "../../model/error.ts";
 import { countedMiB } from "../../model/hardware.ts";
 import { isKeptNet } from "../../model/kept.ts";
-import { DEVICES_ROOT, IMAGES_ROOT, isBelow, seedPath } from "../../model/paths.ts";
+import { seedPath } from "../../model/paths.ts";
 import { COPIES_NEED, isAboutQemu } from "../../model/needs.ts";
 import { allDisks, type LocalDisk, vcpus } from "../../model/vm.ts";
 import type { Storage } from "../../storage/storage.ts";
@@ -65,7 +66,7 @@ export async function describeForTarget(
   // What a guest only gets at its next start has to be on the target as well.
   const next = live ? parseDomainXml(definition).def : def;
   const files = allDisks(next).filter(({ path, device }) =>
-    device === DiskDevice.disk && isBelow(path, IMAGES_ROOT)
+    device === DiskDevice.disk && diskRef(path).inFilePool
   );
   const nets = [...def.nets, ...next.nets.filter(({ name }) => def.nets.every((net) => net.name !== name))];
   const named = new Set([...disks, ...files].map(({ path }) => path));
@@ -111,7 +112,7 @@ export async function describeForTarget(
       platform: platformNeedsInXml(definition).filter((need) =>
         !isAboutQemu(need) || !described.includes(need)
       ),
-      storage: paths.some((path) => isBelow(path, IMAGES_ROOT)) ? storage.id : undefined,
+      storage: paths.some((path) => diskRef(path).inFilePool) ? storage.id : undefined,
     },
     bound: [
       ...platform.bound,
@@ -126,9 +127,7 @@ export async function describeForTarget(
     // Only files that both hosts open have those locks. What is neither a file nor a device has no path in
     // the model.
     unlocked: copied.length > 0 ||
-      disks.some(({ path, device }) =>
-        device !== DiskDevice.cdrom && (isBelow(path, DEVICES_ROOT) || !path.startsWith("/"))
-      ),
+      disks.some(({ path, device }) => device !== DiskDevice.cdrom && diskRef(path).lock !== "image"),
   };
 }
 

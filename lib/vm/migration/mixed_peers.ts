@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { Inventory } from "../../cluster/inventory/inventory.ts";
-import { isIscsi } from "../../model/iscsi.ts";
+import { diskRef } from "../../model/disk_ref.ts";
 import type { VmEvent } from "../../wire/records.ts";
 import { parseCapabilities } from "../../domain_xml/mod.ts";
 import type { RemoteLibvirt } from "../../libvirt/remote.ts";
@@ -68,7 +68,7 @@ export class MixedPeers implements MigrationPeers {
         await checkLibvirt(libvirt, request, obstacles);
       }
     });
-    const hasIscsi = request.disks.some(({ path }) => isIscsi(path));
+    const hasIscsi = request.disks.some(({ path }) => diskRef(path).access === "login");
     obstacles.require(!hasIscsi, "disk_missing", "it runs openSUSE/virtx, which has no iSCSI disks");
     obstacles.warn("prototype", `it runs openSUSE/virtx, ${untold(request)}`);
     return verdictOf(inventory.host(host), host, request, obstacles);

@@ -3,8 +3,8 @@ import { ifReadable } from "../../domain_xml/if_readable.ts";
 import { textOfDisk } from "../../domain_xml/iscsi.ts";
 import { parseDomainXml } from "../../domain_xml/parse.ts";
 import type { HostMonitor } from "../../host/monitor.ts";
+import { needsLease } from "../../model/disk_ref.ts";
 import type { FieldIssue } from "../../model/error.ts";
-import { isLunPath } from "../../model/iscsi.ts";
 import { allDisks, namedDisks, type Vmdef } from "../../model/vm.ts";
 import type { Registry } from "../../registry/registry.ts";
 import { sharingHint } from "./disk_users.ts";
@@ -132,9 +132,7 @@ interface Exclusive {
 
 function exclusives(def: Vmdef, old?: Vmdef): readonly Exclusive[] {
   // VMs that already share a LUN can still be changed.
-  const devices = old === undefined
-    ? []
-    : allDisks(old).map(({ path }) => path).filter((path) => isLunPath(path));
+  const devices = old === undefined ? [] : allDisks(old).map(({ path }) => path).filter(needsLease);
   const disks = namedDisks(def).filter(([, disk]) => isExclusive(disk) && !devices.includes(disk.path)).map((
     [field, { path }],
   ): Exclusive => ({

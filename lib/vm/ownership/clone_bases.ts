@@ -5,6 +5,7 @@ import { isDefect, logFailure } from "../../diagnostics/defect.ts";
 import type { Logger } from "../../diagnostics/log.ts";
 import type { DefinedDomain, LocalDomain } from "../../host/monitor.ts";
 import type { Hypervisor } from "../../libvirt/hypervisor.ts";
+import { diskRef } from "../../model/disk_ref.ts";
 import { errorMessage, VirtxError } from "../../model/error.ts";
 import type { BaseRecords } from "../../registry/base_record.ts";
 import type { Registry } from "../../registry/registry.ts";
@@ -12,7 +13,7 @@ import type { Storage } from "../../storage/storage.ts";
 import { DiskPaths } from "./disk_paths.ts";
 import type { DiskUsers } from "./disk_users.ts";
 import { baseOfClone, type LinkedClones } from "./linked_clones.ts";
-import { disksOf, isCommon } from "./registered_disks.ts";
+import { disksOf } from "./registered_disks.ts";
 import { undefinedVms } from "./undefined_disks.ts";
 
 /** Dependencies of {@link CloneBases}. */
@@ -117,7 +118,7 @@ export class CloneBases {
   async requireNone({ uuid, xml }: DefinedDomain, verb = "start"): Promise<void> {
     const { monitor, records, storage, diskUsers, vmName } = this.#o;
     const told = (await records.list()).flatMap(({ host, bases }) =>
-      host === monitor.uuid ? bases : bases.filter(isCommon)
+      host === monitor.uuid ? bases : bases.filter((path) => diskRef(path).isCommon)
     );
     if (told.length === 0) return;
     const same = await storage.sameFiles(disksOf(xml) ?? [], told);

@@ -2,9 +2,9 @@
 import { ifReadable } from "../../domain_xml/if_readable.ts";
 import { type DiskUsage, usedDisks } from "../../domain_xml/writable_disks.ts";
 import type { Hypervisor } from "../../libvirt/hypervisor.ts";
+import { diskRef } from "../../model/disk_ref.ts";
 import type { Storage } from "../../storage/storage.ts";
 import { DiskPaths } from "./disk_paths.ts";
-import { isCommon } from "./registered_disks.ts";
 
 /**
  * Finds the disks below /vms/ds that a VM of this host has by names which mean nothing to other hosts: by
@@ -24,10 +24,10 @@ export async function commonNames(
   const found = new Map<string, DiskUsage>();
   const diskPaths = new DiskPaths(hypervisor);
   for (const { source, ...usage } of ifReadable(() => usedDisks(xml).disks) ?? []) {
-    if (typeof source === "string" && isCommon(source)) continue;
+    if (typeof source === "string" && diskRef(source).isCommon) continue;
     const path = await diskPaths.of(source);
-    if (!path?.startsWith("/")) continue;
-    const common = isCommon(path) ? path : await storage.commonPath(path);
+    if (path === undefined || diskRef(path).medium === "network") continue;
+    const common = diskRef(path).isCommon ? path : await storage.commonPath(path);
     if (common !== undefined) found.set(common, usage);
   }
   return found;

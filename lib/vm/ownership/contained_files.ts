@@ -2,7 +2,8 @@
 import { probedImages, usedDisks } from "../../domain_xml/writable_disks.ts";
 import type { DefinedDomain } from "../../host/monitor.ts";
 import type { Hypervisor } from "../../libvirt/hypervisor.ts";
-import { IMAGES_ROOT, isBelow, variablesPath } from "../../model/paths.ts";
+import { diskRef } from "../../model/disk_ref.ts";
+import { variablesPath } from "../../model/paths.ts";
 import { onStorage } from "../../posix/storage_error.ts";
 import type { ImageReach } from "../../storage/image_reach.ts";
 import { DiskPaths } from "./disk_paths.ts";
@@ -33,7 +34,7 @@ export async function requireContainedFiles(
   const disks = await diskPaths.ofAll(usedDisks(xml).disks.map(({ source }) => source));
   const variables = variablesPath(uuid);
   for (const path of new Set([...disks, ...xml.includes(variables) ? [variables] : []])) {
-    if (!isBelow(path, IMAGES_ROOT)) continue;
+    if (!diskRef(path).inFilePool) continue;
     const check = () => reach.requireContained(path, probed.includes(path));
     chains.set(path, await onStorage(`${what} with "${path}"`, check));
   }

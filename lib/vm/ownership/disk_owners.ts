@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { DiskUse } from "../../domain_xml/writable_disks.ts";
 import type { DefinedDomain, HostMonitor } from "../../host/monitor.ts";
+import { needsLease } from "../../model/disk_ref.ts";
 import type { Mode } from "../../model/dry_run.ts";
-import { isLunPath } from "../../model/iscsi.ts";
 import { deviceKey, imageKey } from "../../model/lease_key.ts";
 import { VirtxError } from "../../model/error.ts";
 import type { Logger } from "../../diagnostics/log.ts";
@@ -104,7 +104,7 @@ export class DiskOwners {
     verb: string,
     { running = false, isDryRun }: Mode & { readonly running?: boolean } = {},
   ): Promise<void> {
-    const own = (disksOf(xml) ?? []).filter((path) => !running || !isLunPath(path));
+    const own = (disksOf(xml) ?? []).filter((path) => !running || !needsLease(path));
     try {
       if (!isDryRun) await this.take(uuid, own);
       for (const path of [...isDryRun ? own : [], ...running ? [] : sharedDevices(xml)]) {
@@ -334,7 +334,7 @@ export class DiskOwners {
     }
     if (ageMs < YOUNG_MS) {
       // A LUN is recorded at its VM's start, and the VM may have migrated since.
-      const places = isLunPath(path) ? await registry.everywhere(vm) : [];
+      const places = needsLease(path) ? await registry.everywhere(vm) : [];
       const moved = places.find((place) => place.host !== host && mayHold(place.xml, path));
       if (moved !== undefined) return `${on(moved.host)}, by ${moved.file}`;
       const seconds = Math.ceil((YOUNG_MS - ageMs) / 1_000);

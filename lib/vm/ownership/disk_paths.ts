@@ -2,8 +2,8 @@
 import { basename, join } from "node:path/posix";
 import type { UsedDisk } from "../../domain_xml/writable_disks.ts";
 import type { Hypervisor } from "../../libvirt/hypervisor.ts";
+import { diskRef } from "../../model/disk_ref.ts";
 import { VirtxError } from "../../model/error.ts";
-import { isIscsi } from "../../model/iscsi.ts";
 
 /**
  * Finds the paths of disks in definitions. Tools such as Terraform do not write a path, but a volume of a
@@ -37,7 +37,7 @@ export class DiskPaths {
     const paths: string[] = [];
     for (const source of sources) {
       const path = await this.of(source);
-      if (path?.startsWith("/")) paths.push(path);
+      if (path !== undefined && diskRef(path).medium !== "network") paths.push(path);
     }
     return paths;
   }
@@ -53,7 +53,7 @@ export class DiskPaths {
   ): Promise<{ readonly paths: readonly string[]; readonly isKnown: boolean }> {
     const path = await this.of(source).catch(unlessItHangs);
     if (path !== undefined) {
-      return { paths: path.startsWith("/") || isIscsi(path) ? [path] : [], isKnown: true };
+      return { paths: diskRef(path).identity === "unknown" ? [] : [path], isKnown: true };
     }
     const name = basename(typeof source === "string" ? source : source.volume);
     return { paths: wanted.filter((path) => basename(path) === name), isKnown: false };

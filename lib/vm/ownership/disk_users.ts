@@ -2,7 +2,7 @@
 import { ifReadable } from "../../domain_xml/if_readable.ts";
 import { textOfDisk } from "../../domain_xml/iscsi.ts";
 import { COUNTS_AS, type DiskUse, type UsedDisk, usedDisks } from "../../domain_xml/writable_disks.ts";
-import { isLunPath } from "../../model/iscsi.ts";
+import { needsLease } from "../../model/disk_ref.ts";
 import type { Storage } from "../../storage/storage.ts";
 import type { LinkedClones } from "./linked_clones.ts";
 
@@ -101,7 +101,7 @@ export class DiskUsers {
       }
     }
     // No record has the identity of these, so only their targets can tell whether they are a wanted LUN.
-    const unrecorded = paths.some(isLunPath)
+    const unrecorded = paths.some(needsLease)
       ? held.filter(({ use, isForeign }) => isForeign || use !== "own")
       : [];
     await Promise.all(
@@ -141,7 +141,7 @@ export function disksIn(
  * guests do. Empty for files.
  */
 export function sharingHint(path: string): string {
-  return isLunPath(path)
+  return needsLease(path)
     ? "; VMs can only share it if each of them declares it <shareable/> in libvirt's definition (virsh edit)"
     : "";
 }

@@ -8,8 +8,8 @@ import {
   withKeptOwners,
 } from "../../domain_xml/image_owners.ts";
 import type { Hypervisor } from "../../libvirt/hypervisor.ts";
+import { diskRef } from "../../model/disk_ref.ts";
 import { VirtxError } from "../../model/error.ts";
-import { IMAGES_ROOT, isBelow } from "../../model/paths.ts";
 import { onStorage } from "../../posix/storage_error.ts";
 import type { ImageReach } from "../../storage/image_reach.ts";
 import type { ImageChains } from "./contained_files.ts";
@@ -87,7 +87,7 @@ async function usableImages(
     if (!storage.isOnNfs(path)) continue;
     // A file without a chain was not checked: it is a device, or outside the shared storage.
     const files = [path, ...bases].flatMap((file) => chains.get(file ?? "") ?? "");
-    if (!files.every((file) => isBelow(file, IMAGES_ROOT))) continue;
+    if (!files.every((file) => diskRef(file).inFilePool)) continue;
     let isUsable = true;
     for (const [at, file] of files.entries()) {
       isUsable &&= await storage.reach.takeFromRoot(file, user, at === 0 ? "write" : "read") !== "foreign";

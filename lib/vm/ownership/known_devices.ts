@@ -5,6 +5,7 @@ import { devicesMetadata, type KnownDevice } from "../../domain_xml/metadata.ts"
 import { knownDevicesOf } from "../../domain_xml/parse.ts";
 import type { DefinedDomain } from "../../host/monitor.ts";
 import type { Hypervisor } from "../../libvirt/hypervisor.ts";
+import { diskRef } from "../../model/disk_ref.ts";
 import { VirtxError } from "../../model/error.ts";
 import { isSameDevice, worldWideName } from "../../storage/block_devices.ts";
 import type { Storage } from "../../storage/storage.ts";
@@ -74,7 +75,7 @@ export class KnownDevices {
     const devices = identified(this.#o.storage, used);
     // The start would fail anyway, but only after the VM has lost the identity and the lease of that LUN.
     const lost = known.find(({ path }) =>
-      path.startsWith("/") && used.includes(path) && devices.every((one) => one.path !== path)
+      diskRef(path).medium === "block" && used.includes(path) && devices.every((one) => one.path !== path)
     );
     if (lost !== undefined) {
       const why = `this host has no device at "${lost.path}" any more`;

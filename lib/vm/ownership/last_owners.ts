@@ -2,15 +2,12 @@
 import { logFailure, unlessDefect } from "../../diagnostics/defect.ts";
 import type { Logger } from "../../diagnostics/log.ts";
 import { parseSummary } from "../../domain_xml/summary.ts";
-import { iscsiProblem, isIscsi, isLunPath } from "../../model/iscsi.ts";
+import { diskPathProblem, diskRef } from "../../model/disk_ref.ts";
 import { deviceKey, imageKey } from "../../model/lease_key.ts";
-import { pathProblem } from "../../model/rules.ts";
-import { isVolume } from "../../model/volume.ts";
 import type { LastOwner, LastOwnerRecords } from "../../registry/ownership.ts";
 import { settlesWithin } from "../../std/timeout.ts";
 import type { DiskIdentity } from "../../storage/disk_source.ts";
 import type { Storage } from "../../storage/storage.ts";
-import { isCommon } from "./registered_disks.ts";
 
 /** A pool that hangs must not keep a VM from losing a disk there. */
 const IDENTIFY_MS = 10_000;
@@ -60,7 +57,7 @@ export class LastOwners {
 
   /** The record for a path, whatever is there now. */
   async recorded(path: string): Promise<LastOwner | undefined> {
-    if (isIscsi(path) ? iscsiProblem(path) : pathProblem(path)) return undefined;
+    if (diskPathProblem(path)) return undefined;
     return (await this.#o.records.read(this.#key(path)))?.value;
   }
 
@@ -71,9 +68,9 @@ export class LastOwners {
     if (owner === undefined) return undefined;
     const now = await this.#identify(path);
     const isSame = now?.identity === owner.identity && (!now.born || !owner.born || now.born === owner.born);
-    if (now && isCommon(path) && !storage.pools.isLocal(path)) return isSame ? owner : undefined;
+    if (now && diskRef(path).isCommon && !storage.pools.isLocal(path)) return isSame ? owner : undefined;
     // Each host may have another disk at this path, and only that host can look at it.
-    const isThere = host === hostUuid ? isSame : owner.path === path && isCommon(path);
+    const isThere = host === hostUuid ? isSame : owner.path === path && diskRef(path).isCommon;
     return owner.host === host && isThere ? owner : undefined;
   }
 
@@ -89,8 +86,8 @@ export class LastOwners {
 
   /** All paths and partitions of a LUN share a key, so a new owner of one ends the claims on the others. */
   #key(path: string): string {
-    if (isVolume(path)) return deviceKey(path);
-    return imageKey(path) ?? deviceKey(this.#o.storage.worldWideName(path)?.replace(/-part\d+$/, "") ?? path);
+    if (diskRef(path).identity !== "wwn") return imageKey(path) ?? deviceKey(path);
+    return deviceKey(this.#o.storage.worldWideName(path)?.replace(/-part\d+$/, "") ?? path);
   }
 
   async #describe(path: string, xml: string): Promise<LastOwner | undefined> {
@@ -101,7 +98,7 @@ export class LastOwners {
 
   async #identify(path: string): Promise<DiskIdentity | undefined> {
     const { storage, log } = this.#o;
-    if (isLunPath(path) && !isVolume(path)) {
+    if (diskRef(path).identity === "wwn") {
       const [identity, device] = [storage.worldWideName(path), storage.identifyDevice(path)];
       return identity && device ? { identity, sizeMiB: device.sizeMiB } : undefined;
     }

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { logFailure } from "../../diagnostics/defect.ts";
 import type { Logger } from "../../diagnostics/log.ts";
+import { diskRef } from "../../model/disk_ref.ts";
 import { VirtxError } from "../../model/error.ts";
-import { IMAGES_ROOT, isBelow } from "../../model/paths.ts";
 import { forEachConcurrently } from "../../std/concurrently.ts";
 import type { BackingFile, Storage } from "../../storage/storage.ts";
 
@@ -100,7 +100,7 @@ export class LinkedClones {
    * are not read, since it may hang.
    */
   #isLayered(path: string): boolean {
-    if (isBelow(path, IMAGES_ROOT)) return !/\.(?:raw|iso)$/.test(path);
+    if (diskRef(path).inFilePool) return !/\.(?:raw|iso)$/.test(path);
     return path.endsWith(".qcow2") && !this.#o.storage.isOnSharedMount(path);
   }
 }

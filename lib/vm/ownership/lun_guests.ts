@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { mayHaveIscsi } from "../../domain_xml/iscsi.ts";
 import type { HostMonitor } from "../../host/monitor.ts";
+import { needsLease } from "../../model/disk_ref.ts";
 import { Runstate } from "../../model/enums.ts";
 import { VirtxError } from "../../model/error.ts";
-import { isLunPath } from "../../model/iscsi.ts";
 import type { SignsOfLife } from "../../registry/signs_of_life.ts";
 import type { Storage } from "../../storage/storage.ts";
 import type { MigrationPeers } from "../interfaces/migration_peers.ts";
@@ -53,7 +53,7 @@ export class LunGuests {
    * @throws VirtxError of the storage
    */
   async expect(disks: readonly string[]): Promise<void> {
-    if (disks.some((path) => isLunPath(path))) await this.#giveSign();
+    if (disks.some(needsLease)) await this.#giveSign();
   }
 
   async #giveSign(): Promise<void> {

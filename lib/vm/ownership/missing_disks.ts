@@ -5,8 +5,9 @@ import { ifReadable } from "../../domain_xml/if_readable.ts";
 import { parseAllDisks } from "../../domain_xml/parse.ts";
 import type { DomainSummary } from "../../domain_xml/summary.ts";
 import type { DefinedDomain, HostMonitor } from "../../host/monitor.ts";
+import { diskRef } from "../../model/disk_ref.ts";
 import { VirtxError } from "../../model/error.ts";
-import { IMAGES_ROOT, isBelow } from "../../model/paths.ts";
+import { IMAGES_ROOT } from "../../model/paths.ts";
 import { ownsStorage } from "../../model/vm.ts";
 import type { Storage } from "../../storage/storage.ts";
 import { lookRegularly } from "./regular_look.ts";
@@ -105,5 +106,5 @@ export class MissingDisks implements Disposable {
 /** None if the definition cannot be read. */
 function managedDisks(xml: string): readonly string[] {
   const disks = ifReadable(() => parseAllDisks(xml))?.filter(ownsStorage) ?? [];
-  return disks.map(({ path }) => path).filter((path) => isBelow(path, IMAGES_ROOT));
+  return disks.map(({ path }) => path).filter((path) => diskRef(path).inFilePool);
 }

@@ -2,11 +2,9 @@
 import { ifReadable } from "../../domain_xml/if_readable.ts";
 import { textOfDisk } from "../../domain_xml/iscsi.ts";
 import { type DiskUse, heldDisks, mayName, writableDisks } from "../../domain_xml/writable_disks.ts";
-import { isIscsi, isLunPath } from "../../model/iscsi.ts";
-import { DEVICES_ROOT, IMAGES_ROOT, isBelow } from "../../model/paths.ts";
+import { diskRef, needsLease } from "../../model/disk_ref.ts";
 import type { Hypervisor } from "../../libvirt/hypervisor.ts";
 import { type Disk, isWritten } from "../../model/vm.ts";
-import { isVolume } from "../../model/volume.ts";
 import type { Registry } from "../../registry/registry.ts";
 import type { Storage } from "../../storage/storage.ts";
 import { DiskPaths } from "./disk_paths.ts";
@@ -38,9 +36,9 @@ export class RegisteredDisks implements DiskHolders {
     const diskPaths = new DiskPaths(hypervisor);
     const shared = new Set<string>();
     for (const path of wanted) {
-      if (isCommon(path)) continue;
+      if (diskRef(path).isCommon) continue;
       // A device name such as /dev/sda can be a different device on each host, or the same LUN.
-      if (isBelow(path, DEVICES_ROOT) || await storage.leadsToSharedMount(path)) shared.add(path);
+      if (diskRef(path).medium === "block" || await storage.leadsToSharedMount(path)) shared.add(path);
     }
     const held: HeldDisk[] = [];
     for await (const { host, vm, xml, file } of registry.ofOthers()) {
@@ -52,17 +50,13 @@ export class RegisteredDisks implements DiskHolders {
         const found: Omit<HeldDisk, "path"> = isKnown || typeof source === "string"
           ? { ...disk, user }
           : { use: "perhaps", user: `${user}, if that has its storage pool "${source.pool}" there` };
-        for (const path of paths) if (isCommon(path) || shared.has(path)) held.push({ ...found, path });
+        for (const path of paths) {
+          if (diskRef(path).isCommon || shared.has(path)) held.push({ ...found, path });
+        }
       }
     }
     return held;
   }
-}
-
-/** Whether a path leads to the same disk on all hosts. */
-export function isCommon(path: string): boolean {
-  return isBelow(path, IMAGES_ROOT) || isBelow(path, `${DEVICES_ROOT}/disk/by-id`) || isIscsi(path) ||
-    isVolume(path);
 }
 
 /**
@@ -70,7 +64,7 @@ export function isCommon(path: string): boolean {
  * on our storage.
  */
 export function isExclusive(disk: Disk): boolean {
-  return isWritten(disk) && (disk.path.startsWith("/") || isIscsi(disk.path));
+  return isWritten(disk) && diskRef(disk.path).identity !== "unknown";
 }
 
 /**
@@ -89,7 +83,7 @@ export function disksOf(xml: string): readonly string[] | undefined {
 
 /** The block devices and iSCSI disks to which the VM of a definition writes, alone or with others. */
 export function writtenDevices(xml: string): readonly string[] {
-  return (ifReadable(() => heldDisks(xml, "write")) ?? []).filter(isLunPath);
+  return (ifReadable(() => heldDisks(xml, "write")) ?? []).filter(needsLease);
 }
 
 /** Those that it shares with others that declare the same. */
