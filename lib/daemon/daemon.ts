@@ -7,7 +7,6 @@ import type { Logger } from "../diagnostics/log.ts";
 import type { Metrics } from "../diagnostics/metrics.ts";
 import { systemClock } from "../std/clock.ts";
 import { settlesWithin } from "../std/timeout.ts";
-import type { VmService } from "../vm/service.ts";
 import { openAccess } from "./access.ts";
 import { openAdmission } from "./admission.ts";
 import { libvirtCertificates, openCertificates } from "./certificates.ts";
@@ -53,7 +52,7 @@ export class Daemon {
   /** What /readyz answers. */
   readonly readiness: () => Readiness;
   readonly #listeners: Listeners;
-  readonly #vms: VmService;
+  readonly #vms: AsyncDisposable;
   readonly #ha: Disposable;
   /** All resources, in the order in which they were acquired. */
   readonly #held: AsyncDisposableStack;
@@ -61,7 +60,7 @@ export class Daemon {
   private constructor(
     readiness: () => Readiness,
     listeners: Listeners,
-    vms: VmService,
+    vms: AsyncDisposable,
     ha: Disposable,
     held: AsyncDisposableStack,
   ) {

@@ -182,7 +182,9 @@ function addVms({ metrics, config }: StartContext, { monitor, vms }: LocalHost &
   );
   const migrations = function* (): Generator<Labelled<MigrationInfo["progress"]>> {
     for (const vm of monitor.domains()) {
-      const progress = vms.migrationProgress(vm.uuid);
+      const progress = vms.migrations.isUnderWay(vm.uuid)
+        ? vms.migrations.info(vm.uuid)?.progress
+        : undefined;
       if (progress !== undefined) yield [labelsText(vmLabels(vm)), progress];
     }
   };

@@ -79,7 +79,8 @@ export async function serveApi(
       list: () => storage.images.list(),
       add: (...args) => storage.images.add(...args),
       checkAdd: (options) => storage.images.checkAdd(options),
-      delete: (name, mode) => storage.images.delete(name, (paths) => vms.diskUsers(paths), mode),
+      delete: (name, mode) =>
+        storage.images.delete(name, (paths) => vms.owners.users(paths, "", "any"), mode),
     },
     disks: vms.disks,
     leases: storage.leases,

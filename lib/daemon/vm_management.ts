@@ -23,7 +23,7 @@ import { MixedPeers } from "../vm/migration/mixed_peers.ts";
 import { Operations } from "../vm/operations/operations.ts";
 import { KnownHosts } from "../vm/ownership/known_hosts.ts";
 import { LastOwners } from "../vm/ownership/last_owners.ts";
-import { VmService } from "../vm/service.ts";
+import { createVmService, type VmService } from "../vm/service.ts";
 import type { Access } from "./access.ts";
 import type { OtherHosts } from "./cluster.ts";
 import type { LocalHost } from "./local_host.ts";
@@ -91,7 +91,7 @@ export async function openVms(
   });
   const platform = new ClusterPlatform({ ...parts, records: platformRecords(tree), clock });
   const vms = held.use(
-    new VmService({
+    createVmService({
       equipment,
       platform,
       hypervisor,
@@ -154,13 +154,8 @@ export async function openVms(
     trash: storage.trash,
     inventory,
     registry,
-    settle: (vm) => vms.settle(vm),
-    users: (...args) => vms.diskUsers(...args),
-    owners: vms.owners,
-    damages: (...args) => vms.cloneDamages(...args),
-    define: (...args) => vms.redefine(...args),
+    ...vms.forTrash,
     secrets: trashSecrets,
-    openChanges: () => vms.openChanges(),
     log,
   });
   const autostart = held.use(

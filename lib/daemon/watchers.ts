@@ -46,7 +46,14 @@ export function startWatchers(
   held.use(new DoubleDefinitions({ inventory, monitor, health, hostName, timers, log }));
   held.use(new IdleDisks({ monitor, storage, log }));
   held.use(
-    new IoRecovery({ monitor, storage, pools: parts.poolWatch, recover: vms.recoverGuest, timers, log }),
+    new IoRecovery({
+      monitor,
+      storage,
+      pools: parts.poolWatch,
+      recover: vms.guests.recover.bind(vms.guests),
+      timers,
+      log,
+    }),
   );
   if (parts.hypervisor.driver === "QEMU") {
     held.use(
@@ -59,14 +66,14 @@ export function startWatchers(
   }
   held.use(new MissingDisks({ monitor, storage, health, hostName, log }));
   held.use(
-    lookRegularly(() => vms.tellBases(), {
+    lookRegularly(() => vms.cloneBases.tell(), {
       intervalMs: BASES_MS,
       failure: "cannot tell other hosts which disks are backing files",
       log,
     }),
   );
   held.use(
-    lookRegularly(() => vms.showLife(), {
+    lookRegularly(() => vms.lunGuests.tell(), {
       intervalMs: SIGN_MS,
       failure: "cannot show other hosts by the storage that this one lives",
       log,
@@ -87,7 +94,7 @@ export function startWatchers(
       monitor,
       registry,
       storage,
-      unrecorded: (vm, paths) => vms.unrecordedDisks(vm, paths),
+      unrecorded: (vm, paths) => vms.owners.unrecorded(vm, paths),
       record: (vm, paths) => vms.recordDisks(vm, paths),
       hostName,
       health,

@@ -10,6 +10,7 @@ import { placementHost, residentsOf } from "../placement/from_inventory.ts";
 import { Placement } from "../placement/placement.ts";
 import type { Responsive } from "../posix/files.ts";
 import type { HostSettingsRecords } from "../registry/host_settings.ts";
+import { methodsOf } from "../std/methods_of.ts";
 import type { Storage } from "../storage/storage.ts";
 import type { TrashUseCases, VmUseCases } from "../vm/interfaces/use_cases.ts";
 
@@ -83,10 +84,7 @@ export class Landing {
     const admit = (id: string) => this.#admit(`restore entry ${id} of the trash`);
     return {
       hours: trash.hours,
-      list: () => trash.list(),
-      empty: (...args) => trash.empty(...args),
-      emptyAll: () => trash.emptyAll(),
-      checkEmpty: (...args) => trash.checkEmpty(...args),
+      ...methodsOf(trash, "list", "empty", "emptyAll", "checkEmpty"),
       restore: (id) => admit(id).then(() => trash.restore(id)),
       checkRestore: (id) => admit(id).then(() => trash.checkRestore(id)),
     };

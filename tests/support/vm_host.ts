@@ -20,7 +20,7 @@ import { Registry } from "../../lib/registry/registry.ts";
 import { SignsOfLife } from "../../lib/registry/signs_of_life.ts";
 import type { Storage, StorageOptions } from "../../lib/storage/storage.ts";
 import type { MigrationPeers } from "../../lib/vm/interfaces/migration_peers.ts";
-import { VmService } from "../../lib/vm/service.ts";
+import { createVmService, type VmService } from "../../lib/vm/service.ts";
 import { MonitoredHost } from "./monitored_host.ts";
 import { SharedStorage } from "./shared_storage.ts";
 import { TempDir } from "./temp_dir.ts";
@@ -99,7 +99,7 @@ export class VmHost implements AsyncDisposable {
       clock: Date.now,
     });
     const startVms = () =>
-      new VmService({
+      createVmService({
         equipment,
         platform,
         hypervisor,

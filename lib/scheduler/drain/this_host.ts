@@ -18,7 +18,17 @@ import type { DrainedHost, OwnVm } from "./ports.ts";
 export interface ThisHostOptions {
   readonly monitor: Pick<HostMonitor, "uuid" | "domain" | "domains">;
   readonly inventory: Pick<Inventory, "host" | "vm" | "claimsTo">;
-  readonly vms: VmService;
+  readonly vms: Pick<
+    VmService,
+    | "boot"
+    | "coldTargets"
+    | "lookAt"
+    | "migrate"
+    | "migration"
+    | "migrations"
+    | "migrationTargets"
+    | "restarts"
+  >;
   readonly operations: Pick<Operations, "run">;
   readonly others: OtherHosts;
   readonly clock: Clock;
@@ -51,7 +61,7 @@ export function thisHost(
         shown?.runstate === Runstate.migrating;
       return shown && { host: shown.host, runstate: shown.runstate, isMoving };
     },
-    departures: vms.departures,
+    departures: () => vms.migrations.departures(),
     lastFailure: async (vm) => (await vms.migration(vm)).reason,
     isPersistent: async (vm) => (await vms.lookAt(vm)).persistent,
     targets: (vm, isLive) =>

@@ -171,7 +171,7 @@ Deno.test("a VM is restarted if the target of its migration dies after the guest
   ha.otherLease = "dead";
   await eventually("the migration to end", async () => {
     if (ha.host.vms.restarts.stalledTarget(vm) !== undefined) await ha.steps(1);
-    return !ha.host.vms.departures().has(vm);
+    return !ha.host.vms.migrations.departures().has(vm);
   });
   await ha.untilRuns(vm);
   assert.deepEqual((await ha.record(vm))?.formerHosts, [OTHER]);
@@ -182,7 +182,7 @@ Deno.test("a migration that has failed does not count as one, although its targe
   await using ha = await HaHost.start();
   const vm = await ha.protectedVm();
   await migrates(ha, vm);
-  await eventually("the migration to fail", () => !ha.host.vms.departures().has(vm));
+  await eventually("the migration to fail", () => !ha.host.vms.migrations.departures().has(vm));
   const { restarts } = ha.host.vms;
   assert.equal((await ha.host.migrations.list()).length, 1);
   assert.equal(await restarts.migrationTarget(vm, ha.self), undefined);
@@ -223,7 +223,7 @@ Deno.test("the source of a migration does not resume a guest that a third host h
   seems(ha, DomainState.paused, 2); // VIR_DOMAIN_PAUSED_MIGRATION
   await ha.host.migrations.write(migration(vm, ha.self, numberedUuid(3000)));
   await ha.host.vms.recover();
-  await eventually("the migration to end", () => !ha.host.vms.departures().has(vm));
+  await eventually("the migration to end", () => !ha.host.vms.migrations.departures().has(vm));
   assert.equal(await ha.runstate(vm), undefined);
 });
 

@@ -28,23 +28,19 @@ const WEB = { ...SMALL_VMDEF, name: "web", osdisk: diskAt(PATH) };
 
 function deletedOf(
   { shared, host, registry, vms, trashSecrets }: VmHost,
-  define = async (...args: Parameters<VmService["redefine"]>): Promise<string | undefined> =>
-    await vms.redefine(...args),
+  define = async (...args: Parameters<VmService["forTrash"]["define"]>): Promise<string | undefined> =>
+    await vms.forTrash.define(...args),
   fault?: FaultHook,
   hostUuid = host.monitor.uuid,
 ): DeletedVms {
   return new DeletedVms({
     hostUuid,
     trash: shared.storage(fault && { fault }).trash,
-    owners: vms.owners,
-    damages: (...args) => vms.cloneDamages(...args),
+    ...vms.forTrash,
     inventory: host.inventory,
     registry,
-    settle: (vm) => vms.settle(vm),
-    users: (...args) => vms.diskUsers(...args),
     define,
     secrets: trashSecrets,
-    openChanges: () => vms.openChanges(),
     log: silentLogger,
   });
 }
@@ -296,7 +292,7 @@ Deno.test("a VM that cannot be defined stays in the trash, with its files", asyn
   await vms.delete(uuid, { deletestorage: true });
   const deleted = deletedOf(host);
   const [{ id = "" } = {}] = await deleted.list();
-  const failing = deletedOf(host, (_vm, xml) => vms.redefine(numberedUuid(5), xml));
+  const failing = deletedOf(host, (_vm, xml) => vms.forTrash.define(numberedUuid(5), xml));
   await assert.rejects(failing.restore(id), {
     kind: "conflict",
     message: /^Cannot restore .*: Cannot define VM .*: its file in the trash defines/,

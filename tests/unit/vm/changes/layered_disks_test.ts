@@ -57,12 +57,8 @@ Deno.test("a VM comes back from the trash with its snapshots, also if its deleti
   assert.deepEqual(await shared.names(), []);
   const deleted = new DeletedVms({
     ...{ hostUuid: host.host.monitor.uuid, inventory: host.host.inventory, log: silentLogger },
-    ...{ trash: host.storage.trash, registry: host.registry, secrets: host.trashSecrets, owners: vms.owners },
-    damages: (...args) => vms.cloneDamages(...args),
-    settle: (vm) => vms.settle(vm),
-    users: (...args) => vms.diskUsers(...args),
-    define: (...args) => vms.redefine(...args),
-    openChanges: () => vms.openChanges(),
+    ...{ trash: host.storage.trash, registry: host.registry, secrets: host.trashSecrets },
+    ...vms.forTrash,
   });
   const [entry] = await deleted.list();
   assert.deepEqual((await deleted.restore(entry?.id ?? "")).warnings, []);
@@ -127,7 +123,7 @@ Deno.test("nothing is merged into a file on which the disk of another VM builds"
   const linked = "/vms/ds/linked.qcow2";
   const other = await vms.create({ vmdef: named("other", diskAt(linked, { size: 4 })), host: "" });
   await run("qemu-img", "rebase", "-u", "-b", ROOT, "-F", "raw", shared.at(linked));
-  await vms.tellBases();
+  await vms.cloneBases.tell();
   await snapshots.delete(vm, "a");
   await io(ROOT, "read -P 0 64k 64k");
   await vms.delete(other, { deletestorage: true });
@@ -161,7 +157,7 @@ Deno.test("an image stays while a disk in the trash is linked to it", async () =
   const osdisk = diskAt("/vms/ds/linked.qcow2", { size: 4, image: "web", linked: true });
   const linked = await vms.create({ vmdef: named("linked", osdisk), host: "" });
   await (await vms.disks.snapshots()).take(linked, snapshot("a"));
-  const remove = () => storage.images.delete("web", (paths) => vms.diskUsers(paths));
+  const remove = () => storage.images.delete("web", (paths) => vms.owners.users(paths, "", "any"));
   await assert.rejects(remove(), /needed by VM "linked"/);
   const { trash } = await vms.delete(linked, { deletestorage: true });
   await assert.rejects(remove(), /a disk of VM "linked" in the trash/);

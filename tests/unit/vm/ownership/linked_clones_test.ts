@@ -161,7 +161,7 @@ Deno.test("a VM keeps a disk that has become a backing file when it is changed, 
 
   const xml = await hypervisor.definition(vm);
   await vms.delete(vm, { deletestorage: false });
-  assert.equal(await vms.redefine(vm, xml), undefined);
+  assert.equal(await vms.forTrash.define(vm, xml), undefined);
 });
 
 Deno.test("backing files that form a circle are followed once", async () => {
@@ -172,7 +172,7 @@ Deno.test("backing files that form a circle are followed once", async () => {
     await run("qemu-img", "create", "-q", "-f", "qcow2", ...on, shared.at(`/vms/ds/${name}.qcow2`), "8M");
   }
   await new Registry({ tree: shared.tree, hostUuid: OTHER_HOST }).write(CLONE, XML);
-  const [[path, user] = assert.fail()] = await vms.diskUsers(["/vms/ds/other.qcow2"]);
+  const [[path, user] = assert.fail()] = await vms.owners.users(["/vms/ds/other.qcow2"], "", "any");
   assert.equal(path, "/vms/ds/other.qcow2");
   assert.match(user, /, as the backing file of "\/vms\/ds\/clone\.qcow2"$/);
 });
@@ -189,7 +189,7 @@ Deno.test("a VM does not start with a disk that is the backing file of another V
       if (isHere) {
         await hypervisor.define(XML);
         await monitor.refresh(CLONE);
-        await vms.tellBases();
+        await vms.cloneBases.tell();
       } else {
         await there.write(CLONE, XML);
         await Deno.symlink(".", shared.at("/vms/ds/old"));
@@ -224,7 +224,7 @@ Deno.test("the backing file of a disk in a storage pool is protected, too", asyn
       .replace("file='/vms/ds/clone.qcow2'", "pool='images' volume='clone.qcow2'"),
   );
   await monitor.refresh(CLONE);
-  await vms.tellBases();
+  await vms.cloneBases.tell();
   await assert.rejects(vms.boot(vm, { cloud_init: [] }), { message: /must stay as it is for VM "clone"/ });
   const { warning } = await vms.delete(vm, { deletestorage: true, now: true });
   assert.match(warning ?? "", /tmpl\.qcow2" is kept: .*, as the backing file of "\/vms\/ds\/clone\.qcow2"$/);
@@ -237,7 +237,7 @@ Deno.test("the backing files of a VM that only the registry has after its host w
   const vm = await vms.create({ vmdef: TEMPLATE, host: "" });
   await layImages(shared);
   await registry.write(CLONE, XML);
-  await vms.tellBases();
+  await vms.cloneBases.tell();
   const bases = ["/vms/ds/middle.qcow2", "/vms/ds/tmpl.qcow2"];
   assert.deepEqual(await records.list(), [{ host: monitor.uuid, bases }]);
   await assert.rejects(vms.boot(vm, { cloud_init: [] }), { message: /must stay as it is for VM "clone"/ });
@@ -245,8 +245,8 @@ Deno.test("the backing files of a VM that only the registry has after its host w
   assert.match(warning ?? "", /is kept: .*, which is registered, but not defined, as the backing file of /);
 
   await registry.remove(CLONE);
-  await vms.tellBases();
-  await vms.tellBases();
+  await vms.cloneBases.tell();
+  await vms.cloneBases.tell();
   assert.deepEqual(await records.list(), []);
 });
 
@@ -261,14 +261,14 @@ Deno.test("what a guest writes to a raw disk keeps no other VM from its own", as
   const xml = XML.replace("type='qcow2'", "type='raw'").replace("/vms/ds/clone.qcow2", forged);
   await hypervisor.define(xml);
   await monitor.refresh(CLONE);
-  await vms.tellBases();
+  await vms.cloneBases.tell();
   assert.deepEqual(await records.list(), []);
 
   const clone = "/vms/ds/clone.qcow2"; // of that raw disk
   await run("qemu-img", "create", "-q", "-f", "qcow2", "-b", "forged.img", "-F", "raw", shared.at(clone));
   await hypervisor.define(XML);
   await monitor.refresh(CLONE);
-  await vms.tellBases();
+  await vms.cloneBases.tell();
   assert.deepEqual(await records.list(), [{ host: monitor.uuid, bases: [forged] }]);
   await vms.boot(CLONE, { cloud_init: [] });
   await new Registry({ tree: shared.tree, hostUuid: OTHER_HOST }).write(CLONE, xml);
@@ -282,16 +282,16 @@ Deno.test("each host publishes the backing files of its VMs, as long as they are
   const records = baseRecords({ tree: shared.tree, log: silentLogger });
   await run("qemu-img", "create", "-q", "-f", "qcow2", shared.at("/vms/ds/tmpl.qcow2"), "8M");
   await layImages(shared);
-  await vms.tellBases();
+  await vms.cloneBases.tell();
   assert.deepEqual(await records.list(), []);
   await hypervisor.define(XML);
   await monitor.refresh(CLONE);
-  await vms.tellBases();
+  await vms.cloneBases.tell();
   const told = [{ host: monitor.uuid, bases: ["/vms/ds/middle.qcow2", "/vms/ds/tmpl.qcow2"] }];
   assert.deepEqual(await records.list(), told);
   await hypervisor.undefine(CLONE);
   await monitor.refresh(CLONE);
-  await (await host.restart()).tellBases();
+  await (await host.restart()).cloneBases.tell();
   assert.deepEqual(await records.list(), []);
 });
 

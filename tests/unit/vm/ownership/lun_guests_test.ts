@@ -70,12 +70,12 @@ Deno.test("a host shows that it lives from the start of a guest with a LUN on, a
   const vm = numberedUuid(5);
   await hypervisor.define(definition(host, vm, LUN));
   await monitor.refresh(vm);
-  await vms.showLife();
+  await vms.lunGuests.tell();
   assert.equal(await signs.age(monitor.uuid), undefined);
   await vms.boot(vm, { cloud_init: [] });
   assert.ok((await signs.age(monitor.uuid) ?? Infinity) < 30_000, "the network may fail at once");
   await age(monitor.uuid, 60);
-  await vms.showLife();
+  await vms.lunGuests.tell();
   assert.ok((await signs.age(monitor.uuid) ?? Infinity) < 30_000);
 });
 

@@ -23,7 +23,7 @@ Deno.test("a damaged definition of a VM that libvirt does not have keeps nobody 
   await run("qemu-img", "create", "-q", "-f", "qcow2", ...on, shared.at("/vms/ds/clone.qcow2"));
   await hypervisor.define(testDomainXml({ uuid: CLONE, name: "clone" }));
   await monitor.refresh(CLONE);
-  await vms.tellBases();
+  await vms.cloneBases.tell();
   const records = baseRecords({ tree: shared.tree, log: silentLogger });
   assert.deepEqual(await records.list(), [{ host: monitor.uuid, bases: ["/vms/ds/web.qcow2"] }]);
 

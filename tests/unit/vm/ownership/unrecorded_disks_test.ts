@@ -32,7 +32,7 @@ function watch({ vms, shared, registry, host: { monitor } }: VmHost) {
     monitor,
     registry,
     storage: shared.storage(),
-    unrecorded: (vm, paths) => vms.unrecordedDisks(vm, paths),
+    unrecorded: (vm, paths) => vms.owners.unrecorded(vm, paths),
     record: (vm, paths) => {
       order.push(vm);
       return vms.recordDisks(vm, paths);
