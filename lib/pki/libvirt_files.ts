@@ -57,6 +57,19 @@ const QEMU: Layout = {
   revoked: { name: "qemu/virtx-crl.pem", links: { "qemu/ca-crl.pem": "virtx-crl.pem" } },
 };
 
+const QEMU_DH: Place = { name: "qemu/virtx-dh.pem", links: { "qemu/dh-params.pem": "virtx-dh.pem" } };
+
+/** RFC 7919's group. Without one, QEMU spends seconds generating a prime for every incoming migration. */
+const FFDHE2048 = `-----BEGIN DH PARAMETERS-----
+MIIBCAKCAQEA//////////+t+FRYortKmq/cViAnPTzx2LnFg84tNpWp4TZBFGQz
++8yTnc4kmz75fS/jY2MMddj2gbICrsRhetPfHtXV/WVhJDP1H18GbtCFY2VVPe0a
+87VXE15/V8k1mE8McODmi3fipona8+/och3xWKE2rec1MKzKT0g6eXq8CrGCsyT7
+YdEIqUuyyOP7uWrat2DX9GgdT0Kj3jlN9K5W7edjcrsZCwenyO4KbXCeAvzhzffi
+7MA0BM0oNC9hkXL+nOmFg/+OTxIy7vKBg8P+OxtMb61zO7X8vC7CIAXFjvGDfRaD
+ssbzSibBsu/6iGtCOGEoXJf//////////wIBAg==
+-----END DH PARAMETERS-----
+`;
+
 /** What everybody may read. */
 const PUBLIC: FileAccess = { mode: 0o644, owner: 0 };
 
@@ -83,10 +96,17 @@ export class LibvirtFiles {
     this.#ownedByQemu = root + OWNED_BY_QEMU;
   }
 
-  /** All files and links that the other methods make. */
-  get paths(): readonly string[] {
+  /** The files and links that the other methods make, without those that an administrator has replaced. */
+  async paths(): Promise<readonly string[]> {
     const places = [LIBVIRT, QEMU].flatMap(({ trusted, identity, revoked }) => [trusted, identity, revoked]);
-    return places.flatMap(({ name, links }) => [...Object.keys(links), name]).map((name) => this.#path(name));
+    const ours: string[] = [];
+    for (const { name, links } of [...places, QEMU_DH]) {
+      for (const [link, target] of Object.entries(links)) {
+        if (await leadsTo(this.#path(link)) === target) ours.push(link);
+      }
+      ours.push(name);
+    }
+    return ours.map((name) => this.#path(name));
   }
 
   /** @throws PosixError */
@@ -100,10 +120,15 @@ export class LibvirtFiles {
   /** Only the user that QEMU runs as can read the key. @throws PosixError */
   async installForQemu({ trusted, certificate, key }: QemuCredentials): Promise<Installation> {
     const owner = (await Deno.stat(this.#ownedByQemu)).uid ?? 0;
-    return await this.#install([
+    const installed = await this.#install([
       { place: QEMU.trusted, text: trusted, access: PUBLIC },
       { place: QEMU.identity, text: certificate + key, access: { mode: 0o400, owner } },
     ]);
+    // Separately: an administrator's own group stays, and is no obstacle.
+    if (installed.foreign.length === 0) {
+      await this.#install([{ place: QEMU_DH, text: FFDHE2048, access: PUBLIC }]);
+    }
+    return installed;
   }
 
   /** Tells both programs which certificates are revoked. @throws PosixError */

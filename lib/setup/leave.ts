@@ -129,7 +129,7 @@ async function removeFiles({ files, report, fault }: SetupTools): Promise<void> 
   const rest = settings === undefined ? undefined : withoutOurLines(settings);
   if (rest === "") await files.remove(DEFAULT_CONFIG_PATH);
   else if (rest !== undefined) await files.write(DEFAULT_CONFIG_PATH, rest, READABLE);
-  for (const path of [...new LibvirtFiles().paths, ...OURS, GROUP_FILE, "/etc/serf/virtxd.json"]) {
+  for (const path of [...await new LibvirtFiles().paths(), ...OURS, GROUP_FILE, "/etc/serf/virtxd.json"]) {
     await files.remove(path);
   }
   for (const directory of [PKI_DIRECTORY, `${STATE_DIRECTORY}/serf`]) await files.removeAll(directory);

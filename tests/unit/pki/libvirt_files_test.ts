@@ -112,3 +112,19 @@ Deno.test("libvirtd.conf gets the line that TLS needs, once, instead of another 
     assert.equal(withTlsSettings(text), text);
   }
 });
+
+Deno.test("QEMU gets Diffie-Hellman parameters, unless the administrator has provided some", async () => {
+  await using root = await hostTree();
+  const files = new LibvirtFiles(root.path);
+  const qemu = await certifiedQemu((await securedHost()).authority);
+  const path = root.at("etc/pki/qemu/dh-params.pem");
+  await files.installForQemu(qemu);
+  assert.match(await Deno.readTextFile(path), /^-----BEGIN DH PARAMETERS/);
+  assert.equal(await accessOf(path), "644 0");
+  assert.ok((await files.paths()).includes(path));
+  await Deno.remove(path);
+  await Deno.writeTextFile(path, "theirs");
+  assert.ok(!(await files.paths()).includes(path), "leave would remove it");
+  assert.deepEqual(await files.installForQemu(qemu), { changed: false, foreign: [] });
+  assert.equal(await Deno.readTextFile(path), "theirs");
+});
