@@ -102,6 +102,21 @@ Deno.test("a window that becomes narrower or wider leaves no pieces, in lists, f
   }
 });
 
+Deno.test("a new width that is reported late leaves no pieces", async () => {
+  await using desk = await TerminalDesk.set(NAMES);
+  await using terminal = await desk.terminal({ columns: 40, rows: 30 });
+  await terminal.command("echo earlier output; stty columns 120; virtx vm watch");
+  await rowsAre(terminal, "pieces", (rows) => count(rows, /^NAME/) > 1);
+  await terminal.resize({ columns: 100, rows: 30 });
+  await rowsAre(
+    terminal,
+    "one list",
+    (rows) => rows.length === NAMES.length + 3 && count(rows, /NAME/) === 1,
+  );
+  await terminal.shows(/^earlier output/m);
+  await terminal.press("C-c");
+});
+
 Deno.test("when none of several servers answers, host top keeps its figures and tells each reason", async () => {
   await using desk = await TerminalDesk.set(NAMES);
   await using terminal = await desk.terminal({ columns: 80, rows: 24 });

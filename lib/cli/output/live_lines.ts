@@ -75,6 +75,17 @@ export class LiveLines implements Disposable {
     this.#paint();
   }
 
+  /**
+   * Scrolls everything above the lines into the history, so that the next ones start on a clean screen.
+   * tmux and ssh report a new width late, and lines painted in between leave fragments at unknown rows.
+   */
+  restart(): void {
+    if (this.#shown.length === 0) return;
+    const { rows } = this.room;
+    this.#erase();
+    this.#terminal.write(blank(rows));
+  }
+
   /** Hides the lines until {@link resume}. */
   suspend(): void {
     this.#erase();

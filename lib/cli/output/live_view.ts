@@ -35,7 +35,10 @@ export class LiveView implements Disposable {
     this.#measure = measure;
     this.#frame = frame;
     this.#live = this.#held.use(new LiveLines(terminal, measure));
-    const draw = () => this.draw();
+    const draw = (): void => {
+      this.#live.restart();
+      this.draw();
+    };
     Deno.addSignalListener("SIGWINCH", draw);
     this.#held.defer(() => Deno.removeSignalListener("SIGWINCH", draw));
     // The last frame stays on the screen.
