@@ -1,21 +1,25 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { Reply, RequestOptions } from "../http/client.ts";
 import { HEADERS } from "../http/headers.ts";
-import { warningIn } from "../http/warning.ts";
-import { HostState, Runstate } from "../model/enums.ts";
+import type { DefinitionVerdict, VmRunstate } from "../model/api.gen.ts";
 import { isAway, VirtxError } from "../model/error.ts";
 import type { OidcSettings } from "../model/oidc.ts";
-import type { MigrationInfo, MigrationVerdict } from "../model/vm.ts";
 import { type AuditList, readAuditList } from "./audit.ts";
-import { fieldsOf, oneOf } from "./fields.ts";
-import { type HostDetails, type HostItem, readHost, readHostItem } from "./hosts.ts";
-import { readMigration, readVerdict } from "./migrations.ts";
+import { fieldsOf } from "./fields.ts";
+import { type HostDetails, hostDetails, type HostItem, hostItem } from "./hosts.ts";
 import { readOidc } from "./oidc.ts";
-import { type OperationItem, readOperation } from "./operations.ts";
-import { readAnswer } from "./read.ts";
+import { type OperationItem, operationItem } from "./operations.ts";
+import { readAnswer, readAs } from "./read.ts";
 import { readRecertification, type Recertification } from "./recertification.ts";
 import { type Named, type ObjectKind, type PrefixGuard, resolve, type ResolveOptions } from "./resolve.ts";
-import { type AnswerOf, type Arguments, requestFor, type Route } from "./routes.ts";
+import {
+  type AnswerOf,
+  type ApiRequest,
+  type Arguments,
+  type QueryOf,
+  requestFor,
+  type Route,
+} from "./routes.ts";
 import type { Server } from "./server.ts";
 import { type PoolList, readPoolList } from "./storage.ts";
 import { CHANGE_MS, TIMEOUTS_MS } from "./timeouts.ts";
@@ -29,7 +33,7 @@ import {
   type Whoami,
 } from "./tokens.ts";
 import { readRestored, readTrashItem, type Restored, type TrashList } from "./trash.ts";
-import { readVm, readVmItem, type VmDetails, type VmItem } from "./vms.ts";
+import { type VmDetails, vmDetails, type VmItem, vmItem } from "./vms.ts";
 
 /** Query parameters. Undefined ones are left out. */
 export type Query = Readonly<Record<string, string | undefined>>;
@@ -37,7 +41,7 @@ export type Query = Readonly<Record<string, string | undefined>>;
 /** A list of operations, and the active hosts whose operations are missing, with the reasons. */
 export interface OperationList {
   readonly items: readonly OperationItem[];
-  readonly missing: readonly { readonly name: string; readonly reason: string }[];
+  readonly missing: AnswerOf<"GET /operations">["missing"];
 }
 
 /** A fault of a host, or one that it knows of another host. */
@@ -46,15 +50,6 @@ export interface Fault {
   readonly reason: string;
   /** Whether it is a fault of another host. The list of hosts shows these as well. */
   readonly elsewhere: boolean;
-}
-
-/** The host and the state of a VM, which every server knows. */
-export interface VmWhereabouts {
-  readonly runstate: Runstate;
-  readonly lastrunstate: Runstate;
-  /** UUID. */
-  readonly host: string;
-  readonly cstate: HostState;
 }
 
 /** What a new host needs to join. */
@@ -115,33 +110,28 @@ export class Cluster {
     return await Array.fromAsync(refs, (ref) => this.findHost(ref, hosts));
   }
 
-  async vms(query: Query = {}): Promise<readonly VmItem[]> {
+  async vms(query: QueryOf<"GET /vms"> = {}): Promise<readonly VmItem[]> {
     return (await this.vmList(query)).items;
   }
 
   /** The VMs, and why some may be missing from this very answer, or undefined if none is. */
-  async vmList(query: Query = {}): Promise<{ items: readonly VmItem[]; incomplete: string | undefined }> {
-    const { body, headers } = await this.server.request("GET", withQuery("/vms", query));
-    return {
-      items: fieldsOf(body, "the list of VMs").list("items").map(readVmItem),
-      incomplete: headers.get(HEADERS.incomplete) ?? undefined,
-    };
+  async vmList(
+    query: QueryOf<"GET /vms"> = {},
+  ): Promise<{ items: readonly VmItem[]; incomplete: string | undefined }> {
+    const { body, headers } = await this.send("GET /vms", { query });
+    return { items: body.items.map(vmItem), incomplete: headers.get(HEADERS.incomplete) ?? undefined };
   }
 
-  async hosts(query: Query = {}): Promise<readonly HostItem[]> {
-    const { body } = await this.server.request("GET", withQuery("/hosts", query));
-    return fieldsOf(body, "the list of hosts").list("items").map(readHostItem);
+  async hosts(query: QueryOf<"GET /hosts"> = {}): Promise<readonly HostItem[]> {
+    return (await this.call("GET /hosts", { query })).items.map(hostItem);
   }
 
   /** All faults that the answering host knows. */
-  async faults(query: Query = {}): Promise<readonly Fault[]> {
+  async faults(query: QueryOf<"GET /readyz"> = {}): Promise<readonly Fault[]> {
     try {
-      const { body } = await this.server.request("GET", withQuery("/readyz", query));
-      const ready = fieldsOf(body, "the readiness of the host");
       // Earlier versions do not send `elsewhere`. Faults of other hosts are then shown twice.
-      const elsewhere: readonly string[] = ready.textsOr("elsewhere", []);
-      return ready.textsOr("degraded", [])
-        .map((reason) => ({ reason, elsewhere: elsewhere.includes(reason) }));
+      const { degraded, elsewhere = [] } = await this.call("GET /readyz", { query });
+      return degraded.map((reason) => ({ reason, elsewhere: elsewhere.includes(reason) }));
     } catch (error) {
       if (error instanceof VirtxError && error.kind === "unavailable") {
         return [{ reason: error.message, elsewhere: false }];
@@ -152,58 +142,26 @@ export class Cluster {
   }
 
   async vm(uuid: string): Promise<VmDetails> {
-    const { body, headers } = await this.server.request("GET", `/vms/${uuid}`);
-    return { ...readVm(body), tag: headers.get("etag") ?? undefined };
-  }
-
-  /**
-   * The UUIDs of the VMs of a host that have this name in its libvirt.
-   * @throws VirtxError not_found if the host runs an earlier version, which cannot answer this
-   */
-  async domains(host: string, name: string): Promise<readonly string[]> {
-    const { body } = await this.server.request("GET", withQuery(`/hosts/${host}/domains`, { name }));
-    return fieldsOf(body, "the domains of a host").list("items").map((item) => item.text("uuid"));
+    const { body, headers } = await this.send("GET /vms/{uuid}", { uuid });
+    return vmDetails(body, headers.get("etag") ?? undefined);
   }
 
   async host(uuid: string): Promise<HostDetails> {
-    return readHost((await this.server.request("GET", `/hosts/${uuid}`)).body);
+    return hostDetails(await this.call("GET /hosts/{uuid}", { uuid }));
   }
 
-  async whereabouts(uuid: string): Promise<VmWhereabouts> {
-    const { body } = await this.server.request("GET", `/vms/${uuid}/runstate`);
-    const fields = fieldsOf(body, "the run state");
-    const runstate = oneOf(Runstate, fields.number("runstate"));
-    return {
-      runstate,
-      lastrunstate: oneOf(Runstate, fields.numberOr("lastrunstate", runstate)),
-      host: fields.text("host"),
-      cstate: oneOf(HostState, fields.numberOr("cstate", HostState.active)),
-    };
-  }
-
-  async migration(uuid: string): Promise<MigrationInfo> {
-    return readMigration((await this.server.request("GET", `/vms/${uuid}/runstate/migrate`)).body);
-  }
-
-  /** Whether each host could take a VM, the best one first. */
-  async verdicts(uuid: string, options: unknown): Promise<readonly MigrationVerdict[]> {
-    const path = `/vms/${uuid}/runstate/migrate?dry_run=true`;
-    const { body } = await this.server.request("POST", path, options);
-    return fieldsOf({ hosts: body }, "the answer").list("hosts").map(readVerdict);
+  /** The host and the state of a VM, which every server knows. */
+  async whereabouts(uuid: string): Promise<VmRunstate> {
+    return await this.call("GET /vms/{uuid}/runstate", { uuid });
   }
 
   async operation(id: string): Promise<OperationItem> {
-    const { body } = await this.server.request("GET", `/operations/${id}`);
-    return readOperation(fieldsOf(body, "the operation"));
+    return operationItem(await this.call("GET /operations/{uuid}", { uuid: id }));
   }
 
-  async operations(query: Query = {}): Promise<OperationList> {
-    const { body } = await this.server.request("GET", withQuery("/operations", query));
-    const list = fieldsOf(body, "the list of operations");
-    return {
-      items: list.list("items").map(readOperation),
-      missing: list.list("missing").map((host) => ({ name: host.text("name"), reason: host.text("reason") })),
-    };
+  async operations(query: QueryOf<"GET /operations"> = {}): Promise<OperationList> {
+    const { items, missing } = await this.call("GET /operations", { query });
+    return { items: items.map(operationItem), missing };
   }
 
   /** The latest entries of the audit trail of one host. */
@@ -347,31 +305,21 @@ export class Cluster {
     }
   }
 
-  /**
-   * Makes the cluster forget a host that is away. With `force` also if VMs are registered there. Returns a
-   * warning, or an empty text.
-   */
-  async removeHost(uuid: string, force: boolean, options: RequestOptions = {}): Promise<string> {
-    const path = withQuery(`/hosts/${uuid}`, { force: force ? "true" : undefined });
-    const reply = await this.server.request("DELETE", path, undefined, { timeoutMs: CHANGE_MS, ...options });
-    return warningIn(reply.headers);
-  }
-
-  /** Makes the cluster forget a host as soon as it is away. Resolves at once. */
-  async letHostGo(uuid: string): Promise<void> {
-    await this.server.request("DELETE", `/hosts/${uuid}?leaving=true`, undefined, { timeoutMs: CHANGE_MS });
-  }
-
-  /** Cancels an operation. Resolves when it has ended. */
-  async cancel(id: string, options: RequestOptions = {}): Promise<void> {
-    await this.server.request("DELETE", `/operations/${id}`, undefined, { timeoutMs: CHANGE_MS, ...options });
+  /** Asks whether a host would accept a request that creates or updates a VM. Changes nothing. */
+  async verdictOn({ method, path, body }: ApiRequest): Promise<DefinitionVerdict> {
+    const reply = await this.server.request(
+      method,
+      `${path}${path.includes("?") ? "&" : "?"}dry_run=true`,
+      body,
+    );
+    return readAs("DefinitionVerdict", reply.body);
   }
 
   /**
    * Requests a change. The server answers when it is done, or earlier if the `prefer` header allows that. The
    * key lets it recognise the request if the answer is lost and the transport sends it again.
    */
-  async change(method: string, path: string, body: unknown, options: RequestOptions = {}): Promise<Reply> {
+  async change({ method, path, body = null }: ApiRequest, options: RequestOptions = {}): Promise<Reply> {
     return await this.server.request(method, path, body, {
       timeoutMs: CHANGE_MS,
       ...options,

@@ -1,10 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import type { Fields } from "../std/fields.ts";
 import type { Cluster } from "./cluster.ts";
-import { follow } from "./events.ts";
-import { fieldsOf } from "./fields.ts";
-import { type HostItem, hostNames, readHostItem } from "./hosts.ts";
-import { readVmItem, type VmItem } from "./vms.ts";
+import { contentOf, follow, type ServerEvent } from "./events.ts";
+import { type HostItem, hostNames } from "./hosts.ts";
+import type { VmItem } from "./vms.ts";
 import { byName } from "../std/by_name.ts";
 
 /** The current hosts and VMs of the cluster: read once, and kept up to date by events. */
@@ -54,10 +52,7 @@ export class ClusterWatch {
         this.lost = reason;
         onChange([]);
       },
-      onEvent: async ({ type, data }) => {
-        if (type === "resync") onChange(await this.#read());
-        else onChange(this.#apply(type, fieldsOf(JSON.parse(data), `an event of type ${type}`)));
-      },
+      onEvent: async (event) => onChange(event.type === "resync" ? await this.#read() : this.#apply(event)),
     });
   }
 
@@ -72,19 +67,19 @@ export class ClusterWatch {
   }
 
   /** Applies an event. Returns the VMs that it is about. */
-  #apply(type: string, item: Fields): readonly string[] {
-    const uuid = item.text("uuid");
-    const removed = item.raw("removed") === true;
-    if (type === "vm") {
-      if (removed) this.#vms.delete(uuid);
-      else this.#vms.set(uuid, readVmItem(item));
-      return [uuid];
+  #apply(event: ServerEvent): readonly string[] {
+    const content = contentOf(event);
+    if (content.kind === "vm") {
+      this.#vms.set(content.vm.uuid, content.vm);
+      return [content.vm.uuid];
     }
-    if (type === "host") {
-      if (removed) this.#hosts.delete(uuid);
-      else this.#hosts.set(uuid, readHostItem(item));
-      this.#names = undefined;
+    if (content.kind === "removed" && event.type === "vm") {
+      this.#vms.delete(content.uuid);
+      return [content.uuid];
     }
+    if (content.kind === "removed") this.#hosts.delete(content.uuid);
+    if (content.kind === "host") this.#hosts.set(content.host.uuid, content.host);
+    this.#names = undefined;
     return [];
   }
 }

@@ -6,6 +6,7 @@ import { type ConsoleKind, consolePath, SCREEN, screenPath, SERIAL } from "../ht
 import { type ServerAddress, WebSocketClient } from "../http/websocket_client.ts";
 import { VirtxError } from "../model/error.ts";
 import { unbracketed } from "../std/address.ts";
+import { requestFor } from "./routes.ts";
 import type { Server } from "./server.ts";
 
 /** How long opening a console may take, including the VM's host behind the server. */
@@ -37,12 +38,12 @@ export function dialScreen(o: DialOptions & { readonly isViewOnly: boolean }): P
 
 /** What the screen of a VM shows now, as PNG. */
 export function screenshot(server: Server, uuid: string): Promise<Uint8Array<ArrayBuffer>> {
-  return server.follow(`/vms/${uuid}/screenshot`, (answer) => answer.bytes());
+  return server.follow(requestFor("GET /vms/{uuid}/screenshot", { uuid }).path, (answer) => answer.bytes());
 }
 
 /** The latest output of a VM's serial console. */
 export function consoleLog(server: Server, uuid: string): Promise<Uint8Array> {
-  return server.follow(`/vms/${uuid}/console/log`, (answer) => answer.bytes());
+  return server.follow(requestFor("GET /vms/{uuid}/console/log", { uuid }).path, (answer) => answer.bytes());
 }
 
 async function open(o: DialOptions, kind: ConsoleKind, path: string): Promise<RemoteConsole> {

@@ -91,13 +91,13 @@ async function namedInLibvirt(
   const active = hosts.filter(({ cstate }) => cstate === HostState.active);
   const found = await Promise.all(active.map(async ({ uuid }) => {
     try {
-      return await cluster.domains(uuid, name);
+      return (await cluster.call("GET /hosts/{uuid}/domains", { uuid, query: { name } })).items;
     } catch (error) {
       if (error instanceof VirtxError) return [];
       throw error;
     }
   }));
-  return new Set(found.flat());
+  return new Set(found.flat().map(({ uuid }) => uuid));
 }
 
 /** Finds a VM, and the names of hosts with it. */

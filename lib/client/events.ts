@@ -1,9 +1,15 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { readServerSentEvents } from "../http/server_sent_events.ts";
+import type { HaHost } from "../model/api.gen.ts";
 import { errorMessage, isAway, VirtxError } from "../model/error.ts";
 import { delay } from "../std/delay.ts";
-import { type Query, withQuery } from "./cluster.ts";
+import { parseIfJson } from "../std/json.ts";
+import { type HostItem, hostItem } from "./hosts.ts";
+import { type OperationItem, operationItem } from "./operations.ts";
+import { fieldsOf, readAs } from "./read.ts";
+import { type QueryOf, requestFor } from "./routes.ts";
 import type { Server } from "./server.ts";
+import { type VmItem, vmItem } from "./vms.ts";
 
 /** An event of the cluster (Server-Sent Events, WHATWG HTML §9.2). */
 export interface ServerEvent {
@@ -11,6 +17,27 @@ export interface ServerEvent {
   readonly data: string;
   /** Where to resume after this event. Empty if the server has not sent an id yet. */
   readonly id: string;
+}
+
+/** What an event says. A newer host may send `other` types. */
+export type EventContent =
+  | { readonly kind: "vm"; readonly vm: VmItem }
+  | { readonly kind: "host"; readonly host: HostItem }
+  | { readonly kind: "operation"; readonly operation: OperationItem }
+  | { readonly kind: "ha"; readonly of: string; readonly state: HaHost }
+  | { readonly kind: "removed"; readonly uuid: string }
+  | { readonly kind: "resync"; readonly reason: string }
+  | { readonly kind: "other" };
+
+export function contentOf({ type: kind, data }: ServerEvent): EventContent {
+  const value = parseIfJson(data);
+  const fields = fieldsOf(value, `an event of type ${kind}`);
+  if (fields.raw("removed") === true) return { kind: "removed", uuid: fields.text("uuid") };
+  if (kind === "vm") return { kind, vm: vmItem(readAs("VmListItem", value)) };
+  if (kind === "host") return { kind, host: hostItem(readAs("HostListItem", value)) };
+  if (kind === "operation") return { kind, operation: operationItem(readAs("TrackedOperation", value)) };
+  if (kind === "ha") return { kind, of: fields.text("of"), state: readAs("HaHost", value) };
+  return kind === "resync" ? { kind, reason: fields.text("reason") } : { kind: "other" };
 }
 
 /** Delays between attempts to connect again: the first and the longest. */
@@ -21,7 +48,7 @@ const RETRY_MAX_MS = 5_000;
 const EVENT_MAX = 1024 * 1024;
 
 export interface FollowOptions {
-  readonly query?: Query;
+  readonly query?: QueryOf<"GET /events">;
   readonly signal: AbortSignal;
   /** Called when a stream begins. Data that is read from then on is at least as new as its first event. */
   readonly onOpen?: () => void | Promise<void>;
@@ -45,7 +72,7 @@ export async function follow(server: Server, o: FollowOptions): Promise<void> {
   while (!o.signal.aborted) {
     const callbacks = new Callbacks();
     try {
-      await server.follow(withQuery("/events", o.query ?? {}), async (response) => {
+      await server.follow(requestFor("GET /events", { query: o.query }).path, async (response) => {
         everOpen = true;
         ms = RETRY_MS;
         await callbacks.run(() => o.onOpen?.());

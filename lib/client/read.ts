@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { VirtxError } from "../model/error.ts";
 import { normaliseVmdef } from "../model/normalise.ts";
-import { FLAG, LIST, NUMBER, OBJECT, type Shape, TEXT } from "../std/fields.ts";
+import { Fields, FLAG, LIST, NUMBER, OBJECT, type Shape, TEXT } from "../std/fields.ts";
 import { mapValues } from "../std/map_values.ts";
 import type { AnswerOf, Route } from "./routes.ts";
 import { ANSWERS, SHAPES, type Shapes } from "./shapes.gen.ts";
@@ -19,6 +19,15 @@ export function readAs<Name extends keyof Shapes>(name: Name, value: unknown): S
 /** The same for the answer of a route. */
 export function readAnswer<R extends Route>(route: R, body: unknown): AnswerOf<R> {
   return readerOf(ANSWERS[route] ?? "unknown")(body, `${route}, body`) as AnswerOf<R>;
+}
+
+/** For the few objects that have no schema, such as some events. */
+export function fieldsOf(value: unknown, what: string): Fields {
+  return new Fields(
+    value,
+    what,
+    (at, field, expected) => unexpected(field ? `${at}, ${field}` : at, expected),
+  );
 }
 
 /** @param at the place of the value, for the error message */
@@ -95,4 +104,17 @@ function unexpected(at: string, expected: string): never {
     "unavailable",
     `The server's answer is not as expected: ${at} is not ${expected}. Is it another version, or not virtxd at all?`,
   );
+}
+
+/** An answer whose optional fields have the given defaults. */
+export type Filled<T, Defaults> =
+  & Omit<T, keyof Defaults>
+  & { readonly [K in keyof Defaults & keyof T]: NonNullable<T[K]> | Defaults[K] };
+
+export function filled<T extends object, Defaults extends Record<string, unknown>>(
+  answer: T,
+  defaults: Defaults,
+): Filled<T, Defaults> {
+  const present = mapValues(defaults, (fallback, name) => Reflect.get(answer, name) ?? fallback);
+  return { ...answer, ...present } as Filled<T, Defaults>;
 }

@@ -67,6 +67,6 @@ export interface PlacementVm extends Resident, Demand {
 const RULE_CODES: readonly string[] = ["maintenance", "tag", "affinity", "anti_affinity", "spread"];
 
 /** Whether an obstacle comes from what people have decided, and not from what a host has or can do. */
-export function isRule({ code }: MigrationObstacle): boolean {
+export function isRule({ code }: Pick<MigrationObstacle, "code">): boolean {
   return RULE_CODES.includes(code);
 }

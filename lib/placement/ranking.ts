@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import type { Ranking } from "../model/api.gen.ts";
 import type { Hostresources } from "../model/host.ts";
 import type { MigrationObstacle, MigrationVerdict } from "../model/vm.ts";
 import { listed } from "../std/listed.ts";
@@ -67,8 +68,8 @@ export function compareVerdicts(a: MigrationVerdict, b: MigrationVerdict): numbe
  * The hard obstacles of all hosts, for a message: "virt1: it lacks …; virt2: …". At most `max` hosts are
  * named.
  */
-export function refusalsOf(verdicts: readonly MigrationVerdict[], max = 5): string {
-  const hard = ({ obstacles }: MigrationVerdict) =>
+export function refusalsOf(verdicts: Ranking["items"], max = 5): string {
+  const hard = ({ obstacles }: Ranking["items"][number]) =>
     obstacles.flatMap(({ message, soft }) => soft ? [] : [message]);
   const byReason = Map.groupBy(
     verdicts.filter(({ fits }) => !fits),

@@ -5,6 +5,7 @@ import { sanitize } from "../cli/output/sanitize.ts";
 import type { Column } from "../cli/output/table.ts";
 import type { Terminal } from "../cli/output/terminal.ts";
 import { listFenceDevices, removeFenceDevice } from "../client/fencing.ts";
+import { requestFor } from "../client/routes.ts";
 import { HostState } from "../model/enums.ts";
 import { VirtxError } from "../model/error.ts";
 import type { Backup } from "../pki/backup.ts";
@@ -150,7 +151,7 @@ async function takeOver({ host, hosts, vms }: RecoveryPlan, report: Report): Pro
     const moved = (await cluster.vms()).filter((vm) => vm.host !== host && active.has(vm.host));
     for (const { uuid, name } of vms) {
       if (moved.some((vm) => vm.uuid === uuid)) continue; // since an earlier attempt
-      const register = () => cluster.change("PUT", `/vms/${uuid}/register`, { host });
+      const register = () => cluster.change(requestFor("PUT /vms/{uuid}/register", { uuid, body: { host } }));
       results.push(await attempt(report, "took", `VM ${name}`, register));
     }
     const devices = await listFenceDevices(cluster.server);
@@ -158,7 +159,7 @@ async function takeOver({ host, hosts, vms }: RecoveryPlan, report: Report): Pro
       results.push(
         await attempt(report, "removed", `host ${name}`, async () => {
           if (devices.some(({ host }) => host === uuid)) await removeFenceDevice(cluster.server, uuid);
-          await cluster.removeHost(uuid, true);
+          await cluster.call("DELETE /hosts/{uuid}", { uuid, query: { force: true } });
         }),
       );
     }

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { Cluster } from "../client/cluster.ts";
 
-import { rankHosts } from "../client/placement.ts";
+import { requestFor } from "../client/routes.ts";
 import { HEADERS } from "../http/headers.ts";
 import { OFF } from "../model/desired_state.ts";
 import { MigrationType } from "../model/enums.ts";
@@ -59,13 +59,16 @@ async function start(cluster: Cluster, uuid: string): Promise<void> {
   const vm = (await cluster.vms()).find((vm) => vm.uuid === uuid);
   if (vm === undefined) throw new VirtxError("no_such_vm", "no host has it; virtx vm register takes it over");
   if (!OFF.includes(vm.runstate)) return;
-  const best = (await rankHosts(cluster, uuid)).find(({ fits }) => fits)?.host ?? vm.host;
+  const { items } = await cluster.call("GET /vms/{uuid}/placement", { uuid });
+  const best = items.find(({ fits }) => fits)?.host ?? vm.host;
   if (best !== vm.host) {
     const move = { host: best, migration_type: MigrationType.cold };
-    const { headers } = await cluster.change("POST", `/vms/${uuid}/runstate/migrate`, move);
+    const { headers } = await cluster.change(
+      requestFor("POST /vms/{uuid}/runstate/migrate", { uuid, body: move }),
+    );
     await untilEnded(cluster, headers.get(HEADERS.operation) ?? "");
   }
-  await cluster.change("POST", `/vms/${uuid}/runstate/boot`, null);
+  await cluster.change(requestFor("POST /vms/{uuid}/runstate/boot", { uuid }));
 }
 
 async function untilEnded(cluster: Cluster, id: string): Promise<void> {
@@ -80,5 +83,5 @@ async function protect(cluster: Cluster, uuid: string, policy: NonNullable<LostV
   const { maxRestarts: maxrestarts, maxHostLosses: maxhostlosses, acceptsNoWatchdog: nowatchdog } = policy;
   const { priority, order } = policy;
   const body = { class: policy.class, priority, order, maxrestarts, maxhostlosses, nowatchdog };
-  await cluster.change("PUT", `/vms/${uuid}/ha`, body);
+  await cluster.change(requestFor("PUT /vms/{uuid}/ha", { uuid, body }));
 }

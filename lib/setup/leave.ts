@@ -47,7 +47,9 @@ export async function leave(report: Report): Promise<void> {
   }
   const hasSystemd = await allOrNothing(report, async (tools) => {
     if (!isLetGo) {
-      await askVirtxd((cluster) => cluster.letHostGo(credentials.host));
+      await askVirtxd((cluster) =>
+        cluster.call("DELETE /hosts/{uuid}", { uuid: credentials.host, query: { leaving: true } })
+      );
       await tools.files.write(LEAVING, "", PRIVATE);
     }
     await tools.fault(LEAVING);
@@ -93,7 +95,7 @@ async function requireNoVms(cluster: Cluster, host: string): Promise<void> {
 }
 
 /** @throws VirtxError unavailable if virtxd does not run here */
-async function askVirtxd(ask: (cluster: Cluster) => Promise<void>): Promise<void> {
+async function askVirtxd(ask: (cluster: Cluster) => Promise<unknown>): Promise<void> {
   using server = new Server({
     endpoints: DEFAULT_ENDPOINTS,
     signal: AbortSignal.timeout(TIMEOUT_MS),

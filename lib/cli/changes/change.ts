@@ -1,10 +1,11 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { Cluster } from "../../client/cluster.ts";
+import { notesIn } from "../../client/operations.ts";
 import type { Named } from "../../client/resolve.ts";
+import type { ApiRequest } from "../../client/routes.ts";
 import type { Reply } from "../../http/client.ts";
 import { HEADERS } from "../../http/headers.ts";
 import { warningIn } from "../../http/warning.ts";
-import { looseFields } from "../../std/fields.ts";
 import type { Context } from "../core/command.ts";
 import type { Input } from "../core/input.ts";
 import type { Outcome } from "./outcome.ts";
@@ -15,13 +16,10 @@ import type { Tracker } from "./tracker.ts";
 const PREFER_SOON = "respond-async, wait=1";
 
 /** A change of one VM. */
-export interface Change {
+export interface Change extends ApiRequest {
   readonly vm: Named;
   /** "Starting web1". */
   readonly title: string;
-  readonly method: "POST" | "PUT" | "DELETE";
-  readonly path: string;
-  readonly body?: unknown;
   /** The ETag of the definition that is meant. If the VM has another one, the change fails (`stale`). */
   readonly ifMatch?: string | undefined;
   /**
@@ -64,11 +62,11 @@ export async function carryOut(
   change: Change,
   { context, cluster, tracker, noWait }: ChangeOptions,
 ): Promise<Outcome> {
-  const { vm, title, method, path, body = null, ifMatch, after } = change;
+  const { vm, title, ifMatch, after } = change;
   return await tracker.track(title, async (task) => {
     context.signal.throwIfAborted();
     task.stage = { kind: "requested" };
-    const reply = await cluster.change(method, path, body, {
+    const reply = await cluster.change(change, {
       headers: {
         prefer: noWait ? "respond-async" : PREFER_SOON,
         ...(ifMatch !== undefined && { "if-match": ifMatch }),
@@ -90,7 +88,7 @@ export async function carryOut(
       vm,
       said: change.done(result, warning),
       details: {
-        warning: warning || looseFields(result).text("warning") || null,
+        warning: warning || notesIn(result).warning || null,
         ...change.details?.(result),
       },
       operation,
@@ -123,6 +121,6 @@ function resultOf(reply: Reply): unknown {
 
 /** The warning in the result of a change, to follow another text, or empty. */
 export function warningOf(result: unknown): string {
-  const warning = looseFields(result).text("warning");
+  const warning = notesIn(result).warning;
   return warning === undefined ? "" : `; ${warning}`;
 }

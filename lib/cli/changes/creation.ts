@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { Cluster } from "../../client/cluster.ts";
+import { type ApiRequest, requestFor } from "../../client/routes.ts";
 import { VirtxError } from "../../model/error.ts";
 import { newNameProblem } from "../../model/validate.ts";
 import type { VmCreateOptions, Vmdef } from "../../model/vm.ts";
@@ -13,7 +14,7 @@ import { hostForNewVm } from "./host_choice.ts";
 import { type Outcome, OUTCOME_VIEW, outcomeLine, outcomeLineWithOperation } from "./outcome.ts";
 import { starting } from "./power.ts";
 import { Tracker } from "./tracker.ts";
-import { definitionPath, dryRun } from "./update.ts";
+import { definitionQuery, dryRun } from "./update.ts";
 
 /** @throws VirtxError invalid: a new VM cannot have this name */
 export function requireNewName(name: string): void {
@@ -75,7 +76,7 @@ async function tryOut(
   const text = await printDefinition(body.vmdef, options.format.kind === "json" ? "json" : "yaml");
   const out = printer.raw();
   out.data(out.isTerminal ? out.shown(text) : text);
-  return await dryRun(context, cluster, { method: "POST", path: pathFor(body, input), body });
+  return await dryRun(context, cluster, creating(body, input));
 }
 
 async function create(
@@ -90,9 +91,7 @@ async function create(
   const created = await carryOut({
     vm: { uuid: "", name: vmdef.name },
     title: `Creating ${vmdef.name}`,
-    method: "POST",
-    path: pathFor(body, input),
-    body,
+    ...creating(body, input),
     done: (result, warning) => {
       uuid = String(result);
       return `created, ${uuid}${chosen ? `, on ${chosen}` : ""}${warning && `; ${warning}`}`;
@@ -120,6 +119,9 @@ async function start(created: Outcome, options: ChangeOptions): Promise<ExitCode
   return ExitCode.ok;
 }
 
-function pathFor({ ova }: VmCreateOptions, input: Input): string {
-  return definitionPath(ova === undefined ? "/vms" : "/ova/import", input);
+function creating({ ova, ...body }: VmCreateOptions, input: Input): ApiRequest {
+  const query = definitionQuery(input);
+  return ova === undefined
+    ? requestFor("POST /vms", { query, body })
+    : requestFor("POST /ova/import", { query, body: { ...body, ova } });
 }

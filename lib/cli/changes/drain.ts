@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { Cluster } from "../../client/cluster.ts";
 import type { Directory } from "../../client/directory.ts";
-import { drainOf, type DrainStatus } from "../../client/drains.ts";
 import type { Named } from "../../client/resolve.ts";
+import type { Drain } from "../../model/api.gen.ts";
 import { DEFAULT_DRAIN, type DrainOptions, isOutcome } from "../../model/drain.ts";
 import { isAway, VirtxError } from "../../model/error.ts";
 import { delay } from "../../std/delay.ts";
@@ -52,9 +52,9 @@ export function drainOptions(input: Input): DrainOptions {
  */
 export async function followDrain(
   { context, cluster, host, hostName }: FollowedHost,
-  first: DrainStatus,
-  isEnough: (status: DrainStatus) => boolean = () => false,
-): Promise<DrainStatus> {
+  first: Drain,
+  isEnough: (status: Drain) => boolean = () => false,
+): Promise<Drain> {
   const tell = (line: string) => context.options.quiet || context.err.line(sanitize(line));
   const told = new Map(first.vms.filter(({ state }) => isOutcome(state)).map(({ vm, state }) => [vm, state]));
   let [status, phase] = [first, first.phase];
@@ -70,7 +70,7 @@ export async function followDrain(
       if (status.phase !== phase) tell(`${host.name} is ${phase = status.phase}`);
       await delay(POLL_MS, context.signal);
       try {
-        status = await drainOf(cluster, host.uuid);
+        status = await cluster.call("GET /hosts/{uuid}/drain", { uuid: host.uuid });
         silentSince = undefined;
       } catch (error) {
         // A host that has just started may not know the others yet.
@@ -91,7 +91,7 @@ export async function followDrain(
 /** Prints what has become of each VM. Returns ok unless an administrator has to do something. */
 export async function printDrain(
   { context, host, hostName }: FollowedHost,
-  status: DrainStatus,
+  status: Drain,
 ): Promise<ExitCode> {
   const { vms, phase, problem, guests } = status;
   if (vms.length > 0 || !isForPeople(context.options.format)) {

@@ -1,11 +1,12 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { Cluster } from "../../client/cluster.ts";
 import type { Directory } from "../../client/directory.ts";
-import { ifAnswered, rankHosts } from "../../client/placement.ts";
+import { ifAnswered } from "../../client/optional.ts";
 import type { VmItem } from "../../client/vms.ts";
+import type { MigrationVerdict } from "../../model/api.gen.ts";
 import { OFF } from "../../model/desired_state.ts";
 import { VirtxError } from "../../model/error.ts";
-import { COLD_MIGRATION, type MigrationVerdict, type Vmdef } from "../../model/vm.ts";
+import { COLD_MIGRATION, type Vmdef } from "../../model/vm.ts";
 import { isRule } from "../../placement/facts.ts";
 import { refusalsOf } from "../../placement/ranking.ts";
 import { carryOut, type Change, type ChangeOptions } from "./change.ts";
@@ -22,7 +23,8 @@ const WARNED: readonly string[] = ["memory", "hugepages", "network"];
  * @throws VirtxError no_suitable_host
  */
 export async function hostForNewVm(cluster: Cluster, vmdef: Vmdef): Promise<MigrationVerdict | undefined> {
-  const verdicts = await ifAnswered(rankHosts(cluster, vmdef)) ?? [];
+  const ranking = cluster.call("POST /placement/ranking", { body: { vmdef } });
+  const verdicts = (await ifAnswered(ranking))?.items ?? [];
   if (verdicts.length <= 1) return undefined;
   if (verdicts[0]?.fits) return verdicts[0];
   const isForbidden = ({ obstacles }: MigrationVerdict) => obstacles.some((one) => isRule(one) && !one.soft);
@@ -55,9 +57,10 @@ export async function startSomewhere(
   if (!OFF.includes(vm.runstate) || pinned === vm.host) return await carryOut(start, options);
   if (pinned !== undefined) return await startAfter(await move(pinned));
   const own = directory.hosts.find(({ uuid }) => uuid === vm.host);
-  if (own !== undefined && own.memoryAvailable < 0) {
+  if (own !== undefined && own.memoryavailable < 0) {
     // Other VMs may have left since the list was read. If no host has room, it starts where it is.
-    const verdicts = await ifAnswered(rankHosts(options.cluster, vm.uuid)) ?? [];
+    const ranking = options.cluster.call("GET /vms/{uuid}/placement", { uuid: vm.uuid });
+    const verdicts = (await ifAnswered(ranking))?.items ?? [];
     const fitting = verdicts.filter(({ fits }) => fits).map(({ host }) => host);
     const moved = fitting.length > 0 && !fitting.includes(vm.host) ? await ifAnswered(move("")) : undefined;
     if (moved) return await startAfter(moved);

@@ -1,8 +1,9 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { Directory } from "../../client/directory.ts";
+import { notesIn } from "../../client/operations.ts";
+import { requestFor } from "../../client/routes.ts";
 import type { VmItem } from "../../client/vms.ts";
 import type { VmMigrateOptions } from "../../model/vm.ts";
-import { looseFields } from "../../std/fields.ts";
 import type { Change } from "./change.ts";
 
 /** Migrates a VM. */
@@ -16,12 +17,10 @@ export function migrating(
   return {
     vm,
     title: `Migrating ${vm.name}${to}`,
-    method: "POST",
-    path: `/vms/${vm.uuid}/runstate/migrate`,
-    body,
+    ...requestFor("POST /vms/{uuid}/runstate/migrate", { uuid: vm.uuid, body }),
     done: (result) => `migrated from ${from}${arrival(result, hostName) || to}`,
     details: (result) => {
-      const target = looseFields(result).text("host") ?? body.host;
+      const target = notesIn(result).host ?? body.host;
       return { source: from, target: target === "" ? null : hostName(target) };
     },
     begun: `migrating from ${from}${to}`,
@@ -30,6 +29,6 @@ export function migrating(
 
 /** Continues a sentence with the VM's new host, if the result of the operation has it. */
 function arrival(result: unknown, hostName: (uuid: string) => string): string {
-  const host = looseFields(result).text("host");
+  const host = notesIn(result).host;
   return host === undefined ? "" : ` to ${hostName(host)}`;
 }

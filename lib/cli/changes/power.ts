@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { Cluster } from "../../client/cluster.ts";
 import type { Named } from "../../client/resolve.ts";
+import { requestFor } from "../../client/routes.ts";
 import { waitForState } from "../../client/wait_for_state.ts";
 import { OFF } from "../../model/desired_state.ts";
 import { VirtxError } from "../../model/error.ts";
@@ -14,9 +15,10 @@ export function starting(vm: Named, documents: VmBootOptions["cloud_init"] = [],
   return {
     vm,
     title: `Starting ${vm.name}`,
-    method: "POST",
-    path: `/vms/${vm.uuid}/runstate/boot`,
-    body: documents.length > 0 || once ? { cloud_init: documents, ...(once && { once }) } : null,
+    ...requestFor("POST /vms/{uuid}/runstate/boot", {
+      uuid: vm.uuid,
+      body: documents.length > 0 || once ? { cloud_init: documents, ...(once && { once }) } : undefined,
+    }),
     done: (_result, warning) =>
       (once ? `started from ${once}; it is powered off when it reboots` : "started") +
       (warning && `; ${warning}`),
@@ -38,9 +40,7 @@ export function stopping(
   return {
     vm,
     title: force === 0 ? `Shutting ${vm.name} down` : `Ending ${vm.name}`,
-    method: "DELETE",
-    path: `/vms/${vm.uuid}/runstate/boot`,
-    body: { force },
+    ...requestFor("DELETE /vms/{uuid}/runstate/boot", { uuid: vm.uuid, body: { force } }),
     done: () => force === 2 ? "killed" : "stopped",
     begun,
     after: {

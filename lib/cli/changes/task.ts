@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import type { Progress } from "../../client/operations.ts";
+import type { OperationProgress } from "../../model/api.gen.ts";
 import { Interrupted } from "../core/interrupts.ts";
 
 /**
@@ -30,7 +30,7 @@ export type Stage =
 export class Task {
   readonly since = performance.now();
   stage: Stage = { kind: "waiting" };
-  progress: Progress | undefined;
+  progress: OperationProgress | undefined;
   /** Whether the user wants to cancel it. This can be before its operation is known. */
   cancelled = false;
   /** Aborted when the user no longer wants to wait for the follow-up. */

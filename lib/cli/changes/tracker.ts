@@ -321,7 +321,7 @@ export class Tracker implements AsyncDisposable {
   /** Never throws. Tells the user if the operation cannot be cancelled. */
   async #cancel(task: Task, id: string): Promise<void> {
     try {
-      await this.#cluster.cancel(id, { signal: this.cutOff });
+      await this.#cluster.call("DELETE /operations/{uuid}", { uuid: id, signal: this.cutOff });
     } catch (error) {
       if (this.#context.signal.aborted || !this.#tasks.has(task)) return;
       this.printError(`${task.title} cannot be cancelled, and is waited for: ${shortFailure(error)}`);

@@ -1,13 +1,14 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { Cluster } from "../../client/cluster.ts";
-import { fieldsOf } from "../../client/fields.ts";
+import { ifAnswered } from "../../client/optional.ts";
 import type { Named } from "../../client/resolve.ts";
+import { type ApiRequest, type QueryOf, requestFor } from "../../client/routes.ts";
 import type { VmDetails } from "../../client/vms.ts";
+import type { DefinitionIssue } from "../../model/api.gen.ts";
 import { OFF } from "../../model/desired_state.ts";
 import { VirtxError } from "../../model/error.ts";
 import { withRemovedSettings } from "../../model/settings.ts";
 import type { Vmdef } from "../../model/vm.ts";
-import type { Fields } from "../../std/fields.ts";
 import type { Context } from "../core/command.ts";
 import { ExitCode } from "../core/exit_code.ts";
 import type { Input } from "../core/input.ts";
@@ -17,9 +18,9 @@ import { sanitize } from "../output/sanitize.ts";
 import { type Change, warningOf } from "./change.ts";
 import { OUTCOME_VIEW } from "./outcome.ts";
 
-/** The path of a request that creates or changes a VM, with what --allow-duplicate-name asks for. */
-export function definitionPath(path: string, input: Input): string {
-  return input.flag("allow-duplicate-name") ? `${path}?duplicate_name=allow` : path;
+/** The query of a request that creates or changes a VM, with what --allow-duplicate-name asks for. */
+export function definitionQuery(input: Input): QueryOf<"POST /vms"> {
+  return { duplicate_name: input.flag("allow-duplicate-name") ? "allow" : undefined };
 }
 
 /** Replaces the definition of a VM, unless it has changed since it was read. */
@@ -37,9 +38,11 @@ export function updating(
   return {
     vm,
     title: `Changing ${vm.name}`,
-    method: "PUT",
-    path: definitionPath(`/vms/${vm.uuid}`, input),
-    body: { vmdef, deletestorage, ...(apply && { apply }) },
+    ...requestFor("PUT /vms/{uuid}", {
+      uuid: vm.uuid,
+      query: definitionQuery(input),
+      body: { vmdef, deletestorage, ...(apply && { apply }) },
+    }),
     ifMatch: read.tag,
     // An immediate answer has all warnings in its result, an operation only some.
     done: (result, warning) =>
@@ -61,14 +64,8 @@ export async function withFreePaths(
 ): Promise<Vmdef> {
   const taken = await takenPaths(read.def, define, async (def) => {
     if (!read.tag) return []; // a host of the prototype would ignore dry_run and change the VM
-    const { body } = updating(vm, read, def, input);
-    const answer = await cluster.server.request("PUT", `/vms/${vm.uuid}?dry_run=true`, body).catch(
-      (error) => {
-        if (!(error instanceof VirtxError)) throw error; // the update itself reports the others
-      },
-    );
-    const obstacles = answer ? fieldsOf(answer.body, "the verdict on the definition").list("obstacles") : [];
-    return obstacles.map((obstacle) => ({ field: obstacle.text("field") }));
+    // The update itself reports errors.
+    return (await ifAnswered(cluster.verdictOn(updating(vm, read, def, input))))?.obstacles ?? [];
   });
   return await define(taken);
 }
@@ -120,39 +117,25 @@ export function reportUnchanged({ printer }: Context, { name, uuid }: Named, inp
 export async function dryRun(
   { err, options, printer }: Context,
   cluster: Cluster,
-  change: Pick<Change, "method" | "path" | "body"> & Partial<Pick<Change, "vm" | "details">>,
+  change: ApiRequest & Partial<Pick<Change, "vm" | "details">>,
   { goesOn = false } = {},
 ): Promise<ExitCode> {
-  const separator = change.path.includes("?") ? "&" : "?";
-  const path = `${change.path}${separator}dry_run=true`;
-  const { body } = await cluster.server.request(change.method, path, change.body);
-  const verdict = fieldsOf(body, "the verdict on the definition");
-  const host = sanitize(verdict.text("name"));
+  const { name, fits, steps = [], obstacles, warnings } = await cluster.verdictOn(change);
+  const host = sanitize(name);
   const { colours } = err;
-  const show = (issue: Fields, mark: string) => {
-    const field = issue.text("field").replace(/^vmdef\./, "");
-    err.line(`${mark} ${sanitize(field)}: ${sanitize(issue.text("message"))}`);
+  const show = (issue: DefinitionIssue, mark: string) => {
+    const field = issue.field.replace(/^vmdef\./, "");
+    err.line(`${mark} ${sanitize(field)}: ${sanitize(issue.message)}`);
   };
-  for (const step of verdict.raw("steps") === undefined ? [] : verdict.list("steps")) {
-    const isNow = step.text("when") === "now";
+  for (const step of steps) {
+    const isNow = step.when === "now";
     const mark = isNow ? colours.paint("now:", "green") : colours.paint("at the next start:", "yellow");
-    err.line(
-      `${mark} ${sanitize(step.text("what"))}${isNow ? "" : ` (${sanitize(step.textOr("why", ""))})`}`,
-    );
+    err.line(`${mark} ${sanitize(step.what)}${isNow ? "" : ` (${sanitize(step.why ?? "")})`}`);
   }
-  const obstacles = verdict.list("obstacles");
   for (const obstacle of obstacles) show(obstacle, colours.paint("refused:", "red"));
-  for (const warning of verdict.list("warnings")) show(warning, colours.paint("warning:", "yellow"));
-  const fits = verdict.raw("fits") === true;
+  for (const warning of warnings) show(warning, colours.paint("warning:", "yellow"));
   if (change.vm !== undefined && !(goesOn && fits)) {
-    const lists = ["steps", "obstacles", "warnings"].map((key) => [key, verdict.raw(key) ?? []]);
-    const details = {
-      ...change.details?.(undefined),
-      dryrun: true,
-      fits,
-      host,
-      ...Object.fromEntries(lists),
-    };
+    const details = { ...change.details?.(undefined), dryrun: true, fits, host, steps, obstacles, warnings };
     const said = fits ? "would be changed" : "would be refused";
     printer.collect(OUTCOME_VIEW, [{ vm: change.vm, said, operation: undefined, state: "unbegun", details }]);
   }

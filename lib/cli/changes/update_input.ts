@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { clusterCpu, ifAnswered } from "../../client/placement.ts";
+import { ifAnswered } from "../../client/optional.ts";
 import type { Named } from "../../client/resolve.ts";
 import type { VmDetails } from "../../client/vms.ts";
 import { CLUSTER_CPU, withClusterCpu } from "../../model/cluster_cpu.ts";
@@ -55,7 +55,9 @@ export async function requestedUpdate(
     return true;
   };
   // The host chooses the model. It is looked up here to see whether the VM has it already.
-  const cpu = after.cpudef.model === CLUSTER_CPU ? await clusterCpu(await context.cluster()) : undefined;
+  const cpu = after.cpudef.model === CLUSTER_CPU
+    ? await (await context.cluster()).call("GET /placement/cpu")
+    : undefined;
   return { after: cpu?.model === old.cpudef.model ? withClusterCpu(after, cpu) : after, confirmRemovals };
 }
 

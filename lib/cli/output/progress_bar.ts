@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import type { Progress } from "../../client/operations.ts";
+import type { OperationProgress } from "../../model/api.gen.ts";
 import { amount, percent, span } from "./human.ts";
 import { sanitize } from "./sanitize.ts";
 import type { Measure } from "./width.ts";
@@ -9,7 +9,12 @@ const WIDEST = 30;
 const NARROWEST = 8;
 
 /** "Migrating web1  ━━━━━━──────  45 %  2s left  30 MiB/s  58 of 128 MiB", as much of it as fits. */
-export function progressLine(title: string, progress: Progress, width: number, measure: Measure): string {
+export function progressLine(
+  title: string,
+  progress: OperationProgress,
+  width: number,
+  measure: Measure,
+): string {
   const { total, done, waitsfor } = progress;
   if (waitsfor !== undefined) return `${title}  ${progressWords(progress)}`;
   const part = total > 0 ? Math.min(1, Math.max(0, done / total)) : 0;
@@ -26,11 +31,11 @@ export function progressLine(title: string, progress: Progress, width: number, m
 }
 
 /** The same figures without a bar, for pipes. */
-export function progressWords(progress: Progress): string {
+export function progressWords(progress: OperationProgress): string {
   return figuresOf(progress).join(", ");
 }
 
-function figuresOf({ total, done, rate, timeleft, waitsfor }: Progress): readonly string[] {
+function figuresOf({ total, done, rate, timeleft, waitsfor }: OperationProgress): readonly string[] {
   if (waitsfor !== undefined) {
     return [`waits for ${sanitize(waitsfor)}`, ...timeleft > 0 ? [`at most ${span(timeleft)}`] : []];
   }

@@ -1,5 +1,4 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { clusterCpu } from "../../client/placement.ts";
 import type { ClusterCpu } from "../../model/cluster_cpu.ts";
 import type { Context } from "../core/command.ts";
 import { ExitCode } from "../core/exit_code.ts";
@@ -14,7 +13,7 @@ const COLUMNS: readonly Column<ClusterCpu["hosts"][number]>[] = [
 
 /** `cluster cpu`. */
 export async function run({ cluster, printer, out }: Context): Promise<ExitCode> {
-  const cpu = await clusterCpu(await cluster());
+  const cpu = await (await cluster()).call("GET /placement/cpu");
   const lines = Object.entries({
     "CPU model": cpu.model || "none in common",
     "Without": cpu.removed.join(", "),

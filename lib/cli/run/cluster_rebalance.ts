@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { hostNames } from "../../client/hosts.ts";
-import { planRebalancing } from "../../client/placement.ts";
 import { DEFAULT_REBALANCING, migrationFor } from "../../model/capacity.ts";
 import { carryOut } from "../changes/change.ts";
 import { migrating } from "../changes/migration.ts";
@@ -25,7 +24,7 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
   const cluster = await context.cluster();
   const [hosts, { moves, before, after }] = await Promise.all([
     cluster.hosts(),
-    planRebalancing(cluster, limits),
+    cluster.call("POST /placement/rebalancing", { body: limits }),
   ]);
   const hostName = hostNames(hosts);
   const { format, quiet } = context.options;

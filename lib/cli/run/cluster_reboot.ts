@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { beginDrain, previewDrain } from "../../client/drains.ts";
+import { beginDrain } from "../../client/drains.ts";
 import { type HostItem, hostNames } from "../../client/hosts.ts";
 import { hostSettingsIfKnown } from "../../client/placement.ts";
 import { hostStateText, isInOrder } from "../../client/words.ts";
@@ -36,7 +36,10 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
     if (why) {
       throw new VirtxError("conflict", `Cannot reboot host "${host.name}": ${why}; name the hosts to reboot`);
     }
-    const vms = await previewDrain(cluster, host.uuid, options).catch(unlessTooOld(host));
+    const { vms } = await cluster.call("POST /hosts/{uuid}/drain?dry_run=true", {
+      uuid: host.uuid,
+      body: options,
+    }).catch(unlessTooOld(host));
     const notable = vms.filter(({ state }) => state !== "moved" && state !== "off");
     if (notable.length > 0) {
       context.err.write(await context.printer.table(drainView(hostName, "WOULD BE"), notable));

@@ -1,15 +1,14 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import type { Cluster } from "../../client/cluster.ts";
 import { differentStorage } from "../../client/comparison.ts";
 import { type HostItem, hostNames } from "../../client/hosts.ts";
-import { hostSettingsIfKnown, ifAnswered, planCapacity } from "../../client/placement.ts";
+import { ifAnswered, ifKnown } from "../../client/optional.ts";
+import { hostSettingsIfKnown } from "../../client/placement.ts";
 import { poolsIfKnown } from "../../client/pools.ts";
 import { recertificationText } from "../../client/recertification.ts";
 import type { PoolItem } from "../../client/storage.ts";
 import type { VmItem } from "../../client/vms.ts";
 import { GONE_WORD, hostStateWord, hostVersionText, isInOrder, runstateWord } from "../../client/words.ts";
 import { HostState, Runstate } from "../../model/enums.ts";
-import { VirtxError } from "../../model/error.ts";
 import { SHARED_ROOT } from "../../model/paths.ts";
 import type { Context } from "../core/command.ts";
 import { ExitCode } from "../core/exit_code.ts";
@@ -41,11 +40,11 @@ export async function run(context: Context): Promise<ExitCode> {
     cluster.faults(),
     poolsIfKnown(cluster),
     hostSettingsIfKnown(cluster),
-    ifAnswered(planCapacity(cluster, { loseany: 1 }, PLAN_MS)),
+    ifAnswered(cluster.call("POST /placement/plan", { body: { loseany: 1 }, timeoutMs: PLAN_MS })),
   ]);
   const active = hosts.filter(({ cstate }) => cstate === HostState.active);
   const [first] = active;
-  const storage = first && await storageLeft(cluster, first.uuid);
+  const storage = first && (await ifKnown(cluster.host(first.uuid)))?.storageavailable;
   // Only that host can tell, and it must not keep this waiting.
   const hasSigner = hosts.some((host) => host.signer && isInOrder(host));
   const recertification = hasSigner ? await cluster.recertification() : undefined;
@@ -69,8 +68,8 @@ export async function run(context: Context): Promise<ExitCode> {
     vms: vms.length,
     vmstates: named(vmCounts, runstateWord),
     notinorder: Object.fromEntries(disordered.map((host) => [host.name, reasonOf(host)])),
-    memoryavailable: sum(active, ({ memoryAvailable }) => memoryAvailable),
-    hpavailable: sum(active, ({ hpAvailable }) => hpAvailable),
+    memoryavailable: sum(active, ({ memoryavailable }) => memoryavailable),
+    hpavailable: sum(active, ({ hpavailable }) => hpavailable),
     storageavailable: storage ?? null,
     maintenance: maintained.map(({ name }) => name),
     nplusone: plan?.fits ?? null,
@@ -180,16 +179,6 @@ function legacyText(hosts: readonly HostItem[]): string {
 /** "virt1 (0b8b3f3a), virt2 (5c1d7e20)". */
 function storagesOf(hosts: readonly HostItem[]): string {
   return hosts.map(({ name, storage }) => `${name} (${storage.slice(0, 8)})`).join(", ");
-}
-
-/** Free space on the shared storage, MiB, or undefined if the host does not answer or report it. */
-async function storageLeft(cluster: Cluster, host: string): Promise<number | undefined> {
-  try {
-    return (await cluster.host(host)).storageAvailable;
-  } catch (error) {
-    if (error instanceof VirtxError && error.kind !== "internal") return undefined;
-    throw error;
-  }
 }
 
 function counts<T, K>(all: readonly T[], key: (item: T) => K): ReadonlyMap<K, number> {

@@ -1,13 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import type { Cluster } from "../../client/cluster.ts";
 import { type Directory, directoryOf } from "../../client/directory.ts";
-import { follow, type ServerEvent } from "../../client/events.ts";
-import { fieldsOf } from "../../client/fields.ts";
-import { readHaState } from "../../client/ha.ts";
-import { readHostItem } from "../../client/hosts.ts";
-import { readOperation } from "../../client/operations.ts";
+import { contentOf, type EventContent, follow, type ServerEvent } from "../../client/events.ts";
 import { pauseReasons } from "../../client/pause_reasons.ts";
-import { readVmItem, vmNames } from "../../client/vms.ts";
+import { vmNames } from "../../client/vms.ts";
 import { hostStateText, operationWord, runstateWord } from "../../client/words.ts";
 import { VirtxError } from "../../model/error.ts";
 import type { Context } from "../core/command.ts";
@@ -51,10 +46,11 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
         lost = reason;
       },
       onEvent: async (event) => {
-        const why = await whyPaused(event, cluster);
+        const content = contentOf(event);
+        const why = await pauseReasons(cluster, content.kind === "vm" ? [content.vm] : []);
         print(
-          () => ({ type: event.type, ...recordOf(event, directory, why) }),
-          () => `${instant(now())} ${describe(event, directory, why)}`,
+          () => ({ type: event.type, ...recordOf(event, content, directory, why) }),
+          () => `${instant(now())} ${describe(event, content, directory, why)}`,
         );
         if (--left === 0) throw new CountReached();
       },
@@ -75,55 +71,41 @@ function countOf(input: Input): number {
 /** Why I/O errors have paused guests, by the VM's UUID. */
 type Reasons = ReadonlyMap<string, string>;
 
-/** Why the VM that an event is about is paused. */
-async function whyPaused({ type, data }: ServerEvent, cluster: Cluster): Promise<Reasons> {
-  const item = fieldsOf(JSON.parse(data), `an event of type ${type}`);
-  return type === "vm" && item.raw("removed") !== true
-    ? await pauseReasons(cluster, [readVmItem(item)])
-    : new Map();
-}
-
 /** An event for programs: what has changed, as the lists of the other commands have it. */
-function recordOf({ type, data }: ServerEvent, directory: Directory, why: Reasons): object {
-  const value: unknown = JSON.parse(data);
-  const item = fieldsOf(value, `an event of type ${type}`);
-  if (item.raw("removed") !== true) {
-    if (type === "vm") return vmListView({ ...directory, now: 0, why }).record(readVmItem(item));
-    if (type === "host") return hostListView(0).record(readHostItem(item));
-    if (type === "ha") return { of: item.text("of"), ...haStateRecord(readHaState(item)) };
-    if (type === "operation") return operationRecord(readOperation(item), directory);
-  }
-  return typeof value === "object" && value !== null ? value : { data: value };
+function recordOf({ data }: ServerEvent, content: EventContent, directory: Directory, why: Reasons): object {
+  if (content.kind === "vm") return vmListView({ ...directory, now: 0, why }).record(content.vm);
+  if (content.kind === "host") return hostListView(0).record(content.host);
+  if (content.kind === "ha") return { of: content.of, ...haStateRecord(content.state) };
+  return content.kind === "operation" ? operationRecord(content.operation, directory) : JSON.parse(data);
 }
 
 /** "vm web1 is running on virt1", "start of web1 completed". */
-function describe(event: ServerEvent, directory: Directory, why: Reasons): string {
-  const item = fieldsOf(JSON.parse(event.data), `an event of type ${event.type}`);
+function describe(event: ServerEvent, content: EventContent, directory: Directory, why: Reasons): string {
   const vmName = vmNames(directory);
-  if (event.type === "resync") return `resync ${sanitize(item.text("reason"))}`;
-  if (item.raw("removed") === true) {
-    const uuid = item.text("uuid");
+  if (content.kind === "resync") return `resync ${sanitize(content.reason)}`;
+  if (content.kind === "removed") {
+    const { uuid } = content;
     const name = event.type === "vm" ? vmName(uuid) : directory.hostName(uuid);
     return `${event.type} ${sanitize(name)} is gone`;
   }
-  if (event.type === "vm") {
-    const { uuid, name, runstate, host } = readVmItem(item);
+  if (content.kind === "vm") {
+    const { uuid, name, runstate, host } = content.vm;
     const reason = why.has(uuid) ? `: ${sanitize(why.get(uuid) ?? "")}` : "";
     return `vm ${sanitize(name)} is ${runstateWord(runstate)} on ${
       sanitize(directory.hostName(host))
     }${reason}`;
   }
-  if (event.type === "host") {
-    const host = readHostItem(item);
+  if (content.kind === "host") {
+    const { host } = content;
     return `host ${sanitize(host.name)} is ${sanitize(hostStateText(host))}`;
   }
-  if (event.type === "ha") {
-    const told = readHaState(item);
+  if (content.kind === "ha") {
+    const told = content.state;
     const details = [told.why, nextText(told)].filter((text) => text !== "").join("; ");
-    return sanitize(`ha: ${item.text("of")} ${told.name} is ${told.state}${details && `: ${details}`}`);
+    return sanitize(`ha: ${content.of} ${told.name} is ${told.state}${details && `: ${details}`}`);
   }
-  if (event.type === "operation") {
-    const { op, vm, state, error, id } = readOperation(item);
+  if (content.kind === "operation") {
+    const { op, vm, state, error, id } = content.operation;
     const why = error === undefined ? "" : `: ${sanitize(error.message)}`;
     return `${sanitize(operationWord(op))} of ${sanitize(vmName(vm))} ${state}${why} (${id})`;
   }

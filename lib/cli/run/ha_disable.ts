@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import { requestFor } from "../../client/routes.ts";
 import { changeEach } from "../changes/bulk.ts";
 import { selectVms } from "../changes/select.ts";
 import type { Context } from "../core/command.ts";
@@ -11,8 +12,7 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
   return await changeEach({ context, input, cluster, vms }, (vm) => ({
     vm,
     title: `Ending the protection of ${vm.name}`,
-    method: "DELETE",
-    path: `/vms/${vm.uuid}/ha`,
+    ...requestFor("DELETE /vms/{uuid}/ha", { uuid: vm.uuid }),
     done: () => "has no high availability",
     begun: "is losing its high availability",
   }));

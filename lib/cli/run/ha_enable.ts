@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import { requestFor } from "../../client/routes.ts";
 import { VirtxError } from "../../model/error.ts";
 import { HA_NUMBER_MAX } from "../../model/ha.ts";
 import { changeEach } from "../changes/bulk.ts";
@@ -21,9 +22,7 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
   return await changeEach({ context, input, cluster, vms }, (vm) => ({
     vm,
     title: `Protecting ${vm.name}`,
-    method: "PUT",
-    path: `/vms/${vm.uuid}/ha`,
-    body,
+    ...requestFor("PUT /vms/{uuid}/ha", { uuid: vm.uuid, body }),
     done: (_, warning) => `has high availability${warning && `; ${warning}`}`,
     begun: "is being checked",
   }));

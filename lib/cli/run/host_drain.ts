@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { beginDrain, drainOf, previewDrain } from "../../client/drains.ts";
+import { beginDrain } from "../../client/drains.ts";
 import { hostNames } from "../../client/hosts.ts";
 import { drainOptions, followDrain, printDrain, unlessTooOld } from "../changes/drain.ts";
 import { canAsk, confirm } from "../changes/prompt.ts";
@@ -20,7 +20,10 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
   const followed = { context, cluster, host, hostName: hostNames(hosts) };
   const isAsked = !isUnasked && canAsk(context);
   if (!input.flag("status") && (input.flag("dry-run") || isAsked)) {
-    const vms = await previewDrain(cluster, host.uuid, options).catch(unlessTooOld(host));
+    const { vms } = await cluster.call("POST /hosts/{uuid}/drain?dry_run=true", {
+      uuid: host.uuid,
+      body: options,
+    }).catch(unlessTooOld(host));
     const view = drainView(followed.hostName, "WOULD BE");
     if (vms.length === 0 && isForPeople(context.options.format)) {
       context.err.line(`${sanitize(host.name)} has no VMs.`);
@@ -35,7 +38,7 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
     if (!await confirm(context, question, isUnasked)) return ExitCode.refused;
   }
   const status = input.flag("status")
-    ? await drainOf(cluster, host.uuid)
+    ? await cluster.call("GET /hosts/{uuid}/drain", { uuid: host.uuid })
     : await beginDrain(cluster, host.uuid, options).catch(unlessTooOld(host));
   return await printDrain(followed, input.flag("no-wait") ? status : await followDrain(followed, status));
 }

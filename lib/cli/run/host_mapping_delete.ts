@@ -8,7 +8,7 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
   const cluster = await context.cluster();
   const host = await cluster.findHost(input.required("host"));
   const name = input.required("name");
-  await cluster.server.request("DELETE", `/hosts/${host.uuid}/mappings?name=${encodeURIComponent(name)}`);
+  await cluster.call("DELETE /hosts/{uuid}/mappings", { uuid: host.uuid, query: { name } });
   context.printer.done({ name, host: host.name }, `${host.name}: ${name} deleted`);
   return ExitCode.ok;
 }

@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { fieldsOf } from "../../client/fields.ts";
-import type { Server } from "../../client/server.ts";
+import type { Cluster } from "../../client/cluster.ts";
 import { HostState } from "../../model/enums.ts";
 import { VirtxError } from "../../model/error.ts";
 import { forEachConcurrently } from "../../std/concurrently.ts";
@@ -22,7 +21,7 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
   const found = new Map<string, Awaited<ReturnType<typeof mappingsOf>>>();
   await forEachConcurrently(HOSTS_AT_ONCE, hosts, async (host) => {
     try {
-      found.set(host.uuid, await mappingsOf(cluster.server, host));
+      found.set(host.uuid, await mappingsOf(cluster, host));
     } catch (error) {
       if (hosts.length === 1 || !(error instanceof VirtxError)) throw error;
       context.err.line(sanitize(`The mappings of host ${host.name} are missing: ${error.message}`));
@@ -48,14 +47,7 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
   return ExitCode.ok;
 }
 
-async function mappingsOf(server: Server, host: { readonly uuid: string; readonly name: string }) {
-  const { body } = await server.request("GET", `/hosts/${host.uuid}/mappings`);
-  return fieldsOf(body, "the list of mappings").list("items").map((item) => ({
-    host: host.name,
-    name: item.text("name"),
-    kind: item.text("kind"),
-    source: item.text("source"),
-    identity: item.text("identity"),
-    problem: item.textOr("problem", null),
-  }));
+async function mappingsOf(cluster: Cluster, host: { readonly uuid: string; readonly name: string }) {
+  const { items } = await cluster.call("GET /hosts/{uuid}/mappings", { uuid: host.uuid });
+  return items.map((item) => ({ host: host.name, ...item, problem: item.problem ?? null }));
 }

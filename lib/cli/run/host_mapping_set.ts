@@ -7,11 +7,8 @@ import type { Input } from "../core/input.ts";
 export async function run(context: Context, input: Input): Promise<ExitCode> {
   const cluster = await context.cluster();
   const host = await cluster.findHost(input.required("host"));
-  const [name, kind, source] = ["name", "kind", "source"].map((word) => input.required(word));
-  await cluster.server.request("POST", `/hosts/${host.uuid}/mappings`, { name, kind, source });
-  context.printer.done(
-    { name: input.required("name"), host: host.name, kind, source },
-    `${host.name}: ${name} is ${source}`,
-  );
+  const [name, kind, source] = [input.required("name"), input.required("kind"), input.required("source")];
+  await cluster.call("POST /hosts/{uuid}/mappings", { uuid: host.uuid, body: { name, kind, source } });
+  context.printer.done({ name, host: host.name, kind, source }, `${host.name}: ${name} is ${source}`);
   return ExitCode.ok;
 }

@@ -2,6 +2,7 @@
 import type { Cluster } from "../../client/cluster.ts";
 import type { HostItem } from "../../client/hosts.ts";
 import type { Named } from "../../client/resolve.ts";
+import { warningIn } from "../../http/warning.ts";
 import { HostState } from "../../model/enums.ts";
 import { isNotFound } from "../../model/error.ts";
 import { isUuid } from "../../model/uuid.ts";
@@ -25,10 +26,11 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
     return ExitCode.refused;
   }
   await using tracker = await Tracker.start(context, cluster, [name]);
-  const warning = await tracker.request(
+  const { headers } = await tracker.request(
     `Removing host ${name}`,
-    (signal) => cluster.removeHost(uuid, force, { signal }),
+    (signal) => cluster.send("DELETE /hosts/{uuid}", { uuid, query: { force: force || undefined }, signal }),
   );
+  const warning = warningIn(headers);
   if (!context.options.quiet || warning !== "") {
     const what = warning === "" ? "the other hosts follow within a minute" : sanitize(warning);
     tracker.printError(`${sanitize(name)}: removed; ${what}`);

@@ -15,7 +15,7 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
   const cluster = await context.cluster();
   const { uuid, name } = await cluster.findHost(input.required("host"));
   const body = { tags: tags === undefined ? undefined : labelsIn(tags), failuredomain, migrationaddress };
-  await cluster.server.request("PUT", `/hosts/${uuid}/settings`, body);
+  await cluster.call("PUT /hosts/{uuid}/settings", { uuid, body });
   context.printer.done({ name, uuid, ...body }, `${name}: changed`);
   return ExitCode.ok;
 }

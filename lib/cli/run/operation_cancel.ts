@@ -12,7 +12,10 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
   const vms = [...new Set(ids)].map((id) => ({ uuid: id, name: id }));
   return await doEach({ context, input, cluster, vms }, async (operation, { tracker }) => {
     const { uuid: id } = operation;
-    await tracker.request(`Cancelling ${id}`, (signal) => cluster.cancel(id, { signal }));
+    await tracker.request(
+      `Cancelling ${id}`,
+      (signal) => cluster.call("DELETE /operations/{uuid}", { uuid: id, signal }),
+    );
     return { vm: operation, said: "cancelled", operation: id, state: "completed" };
   });
 }

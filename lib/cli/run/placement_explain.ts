@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { findVm } from "../../client/directory.ts";
-import { rankHosts } from "../../client/placement.ts";
-import type { MigrationVerdict } from "../../model/vm.ts";
+import type { MigrationVerdict } from "../../model/api.gen.ts";
 import type { Context } from "../core/command.ts";
 import { ExitCode } from "../core/exit_code.ts";
 import type { Input } from "../core/input.ts";
@@ -19,6 +18,6 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
       text: (one) => isOwn(one) ? "yes" : "",
     }),
     record: (verdict) => ({ ...VERDICT_VIEW.record(verdict), present: isOwn(verdict) }),
-  }, await rankHosts(cluster, vm.uuid));
+  }, (await cluster.call("GET /vms/{uuid}/placement", { uuid: vm.uuid })).items);
   return ExitCode.ok;
 }

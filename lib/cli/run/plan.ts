@@ -1,5 +1,4 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { planCapacity } from "../../client/placement.ts";
 import type { AddedVms, CapacityPlan } from "../../model/capacity.ts";
 import { VirtxError } from "../../model/error.ts";
 import type { Context } from "../core/command.ts";
@@ -19,10 +18,8 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
   const lost = await cluster.findHosts(losses.filter((text) => !isCount(text)), hosts);
   const lose = lost.map(({ uuid }) => uuid);
   const counted = losses.filter(isCount).reduce((sum, text) => sum + Number(text), 0);
-  const plan = await planCapacity(cluster, {
-    lose,
-    loseany: losses.length + add.length === 0 ? 1 : counted,
-    add,
+  const plan = await cluster.call("POST /placement/plan", {
+    body: { lose, loseany: losses.length + add.length === 0 ? 1 : counted, add },
   });
   const view = {
     name: ({ fits }: CapacityPlan) => String(fits),

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { findVm } from "../../client/directory.ts";
+import { requestFor } from "../../client/routes.ts";
 import { changeEach } from "../changes/bulk.ts";
 import { excludedDisks } from "../changes/disk_names.ts";
 import type { Context } from "../core/command.ts";
@@ -14,9 +15,10 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
   return await changeEach({ context, input, cluster, vms: [vm] }, () => ({
     vm,
     title: `Taking a snapshot of ${vm.name}`,
-    method: "POST",
-    path: `/vms/${vm.uuid}/snapshots`,
-    body: { name, description: input.string("description"), memory: input.flag("memory"), exclude },
+    ...requestFor("POST /vms/{uuid}/snapshots", {
+      uuid: vm.uuid,
+      body: { name, description: input.string("description"), memory: input.flag("memory"), exclude },
+    }),
     done: (_result, warning) => `snapshot ${name} taken${warning && `; ${warning}`}`,
     details: () => ({ snapshot: name }),
     begun: "taking a snapshot",

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { findVm } from "../../client/directory.ts";
+import { requestFor } from "../../client/routes.ts";
 import { changeEach } from "../changes/bulk.ts";
 import { confirm } from "../changes/prompt.ts";
 import type { Context } from "../core/command.ts";
@@ -16,8 +17,7 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
   return await changeEach({ context, input, cluster, vms: [vm] }, () => ({
     vm,
     title: `Deleting snapshot ${name} of ${vm.name}`,
-    method: "DELETE",
-    path: `/vms/${vm.uuid}/snapshots?name=${encodeURIComponent(name)}`,
+    ...requestFor("DELETE /vms/{uuid}/snapshots", { uuid: vm.uuid, query: { name } }),
     done: (_result, warning) => `snapshot ${name} deleted${warning && `; ${warning}`}`,
     details: () => ({ snapshot: name }),
     begun: "deleting a snapshot",

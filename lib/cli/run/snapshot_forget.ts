@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { findVm } from "../../client/directory.ts";
+import { requestFor } from "../../client/routes.ts";
 import { changeEach } from "../changes/bulk.ts";
 import { confirm } from "../changes/prompt.ts";
 import type { Context } from "../core/command.ts";
@@ -16,8 +17,7 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
   return await changeEach({ context, input, cluster, vms: [vm] }, () => ({
     vm,
     title: `Forgetting the snapshots of ${vm.name}`,
-    method: "POST",
-    path: `/vms/${vm.uuid}/snapshots/forget`,
+    ...requestFor("POST /vms/{uuid}/snapshots/forget", { uuid: vm.uuid }),
     done: (_result, warning) => `it has no snapshots any more${warning && `; ${warning}`}`,
     begun: "forgetting its snapshots",
   }));

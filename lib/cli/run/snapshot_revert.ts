@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { findVm } from "../../client/directory.ts";
+import { requestFor } from "../../client/routes.ts";
 import { listSnapshots } from "../../client/snapshots.ts";
 import { OFF } from "../../model/desired_state.ts";
 import { VirtxError } from "../../model/error.ts";
@@ -37,9 +38,7 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
     const reverted = await carryOut({
       vm,
       title: `Reverting ${vm.name}`,
-      method: "POST",
-      path: `/vms/${vm.uuid}/snapshots/revert`,
-      body: { name },
+      ...requestFor("POST /vms/{uuid}/snapshots/revert", { uuid: vm.uuid, body: { name } }),
       done: (_result, warning) => `reverted to ${name}${warned = warning && `; ${warning}`}`,
       details: () => ({ snapshot: name }),
       begun: "reverting",

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import { requestFor } from "../../client/routes.ts";
 import { changeEach } from "../changes/bulk.ts";
 import { confirm } from "../changes/prompt.ts";
 import { selectLun } from "../changes/select_lun.ts";
@@ -27,9 +28,10 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
   return await changeEach({ context, input, cluster, vms: [{ uuid: lun.uuid, name: lun.source }] }, (vm) => ({
     vm,
     title: `Wiping ${vm.name}`,
-    method: "POST",
-    path: `/storage/${vm.uuid}/wipe`,
-    body: { ...options, rate, host: host ?? "" },
+    ...requestFor("POST /storage/{uuid}/wipe", {
+      uuid: vm.uuid,
+      body: { ...options, rate, host: host ?? "" },
+    }),
     done: () => "wiped",
     begun: "wiping",
   }));

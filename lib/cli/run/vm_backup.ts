@@ -1,9 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { basename } from "node:path/posix";
-import { readBackup } from "../../client/backups.ts";
-import { fieldsOf } from "../../client/fields.ts";
+import { readAs } from "../../client/read.ts";
+import { requestFor } from "../../client/routes.ts";
 import type { Backup } from "../../model/backup.ts";
-import { looseFields } from "../../std/fields.ts";
 import { changeEach } from "../changes/bulk.ts";
 import { excludedDisks } from "../changes/disk_names.ts";
 import { pathOfPool } from "../changes/disk_pools.ts";
@@ -25,11 +24,12 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
   return await changeEach({ context, input, cluster, vms, parallel: 2 }, (vm) => ({
     vm,
     title: `Backing up ${vm.name}`,
-    method: "POST",
-    path: `/vms/${vm.uuid}/backups`,
-    body: { ...options, exclude: excluded.get(vm.uuid) },
-    done: (result, warning) => told(readBackup(fieldsOf(result, "the backup"))) + (warning && `; ${warning}`),
-    details: (result) => ({ backup: looseFields(result).text("name") ?? null }),
+    ...requestFor("POST /vms/{uuid}/backups", {
+      uuid: vm.uuid,
+      body: { ...options, exclude: excluded.get(vm.uuid) },
+    }),
+    done: (result, warning) => told(readAs("Backup", result)) + (warning && `; ${warning}`),
+    details: (result) => ({ backup: result === undefined ? null : readAs("Backup", result).name }),
     begun: "backing up",
   }));
 }

@@ -51,7 +51,7 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
       // Force only counts for the first connection. Otherwise two users would take the console from each
       // other.
       dial: async (signal) => {
-        await server.request("GET", `/vms/${uuid}/runstate`, undefined, { signal }); // may renew the token
+        await cluster.call("GET /vms/{uuid}/runstate", { uuid, signal }); // may renew the token
         return await connect(false)(signal);
       },
       input: Deno.stdin,

@@ -1,12 +1,13 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { Cluster } from "../../client/cluster.ts";
+import { notesIn } from "../../client/operations.ts";
 import { poolsIfKnown } from "../../client/pools.ts";
+import { requestFor } from "../../client/routes.ts";
 import type { VmItem } from "../../client/vms.ts";
 import { VirtxError } from "../../model/error.ts";
 import { allDisks, ownsStorage } from "../../model/vm.ts";
 import { isVolume } from "../../model/volume.ts";
 import { isWipedWithVm } from "../../model/wipe.ts";
-import { looseFields } from "../../std/fields.ts";
 import { changeEach } from "../changes/bulk.ts";
 import { warningOf } from "../changes/change.ts";
 import { confirm } from "../changes/prompt.ts";
@@ -56,13 +57,14 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
   return await changeEach({ context, input, cluster, vms }, (vm) => ({
     vm,
     title: `Deleting ${vm.name}`,
-    method: "DELETE",
-    path: `/vms/${vm.uuid}`,
-    // Earlier versions refuse this field. They have no trash, so the disks are removed at once anyway.
-    body: { deletestorage, wipe, wiperate, ...(now && (hours.get(vm.host) ?? 0) > 0 && { now }) },
+    ...requestFor("DELETE /vms/{uuid}", {
+      uuid: vm.uuid,
+      // Earlier versions refuse this field. They have no trash, so the disks are removed at once anyway.
+      body: { deletestorage, wipe, wiperate, ...(now && (hours.get(vm.host) ?? 0) > 0 && { now }) },
+    }),
     done: (result) => `deleted${trashOf(result)}${warningOf(result)}`,
     details: (result) => ({
-      trashuntil: instantOrNull(looseFields(result).object("trash").number("until") ?? 0),
+      trashuntil: instantOrNull(notesIn(result).trashUntil ?? 0),
     }),
     begun: "deleting",
   }));
@@ -115,6 +117,6 @@ async function hoursOf(cluster: Cluster, hosts: readonly string[]): Promise<Read
 
 /** Says until when the disks can be restored, if the result of the deletion has that. */
 function trashOf(result: unknown): string {
-  const until = looseFields(result).object("trash").number("until");
+  const until = notesIn(result).trashUntil;
   return until === undefined ? "" : `; its disks can be restored until ${instant(until)}`;
 }

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { findVm } from "../../client/directory.ts";
+import { requestFor } from "../../client/routes.ts";
 import { changeEach } from "../changes/bulk.ts";
 import type { Context } from "../core/command.ts";
 import type { ExitCode } from "../core/exit_code.ts";
@@ -12,8 +13,7 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
   return await changeEach({ context, input, cluster, vms }, (vm) => ({
     vm,
     title: `Dumping ${vm.name}`,
-    method: "POST",
-    path: `/vms/${vm.uuid}/dump`,
+    ...requestFor("POST /vms/{uuid}/dump", { uuid: vm.uuid }),
     done: (path) => `its memory is on its host in ${path}`,
     details: (result) => ({ path: result ?? null }),
     begun: "dumping",

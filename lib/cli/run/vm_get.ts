@@ -23,7 +23,12 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
     const why = await pauseReasons(cluster, [item]);
     await printer.list(vmListView({ hostName, now, why }), [item]);
   } else if (input.flag("migration")) {
-    await printMigration(context, item, await cluster.migration(item.uuid), hostName);
+    await printMigration(
+      context,
+      item,
+      await cluster.call("GET /vms/{uuid}/runstate/migrate", { uuid: item.uuid }),
+      hostName,
+    );
   } else {
     const [details, ha, guest] = await Promise.all([
       cluster.vm(item.uuid),

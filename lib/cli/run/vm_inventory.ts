@@ -1,9 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { fieldsOf } from "../../client/fields.ts";
 import { addressesOf } from "../../client/guest.ts";
 import { hostNames } from "../../client/hosts.ts";
-import { readVmItem } from "../../client/vms.ts";
-import { HEADERS } from "../../http/headers.ts";
 import { VirtxError } from "../../model/error.ts";
 import type { Context } from "../core/command.ts";
 import { ExitCode } from "../core/exit_code.ts";
@@ -13,25 +10,24 @@ import { ansibleInventory } from "../views/ansible_inventory.ts";
 /** `vm inventory`. */
 export async function run(context: Context): Promise<ExitCode> {
   const cluster = await context.cluster();
-  const [names, { body, headers }] = await Promise.all([
+  const [names, { items: vms, incomplete }] = await Promise.all([
     cluster.hosts().then(hostNames),
-    cluster.server.request("GET", "/vms?fields=full"),
+    cluster.vmList({ fields: "full" }),
   ]);
-  const incomplete = headers.get(HEADERS.incomplete);
   // A playbook would succeed without them, and nobody would notice.
-  if (incomplete !== null) throw new VirtxError("unavailable", `VMs may be missing: ${incomplete}`);
-  const vms = fieldsOf(body, "the list of VMs").list("items").map((item) => ({
-    ...readVmItem(item),
-    customs: item.object("fields").list("customs")
-      .map((field) => ({ name: field.text("name"), value: field.text("value") })),
-  }));
+  if (incomplete !== undefined) throw new VirtxError("unavailable", `VMs may be missing: ${incomplete}`);
   const addresses = await addressesOf(
     cluster.server,
     vms,
     (host, why) => context.err.line(sanitize(`The addresses on host ${names(host)} are missing: ${why}`)),
   );
   const inventory = ansibleInventory(
-    vms.map((vm) => ({ ...vm, hostName: names(vm.host), addresses: addresses.get(vm.uuid) ?? [] })),
+    vms.map((vm) => ({
+      ...vm,
+      customs: vm.customs ?? [],
+      hostName: names(vm.host),
+      addresses: addresses.get(vm.uuid) ?? [],
+    })),
   );
   if (context.options.format.kind === "yaml") {
     await context.printer.one({ name: String, record: () => ({ ...inventory }) }, inventory, String);

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import { requestFor } from "../../client/routes.ts";
 import type { VmItem } from "../../client/vms.ts";
 import { OFF } from "../../model/desired_state.ts";
 import { MigrationType } from "../../model/enums.ts";
@@ -30,7 +31,10 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
     let fits = true;
     for (const vm of vms) {
       if (vms.length > 1 && isForPeople(context.options.format)) context.out.line(`${sanitize(vm.name)}:`);
-      const verdicts = await cluster.verdicts(vm.uuid, options(vm, host, input));
+      const verdicts = await cluster.call("POST /vms/{uuid}/runstate/migrate?dry_run=true", {
+        uuid: vm.uuid,
+        body: options(vm, host, input),
+      });
       await context.printer.list({
         ...VERDICT_VIEW,
         record: (verdict) => ({ ...VERDICT_VIEW.record(verdict), vmname: vm.name, vmuuid: vm.uuid }),
@@ -46,8 +50,7 @@ function aborting(vm: VmItem): Change {
   return {
     vm,
     title: `Aborting the migration of ${vm.name}`,
-    method: "DELETE",
-    path: `/vms/${vm.uuid}/runstate/migrate`,
+    ...requestFor("DELETE /vms/{uuid}/runstate/migrate", { uuid: vm.uuid }),
     done: () => "migration aborted",
     begun: "aborting the migration",
   };

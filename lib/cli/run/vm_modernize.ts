@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { previewModernization, readModernization } from "../../client/modernization.ts";
+import { readAs } from "../../client/read.ts";
+import { requestFor } from "../../client/routes.ts";
 import { changeEach } from "../changes/bulk.ts";
 import { selectVms } from "../changes/select.ts";
 import type { Context } from "../core/command.ts";
@@ -20,20 +21,21 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
     return await changeEach({ context, input, cluster, vms }, (vm) => ({
       vm,
       title: `Modernizing ${vm.name}`,
-      method: "POST",
-      path: `/vms/${vm.uuid}/modernize`,
+      ...requestFor("POST /vms/{uuid}/modernize", { uuid: vm.uuid }),
       done(result) {
-        const { steps, warnings } = readModernization(result);
+        const { steps, warnings } = readAs("Modernization", result);
         const did = steps.length === 0 ? "up to date" : `done: ${steps.map(({ what }) => what).join("; ")}`;
         return [did, ...warnings].join("; ");
       },
-      details: (result) => ({ steps: result === undefined ? null : readModernization(result).steps }),
+      details: (result) => ({ steps: result === undefined ? null : readAs("Modernization", result).steps }),
       begun: "being modernized",
     }));
   }
   const findings: Finding[] = [];
   for (const { uuid, name: vm } of vms) {
-    const { steps, obstacles, warnings } = await previewModernization(cluster.server, uuid);
+    const { steps, obstacles, warnings } = await cluster.call("POST /vms/{uuid}/modernize?dry_run=true", {
+      uuid,
+    });
     if (steps.length === 0) findings.push({ vm, kind: "none", text: "it is up to date" });
     for (const { what } of steps) findings.push({ vm, kind: "step", text: what });
     for (const text of obstacles) findings.push({ vm, kind: "obstacle", text });

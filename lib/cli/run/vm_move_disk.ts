@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { basename } from "node:path/posix";
 import { findVm } from "../../client/directory.ts";
+import { notesIn } from "../../client/operations.ts";
 import { VirtxError } from "../../model/error.ts";
 import { allDisks, ownsStorage } from "../../model/vm.ts";
-import { looseFields } from "../../std/fields.ts";
 import { changeEach } from "../changes/bulk.ts";
 import { warningOf } from "../changes/change.ts";
 import { namedDisk } from "../changes/disk_names.ts";
@@ -44,6 +44,6 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
 
 /** What became of a file that was to be deleted. A host may have no trash; a failure is a warning. */
 function fateOf(result: unknown): string {
-  if (looseFields(result).object("trash").number("until") !== undefined) return "in the trash";
+  if (notesIn(result).trashUntil !== undefined) return "in the trash";
   return warningOf(result) === "" ? "deleted" : "not in the trash";
 }

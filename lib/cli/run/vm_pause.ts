@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import { requestFor } from "../../client/routes.ts";
 import { changeEach } from "../changes/bulk.ts";
 import { selectVms } from "../changes/select.ts";
 import type { Context } from "../core/command.ts";
@@ -11,8 +12,7 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
   return await changeEach({ context, input, cluster, vms }, (vm) => ({
     vm,
     title: `Pausing ${vm.name}`,
-    method: "POST",
-    path: `/vms/${vm.uuid}/runstate/pause`,
+    ...requestFor("POST /vms/{uuid}/runstate/pause", { uuid: vm.uuid }),
     done: () => "paused",
     begun: "pausing",
   }));

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { type Directory, directoryOf } from "../../client/directory.ts";
 import type { Named } from "../../client/resolve.ts";
+import { requestFor } from "../../client/routes.ts";
 import type { VmItem } from "../../client/vms.ts";
 import { HostState, Runstate } from "../../model/enums.ts";
 import { isNotFound } from "../../model/error.ts";
@@ -35,9 +36,7 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
   const outcome = await carryOut({
     vm,
     title: `Registering ${vm.name}`,
-    method: "PUT",
-    path: `/vms/${vm.uuid}/register`,
-    body: { host },
+    ...requestFor("PUT /vms/{uuid}/register", { uuid: vm.uuid, body: { host } }),
     done: (result, warning) =>
       warning === ""
         ? typeof result === "string" && RESULTS[result] || "registered"

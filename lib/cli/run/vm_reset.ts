@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import { requestFor } from "../../client/routes.ts";
 import { changeEach } from "../changes/bulk.ts";
 import { confirm } from "../changes/prompt.ts";
 import { selectVms } from "../changes/select.ts";
@@ -7,8 +8,8 @@ import { ExitCode } from "../core/exit_code.ts";
 import type { Input } from "../core/input.ts";
 import { nameList } from "../output/human.ts";
 
-const RESET = { verb: "Reset", path: "reset", begun: "resetting", done: "reset" };
-const NMI = { verb: "Interrupt", path: "nmi", begun: "interrupting", done: "interrupted" };
+const RESET = { verb: "Reset", path: "reset", begun: "resetting", done: "reset" } as const;
+const NMI = { verb: "Interrupt", path: "nmi", begun: "interrupting", done: "interrupted" } as const;
 
 /** `vm reset`. */
 export async function run(context: Context, input: Input): Promise<ExitCode> {
@@ -20,8 +21,7 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
   return await changeEach({ context, input, cluster, vms }, (vm) => ({
     vm,
     title: `${verb} ${vm.name}`,
-    method: "POST",
-    path: `/vms/${vm.uuid}/runstate/${path}`,
+    ...requestFor(`POST /vms/{uuid}/runstate/${path}`, { uuid: vm.uuid }),
     done: () => done,
     begun,
   }));

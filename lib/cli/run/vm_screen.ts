@@ -25,7 +25,7 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
   const { uuid, name } = await findVm(cluster, input.required("vm"));
   const { server } = cluster;
   const dial = async () => {
-    await server.request("GET", `/vms/${uuid}/runstate`); // may renew the token
+    await cluster.whereabouts(uuid); // may renew the token
     return await dialScreen({ ...server.connection, uuid, isViewOnly: input.flag("view-only"), signal });
   };
   (await dial()).close(); // a viewer could not show why there is no screen

@@ -12,7 +12,7 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
   const presses = input.words("keys").map((word) => word.toLowerCase().split(/[-+]/).map(keyNamed));
   const cluster = await context.cluster();
   const { uuid, name } = await findVm(cluster, input.required("vm"));
-  for (const keys of presses) await cluster.server.request("POST", `/vms/${uuid}/runstate/keys`, { keys });
+  for (const keys of presses) await cluster.call("POST /vms/{uuid}/runstate/keys", { uuid, body: { keys } });
   context.printer.done({ name, uuid, result: "sent", keys: presses });
   return ExitCode.ok;
 }

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { looseFields } from "../../std/fields.ts";
+import { readAs } from "../../client/read.ts";
+import { requestFor } from "../../client/routes.ts";
 import { changeEach } from "../changes/bulk.ts";
 import { selectVms } from "../changes/select.ts";
 import type { Context } from "../core/command.ts";
@@ -13,11 +14,10 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
   return await changeEach({ context, input, cluster, vms, parallel: 1 }, (vm) => ({
     vm,
     title: `Sparsifying ${vm.name}`,
-    method: "POST",
-    path: `/vms/${vm.uuid}/disks/sparsify`,
+    ...requestFor("POST /vms/{uuid}/disks/sparsify", { uuid: vm.uuid }),
     done: (result, warning) =>
-      `${amount(looseFields(result).number("freed") ?? 0)} freed${warning && `; ${warning}`}`,
-    details: (result) => ({ freed: looseFields(result).number("freed") ?? null }),
+      `${amount(readAs("Sparsified", result).freed)} freed${warning && `; ${warning}`}`,
+    details: (result) => ({ freed: result === undefined ? null : readAs("Sparsified", result).freed }),
     begun: "sparsifying its disks",
   }));
 }

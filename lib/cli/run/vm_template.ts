@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { findVm } from "../../client/directory.ts";
+import { requestFor } from "../../client/routes.ts";
 import { changeEach } from "../changes/bulk.ts";
 import type { Context } from "../core/command.ts";
 import type { ExitCode } from "../core/exit_code.ts";
@@ -12,9 +13,7 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
   return await changeEach({ context, input, cluster, vms: [vm] }, () => ({
     vm,
     title: `Making template ${name}`,
-    method: "POST",
-    path: `/vms/${vm.uuid}/template`,
-    body: { name },
+    ...requestFor("POST /vms/{uuid}/template", { uuid: vm.uuid, body: { name } }),
     done: (_result, warning) => `template ${name} made${warning && `; ${warning}`}`,
     details: () => ({ template: name }),
     begun: "making a template",

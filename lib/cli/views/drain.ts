@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import type { DrainItem, DrainStatus } from "../../client/drains.ts";
+import type { Drain, DrainVm } from "../../model/api.gen.ts";
 import { listed } from "../../std/listed.ts";
 import type { Style } from "../output/colours.ts";
 import type { View } from "../output/printer.ts";
@@ -14,7 +14,7 @@ const STYLES: Readonly<Record<string, Style>> = {
 };
 
 /** The VMs of a drain, or of its preview. */
-export function drainView(hostName: (uuid: string) => string, heading = "OUTCOME"): View<DrainItem> {
+export function drainView(hostName: (uuid: string) => string, heading = "OUTCOME"): View<DrainVm> {
   return {
     name: ({ name }) => name,
     columns: [
@@ -34,7 +34,7 @@ export function drainView(hostName: (uuid: string) => string, heading = "OUTCOME
 }
 
 /** One sentence about a host and its drain. */
-export function drainSummary(name: string, { phase, problem, vms, guests }: DrainStatus): string {
+export function drainSummary(name: string, { phase, problem, vms, guests }: Drain): string {
   const counts = [...Map.groupBy(vms, ({ state }) => state)].map(([state, all]) => `${all.length} ${state}`);
   const told = [counts.join(", ") || "no VMs", ...problem === "" ? [] : [problem]].join("; ");
   if (phase === "resumed") return `${name} is in service: ${told}.`;

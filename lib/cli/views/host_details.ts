@@ -52,8 +52,8 @@ export async function hostText(
         ["System", `${def.osid} ${def.osv}`.trim()],
         ["Firmware", joined(def.sysinfo.version, def.sysinfo.date)],
         ...def.tscfreq > 0 ? [["TSC", frequency(def.tscfreq / 1e6)] as const] : [],
-        ...host.storageAvailable !== undefined
-          ? [["Storage left", `${amount(host.storageAvailable)}, shared by all hosts`] as const]
+        ...host.storageavailable !== undefined
+          ? [["Storage left", `${amount(host.storageavailable)}, shared by all hosts`] as const]
           : [],
         ...host.lockid > 0 ? [["Sanlock id", String(host.lockid)] as const] : [],
       ],
@@ -92,7 +92,7 @@ export function hostRecord(host: HostDetails, vms: readonly VmItem[]): Readonly<
     def: host.def,
     resources: host.resources,
     version: host.version || null,
-    storageavailable: host.storageAvailable ?? null,
+    storageavailable: host.storageavailable ?? null,
     lockid: host.lockid,
     measured: instantOrNull(host.ts),
     seen: instantOrNull(host.seen),

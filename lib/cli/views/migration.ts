@@ -1,8 +1,9 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { Named } from "../../client/resolve.ts";
 import { migrationStateWord } from "../../client/words.ts";
+import type { MigrationVerdict } from "../../model/api.gen.ts";
 import { MigrationState } from "../../model/enums.ts";
-import type { MigrationInfo, MigrationVerdict } from "../../model/vm.ts";
+import type { MigrationInfo } from "../../model/vm.ts";
 import type { Context } from "../core/command.ts";
 import { type DetailLine, renderDetails } from "../output/details.ts";
 import { amount, instant, instantOrNull, percent, span } from "../output/human.ts";

@@ -74,7 +74,7 @@ export function operationRecord(
     by: operation.by === "" ? null : operation.by,
     error: operation.error?.message ?? null,
     warning: operation.warning === "" ? null : operation.warning,
-    progress: operation.progress ?? null,
+    progress: operation.progress ? { ...operation.progress, target: undefined } : null,
     result: operation.result ?? null,
   };
 }

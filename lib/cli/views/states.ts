@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import type { HostCondition } from "../../client/hosts.ts";
 import type { HostStatus } from "../../client/words.ts";
+import type { HostCondition } from "../../model/api.gen.ts";
 import { HostState, Runstate } from "../../model/enums.ts";
 import type { Style } from "../output/colours.ts";
 import { instantOrNull } from "../output/human.ts";

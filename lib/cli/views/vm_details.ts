@@ -71,7 +71,7 @@ export async function vmText(
       lines: [
         ["Name", def.name],
         ["UUID", vm.uuid],
-        ...vm.libvirtName === "" ? [] : [["In libvirt", vm.libvirtName] as const],
+        ...vm.libvirtname === "" ? [] : [["In libvirt", vm.libvirtname] as const],
         [
           "State",
           runstateWord(vm.runstate) + (REASON_WORDS.get(vm.reason) ?? ""),
@@ -170,7 +170,7 @@ export function vmRecord(
   return {
     uuid: vm.uuid,
     name: vm.def.name,
-    libvirtname: vm.libvirtName || null,
+    libvirtname: vm.libvirtname || null,
     machine: vm.machine || null,
     state: runstateWord(vm.runstate),
     managedsave: vm.managedsave ?? false,

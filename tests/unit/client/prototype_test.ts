@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
 import { Cluster } from "../../../lib/client/cluster.ts";
+import { requestFor } from "../../../lib/client/routes.ts";
 import { Server } from "../../../lib/client/server.ts";
 import { showBody } from "../../../lib/http/get_body.ts";
 import { HostState, Runstate } from "../../../lib/model/enums.ts";
@@ -96,7 +97,10 @@ Deno.test("the prototype is not asked for what it does not know, since it would 
   const requests: [() => Promise<unknown>, RegExp][] = [
     [() => host.cluster.vms({ sort: "-name" }), /openSUSE\/virtx host, which does not know "sort" of \/vms/],
     [() => host.cluster.vms({ limit: "3" }), /does not know "limit"/],
-    [() => host.cluster.verdicts(VM, {}), /does not know "dry_run" of \/vms\/.*\/runstate\/migrate/],
+    [
+      () => host.cluster.call("POST /vms/{uuid}/runstate/migrate?dry_run=true", { uuid: VM, body: {} }),
+      /does not know "dry_run" of \/vms\/.*\/runstate\/migrate/,
+    ],
     [() => host.cluster.operations(), /openSUSE\/virtx host, which has no \/operations/],
     [
       () => host.server.follow("/events", () => Promise.resolve()),
@@ -118,9 +122,11 @@ Deno.test("the plain text with which a host of the prototype answers is shown as
     [`DELETE /vms/${VM}/runstate/pause`]: () => new Response(null, { status: 204 }),
   });
   await host.cluster.vms();
-  const error = await failure(host.cluster.change("POST", `/vms/${VM}/runstate/pause`, undefined));
+  const error = await failure(
+    host.cluster.change(requestFor("POST /vms/{uuid}/runstate/pause", { uuid: VM })),
+  );
   assert.equal(error.message, "HTTP status 422: VM not running");
-  const { status } = await host.cluster.change("DELETE", `/vms/${VM}/runstate/pause`, undefined);
+  const { status } = await host.cluster.change(requestFor("DELETE /vms/{uuid}/runstate/pause", { uuid: VM }));
   assert.equal(status, 204);
   assert.deepEqual(host.asked.at(-1), [`DELETE /vms/${VM}/runstate/pause`, null]);
 });

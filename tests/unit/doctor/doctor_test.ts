@@ -180,13 +180,16 @@ Deno.test("faults of other hosts are reported once, with what to do", () => {
   const host = (name: string, more: Partial<HostItem> = {}): HostItem => ({
     uuid: name,
     name,
-    arch: "x86_64",
-    vendor: "",
-    cpu: { model: "", nodes: 1, sockets: 1, cores: 1, threads: 1 },
+    cpuarch: { arch: "x86_64", vendor: "" },
+    cpudef: { model: "", nodes: 1, sockets: 1, cores: 1, threads: 1 },
     cstate: HostState.active,
     conditions: [],
-    memoryAvailable: 0,
-    hpAvailable: 0,
+    memoryavailable: 0,
+    hpavailable: 0,
+    memorytotal: 0,
+    hptotal: 0,
+    cputotal: 0,
+    vms: 0,
     osid: "",
     osv: "",
     ts: 0,
@@ -221,7 +224,7 @@ Deno.test("faults of other hosts are reported once, with what to do", () => {
     text(clusterProblems({ ...told, recertification: { ...recertification, waiting: [] } }, "0.2.0")),
     "",
   );
-  const libvirt = { part: "libvirt", reason: "libvirt is unreachable", since: 0 };
+  const libvirt = { part: "libvirt", reason: "libvirt is unreachable", since: 0 } as const;
   const hosts = [
     host("a"),
     host("b", { cstate: HostState.failed }),
