@@ -10,10 +10,10 @@ import { replacePrivateFile } from "../posix/private_file.ts";
 import { readIfAny } from "../posix/read_if_any.ts";
 import { onStorage } from "../posix/storage_error.ts";
 import type { Tree } from "../posix/tree.ts";
-import { inBackground } from "../std/background.ts";
 import type { Clock } from "../std/clock.ts";
 import type { FaultHook } from "../std/fault.ts";
 import { Mutex } from "../std/mutex.ts";
+import { Job } from "../std/regularly.ts";
 import { settlesWithin } from "../std/timeout.ts";
 import { AccessDirectory } from "./access_directory.ts";
 import { type AccessList, isForeign, readSignedList, signList } from "./signed_list.ts";
@@ -67,9 +67,7 @@ export class SharedList implements AsyncDisposable {
   readonly #watchers = new Set<() => void>();
   #latest: Signed = { list: { number: 0, tokens: [], revoked: [] }, text: undefined };
   #readAt: number;
-  #timer: ReturnType<typeof setTimeout> | undefined;
-  #reading: Promise<void> = Promise.resolve();
-  #isClosed = false;
+  readonly #reads = new Job(() => this.#readOrReport(), { pauseMs: () => this.#o.readMs ?? READ_MS });
   /** Whether the last read has shown that this host is a member and knows the authority. */
   #isMember = false;
   /** Whether a change that an earlier process left half done has been looked for. */
@@ -92,14 +90,13 @@ export class SharedList implements AsyncDisposable {
   ): Promise<SharedList> {
     const list = new SharedList(options, onChange);
     await list.#recall();
-    list.#follow();
+    list.#reads.run();
     return list;
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
-    this.#isClosed = true;
-    clearTimeout(this.#timer);
-    await settlesWithin(CLOSE_MS, this.#reading);
+    this.#reads[Symbol.dispose]();
+    await settlesWithin(CLOSE_MS, this.#reads.idle);
   }
 
   get current(): AccessList {
@@ -177,13 +174,6 @@ export class SharedList implements AsyncDisposable {
   /** Reads the list now, after another host has changed it. Failures are reported like others. */
   async refresh(): Promise<void> {
     await this.#readOrReport();
-  }
-
-  #follow(): void {
-    this.#reading = this.#readOrReport();
-    inBackground(this.#reading.then(() => {
-      if (!this.#isClosed) this.#timer = setTimeout(() => this.#follow(), this.#o.readMs ?? READ_MS);
-    }));
   }
 
   async #readOrReport(): Promise<void> {

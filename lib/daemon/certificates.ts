@@ -9,9 +9,8 @@ import { AuthorityFile } from "../pki/authority_file.ts";
 import { CredentialStore, follows } from "../pki/credentials.ts";
 import { LibvirtFiles } from "../pki/libvirt_files.ts";
 import { Renewal } from "../pki/renewal.ts";
-import { inBackground } from "../std/background.ts";
 import { Mutex } from "../std/mutex.ts";
-import { jittered } from "../std/timers.ts";
+import { Job } from "../std/regularly.ts";
 import { withoutRemoved } from "./admission.ts";
 import type { LocalHost } from "./local_host.ts";
 import { openRecertification, type RecertificationParts } from "./recertification.ts";
@@ -19,10 +18,6 @@ import type { StartContext } from "./start_context.ts";
 
 /** How often the certificates are checked while all is in order. */
 const CHECK_MS = 3_600_000;
-/** The first pause after a failure, and the longest one. It doubles each time. */
-const RETRY_MS = 5_000, RETRY_MAX_MS = 600_000;
-/** Pauses vary by this share, so that hosts do not act in step. */
-const JITTER = 0.2;
 
 /**
  * Constructs what gives libvirt and QEMU their certificates. Undefined if this host is not secured, or if its
@@ -70,9 +65,6 @@ export function openCertificates(
   const recertification = openRecertification(context, parts);
   const revoked = async () => await isSigner() ? await admission.revoked() : await requestRevoked(toSigner);
   const turns = new Mutex();
-  let timer: ReturnType<typeof setTimeout> | undefined;
-  let isStopped = false;
-  let pauseMs = RETRY_MS;
   const leads = async () => await isSigner() && admission.leads;
   /** Has this host and its libvirt use certificates of these authorities. */
   async function adopt(authorities: string): Promise<void> {
@@ -89,49 +81,38 @@ export function openCertificates(
       );
     }
   }
-  async function check(): Promise<void> {
+  const checks = new Job(async () => {
     using _turn = await turns.lock();
-    if (isStopped) return;
-    clearTimeout(timer);
-    let isInOrder = false;
-    try {
-      const results = [
-        await renewal.renewIfDue(),
-        await libvirt?.update(hypervisor),
-        await admission.remember(credentials.met), // after the renewal, which must not depend on that file
-        await libvirt?.refuseRemoved(hypervisor, revoked),
-        await leads() ? await gossipKeys?.replaceIfDue() : undefined,
-        await leads() ? await recertification.advance(adopt) : undefined,
-      ];
-      isInOrder = !results.includes(false);
-    } catch (error) {
-      logFailure(log, "warn", "cannot check the certificates", error);
-    }
-    if (isStopped) return;
-    pauseMs = isInOrder ? RETRY_MS : Math.min(2 * pauseMs, RETRY_MAX_MS);
-    const nextMs = jittered(isInOrder ? CHECK_MS : pauseMs, JITTER, Math.random);
-    timer = setTimeout(() => inBackground(check()), nextMs);
-  }
+    const results = [
+      await renewal.renewIfDue(),
+      await libvirt?.update(hypervisor),
+      await admission.remember(credentials.met), // after the renewal, which must not depend on that file
+      await libvirt?.refuseRemoved(hypervisor, revoked),
+      await leads() ? await gossipKeys?.replaceIfDue() : undefined,
+      await leads() ? await recertification.advance(adopt) : undefined,
+    ];
+    return !results.includes(false);
+  }, {
+    pauseMs: () => CHECK_MS,
+    backoff: { firstMs: 10_000, maxMs: 600_000 },
+    jitter: 0.2,
+    onFailure: (error) => logFailure(log, "warn", "cannot check the certificates", error),
+  });
   return {
     state: () => recertification.state(),
     async begin(isUrgent, mode) {
       await recertification.begin(isUrgent, mode);
-      if (!mode?.isDryRun) inBackground(check());
+      if (!mode?.isDryRun) checks.run();
     },
     async adopt(authorities) {
       using _turn = await turns.lock();
       await adopt(authorities);
     },
     keep() {
-      const watch = credentials.watch(() => inBackground(check())); // a host may have been removed
-      inBackground(check());
-      return {
-        [Symbol.dispose]() {
-          isStopped = true;
-          watch[Symbol.dispose]();
-          clearTimeout(timer);
-        },
-      };
+      const held = new DisposableStack();
+      held.use(credentials.watch(() => checks.run())); // a host may have been removed
+      held.use(checks).run();
+      return held;
     },
   };
 }

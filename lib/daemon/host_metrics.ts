@@ -6,6 +6,7 @@ import { enumName, HostState, Runstate } from "../model/enums.ts";
 import type { Hostresource } from "../model/host.ts";
 import type { MigrationInfo } from "../model/vm.ts";
 import { Sockets } from "../posix/sockets.ts";
+import { Job } from "../std/regularly.ts";
 import type { OtherHosts } from "./cluster.ts";
 import type { LocalHost } from "./local_host.ts";
 import { footingsOf } from "./own_faults.ts";
@@ -249,12 +250,11 @@ function addStalls(held: AsyncDisposableStack, { metrics }: StartContext): void 
     [0.005, 0.02, 0.1, 0.5, 2.5],
   );
   let due = performance.now() + TICK_MS;
-  let timer = setTimeout(function tick() {
+  const tick = () => {
     stalls.observe(Math.max(0, performance.now() - due) / 1_000, []);
     due = performance.now() + TICK_MS;
-    timer = setTimeout(tick, TICK_MS);
-  }, TICK_MS);
-  held.defer(() => clearTimeout(timer));
+  };
+  held.use(new Job(tick, { pauseMs: () => TICK_MS })).runIn(TICK_MS);
 }
 
 /** How often each state occurs, including those that do not. */

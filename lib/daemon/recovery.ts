@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { inBackground } from "../std/background.ts";
 import { logFailure } from "../diagnostics/defect.ts";
 import { VirtxError } from "../model/error.ts";
 import type { Health } from "../diagnostics/health.ts";
 import type { Logger } from "../diagnostics/log.ts";
+import { Job } from "../std/regularly.ts";
 import type { CheckDepth, Mounted, StorageMount } from "../storage/mount.ts";
 
 /** The delay after a failed attempt. */
@@ -20,8 +20,7 @@ export class Recovery implements Mounted, Disposable {
   readonly #health: Health;
   readonly #log: Logger;
   #done = false;
-  #running = false;
-  #timer: ReturnType<typeof setTimeout> | undefined;
+  #retries: Job | undefined;
 
   constructor(mount: StorageMount, health: Health, log: Logger) {
     this.#mount = mount;
@@ -30,7 +29,7 @@ export class Recovery implements Mounted, Disposable {
   }
 
   [Symbol.dispose](): void {
-    clearTimeout(this.#timer);
+    this.#retries?.[Symbol.dispose]();
   }
 
   get id(): string | undefined {
@@ -54,22 +53,15 @@ export class Recovery implements Mounted, Disposable {
       return;
     }
     this.#health.report(CAUSE, { reason: REASON, blocking: true });
-    this.#mount.onReturn(() => inBackground(this.#again(settle)));
-  }
-
-  async #again(settle: () => Promise<void>): Promise<void> {
-    if (this.#done || this.#running) return;
-    this.#running = true;
-    clearTimeout(this.#timer);
-    try {
+    this.#retries = new Job(async () => {
+      if (this.#done) return;
       await settle();
       this.#done = true;
       this.#health.clear(CAUSE);
-    } catch (error) {
-      logFailure(this.#log, "warn", "cannot recover unfinished changes yet", error);
-      this.#timer = setTimeout(() => inBackground(this.#again(settle)), RETRY_MS);
-    } finally {
-      this.#running = false;
-    }
+    }, {
+      backoff: { firstMs: RETRY_MS, maxMs: RETRY_MS },
+      onFailure: (error) => logFailure(this.#log, "warn", "cannot recover unfinished changes yet", error),
+    });
+    this.#mount.onReturn(() => this.#retries?.run());
   }
 }

@@ -7,10 +7,10 @@ import { VirtxError } from "../model/error.ts";
 import { cannotAsk } from "../peers/peer_client.ts";
 import { readIfAny } from "../posix/read_if_any.ts";
 import { Landing } from "../scheduler/landing.ts";
+import { regularly } from "../std/regularly.ts";
 import type { OtherHosts as AskedHosts } from "../vm/interfaces/other_hosts.ts";
 import type { Scheduler } from "../scheduler/scheduler.ts";
 import { inBackground } from "../std/background.ts";
-import { lookRegularly } from "../vm/ownership/regular_look.ts";
 import { formatUser } from "../wire/principal.ts";
 import type { OtherHosts } from "./cluster.ts";
 import type { LocalHost } from "./local_host.ts";
@@ -63,15 +63,12 @@ export function openScheduling(
     if (last !== undefined && !/"phase":"(drained|resumed)"/.test(last)) await (await scheduler()).drains();
   };
   inBackground(continueDrain().catch((error) => logFailure(log, "error", "cannot continue a drain", error)));
-  const failure = "cannot record the CPU models and machine types of this host";
-  inBackground(parts.platform.publish().catch((error) => logPeriodicFailure(log, failure, error)));
-  held.use(lookRegularly(() => parts.platform.publish(), { intervalMs: PLATFORM_MS, failure, log }));
+  const failed = (message: string) => (error: unknown) => logPeriodicFailure(log, message, error);
+  const unpublished = failed("cannot record the CPU models and machine types of this host");
+  held.use(regularly(PLATFORM_MS, () => parts.platform.publish(), unpublished)).run();
   if (config.rebalanceInterval > 0) {
-    held.use(lookRegularly(async () => await (await scheduler()).rebalance(config.rebalanceMoves), {
-      intervalMs: config.rebalanceInterval,
-      failure: "cannot plan a rebalancing",
-      log,
-    }));
+    const rebalance = async () => await (await scheduler()).rebalance(config.rebalanceMoves);
+    held.use(regularly(config.rebalanceInterval, rebalance, failed("cannot plan a rebalancing")));
   }
   return { landing: new Landing(parts), scheduler };
 }

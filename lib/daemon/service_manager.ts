@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { Readiness } from "../api/routes/service.ts";
 import { NotifySocket } from "../posix/notify_socket.ts";
+import { Job } from "../std/regularly.ts";
 import { systemTimers, type Timers } from "../std/timers.ts";
 
 /** How often the status is compared with what the service manager knows. */
@@ -24,7 +25,7 @@ export class ServiceManager implements Disposable {
   readonly #socket: Pick<NotifySocket, "send"> & Disposable;
   readonly #watchdogMs: number;
   readonly #timers: Timers;
-  #timer: Disposable;
+  readonly #looks: Job;
   #readiness: (() => Readiness) | undefined;
   #servingSince = 0;
   #isReady = false;
@@ -41,7 +42,8 @@ export class ServiceManager implements Disposable {
     this.#socket = socket;
     this.#watchdogMs = watchdogMs;
     this.#timers = timers;
-    this.#timer = this.#look();
+    this.#looks = new Job(() => this.#look(), { timers, pauseMs: () => Math.min(LOOK_MS, watchdogMs / 4) })
+      .run();
   }
 
   /** Returns undefined if no service manager started this process, or none that wants to be told. */
@@ -56,33 +58,27 @@ export class ServiceManager implements Disposable {
   serving(readiness: () => Readiness): void {
     this.#readiness = readiness;
     this.#servingSince = this.#timers.now();
-    this.#lookNow();
+    this.#looks.run();
   }
 
   /** virtxd accepts no more requests, and ends. */
   stopping(): void {
     this.#isStopping = true;
-    this.#lookNow();
+    this.#looks.run();
   }
 
   [Symbol.dispose](): void {
-    this.#timer[Symbol.dispose]();
+    this.#looks[Symbol.dispose]();
     this.#socket[Symbol.dispose]();
   }
 
-  #lookNow(): void {
-    this.#timer[Symbol.dispose]();
-    this.#timer = this.#look();
-  }
-
-  /** Sends what has changed, or a sign of life if it is time. Plans the next look. */
-  #look(): Disposable {
+  /** Sends what has changed, or a sign of life if it is time. */
+  #look(): void {
     const message = this.#message();
     const now = this.#timers.now();
     if (message !== this.#told || now - this.#toldAt >= this.#watchdogMs / 2) {
       if (this.#socket.send(message)) [this.#told, this.#toldAt] = [message, now];
     }
-    return this.#timers.after(Math.min(LOOK_MS, this.#watchdogMs / 4), () => this.#timer = this.#look());
   }
 
   #message(): string {

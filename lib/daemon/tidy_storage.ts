@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { inBackground } from "../std/background.ts";
 import { logFailure } from "../diagnostics/defect.ts";
 import type { Logger } from "../diagnostics/log.ts";
+import { Job } from "../std/regularly.ts";
 import type { Storage } from "../storage/storage.ts";
 import type { DeletedVms } from "../vm/changes/deleted_vms.ts";
 
@@ -29,37 +29,22 @@ export interface TidyStorageOptions {
  * result stops that.
  */
 export function keepStorageTidy({ storage, deleted, records, log }: TidyStorageOptions): Disposable {
-  let timer: ReturnType<typeof setTimeout> | undefined;
-  let disposed = false;
   let tidyAt = performance.now() + FIRST_TIDY_MS;
   async function tidy(): Promise<void> {
-    try {
-      if (await storage.refusal() !== undefined) return;
-      await storage.pools.announce();
-      await deleted.settle();
-      if (performance.now() < tidyAt) return;
-      // All hosts do this at different times, so that each finds the work of the others done.
-      tidyAt = performance.now() + TIDY_MS * (0.8 + 0.4 * Math.random());
-      await deleted.tidy();
-      for (const each of records) await each.sweep();
-    } catch (error) {
-      logFailure(log, "warn", "cannot tidy the storage", error);
-    }
+    if (await storage.refusal() !== undefined) return;
+    await storage.pools.announce();
+    await deleted.settle();
+    if (performance.now() < tidyAt) return;
+    // All hosts do this at different times, so that each finds the work of the others done.
+    tidyAt = performance.now() + TIDY_MS * (0.8 + 0.4 * Math.random());
+    await deleted.tidy();
+    for (const each of records) await each.sweep();
   }
-  function look(): void {
-    inBackground(
-      tidy().finally(() => {
-        const untilTidy = tidyAt - performance.now();
-        const ms = untilTidy > 0 && untilTidy < SETTLE_MS ? untilTidy : SETTLE_MS;
-        if (!disposed) timer = setTimeout(look, ms);
-      }),
-    );
-  }
-  look();
-  return {
-    [Symbol.dispose]() {
-      disposed = true;
-      clearTimeout(timer);
+  return new Job(tidy, {
+    pauseMs() {
+      const untilTidy = tidyAt - performance.now();
+      return untilTidy > 0 && untilTidy < SETTLE_MS ? untilTidy : SETTLE_MS;
     },
-  };
+    onFailure: (error) => logFailure(log, "warn", "cannot tidy the storage", error),
+  }).run();
 }

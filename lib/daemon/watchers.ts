@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import { logPeriodicFailure } from "../diagnostics/defect.ts";
 import { newIdOfHost } from "../model/host_id.ts";
 import { regularly } from "../std/regularly.ts";
 import type { Track } from "../vm/backups/schedule.ts";
@@ -10,7 +11,6 @@ import { DoubleDefinitions } from "../vm/ownership/double_definitions.ts";
 import { DoubleFiles } from "../vm/ownership/double_files.ts";
 import { SIGN_MS } from "../vm/ownership/lun_guests.ts";
 import { MissingDisks } from "../vm/ownership/missing_disks.ts";
-import { lookRegularly } from "../vm/ownership/regular_look.ts";
 import { UndefinedVms } from "../vm/ownership/undefined_vms.ts";
 import { UnrecordedDisks } from "../vm/ownership/unrecorded_disks.ts";
 import type { OtherHosts } from "./cluster.ts";
@@ -21,13 +21,6 @@ import type { SharedStorage } from "./shared_storage.ts";
 import type { StartContext } from "./start_context.ts";
 import { keepStorageTidy } from "./tidy_storage.ts";
 import type { VmManagement } from "./vm_management.ts";
-
-/** How often this host updates its list of backing files for the others. */
-const BASES_MS = 15_000;
-/** How often it looks for unfinished work on disks, and for backups that are due. */
-const DISKS_MS = 15_000;
-/** How often it limits and removes the logs of serial consoles. */
-const SERIAL_LOGS_MS = 60_000;
 
 /** Starts what runs periodically beside the requests: it reports faults, tidies up, and frees memory. */
 export function startWatchers(
@@ -43,7 +36,6 @@ export function startWatchers(
   held.use(keepStorageTidy({ storage, deleted, records: ownership, log }));
   held.use(keepMemoryLow(libc));
   parts.autostart.start();
-  held.use(new DoubleDefinitions({ inventory, monitor, health, hostName, timers, log }));
   held.use(new IdleDisks({ monitor, storage, log }));
   held.use(
     new IoRecovery({
@@ -55,52 +47,8 @@ export function startWatchers(
       log,
     }),
   );
-  if (parts.hypervisor.driver === "QEMU") {
-    held.use(
-      lookRegularly(() => new SerialLogs().tidy((uuid) => monitor.domain(uuid) !== undefined, clock()), {
-        intervalMs: SERIAL_LOGS_MS,
-        failure: "cannot limit the logs of serial consoles",
-        log,
-      }),
-    );
-  }
-  held.use(new MissingDisks({ monitor, storage, health, hostName, log }));
-  held.use(
-    lookRegularly(() => vms.cloneBases.tell(), {
-      intervalMs: BASES_MS,
-      failure: "cannot tell other hosts which disks are backing files",
-      log,
-    }),
-  );
-  held.use(
-    lookRegularly(() => vms.lunGuests.tell(), {
-      intervalMs: SIGN_MS,
-      failure: "cannot show other hosts by the storage that this one lives",
-      log,
-    }),
-  );
   const track: Track = (vm, work) =>
     parts.operations.run({ id: newIdOfHost(monitor.uuid), op: "VmBackup", vm, by: "schedule" }, work).done;
-  held.use(regularly(DISKS_MS, () => vms.disks.look()));
-  held.use(
-    lookRegularly(() => vms.disks.backUp(track), {
-      intervalMs: DISKS_MS,
-      failure: "cannot make the scheduled backups",
-      log,
-    }),
-  );
-  held.use(
-    new UnrecordedDisks({
-      monitor,
-      registry,
-      storage,
-      unrecorded: (vm, paths) => vms.owners.unrecorded(vm, paths),
-      record: (vm, paths) => vms.recordDisks(vm, paths),
-      hostName,
-      health,
-      log,
-    }),
-  );
   const comparing = {
     inventory,
     monitor,
@@ -113,6 +61,25 @@ export function startWatchers(
     timers,
     log,
   };
-  held.use(new UndefinedVms({ ...comparing, clock }));
-  held.use(new DoubleFiles(comparing));
+  const doubleDefinitions = new DoubleDefinitions(comparing);
+  const doubleFiles = new DoubleFiles(comparing);
+  const undefinedVms = held.use(new UndefinedVms({ ...comparing, clock }));
+  const missingDisks = new MissingDisks({ ...comparing, storage });
+  const unrecorded = vms.owners.unrecorded.bind(vms.owners);
+  const unrecordedDisks = new UnrecordedDisks({ ...comparing, storage, unrecorded, record: vms.recordDisks });
+  const tidyLogs = () => new SerialLogs().tidy((uuid) => monitor.domain(uuid) !== undefined, clock());
+
+  const every = (ms: number, what: string, task: () => unknown) =>
+    held.use(regularly(ms, task, (error) => logPeriodicFailure(log, `cannot ${what}`, error)));
+  every(5_000, "look for VMs that two hosts define", () => doubleDefinitions.look());
+  every(SIGN_MS, "show other hosts by the storage that this one lives", () => vms.lunGuests.tell());
+  every(15_000, "tell other hosts which disks are backing files", () => vms.cloneBases.tell());
+  every(15_000, "look for unfinished work on disks", () => vms.disks.look());
+  every(15_000, "make the scheduled backups", () => vms.disks.backUp(track));
+  every(15_000, "compare the registry with libvirt", () => undefinedVms.look());
+  every(15_000, "compare the registry with those of other hosts", () => doubleFiles.look());
+  every(60_000, "look for the disks of all VMs", () => missingDisks.look());
+  if (parts.hypervisor.driver === "QEMU") every(60_000, "limit the logs of serial consoles", tidyLogs);
+  // No hurry: definitions protect disks as well, unless two hosts want one disk at the same instant.
+  every(300_000, "record the disks of VMs", () => unrecordedDisks.look());
 }

@@ -6,6 +6,7 @@ import type { Leases } from "../lease/leases.ts";
 import { errorMessage, VirtxError } from "../model/error.ts";
 import { deadAfterS, type HostLease, type LeaseTiming } from "../model/lease.ts";
 import { inBackground } from "../std/background.ts";
+import { Job } from "../std/regularly.ts";
 import type { Timers } from "../std/timers.ts";
 import type { FenceDevices } from "./devices.ts";
 import type { Presence } from "./ports.ts";
@@ -51,7 +52,7 @@ export class Fencer implements Disposable {
   readonly #busy = new Set<string>();
   /** What was last logged of each host's device. */
   readonly #failures = new Map<string, string>();
-  #timer: Disposable | undefined;
+  readonly #looks: Job;
   #isDisposed = false;
 
   /** Begins to watch, until disposed. */
@@ -64,27 +65,21 @@ export class Fencer implements Disposable {
       "result",
       ["found_off", "switched_off", "failed"],
     );
-    this.#plan(0);
+    const { leases, devices, timers, log } = options;
+    let timing: LeaseTiming | undefined;
+    this.#looks = new Job(() => {
+      timing = devices.all.length > 0 ? leases.member?.timing : undefined;
+      return timing && this.#look(timing);
+    }, {
+      timers,
+      pauseMs: () => timing === undefined ? RETRY_MS : Math.max(500, 250 * timing.ioTimeoutS),
+      onFailure: (error) => logPeriodicFailure(log, "cannot read which hosts renew their leases", error),
+    }).runIn(0);
   }
 
   [Symbol.dispose](): void {
     this.#isDisposed = true;
-    this.#timer?.[Symbol.dispose]();
-  }
-
-  #plan(ms: number): void {
-    if (!this.#isDisposed) this.#timer = this.#o.timers.after(ms, () => inBackground(this.#lookAndPlan()));
-  }
-
-  async #lookAndPlan(): Promise<void> {
-    const { leases, devices, log } = this.#o;
-    const timing = devices.all.length > 0 ? leases.member?.timing : undefined;
-    try {
-      if (timing !== undefined) await this.#look(timing);
-    } catch (error) {
-      logPeriodicFailure(log, "cannot read which hosts renew their leases", error);
-    }
-    this.#plan(timing === undefined ? RETRY_MS : Math.max(500, 250 * timing.ioTimeoutS));
+    this.#looks[Symbol.dispose]();
   }
 
   async #look(timing: LeaseTiming): Promise<void> {

@@ -1,9 +1,10 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import { logPeriodicFailure } from "../diagnostics/defect.ts";
 import type { Mode } from "../model/dry_run.ts";
 import { VirtxError } from "../model/error.ts";
 import type { EvictedVm, HaEvent, HaFreeze, HaPolicyChange, HaStatus } from "../model/ha.ts";
+import { regularly } from "../std/regularly.ts";
 import type { CheckDepth } from "../storage/mount.ts";
-import { lookRegularly } from "../vm/ownership/regular_look.ts";
 import type { HaLoop } from "./loop.ts";
 import { type HaParts, vmName } from "./observe/parts.ts";
 import type { EvictionOrder, HaUseCases } from "./use_cases.ts";
@@ -32,7 +33,7 @@ export class HaService implements HaUseCases, Disposable {
       if (storage.leases.member !== undefined && !this.#loop?.isRunning) await this.#discover();
     };
     const failure = "cannot look for VMs with high availability";
-    this.#held.use(lookRegularly(look, { intervalMs: LOOK_MS, failure, log }));
+    this.#held.use(regularly(LOOK_MS, look, (error) => logPeriodicFailure(log, failure, error)));
   }
 
   [Symbol.dispose](): void {

@@ -18,6 +18,7 @@ import type { Host } from "../model/host.ts";
 import { Health } from "../diagnostics/health.ts";
 import type { Logger } from "../diagnostics/log.ts";
 import { Mutex } from "../std/mutex.ts";
+import { Job } from "../std/regularly.ts";
 import { settlesWithin } from "../std/timeout.ts";
 import type { Libc } from "../posix/libc.ts";
 import { Coalescer } from "../std/coalescer.ts";
@@ -113,7 +114,11 @@ export class HostMonitor implements AsyncDisposable {
   readonly #listeners = new Set<() => void>();
   readonly #ioErrors: IoErrors;
   readonly #ends = new GuestEnds();
-  #sampler: Promise<void> | undefined;
+  readonly #sampler = new Job(() => this.#poll(), {
+    pauseMs: () => this.#o.sampleIntervalMs,
+    onFailure: (error) => logFailure(this.#o.log, "warn", "sample failed", error),
+  });
+  #compareAt = 0;
   #state: { host: LocalHost; readonly domains: LocalDomains } | undefined;
   #before: HostSample | undefined;
   #staleSince: number | undefined;
@@ -153,7 +158,7 @@ export class HostMonitor implements AsyncDisposable {
     this.#state = { host, domains };
     this.#takeAll(everything);
     signal.throwIfAborted();
-    this.#sampler = this.#sampleRegularly();
+    this.#sampler.runIn(this.#o.sampleIntervalMs);
     inBackground(this.#followEvents());
     const ms = Math.round(performance.now() - began);
     this.#o.log.info("monitoring", {
@@ -313,7 +318,8 @@ export class HostMonitor implements AsyncDisposable {
   /** Stops following. Call it before the hypervisor is disposed. */
   async [Symbol.asyncDispose](): Promise<void> {
     this.#stopped.abort();
-    await this.#sampler;
+    this.#sampler[Symbol.dispose]();
+    await this.#sampler.idle;
     await this.#samples.idle();
     await this.#readings.idle();
     await this.#saves.idle();
@@ -338,25 +344,14 @@ export class HostMonitor implements AsyncDisposable {
     }
   }
 
-  async #sampleRegularly(): Promise<void> {
-    const { signal } = this.#stopped;
-    let compareAt = 0;
-    while (!signal.aborted) {
-      await delay(this.#o.sampleIntervalMs, signal).catch(() => {}); // stopped
-      if (signal.aborted || !this.#o.hypervisor.connected) continue;
-      try {
-        if (this.#staleSince === undefined) {
-          await this.sample();
-          const began = performance.now();
-          if (began >= compareAt) {
-            await this.compareDefinitions();
-            compareAt = performance.now() + COMPARISON_REST * (performance.now() - began);
-          }
-        } else await this.#resynchronise();
-      } catch (error) {
-        logFailure(this.#o.log, "warn", "sample failed", error);
-      }
-    }
+  async #poll(): Promise<void> {
+    if (!this.#o.hypervisor.connected) return;
+    if (this.#staleSince !== undefined) return await this.#resynchronise();
+    await this.sample();
+    const began = performance.now();
+    if (began < this.#compareAt) return;
+    await this.compareDefinitions();
+    this.#compareAt = performance.now() + COMPARISON_REST * (performance.now() - began);
   }
 
   async #handle(event: HypervisorEvent): Promise<void> {

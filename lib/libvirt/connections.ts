@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import { Job } from "../std/regularly.ts";
 import type { Connection } from "./connection.ts";
 import { libvirtAway } from "./error.ts";
 
@@ -14,7 +15,7 @@ export class Connections implements AsyncDisposable {
   readonly #idle: Connection[] = [];
   /** How many of the idle connections were not needed since the last {@link trim}. */
   #unneeded = 0;
-  readonly #timer = setInterval(() => this.trim(), TRIM_MS);
+  readonly #trims = new Job(() => this.trim(), { pauseMs: () => TRIM_MS }).runIn(TRIM_MS);
   #closing: Promise<void> = Promise.resolve();
   #closed = false;
 
@@ -66,7 +67,7 @@ export class Connections implements AsyncDisposable {
   /** Closes all connections. Those in use are closed when they are returned. */
   async [Symbol.asyncDispose](): Promise<void> {
     this.#closed = true;
-    clearInterval(this.#timer);
+    this.#trims[Symbol.dispose]();
     this.reset();
     await this.#closing;
   }

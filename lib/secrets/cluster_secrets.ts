@@ -6,16 +6,15 @@ import type { Logger } from "../diagnostics/log.ts";
 import { errorMessage, VirtxError } from "../model/error.ts";
 import type { AuthorityFile } from "../pki/authority_file.ts";
 import type { CurrentCredentials } from "../pki/current_credentials.ts";
-import { awaitedLater, inBackground } from "../std/background.ts";
+import { awaitedLater } from "../std/background.ts";
 import { Coalescer } from "../std/coalescer.ts";
+import { Job } from "../std/regularly.ts";
 import { settlesWithin } from "../std/timeout.ts";
 import { authorityKeyPair, decrypt } from "./encryption.ts";
 import { epochOf, HostKey } from "./host_key.ts";
 import { SecretWriter } from "./secret_writer.ts";
 import { readersIn, removalOf, secretsIn, type StoredSecret } from "./stored_secrets.ts";
 
-/** The first pause after a failure, and the longest one. It doubles each time. */
-const RETRY_MS = 2_000, RETRY_MAX_MS = 60_000;
 /** How long a user of a secret waits for the storage, and for the host with the authority. */
 const REFRESH_MS = 2_000, ENROL_MS = 20_000;
 /** How long closing waits for work that is under way. */
@@ -47,22 +46,24 @@ export class ClusterSecrets implements AsyncDisposable {
   readonly #key: HostKey;
   readonly #enrolments = new Coalescer<"own">(() => this.#enrol());
   readonly #watch: Disposable;
-  #retry: ReturnType<typeof setTimeout> | undefined;
-  #failures = 0;
+  readonly #upkeep = new Job(() => this.#keepUp(), {
+    backoff: { firstMs: 2_000, maxMs: 60_000 },
+    onFailure: (error, failures) => this.#report(error, failures),
+  });
   #isClosed = false;
 
   constructor(options: ClusterSecretsOptions) {
     this.#o = options;
     this.#key = new HostKey(options.keyFile);
     this.writer = new SecretWriter({ ...options, key: this.#key });
-    this.#watch = options.list.watch(() => inBackground(this.#keepUp()));
-    inBackground(this.#keepUp());
+    this.#watch = options.list.watch(() => this.#upkeep.run());
+    this.#upkeep.run();
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
     this.#isClosed = true;
     this.#watch[Symbol.dispose]();
-    clearTimeout(this.#retry);
+    this.#upkeep[Symbol.dispose]();
     await settlesWithin(CLOSE_MS, this.#enrolments.idle());
   }
 
@@ -119,22 +120,16 @@ export class ClusterSecrets implements AsyncDisposable {
   }
 
   async #keepUp(): Promise<void> {
-    const { health, log } = this.#o;
-    try {
-      await this.#enrolments.run("own");
-      clearTimeout(this.#retry);
-      this.#failures = 0;
-      if (health.clear(CAUSE)) log.info("this host can decrypt the cluster's secrets");
-    } catch (error) {
-      if (this.#isClosed) return;
-      // The first attempt after a start comes before Serf has told of other hosts.
-      const reason = `this host cannot start VMs that need the cluster's secrets: ${errorMessage(error)}`;
-      if (this.#failures > 0 && health.report(CAUSE, { reason, blocking: false })) {
-        logFailure(log, "warn", "this host cannot decrypt the cluster's secrets", error);
-      }
-      clearTimeout(this.#retry);
-      const pauseMs = Math.min(RETRY_MS * 2 ** this.#failures++, RETRY_MAX_MS);
-      this.#retry = setTimeout(() => inBackground(this.#keepUp()), pauseMs);
+    await this.#enrolments.run("own");
+    if (this.#o.health.clear(CAUSE)) this.#o.log.info("this host can decrypt the cluster's secrets");
+  }
+
+  #report(error: unknown, failures: number): void {
+    // The first attempt after a start comes before Serf has told of other hosts.
+    if (this.#isClosed || failures === 1) return;
+    const reason = `this host cannot start VMs that need the cluster's secrets: ${errorMessage(error)}`;
+    if (this.#o.health.report(CAUSE, { reason, blocking: false })) {
+      logFailure(this.#o.log, "warn", "this host cannot decrypt the cluster's secrets", error);
     }
   }
 

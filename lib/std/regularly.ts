@@ -1,4 +1,98 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import { jittered, systemTimers, type Timers } from "./timers.ts";
+
+/** When a {@link Job} runs by itself. */
+export interface Schedule {
+  /** A fixed rate, see {@link onBeat}. A turn is skipped while the task still runs. */
+  readonly everyMs?: number;
+  /** The pause after each run. */
+  readonly pauseMs?: () => number;
+  /** The pause after a failed run instead. It doubles with each failure in a row. */
+  readonly backoff?: { readonly firstMs: number; readonly maxMs: number };
+  /** Pauses vary by this share, so that hosts do not act in step. */
+  readonly jitter?: number;
+  /** Gets what the task throws, and the number of failures in a row. By default that is an uncaught error. */
+  readonly onFailure?: ((error: unknown, failures: number) => void) | undefined;
+  /** The clock for pauses. */
+  readonly timers?: Pick<Timers, "after">;
+}
+
+/** Runs periodic or retried work until disposed. Runs never overlap. */
+export class Job implements Disposable {
+  readonly #task: () => unknown;
+  readonly #schedule: Schedule;
+  readonly #rate: Disposable | undefined;
+  #planned: Disposable | undefined;
+  #last: Promise<void> = Promise.resolve();
+  #failures = 0;
+  #isRunning = false;
+  #isWanted = false;
+  #isDisposed = false;
+
+  /**
+   * Without `everyMs`, nothing happens before {@link run} or {@link runIn}.
+   * @param task fails by throwing, or by returning false if it has reported the cause itself
+   */
+  constructor(task: () => unknown, schedule: Schedule) {
+    this.#task = task;
+    this.#schedule = schedule;
+    if (schedule.everyMs) this.#rate = onBeat(schedule.everyMs, () => this.#isRunning || this.run());
+  }
+
+  [Symbol.dispose](): void {
+    this.#isDisposed = true;
+    this.#rate?.[Symbol.dispose]();
+    this.#planned?.[Symbol.dispose]();
+  }
+
+  /** Resolves when the current run has ended. */
+  get idle(): Promise<void> {
+    return this.#last;
+  }
+
+  /** Runs the task now, or once more right after the current run. */
+  run(): this {
+    this.#planned?.[Symbol.dispose]();
+    this.#planned = undefined;
+    this.#isWanted = this.#isRunning;
+    if (!this.#isRunning && !this.#isDisposed) this.#last = this.#runOnce().catch(reportError);
+    return this;
+  }
+
+  /** Plans a run, unless one is planned already. */
+  runIn(ms: number): this {
+    const { timers = systemTimers } = this.#schedule;
+    if (!this.#isDisposed) this.#planned ??= timers.after(ms, () => this.run());
+    return this;
+  }
+
+  async #runOnce(): Promise<void> {
+    const { pauseMs, backoff, jitter = 0, onFailure } = this.#schedule;
+    this.#isRunning = true;
+    try {
+      const result = this.#task();
+      const hasFailed = (result instanceof Promise ? await result : result) === false;
+      this.#failures = hasFailed ? this.#failures + 1 : 0;
+    } catch (error) {
+      this.#failures++;
+      if (onFailure === undefined) throw error;
+      onFailure(error, this.#failures);
+    } finally {
+      this.#isRunning = false;
+      const ms = backoff && this.#failures > 0
+        ? Math.min(backoff.firstMs * 2 ** (this.#failures - 1), backoff.maxMs)
+        : pauseMs?.();
+      if (this.#isWanted) this.run();
+      else if (ms !== undefined) this.runIn(jittered(ms, jitter, Math.random));
+    }
+  }
+}
+
+/** Starts a job with a fixed rate. */
+export function regularly(everyMs: number, task: () => unknown, onFailure?: Schedule["onFailure"]): Job {
+  return new Job(task, { everyMs, onFailure });
+}
+
 /** The time between two beats. Periods are multiples of it. */
 const BEAT_MS = 1_000;
 
@@ -19,7 +113,7 @@ let beats = 0;
  *
  * @param ms the period. If it is not a multiple of {@link BEAT_MS}, the task gets its own timer
  */
-export function regularly(ms: number, task: () => void): Disposable {
+function onBeat(ms: number, task: () => void): Disposable {
   if (ms % BEAT_MS !== 0) {
     const own = setInterval(task, ms);
     Deno.unrefTimer(own);
@@ -40,12 +134,5 @@ export function regularly(ms: number, task: () => void): Disposable {
 
 function beat(): void {
   beats++;
-  for (const { beats: period, task } of regulars) {
-    if (beats % period !== 0) continue;
-    try {
-      task();
-    } catch (error) {
-      reportError(error); // the others must go on
-    }
-  }
+  for (const { beats: period, task } of regulars) if (beats % period === 0) task();
 }

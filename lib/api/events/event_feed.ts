@@ -2,6 +2,7 @@
 import type { Inventory } from "../../cluster/inventory/inventory.ts";
 import type { HaUseCases } from "../../ha/use_cases.ts";
 import { VirtxError } from "../../model/error.ts";
+import { Job } from "../../std/regularly.ts";
 import type { Operations } from "../../vm/operations/operations.ts";
 import type { MemberOf } from "../lists/list_items.ts";
 import { EventLog } from "./event_log.ts";
@@ -67,7 +68,7 @@ export class EventFeed implements Disposable {
   readonly #held = new DisposableStack();
   #news = Promise.withResolvers<void>();
   #ended = false;
-  #heartbeat: ReturnType<typeof setInterval> | undefined;
+  #heartbeat: Job | undefined;
 
   /** @param o.relayTo follows the operations of other hosts. Undefined if this host is alone. */
   constructor(
@@ -110,7 +111,7 @@ export class EventFeed implements Disposable {
     this.#held.dispose();
     for (const stream of this.#streams) if (!stream.isReading) stream.close();
     this.#wake();
-    clearInterval(this.#heartbeat);
+    this.#heartbeat?.[Symbol.dispose]();
   }
 
   /**
@@ -257,17 +258,17 @@ export class EventFeed implements Disposable {
   #add(stream: Stream): void {
     this.#streams.add(stream);
     this.#progress.consider();
-    this.#heartbeat ??= setInterval(() => {
+    this.#heartbeat ??= new Job(() => {
       for (const each of this.#streams) each.isHeartbeatDue = true;
       this.#wake();
-    }, HEARTBEAT_MS);
+    }, { pauseMs: () => HEARTBEAT_MS }).runIn(HEARTBEAT_MS);
   }
 
   #remove(stream: Stream): void {
     this.#streams.delete(stream);
     if (!this.#ended) this.#relay?.linger();
     if (this.#streams.size > 0) return;
-    clearInterval(this.#heartbeat);
+    this.#heartbeat?.[Symbol.dispose]();
     this.#heartbeat = undefined;
   }
 }

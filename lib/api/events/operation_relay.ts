@@ -8,6 +8,7 @@ import { HostState } from "../../model/enums.ts";
 import { errorMessage, type FieldIssue, VirtxError } from "../../model/error.ts";
 import type { Logger } from "../../diagnostics/log.ts";
 import { RateLimit } from "../../std/rate_limit.ts";
+import { Job } from "../../std/regularly.ts";
 import { settlesWithin } from "../../std/timeout.ts";
 import { check } from "../../wire/check.ts";
 import type { OtherHosts } from "../pipeline/forward_target.ts";
@@ -177,15 +178,15 @@ function parseOperation(text: string, { uuid }: Peer): TrackedOperationJson | st
 /** Aborts its signal after a time without {@link heard}. */
 class Silence implements Disposable {
   readonly #tooLong = new AbortController();
-  readonly #timer: ReturnType<typeof setTimeout>;
+  readonly #timer: Job;
   readonly #ms: number;
   #heardAt = performance.now();
 
   constructor(ms: number) {
     this.#ms = ms;
-    this.#timer = setInterval(() => {
+    this.#timer = new Job(() => {
       if (performance.now() - this.#heardAt > this.#ms) this.#tooLong.abort();
-    }, ms / 3);
+    }, { pauseMs: () => ms / 3 }).run();
   }
 
   get signal(): AbortSignal {
@@ -197,6 +198,6 @@ class Silence implements Disposable {
   }
 
   [Symbol.dispose](): void {
-    clearInterval(this.#timer);
+    this.#timer[Symbol.dispose]();
   }
 }

@@ -4,6 +4,7 @@ import type { Logger } from "../../diagnostics/log.ts";
 import { errorMessage } from "../../model/error.ts";
 import { inBackground } from "../../std/background.ts";
 import type { Clock } from "../../std/clock.ts";
+import { Job } from "../../std/regularly.ts";
 import type { Timers } from "../../std/timers.ts";
 import { type MemberChange, type Members, ownTags, type Standing, TAGS, twinOf } from "./members.ts";
 import type { Member, SerfEvent, SerfPort } from "./ports.ts";
@@ -70,7 +71,8 @@ export class Membership implements Disposable {
     await this.#setTags(serf);
     await this.#reconcile(serf);
     this.#joinedAt = timers.now();
-    this.#planReconciliation(serf);
+    const schedule = { timers: this.#o.timers, pauseMs: () => RECONCILE_MS };
+    this.#reconciliation = new Job(() => this.#reconcileAgain(serf), schedule).runIn(RECONCILE_MS);
     log.info("joined the cluster", { host: self, member: this.ownName, members: members.alive });
   }
 
@@ -182,15 +184,6 @@ export class Membership implements Disposable {
     } catch (error) {
       logFailure(this.#o.log, "warn", "cannot rejoin the cluster", error); // will be repeated
     }
-  }
-
-  #planReconciliation(serf: SerfPort): void {
-    this.#reconciliation = this.#o.timers.after(RECONCILE_MS, () => {
-      const done = this.#reconcileAgain(serf).finally(() => {
-        if (!this.#stopped) this.#planReconciliation(serf);
-      });
-      inBackground(done);
-    });
   }
 
   async #reconcileAgain(serf: SerfPort): Promise<void> {

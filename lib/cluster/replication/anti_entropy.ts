@@ -4,6 +4,7 @@ import { logFailure } from "../../diagnostics/defect.ts";
 import { errorMessage, isInvalid } from "../../model/error.ts";
 import type { Logger } from "../../diagnostics/log.ts";
 import type { Counter, Metrics } from "../../diagnostics/metrics.ts";
+import { Job } from "../../std/regularly.ts";
 import type { StateSource } from "./state_source.ts";
 import type { OriginState, Vector, Want } from "../../wire/origins.ts";
 import type { Replicas, Witness } from "./replicas.ts";
@@ -84,13 +85,9 @@ export class AntiEntropy implements Disposable {
 
   /** Starts the periodic comparisons. */
   start(): void {
-    const { timers, random, peers, requests } = this.#o;
-    this.#round = timers.after(jittered(ROUND_MS, 0.2, random), () => {
-      const compared = this.#compare(this.#someOf(peers())).finally(() => {
-        if (!requests.stopped) this.start();
-      });
-      inBackground(compared);
-    });
+    const { timers, random, peers } = this.#o;
+    const pauseMs = () => jittered(ROUND_MS, 0.2, random);
+    this.#round = new Job(() => this.#compare(this.#someOf(peers())), { timers, pauseMs }).runIn(pauseMs());
   }
 
   /** Compares soon with a peer that has just become active. */

@@ -2,6 +2,7 @@
 import { logFailure } from "../../diagnostics/defect.ts";
 import type { Logger } from "../../diagnostics/log.ts";
 import { inBackground } from "../../std/background.ts";
+import { Job } from "../../std/regularly.ts";
 import type { Timers } from "../../std/timers.ts";
 import { toVmInfo } from "../inventory/claims.ts";
 import type { Inventory } from "../inventory/inventory.ts";
@@ -37,12 +38,11 @@ export class MemorySizes implements Disposable {
   }
 
   start(): void {
-    this.#timer = this.#o.timers.after(LOOK_MS, () => {
+    this.#timer = new Job(() => {
       for (const peer of this.#o.peers().values().filter(({ uuid }) => this.#lacks(uuid)).take(ASKED_MAX)) {
         inBackground(this.#ask(peer));
       }
-      this.start();
-    });
+    }, { timers: this.#o.timers, pauseMs: () => LOOK_MS }).runIn(LOOK_MS);
   }
 
   [Symbol.dispose](): void {

@@ -3,6 +3,7 @@ import { logPeriodicFailure } from "../../diagnostics/defect.ts";
 import type { Logger } from "../../diagnostics/log.ts";
 import { VirtxError } from "../../model/error.ts";
 import type { KeyedMutex } from "../../std/mutex.ts";
+import { Job } from "../../std/regularly.ts";
 import type { Storage } from "../../storage/storage.ts";
 import type { LocalVms } from "../local/local_vms.ts";
 import type { Changes } from "./changes.ts";
@@ -27,8 +28,10 @@ const RETRY_MS = 5_000;
  */
 export class Settlement implements Disposable {
   readonly #o: SettlementOptions;
-  #timer: ReturnType<typeof setTimeout> | undefined;
-  #stopped = false;
+  readonly #retries = new Job(() => this.#retry(), {
+    backoff: { firstMs: RETRY_MS, maxMs: RETRY_MS },
+    onFailure: (error) => logPeriodicFailure(this.#o.log, "cannot read the journal", error),
+  });
 
   constructor(options: SettlementOptions) {
     this.#o = options;
@@ -36,8 +39,7 @@ export class Settlement implements Disposable {
 
   /** Stops trying. Open changes stay in the journal until the next start. */
   [Symbol.dispose](): void {
-    this.#stopped = true;
-    clearTimeout(this.#timer);
+    this.#retries[Symbol.dispose]();
   }
 
   /**
@@ -72,14 +74,7 @@ export class Settlement implements Disposable {
   }
 
   retryLater(): void {
-    if (this.#stopped || this.#timer !== undefined) return;
-    this.#timer = setTimeout(() => {
-      this.#timer = undefined;
-      this.#retry().catch((error) => {
-        logPeriodicFailure(this.#o.log, "cannot read the journal", error);
-        this.retryLater();
-      });
-    }, RETRY_MS);
+    this.#retries.runIn(RETRY_MS);
   }
 
   async #retry(): Promise<void> {

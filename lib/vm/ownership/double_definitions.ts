@@ -1,13 +1,11 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { Inventory } from "../../cluster/inventory/inventory.ts";
-import { regularly } from "../../std/regularly.ts";
 import type { Timers } from "../../std/timers.ts";
 import type { HostMonitor } from "../../host/monitor.ts";
 import { HostState, Runstate } from "../../model/enums.ts";
 import type { Health } from "../../diagnostics/health.ts";
 import type { Logger } from "../../diagnostics/log.ts";
 
-const LOOK_MS = 5_000;
 /** During a migration two hosts have the VM for a moment, and the news of its end takes time. */
 const GRACE_MS = 30_000;
 
@@ -25,19 +23,13 @@ export interface DoubleDefinitionsOptions {
  * Reports VMs of this host that another host's libvirt has as well: either host could start the VM, on the
  * same disks. Both hosts report it. Only an administrator can tell which host should keep the VM.
  */
-export class DoubleDefinitions implements Disposable {
+export class DoubleDefinitions {
   readonly #o: DoubleDefinitionsOptions;
-  readonly #looking: Disposable;
   /** When each VM was first seen on two hosts, in milliseconds of the timers' clock. */
   readonly #since = new Map<string, number>();
 
   constructor(options: DoubleDefinitionsOptions) {
     this.#o = options;
-    this.#looking = regularly(LOOK_MS, () => this.look());
-  }
-
-  [Symbol.dispose](): void {
-    this.#looking[Symbol.dispose]();
   }
 
   /** Checks once, and reports or clears problems. */

@@ -1,10 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { Inventory } from "../../cluster/inventory/inventory.ts";
 import { HostState, Runstate } from "../../model/enums.ts";
-import { lookRegularly } from "./regular_look.ts";
 import type { UndefinedVmsOptions } from "./undefined_vms.ts";
 
-const LOOK_MS = 15_000;
 /**
  * How many directories a look lists in turn. So a host costs the storage the same in a cluster of any size.
  */
@@ -24,9 +22,8 @@ export interface DoubleFilesOptions extends Omit<UndefinedVmsOptions, "inventory
  * takeover could define the VM from that one, which nobody keeps up to date. If that host is active and has
  * the VM as well, DoubleDefinitions reports it instead.
  */
-export class DoubleFiles implements Disposable {
+export class DoubleFiles {
   readonly #o: DoubleFilesOptions;
-  readonly #looks: Disposable;
   /** The hosts whose directories are still to be listed in this round. */
   #round: string[] = [];
   /** By host and VM: when each second file was first seen, in milliseconds of the timers' clock. */
@@ -34,15 +31,6 @@ export class DoubleFiles implements Disposable {
 
   constructor(options: DoubleFilesOptions) {
     this.#o = options;
-    this.#looks = lookRegularly(() => this.look(), {
-      intervalMs: LOOK_MS,
-      failure: "cannot compare the registry with those of other hosts",
-      log: options.log,
-    });
-  }
-
-  [Symbol.dispose](): void {
-    this.#looks[Symbol.dispose]();
   }
 
   /** Checks the next directories and those that had second files, and reports or clears problems. */

@@ -2,8 +2,8 @@
 import type { Cluster } from "../../cluster/cluster.ts";
 import type { Inventory } from "../../cluster/inventory/inventory.ts";
 import type { Mode } from "../../model/dry_run.ts";
+import { Job } from "../../std/regularly.ts";
 import type { Timers } from "../../std/timers.ts";
-import { inBackground } from "../../std/background.ts";
 import { logFailure, logPeriodicFailure } from "../../diagnostics/defect.ts";
 import { HostState } from "../../model/enums.ts";
 import { VirtxError } from "../../model/error.ts";
@@ -77,7 +77,7 @@ export class KnownHosts implements HostUseCases, Disposable {
   #turn = 0;
   #looks = 0;
   #isComplete = false;
-  #timer: Disposable | undefined;
+  #job: Job | undefined;
   #stopped = false;
 
   constructor(options: KnownHostsOptions) {
@@ -87,7 +87,11 @@ export class KnownHosts implements HostUseCases, Disposable {
 
   /** Begins to read the records, now and then regularly. */
   start(): void {
-    this.#plan(0);
+    this.#job = new Job(() => this.look(), {
+      timers: this.#o.timers,
+      pauseMs: () => this.#pauseMs(),
+      onFailure: (error) => logFailure(this.#o.log, "debug", "cannot look for hosts on the storage", error),
+    }).runIn(0);
   }
 
   /** Why there may be registered VMs that this host does not know yet, or undefined if it knows them all. */
@@ -108,7 +112,7 @@ export class KnownHosts implements HostUseCases, Disposable {
 
   [Symbol.dispose](): void {
     this.#stopped = true;
-    this.#timer?.[Symbol.dispose]();
+    this.#job?.[Symbol.dispose]();
   }
 
   /** Whether the host of a VM is away, so that the VM is known by the registry alone. */
@@ -329,22 +333,12 @@ export class KnownHosts implements HostUseCases, Disposable {
     return inventory.host(host)?.def.name ?? cluster.member(host)?.peer.name ?? host;
   }
 
-  #plan(ms: number): void {
-    if (this.#stopped) return;
-    this.#timer = this.#o.timers.after(ms, () => inBackground(this.#lookAndPlan()));
-  }
-
-  async #lookAndPlan(): Promise<void> {
-    try {
-      await this.look();
-    } catch (error) {
-      logFailure(this.#o.log, "debug", "cannot look for hosts on the storage", error);
-    }
+  #pauseMs(): number {
     const hosts = [...this.#o.cluster.hosts()].length;
     const every = Math.min(LOOK_MAX_MS, Math.max(LOOK_MS, LOOK_MS_PER_HOST * hosts));
     // Random, so that the hosts do not all read at the same time.
     const next = this.#looks < 2 ? SECOND_MS : every;
-    this.#plan(this.#looks > 0 ? next * (0.8 + 0.4 * Math.random()) : FIRST_MS);
+    return this.#looks > 0 ? next * (0.8 + 0.4 * Math.random()) : FIRST_MS;
   }
 }
 

@@ -10,9 +10,7 @@ import { VirtxError } from "../../model/error.ts";
 import { IMAGES_ROOT } from "../../model/paths.ts";
 import { ownsStorage } from "../../model/vm.ts";
 import type { Storage } from "../../storage/storage.ts";
-import { lookRegularly } from "./regular_look.ts";
 
-const LOOK_MS = 60_000;
 /** The condition's name in {@link Health}. */
 const CAUSE = "missing disks";
 /** How many VMs the condition names. The others, perhaps all of a file system, are only counted. */
@@ -31,9 +29,8 @@ export interface MissingDisksOptions {
  * Reports VMs of this host whose managed disks have no file here. Often a file system below /vms/ds is
  * mounted on some hosts only, and then the same path is another file on the others.
  */
-export class MissingDisks implements Disposable {
+export class MissingDisks {
   readonly #o: MissingDisksOptions;
-  readonly #looks: Disposable;
   /**
    * The disks that each VM lacked at the last look. A VM that is being changed may lack a disk for a moment.
    */
@@ -46,15 +43,6 @@ export class MissingDisks implements Disposable {
 
   constructor(options: MissingDisksOptions) {
     this.#o = options;
-    this.#looks = lookRegularly(() => this.look(), {
-      intervalMs: LOOK_MS,
-      failure: "cannot look for the disks of all VMs",
-      log: options.log,
-    });
-  }
-
-  [Symbol.dispose](): void {
-    this.#looks[Symbol.dispose]();
   }
 
   /** Checks once, and reports the VMs that lacked disks the last time, too. */

@@ -8,9 +8,7 @@ import type { Health } from "../../diagnostics/health.ts";
 import type { Logger } from "../../diagnostics/log.ts";
 import type { Registry } from "../../registry/registry.ts";
 import { RegisteredVms } from "./registered_vms.ts";
-import { lookRegularly } from "./regular_look.ts";
 
-const LOOK_MS = 15_000;
 /** A VM that is leaving has no domain here for a moment, while its file is still here. */
 const GRACE_MS = 30_000;
 
@@ -40,7 +38,6 @@ export interface UndefinedVmsOptions {
 export class UndefinedVms implements Disposable {
   readonly #o: UndefinedVmsOptions;
   readonly #vms: RegisteredVms;
-  readonly #looks: Disposable;
   /** When each file was first seen without a domain, in milliseconds of the timers' clock. */
   readonly #since = new Map<string, number>();
   /** The VMs that are shown and reported. */
@@ -50,16 +47,10 @@ export class UndefinedVms implements Disposable {
   constructor(options: UndefinedVmsOptions) {
     this.#o = options;
     this.#vms = new RegisteredVms(options);
-    this.#looks = lookRegularly(() => this.look(), {
-      intervalMs: LOOK_MS,
-      failure: "cannot compare the registry with libvirt",
-      log: options.log,
-    });
   }
 
   [Symbol.dispose](): void {
     this.#stopped = true;
-    this.#looks[Symbol.dispose]();
   }
 
   /** Checks once, and reports or clears problems. */

@@ -12,14 +12,7 @@ import { forEachConcurrently } from "../../std/concurrently.ts";
 import type { Storage } from "../../storage/storage.ts";
 import { sharingHint } from "./disk_users.ts";
 import { disksOf, mayHold } from "./registered_disks.ts";
-import { lookRegularly } from "./regular_look.ts";
 
-/**
- * Definitions on the shared storage protect disks as well. Records are only needed if two hosts want one disk
- * at the same instant, so there is no hurry.
- */
-const LOOK_MS = 300_000;
-const FAILURE = "cannot record the disks of VMs";
 /** How many VMs are looked at at a time. */
 const VMS = 8;
 /** The condition's name in {@link Health}. */
@@ -52,20 +45,13 @@ interface User {
  * earlier versions. If several VMs have a disk, none of them gets a record. That is reported, since only an
  * administrator can tell which VM owns the disk.
  */
-export class UnrecordedDisks implements Disposable {
+export class UnrecordedDisks {
   readonly #o: UnrecordedDisksOptions;
-  readonly #looks: Disposable;
   /** The definitions whose disks have records. A summary is the same object until its definition changes. */
   readonly #recorded = new WeakSet<DomainSummary>();
 
   constructor(options: UnrecordedDisksOptions) {
     this.#o = options;
-    const { log } = options;
-    this.#looks = lookRegularly(() => this.look(), { intervalMs: LOOK_MS, failure: FAILURE, log });
-  }
-
-  [Symbol.dispose](): void {
-    this.#looks[Symbol.dispose]();
   }
 
   /** Looks once for disks without a record, those of guests that run first, and records them. */
@@ -106,7 +92,7 @@ export class UnrecordedDisks implements Disposable {
       try {
         await task(vm);
       } catch (error) {
-        logPeriodicFailure(this.#o.log, FAILURE, error, { vm: vm.uuid });
+        logPeriodicFailure(this.#o.log, "cannot record the disks of VMs", error, { vm: vm.uuid });
       }
     });
   }

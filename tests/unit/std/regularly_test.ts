@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
-import { regularly } from "../../../lib/std/regularly.ts";
+import { Job, regularly } from "../../../lib/std/regularly.ts";
 import { delay } from "../../../lib/std/delay.ts";
 import { until } from "../../../scripts/lab/until.ts";
 
@@ -52,4 +52,43 @@ Deno.test("a period that is no multiple of the beat is kept", async () => {
   const before = count;
   await delay(100);
   assert.equal(count, before);
+});
+
+Deno.test("a failing job backs off up to its limit, and a success resets that", () => {
+  const pauses: number[] = [], failures: number[] = [];
+  const outcomes = ["throws", false, "throws", false, true, false];
+  let next = () => {};
+  using _job = new Job(() => {
+    const outcome = outcomes.shift();
+    if (outcome === "throws") throw new Error("unreachable");
+    return outcome;
+  }, {
+    pauseMs: () => 1_000,
+    backoff: { firstMs: 10, maxMs: 50 },
+    onFailure: (_error, count) => failures.push(count),
+    timers: {
+      after(ms, task) {
+        pauses.push(ms);
+        next = task;
+        return new DisposableStack();
+      },
+    },
+  }).run();
+  while (outcomes.length > 0) next();
+  assert.deepEqual(pauses, [10, 20, 40, 50, 1_000, 10]);
+  assert.deepEqual(failures, [1, 3]);
+});
+
+Deno.test("requests during a run share one more run, unless the job is disposed", async () => {
+  const ends: (() => void)[] = [];
+  const job = new Job(() => new Promise<void>((end) => ends.push(end)), { pauseMs: () => 60_000 });
+  job.run().run().run();
+  assert.equal(ends.length, 1);
+  ends[0]?.();
+  await job.idle;
+  assert.equal(ends.length, 2);
+  job.run()[Symbol.dispose]();
+  ends[1]?.();
+  await job.idle;
+  assert.equal(ends.length, 2);
 });

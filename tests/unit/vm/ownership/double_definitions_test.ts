@@ -29,11 +29,11 @@ function world() {
     doubles.look();
     return health.conditions.map(({ reason }) => reason);
   };
-  return { inventory, claim, told, [Symbol.dispose]: () => doubles[Symbol.dispose]() };
+  return { inventory, claim, told };
 }
 
 Deno.test("a VM that two hosts have defined is reported after a while, with what settles it, until one has it no more", () => {
-  using w = world();
+  const w = world();
   w.claim(HERE, Runstate.poweroff);
   w.claim(THERE, Runstate.running);
   assert.deepEqual(w.told(0), []);
@@ -48,7 +48,7 @@ Deno.test("a VM that two hosts have defined is reported after a while, with what
 });
 
 Deno.test("neither a migration, nor a host that is away, nor another two hosts' VM is reported", () => {
-  using w = world();
+  const w = world();
   w.claim(HERE, Runstate.migrating);
   w.claim(THERE, Runstate.running);
   assert.deepEqual([...w.told(0), ...w.told(60_000)], []);

@@ -40,7 +40,6 @@ async function world() {
     return health.conditions.map(({ reason }) => reason);
   };
   const dispose = async () => {
-    doubles[Symbol.dispose]();
     await host[Symbol.asyncDispose]();
   };
   return { inventory, registry, vm, state, told, [Symbol.asyncDispose]: dispose };

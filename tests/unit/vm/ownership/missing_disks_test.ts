@@ -20,7 +20,7 @@ Deno.test("a VM whose disk is not on its host is reported until it is there agai
   const storage = shared.storage();
   let refusal: VirtxError | undefined;
   storage.refusal = () => Promise.resolve(refusal);
-  using missing = new MissingDisks({ monitor, storage, health, hostName: () => "virt1", log: silentLogger });
+  const missing = new MissingDisks({ monitor, storage, health, hostName: () => "virt1", log: silentLogger });
   const told = async () => {
     await missing.look();
     return health.conditions.map(({ reason }) => reason);
@@ -49,7 +49,7 @@ Deno.test("some of many VMs that lack disks are named, and the others counted", 
   await Deno.rename(shared.at("/vms/ds/fast"), shared.at("/vms/ds/unmounted"));
   const health = new Health();
   const storage = shared.storage();
-  using missing = new MissingDisks({ monitor, storage, health, hostName: String, log: silentLogger });
+  const missing = new MissingDisks({ monitor, storage, health, hostName: String, log: silentLogger });
   await missing.look();
   await missing.look();
   const [{ reason } = { reason: "" }, ...others] = health.conditions;
@@ -64,7 +64,7 @@ Deno.test("when a definition changes, its new disks count", async () => {
   const vm = await vms.create({ vmdef: WEB, host: "" });
   const health = new Health();
   const storage = shared.storage();
-  using missing = new MissingDisks({ monitor, storage, health, hostName: String, log: silentLogger });
+  const missing = new MissingDisks({ monitor, storage, health, hostName: String, log: silentLogger });
   await missing.look();
   const xml = await hypervisor.definition(vm);
   await hypervisor.define(xml.replaceAll(DISK.path, "/vms/ds/fast/other.raw"));
@@ -87,7 +87,7 @@ Deno.test("disks that are not managed may be missing", async () => {
   await Deno.remove(shared.at("/vms/ds/lent"), { recursive: true });
   const health = new Health();
   const storage = shared.storage();
-  using missing = new MissingDisks({ monitor, storage, health, hostName: String, log: silentLogger });
+  const missing = new MissingDisks({ monitor, storage, health, hostName: String, log: silentLogger });
   await missing.look();
   await missing.look();
   assert.deepEqual(health.conditions.map(({ reason }) => reason.match(/VM "\w+"/g)), [['VM "web"']]);

@@ -52,7 +52,6 @@ Deno.test("the disks of VMs that virtxd has neither made nor started are recorde
   await hypervisor.start(RUNNING);
   await monitor.refresh(RUNNING);
   const { disks, health, order } = watch(host);
-  using _disks = disks;
   assert.deepEqual(await host.owned(), []);
   await disks.look();
   assert.deepEqual(await host.owned(), ["/vms/ds/off.raw", "/vms/ds/running.raw"]);
@@ -71,7 +70,6 @@ Deno.test("a disk of several VMs is reported and recorded for none, until it is 
   await define(host, RUNNING, both);
   await there.write(numberedUuid(14), xmlOf(host, numberedUuid(14), both));
   const { disks, health } = watch(host);
-  using _disks = disks;
   await disks.look();
   assert.deepEqual(await host.owned(), []);
   const [{ reason, blocking } = { reason: "", blocking: true }, ...others] = health.conditions;
