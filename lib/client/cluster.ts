@@ -1,16 +1,11 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { Reply, RequestOptions } from "../http/client.ts";
 import { HEADERS } from "../http/headers.ts";
-import type { DefinitionVerdict, VmRunstate } from "../model/api.gen.ts";
+import type { DefinitionVerdict, Recertification, VmRunstate } from "../model/api.gen.ts";
 import { isAway, VirtxError } from "../model/error.ts";
-import type { OidcSettings } from "../model/oidc.ts";
-import { type AuditList, readAuditList } from "./audit.ts";
-import { fieldsOf } from "./fields.ts";
 import { type HostDetails, hostDetails, type HostItem, hostItem } from "./hosts.ts";
-import { readOidc } from "./oidc.ts";
 import { type OperationItem, operationItem } from "./operations.ts";
 import { readAnswer, readAs } from "./read.ts";
-import { readRecertification, type Recertification } from "./recertification.ts";
 import { type Named, type ObjectKind, type PrefixGuard, resolve, type ResolveOptions } from "./resolve.ts";
 import {
   type AnswerOf,
@@ -21,18 +16,8 @@ import {
   type Route,
 } from "./routes.ts";
 import type { Server } from "./server.ts";
-import { type PoolList, readPoolList } from "./storage.ts";
+import { type PoolList, poolList } from "./storage.ts";
 import { CHANGE_MS, TIMEOUTS_MS } from "./timeouts.ts";
-import {
-  type NewToken,
-  readNewToken,
-  readToken,
-  readWhoami,
-  type TokenItem,
-  type TokenRequest,
-  type Whoami,
-} from "./tokens.ts";
-import { readRestored, readTrashItem, type Restored, type TrashList } from "./trash.ts";
 import { type VmDetails, vmDetails, type VmItem, vmItem } from "./vms.ts";
 
 /** Query parameters. Undefined ones are left out. */
@@ -50,15 +35,6 @@ export interface Fault {
   readonly reason: string;
   /** Whether it is a fault of another host. The list of hosts shows these as well. */
   readonly elsewhere: boolean;
-}
-
-/** What a new host needs to join. */
-export interface Invitation {
-  readonly token: string;
-  /** The address to join at. */
-  readonly address: string;
-  /** UTC milliseconds. */
-  readonly expires: number;
 }
 
 /** The typed client of a virtxd cluster. Failures are VirtxErrors. */
@@ -164,98 +140,12 @@ export class Cluster {
     return { items: items.map(operationItem), missing };
   }
 
-  /** The latest entries of the audit trail of one host. */
-  async audit(query: Query = {}): Promise<AuditList> {
-    const { body } = await this.server.request("GET", withQuery("/audit", query));
-    return readAuditList(fieldsOf(body, "the audit log"));
-  }
-
   /**
    * The pools of files.
    * @throws VirtxError not_found if the host that answers runs an earlier version
    */
-  async storage(query: Query = {}, options: RequestOptions = {}): Promise<PoolList> {
-    const { body } = await this.server.request("GET", withQuery("/storage", query), undefined, options);
-    return readPoolList(fieldsOf(body, "the list of pools"));
-  }
-
-  /** Patterns of the block devices that VMs may use on every host. */
-  async allowedDevices(): Promise<readonly string[]> {
-    const { body } = await this.server.request("GET", "/devices/allowed");
-    return fieldsOf(body, "the list of allowed block devices").texts("items");
-  }
-
-  async allowDevices(pattern: string): Promise<void> {
-    await this.server.request("PUT", `/devices/allowed/${encodeURIComponent(pattern)}`);
-  }
-
-  async forbidDevices(pattern: string): Promise<void> {
-    await this.server.request("DELETE", `/devices/allowed/${encodeURIComponent(pattern)}`);
-  }
-
-  /**
-   * Everything that was deleted and can be restored.
-   * @param query `host` selects the host that answers
-   * @throws VirtxError not_found if that host runs an earlier version, which has no trash
-   */
-  async trash(query: Query = {}, options: RequestOptions = {}): Promise<TrashList> {
-    const { body } = await this.server.request("GET", withQuery("/trash", query), undefined, options);
-    const list = fieldsOf(body, "the trash");
-    return { hours: list.number("hours"), items: list.list("items").map(readTrashItem) };
-  }
-
-  /**
-   * Restores an entry of the trash. Its VM is defined on that host, or on the one that answers if `host` is
-   * empty.
-   */
-  async restore(id: string, host: string, options: RequestOptions = {}): Promise<Restored> {
-    const path = `/trash/${id}/restore`;
-    const { body } = await this.server.request("POST", path, { host }, { timeoutMs: CHANGE_MS, ...options });
-    return readRestored(fieldsOf(body, "the restored entry"));
-  }
-
-  /** Removes an entry of the trash for good. */
-  async emptyTrash(id: string, force: boolean, options: RequestOptions = {}): Promise<void> {
-    const path = withQuery(`/trash/${id}`, { force: force ? "true" : undefined });
-    await this.server.request("DELETE", path, undefined, { timeoutMs: CHANGE_MS, ...options });
-  }
-
-  /** All valid tokens. */
-  async tokens(): Promise<readonly TokenItem[]> {
-    const { body } = await this.server.request("GET", "/tokens");
-    return fieldsOf(body, "the list of tokens").list("items").map(readToken);
-  }
-
-  /** @param expires UTC milliseconds */
-  async createToken(request: TokenRequest): Promise<NewToken> {
-    return readNewToken((await this.server.request("POST", "/tokens", request)).body);
-  }
-
-  /** @param ref the id of a token, or its name */
-  async revokeToken(ref: string): Promise<void> {
-    await this.server.request("DELETE", `/tokens/${encodeURIComponent(ref)}`);
-  }
-
-  /** The issuer whose people can use the cluster. @throws VirtxError not_found if there is none */
-  async oidc(): Promise<OidcSettings> {
-    return readOidc((await this.server.request("GET", "/oidc")).body);
-  }
-
-  async setOidc(settings: OidcSettings): Promise<void> {
-    await this.server.request("PUT", "/oidc", settings);
-  }
-
-  async removeOidc(): Promise<void> {
-    await this.server.request("DELETE", "/oidc");
-  }
-
-  /** The name and the role that the cluster knows this client by. */
-  async whoami(): Promise<Whoami> {
-    const fields = fieldsOf(
-      (await this.server.request("GET", "/whoami")).body,
-      "the identity of this client",
-    );
-    return readWhoami(fields);
+  async storage(query: QueryOf<"GET /storage"> = {}, options: RequestOptions = {}): Promise<PoolList> {
+    return poolList(await this.call("GET /storage", { query, ...options }));
   }
 
   /** The certificates of the cluster's authorities, as PEM. */
@@ -263,38 +153,10 @@ export class Cluster {
     return await this.server.follow("/cluster/authority", (response) => response.text(), options);
   }
 
-  /** Invites a host to the cluster. */
-  async invite(): Promise<Invitation> {
-    const { body } = await this.server.request("POST", "/cluster/invitations");
-    const fields = fieldsOf(body, "the invitation");
-    return {
-      token: fields.text("token"),
-      address: fields.text("address"),
-      expires: fields.number("expires"),
-    };
-  }
-
-  /** Replaces the key that encrypts gossip. */
-  async replaceGossipKey(): Promise<void> {
-    await this.server.request("POST", "/cluster/gossip-key", undefined, { timeoutMs: CHANGE_MS });
-  }
-
-  /**
-   * Begins to replace the cluster's authority and all certificates.
-   * @param isUrgent whether clients get no time to learn the new one
-   */
-  async replaceAuthority(isUrgent: boolean): Promise<Recertification> {
-    const path = withQuery("/cluster/recertification", { now: isUrgent ? "true" : undefined });
-    return readRecertification(
-      (await this.server.request("POST", path, undefined, { timeoutMs: CHANGE_MS })).body,
-    );
-  }
-
   /** How far the authority is replaced. Undefined if it is not, or if no host can tell. */
   async recertification(): Promise<Recertification | undefined> {
     try {
-      const { body } = await this.server.request("GET", "/cluster/recertification");
-      const found = readRecertification(body);
+      const found = await this.call("GET /cluster/recertification");
       return found.phase === "none" ? undefined : found;
     } catch (error) {
       // A token for certain hosts may not ask about the whole cluster.

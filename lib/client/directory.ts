@@ -2,7 +2,6 @@
 import type { Backup } from "../model/backup.ts";
 import { HostState } from "../model/enums.ts";
 import { isNotFound, VirtxError } from "../model/error.ts";
-import { listBackups } from "./backups.ts";
 import type { Cluster } from "./cluster.ts";
 import { type HostItem, hostNames } from "./hosts.ts";
 import { exactMatch, type Named } from "./resolve.ts";
@@ -73,8 +72,8 @@ export async function deletedNames(cluster: Cluster, vms: readonly VmItem[]): Pr
   const options = { timeoutMs: DELETED_LOOKUP_MS };
   const none = (error: unknown) => error instanceof VirtxError ? [] : Promise.reject(error);
   const [trash, backups] = await Promise.all([
-    cluster.trash({}, options).then(({ items }) => items, none),
-    listBackups(cluster.server, undefined, options).catch(none),
+    cluster.call("GET /trash", options).then(({ items }) => items, none),
+    cluster.call("GET /backups", options).then(({ items }) => items, none),
   ]);
   const existing = new Set(vms.map(({ uuid }) => uuid));
   return [...trash, ...backups.map(({ vm, vmdef }) => ({ vm, name: vmdef.name }))]
@@ -119,9 +118,12 @@ export async function backupsOf(
 ): Promise<{ readonly vm: Named; readonly exists: boolean; readonly backups: readonly Backup[] }> {
   const directory = await directoryOf(cluster);
   const exact = await directory.exactVm(ref);
-  if (exact) return { vm: exact, exists: true, backups: await listBackups(cluster.server, exact.uuid) };
+  if (exact) {
+    const { items } = await cluster.call("GET /vms/{uuid}/backups", { uuid: exact.uuid });
+    return { vm: exact, exists: true, backups: items };
+  }
   directory.requireComplete(ref);
-  const all = await listBackups(cluster.server);
+  const { items: all } = await cluster.call("GET /backups");
   const owners = [...new Map(all.map(({ vm, vmdef }) => [vm, { uuid: vm, name: vmdef.name }])).values()];
   const elsewhere = async () =>
     (await deletedNames(cluster, directory.vms)).includes(ref) ? "it was deleted" : undefined;

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import { Cluster } from "../client/cluster.ts";
 import { DEFAULT_ENDPOINTS } from "../client/endpoint.ts";
-import { listFenceDevices, testFenceDevice } from "../client/fencing.ts";
 import type { Named } from "../client/resolve.ts";
 import { Server } from "../client/server.ts";
 import { isNotFound, VirtxError } from "../model/error.ts";
@@ -27,11 +27,14 @@ export async function fenceProblems(self: string, others: readonly Named[]): Pro
     if (!(error instanceof VirtxError)) throw error;
     problems.push({ what: error.message, ...(todo !== undefined && { todo }) });
   };
-  const devices = await listFenceDevices(server).catch(noteFailure()) ?? [];
+  const cluster = new Cluster(server);
+  const devices = (await cluster.call("GET /fence-devices").catch(noteFailure()))?.items ?? [];
   const fenced = others.filter(({ uuid }) => devices.some(({ host }) => host === uuid));
   await forEachConcurrently(PARALLEL, fenced, async ({ uuid, name }) => {
     const todo = `virtx host fence test ${name} shows which hosts can; virtx host fence set changes it`;
-    await testFenceDevice(server, uuid, self).catch(noteFailure(todo));
+    await cluster.call("POST /hosts/{uuid}/fence-device/test", { uuid, query: { from: self } }).catch(
+      noteFailure(todo),
+    );
   });
   return problems.sort((a, b) => a.what < b.what ? -1 : 1);
 }

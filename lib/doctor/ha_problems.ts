@@ -1,13 +1,13 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import type { HaOverview } from "../client/ha.ts";
 import type { Hypervisor } from "../libvirt/hypervisor.ts";
 import { ignoreNotFound } from "../libvirt/ignore_not_found.ts";
+import type { HaStatus } from "../model/api.gen.ts";
 import type { Problem } from "../setup/problems.ts";
 import type { Systemd } from "../setup/systemd.ts";
 
 /** What works against high availability on this host. Nothing if no VM has it. */
 export async function haProblems(
-  { vms, objection }: Pick<HaOverview, "objection"> & {
+  { vms, objection }: Pick<HaStatus, "objection"> & {
     readonly vms: readonly { readonly uuid: string; readonly name: string }[];
   },
   hypervisor: Pick<Hypervisor, "kept">,

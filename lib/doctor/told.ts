@@ -1,13 +1,11 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { Cluster, type Fault } from "../client/cluster.ts";
 import { DEFAULT_ENDPOINTS } from "../client/endpoint.ts";
-import { fieldsOf } from "../client/fields.ts";
-import { type HaOverview, haStatus } from "../client/ha.ts";
 import type { HostItem } from "../client/hosts.ts";
 import { poolsIfKnown } from "../client/pools.ts";
-import type { Recertification } from "../client/recertification.ts";
 import { Server } from "../client/server.ts";
 import type { PoolItem } from "../client/storage.ts";
+import type { HaStatus, Recertification } from "../model/api.gen.ts";
 import { errorMessage, isNotFound, VirtxError } from "../model/error.ts";
 
 const TIMEOUT_MS = 20_000;
@@ -21,7 +19,7 @@ export interface Told {
   readonly allowedDevices: readonly string[];
   /** The pools of files. */
   readonly pools: readonly PoolItem[];
-  readonly ha: Pick<HaOverview, "vms" | "objection">;
+  readonly ha: Pick<HaStatus, "vms" | "objection">;
   /** Where the audit trail was changed afterwards, or empty. */
   readonly auditFlaw: string;
   /** The progress of replacing the cluster's authority. Undefined if that is not under way. */
@@ -37,18 +35,26 @@ export async function askVirtxd(): Promise<Told | { readonly away: string }> {
   });
   const cluster = new Cluster(server);
   try {
-    const { body } = await server.request("GET", "/healthz");
+    const { version } = await cluster.call("GET /healthz");
     const [hosts, faults, allowedDevices, pools, ha, audit, recertification] = await Promise.all([
       cluster.hosts(),
       cluster.faults(),
-      cluster.allowedDevices().catch(noneIfUnknown),
+      cluster.call("GET /devices/allowed").then(({ items }) => items, noneIfUnknown),
       poolsIfKnown(cluster),
-      haStatus(cluster).catch((error) => ({ vms: noneIfUnknown(error) })),
-      cluster.audit({ check: "true", limit: "1" }),
+      cluster.call("GET /ha").catch((error) => ({ vms: noneIfUnknown(error) })),
+      cluster.call("GET /audit", { query: { check: true, limit: 1 } }),
       cluster.recertification(),
     ]);
-    const version = fieldsOf(body, "health").text("version");
-    return { version, hosts, faults, allowedDevices, pools, ha, auditFlaw: audit.flaw, recertification };
+    return {
+      version,
+      hosts,
+      faults,
+      allowedDevices,
+      pools,
+      ha,
+      auditFlaw: audit.flaw ?? "",
+      recertification,
+    };
   } catch (error) {
     if (error instanceof VirtxError && !error.isDefect) return { away: errorMessage(error) };
     throw error;

@@ -4,7 +4,6 @@ import { Printer } from "../cli/output/printer.ts";
 import { sanitize } from "../cli/output/sanitize.ts";
 import type { Column } from "../cli/output/table.ts";
 import type { Terminal } from "../cli/output/terminal.ts";
-import { listFenceDevices, removeFenceDevice } from "../client/fencing.ts";
 import { requestFor } from "../client/routes.ts";
 import { HostState } from "../model/enums.ts";
 import { VirtxError } from "../model/error.ts";
@@ -154,11 +153,13 @@ async function takeOver({ host, hosts, vms }: RecoveryPlan, report: Report): Pro
       const register = () => cluster.change(requestFor("PUT /vms/{uuid}/register", { uuid, body: { host } }));
       results.push(await attempt(report, "took", `VM ${name}`, register));
     }
-    const devices = await listFenceDevices(cluster.server);
+    const { items: devices } = await cluster.call("GET /fence-devices");
     for (const { uuid, name } of hosts.filter(({ uuid }) => !active.has(uuid))) {
       results.push(
         await attempt(report, "removed", `host ${name}`, async () => {
-          if (devices.some(({ host }) => host === uuid)) await removeFenceDevice(cluster.server, uuid);
+          if (devices.some(({ host }) => host === uuid)) {
+            await cluster.call("DELETE /hosts/{uuid}/fence-device", { uuid });
+          }
           await cluster.call("DELETE /hosts/{uuid}", { uuid, query: { force: true } });
         }),
       );

@@ -2,14 +2,12 @@
 import { nameList } from "../cli/output/human.ts";
 import { Cluster } from "../client/cluster.ts";
 import { DEFAULT_ENDPOINTS } from "../client/endpoint.ts";
-import { fieldsOf } from "../client/fields.ts";
 import type { HostItem } from "../client/hosts.ts";
 import { Server } from "../client/server.ts";
 import { HostState } from "../model/enums.ts";
 import { errorMessage, VirtxError } from "../model/error.ts";
 import { ownAddresses } from "../posix/this_machine.ts";
 import { unbracketed } from "../std/address.ts";
-import { SECURE_PATH, type SecureRequest } from "../wire/joining.ts";
 import { examineHost, requireRoot } from "./examination.ts";
 import { beginCluster } from "./init.ts";
 import { JointChange } from "./joint_change.ts";
@@ -119,10 +117,8 @@ async function insecureHosts(): Promise<
 async function problemsOf({ name, api, address }: InsecureHost): Promise<readonly string[]> {
   using server = serverAt([api]);
   try {
-    const { body } = await server.request("GET", `${SECURE_PATH}?address=${address}`);
-    return fieldsOf(body, "the problems of a host").texts("problems").map((problem) =>
-      `\n  ${name}: ${problem}`
-    );
+    const { problems } = await new Cluster(server).call("GET /cluster/secure", { query: { address } });
+    return problems.map((problem) => `\n  ${name}: ${problem}`);
   } catch (error) {
     if (!(error instanceof VirtxError)) throw error;
     const isEarlier = ["not_found", "unimplemented"].includes(error.kind);
@@ -133,11 +129,10 @@ async function problemsOf({ name, api, address }: InsecureHost): Promise<readonl
 /** Has a host join. @throws VirtxError */
 async function send({ name, api, address }: InsecureHost, hosts: number): Promise<void> {
   using here = serverAt(DEFAULT_ENDPOINTS);
-  const { token, address: at } = await new Cluster(here).invite();
+  const { token, address: at } = await new Cluster(here).call("POST /cluster/invitations");
   using there = serverAt([api]);
   try {
-    const request: SecureRequest = { token, at, address, hosts };
-    await there.request("POST", SECURE_PATH, request);
+    await new Cluster(there).call("POST /cluster/secure", { body: { token, at, address, hosts } });
   } catch (error) {
     throw VirtxError.wrap(error, `${name} cannot join`);
   }

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { readNewToken } from "../../lib/client/tokens.ts";
+import { readAs } from "../../lib/client/read.ts";
 import { ApiClient } from "../../lib/http/client.ts";
 import type { Role } from "../../lib/model/principal.ts";
 import { type Authority, foundAuthority } from "../../lib/pki/authority.ts";
@@ -54,7 +54,7 @@ export class SecuredDaemon implements AsyncDisposable {
   async createToken(name: string, role: Role): Promise<string> {
     using api = new ApiClient({ address: `unix:${this.socket}` });
     const { body } = await api.request("POST", "/tokens", { name, role, expires: Date.now() + 3_600_000 });
-    return readNewToken(body).token ?? "";
+    return readAs("IssuedToken", body).token ?? "";
   }
 
   async [Symbol.asyncDispose](): Promise<void> {

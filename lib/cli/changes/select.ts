@@ -2,9 +2,9 @@
 import type { Cluster } from "../../client/cluster.ts";
 import { deletedNames, type Directory, directoryOf } from "../../client/directory.ts";
 import type { OperationItem } from "../../client/operations.ts";
-import type { TrashItem } from "../../client/trash.ts";
 import { type VmItem, vmNames } from "../../client/vms.ts";
 import { operationWord } from "../../client/words.ts";
+import type { TrashedVm } from "../../model/api.gen.ts";
 import { VirtxError } from "../../model/error.ts";
 import { isUuid } from "../../model/uuid.ts";
 import type { Context } from "../core/command.ts";
@@ -77,10 +77,10 @@ export async function selectOperations(
 export async function selectTrash(
   cluster: Cluster,
   refs: readonly string[],
-  items: readonly TrashItem[],
-): Promise<readonly (TrashItem & { readonly uuid: string })[]> {
+  items: readonly TrashedVm[],
+): Promise<readonly (TrashedVm & { readonly uuid: string })[]> {
   const named = items.map((item) => ({ ...item, uuid: item.id }));
-  const about = ({ deleted }: TrashItem) => `deleted ${instant(deleted)}`;
+  const about = ({ deleted }: TrashedVm) => `deleted ${instant(deleted)}`;
   const found = await Array.fromAsync(refs, (ref) => {
     const elsewhere = async () => {
       const vms = await cluster.vms();

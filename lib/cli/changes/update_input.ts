@@ -65,7 +65,7 @@ export async function requestedUpdate(
 async function withTokenField(context: Context, def: Vmdef, old: Vmdef): Promise<Vmdef> {
   const missing = old.custom.filter(({ name }) => !def.custom.some((field) => field.name === name));
   if (missing.length === 0) return def;
-  const user = await ifAnswered((await context.cluster()).whoami());
+  const user = await ifAnswered((await context.cluster()).call("GET /whoami"));
   const field = missing.find(({ name }) => name === user?.scope?.custom?.name);
   return field ? { ...def, custom: def.custom.toSpliced(old.custom.indexOf(field), 0, field) } : def;
 }

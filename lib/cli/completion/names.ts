@@ -73,7 +73,7 @@ async function ask(kind: Kind, o: NameOptions): Promise<readonly Candidate[]> {
       }));
     }
     if (kind === "token") {
-      return (await cluster.tokens()).map(({ name, role }) => ({ word: name, about: role }));
+      return (await cluster.call("GET /tokens")).items.map(({ name, role }) => ({ word: name, about: role }));
     }
     if (kind === "image") {
       return (await listImages(cluster.server)).map(({ name, origin }) => ({ word: name, about: origin }));
@@ -83,7 +83,7 @@ async function ask(kind: Kind, o: NameOptions): Promise<readonly Candidate[]> {
     }
     if (kind === "address") {
       const vms = await cluster.vms();
-      const addresses = await addressesOf(cluster.server, vms, () => {});
+      const addresses = await addressesOf(cluster, vms, () => {});
       // A guest decides what it tells, and the shell gets it.
       return vms.flatMap(({ uuid, name }) =>
         addresses.get(uuid)?.map((word) => ({ word, about: name })) ?? []
@@ -91,7 +91,7 @@ async function ask(kind: Kind, o: NameOptions): Promise<readonly Candidate[]> {
         .filter(({ word }) => /^[0-9a-f.:]+$/.test(word)).slice(0, NAMES_MAX);
     }
     if (kind === "trash") {
-      return (await cluster.trash()).items.map(({ id, name, deleted }) => ({
+      return (await cluster.call("GET /trash")).items.map(({ id, name, deleted }) => ({
         word: id,
         about: `${name}, deleted ${instant(deleted)}`,
       }));

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import type { AuditItem } from "../../client/audit.ts";
+import { type AuditItem, auditItems } from "../../client/audit.ts";
 import { directoryOf } from "../../client/directory.ts";
 import { HostState } from "../../model/enums.ts";
 import { errorMessage, isAway } from "../../model/error.ts";
@@ -26,7 +26,7 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
     operation: input.string("operation"),
     target: vm === undefined ? undefined : (await directory.vm(vm)).uuid,
     limit: limit ?? String(LIMIT),
-    check: check ? "true" : undefined,
+    check: check || undefined,
   };
   const hosts = host === undefined
     ? directory.hosts.filter(({ cstate, runs }) => cstate === HostState.active && runs !== "prototype")
@@ -35,10 +35,10 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
   const problems: string[] = [];
   await forEachConcurrently(CONCURRENCY, hosts, async ({ uuid, name }) => {
     try {
-      const { items, flaw } = await cluster.audit({ ...query, host: uuid });
-      found.push(...items);
-      if (flaw !== "") {
-        problems.push(`The audit log of host ${sanitize(name)} was changed ${sanitize(flaw)}`);
+      const log = await cluster.call("GET /audit", { query: { ...query, host: uuid } });
+      found.push(...auditItems(log));
+      if (log.flaw) {
+        problems.push(`The audit log of host ${sanitize(name)} was changed ${sanitize(log.flaw)}`);
       }
     } catch (error) {
       if (!isAway(error)) throw error; // a role that is too low, for example, is the same on all hosts

@@ -21,7 +21,7 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
   const question = sanitize(`Delete ${counted(chosen.length, "backup")} of ${vm.name} permanently?`);
   if (chosen.length > 0 && !await confirm(context, question, input.flag("yes"))) return ExitCode.refused;
   for (const { name } of chosen.toReversed()) {
-    await cluster.server.request("DELETE", `/vms/${vm.uuid}/backups?name=${encodeURIComponent(name)}`);
+    await cluster.call("DELETE /vms/{uuid}/backups", { uuid: vm.uuid, query: { name } });
     context.printer.done({ name, vmname: vm.name, vmuuid: vm.uuid }, `${vm.name}: backup ${name} deleted`);
   }
   return ExitCode.ok;

@@ -17,7 +17,7 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
   files.createDirectory(directory);
   for (const [index, disk] of backup.disks.entries()) {
     const path = `${directory}/disk${index}.raw`;
-    await files.createSparse(path, disk.bytes, backupData(cluster.server, backup, index));
+    await files.createSparse(path, disk.bytes, backupData(cluster, backup, index));
     context.printer.done(
       { name: path, disk: disk.path, ...source },
       `${path}: ${disk.path} of backup ${backup.name}`,

@@ -1,5 +1,4 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { listBackups } from "../../client/backups.ts";
 import { backupsOf } from "../../client/directory.ts";
 import type { Backup } from "../../model/backup.ts";
 import type { Context } from "../core/command.ts";
@@ -15,7 +14,7 @@ import { CONSISTENCY_WORDS } from "../views/consistency.ts";
 export async function run(context: Context, input: Input): Promise<ExitCode> {
   const [cluster, vm] = [await context.cluster(), input.argument("vm")];
   const backups = vm === undefined
-    ? await listBackups(cluster.server)
+    ? (await cluster.call("GET /backups")).items
     : (await backupsOf(cluster, vm)).backups;
   const tells = isForPeople(context.options.format) && !context.options.quiet;
   if (backups.length === 0 && tells) {

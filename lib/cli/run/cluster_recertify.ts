@@ -12,7 +12,9 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
   await using tracker = await Tracker.start(context, cluster, []);
   const { signsFrom, fingerprint } = await tracker.track("Rotating the CA", async (task) => {
     task.stage = { kind: "requested" };
-    return await cluster.replaceAuthority(input.flag("now"));
+    return await cluster.call("POST /cluster/recertification", {
+      query: { now: input.flag("now") || undefined },
+    });
   });
   context.printer.done({
     name: "ca",

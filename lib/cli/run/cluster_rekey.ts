@@ -9,7 +9,7 @@ export async function run(context: Context): Promise<ExitCode> {
   await using tracker = await Tracker.start(context, cluster, []);
   await tracker.track("Replacing the key for Serf", async (task) => {
     task.stage = { kind: "requested" };
-    await cluster.replaceGossipKey();
+    await cluster.call("POST /cluster/gossip-key");
   });
   if (!context.options.quiet) tracker.printError("All hosts use a new key.");
   context.printer.done({ name: "gossip-key", result: "rotated" });

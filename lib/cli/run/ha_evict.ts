@@ -1,5 +1,4 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { evict } from "../../client/ha.ts";
 import { VirtxError } from "../../model/error.ts";
 import { GRACE_MAX_S, GRACE_S } from "../../model/ha.ts";
 import { confirm } from "../changes/prompt.ts";
@@ -20,7 +19,7 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
     sanitize(name)
   }, and power off those that take over ${seconds} s?`;
   if (!await confirm(context, question, isUnasked)) return ExitCode.refused;
-  const vms = await evict(cluster, uuid, seconds);
+  const { items: vms } = await cluster.call("POST /hosts/{uuid}/ha/evict", { uuid, body: { seconds } });
   await context.printer.list({
     name: ({ name }) => name,
     columns: [

@@ -1,5 +1,4 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { freezeHa } from "../../client/ha.ts";
 import { VirtxError } from "../../model/error.ts";
 import { FREEZE_MAX_S } from "../../model/ha.ts";
 import type { Context } from "../core/command.ts";
@@ -13,9 +12,10 @@ import { freezeRecord } from "../views/ha_status.ts";
 export async function run(context: Context, input: Input): Promise<ExitCode> {
   const seconds = Math.ceil(parseDuration(input.string("for") ?? "1h", "--for") / 1_000);
   if (seconds < 1 || seconds > FREEZE_MAX_S) throw new VirtxError("invalid", "--for must be 1s to 7 days");
+  const cluster = await context.cluster();
   await context.printer.one(
     { name: () => "frozen", record: freezeRecord },
-    await freezeHa(await context.cluster(), seconds, input.string("reason") ?? ""),
+    await cluster.call("PUT /ha/freeze", { body: { seconds, reason: input.string("reason") ?? "" } }),
     ({ until }) =>
       context.options.quiet ? "" : `No VM is restarted until ${instant(until)}, or virtx ha thaw.\n`,
   );

@@ -4,8 +4,8 @@ import { ExitCode } from "../core/exit_code.ts";
 
 /** `ha thaw`. */
 export async function run(context: Context): Promise<ExitCode> {
-  const { server } = await context.cluster();
-  await server.request("DELETE", "/ha/freeze");
+  const cluster = await context.cluster();
+  await cluster.call("DELETE /ha/freeze");
   context.printer.done({ name: "active" }, "VMs are restarted again.");
   return ExitCode.ok;
 }

@@ -1,5 +1,4 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { confirmDead } from "../../client/fencing.ts";
 import { confirm } from "../changes/prompt.ts";
 import { Tracker } from "../changes/tracker.ts";
 import type { Context } from "../core/command.ts";
@@ -19,7 +18,7 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
   await using tracker = await Tracker.start(context, cluster, [name]);
   await tracker.request(
     `Checking for heartbeats of ${name}`,
-    (signal) => confirmDead(cluster.server, uuid, signal),
+    (signal) => cluster.call("POST /hosts/{uuid}/confirm-dead", { uuid, signal }),
   );
   if (!context.options.quiet) tracker.printError(`${sanitize(name)}: confirmed dead; its leases are free`);
   context.printer.done({ name, uuid, result: "confirmed dead" });

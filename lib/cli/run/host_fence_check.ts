@@ -1,5 +1,4 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { listFenceDevices, testFenceDevice } from "../../client/fencing.ts";
 import { HostState } from "../../model/enums.ts";
 import { VirtxError } from "../../model/error.ts";
 import { forEachConcurrently } from "../../std/concurrently.ts";
@@ -14,7 +13,10 @@ const PARALLEL = 8;
 /** `host fence test`. The test runner would take a file with that name for a test. */
 export async function run(context: Context, input: Input): Promise<ExitCode> {
   const cluster = await context.cluster();
-  const [hosts, devices] = await Promise.all([cluster.hosts(), listFenceDevices(cluster.server)]);
+  const [hosts, { items: devices }] = await Promise.all([
+    cluster.hosts(),
+    cluster.call("GET /fence-devices"),
+  ]);
   const [ref] = input.words("host");
   const tested = (ref === undefined ? hosts : [await cluster.findHost(ref, hosts)])
     .filter(({ uuid }) => devices.some(({ host }) => host === uuid));
@@ -29,7 +31,11 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
     for (const from of others.length > 0 ? others : active) {
       const pair = { name, from: from.name };
       try {
-        results.push({ ...pair, power: await testFenceDevice(cluster.server, uuid, from.uuid) });
+        const { power } = await cluster.call("POST /hosts/{uuid}/fence-device/test", {
+          uuid,
+          query: { from: from.uuid },
+        });
+        results.push({ ...pair, power });
       } catch (error) {
         if (!(error instanceof VirtxError) || context.signal.aborted) throw error;
         results.push({ ...pair, problem: error.message.replace(/^Cannot use the fence device .*?: /, "") });

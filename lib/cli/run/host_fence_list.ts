@@ -1,5 +1,4 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { listFenceDevices } from "../../client/fencing.ts";
 import { hostNames } from "../../client/hosts.ts";
 import type { Context } from "../core/command.ts";
 import { ExitCode } from "../core/exit_code.ts";
@@ -10,7 +9,10 @@ import { byName } from "../../std/by_name.ts";
 /** `host fence list`. */
 export async function run(context: Context): Promise<ExitCode> {
   const cluster = await context.cluster();
-  const [hosts, devices] = await Promise.all([cluster.hosts(), listFenceDevices(cluster.server)]);
+  const [hosts, { items: devices }] = await Promise.all([
+    cluster.hosts(),
+    cluster.call("GET /fence-devices"),
+  ]);
   const hostName = hostNames(hosts);
   const rows = devices.map((device) => ({ ...device, name: hostName(device.host) }))
     .sort(byName);

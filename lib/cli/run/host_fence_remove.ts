@@ -1,5 +1,4 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { removeFenceDevice } from "../../client/fencing.ts";
 import { isUuid } from "../../model/uuid.ts";
 import type { Context } from "../core/command.ts";
 import { ExitCode } from "../core/exit_code.ts";
@@ -10,7 +9,7 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
   const cluster = await context.cluster();
   const ref = input.required("host");
   const { uuid, name } = isUuid(ref) ? { uuid: ref, name: ref } : await cluster.findHost(ref);
-  await removeFenceDevice(cluster.server, uuid);
+  await cluster.call("DELETE /hosts/{uuid}/fence-device", { uuid });
   context.printer.done({ name, uuid }, `${name}: fence device removed`);
   return ExitCode.ok;
 }

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { setFenceDevice } from "../../client/fencing.ts";
+import { warningIn } from "../../http/warning.ts";
 import { VirtxError } from "../../model/error.ts";
 import { readPassword } from "../changes/password_input.ts";
 import { readText } from "../changes/text_input.ts";
@@ -14,7 +14,7 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
   if (user === undefined) throw new VirtxError("invalid", "A fence device needs --user");
   const cluster = await context.cluster();
   const { uuid, name } = await cluster.findHost(input.required("host"));
-  const warning = await setFenceDevice(cluster.server, uuid, {
+  const body = {
     address: input.required("address"),
     user,
     system: input.string("system"),
@@ -22,7 +22,8 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
     authority: ca === undefined ? undefined : await readText(ca),
     poweron: input.flag("power-on"),
     password: await readPassword(context, input.string("file")),
-  });
+  };
+  const warning = warningIn((await cluster.send("PUT /hosts/{uuid}/fence-device", { uuid, body })).headers);
   context.printer.done(
     { name, uuid, warning: warning || null },
     `${name}: fence device set; virtx host fence test ${name} asks it from all hosts`,

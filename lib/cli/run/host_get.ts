@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { haOfHost } from "../../client/ha.ts";
+import { ASIDE_MS, ifKnown } from "../../client/optional.ts";
 import { hostSettingsIfKnown } from "../../client/placement.ts";
 import { poolsIfKnown } from "../../client/pools.ts";
 import type { Context } from "../core/command.ts";
@@ -19,7 +19,7 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
     cluster.host(uuid),
     cluster.vms({ host: uuid }),
     poolsIfKnown(cluster, uuid),
-    haOfHost(cluster, uuid),
+    ifKnown(cluster.call("GET /hosts/{uuid}/ha", { uuid, timeoutMs: ASIDE_MS })),
   ]);
   const { printer } = context;
   await printer.one(

@@ -5,7 +5,7 @@ import { isForPeople } from "../output/format.ts";
 
 /** `host invite`. */
 export async function run({ cluster, printer, err, options }: Context): Promise<ExitCode> {
-  const invitation = await (await cluster()).invite();
+  const invitation = await (await cluster()).call("POST /cluster/invitations");
   const { token, address, expires } = invitation;
   const command = `virtxd join ${token} ${address}`;
   if (isForPeople(options.format) && !options.quiet) {

@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { directoryOf } from "../../client/directory.ts";
-import { breakLease, listLeases } from "../../client/leases.ts";
 import { VirtxError } from "../../model/error.ts";
 import type { Context } from "../core/command.ts";
 import { ExitCode } from "../core/exit_code.ts";
@@ -10,7 +9,7 @@ import { holderName } from "../views/lease_list.ts";
 /** `lease break`. */
 export async function run(context: Context, input: Input): Promise<ExitCode> {
   const cluster = await context.cluster();
-  const [directory, { items }] = await Promise.all([directoryOf(cluster), listLeases(cluster)]);
+  const [directory, { items }] = await Promise.all([directoryOf(cluster), cluster.call("GET /leases")]);
   const said = input.string("host-is-off");
   // A holder that is no host of the cluster any more is named as the list shows it.
   const isAsListed = items.some(({ holder }) => holder && (holder.uuid || String(holder.id)) === said);
@@ -25,7 +24,10 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
     keys.push(...found.map(({ key }) => key));
   }
   for (const key of new Set(keys)) {
-    const holder = await breakLease(cluster, key, off);
+    const { holder } = await cluster.call("POST /leases/{name}/break", {
+      name: key,
+      body: { hostisoff: off },
+    });
     const outcome = holder === undefined
       ? "it was free"
       : `taken from ${holderName(holder, directory.hostName)}`;

@@ -5,10 +5,12 @@ import { Cluster } from "../../client/cluster.ts";
 import type { Credentials } from "../../client/credentials.ts";
 import { parseEndpoint, shortEndpoint } from "../../client/endpoint.ts";
 import type { DeviceCode, IssuerLogin } from "../../client/issuer_login.ts";
-import { type OidcClient, readOidcClient } from "../../client/oidc.ts";
+import { readAs } from "../../client/read.ts";
+import { requestFor } from "../../client/routes.ts";
 import { CERTIFICATE_REFUSED, Server } from "../../client/server.ts";
 import { ApiClient } from "../../http/client.ts";
 import type { ClientIdentity } from "../../http/transport.ts";
+import type { OidcClient } from "../../model/api.gen.ts";
 import { isNotFound, VirtxError } from "../../model/error.ts";
 import { clusterOf } from "../../pki/host_certificate.ts";
 import { pemBlocks } from "../../pki/pem.ts";
@@ -162,7 +164,8 @@ async function issuerOf(
 ): Promise<OidcClient | undefined> {
   using client = new ApiClient({ address: endpoint, authorities });
   try {
-    return readOidcClient((await client.request("GET", "/oidc/client", undefined, { signal })).body);
+    const { method, path } = requestFor("GET /oidc/client");
+    return readAs("OidcClient", (await client.request(method, path, undefined, { signal })).body);
   } catch (error) {
     if (isNotFound(error)) return undefined;
     throw error;
@@ -196,7 +199,7 @@ async function tryOut(
   const cluster = new Cluster(server);
   for (let attempt = 1;; attempt++) {
     try {
-      return { ...await cluster.whoami(), authorities: await cluster.authorities() };
+      return { ...await cluster.call("GET /whoami"), authorities: await cluster.authorities() };
     } catch (error) {
       if (!(error instanceof VirtxError) || error.kind !== "unauthenticated") throw error;
       if (issuer === undefined && attempt < ATTEMPTS) {

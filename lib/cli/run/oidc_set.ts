@@ -21,7 +21,8 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
   const cluster = await context.cluster(); // before the issuer is asked, see trustOnlyGivenAuthorities
   const { issuer, keys, devices } = await discoverIssuer(input.required("issuer"), signal);
   const client = input.string("client") ?? "virtx";
-  await cluster.setOidc({ issuer, keys, client, claim: input.string("claim") ?? "groups", roles });
+  const claim = input.string("claim") ?? "groups";
+  await cluster.call("PUT /oidc", { body: { issuer, keys, client, claim, roles } });
   printer.done(
     { name: issuer, keys, client, roles },
     `${sanitize(issuer)}: its users can log in. Hosts read its keys from ${sanitize(keys)}`,

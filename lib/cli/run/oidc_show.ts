@@ -6,7 +6,7 @@ import { renderDetails } from "../output/details.ts";
 
 /** `oidc show`. */
 export async function run({ cluster, printer, out }: Context): Promise<ExitCode> {
-  const settings = await (await cluster()).oidc();
+  const settings = await (await cluster()).call("GET /oidc");
   const { issuer, keys, client, claim, roles } = settings;
   await printer.one({ name: () => issuer, record: () => ({ ...settings }) }, settings, () =>
     renderDetails([

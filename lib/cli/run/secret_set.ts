@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { setCloudInitSecret, setSecret } from "../../client/secrets.ts";
+import { warningIn } from "../../http/warning.ts";
 import { VirtxError } from "../../model/error.ts";
 import { peerText } from "../../model/secret.ts";
 import { readPassword } from "../changes/password_input.ts";
@@ -21,9 +21,10 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
     );
   }
   const chap = { portal, target: input.string("target"), user };
-  const { server } = await context.cluster();
+  const cluster = await context.cluster();
   const value = await readPassword(context, input.string("file"));
-  const warning = await setSecret(server, name, chap, value);
+  const { headers } = await cluster.send("PUT /secrets/{name}", { name, body: { value, chap } });
+  const warning = warningIn(headers);
   context.printer.done(
     { name, warning: warning || null },
     `${name}: disks at ${peerText(chap)} log in with it`,
@@ -37,14 +38,15 @@ async function forCloudInit(context: Context, input: Input): Promise<ExitCode> {
     throw new VirtxError("invalid", "A secret is for --portal or for --cloud-init, not for both");
   }
   const [name, file] = [input.required("name"), input.string("file")];
-  const { server } = await context.cluster();
+  const cluster = await context.cluster();
   // JSON is YAML, too.
   const settings = async () =>
     JSON.stringify({ password: await readPassword(context, file), chpasswd: { expire: false } });
   const value = input.string("cloud-init") === "password"
     ? `#cloud-config\n${await settings()}\n`
     : await readText(file);
-  const warning = await setCloudInitSecret(server, name, value);
+  const { headers } = await cluster.send("PUT /secrets/{name}/cloud-init", { name, body: { value } });
+  const warning = warningIn(headers);
   context.printer.done(
     { name, warning: warning || null },
     `${name}: VMs get it by --cloud-init-secret ${name}`,

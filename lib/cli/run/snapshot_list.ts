@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { findVm } from "../../client/directory.ts";
-import { listSnapshots } from "../../client/snapshots.ts";
 import type { Context } from "../core/command.ts";
 import { ExitCode } from "../core/exit_code.ts";
 import type { Input } from "../core/input.ts";
@@ -13,7 +12,7 @@ import { CONSISTENCY_WORDS } from "../views/consistency.ts";
 export async function run(context: Context, input: Input): Promise<ExitCode> {
   const cluster = await context.cluster();
   const vm = await findVm(cluster, input.required("vm"));
-  const { items, unfinished } = await listSnapshots(cluster.server, vm.uuid);
+  const { items, unfinished } = await cluster.call("GET /vms/{uuid}/snapshots", { uuid: vm.uuid });
   const tells = isForPeople(context.options.format) && !context.options.quiet;
   if (items.length === 0 && tells) context.err.line(`${sanitize(vm.name)} has no snapshots.`);
   else {

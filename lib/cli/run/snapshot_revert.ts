@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { findVm } from "../../client/directory.ts";
 import { requestFor } from "../../client/routes.ts";
-import { listSnapshots } from "../../client/snapshots.ts";
 import { OFF } from "../../model/desired_state.ts";
 import { VirtxError } from "../../model/error.ts";
 import { didYouMean } from "../../model/suggest.ts";
@@ -18,7 +17,7 @@ import { sanitize } from "../output/sanitize.ts";
 export async function run(context: Context, input: Input): Promise<ExitCode> {
   const cluster = await context.cluster();
   const [vm, name] = [await findVm(cluster, input.required("vm")), input.required("name")];
-  const { items } = await listSnapshots(cluster.server, vm.uuid);
+  const { items } = await cluster.call("GET /vms/{uuid}/snapshots", { uuid: vm.uuid });
   const snapshot = items.find((one) => one.name === name);
   if (snapshot === undefined) {
     const hint = didYouMean(name, items.map(({ name }) => name));

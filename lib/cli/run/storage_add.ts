@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { Cluster } from "../../client/cluster.ts";
-import { addLun, addPool, poolPath } from "../../client/pools.ts";
+import { poolPath } from "../../client/pools.ts";
 import { VirtxError } from "../../model/error.ts";
 import { IMAGES_ROOT } from "../../model/paths.ts";
 import { lunId } from "../../model/pool.ts";
@@ -37,7 +37,8 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
 
 async function ofFiles(cluster: Cluster, ref: string) {
   const path = poolPath(ref);
-  return { path, name: path.slice(IMAGES_ROOT.length + 1), verdicts: await addPool(cluster, path) };
+  const { hosts } = await cluster.call("POST /storage", { body: { path } });
+  return { path, name: path.slice(IMAGES_ROOT.length + 1), verdicts: hosts };
 }
 
 async function ofVolumes(cluster: Cluster, ref: string, wanted: string | undefined) {
@@ -46,5 +47,6 @@ async function ofVolumes(cluster: Cluster, ref: string, wanted: string | undefin
   }
   const { source } = await selectLun(cluster, ref);
   const name = wanted ?? `lun-${source.replaceAll(/[^0-9a-z]/g, "").slice(-6)}`;
-  return { path: volumePoolPath(name), name, verdicts: await addLun(cluster, lunId(source), name) };
+  const { hosts } = await cluster.call("POST /storage/{uuid}/pool", { uuid: lunId(source), body: { name } });
+  return { path: volumePoolPath(name), name, verdicts: hosts };
 }

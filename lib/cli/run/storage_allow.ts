@@ -11,7 +11,7 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
   const patterns = input.words("lun");
   const cluster = await context.cluster();
   if (patterns.length === 0) {
-    const allowed = await cluster.allowedDevices();
+    const { items: allowed } = await cluster.call("GET /devices/allowed");
     await context.printer.list(
       {
         name: (pattern) => pattern,
@@ -30,7 +30,7 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
     if (!await confirm(context, question, input.flag("yes"))) return ExitCode.refused;
   }
   for (const pattern of patterns) {
-    await cluster.allowDevices(pattern);
+    await cluster.call("PUT /devices/allowed/{name}", { name: pattern });
     const isPortal = /^iscsi:\/\/[^/]+\/?$/.test(pattern);
     const effect = isPortal ? "VMs may use those of its LUNs that are allowed, too" : "VMs may use it";
     context.printer.done({ name: pattern }, `${pattern}: ${effect}`);

@@ -20,10 +20,8 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
   const cluster = await context.cluster();
   const lun = await findLun(cluster, input.required("lun"));
   const host = wanted === undefined ? undefined : await cluster.findHost(wanted);
-  const path = `/storage/${lun.uuid}/host`;
-  await (host
-    ? cluster.server.request("PUT", path, { host: host.uuid })
-    : cluster.server.request("DELETE", path));
+  if (host) await cluster.call("PUT /storage/{uuid}/host", { uuid: lun.uuid, body: { host: host.uuid } });
+  else await cluster.call("DELETE /storage/{uuid}/host", { uuid: lun.uuid });
   const said = host ? `belongs to host ${host.name}` : "stays on the host of its VM";
   const unless = lun.guard === "lease" ? " where no lease guards it" : "";
   context.printer.done(

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { checkPool, findPool, isOfFiles } from "../../client/pools.ts";
+import { findPool, isOfFiles } from "../../client/pools.ts";
 import type { Context } from "../core/command.ts";
 import { ExitCode } from "../core/exit_code.ts";
 import type { Input } from "../core/input.ts";
@@ -13,7 +13,12 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
   // All at a time, so that a pool that hangs delays no other.
   const checks = (wanted === undefined ? all : [await findPool(cluster, wanted, all)]).map(async (
     { uuid, name: path },
-  ) => (await checkPool(cluster, uuid)).map((verdict) => ({ ...verdict, path })));
+  ) =>
+    (await cluster.call("POST /storage/{uuid}/check", { uuid })).hosts.map((verdict) => ({
+      ...verdict,
+      path,
+    }))
+  );
   const verdicts = (await Promise.all(checks)).flat();
   await context.printer.list(VERDICT_VIEW, verdicts);
   return verdicts.every(({ verdict }) => verdict === "ok") ? ExitCode.ok : ExitCode.refused;

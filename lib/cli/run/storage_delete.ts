@@ -1,5 +1,4 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { deleteVolume } from "../../client/pools.ts";
 import { VirtxError } from "../../model/error.ts";
 import { poolId } from "../../model/pool.ts";
 import { isVolume, volumeAt, volumePath, volumePoolPath } from "../../model/volume.ts";
@@ -22,7 +21,8 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
   const path = sanitize(volumePath(volume));
   const cluster = await context.cluster();
   if (!await confirm(context, `Delete ${path} permanently?`, input.flag("yes"))) return ExitCode.refused;
-  await deleteVolume(cluster, poolId(volumePoolPath(volume.pool)), volume.name);
+  const uuid = poolId(volumePoolPath(volume.pool));
+  await cluster.call("DELETE /storage/{uuid}/volumes", { uuid, query: { name: volume.name } });
   context.printer.done({ name: path }, `${path}: deleted`);
   return ExitCode.ok;
 }

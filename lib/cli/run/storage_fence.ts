@@ -10,7 +10,7 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
   const cluster = await context.cluster();
   const lun = await selectLun(cluster, input.required("lun"));
   const host = lun.hosts.find(({ health }) => health === "ok")?.host ?? "";
-  await cluster.server.request("PUT", `/storage/${lun.uuid}/fence`, { fence, host });
+  await cluster.call("PUT /storage/{uuid}/fence", { uuid: lun.uuid, body: { fence, host } });
   const said = fence ? "fenced from the next start of its VM" : "every host can write to it";
   context.printer.done({ name: lun.source, uuid: lun.uuid, fence }, `${lun.source}: ${said}`);
   return ExitCode.ok;

@@ -7,7 +7,7 @@ import type { Input } from "../core/input.ts";
 export async function run(context: Context, input: Input): Promise<ExitCode> {
   const cluster = await context.cluster();
   for (const pattern of input.words("lun")) {
-    await cluster.forbidDevices(pattern);
+    await cluster.call("DELETE /devices/allowed/{name}", { name: pattern });
     context.printer.done({ name: pattern }, `${pattern}: no other VM gets it`);
   }
   return ExitCode.ok;

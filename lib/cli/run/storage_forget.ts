@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { findPool, forgetPool, isPool } from "../../client/pools.ts";
+import { findPool, isPool } from "../../client/pools.ts";
 import type { Context } from "../core/command.ts";
 import { ExitCode } from "../core/exit_code.ts";
 import type { Input } from "../core/input.ts";
@@ -12,7 +12,7 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
     input.required("pool"),
     (await cluster.storage()).items.filter(isPool),
   );
-  await forgetPool(cluster, uuid, input.flag("force"));
+  await cluster.call("DELETE /storage/{uuid}", { uuid, query: { force: input.flag("force") } });
   context.printer.done(
     { name, uuid },
     `${name}: forgotten; it is an ordinary ${kind === "lvm" ? "LUN" : "directory"} now`,

@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { directoryOf } from "../../client/directory.ts";
-import { discover } from "../../client/iscsi.ts";
 import { vmNames } from "../../client/vms.ts";
 import type { Context } from "../core/command.ts";
 import { ExitCode } from "../core/exit_code.ts";
@@ -15,11 +14,9 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
   const directory = await directoryOf(cluster);
   const wanted = input.string("host");
   const portal = input.required("portal").replace(/^iscsi:\/\/|\/$/g, "");
-  const { host, initiator, items, closed, missing } = await discover(
-    cluster.server,
-    portal,
-    wanted === undefined ? undefined : (await directory.host(wanted)).uuid,
-  );
+  const { host, initiator, items, closed, missing } = await cluster.call("POST /iscsi/discoveries", {
+    body: { portal, host: wanted === undefined ? undefined : (await directory.host(wanted)).uuid },
+  });
   const vmName = vmNames(directory);
   await context.printer.list({
     name: ({ path }) => path,

@@ -11,9 +11,6 @@ const WORDS = {
   logout: { title: "Logging out", said: "logged out" },
 } as const;
 
-/** A host gives up a portal that does not answer after two minutes. */
-const TIMEOUT_MS = 240_000;
-
 /** `storage iscsi login`, `rescan` or `logout`. */
 export function sessionCommand(verb: keyof typeof WORDS) {
   const run = async (context: Context, input: Input): Promise<ExitCode> => {
@@ -26,10 +23,10 @@ export function sessionCommand(verb: keyof typeof WORDS) {
       ? undefined
       : { portal: input.required("portal"), target: input.required("target") };
     return await doEach({ context, input, cluster, vms: hosts }, async (host, { tracker }) => {
-      const path = `/hosts/${host.uuid}/iscsi/${verb}`;
       await tracker.request(
         `${WORDS[verb].title} on ${host.name}`,
-        (signal) => cluster.server.request("POST", path, body, { signal, timeoutMs: TIMEOUT_MS }),
+        (signal) =>
+          cluster.call(`POST /hosts/{uuid}/iscsi/${verb}`, { uuid: host.uuid, ...body && { body }, signal }),
       );
       return { vm: host, said: WORDS[verb].said, operation: undefined, state: "completed" };
     });

@@ -19,13 +19,14 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
   const { printer, err, options, now } = context;
   const cluster = await context.cluster();
   const file = input.string("certificate");
-  const created = await cluster.createToken({
+  const body = {
     name: input.required("name"),
     role: input.string("role") ?? "viewer",
     expires: now() + parseDuration(input.string("expires") ?? "30d", "--expires"),
     scope: await scopeIn(input, cluster),
     certificate: file === undefined ? undefined : await readCertificate(file),
-  });
+  };
+  const created = await cluster.call("POST /tokens", { body });
   const { name, role, expires, token } = created;
   await printer.one(
     { name: () => token ?? name, record: () => ({ ...tokenRecord(created), token: token ?? null }) },

@@ -8,7 +8,7 @@ import { byName } from "../../std/by_name.ts";
 /** `token list`. */
 export async function run({ cluster: connect, printer, err, options }: Context): Promise<ExitCode> {
   const cluster = await connect();
-  const tokens = (await cluster.tokens()).toSorted(byName);
+  const tokens = (await cluster.call("GET /tokens")).items.toSorted(byName);
   if (tokens.length === 0 && options.format.kind === "table" && !options.quiet) err.line("No tokens.");
   else {
     const hosts = tokens.some(({ scope }) => scope?.hosts !== undefined) ? await cluster.hosts() : [];

@@ -7,7 +7,7 @@ import type { Input } from "../core/input.ts";
 export async function run(context: Context, input: Input): Promise<ExitCode> {
   const cluster = await context.cluster();
   for (const token of input.words("token")) {
-    await cluster.revokeToken(token);
+    await cluster.call("DELETE /tokens/{name}", { name: token });
     context.printer.done({ name: token }, `${token}: revoked`);
   }
   return ExitCode.ok;

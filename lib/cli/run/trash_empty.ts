@@ -14,7 +14,7 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
   const all = input.flag("all");
   if (all === words.length > 0) throw new VirtxError("invalid", "Name entries of the trash, or use --all");
   const cluster = await context.cluster();
-  const { items } = await cluster.trash();
+  const { items } = await cluster.call("GET /trash");
   const vms = await selectTrash(cluster, all ? items.map(({ id }) => id) : words, items);
   if (vms.length === 0) {
     if (!context.options.quiet) context.err.line("The trash is empty.");
@@ -23,8 +23,11 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
   const question = `Permanently delete ${nameList(vms)} from the trash?`;
   if (!await confirm(context, question, input.flag("yes"))) return ExitCode.refused;
   return await doEach({ context, input, cluster, vms }, async (vm, { tracker }) => {
-    const force = input.flag("force");
-    await tracker.request(`Emptying ${vm.name}`, (signal) => cluster.emptyTrash(vm.id, force, { signal }));
+    const query = { force: input.flag("force") || undefined };
+    await tracker.request(
+      `Emptying ${vm.name}`,
+      (signal) => cluster.call("DELETE /trash/{uuid}", { uuid: vm.id, query, signal }),
+    );
     return { vm, said: "removed for good", operation: undefined, state: "completed" };
   });
 }

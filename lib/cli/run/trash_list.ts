@@ -7,7 +7,7 @@ import { printTrash } from "../views/trash_list.ts";
 /** `trash list`. */
 export async function run(context: Context): Promise<ExitCode> {
   const cluster = await context.cluster();
-  const [{ items }, hosts] = await Promise.all([cluster.trash(), cluster.hosts()]);
+  const [{ items }, hosts] = await Promise.all([cluster.call("GET /trash"), cluster.hosts()]);
   await printTrash(context, items, hostNames(hosts));
   return ExitCode.ok;
 }

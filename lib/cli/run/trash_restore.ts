@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import type { Restored } from "../../client/trash.ts";
+import type { RestoredVm } from "../../model/api.gen.ts";
 import { HostState } from "../../model/enums.ts";
 import { doEach } from "../changes/bulk.ts";
 import { selectTrash } from "../changes/select.ts";
@@ -15,19 +15,19 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
   const given = wanted === undefined ? undefined : (await cluster.findHost(wanted)).uuid;
   // By default a VM is restored on the host that deleted it, because that has its passwords.
   const active = (await cluster.hosts()).filter(({ cstate }) => cstate === HostState.active);
-  const vms = await selectTrash(cluster, input.words("entry"), (await cluster.trash()).items);
+  const vms = await selectTrash(cluster, input.words("entry"), (await cluster.call("GET /trash")).items);
   return await doEach({ context, input, cluster, vms }, async (vm, { tracker }) => {
     const host = given ?? active.find(({ uuid }) => uuid === vm.host)?.uuid ?? "";
     const restored = await tracker.request(
       `Restoring ${vm.name}`,
-      (signal) => cluster.restore(vm.id, host, { signal }),
+      (signal) => cluster.call("POST /trash/{uuid}/restore", { uuid: vm.id, body: { host }, signal }),
     );
     const details = { vmuuid: vm.vm, files: restored.files };
     return { vm, said: wordsFor(restored), operation: undefined, state: "completed", details };
   });
 }
 
-function wordsFor({ vm, files, warnings }: Restored): string {
+function wordsFor({ vm, files, warnings }: RestoredVm): string {
   const what = vm === "" ? "" : "defined again, with ";
   return [`restored: ${what}${counted(files.length, "file")}`, ...warnings].join("; ");
 }

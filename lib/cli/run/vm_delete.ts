@@ -106,7 +106,7 @@ async function hoursOf(cluster: Cluster, hosts: readonly string[]): Promise<Read
   const hours = new Map<string, number>();
   await Promise.all(hosts.map(async (host) => {
     try {
-      hours.set(host, (await cluster.trash({ host })).hours);
+      hours.set(host, (await cluster.call("GET /trash", { query: { host } })).hours);
     } catch (error) {
       if (!(error instanceof VirtxError)) throw error;
       hours.set(host, 0);

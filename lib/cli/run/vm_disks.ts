@@ -1,5 +1,4 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { measureDisks } from "../../client/disks.ts";
 import type { DiskUsage } from "../../model/disk_usage.ts";
 import { VirtxError } from "../../model/error.ts";
 import { forEachConcurrently } from "../../std/concurrently.ts";
@@ -22,7 +21,8 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
   let code: ExitCode = ExitCode.ok;
   await forEachConcurrently(PARALLEL, vms, async ({ uuid, name }) => {
     try {
-      disks.push(...(await measureDisks(cluster.server, uuid)).map((disk) => ({ vm: name, ...disk })));
+      const { items } = await cluster.call("GET /vms/{uuid}/disks", { uuid });
+      disks.push(...items.map((disk) => ({ vm: name, ...disk })));
     } catch (error) {
       if (!(error instanceof VirtxError) || vms.length === 1) throw error;
       context.err.line(sanitize(`${name} is left out: ${error.message}`));

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { findVm } from "../../client/directory.ts";
 import { guestIfKnown } from "../../client/guest.ts";
-import { haOfVm } from "../../client/ha.ts";
+import { ASIDE_MS, ifKnown } from "../../client/optional.ts";
 import { pauseReasons } from "../../client/pause_reasons.ts";
 import { Runstate } from "../../model/enums.ts";
 import { reachableAddresses } from "../../model/guest.ts";
@@ -32,8 +32,8 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
   } else {
     const [details, ha, guest] = await Promise.all([
       cluster.vm(item.uuid),
-      haOfVm(cluster, item.uuid),
-      item.runstate === Runstate.running ? guestIfKnown(cluster.server, item.uuid) : undefined,
+      ifKnown(cluster.call("GET /vms/{uuid}/ha", { uuid: item.uuid, timeoutMs: ASIDE_MS })),
+      item.runstate === Runstate.running ? guestIfKnown(cluster, item.uuid) : undefined,
     ]);
     const addresses = guest && reachableAddresses(guest.interfaces, details.def.nets.map(({ mac }) => mac));
     await printer.one(

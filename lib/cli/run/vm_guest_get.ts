@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { findVm } from "../../client/directory.ts";
-import { guestOf } from "../../client/guest.ts";
 import type { Context } from "../core/command.ts";
 import { ExitCode } from "../core/exit_code.ts";
 import type { Input } from "../core/input.ts";
@@ -15,7 +14,7 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
       name: () => vm.name,
       record: (guest) => ({ uuid: vm.uuid, name: vm.name, ...guest, noagent: guest.noagent ?? null }),
     },
-    await guestOf(cluster.server, vm.uuid),
+    await cluster.call("GET /vms/{uuid}/guest", { uuid: vm.uuid }),
     (guest) => guestText(guest, context.printer),
   );
   return ExitCode.ok;

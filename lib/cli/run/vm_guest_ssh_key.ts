@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { findVm } from "../../client/directory.ts";
-import { askAgent } from "../../client/guest.ts";
 import { readPublicKeys } from "../changes/text_input.ts";
 import type { Context } from "../core/command.ts";
 import { ExitCode } from "../core/exit_code.ts";
@@ -15,7 +14,7 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
     input.flag("remove"),
   ];
   const keys = await readPublicKeys(input.required("file"));
-  await askAgent(cluster.server, vm.uuid, "sshkeys", { user, keys, remove });
+  await cluster.call("POST /vms/{uuid}/guest/sshkeys", { uuid: vm.uuid, body: { user, keys, remove } });
   const done = `${remove ? "no longer accepts" : "accepts"} ${
     keys.length === 1 ? "the key" : `${keys.length} keys`
   }`;

@@ -17,7 +17,7 @@ export async function run(context: Context): Promise<ExitCode> {
   // A playbook would succeed without them, and nobody would notice.
   if (incomplete !== undefined) throw new VirtxError("unavailable", `VMs may be missing: ${incomplete}`);
   const addresses = await addressesOf(
-    cluster.server,
+    cluster,
     vms,
     (host, why) => context.err.line(sanitize(`The addresses on host ${names(host)} are missing: ${why}`)),
   );

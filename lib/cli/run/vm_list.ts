@@ -31,7 +31,7 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
   const unknown = (host: string, why: string) =>
     context.err.line(sanitize(`The addresses on host ${names(host)} are missing: ${why}`));
   const addresses = ip !== undefined || input.flag("addresses")
-    ? await addressesOf(cluster.server, found, unknown)
+    ? await addressesOf(cluster, found, unknown)
     : undefined;
   const isWanted = (address: string) =>
     address === ip || (/[.:]$/.test(ip ?? "") && address.startsWith(ip ?? ""));

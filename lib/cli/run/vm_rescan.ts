@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { directoryOf } from "../../client/directory.ts";
-import { rescan } from "../../client/iscsi.ts";
 import type { Context } from "../core/command.ts";
 import { ExitCode } from "../core/exit_code.ts";
 import type { Input } from "../core/input.ts";
@@ -18,6 +17,6 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
       { heading: "NOW", text: ({ size }) => amount(size), right: true },
     ],
     record: (disk) => ({ ...disk }),
-  }, await rescan(cluster.server, uuid));
+  }, (await cluster.call("POST /vms/{uuid}/runstate/rescan", { uuid })).items);
   return ExitCode.ok;
 }

@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { findVm } from "../../client/directory.ts";
-import { guestOf } from "../../client/guest.ts";
 import { VirtxError } from "../../model/error.ts";
 import { reachableAddresses } from "../../model/guest.ts";
 import { isUuid } from "../../model/uuid.ts";
@@ -13,7 +12,10 @@ import type { Input } from "../core/input.ts";
 export async function run(context: Context, input: Input): Promise<ExitCode> {
   const cluster = await context.cluster();
   const vm = await findVm(cluster, input.required("vm"));
-  const [{ def }, guest] = await Promise.all([cluster.vm(vm.uuid), guestOf(cluster.server, vm.uuid)]);
+  const [{ def }, guest] = await Promise.all([
+    cluster.vm(vm.uuid),
+    cluster.call("GET /vms/{uuid}/guest", { uuid: vm.uuid }),
+  ]);
   // Nothing that a server says may become an option of ssh.
   const address = reachableAddresses(guest.interfaces, def.nets.map(({ mac }) => mac)).find((text) =>
     /^[0-9a-f.:]+$/.test(text)

@@ -1,8 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { Cluster } from "../../client/cluster.ts";
 import { directoryOf, findVm } from "../../client/directory.ts";
-import { guestsUsage, vmSamples } from "../../client/usage.ts";
-import { VirtxError } from "../../model/error.ts";
+import { ifKnown } from "../../client/optional.ts";
 import type { Usage } from "../../model/usage.ts";
 import { byName } from "../../std/by_name.ts";
 import { forEachConcurrently } from "../../std/concurrently.ts";
@@ -29,7 +28,7 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
   const [cluster, ref] = [await context.cluster(), input.argument("vm")];
   if (ref !== undefined) {
     const { uuid, name } = await findVm(cluster, ref);
-    const read = async () => coursesOf(await vmSamples(cluster.server, uuid));
+    const read = async () => coursesOf(await cluster.call("GET /vms/{uuid}/samples", { uuid }));
     return await showTop(context, input, {
       title: `The last hour of ${name}`,
       view: HOUR_VIEW,
@@ -60,13 +59,12 @@ async function allGuests(cluster: Cluster): Promise<{ guests: NamedUsage[]; sile
   const names = new Map(vms.map(({ uuid, name }) => [uuid, name]));
   const [guests, silent]: [NamedUsage[], { name: string }[]] = [[], []];
   await forEachConcurrently(CONCURRENCY, [...new Set(vms.map(({ host }) => host))], async (host) => {
-    try {
-      for (const guest of await guestsUsage(cluster.server, host, TREND_SAMPLES)) {
-        guests.push({ ...guest, name: names.get(guest.uuid) ?? guest.uuid, host: hostName(host) });
-      }
-    } catch (error) {
-      if (!(error instanceof VirtxError) || error.kind === "internal") throw error;
-      silent.push({ name: hostName(host) });
+    const figures = await ifKnown(
+      cluster.call("GET /hosts/{uuid}/figures", { uuid: host, query: { history: String(TREND_SAMPLES) } }),
+    );
+    if (figures === undefined) silent.push({ name: hostName(host) });
+    for (const guest of figures?.items ?? []) {
+      guests.push({ ...guest, name: names.get(guest.uuid) ?? guest.uuid, host: hostName(host) });
     }
   });
   return { guests, silent: silent.sort(byName) };

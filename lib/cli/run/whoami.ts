@@ -8,7 +8,7 @@ import { renderDetails } from "../output/details.ts";
 /** `whoami`. */
 export async function run({ cluster: connect, printer, out }: Context): Promise<ExitCode> {
   const cluster = await connect();
-  const { name, role, scope } = await cluster.whoami();
+  const { name, role, scope } = await cluster.call("GET /whoami");
   const record = { name, role, scope: scope ?? null, server: cluster.server.endpoint };
   await printer.one({ name: () => name, record: () => record }, record, async () => {
     const scoped = scope ? scopeText(scope, hostNames(scope.hosts ? await cluster.hosts() : [])) : "all";

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import type { HaOverview, HaVmItem } from "../../client/ha.ts";
+import type { HaStatus, HaVm } from "../../model/api.gen.ts";
 import type { HaFreeze, HaState } from "../../model/ha.ts";
 import type { Style } from "../output/colours.ts";
 import { type DetailLine, type DetailSection, INDENT, renderDetails } from "../output/details.ts";
@@ -20,7 +20,7 @@ const STYLES: ReadonlyMap<string, Style | undefined> = new Map([
 
 /** `ha status` for people. */
 export async function haStatusText(
-  status: HaOverview,
+  status: HaStatus,
   { printer, now }: { readonly printer: Printer; readonly now: number },
 ): Promise<string> {
   const { freeze, objection, deadafter, hosts, vms } = status;
@@ -38,7 +38,7 @@ export async function haStatusText(
     parts.push({ heading: "Hosts", table: await printer.table({ columns }, hosts, INDENT) });
   }
   if (vms.length > 0) {
-    const columns: Column<HaVmItem>[] = [
+    const columns: Column<HaVm>[] = [
       NAME,
       { heading: "HOST", text: (vm) => hostOf(vm, status) },
       { heading: "CLASS", text: ({ policy }) => policy.class, wide: true },
@@ -52,7 +52,7 @@ export async function haStatusText(
 }
 
 /** `ha status` for programs. */
-export function haStatusRecord(status: HaOverview): JsonRecord {
+export function haStatusRecord(status: HaStatus): JsonRecord {
   return {
     freeze: status.freeze ? freezeRecord(status.freeze) : null,
     objection: status.objection ?? null,
@@ -78,14 +78,14 @@ export function haStateRecord({ uuid, name, state, since, why, next, nextin }: H
   };
 }
 
-export function haVmRecord(vm: HaVmItem): JsonRecord {
+export function haVmRecord(vm: HaVm): JsonRecord {
   const { desired, policy, restarted } = vm;
   const last = restarted ? { at: instantOrNull(restarted.at), why: restarted.why } : null;
   return { ...haStateRecord(vm), desired, policy, restarted: last };
 }
 
 /** The lines of a host or a VM in its details. */
-export function haLines(item: HaState | HaVmItem, now: number): readonly DetailLine[] {
+export function haLines(item: HaState | HaVm, now: number): readonly DetailLine[] {
   const { state, since, why, next } = item;
   const lines: DetailLine[] = [["HA", `${state} for ${age(since, now)}${why && `: ${why}`}`, styleOf(item)]];
   if (next !== "") lines.push(["HA next", nextText(item)]);
@@ -117,6 +117,6 @@ function styleOf({ state }: HaState): Style | undefined {
   return STYLES.has(state) ? STYLES.get(state) : "red";
 }
 
-function hostOf({ host }: HaVmItem, { hosts }: HaOverview): string {
+function hostOf({ host }: HaVm, { hosts }: HaStatus): string {
   return hosts.find(({ uuid }) => uuid === host)?.name ?? host;
 }

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import type { LeaseHolder, LeaseItem } from "../../client/leases.ts";
 import { type VmItem, vmNames } from "../../client/vms.ts";
+import type { Lease, LeaseHost } from "../../model/api.gen.ts";
 import type { View } from "../output/printer.ts";
 
 /** The states of leases, by those of their holders. */
@@ -12,13 +12,13 @@ const STATES: ReadonlyMap<string, string> = new Map([["live", "held"], ["dead", 
 /** Leases as `lease list` prints them. */
 export function leaseListView(
   o: { readonly vms: readonly VmItem[]; readonly hostName: (uuid: string) => string },
-): View<LeaseItem> {
+): View<Lease> {
   const vmName = vmNames(o);
-  const holderOf = ({ holder }: LeaseItem) => holder && holderName(holder, o.hostName);
+  const holderOf = ({ holder }: Lease) => holder && holderName(holder, o.hostName);
   return {
     name: ({ key }) => key,
     columns: [
-      { heading: "VM", text: ({ vm }) => vm === "" ? "-" : vmName(vm), minWidth: 8 },
+      { heading: "VM", text: ({ vm }) => vm ? vmName(vm) : "-", minWidth: 8 },
       { heading: "FOR", text: guarded },
       {
         heading: "STATE",
@@ -40,7 +40,7 @@ export function leaseListView(
     record: (lease) => ({
       key: lease.key,
       for: guarded(lease),
-      vm: lease.vm === "" ? null : vmName(lease.vm),
+      vm: lease.vm ? vmName(lease.vm) : null,
       vmuuid: lease.vm || null,
       state: stateOf(lease),
       holder: holderOf(lease) ?? null,
@@ -53,15 +53,15 @@ export function leaseListView(
 }
 
 /** Sorts leases by the names of their VMs. The lease of a VM itself comes before those of its disks. */
-export function leasesByVm(items: readonly LeaseItem[], o: { readonly vms: readonly VmItem[] }): LeaseItem[] {
+export function leasesByVm(items: readonly Lease[], o: { readonly vms: readonly VmItem[] }): Lease[] {
   const vmName = vmNames(o);
-  const rank = ({ vm, key }: LeaseItem) => `${vmName(vm)}\0${vm}\0${key === vm ? "" : key}`;
+  const rank = ({ vm = "", key }: Lease) => `${vmName(vm)}\0${vm}\0${key === vm ? "" : key}`;
   return items.toSorted((a, b) => rank(a) < rank(b) ? -1 : 1);
 }
 
 /** The name of a holder, or its id in the lockspace if no host has that. */
-export function holderName({ uuid, id }: LeaseHolder, hostName: (uuid: string) => string): string {
-  return uuid === "" ? String(id) : hostName(uuid);
+export function holderName({ uuid, id }: LeaseHost, hostName: (uuid: string) => string): string {
+  return uuid ? hostName(uuid) : String(id);
 }
 
 /**
@@ -72,11 +72,11 @@ export function guardWord(vm: string, keys: ReadonlySet<string> | undefined): st
   return keys === undefined ? "-" : keys.has(vm) ? "lease" : "records";
 }
 
-function guarded({ key, vm }: LeaseItem): string {
+function guarded({ key, vm }: Lease): string {
   return key === vm ? "vm" : "disk";
 }
 
-function stateOf({ holder, flaw }: LeaseItem): string {
-  if (flaw !== "") return "damaged";
+function stateOf({ holder, flaw }: Lease): string {
+  if (flaw) return "damaged";
   return holder === undefined ? "free" : STATES.get(holder.state) ?? holder.state;
 }

@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import type { HostVerdict } from "../../client/pools.ts";
+import type { PoolCheck } from "../../model/api.gen.ts";
 import type { Style } from "../output/colours.ts";
 import type { View } from "../output/printer.ts";
 
 /** The verdict of a host on the pool at a path. */
-export type PoolVerdict = HostVerdict & { readonly path: string };
+export type PoolVerdict = PoolCheck["hosts"][number] & { readonly path: string };
 
 /** What `storage check` and `storage add` print. */
 export const VERDICT_VIEW: View<PoolVerdict> = {

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import type { PausedGuest, PoolItem, PoolOnHost, PoolVolume, PoolWarning } from "../../client/storage.ts";
+import type { PoolItem, PoolOnHost } from "../../client/storage.ts";
 import { type VmItem, vmNames } from "../../client/vms.ts";
+import type { PoolListPausedItem, PoolVolume, PoolWarning } from "../../model/api.gen.ts";
 import { type DetailSection, INDENT, renderDetails } from "../output/details.ts";
 import { age } from "../output/human.ts";
 import type { Printer } from "../output/printer.ts";
@@ -21,7 +22,7 @@ export async function poolText(
   o: {
     readonly vms: readonly VmItem[];
     readonly hostName: (uuid: string) => string;
-    readonly paused: readonly PausedGuest[];
+    readonly paused: readonly PoolListPausedItem[];
     /** The keys of all leases, if they are known. */
     readonly leases: ReadonlySet<string> | undefined;
     readonly now: number;

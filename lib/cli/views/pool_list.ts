@@ -65,7 +65,7 @@ export function poolListView(
       lease: pool.lease ?? null,
       guard: pool.guard ?? null,
       assigned: pool.assigned === undefined ? null : hostName(pool.assigned),
-      fence: pool.fence,
+      fence: pool.fence ?? false,
       wipe: pool.wipe?.state ?? null,
       hosts: hostsByName(pool, hostName).map(({ host, ts, ...look }) => ({
         name: hostName(host),

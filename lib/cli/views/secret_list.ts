@@ -1,11 +1,11 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import type { SecretItem } from "../../client/secrets.ts";
+import type { SecretListItem } from "../../model/api.gen.ts";
 import { listed } from "../../std/listed.ts";
 import { instant } from "../output/human.ts";
 import type { View } from "../output/printer.ts";
 
 /** Secrets as `secret list` prints them. */
-export const SECRET_VIEW: View<SecretItem> = {
+export const SECRET_VIEW: View<SecretListItem> = {
   name: ({ name }) => name,
   columns: [
     { heading: "NAME", text: ({ name }) => name, minWidth: 6 },

@@ -1,11 +1,11 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import type { TokenItem } from "../../client/tokens.ts";
+import type { Token } from "../../model/api.gen.ts";
 import { scopeText } from "../../model/vm_scope.ts";
 import { instant } from "../output/human.ts";
 import type { View } from "../output/printer.ts";
 
 /** Tokens as `token list` prints them. @param hostName the name of the host with a UUID */
-export const tokenView = (hostName: (uuid: string) => string): View<TokenItem> => ({
+export const tokenView = (hostName: (uuid: string) => string): View<Token> => ({
   name: ({ name }) => name,
   columns: [
     { heading: "NAME", text: ({ name }) => name, minWidth: 6 },
@@ -26,7 +26,7 @@ export const tokenView = (hostName: (uuid: string) => string): View<TokenItem> =
 });
 
 /** A token, for programs. */
-export function tokenRecord(token: TokenItem): Readonly<Record<string, unknown>> {
+export function tokenRecord(token: Token): Readonly<Record<string, unknown>> {
   const { id, name, role, created, expires, by, scope, certificate } = token;
   return {
     id,

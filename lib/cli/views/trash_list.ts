@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import type { TrashItem } from "../../client/trash.ts";
+import type { TrashedVm } from "../../model/api.gen.ts";
 import type { Context } from "../core/command.ts";
 import { amount, instant, instantOrNull } from "../output/human.ts";
 import type { View } from "../output/printer.ts";
@@ -7,7 +7,7 @@ import type { View } from "../output/printer.ts";
 /** Prints the entries of the trash. */
 export async function printTrash(
   context: Context,
-  items: readonly TrashItem[],
+  items: readonly TrashedVm[],
   hostName: (uuid: string) => string,
 ): Promise<void> {
   if (items.length === 0 && context.options.format.kind === "table" && !context.options.quiet) {
@@ -15,7 +15,7 @@ export async function printTrash(
   } else await context.printer.list(trashListView(hostName), items);
 }
 
-function trashListView(hostName: (uuid: string) => string): View<TrashItem> {
+function trashListView(hostName: (uuid: string) => string): View<TrashedVm> {
   return {
     name: ({ id }) => id,
     columns: [
@@ -52,7 +52,7 @@ function trashListView(hostName: (uuid: string) => string): View<TrashItem> {
 }
 
 /** The paths of the files, and which of them cannot be restored. */
-function pathsOf({ files, busy }: TrashItem): string {
+function pathsOf({ files, busy }: TrashedVm): string {
   const paths = files.map(({ path, state }) => {
     if (state === "kept") return path;
     return `${path} (${state === "missing" ? "gone" : "another file, which nobody deleted"})`;
@@ -60,6 +60,6 @@ function pathsOf({ files, busy }: TrashItem): string {
   return `${paths.join(", ")}${busy ? " (being restored or emptied)" : ""}`;
 }
 
-function isSound({ damage, files }: TrashItem): boolean {
+function isSound({ damage, files }: TrashedVm): boolean {
   return damage === "" && files.every(({ state }) => state !== "foreign");
 }

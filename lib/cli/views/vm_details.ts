@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import type { HaVmItem } from "../../client/ha.ts";
 import type { VmDetails } from "../../client/vms.ts";
 import { operationWord, runstateWord } from "../../client/words.ts";
+import type { HaVm } from "../../model/api.gen.ts";
 import {
   DiskBus,
   DiskDevice,
@@ -60,7 +60,7 @@ export async function vmText(
     readonly hostName: (uuid: string) => string;
     readonly now: number;
     readonly printer: Printer;
-    readonly ha?: HaVmItem | undefined;
+    readonly ha?: HaVm | undefined;
     readonly addresses?: readonly string[] | undefined;
   },
 ): Promise<string> {

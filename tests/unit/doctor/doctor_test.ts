@@ -83,7 +83,7 @@ Deno.test("a long lease time of an NFS server is advised against, and a twin amo
   assert.match(advice(90), /^The NFS server of \/vms keeps .* for 90 s, .* -> set its lease time to 20 s/);
   assert.equal(advice(20), "");
 
-  const look = { health: "ok", reason: "", flaws: [], source: "", latency: 0, ts: 0 };
+  const look = { health: "ok" as const, reason: "", flaws: [], source: "", latency: 0, ts: 0 };
   const warnings = [...sameClientWarnings("/vms", "nfs4_unique_id x", "b"), { code: "full", message: "" }];
   const pools = [{ hosts: [{ ...look, host: "a", warnings }, { ...look, host: "c", warnings: [] }] }];
   assert.match(
@@ -211,7 +211,7 @@ Deno.test("faults of other hosts are reported once, with what to do", () => {
   );
   assert.match(text(clusterProblems({ ...told, auditFlaw: "at entry 7" }, "0.2.0")), /changed at entry 7/);
   const recertification = {
-    phase: "trust",
+    phase: "trust" as const,
     waiting: ["virt3 is unreachable"],
     signsFrom: 0,
     fingerprint: "",
