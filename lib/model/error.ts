@@ -91,3 +91,13 @@ export function isAway(error: unknown): boolean {
 export function errorMessage(error: unknown): string {
   return error instanceof Error ? error.message : String(error);
 }
+
+/** Returns the answer, or the error with which libvirt refused. Throws if libvirt is away. */
+export async function orRefusal<T>(answer: Promise<T>): Promise<T | VirtxError> {
+  try {
+    return await answer;
+  } catch (error) {
+    if (!(error instanceof VirtxError) || isAway(error)) throw error;
+    return error;
+  }
+}

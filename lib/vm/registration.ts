@@ -6,26 +6,19 @@ import { lockedScreensWarning } from "../domain_xml/secrets.ts";
 import type { HostMonitor } from "../host/monitor.ts";
 import type { Hypervisor } from "../libvirt/hypervisor.ts";
 import { ignoreNotFound } from "../libvirt/ignore_not_found.ts";
-import { DRY_RUN } from "../model/dry_run.ts";
+import { DRY_RUN, type Mode } from "../model/dry_run.ts";
 import { VirtxError } from "../model/error.ts";
 import { unknownVm } from "../model/error_texts.ts";
-import { vmLeaseKey } from "../model/lease_key.ts";
-import { onStorage } from "../posix/storage_error.ts";
 import type { VmRecords } from "../registry/ownership.ts";
 import type { RecordedDefinition, Registry } from "../registry/registry.ts";
 import type { Storage } from "../storage/storage.ts";
+import type { Attachments } from "./attach/attachments.ts";
 import type { SharedDefinitions } from "./changes/shared_definitions.ts";
-import type { IscsiLogins } from "./guest/iscsi_logins.ts";
-import { holdForTakeOver } from "./leases/take_over.ts";
 import type { LocalVms } from "./local/local_vms.ts";
-import type { LunHosts } from "./luns/lun_hosts.ts";
 import type { Migrations } from "./migration/migrations.ts";
 import type { VmWork } from "./changes/work.ts";
 import type { OperationControl } from "./operations/operation_handle.ts";
-import type { DiskOwners } from "./ownership/disk_owners.ts";
-import type { KnownDevices } from "./ownership/known_devices.ts";
 import type { LunGuests } from "./ownership/lun_guests.ts";
-import { baseOfClone } from "./ownership/linked_clones.ts";
 import { disksOf } from "./ownership/registered_disks.ts";
 import type { VmHolders } from "./ownership/vm_holders.ts";
 
@@ -33,19 +26,16 @@ import type { VmHolders } from "./ownership/vm_holders.ts";
 export interface RegistrationOptions {
   readonly hypervisor: Hypervisor;
   readonly monitor: HostMonitor;
-  readonly storage: Pick<Storage, "leases" | "arriving">;
+  readonly storage: Pick<Storage, "arriving">;
   readonly registry: Registry;
   readonly vmRecords: VmRecords;
   readonly vms: LocalVms;
   readonly work: VmWork;
   readonly migrations: Migrations;
   readonly shared: SharedDefinitions;
-  readonly owners: DiskOwners;
+  readonly attachments: Pick<Attachments, "takeOver">;
   readonly holders: VmHolders;
-  readonly iscsiLogins: Pick<IscsiLogins, "preflight" | "forThisHost">;
-  readonly knownDevices: Pick<KnownDevices, "differences">;
   readonly lunGuests: Pick<LunGuests, "requireNone">;
-  readonly lunHosts: Pick<LunHosts, "requireTakeOver">;
   readonly log: Logger;
 }
 
@@ -74,9 +64,8 @@ export class Registration {
         log.info("registry refreshed from libvirt", { vm: uuid });
         return "refreshed";
       }
-      const { chosen, hosts } = await this.#definable(uuid);
+      const chosen = await this.#takeOver(uuid);
       const warnings = chosen.host === monitor.uuid ? [] : [...leftBehind(chosen.xml)];
-      await this.#takeOver(uuid, chosen.xml, hosts);
       await vms.refresh(uuid);
       if (chosen.host !== monitor.uuid) await this.#moveHere(chosen);
       const locked = lockedScreensWarning(uuid, chosen.xml);
@@ -92,7 +81,7 @@ export class Registration {
 
   /** The dry run of {@link register}. Returns a warning of what would stay on another host. */
   async check(uuid: string): Promise<string | undefined> {
-    const { hypervisor, monitor, storage, vms, work, holders } = this.#o;
+    const { hypervisor, monitor, work, holders } = this.#o;
     return await work.onStorage(uuid, "register", async () => {
       const xml = await hypervisor.definition(uuid).catch(ignoreNotFound);
       if (xml !== undefined) {
@@ -100,33 +89,28 @@ export class Registration {
         await holders.insist(uuid, "register", undefined, DRY_RUN);
         return undefined;
       }
-      const { chosen, hosts } = await this.#definable(uuid);
-      await holders.take(uuid, "register", hosts, DRY_RUN);
-      await onStorage(`Cannot ${vms.what(uuid, "register")}`, async () => {
-        await storage.leases.requireFree([vmLeaseKey(uuid)]);
-        await this.#requireFinished(uuid, disksOf(chosen.xml) ?? []);
-        await this.#requireUnused(uuid, disksOf(chosen.xml) ?? []);
-      });
+      const chosen = await this.#takeOver(uuid, DRY_RUN);
       return chosen.host !== monitor.uuid && leftBehind(chosen.xml).join("; ") || undefined;
     }, DRY_RUN);
   }
 
-  /** The registry's definition that this host may use, and all hosts that have registered the VM. */
-  async #definable(uuid: string) {
-    const { registry, vms, shared, iscsiLogins, lunHosts, knownDevices } = this.#o;
+  /** Defines a VM that only the registry has. Returns the definition that was chosen. */
+  async #takeOver(uuid: string, mode?: Mode): Promise<RecordedDefinition> {
+    const { hypervisor, registry, shared, holders, attachments } = this.#o;
     const recorded = await registry.everywhere(uuid);
     const trusted = recorded.filter(({ verdict }) => verdict?.flaw === undefined);
     const chosen = await this.#choose(uuid, trusted.length > 0 ? trusted : recorded);
     shared.require(chosen.xml, { ...chosen, from: "registry" });
     const hosts = recorded.map(({ host }) => host);
     await this.#requireNoLunGuest(uuid, chosen.xml, hosts);
-    await iscsiLogins.preflight({ uuid, xml: chosen.xml }, "register");
-    await lunHosts.requireTakeOver(
-      { uuid, xml: chosen.xml },
-      { from: chosen.host, differences: knownDevices.differences(chosen.xml) },
-      vms.what(uuid, "register"),
-    );
-    return { chosen, hosts };
+    await attachments.takeOver(chosen, hosts, async (xml) => {
+      await hypervisor.define(xml);
+      if (await holders.holds(uuid)) return;
+      // It took so long that another host may have taken the VM in the meantime.
+      await hypervisor.undefine(uuid, { keepVariables: true, keepTpm: true });
+      throw new VirtxError("conflict", "another host has taken it meanwhile; try again");
+    }, mode);
+    return chosen;
   }
 
   /** @throws VirtxError see LunGuests.requireNone */
@@ -177,33 +161,6 @@ export class Registration {
   }
 
   /**
-   * Defines a VM that only the registry has, after this host has taken the VM and its disks. If that fails,
-   * nothing has changed.
-   * @param hosts those that have registered it
-   */
-  async #takeOver(uuid: string, xml: string, hosts: readonly string[]): Promise<void> {
-    const { hypervisor, vms, owners, holders } = this.#o;
-    const held = await holders.take(uuid, "register", hosts);
-    const taking = crypto.randomUUID();
-    const disks = disksOf(xml) ?? [];
-    try {
-      await using _lease = await holdForTakeOver(this.#o, uuid, xml);
-      await this.#requireFinished(uuid, disks);
-      await this.#requireUnused(uuid, disks); // first: a refusal must leave the VM its own records
-      await owners.take(uuid, disks, taking, { keepsOwn: true }); // so that only new records are given back
-      await hypervisor.define(await this.#o.iscsiLogins.forThisHost(xml));
-      if (await holders.holds(uuid)) return;
-      // It took so long that another host may have taken the VM in the meantime.
-      await hypervisor.undefine(uuid, { keepVariables: true, keepTpm: true });
-      throw new VirtxError("conflict", "another host has taken it meanwhile; try again");
-    } catch (error) {
-      await owners.release(uuid, disks, taking);
-      await held.giveBack();
-      throw VirtxError.wrap(error, `Cannot ${vms.what(uuid, "register")}`);
-    }
-  }
-
-  /**
    * libvirt only defines a VM here when its copies are complete, but its guest may have gone on elsewhere.
    */
   async #acceptCopies(uuid: string, xml: string, control: OperationControl | undefined): Promise<void> {
@@ -212,30 +169,5 @@ export class Registration {
     for (const path of copies) await arriving.keep(uuid, path);
     if (copies.length === 0) return;
     control?.warn(`its migration was not recovered; its source may have later data of ${copies.join(", ")}`);
-  }
-
-  /** @throws VirtxError conflict: the VM's host was lost while it copied a disk to this one */
-  async #requireFinished(uuid: string, disks: readonly string[]): Promise<void> {
-    for (const path of await this.#o.storage.arriving.unfinishedOf(uuid, disks)) {
-      throw new VirtxError(
-        "conflict",
-        `disk "${path}" is only an unfinished copy here; its data is on its host`,
-      );
-    }
-  }
-
-  /**
-   * Makes sure that no other VM has the disks. After libvirt lost this VM, other tools may have given them to
-   * another one, which no record shows. Disks may be backing files of other VMs' images only if they are
-   * recorded for this VM, which may be the template of the others.
-   * @throws VirtxError conflict, which names a disk and its VM
-   */
-  async #requireUnused(uuid: string, disks: readonly string[]): Promise<void> {
-    const { owners } = this.#o;
-    const { own: [used], base } = await owners.find(disks, uuid, { bases: true });
-    if (used !== undefined) throw new VirtxError("disk_in_use", `disk "${used[0]}" belongs to ${used[1]}`);
-    for (const path of await owners.unrecorded(uuid, [...base.keys()])) {
-      throw new VirtxError("disk_in_use", baseOfClone(path, base.get(path) ?? ""));
-    }
   }
 }

@@ -24,6 +24,7 @@ import type { FaultHook } from "../std/fault.ts";
 import { methodsOf } from "../std/methods_of.ts";
 import { KeyedMutex } from "../std/mutex.ts";
 import type { Storage } from "../storage/storage.ts";
+import { Attachments } from "./attach/attachments.ts";
 import { Changes } from "./changes/changes.ts";
 import { Creations } from "./changes/creations.ts";
 import { DefinitionChecker } from "./changes/definition_check.ts";
@@ -40,7 +41,7 @@ import { Agents } from "./guest/agents.ts";
 import type { DumpPlace } from "./guest/core_dump.ts";
 import { Guests } from "./guest/guests.ts";
 import { PendingChanges } from "./local/pending_changes.ts";
-import { IscsiLogins } from "./guest/iscsi_logins.ts";
+import { IscsiLogins } from "./attach/iscsi_logins.ts";
 import { PowerOffs } from "./guest/power_off.ts";
 import { Rescans } from "./guest/rescans.ts";
 import { DesiredStates } from "./guest/desired_states.ts";
@@ -214,7 +215,7 @@ export function createVmService(options: VmServiceOptions): VmService {
   const desired = new DesiredStates({ ...options, vms });
   const volumePools = new VolumePoolService({ ...options, owners, wipes, work });
   const guestVolumes = new GuestVolumes(options);
-  const parts = {
+  const basics = {
     ...options,
     desired,
     guestVolumes,
@@ -240,6 +241,7 @@ export function createVmService(options: VmServiceOptions): VmService {
     runs: backupRuns,
     requireNoBackup: backupRuns.requireNone,
   };
+  const parts = { ...basics, attachments: new Attachments(basics) };
   const disks: DiskCare = new DiskCare({ ...parts, turns });
 
   const operationLog = new OperationLog(options);

@@ -14,13 +14,10 @@ import { GUEST_LEASES_MAX } from "../../model/lease.ts";
 import { leaseKey } from "../../model/lease_key.ts";
 import type { ApplyMode, EditStep } from "../../model/live_edit.ts";
 import { allDisks, ownsStorage, type Vmdef } from "../../model/vm.ts";
-import { onStorage } from "../../posix/storage_error.ts";
 import type { Storage } from "../../storage/storage.ts";
-import { requireContainedFiles } from "../ownership/contained_files.ts";
-import { keepingOwners } from "../ownership/kept_owners.ts";
+import { readyToOpen } from "../ownership/kept_owners.ts";
 import { type ChangeOutcome, withWarning } from "../interfaces/use_cases.ts";
 import { endUnusedLeases } from "../leases/ended_leases.ts";
-import type { CloneBases } from "../ownership/clone_bases.ts";
 import type { ChangePlan } from "./change_plan.ts";
 import { beforeGrowth, growAll, growingDisks, growInGuest, type Growth } from "./disk_growth.ts";
 import { GuestSteps, type GuestStepsOptions } from "./guest_steps.ts";
@@ -30,7 +27,14 @@ import { type DefinitionObstacle, requireNone } from "./obstacles.ts";
 export interface GuestEditOptions extends GuestStepsOptions {
   readonly hypervisor: Hypervisor;
   readonly storage: Storage;
-  readonly cloneBases: Pick<CloneBases, "requireNone">;
+  readonly attachments: {
+    hotplug(
+      vm: DefinedDomain,
+      paths: readonly string[],
+      keys: readonly string[],
+      what: string,
+    ): Promise<string>;
+  };
   readonly work: { requireOpen(what: string): void };
   readonly log: Logger;
 }
@@ -182,20 +186,9 @@ export class GuestEdit {
    * @returns the definition from which they are plugged in
    */
   async #pluggable(xml: string, steps: readonly Difference[], keys: readonly string[]): Promise<string> {
-    const { hypervisor, storage, cloneBases } = this.#o;
     const paths = gainedFiles(steps);
     if (paths.length === 0) return xml;
-    const domain = { ...this.#domain, xml }, cannot = `Cannot ${this.#what}`;
-    await cloneBases.requireNone(domain);
-    const chains = await requireContainedFiles({ hypervisor, reach: storage.reach }, domain, cannot);
-    return await onStorage(cannot, async () => {
-      for (const path of paths) await storage.pools.requireRight(path);
-      if (keys.length > 0) {
-        await storage.leases.create(keys, domain.uuid);
-        await storage.leases.requireFree(keys);
-      }
-      return await keepingOwners(this.#o, xml, chains);
-    });
+    return await this.#o.attachments.hotplug({ ...this.#domain, xml }, paths, keys, `Cannot ${this.#what}`);
   }
 
   async #take(steps: readonly Difference[]): Promise<void> {
@@ -209,7 +202,7 @@ export class GuestEdit {
    * the old definition before, it is left alone: it never had what that says.
    */
   async #follow(changed: string, old: string, isWanted: (step: Difference) => boolean): Promise<void> {
-    const { hypervisor, storage, log } = this.#o;
+    const { hypervisor, log } = this.#o;
     const { uuid } = this.#domain;
     const note = (error: unknown) =>
       logFailure(log, "warn", "a guest keeps a part of a failed change", error, { vm: uuid });
@@ -219,9 +212,7 @@ export class GuestEdit {
       const planTo = async (xml: string) =>
         (await this.#steps.plan(changed, xml)).filter((step) => !pending.has(step.key) && isWanted(step));
       const hasFiles = gainedFiles(await planTo(old)).length > 0;
-      const check = () =>
-        requireContainedFiles({ hypervisor, reach: storage.reach }, { uuid, xml: old }, "Cannot go on");
-      const wanted = hasFiles ? await keepingOwners(this.#o, old, await check()) : old;
+      const wanted = hasFiles ? await readyToOpen(this.#o, { uuid, xml: old }, "Cannot go on") : old;
       for (const step of await planTo(wanted)) {
         const isDone = await this.#steps.take([step]).then(() => true, note);
         // A disk must not stay or come back without its lease.

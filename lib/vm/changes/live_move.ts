@@ -9,12 +9,10 @@ import { leaseKey } from "../../model/lease_key.ts";
 import type { ApplyMode, EditStep } from "../../model/live_edit.ts";
 import { withKeptSettings } from "../../model/settings.ts";
 import { allDisks, type Disk, type Vmdef } from "../../model/vm.ts";
-import { onStorage } from "../../posix/storage_error.ts";
 import { delay } from "../../std/delay.ts";
 import type { ChangeOutcome } from "../interfaces/use_cases.ts";
 import { type OperationControl, unlessCancelled } from "../operations/operation_handle.ts";
-import { requireContainedFiles } from "../ownership/contained_files.ts";
-import { keepingOwners } from "../ownership/kept_owners.ts";
+import { readyToOpen } from "../ownership/kept_owners.ts";
 import type { DefinitionChange, GuestEditOptions } from "./guest_edit.ts";
 import { GuestSteps } from "./guest_steps.ts";
 import { type DefinitionObstacle, requireNone } from "./obstacles.ts";
@@ -110,14 +108,9 @@ export class LiveMove {
 
   /** Resolves when the new file has all data. */
   async #copy(newXml: string, control: OperationControl | undefined): Promise<void> {
-    const { hypervisor, storage, fault } = this.#o;
+    const { hypervisor, fault } = this.#o;
     const [{ uuid }, { path }] = [this.#domain, this.#disk];
-    const chains = await requireContainedFiles(
-      { hypervisor, reach: storage.reach },
-      { uuid, xml: newXml },
-      this.#what,
-    );
-    const labelled = await onStorage(this.#what, () => keepingOwners(this.#o, newXml, chains));
+    const labelled = await readyToOpen(this.#o, { uuid, xml: newXml }, this.#what);
     await hypervisor.mirrors.begin(uuid, this.#target, mirrorXml(labelled, path));
     await fault?.("update.mirroring");
     control?.follow(async () => {

@@ -1,27 +1,20 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { diskRef } from "../../model/disk_ref.ts";
-import { DRY_RUN, type Mode } from "../../model/dry_run.ts";
-import { requireContainedFiles } from "../ownership/contained_files.ts";
+import { DRY_RUN } from "../../model/dry_run.ts";
+import type { Attachments, Start } from "../attach/attachments.ts";
 import type { Equipment } from "../../host/equipment.ts";
 import { adaptingAll, equip, equipConsoles } from "./equipping.ts";
-import { ImageLocks } from "./image_locks.ts";
-import type { IscsiLogins } from "./iscsi_logins.ts";
-import { startKeepingOwners } from "../ownership/kept_owners.ts";
 import type { PowerOffs } from "./power_off.ts";
 import { type PauseRule, ruleFor } from "./io_pause_rule.ts";
-import { regainImages } from "./regain_images.ts";
-import { resumeAfterIoError } from "./resumption.ts";
 import { Seed } from "./seed.ts";
 import { askToShutDown } from "./shutdown.ts";
 import { bootingOnce } from "../../domain_xml/boot_order.ts";
 import type { GuestSignal } from "../../model/keys.ts";
 import type { Inventory } from "../../cluster/inventory/inventory.ts";
 import type { Logger } from "../../diagnostics/log.ts";
-import { isGuarded } from "../../domain_xml/leases.ts";
 import { libvirtName } from "../../domain_xml/libvirt_name.ts";
 import { readCloudInstance } from "../../domain_xml/cloud_instance.ts";
 import { showDomain } from "../../domain_xml/show.ts";
-import { heldDisks } from "../../domain_xml/writable_disks.ts";
 import type { DefinedDomain, HostMonitor } from "../../host/monitor.ts";
 import { isPausedByIoError } from "../../host/runstate.ts";
 import type { Hypervisor } from "../../libvirt/hypervisor.ts";
@@ -29,28 +22,17 @@ import { OFF } from "../../model/desired_state.ts";
 import { Runstate } from "../../model/enums.ts";
 import { VirtxError } from "../../model/error.ts";
 import type { RecordedOperation } from "../../model/operation.ts";
-import { variablesPath } from "../../model/paths.ts";
 import { allDisks, type VmBootOptions, type VmShutdownOptions } from "../../model/vm.ts";
 import { onStorage } from "../../posix/storage_error.ts";
 import type { VmRecords } from "../../registry/ownership.ts";
 import type { Clock } from "../../std/clock.ts";
 import type { Storage } from "../../storage/storage.ts";
 import type { BackupRuns } from "../local/backup_runs.ts";
-import { requireKnownLayers } from "../changes/layered_disks.ts";
 import type { Settlement } from "../changes/settlement.ts";
 import type { DesiredStates } from "./desired_states.ts";
-import type { GuestLeases } from "../leases/guest_leases.ts";
 import { ACTIVE, type LocalVms } from "../local/local_vms.ts";
-import type { GuestVolumes } from "../luns/guest_volumes.ts";
-import type { LunFences } from "../luns/lun_fences.ts";
-import type { LunHosts } from "../luns/lun_hosts.ts";
 import type { OperationControl } from "../operations/operation_handle.ts";
 import type { OperationLog } from "../operations/operation_log.ts";
-import type { CloneBases } from "../ownership/clone_bases.ts";
-import type { DiskOwners } from "../ownership/disk_owners.ts";
-import type { KnownDevices } from "../ownership/known_devices.ts";
-import type { LunGuests } from "../ownership/lun_guests.ts";
-import { writtenDevices } from "../ownership/registered_disks.ts";
 import type { RegistrySync } from "../ownership/registry_sync.ts";
 import type { VmHolders } from "../ownership/vm_holders.ts";
 import type { VmWork } from "../changes/work.ts";
@@ -64,18 +46,10 @@ export interface GuestsOptions {
   readonly vms: LocalVms;
   readonly work: VmWork;
   readonly settlement: Settlement;
-  readonly owners: DiskOwners;
+  readonly attachments: Pick<Attachments, "start" | "resume">;
   readonly holders: VmHolders;
   readonly vmRecords: Pick<VmRecords, "read">;
-  readonly knownDevices: KnownDevices;
-  readonly iscsiLogins: IscsiLogins;
-  readonly lunGuests: Pick<LunGuests, "expect">;
-  readonly lunHosts: Pick<LunHosts, "admit">;
-  readonly guestVolumes: Pick<GuestVolumes, "around" | "requireSame">;
-  readonly fences: Pick<LunFences, "seize">;
-  readonly cloneBases: Pick<CloneBases, "requireNone">;
-  readonly guestLeases: GuestLeases;
-  readonly desired: Pick<DesiredStates, "requireCurrent" | "replaceGuest">;
+  readonly desired: Pick<DesiredStates, "replaceGuest">;
   readonly operationLog: OperationLog;
   readonly registrySync: RegistrySync;
   readonly powerOffs: PowerOffs;
@@ -96,12 +70,10 @@ const SIGNAL_VERBS = { reset: "reset", nmi: "interrupt", keys: "press keys in" }
 export class Guests {
   readonly #o: GuestsOptions;
   readonly #seed: Seed;
-  readonly #locks: ImageLocks;
 
   constructor(options: GuestsOptions) {
     this.#o = options;
     this.#seed = new Seed(options);
-    this.#locks = new ImageLocks(options);
   }
 
   /** @param lastCheck may throw to call the start off. It comes after all waits for leases and locks */
@@ -111,81 +83,29 @@ export class Guests {
     control?: OperationControl,
     lastCheck?: () => Promise<void>,
   ): Promise<void> {
-    const { hypervisor, storage, vms, knownDevices, lunGuests } = this.#o;
     await this.#requireStorageToBoot(uuid, options);
-    if (OFF.includes(vms.find(uuid, "start").runstate)) {
+    if (OFF.includes(this.#o.vms.find(uuid, "start").runstate)) {
       await this.#o.runs.giveWay(uuid, { to: "a start", waits: false });
     }
-    await this.#operate("VmBoot", uuid, "start", OFF, async (domain) => {
-      const continued = await this.#continuing(domain, options);
-      const once = await this.#bootingOnce(domain, options);
-      await vms.endCrashed(domain);
-      const { adapt: map, vendorData } = await equip(this.#o, domain, vms.what(uuid, "start"));
-      const adapt = adaptingAll(once, map, await equipConsoles(hypervisor, uuid));
-      const launch = continued ?? (() => hypervisor.start(uuid, adapt));
-      if (domain.xml.includes(variablesPath(uuid))) await storage.variables.prepare();
-      await this.#o.iscsiLogins.preflight(domain, "start");
-      await lunGuests.expect(writtenDevices(domain.xml));
-      await this.#requireOwn(domain);
-      await knownDevices.take(domain);
-      await this.#o.iscsiLogins.adopt(domain);
-      const start = () =>
-        this.#seed.around(
-          domain,
-          { ...options, vendorData, control },
-          () =>
-            this.#locks.around(uuid, async () => {
-              const [{ reach }, what] = [storage, vms.what(uuid, "start")];
-              const chains = await requireContainedFiles({ hypervisor, reach }, domain, `Cannot ${what}`);
-              await lastCheck?.();
-              await this.#o.fences.seize(domain.xml, what);
-              await this.#o.guestVolumes.around(
-                domain,
-                what,
-                () => startKeepingOwners(this.#o, uuid, chains, what, launch),
-              );
-            }, control),
-        );
-      await this.#o.guestLeases.start(domain, start, control);
-    });
+    const start = (domain: DefinedDomain) => this.#start(domain, options, { control, lastCheck });
+    await this.#operate("VmBoot", uuid, "start", OFF, start);
   }
 
   /** The dry run of {@link boot}. */
   async checkBoot(uuid: string, options: VmBootOptions): Promise<void> {
-    const { hypervisor, storage, vms, iscsiLogins, guestLeases } = this.#o;
     await this.#requireStorageToBoot(uuid, options);
-    await this.#check(uuid, "start", OFF, async (domain) => {
-      const what = vms.what(uuid, "start");
-      await this.#continuing(domain, options);
-      await this.#bootingOnce(domain, options);
-      await equip(this.#o, domain, what);
-      await iscsiLogins.preflight(domain, "start");
-      await this.#requireOwn(domain, DRY_RUN);
-      await guestLeases.requireFree(domain, what);
-      const chains = await requireContainedFiles(
-        { hypervisor, reach: storage.reach },
-        domain,
-        `Cannot ${what}`,
-      );
-      // A real start leaves this to libvirt. That makes the UEFI variables if they are missing.
-      for (const path of chains.keys()) {
-        if (path === variablesPath(uuid) || await storage.modifiedAt(path) !== undefined) continue;
-        throw new VirtxError("conflict", `Cannot ${what}: "${path}" does not exist`);
-      }
-    });
+    await this.#check(uuid, "start", OFF, (domain) => this.#start(domain, options, DRY_RUN));
   }
 
-  /** Makes sure that this host may start the VM with its disks, and records that. */
-  async #requireOwn(domain: DefinedDomain, mode: Mode = {}): Promise<void> {
-    const { storage, vms, desired, holders, cloneBases, knownDevices, owners, lunHosts } = this.#o;
-    const what = vms.what(domain.uuid, "start");
-    await desired.requireCurrent(domain.uuid);
-    await holders.requireIdle(domain.uuid, "start", mode);
-    await cloneBases.requireNone(domain);
-    knownDevices.requireSame(domain, "start");
-    await owners.requireOwn(domain, "start", mode);
-    await onStorage(`Cannot ${what}`, () => requireKnownLayers(storage.layers, domain.xml));
-    await lunHosts.admit(domain, what, mode);
+  async #start(domain: DefinedDomain, options: VmBootOptions, how: Start): Promise<void> {
+    const { hypervisor, vms, attachments } = this.#o, { uuid } = domain, { control, isDryRun } = how;
+    const continued = await this.#continuing(domain, options);
+    const once = await this.#bootingOnce(domain, options);
+    if (!isDryRun) await vms.endCrashed(domain);
+    const { adapt: map, vendorData } = await equip(this.#o, domain, vms.what(uuid, "start"));
+    const adapt = isDryRun ? undefined : adaptingAll(once, map, await equipConsoles(hypervisor, uuid));
+    const hold = (rest: Launch) => this.#seed.around(domain, { ...options, vendorData, control }, rest);
+    await attachments.start(domain, { hold }, continued ?? (() => hypervisor.start(uuid, adapt)), how);
   }
 
   /**
@@ -215,7 +135,7 @@ export class Guests {
   }
 
   async checkResume(uuid: string): Promise<void> {
-    await this.#check(uuid, "resume", [Runstate.paused], (domain) => this.#requireOwnGuest(domain, DRY_RUN));
+    await this.#check(uuid, "resume", [Runstate.paused], (vm) => this.#o.attachments.resume(vm, DRY_RUN));
   }
 
   /** See VmUseCases.signal. */
@@ -245,7 +165,13 @@ export class Guests {
   }
 
   async resume(uuid: string): Promise<void> {
-    await this.#operate("VmResume", uuid, "resume", [Runstate.paused], (domain) => this.#resume(domain));
+    await this.#operate(
+      "VmResume",
+      uuid,
+      "resume",
+      [Runstate.paused],
+      (vm) => this.#o.attachments.resume(vm),
+    );
   }
 
   /**
@@ -274,7 +200,7 @@ export class Guests {
     }
     await this.#operate("VmResume", uuid, "resume", [Runstate.paused], async (domain) => {
       await check(domain);
-      await this.#resume(domain);
+      await this.#o.attachments.resume(domain);
     });
   }
 
@@ -288,33 +214,8 @@ export class Guests {
     try {
       await task();
     } finally {
-      await this.#resume(domain);
+      await this.#o.attachments.resume(domain);
     }
-  }
-
-  async #resume(domain: DefinedDomain): Promise<void> {
-    const { uuid, xml } = domain;
-    const { hypervisor, vms } = this.#o;
-    const before = await hypervisor.state(uuid);
-    const isAfterError = isPausedByIoError(before.state, before.reason);
-    const resume = async () => {
-      await this.#requireOwnGuest(domain);
-      if (isAfterError) await regainImages(this.#o, uuid, vms.what(uuid, "resume"));
-      await this.#o.guestLeases.resume(domain, () => hypervisor.resume(uuid));
-    };
-    if (!isAfterError) return await resume();
-    // A LUN that was taken away causes such a pause, and another one may be in its place by now.
-    await this.#o.iscsiLogins.preflight(domain, "resume");
-    this.#o.knownDevices.requireSame(domain, "resume");
-    await this.#o.guestVolumes.requireSame(domain, vms.what(uuid, "resume"));
-    const hasNfs = heldDisks(xml).some((path) => this.#o.storage.isOnNfs(path));
-    await resumeAfterIoError(hypervisor, uuid, { resume, what: vms.what(uuid, "resume"), hasNfs });
-  }
-
-  async #requireOwnGuest({ uuid, xml }: DefinedDomain, mode: Mode = {}): Promise<void> {
-    const { holders } = this.#o;
-    if (isGuarded(xml)) await holders.requireLeasedGuest(uuid, "resume", mode);
-    else await holders.requireOwnGuest(uuid, "resume", mode);
   }
 
   /**

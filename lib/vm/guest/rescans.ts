@@ -11,7 +11,7 @@ import type { RescannedDisk } from "../interfaces/use_cases.ts";
 import type { LocalVms } from "../local/local_vms.ts";
 import type { KnownDevices } from "../ownership/known_devices.ts";
 import type { RegistrySync } from "../ownership/registry_sync.ts";
-import type { IscsiLogins } from "./iscsi_logins.ts";
+import type { IscsiLogins } from "../attach/iscsi_logins.ts";
 
 /** Dependencies of {@link Rescans}. */
 export interface RescansOptions {

@@ -7,7 +7,7 @@ import {
 } from "../../domain_xml/mod.ts";
 import type { Hypervisor } from "../../libvirt/hypervisor.ts";
 import { NetType } from "../../model/enums.ts";
-import { isAway, VirtxError } from "../../model/error.ts";
+import { orRefusal, VirtxError } from "../../model/error.ts";
 import type { TargetCheck } from "../../wire/migrations.ts";
 import type { Obstacles } from "./migration_obstacles.ts";
 
@@ -153,16 +153,6 @@ const DEFINING = [
   ["filter", "virsh nwfilter-define"],
   ["pool", "virsh pool-define, pool-start"],
 ] as const;
-
-/** Returns the answer, or the error with which libvirt refused. Throws if libvirt is away. */
-export async function orRefusal<T>(answer: Promise<T>): Promise<T | VirtxError> {
-  try {
-    return await answer;
-  } catch (error) {
-    if (!(error instanceof VirtxError) || isAway(error)) throw error;
-    return error;
-  }
-}
 
 /** QEMU's version without the patch level, which does not matter for compatibility. */
 function minor(version: number): number {

@@ -5,7 +5,7 @@ import type { Equipment } from "../../host/equipment.ts";
 import type { HostMonitor } from "../../host/monitor.ts";
 import { diskRef, needsLease } from "../../model/disk_ref.ts";
 import { NetType } from "../../model/enums.ts";
-import { errorMessage, VirtxError } from "../../model/error.ts";
+import { errorMessage, orRefusal, VirtxError } from "../../model/error.ts";
 import { maintenanceReason } from "../../model/host_settings.ts";
 import { parseNeed } from "../../model/needs.ts";
 import type { MigrationVerdict } from "../../model/vm.ts";
@@ -13,10 +13,9 @@ import type { HostSettingsRecords } from "../../registry/host_settings.ts";
 import { isUnicastAddress } from "../../std/address.ts";
 import { isSameDevice, worldWideName } from "../../storage/block_devices.ts";
 import type { Storage } from "../../storage/storage.ts";
-import type { IscsiLogins } from "../guest/iscsi_logins.ts";
 import type { DiskOwners } from "../ownership/disk_owners.ts";
 import type { DiskUsers } from "../ownership/disk_users.ts";
-import { type AskedLibvirt, checkLibvirt, orRefusal } from "./libvirt_check.ts";
+import { type AskedLibvirt, checkLibvirt } from "./libvirt_check.ts";
 import type { TargetCheck } from "../../wire/migrations.ts";
 import { Obstacles, verdictOf } from "./migration_obstacles.ts";
 
@@ -28,7 +27,6 @@ export interface TargetCheckerOptions {
   readonly hostSettings: Pick<HostSettingsRecords, "of">;
   readonly inventory: Pick<Inventory, "host">;
   readonly storage: Pick<Storage, "id" | "identify" | "iscsi" | "refusal" | "leases" | "arriving">;
-  readonly iscsiLogins: Pick<IscsiLogins, "provide">;
   /** Knows the disks of this host's VMs only. The source checks those of other hosts. */
   readonly localDisks: Pick<DiskUsers, "users">;
   readonly owners: Pick<DiskOwners, "recorded">;
@@ -125,8 +123,6 @@ export class TargetChecker {
       obstacles.require(false, "disk_copy", why);
     }
     await this.#disksFree(request, obstacles);
-    if (!request.live || obstacles.found.some(({ soft }) => !soft)) return;
-    await this.#o.iscsiLogins.provide(request.disks.map(({ path }) => path));
   }
 
   #bridges({ nets }: TargetCheck, obstacles: Obstacles): void {

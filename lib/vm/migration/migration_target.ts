@@ -7,27 +7,21 @@ import type { Logger } from "../../diagnostics/log.ts";
 import type { MigrationVerdict } from "../../model/vm.ts";
 import type { MigrationRecord, MigrationRecords } from "../../registry/migration_record.ts";
 import type { Registry } from "../../registry/registry.ts";
+import type { Attachments } from "../attach/attachments.ts";
 import { domainStatus } from "./domain_status.ts";
-import { orRefusal } from "./libvirt_check.ts";
 import { TargetChecker, type TargetCheckerOptions } from "./migration_check.ts";
-import type { ObstacleCode } from "./migration_obstacles.ts";
 import type { CopyStep, DomainStatus, TargetCheck } from "../../wire/migrations.ts";
 import type { MigrationPeers } from "../interfaces/migration_peers.ts";
 import { ignoreNotFound } from "../../libvirt/ignore_not_found.ts";
 import { localVariables } from "../../domain_xml/variables.ts";
-import type { GuestVolumes } from "../luns/guest_volumes.ts";
-import type { LunFences } from "../luns/lun_fences.ts";
 import { disksOf } from "../ownership/registered_disks.ts";
-import type { LunGuests } from "../ownership/lun_guests.ts";
 
 /** Dependencies of {@link MigrationTarget}. */
 export interface MigrationTargetOptions extends TargetCheckerOptions {
   readonly hypervisor: Hypervisor;
   readonly monitor: Pick<HostMonitor, "uuid" | "hasBridge" | "withPresentVms" | "refresh" | "domain">;
   readonly registry: Registry;
-  readonly lunGuests: Pick<LunGuests, "expect">;
-  readonly guestVolumes: Pick<GuestVolumes, "expect">;
-  readonly fences: Pick<LunFences, "join">;
+  readonly attachments: Pick<Attachments, "arrive">;
   readonly migrations: Pick<MigrationRecords, "leadingTo">;
   readonly peers: Pick<MigrationPeers, "look">;
   /** Whether the VM is migrating away from here. */
@@ -57,21 +51,7 @@ export class MigrationTarget {
 
   /** Whether this host can take a VM. The source asks that before each migration, so the guest may follow. */
   async check(request: TargetCheck): Promise<MigrationVerdict> {
-    if (request.live) await this.#o.lunGuests.expect(request.disks.map(({ path }) => path));
-    const verdict = await this.#checker.check(request);
-    // A host that was fenced off and still has the VM does not fit, so it stays fenced off.
-    if (!request.live || !verdict.fits) return verdict;
-    const paths = request.disks.map(({ path }) => path);
-    const refused = (code: ObstacleCode, { message }: VirtxError) => ({
-      ...verdict,
-      fits: false,
-      obstacles: [...verdict.obstacles, { code, message }],
-    });
-    const joined = await orRefusal(this.#o.fences.join(paths));
-    if (joined instanceof VirtxError) return refused("disk_fence", joined);
-    const active = request.follows && await orRefusal(this.#o.guestVolumes.expect(request.vm, paths));
-    if (active instanceof VirtxError) return refused("disk_missing", active);
-    return joined ? { ...verdict, registered: true } : verdict;
+    return await this.#o.attachments.arrive(request, () => this.#checker.check(request));
   }
 
   /** The status of a VM in this host's libvirt, which the inventory then shows as well. */

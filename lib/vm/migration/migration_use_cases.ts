@@ -6,7 +6,7 @@ import { operationsOf } from "../../domain_xml/parse.ts";
 import type { HostMonitor } from "../../host/monitor.ts";
 import type { Hypervisor } from "../../libvirt/hypervisor.ts";
 import { OFF } from "../../model/desired_state.ts";
-import type { Mode } from "../../model/dry_run.ts";
+import { DRY_RUN, type Mode } from "../../model/dry_run.ts";
 import { MigrationState, MigrationType, Runstate } from "../../model/enums.ts";
 import { isAway, VirtxError } from "../../model/error.ts";
 import {
@@ -17,15 +17,12 @@ import {
 } from "../../model/vm.ts";
 import type { Clock } from "../../std/clock.ts";
 import type { Storage } from "../../storage/storage.ts";
+import type { Attachments } from "../attach/attachments.ts";
 import type { Variables } from "../changes/variables.ts";
-import type { IscsiLogins } from "../guest/iscsi_logins.ts";
+import type { IscsiLogins } from "../attach/iscsi_logins.ts";
 import type { PowerOffs } from "../guest/power_off.ts";
-import type { GuestLeases } from "../leases/guest_leases.ts";
 import { ACTIVE, type LocalVms } from "../local/local_vms.ts";
 import { type OperationControl, unlessCancelled } from "../operations/operation_handle.ts";
-import type { DiskOwners } from "../ownership/disk_owners.ts";
-import type { KnownDevices } from "../ownership/known_devices.ts";
-import type { VmHolders } from "../ownership/vm_holders.ts";
 import { readable } from "../local/readable.ts";
 import type { BegunMigration } from "../interfaces/use_cases.ts";
 import type { BackupRuns } from "../local/backup_runs.ts";
@@ -46,11 +43,8 @@ export interface MigrationUseCasesOptions {
   readonly planner: MigrationPlanner;
   readonly migrations: Migrations;
   readonly variables: Variables;
-  readonly owners: DiskOwners;
-  readonly holders: VmHolders;
-  readonly iscsiLogins: Pick<IscsiLogins, "preflight" | "forHost">;
-  readonly knownDevices: Pick<KnownDevices, "requireSame">;
-  readonly guestLeases: Pick<GuestLeases, "requireIdle">;
+  readonly attachments: Pick<Attachments, "leave">;
+  readonly iscsiLogins: Pick<IscsiLogins, "forHost">;
   readonly powerOffs: PowerOffs;
   readonly runs: BackupRuns;
   readonly clock: Clock;
@@ -81,19 +75,14 @@ export class MigrationUseCases {
     options: VmMigrateOptions,
     control?: OperationControl,
   ): Promise<BegunMigration> {
-    const { monitor, vms, work, planner, migrations, variables, owners, holders, powerOffs, clock } = this.#o;
+    const { monitor, vms, work, planner, migrations, variables, attachments, powerOffs, clock } = this.#o;
     await this.#outlastBackup(uuid, options);
     return await work.onStorage(uuid, "migrate", async () => {
       this.#o.runs.requireNone(uuid, vms.what(uuid, "migrate"));
       const domain = await vms.require(uuid, "migrate", migratable(options));
       const { def: { name } } = readable(domain, "migrate");
-      const isLive = options.migration_type === MigrationType.live;
-      await (isLive ? holders.require(uuid, "migrate") : holders.requireIdle(uuid, "migrate"));
-      await this.#o.iscsiLogins.preflight(domain, "migrate");
-      this.#o.knownDevices.requireSame(domain, "migrate");
-      await owners.requireOwn(domain, "migrate", { running: isLive });
+      await attachments.leave(domain, options.migration_type === MigrationType.live);
       const verb = `migrate VM "${name}"`;
-      if (!isLive) await this.#o.guestLeases.requireIdle(domain, verb);
       const { target, dataAddress, unlocked, autostart, initiator, copied } = await planner
         .plan(uuid, domain.xml, options, verb);
       const copies = await beginCopies(this.#o.storage, uuid, copied);
@@ -162,8 +151,7 @@ export class MigrationUseCases {
     const domain = await vms.require(uuid, "migrate", migratable(options));
     readable(domain, "migrate");
     await work.requireStorage(vms.what(uuid, "migrate"));
-    await this.#o.iscsiLogins.preflight(domain, "migrate");
-    this.#o.knownDevices.requireSame(domain, "migrate");
+    await this.#o.attachments.leave(domain, options.migration_type === MigrationType.live, DRY_RUN);
     return await planner.verdicts(uuid, domain.xml, options);
   }
 

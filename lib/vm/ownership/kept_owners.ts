@@ -12,7 +12,7 @@ import { diskRef } from "../../model/disk_ref.ts";
 import { VirtxError } from "../../model/error.ts";
 import { onStorage } from "../../posix/storage_error.ts";
 import type { ImageReach } from "../../storage/image_reach.ts";
-import type { ImageChains } from "./contained_files.ts";
+import { type ImageChains, requireContainedFiles } from "./contained_files.ts";
 
 /** Dependencies of {@link startKeepingOwners}. */
 export interface KeptOwnersOptions {
@@ -69,6 +69,19 @@ export async function startKeepingOwners(
 export async function keepingOwners(o: KeptOwnersOptions, xml: string, chains: ImageChains): Promise<string> {
   const user = hasNfs(o, chains) ? guestUser(await o.hypervisor.capabilities()) : undefined;
   return user === undefined ? xml : withKeptOwners(xml, await usableImages(o, xml, chains, user));
+}
+
+/** Checks the files that a running guest is about to open, and then does {@link keepingOwners}. */
+export async function readyToOpen(
+  o: KeptOwnersOptions & {
+    readonly hypervisor: Hypervisor;
+    readonly storage: { readonly reach: ImageReach };
+  },
+  vm: { readonly uuid: string; readonly xml: string },
+  what: string,
+): Promise<string> {
+  const chains = await requireContainedFiles({ hypervisor: o.hypervisor, reach: o.storage.reach }, vm, what);
+  return await onStorage(what, () => keepingOwners(o, vm.xml, chains));
 }
 
 function hasNfs({ storage }: KeptOwnersOptions, chains: ImageChains): boolean {

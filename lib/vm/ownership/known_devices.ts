@@ -6,6 +6,7 @@ import { knownDevicesOf } from "../../domain_xml/parse.ts";
 import type { DefinedDomain } from "../../host/monitor.ts";
 import type { Hypervisor } from "../../libvirt/hypervisor.ts";
 import { diskRef } from "../../model/disk_ref.ts";
+import type { Mode } from "../../model/dry_run.ts";
 import { VirtxError } from "../../model/error.ts";
 import { isSameDevice, worldWideName } from "../../storage/block_devices.ts";
 import type { Storage } from "../../storage/storage.ts";
@@ -63,7 +64,7 @@ export class KnownDevices {
    * Prepares the start of a VM: its host must not use the devices itself, and they are remembered.
    * @throws VirtxError conflict: one is mounted or gone, for example
    */
-  async take({ uuid, xml }: DefinedDomain): Promise<void> {
+  async take({ uuid, xml }: DefinedDomain, { isDryRun }: Mode = {}): Promise<void> {
     for (const path of writtenDevices(xml)) {
       try {
         await this.#o.storage.requireFreeDevice(path);
@@ -81,7 +82,7 @@ export class KnownDevices {
       const why = `this host has no device at "${lost.path}" any more`;
       throw new VirtxError("conflict", `Cannot start VM "${this.#o.vmName(uuid)}": ${why}`);
     }
-    if (JSON.stringify(devices) === JSON.stringify(known)) return;
+    if (isDryRun || JSON.stringify(devices) === JSON.stringify(known)) return;
     await this.#o.hypervisor.setMetadata(uuid, { ...devicesMetadata(devices), live: false });
   }
 }

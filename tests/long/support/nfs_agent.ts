@@ -20,7 +20,7 @@ import { claimStorage, readMark } from "../../../lib/setup/cluster_mark.ts";
 import { PoolProbe } from "../../../lib/storage/pool_probe.ts";
 import { PoolWatch } from "../../../lib/storage/pool_watch.ts";
 import { Pools } from "../../../lib/storage/pools.ts";
-import { ImageLocks } from "../../../lib/vm/guest/image_locks.ts";
+import { ImageLocks } from "../../../lib/vm/attach/image_locks.ts";
 import type { OperationControl } from "../../../lib/vm/operations/operation_handle.ts";
 import type { PoolStep } from "../../../lib/wire/pool_checks.ts";
 import * as z from "../../../lib/wire/zod.ts";

@@ -91,7 +91,6 @@ class Target implements AsyncDisposable {
       hostSettings: new HostSettingsRecords(this.shared.tree),
       inventory: { host: () => host },
       storage: this.shared.storage({ mount: MOUNT, blockDevices }),
-      iscsiLogins: { provide: () => Promise.resolve() },
       localDisks: {
         users: (paths) =>
           Promise.resolve(new Map(user === undefined ? [] : paths.map((path) => [path, user]))),

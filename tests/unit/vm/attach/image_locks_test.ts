@@ -4,7 +4,7 @@ import { Inventory } from "../../../../lib/cluster/inventory/inventory.ts";
 import { silentLogger } from "../../../../lib/diagnostics/log.ts";
 import { HostState } from "../../../../lib/model/enums.ts";
 import { VirtxError } from "../../../../lib/model/error.ts";
-import { ImageLocks } from "../../../../lib/vm/guest/image_locks.ts";
+import { ImageLocks } from "../../../../lib/vm/attach/image_locks.ts";
 import { OperationHandle } from "../../../../lib/vm/operations/operation_handle.ts";
 import { hostEntry, numberedUuid } from "../../../support/vm_info.ts";
 

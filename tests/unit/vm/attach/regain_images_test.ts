@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { silentLogger as log } from "../../../../lib/diagnostics/log.ts";
 import { Tree } from "../../../../lib/posix/tree.ts";
 import { ImageReach } from "../../../../lib/storage/image_reach.ts";
-import { regainImages } from "../../../../lib/vm/guest/regain_images.ts";
+import { regainImages } from "../../../../lib/vm/attach/regain_images.ts";
 import { SharedStorage } from "../../../support/shared_storage.ts";
 import { numberedUuid } from "../../../support/vm_info.ts";
 
