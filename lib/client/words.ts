@@ -29,7 +29,7 @@ export interface HostStatus {
   /** What does not work there. */
   readonly conditions: readonly { readonly part: string }[];
   /** Whether Serf has forgotten it. */
-  readonly gone?: boolean;
+  readonly gone?: boolean | undefined;
 }
 
 /** The state of a host that Serf has forgotten. */
@@ -50,9 +50,9 @@ export function hostStateText({ cstate, conditions, gone }: HostStatus): string 
 
 /** The version of virtxd on a host: "0.1.0", "prototype" or "unknown". */
 export function hostVersionText(
-  { version, runs }: { readonly version: string; readonly runs: string },
+  { version, runs }: { readonly version?: string | undefined; readonly runs?: string | undefined },
 ): string {
-  return version !== "" ? version : runs === "prototype" ? runs : "unknown";
+  return version || (runs === "prototype" ? runs : "unknown");
 }
 
 /** Whether a host is active and everything works there, or it has left the cluster properly. */

@@ -97,7 +97,7 @@ function Shell({ section, children }: Parent & { readonly section: string }) {
   });
   const { user, isInsecure } = cluster.link;
   const signOut = () => {
-    request("DELETE", "/session").then(
+    request("DELETE /session").then(
       reconnect,
       (error) => tell("bad", `Cannot sign out: ${messageOf(error)}`),
     );

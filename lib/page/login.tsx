@@ -16,8 +16,8 @@ export function Login() {
   const submit = () => {
     if (!/^[!-~]+$/.test(token.trim())) return setProblem(token === "" ? "Paste a token here." : invalid);
     const begin = async () => {
-      await request("POST", "/session", { headers: { authorization: `Bearer ${token.trim()}` } });
-      await request("GET", "/whoami").catch(() => {
+      await request("POST /session", { headers: { authorization: `Bearer ${token.trim()}` } });
+      await request("GET /whoami").catch(() => {
         throw new Error("The browser has not kept the session. It needs https, and cookies.");
       });
     };

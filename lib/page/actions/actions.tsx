@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { OFF } from "../../model/desired_state.ts";
 import { Runstate } from "../../model/enums.ts";
+import { carryOut } from "../live/changes.ts";
 import { go } from "../live/location.ts";
 import type { VmRow } from "../live/messages.ts";
 import { cluster } from "../live/store.ts";
@@ -9,7 +10,7 @@ import type { IconName } from "../parts/icon.tsx";
 import { showDialog, tell } from "../parts/overlays.tsx";
 import { stateWord } from "../parts/states.tsx";
 import { Confirmation, DeleteDialog, MigrateDialog } from "./dialogs.tsx";
-import { changeEach, restart, runstateChange } from "./requests.ts";
+import { changeEach, restart } from "./requests.ts";
 
 /** Something that a user can do with VMs. Buttons, menus, keys and the palette all come from these. */
 export interface Action {
@@ -59,14 +60,20 @@ export const ACTIONS = {
     key: "s",
     command: ["start"],
     states: OFF,
-    run: (vms) => changeEach(vms, runstateChange("POST", "boot"), { done: "started" }),
+    run: (vms) =>
+      changeEach(vms, ({ uuid }) => carryOut("POST /vms/{uuid}/runstate/boot", { uuid }), {
+        done: "started",
+      }),
   },
   resume: {
     label: "Resume",
     icon: "start",
     command: ["resume"],
     states: [paused],
-    run: (vms) => changeEach(vms, runstateChange("DELETE", "pause"), { done: "resumed" }),
+    run: (vms) =>
+      changeEach(vms, ({ uuid }) => carryOut("DELETE /vms/{uuid}/runstate/pause", { uuid }), {
+        done: "resumed",
+      }),
   },
   screen: {
     label: "VNC console",
@@ -86,7 +93,11 @@ export const ACTIONS = {
       "Shut down",
       "The guest is asked to shut down, and decides when it does. If it does not, use Force off.",
       (vms) =>
-        changeEach(vms, runstateChange("DELETE", "boot", { force: 0 }), { done: "asked to shut down" }),
+        changeEach(
+          vms,
+          ({ uuid }) => carryOut("DELETE /vms/{uuid}/runstate/boot", { uuid, body: { force: 0 } }),
+          { done: "asked to shut down" },
+        ),
     ),
   },
   migrate: {
@@ -130,7 +141,10 @@ export const ACTIONS = {
     icon: "pause",
     command: ["pause"],
     states: [running],
-    run: (vms) => changeEach(vms, runstateChange("POST", "pause"), { done: "paused" }),
+    run: (vms) =>
+      changeEach(vms, ({ uuid }) => carryOut("POST /vms/{uuid}/runstate/pause", { uuid }), {
+        done: "paused",
+      }),
   },
   kill: {
     label: "Force off",
@@ -142,7 +156,12 @@ export const ACTIONS = {
     run: confirmed(
       "Force off",
       "This is like pulling the plug. What the guest has not written to its disks is lost.",
-      (vms) => changeEach(vms, runstateChange("DELETE", "boot", { force: 1 }), { done: "forced off" }),
+      (vms) =>
+        changeEach(
+          vms,
+          ({ uuid }) => carryOut("DELETE /vms/{uuid}/runstate/boot", { uuid, body: { force: 1 } }),
+          { done: "forced off" },
+        ),
       true,
     ),
   },

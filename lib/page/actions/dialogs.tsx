@@ -1,18 +1,19 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { useLayoutEffect, useRef, useState } from "preact/hooks";
 import { nameList } from "../../cli/output/human.ts";
+import type { MigrationVerdict } from "../../model/api.gen.ts";
 import { Runstate } from "../../model/enums.ts";
-import { allDisks, type MigrationVerdict, ownsStorage, type Vm } from "../../model/vm.ts";
-import { useAnswer } from "../live/answers.ts";
-import { ask } from "../live/api.ts";
+import { allDisks, ownsStorage } from "../../model/vm.ts";
+import { useJson } from "../live/answers.ts";
 import { carryOut } from "../live/changes.ts";
 import { go, place } from "../live/location.ts";
 import type { VmRow } from "../live/messages.ts";
 import { cluster } from "../live/store.ts";
 import { Note, type Parent } from "../parts/basics.tsx";
 import { CommandLine, vmWords } from "../parts/command_line.tsx";
+import { Dialog } from "../parts/dialog.tsx";
 import { Check, DialogButtons, Field, Form } from "../parts/forms.tsx";
-import { closeDialog, Dialog } from "../parts/overlays.tsx";
+import { closeDialog } from "../parts/overlays.tsx";
 import { capitalised, stateWord } from "../parts/states.tsx";
 import { type Change, changeEach, migrationBody, namesOf } from "./requests.ts";
 
@@ -58,7 +59,7 @@ export function DeleteDialog({ vms }: Chosen) {
   const [withDisks, setWithDisks] = useState(false);
   const [typed, setTyped] = useState("");
   const only = vms.length === 1 ? vms[0]?.uuid : undefined;
-  const { value } = useAnswer(only, (signal) => ask<Vm>("GET", `/vms/${only}`, { signal }));
+  const { value } = useJson("GET /vms/{uuid}", only ? { uuid: only } : undefined);
   const disks = value && allDisks(value.def).filter((disk) => ownsStorage(disk) && !disk.readonly);
   const names = namesOf(vms);
   const its = `${only ? "its" : "their"} ${
@@ -66,7 +67,7 @@ export function DeleteDialog({ vms }: Chosen) {
   }`;
   const isReady = !withDisks || typed.trim() === names;
   const remove: Change = async ({ uuid }) => {
-    const outcome = await carryOut("DELETE", `/vms/${uuid}`, { body: { deletestorage: withDisks } });
+    const outcome = await carryOut("DELETE /vms/{uuid}", { uuid, body: { deletestorage: withDisks } });
     if (place.value.pathname.startsWith(`/ui/vms/${uuid}`)) go("/ui/vms");
     return outcome;
   };
@@ -109,13 +110,10 @@ export function DeleteDialog({ vms }: Chosen) {
 export function MigrateDialog({ vms }: Chosen) {
   const now = (vm: VmRow) => cluster.vms.get(vm.uuid) ?? vm;
   const only = vms.length === 1 && vms[0] ? now(vms[0]) : undefined;
-  const { value: verdicts, error } = useAnswer(only?.uuid, (signal) => {
-    const body = only && migrationBody(only, "");
-    return ask<MigrationVerdict[]>("POST", `/vms/${only?.uuid}/runstate/migrate?dry_run=true`, {
-      body,
-      signal,
-    });
-  });
+  const { value: verdicts, error } = useJson(
+    "POST /vms/{uuid}/runstate/migrate?dry_run=true",
+    only && { uuid: only.uuid, body: migrationBody(only, "") },
+  );
   const [picked, pick] = useState<string>();
   const target = verdicts?.find(({ host, fits }) => fits && host === (picked ?? host));
   const list = useRef<HTMLFieldSetElement>(null);
@@ -123,7 +121,8 @@ export function MigrateDialog({ vms }: Chosen) {
   const submit = () => {
     closeDialog();
     const migrate: Change = (vm) =>
-      carryOut("POST", `/vms/${vm.uuid}/runstate/migrate`, {
+      carryOut("POST /vms/{uuid}/runstate/migrate", {
+        uuid: vm.uuid,
         body: migrationBody(now(vm), target?.host ?? ""),
       });
     changeEach(vms, migrate, { done: target ? `migrated to ${target.name}` : "migrated", parallel: 2 });

@@ -1,13 +1,14 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import type { Drain, DrainedVm, DrainState } from "../../model/drain.ts";
+import type { DrainedVm, DrainState } from "../../model/drain.ts";
 import { useAnswer } from "../live/answers.ts";
 import { ask, messageOf, request } from "../live/api.ts";
 import type { HostRow } from "../live/messages.ts";
 import { cluster } from "../live/store.ts";
 import { Note } from "../parts/basics.tsx";
 import { CommandLine } from "../parts/command_line.tsx";
+import { Dialog } from "../parts/dialog.tsx";
 import { DialogButtons, Form } from "../parts/forms.tsx";
-import { closeDialog, Dialog, showDialog, tell } from "../parts/overlays.tsx";
+import { closeDialog, showDialog, tell } from "../parts/overlays.tsx";
 import { capitalised } from "../parts/states.tsx";
 
 /** The outcomes of which an administrator should know beforehand. */
@@ -34,7 +35,7 @@ export function MaintenanceButton({ isOn, ...props }: MaintenanceProps & { reado
 
 function send(method: "POST" | "DELETE", { host, changed }: MaintenanceProps, done: string): void {
   closeDialog();
-  request(method, `/hosts/${host.uuid}/drain`).then(
+  request(`${method} /hosts/{uuid}/drain`, { uuid: host.uuid }).then(
     () => [changed(), tell("good", `${host.name} ${done}.`)],
     (error) => tell("bad", messageOf(error)),
   );
@@ -45,7 +46,7 @@ function DrainDialog(props: MaintenanceProps) {
   const { uuid, name } = props.host;
   const { value, error } = useAnswer(
     uuid,
-    (signal) => ask<Pick<Drain, "vms">>("POST", `/hosts/${uuid}/drain?dry_run=true`, { signal }),
+    (signal) => ask("POST /hosts/{uuid}/drain?dry_run=true", { uuid, signal }),
   );
   const vms = value?.vms.toSorted((a, b) => Number(b.state in WARNINGS) - Number(a.state in WARNINGS));
   return (

@@ -4,10 +4,11 @@ import { go, place } from "../live/location.ts";
 import type { VmRow } from "../live/messages.ts";
 import { cluster } from "../live/store.ts";
 import { commandText, vmWords } from "../parts/command_line.tsx";
+import { Dialog } from "../parts/dialog.tsx";
 import { Check } from "../parts/forms.tsx";
 import { Icon, type IconName } from "../parts/icon.tsx";
 import { areKeysOn, switchKeys } from "../parts/keys.ts";
-import { closeDialog, Dialog } from "../parts/overlays.tsx";
+import { closeDialog } from "../parts/overlays.tsx";
 import { ALL_ACTIONS, commandOf, perform, targetsOf } from "./actions.tsx";
 
 const SHOWN_MAX = 9;

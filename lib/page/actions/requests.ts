@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { counted } from "../../cli/output/human.ts";
+import type { VmMigrateOptions } from "../../model/api.gen.ts";
 import { OFF } from "../../model/desired_state.ts";
 import { MigrationType } from "../../model/enums.ts";
 import { inBackground } from "../../std/background.ts";
@@ -75,15 +76,9 @@ export function namesOf(vms: readonly VmRow[]): string {
   return vms.length === 1 ? vms[0]?.name ?? "" : counted(vms.length, "VM");
 }
 
-/** A change of the run state. */
-export function runstateChange(method: "POST" | "DELETE", what: string, body?: unknown): Change {
-  return ({ uuid }) => carryOut(method, `/vms/${uuid}/runstate/${what}`, { body });
-}
-
 /** Shuts a VM down, and starts it when it is off, as `virtx vm restart` does. */
 export async function restart({ uuid, name }: VmRow, isLatest: () => boolean): Promise<Outcome | undefined> {
-  const path = `/vms/${uuid}/runstate/boot`;
-  await carryOut("DELETE", path, { body: { force: 0 } });
+  await carryOut("DELETE /vms/{uuid}/runstate/boot", { uuid, body: { force: 0 } });
   const deadline = Date.now() + SHUTDOWN_MS;
   setTimeout(() => clusterChange.set(), SHUTDOWN_MS + 1_000);
   await until(() => {
@@ -91,10 +86,10 @@ export async function restart({ uuid, name }: VmRow, isLatest: () => boolean): P
     const runstate = cluster.vms.get(uuid)?.runstate;
     return !isLatest() || runstate === undefined || OFF.includes(runstate) || undefined;
   });
-  return isLatest() ? await carryOut("POST", path) : undefined;
+  return isLatest() ? await carryOut("POST /vms/{uuid}/runstate/boot", { uuid }) : undefined;
 }
 
 /** The body of a migration. @param host empty for the best one */
-export function migrationBody({ runstate }: VmRow, host: string): unknown {
+export function migrationBody({ runstate }: VmRow, host: string): VmMigrateOptions {
   return { host, migration_type: OFF.includes(runstate) ? MigrationType.cold : MigrationType.live };
 }

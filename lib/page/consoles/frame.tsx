@@ -9,7 +9,8 @@ import type { VmRow } from "../live/messages.ts";
 import { cluster } from "../live/store.ts";
 import type { Parent } from "../parts/basics.tsx";
 import { Icon } from "../parts/icon.tsx";
-import { activityOf, stateWord, VmState } from "../parts/states.tsx";
+import { stateWord } from "../parts/states.tsx";
+import { activityOf, VmState } from "../parts/vm_state.tsx";
 import { type ConnectionState, hasGuest } from "./connection.ts";
 
 /** What both kinds of console get. */

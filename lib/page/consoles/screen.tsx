@@ -6,9 +6,10 @@ import { SCREEN, screenPath } from "../../http/console_protocol.ts";
 import { inBackground } from "../../std/background.ts";
 import { delay } from "../../std/delay.ts";
 import { parameter, setParameter } from "../live/location.ts";
+import { Dialog } from "../parts/dialog.tsx";
 import { Check, DialogButtons, Field, Form } from "../parts/forms.tsx";
 import { Icon } from "../parts/icon.tsx";
-import { closeDialog, Dialog, showDialog } from "../parts/overlays.tsx";
+import { closeDialog, showDialog } from "../parts/overlays.tsx";
 import { useConnection } from "./connection.ts";
 import { type ConsoleProps, Frame } from "./frame.tsx";
 

@@ -2,7 +2,7 @@
 import { render } from "preact";
 import { useEffect, useRef, useState } from "preact/hooks";
 import { type OpenApiDocument, operationsOf } from "../../api/docs/openapi.ts";
-import { ask, messageOf } from "../live/api.ts";
+import { messageOf, request } from "../live/api.ts";
 import { Contents } from "./contents.tsx";
 import { OperationPage } from "./operation.tsx";
 import { Prose } from "./prose.tsx";
@@ -73,7 +73,7 @@ function Overview({ api }: { readonly api: OpenApiDocument }) {
 }
 
 render(
-  await ask<OpenApiDocument>("GET", "/openapi.json").then(
+  await request("GET /openapi.json").then((answer): Promise<OpenApiDocument> => answer.json()).then(
     (api) => <Docs api={api} />,
     (error) => <p role="alert" class="note bad">Cannot load the documentation: {messageOf(error)}</p>,
   ),

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { useEffect, useState } from "preact/hooks";
+import type { AnswerOf, InputOf, Route } from "../../client/routes.ts";
 import { inBackground } from "../../std/background.ts";
 import { delay } from "../../std/delay.ts";
 import { ask, messageOf } from "./api.ts";
@@ -54,7 +55,15 @@ export function useAnswer<T>(
   return key === undefined ? {} : { ...answer, isOutdated: answer.key !== key };
 }
 
-/** The same for the JSON at a path. */
-export function useJson<T>(path: string | undefined, options?: AnswerOptions): Answer<T> {
-  return useAnswer(path, (signal) => ask<T>("GET", path ?? "", { signal }), options);
+/** The same for the answer of a route. @param input undefined if nothing is to be fetched */
+export function useJson<R extends Route>(
+  route: R,
+  input: InputOf<R> | undefined,
+  options?: AnswerOptions,
+): Answer<AnswerOf<R>> {
+  return useAnswer(
+    input && [route, input],
+    (signal) => ask<Route>(route, { ...input as object, signal }) as Promise<AnswerOf<R>>,
+    options,
+  );
 }

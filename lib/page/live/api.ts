@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import { type AnswerOf, type Arguments, requestFor, type Route } from "../../client/routes.ts";
 import type { FieldIssue } from "../../model/error.ts";
 
 /** A request that has failed. The message is a sentence for people. */
@@ -10,7 +11,6 @@ export class ApiError extends Error {
 }
 
 export interface RequestOptions {
-  readonly body?: unknown;
   readonly headers?: Readonly<Record<string, string>>;
   readonly signal?: AbortSignal;
 }
@@ -19,11 +19,16 @@ export interface RequestOptions {
  * Sends a request to the host that has served the page.
  * @throws ApiError unless it succeeds
  */
-export async function request(method: string, path: string, o: RequestOptions = {}): Promise<Response> {
+export async function request<R extends Route>(
+  route: R,
+  ...input: Arguments<R, RequestOptions>
+): Promise<Response> {
+  const { method, path, body } = requestFor(route, ...input);
+  const o: RequestOptions = input[0] ?? {};
   const response = await fetch(path, {
     method,
-    headers: { ...o.body !== undefined && { "content-type": "application/json" }, ...o.headers },
-    body: o.body === undefined ? null : JSON.stringify(o.body),
+    headers: { ...body !== undefined && { "content-type": "application/json" }, ...o.headers },
+    body: body === undefined ? null : JSON.stringify(body),
     signal: o.signal ?? null,
     cache: "no-store",
   }).catch(() => {
@@ -34,9 +39,12 @@ export async function request(method: string, path: string, o: RequestOptions = 
   throw new ApiError(detail ?? `The answer has status ${response.status}`, response.status, errors);
 }
 
-/** The same for an answer in JSON. */
-export async function ask<T>(method: string, path: string, o?: RequestOptions): Promise<T> {
-  return await (await request(method, path, o)).json();
+/** The same for an answer in JSON. It is not checked, since the host runs the version of the page. */
+export async function ask<R extends Route>(
+  route: R,
+  ...input: Arguments<R, RequestOptions>
+): Promise<AnswerOf<R>> {
+  return await (await request(route, ...input)).json();
 }
 
 /** The message of whatever was thrown. */

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import type { InputOf, Route } from "../../client/routes.ts";
 import { ApiError, request, type RequestOptions } from "./api.ts";
 import type { Operation } from "./messages.ts";
 import { cluster, clusterChange } from "./store.ts";
@@ -16,23 +17,24 @@ export interface Outcome {
  * @param o.begun is told the operation as soon as there is one
  * @throws ApiError also if the outcome is not known
  */
-export async function carryOut(
-  method: string,
-  path: string,
-  { begun, ...o }: RequestOptions & { readonly begun?: (operation: Operation) => void } = {},
+export async function carryOut<R extends Route>(
+  route: R,
+  o: InputOf<R> & RequestOptions & { readonly begun?: (operation: Operation) => void },
 ): Promise<Outcome> {
   // Browsers repeat a request by themselves if its connection breaks. With a key it is carried out once.
   const key = crypto.getRandomValues(new Uint32Array(4)).join("-");
   const headers = { "prefer": "respond-async", "idempotency-key": key, ...o.headers };
-  const response = await request(method, path, { ...o, headers }).catch((error: ApiError) => {
-    throw error.status === 0 ? unknownOutcome(error.message) : error;
-  });
+  const response = await request<Route>(route, { ...o as RequestOptions, headers }).catch(
+    (error: ApiError) => {
+      throw error.status === 0 ? unknownOutcome(error.message) : error;
+    },
+  );
   // Hosts of the prototype have no operations, and answer at the end.
   if (!response.headers.has("preference-applied")) {
     return { vm: await response.json().catch(() => ""), warning: undefined };
   }
   const accepted: Operation = await response.json();
-  begun?.(accepted);
+  o.begun?.(accepted);
   let isListed = false;
   const { state, error, vm, warning, result } = await until(() => {
     const operation = accepted.state === "running" ? cluster.operations.get(accepted.id) : accepted;

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import type { VmAddresses } from "../../model/guest.ts";
+import type { AnswerOf, Route } from "../../client/routes.ts";
 import type { HostFigures } from "../../model/usage.ts";
 import { forEachConcurrently } from "../../std/concurrently.ts";
 import { useAnswer } from "./answers.ts";
@@ -16,21 +16,25 @@ const PARALLEL = 2, PATIENCE_MS = 4_000;
  * undefined if it does not tell any now.
  */
 export function useFigures(hosts: readonly string[]): (host: string) => HostFigures | undefined {
-  return useOfHosts(hosts, "figures");
+  return useOfHosts(hosts, "GET /hosts/{uuid}/figures");
 }
 
 /** The same for the IP addresses of their guests. */
 export function useAddresses(hosts: readonly string[]) {
-  return useOfHosts<{ readonly items: readonly VmAddresses[] }>(hosts, "addresses");
+  return useOfHosts(hosts, "GET /hosts/{uuid}/addresses");
 }
 
-function useOfHosts<T>(hosts: readonly string[], what: string): (host: string) => T | undefined {
+function useOfHosts<R extends Route & `GET /hosts/{uuid}/${string}`>(
+  hosts: readonly string[],
+  route: R,
+): (host: string) => AnswerOf<R> | undefined {
   const asked = [...new Set(hosts)].filter((host) => cluster.answers(host)).sort();
   const { value } = useAnswer(asked, async (ended) => {
-    const answers = new Map<string, T | undefined>();
+    const answers = new Map<string, AnswerOf<R> | undefined>();
     await forEachConcurrently(PARALLEL, asked, async (host) => {
       const signal = AbortSignal.any([ended, AbortSignal.timeout(PATIENCE_MS)]);
-      answers.set(host, await ask<T>("GET", `/hosts/${host}/${what}`, { signal }).catch(() => undefined));
+      const answer = ask<Route>(route, { uuid: host, signal }) as Promise<AnswerOf<R>>;
+      answers.set(host, await answer.catch(() => undefined));
     });
     return answers;
   }, { everyMs: FIGURES_MS, afterMs: 100 });

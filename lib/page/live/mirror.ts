@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { inBackground } from "../../std/background.ts";
 import { delay } from "../../std/delay.ts";
-import type { OperationListJson } from "../../wire/operations.ts";
 import { ApiError, ask, request } from "./api.ts";
 import type { Changes, HostRow, Link, News, Operation, VmRow } from "./messages.ts";
 
@@ -99,8 +98,10 @@ export class Mirror {
   /** Reads the lists, and then applies the events, which have waited meanwhile. It ends only by an error. */
   async #follow(heard: { host: number; stream: number }, signal: AbortSignal): Promise<never> {
     await this.#probe(signal);
-    const events = "/events?types=host,vm,operation,progress&fields=full";
-    const reader = (await request("GET", events, { signal })).body?.pipeThrough(new TextDecoderStream())
+    const query = { types: "host,vm,operation,progress", fields: "full" };
+    const reader = (await request("GET /events", { query, signal })).body?.pipeThrough(
+      new TextDecoderStream(),
+    )
       .getReader();
     await this.#readLists(signal);
     for (let rest = "";;) {
@@ -138,7 +139,7 @@ export class Mirror {
   }
 
   async #probe(signal: AbortSignal): Promise<void> {
-    const response = await request("GET", "/whoami", { signal });
+    const response = await request("GET /whoami", { signal });
     const { headers } = response;
     const skewMs = Date.parse(headers.get("date") ?? "") - Date.now();
     const incomplete = headers.get("x-virtx-incomplete");
@@ -156,8 +157,10 @@ export class Mirror {
   }
 
   async #readLists(signal: AbortSignal): Promise<void> {
-    const read = (path: string) => ask<{ items: readonly Item[] }>("GET", path, { signal });
-    const [vms, hosts] = await Promise.all([read("/vms?fields=full"), read("/hosts")]);
+    const [vms, hosts] = await Promise.all([
+      ask("GET /vms", { query: { fields: "full" }, signal }),
+      ask("GET /hosts", { signal }),
+    ]);
     this.#vms.all.clear();
     this.#hosts.all.clear();
     for (const item of vms.items) this.#apply("vm", item);
@@ -171,7 +174,7 @@ export class Mirror {
   async #readOperations(signal: AbortSignal): Promise<void> {
     const before = new Map(this.#operations.all);
     const isUntouched = (id: string) => this.#operations.all.get(id) === before.get(id);
-    const list = await ask<OperationListJson>("GET", `/operations?limit=${OPERATIONS_MAX}`, { signal })
+    const list = await ask("GET /operations", { query: { limit: OPERATIONS_MAX }, signal })
       .catch(({ message }) => ({ items: [], missing: [{ host: "", name: "all hosts", reason: message }] }));
     if (signal.aborted) return;
     const listed = new Set(list.items.map(({ id }) => id));

@@ -1,8 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { ComponentChildren } from "preact";
-import { useLayoutEffect, useRef } from "preact/hooks";
 import { Observable, useObserved } from "../live/observable.ts";
-import type { Parent } from "./basics.tsx";
 import { Icon } from "./icon.tsx";
 
 /** How long good news is shown. Failures stay until the user closes them. */
@@ -16,7 +14,9 @@ interface Toast {
 }
 
 const toasts = new Observable<readonly Toast[]>([]);
-const dialog = new Observable<{ readonly id: number; readonly draw: () => ComponentChildren } | undefined>(
+export const dialog = new Observable<
+  { readonly id: number; readonly draw: () => ComponentChildren } | undefined
+>(
   undefined,
 );
 let lastId = 0;
@@ -67,20 +67,5 @@ export function Overlays() {
         ))}
       </div>
     </>
-  );
-}
-
-/** A modal dialog. The browser keeps the focus in it, and closes it at Escape. */
-export function Dialog({ title, kind = "", children }: Parent & { title: string; kind?: string }) {
-  const element = useRef<HTMLDialogElement>(null);
-  const id = dialog.value?.id;
-  useLayoutEffect(() => element.current?.showModal(), []);
-  // The event comes late, when the next dialog may be open already.
-  const closed = () => dialog.value?.id === id && dialog.set(undefined);
-  return (
-    <dialog ref={element} class={kind} aria-labelledby="dialog-title" closedby="any" onClose={closed}>
-      <h2 id="dialog-title">{title}</h2>
-      {children}
-    </dialog>
   );
 }

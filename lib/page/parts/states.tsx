@@ -1,13 +1,13 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { hostStateText, operationWord, runstateWord } from "../../client/words.ts";
 import { HostState, Runstate } from "../../model/enums.ts";
-import type { HostRow, Operation, VmRow } from "../live/messages.ts";
+import type { HostRow, Operation } from "../live/messages.ts";
 import { cluster } from "../live/store.ts";
 
 /** Each has a colour and a shape of its own. */
-type Tone = "good" | "off" | "busy" | "warn" | "bad" | "unknown";
+export type Tone = "good" | "off" | "busy" | "warn" | "bad" | "unknown";
 
-function Badge({ tone, text }: { readonly tone: Tone; readonly text: string }) {
+export function Badge({ tone, text }: { readonly tone: Tone; readonly text: string }) {
   return <span class={`badge ${tone}`}>{capitalised(text)}</span>;
 }
 
@@ -15,15 +15,6 @@ function Badge({ tone, text }: { readonly tone: Tone; readonly text: string }) {
 export function capitalised(text: string): string {
   return text.charAt(0).toUpperCase() + text.slice(1);
 }
-
-const TONES: Readonly<Partial<Record<Runstate, Tone>>> = {
-  [Runstate.none]: "unknown",
-  [Runstate.running]: "good",
-  [Runstate.poweroff]: "off",
-  [Runstate.paused]: "warn",
-  [Runstate.pmsuspended]: "warn",
-  [Runstate.crashed]: "bad",
-};
 
 const WORDS: Readonly<Partial<Record<Runstate, string>>> = {
   [Runstate.poweroff]: "off",
@@ -37,16 +28,6 @@ export function stateWord(runstate: Runstate): string {
   return WORDS[runstate] ?? runstateWord(runstate);
 }
 
-/** The state of a VM. One that is not known says what was known last. */
-export function VmState({ vm: { runstate, lastrunstate, managedsave } }: { readonly vm: VmRow }) {
-  const was = runstate === Runstate.none && lastrunstate !== runstate
-    ? `, was ${stateWord(lastrunstate)}`
-    : managedsave
-    ? ", saved"
-    : "";
-  return <Badge tone={TONES[runstate] ?? "busy"} text={stateWord(runstate) + was} />;
-}
-
 /** The state of a host, and what does not work there. */
 export function HostBadge({ host }: { readonly host: HostRow }) {
   const { cstate, conditions } = host;
@@ -56,7 +37,7 @@ export function HostBadge({ host }: { readonly host: HostRow }) {
 }
 
 /** How far an operation is, such as " 42 %". Empty if it does not tell. */
-function progressText({ progress }: Operation): string {
+export function progressText({ progress }: Operation): string {
   return progress?.total ? ` ${Math.floor(100 * progress.done / progress.total)} %` : "";
 }
 
@@ -87,12 +68,6 @@ const TITLES: Readonly<Record<string, string>> = {
 export function targetText({ op, progress, result }: Operation): string {
   const target: unknown = op === "VmMigrate" && (Object(result).host ?? progress?.target);
   return typeof target === "string" ? ` to ${cluster.hostName(target)}` : "";
-}
-
-/** What is being done to a VM, if anything: "Migrate to virt2 42 %". */
-export function activityOf(vm: string): string | undefined {
-  const operation = cluster.underWay.find((one) => one.vm === vm);
-  return operation && operationTitle(operation) + targetText(operation) + progressText(operation);
 }
 
 /** The name of a VM, which leads to it if it exists. */

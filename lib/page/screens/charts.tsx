@@ -20,8 +20,10 @@ interface Picture {
 }
 
 /** Four pictures of the last hour of a VM or a host. @param cpus how many it has */
-export function Charts({ path, cpus, isHost = false }: { path: string; cpus: number; isHost?: boolean }) {
-  const { value: samples, error } = useJson<Samples>(path, { everyMs: FIGURES_MS });
+export function Charts({ uuid, cpus, isHost = false }: { uuid: string; cpus: number; isHost?: boolean }) {
+  const { value: samples, error } = useJson(`GET /${isHost ? "hosts" : "vms"}/{uuid}/samples`, { uuid }, {
+    everyMs: FIGURES_MS,
+  });
   if (error) return <p class="muted">There are no metrics: {error}</p>;
   if (samples === undefined) return null;
   const of = isHost ? " of its guests" : "";

@@ -4,12 +4,13 @@ import { diffDefinitions, type Difference } from "../../cli/definition/diff.ts";
 import type { DefinitionFlags } from "../../cli/definition/flags.ts";
 import { takenPaths } from "../../cli/definition/free_paths.ts";
 import { formatSize } from "../../cli/output/units.ts";
+import type { Vm } from "../../model/api.gen.ts";
 import { OFF } from "../../model/desired_state.ts";
 import { DiskDevice } from "../../model/enums.ts";
 import { withRemovedSettings } from "../../model/settings.ts";
-import { allDisks, type DefinitionVerdict, vcpus, type Vm, type Vmdef } from "../../model/vm.ts";
+import { allDisks, vcpus, type Vmdef } from "../../model/vm.ts";
 import { inBackground } from "../../std/background.ts";
-import { useAnswer } from "../live/answers.ts";
+import { useAnswer, useJson } from "../live/answers.ts";
 import { ApiError, ask } from "../live/api.ts";
 import { carryOut } from "../live/changes.ts";
 import { go, place } from "../live/location.ts";
@@ -92,7 +93,7 @@ function LoadedForm(
     if (isOvertaken && changes === NO_CHANGES) accept(latest);
   });
   const flags = flagsOf(changes, seen.def);
-  const path = `/vms/${vm.uuid}`;
+  const { uuid } = vm;
   const bodyOf = (def: Vmdef) => ({
     vmdef: withRemovedSettings(def, seen.def),
     ...!OFF.includes(vm.runstate) && { apply: "now" },
@@ -104,7 +105,7 @@ function LoadedForm(
         seen.def,
         (taken) => draftOf({ ...flags, taken }, seen.def).vmdef ?? seen.def,
         async (def) =>
-          (await ask<DefinitionVerdict>("PUT", `${path}?dry_run=true`, { body: bodyOf(def), signal }))
+          (await ask("PUT /vms/{uuid}?dry_run=true", { uuid, body: bodyOf(def), signal }))
             .obstacles,
       ),
     { afterMs: TYPING_MS },
@@ -112,21 +113,23 @@ function LoadedForm(
   const draft = draftOf({ ...flags, taken: taken.value }, seen.def);
   const differences = draft.vmdef ? diffDefinitions(seen.def, draft.vmdef) : [];
   const body = draft.vmdef && differences.length > 0 ? bodyOf(draft.vmdef) : undefined;
-  const trial = useAnswer(
-    isOvertaken || sent.isBusy || taken.isOutdated ? undefined : body,
-    (signal) => ask<DefinitionVerdict>("PUT", `${path}?dry_run=true`, { body, signal }),
+  const trial = useJson(
+    "PUT /vms/{uuid}?dry_run=true",
+    isOvertaken || sent.isBusy || taken.isOutdated ? undefined : body && { uuid, body },
     { afterMs: TYPING_MS },
   );
   const save = async () => {
+    if (body === undefined) return;
     setSent({ isBusy: true });
     const form = place.value;
     try {
-      const { warning } = await carryOut("PUT", path, {
+      const { warning } = await carryOut("PUT /vms/{uuid}", {
+        uuid,
         body,
         headers: seen.tag ? { "if-match": seen.tag } : {},
       });
       tell(warning ? "info" : "good", `${draft.vmdef?.name} was changed. ${capitalised(warning ?? "")}`);
-      if (place.value === form) go(`/ui${path}`);
+      if (place.value === form) go(`/ui/vms/${uuid}`);
     } catch (error) {
       if (place.value !== form) return tell("bad", failureText(error));
       // The end of the operation makes the screen read the VM again, which brings the other change.
@@ -190,7 +193,7 @@ function LoadedForm(
             <button type="submit" class="primary" disabled={!canSave}>
               {sent.isBusy ? "Saving…" : "Save changes"}
             </button>
-            <a class="button" href={`/ui${path}`}>Cancel</a>
+            <a class="button" href={`/ui/vms/${uuid}`}>Cancel</a>
           </div>
           {body && <CommandLine words={["vm", "update", ...vmWords([vm]), ...flagWords(flags)]} />}
         </div>

@@ -1,9 +1,10 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { netSettingWords } from "../../cli/definition/diff.ts";
 import { type DefinitionFlags, definitionFromFlags } from "../../cli/definition/flags.ts";
+import type { DefinitionVerdict } from "../../model/api.gen.ts";
 import { NetType } from "../../model/enums.ts";
 import { type FieldIssue, VirtxError } from "../../model/error.ts";
-import type { DefinitionVerdict, Net, Vmdef } from "../../model/vm.ts";
+import type { Net, Vmdef } from "../../model/vm.ts";
 import { hyphenated } from "../../model/words.ts";
 import { useJson } from "../live/answers.ts";
 import { ApiError } from "../live/api.ts";
@@ -68,7 +69,7 @@ export type Network = Pick<Net, "name" | "nettype">;
 
 /** What the guests of a host can be connected to. Undefined until it is known. */
 export function useNetworks(host: string | undefined): readonly Network[] | undefined {
-  const { value, error } = useJson<{ items: readonly Network[] }>(host && `/hosts/${host}/networks`);
+  const { value, error } = useJson("GET /hosts/{uuid}/networks", host ? { uuid: host } : undefined);
   return error === undefined ? value?.items : [];
 }
 

@@ -13,11 +13,6 @@ export function cpusOf({ cpudef: { nodes, sockets, cores, threads } }: HostRow):
   return nodes * sockets * cores * threads;
 }
 
-/** The version of virtxd on a host. */
-export function versionOf({ version = "", runs = "" }: HostRow): string {
-  return hostVersionText({ version, runs });
-}
-
 /** How much of a host's memory is not available to further VMs. */
 export function MemoryMeter({ host: { memorytotal, memoryavailable } }: { readonly host: HostRow }) {
   if (memorytotal === 0) return <>{amount(memoryavailable)} left</>;
@@ -101,7 +96,7 @@ export function HostTable(
                 <a class="count" href={searchPath(`host=${name}`)}>{vms.get(uuid)?.length ?? 0}</a>
               </td>
               {isFull && <td class="spare">{host.osid} {host.osv}</td>}
-              {isFull && <td class="spare">{versionOf(host)}</td>}
+              {isFull && <td class="spare">{hostVersionText(host)}</td>}
             </tr>
           );
         })}

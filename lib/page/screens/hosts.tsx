@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { useState } from "preact/hooks";
 import { amount, counted } from "../../cli/output/human.ts";
-import type { HostSettings } from "../../model/host_settings.ts";
+import { hostVersionText } from "../../client/words.ts";
 import { MaintenanceButton } from "../actions/maintenance.tsx";
 import { useAnswer } from "../live/answers.ts";
 import { ask } from "../live/api.ts";
@@ -9,10 +9,11 @@ import { FIGURES_MS } from "../live/figures.ts";
 import { searchPath } from "../live/location.ts";
 import { cluster } from "../live/store.ts";
 import { Ago, Card, Empty, Heading, Note } from "../parts/basics.tsx";
-import { capitalised, HostBadge, VmLink, VmState } from "../parts/states.tsx";
+import { capitalised, HostBadge, VmLink } from "../parts/states.tsx";
+import { VmState } from "../parts/vm_state.tsx";
 import { Charts, Facts } from "./facts.tsx";
 import { networkTitle, useNetworks } from "./form_parts.tsx";
-import { cpusOf, HostTable, MemoryMeter, useLoads, versionOf } from "./host_table.tsx";
+import { cpusOf, HostTable, MemoryMeter, useLoads } from "./host_table.tsx";
 
 const VMS_MAX = 8;
 
@@ -28,8 +29,6 @@ export function HostsScreen() {
   );
 }
 
-type SettingsItem = Pick<HostSettings, "tags" | "maintenance"> & { readonly host: string };
-
 /** One host: what it is, what it has, and its last hour. */
 export function HostScreen({ uuid }: { readonly uuid: string }) {
   const host = cluster.hosts.get(uuid);
@@ -38,7 +37,7 @@ export function HostScreen({ uuid }: { readonly uuid: string }) {
   const [changes, setChanges] = useState(0);
   const all = useAnswer(
     changes,
-    (signal) => ask<{ items: readonly SettingsItem[] }>("GET", "/placement/hosts", { signal }),
+    (signal) => ask("GET /placement/hosts", { signal }),
     { everyMs: FIGURES_MS },
   ).value;
   const settings = all?.items.find((item) => item.host === uuid);
@@ -80,7 +79,7 @@ export function HostScreen({ uuid }: { readonly uuid: string }) {
               "Networks": networks?.map(networkTitle).join(", "),
               "Tags": settings?.tags?.join(", "),
               "OS": `${host.osid} ${host.osv}`,
-              "virtxd": versionOf(host),
+              "virtxd": hostVersionText(host),
               "Last seen": !answers && host.seen > 0 && <Ago time={host.seen} />,
               "UUID": <code>{uuid}</code>,
             }}
@@ -103,7 +102,7 @@ export function HostScreen({ uuid }: { readonly uuid: string }) {
           </ul>
         </Card>
       </div>
-      {answers && <Charts path={`/hosts/${uuid}/samples`} cpus={cpusOf(host)} isHost />}
+      {answers && <Charts uuid={uuid} cpus={cpusOf(host)} isHost />}
     </>
   );
 }

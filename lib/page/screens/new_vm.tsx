@@ -7,7 +7,7 @@ import { amount } from "../../cli/output/human.ts";
 import { formatSize } from "../../cli/output/units.ts";
 import { Firmware } from "../../model/enums.ts";
 import { type Image, IMAGE_FIELD } from "../../model/image.ts";
-import { type DefinitionVerdict, type MigrationVerdict, vcpus, type Vm, type Vmdef } from "../../model/vm.ts";
+import { vcpus, type Vmdef } from "../../model/vm.ts";
 import { inBackground } from "../../std/background.ts";
 import { ACTIONS } from "../actions/actions.tsx";
 import { useAnswer, useJson } from "../live/answers.ts";
@@ -19,7 +19,8 @@ import { Card, Empty, Heading, Note } from "../parts/basics.tsx";
 import { CommandLine } from "../parts/command_line.tsx";
 import { Check, Field, Form } from "../parts/forms.tsx";
 import { tell } from "../parts/overlays.tsx";
-import { activityOf, capitalised } from "../parts/states.tsx";
+import { capitalised } from "../parts/states.tsx";
+import { activityOf } from "../parts/vm_state.tsx";
 import {
   drafted,
   draftOf,
@@ -55,8 +56,11 @@ interface Values {
 
 /** The form for a new VM. With `?like=` it begins with the values of another one. */
 export function NewVmScreen() {
-  const images = useJson<{ items: readonly Image[] }>("/images");
-  const like = useJson<Vm>(cluster.vms.has(parameter("like")) ? `/vms/${parameter("like")}` : undefined);
+  const images = useJson("GET /images", {});
+  const like = useJson(
+    "GET /vms/{uuid}",
+    cluster.vms.has(parameter("like")) ? { uuid: parameter("like") } : undefined,
+  );
   return (
     <>
       <Heading title="New VM" above={<a href="/ui/vms">Virtual machines</a>} />
@@ -101,10 +105,8 @@ function NewVmForm(
   const vmdef = flags.name ? whole.vmdef : undefined;
   const advice = useAnswer(
     vmdef && !sent?.isBusy ? [vmdef, values.host] : undefined,
-    (signal) => advise(vmdef, values.host, signal),
-    {
-      afterMs: TYPING_MS,
-    },
+    async (signal) => vmdef && await advise(vmdef, values.host, signal),
+    { afterMs: TYPING_MS },
   );
   const create = async (vmdef: Vmdef) => {
     setSent({ isBusy: true });
@@ -113,7 +115,7 @@ function NewVmForm(
       const { verdict } = advice.value && !advice.isOutdated
         ? advice.value
         : await advise(vmdef, values.host);
-      const { vm: uuid, warning } = await carryOut("POST", "/vms", {
+      const { vm: uuid, warning } = await carryOut("POST /vms", {
         body: { vmdef, host: verdict.host },
         begun: ({ vm }) => {
           cluster.otherNames.set(vm, vmdef.name);
@@ -321,17 +323,12 @@ function flagsOf(values: Values, images: readonly Image[]): DefinitionFlags {
 }
 
 /** Ranks the hosts, and asks the chosen or the best one whether it could create the VM. */
-async function advise(vmdef: Vmdef | undefined, chosen: string, signal = new AbortController().signal) {
+async function advise(vmdef: Vmdef, chosen: string, signal = new AbortController().signal) {
   // Users whose token is for certain hosts get no ranking.
-  const { items: ranking } = await ask<{ items: readonly MigrationVerdict[] }>("POST", "/placement/ranking", {
-    body: { vmdef },
-    signal,
-  }).catch(() => ({ items: [] }));
+  const { items: ranking } = await ask("POST /placement/ranking", { body: { vmdef }, signal })
+    .catch(() => ({ items: [] }));
   const host = chosen ||
     (ranking[0]?.host ?? cluster.hostsByName.find(({ uuid }) => cluster.answers(uuid))?.uuid);
-  const verdict = await ask<DefinitionVerdict>("POST", "/vms?dry_run=true", {
-    body: { vmdef, host },
-    signal,
-  });
+  const verdict = await ask("POST /vms?dry_run=true", { body: { vmdef, host }, signal });
   return { ranking, verdict };
 }

@@ -111,7 +111,7 @@ function Row({ operation }: { readonly operation: Operation }) {
   const canCancel = cluster.isLive && cluster.may("operator") && cluster.isUnderWay(operation) &&
     CANCELLABLE.test(op) && (!user?.scope || by === user.name);
   const cancel = () =>
-    void request("DELETE", `/operations/${id}`).catch((error) => tell("bad", messageOf(error)));
+    void request("DELETE /operations/{uuid}", { uuid: id }).catch((error) => tell("bad", messageOf(error)));
   const remark = error?.detail ?? warning ?? progress?.waitsfor;
   return (
     <tr>

@@ -1,21 +1,23 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { useEffect } from "preact/hooks";
 import { amount } from "../../cli/output/human.ts";
+import type { Vm } from "../../model/api.gen.ts";
 import { OFF } from "../../model/desired_state.ts";
 import { DiskDevice, Firmware, Runstate } from "../../model/enums.ts";
-import { type GuestInfo, reachableAddresses } from "../../model/guest.ts";
-import { allDisks, vcpus, type Vm } from "../../model/vm.ts";
+import { reachableAddresses } from "../../model/guest.ts";
+import { allDisks, vcpus } from "../../model/vm.ts";
 import { ACTIONS, keysFor, targetsOf } from "../actions/actions.tsx";
 import { ActionButtons } from "../actions/buttons.tsx";
 import { isAwaited } from "../actions/requests.ts";
 import { useAnswer, useJson } from "../live/answers.ts";
 import { request } from "../live/api.ts";
 import { searchPath } from "../live/location.ts";
-import type { Operation, VmRow } from "../live/messages.ts";
+import type { VmRow } from "../live/messages.ts";
 import { cluster } from "../live/store.ts";
 import { Card, Empty, Heading, Note } from "../parts/basics.tsx";
 import { useKeys } from "../parts/keys.ts";
-import { activityOf, HostLink, stateWord, VmState } from "../parts/states.tsx";
+import { HostLink, stateWord } from "../parts/states.tsx";
+import { activityOf, VmState } from "../parts/vm_state.tsx";
 import { EditForm, type TaggedVm } from "./edit.tsx";
 import { Charts, Facts } from "./facts.tsx";
 import { nicTitle } from "./form_parts.tsx";
@@ -30,7 +32,7 @@ export function VmScreen({ uuid, tab }: { readonly uuid: string; readonly tab: s
   const vm = cluster.vms.get(uuid);
   const lastEnded = cluster.latest.find((one) => one.vm === uuid && one.ended > 0)?.id;
   const { value, error } = useAnswer<TaggedVm>(vm && [vm, lastEnded], async (signal) => {
-    const response = await request("GET", `/vms/${uuid}`, { signal });
+    const response = await request("GET /vms/{uuid}", { uuid, signal });
     return { ...await response.json(), tag: response.headers.get("etag") };
   }, { everyMs: DEFINITION_MS });
   useKeys(keysFor(() => vm ? [vm] : []));
@@ -100,7 +102,7 @@ export function VmScreen({ uuid, tab }: { readonly uuid: string; readonly tab: s
 
 /** The page has only the latest operations of a busy cluster, so the hosts are asked for those of the VM. */
 function VmOperations({ uuid }: { readonly uuid: string }) {
-  const older = useJson<{ items: readonly Operation[] }>(`/operations?vm=${uuid}`).value?.items ?? [];
+  const older = useJson("GET /operations", { query: { vm: uuid } }).value?.items ?? [];
   const latest = cluster.latest.filter(({ vm }) => vm === uuid);
   return (
     <OperationTable
@@ -118,7 +120,7 @@ function Overview({ row, vm }: { readonly row: VmRow; readonly vm: Vm }) {
   const later = (field: string) =>
     pending.some((one) => one.field.startsWith(field)) && <span class="badge warn">At the next start</span>;
   const guest =
-    useJson<GuestInfo>(isRunning ? `/vms/${uuid}/guest` : undefined, { everyMs: DEFINITION_MS }).value;
+    useJson("GET /vms/{uuid}/guest", isRunning ? { uuid } : undefined, { everyMs: DEFINITION_MS }).value;
   return (
     <>
       {flaw && <Note tone="bad">{flaw}</Note>}
@@ -165,14 +167,16 @@ function Overview({ row, vm }: { readonly row: VmRow; readonly vm: Vm }) {
         </Card>
         {cluster.mayOperate(row) && <Thumbnail vm={row} hasGuest={hasGuest} />}
       </div>
-      {hasGuest && <Charts path={`/vms/${uuid}/samples`} cpus={cpus} />}
+      {hasGuest && <Charts uuid={uuid} cpus={cpus} />}
     </>
   );
 }
 
 function Thumbnail({ vm, hasGuest }: { readonly vm: VmRow; readonly hasGuest: boolean }) {
   const { value: url, error } = useAnswer(hasGuest ? vm.uuid : undefined, async (signal) => {
-    return URL.createObjectURL(await (await request("GET", `/vms/${vm.uuid}/screenshot`, { signal })).blob());
+    return URL.createObjectURL(
+      await (await request("GET /vms/{uuid}/screenshot", { uuid: vm.uuid, signal })).blob(),
+    );
   }, { everyMs: THUMBNAIL_MS });
   useEffect(() => () => URL.revokeObjectURL(url ?? ""), [url]);
   const canOpen = targetsOf(ACTIONS.screen, [vm]).length > 0;

@@ -10,7 +10,8 @@ import { go, parameter, setParameter } from "../live/location.ts";
 import type { VmRow } from "../live/messages.ts";
 import { cluster, compareNames } from "../live/store.ts";
 import { Icon } from "../parts/icon.tsx";
-import { activityOf, stateWord, VmState } from "../parts/states.tsx";
+import { stateWord } from "../parts/states.tsx";
+import { activityOf, VmState } from "../parts/vm_state.tsx";
 
 /** As in the style sheet. Only the rows in the window exist, and this many above and below it. */
 const ROW_PX = 48;
