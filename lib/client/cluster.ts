@@ -20,9 +20,6 @@ import { type PoolList, poolList } from "./storage.ts";
 import { CHANGE_MS, TIMEOUTS_MS } from "./timeouts.ts";
 import { type VmDetails, vmDetails, type VmItem, vmItem } from "./vms.ts";
 
-/** Query parameters. Undefined ones are left out. */
-export type Query = Readonly<Record<string, string | undefined>>;
-
 /** A list of operations, and the active hosts whose operations are missing, with the reasons. */
 export interface OperationList {
   readonly items: readonly OperationItem[];
@@ -188,11 +185,4 @@ export class Cluster {
       headers: { "idempotency-key": crypto.randomUUID(), ...options.headers },
     });
   }
-}
-
-/** A path with the query parameters that are defined. */
-export function withQuery(path: string, query: Query): string {
-  const given = new URLSearchParams();
-  for (const [name, value] of Object.entries(query)) if (value !== undefined) given.set(name, value);
-  return given.size === 0 ? path : `${path}?${given}`;
 }

@@ -1,14 +1,13 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { getDefaults } from "../../client/defaults.ts";
-import type { Server } from "../../client/server.ts";
+import type { Cluster } from "../../client/cluster.ts";
 import { type OfferedImage, offeredImages } from "../../client/simplestreams.ts";
 import { VirtxError } from "../../model/error.ts";
 import { didYouMean } from "../../model/suggest.ts";
 import type { Input } from "../core/input.ts";
 
 /** The images in the catalogue of the cluster, for the architecture of --arch. */
-export async function catalogueImages(server: Server, input: Input): Promise<readonly OfferedImage[]> {
-  const { catalogue } = await getDefaults(server);
+export async function catalogueImages(cluster: Cluster, input: Input): Promise<readonly OfferedImage[]> {
+  const { catalogue } = await cluster.call("GET /defaults");
   if (catalogue !== "") return await offeredImages(catalogue, input.string("arch") ?? "amd64");
   throw new VirtxError("not_found", "This cluster has no catalogue; virtx image catalogue set names one");
 }

@@ -1,5 +1,4 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { listImages } from "../../client/images.ts";
 import { BACKUP_FIELDS } from "../../model/backup.ts";
 import { VirtxError } from "../../model/error.ts";
 import { START_FIELDS } from "../../model/start_order.ts";
@@ -30,7 +29,7 @@ export async function definitionFlags(
     context.cluster,
   );
   if (flags.image === undefined && !flags.disk?.some((text) => /\bimage\s*=/.test(text))) return flags;
-  const images = await listImages((await context.cluster()).server);
+  const { items: images } = await (await context.cluster()).call("GET /images");
   return { ...flags, imageSizes: new Map(images.map(({ name, size }) => [name, size])) };
 }
 

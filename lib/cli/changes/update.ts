@@ -15,6 +15,7 @@ import type { Input } from "../core/input.ts";
 import { diffDefinitions } from "../definition/diff.ts";
 import { takenPaths } from "../definition/free_paths.ts";
 import { sanitize } from "../output/sanitize.ts";
+import { issueText } from "../views/import_list.ts";
 import { type Change, warningOf } from "./change.ts";
 import { OUTCOME_VIEW } from "./outcome.ts";
 
@@ -123,10 +124,7 @@ export async function dryRun(
   const { name, fits, steps = [], obstacles, warnings } = await cluster.verdictOn(change);
   const host = sanitize(name);
   const { colours } = err;
-  const show = (issue: DefinitionIssue, mark: string) => {
-    const field = issue.field.replace(/^vmdef\./, "");
-    err.line(`${mark} ${sanitize(field)}: ${sanitize(issue.message)}`);
-  };
+  const show = (issue: DefinitionIssue, mark: string) => err.line(`${mark} ${sanitize(issueText(issue))}`);
   for (const step of steps) {
     const isNow = step.when === "now";
     const mark = isNow ? colours.paint("now:", "green") : colours.paint("at the next start:", "yellow");

@@ -1,8 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { getDefaults } from "../../client/defaults.ts";
 import { addressesOf } from "../../client/guest.ts";
 import { hostNames } from "../../client/hosts.ts";
-import { listImages } from "../../client/images.ts";
 import { hostStateWord, runstateWord } from "../../client/words.ts";
 import { LIST, looseFields } from "../../std/fields.ts";
 import { cachePath } from "../config/paths.ts";
@@ -76,10 +74,13 @@ async function ask(kind: Kind, o: NameOptions): Promise<readonly Candidate[]> {
       return (await cluster.call("GET /tokens")).items.map(({ name, role }) => ({ word: name, about: role }));
     }
     if (kind === "image") {
-      return (await listImages(cluster.server)).map(({ name, origin }) => ({ word: name, about: origin }));
+      return (await cluster.call("GET /images")).items.map(({ name, origin }) => ({
+        word: name,
+        about: origin,
+      }));
     }
     if (kind === "preset") {
-      return (await getDefaults(cluster.server)).presets.map(({ name }) => ({ word: name, about: "" }));
+      return (await cluster.call("GET /defaults")).presets.map(({ name }) => ({ word: name, about: "" }));
     }
     if (kind === "address") {
       const vms = await cluster.vms();

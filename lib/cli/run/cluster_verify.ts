@@ -1,8 +1,9 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { Cluster, type Query } from "../../client/cluster.ts";
+import { Cluster } from "../../client/cluster.ts";
 import { type Disagreement, disagreements, type HostLists } from "../../client/comparison.ts";
 import { schemeFor } from "../../client/credentials.ts";
 import { parseEndpoints } from "../../client/endpoint.ts";
+import type { QueryOf } from "../../client/routes.ts";
 import { Server } from "../../client/server.ts";
 import { errorMessage, VirtxError } from "../../model/error.ts";
 import { delay } from "../../std/delay.ts";
@@ -65,7 +66,7 @@ interface Asked {
   readonly address: string;
   readonly cluster: Cluster;
   /** Selects the host if another one passes the request on. */
-  readonly query: Query;
+  readonly query: QueryOf<"GET /readyz">;
 }
 
 interface Comparison {

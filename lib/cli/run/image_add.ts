@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { resolve } from "node:path/posix";
+import { requestFor } from "../../client/routes.ts";
 import { changeEach } from "../changes/bulk.ts";
 import { catalogueImages, chooseImage } from "../changes/catalogue.ts";
 import type { Context } from "../core/command.ts";
@@ -11,15 +12,15 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
   const [name, from] = [input.required("name"), input.required("from")];
   const cluster = await context.cluster();
   const offered = input.flag("catalogue")
-    ? chooseImage(await catalogueImages(cluster.server, input), from)
+    ? chooseImage(await catalogueImages(cluster, input), from)
     : undefined;
   const source = offered?.url ?? (URL.canParse(from) ? from : resolve(from));
   return await changeEach({ context, input, cluster, vms: [{ uuid: "", name }] }, (vm) => ({
     vm,
     title: `Adding ${name}`,
-    method: "POST",
-    path: "/images",
-    body: { name, from: source, checksum: input.string("checksum") ?? offered?.sha256 ?? "" },
+    ...requestFor("POST /images", {
+      body: { name, from: source, checksum: input.string("checksum") ?? offered?.sha256 ?? "" },
+    }),
     done: (_result, warning) => warning === "" ? "added" : `added; ${warning}`,
     begun: "adding",
   }));

@@ -17,6 +17,6 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
       { heading: "URL", text: ({ url }) => url, wide: true },
     ],
     record: (image) => ({ ...image }),
-  }, await catalogueImages((await context.cluster()).server, input));
+  }, await catalogueImages(await context.cluster(), input));
   return ExitCode.ok;
 }

@@ -6,8 +6,8 @@ import type { Input } from "../core/input.ts";
 /** `image catalogue set`. */
 export async function run(context: Context, input: Input): Promise<ExitCode> {
   const url = input.required("url");
-  await (await context.cluster()).server.request("PUT", "/defaults/catalogue", {
-    url: url === "none" ? "" : url,
+  await (await context.cluster()).call("PUT /defaults/catalogue", {
+    body: { url: url === "none" ? "" : url },
   });
   context.printer.done({ name: url }, `The catalogue is ${url}`);
   return ExitCode.ok;

@@ -12,7 +12,7 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
   if (!await confirm(context, sanitize(`Delete image ${name} permanently?`), input.flag("yes"))) {
     return ExitCode.refused;
   }
-  await cluster.server.request("DELETE", `/images/${encodeURIComponent(name)}`);
+  await cluster.call("DELETE /images/{name}", { name });
   context.printer.done({ name }, `${name}: deleted`);
   return ExitCode.ok;
 }

@@ -1,5 +1,4 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { fieldsOf } from "../../client/fields.ts";
 import type { Context } from "../core/command.ts";
 import { ExitCode } from "../core/exit_code.ts";
 import type { Input } from "../core/input.ts";
@@ -7,15 +6,10 @@ import { isForPeople } from "../output/format.ts";
 
 /** `image dependents`. */
 export async function run(context: Context, input: Input): Promise<ExitCode> {
-  const { server } = await context.cluster();
-  const { body } = await server.request(
-    "GET",
-    `/images/${encodeURIComponent(input.required("name"))}/dependents`,
-  );
-  const vms = fieldsOf(body, "the list of VMs").list("items").map((vm) => ({
-    name: vm.text("name"),
-    uuid: vm.text("uuid"),
-  }));
+  const cluster = await context.cluster();
+  const { items: vms } = await cluster.call("GET /images/{name}/dependents", {
+    name: input.required("name"),
+  });
   if (vms.length === 0 && isForPeople(context.options.format) && !context.options.quiet) {
     context.err.line("No VM needs it.");
     return ExitCode.ok;
@@ -23,7 +17,7 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
   await context.printer.list({
     name: ({ name }) => name,
     columns: [{ heading: "NAME", text: ({ name }) => name }, { heading: "UUID", text: ({ uuid }) => uuid }],
-    record: (vm) => vm,
+    record: ({ name, uuid }) => ({ name, uuid }),
   }, vms);
   return ExitCode.ok;
 }

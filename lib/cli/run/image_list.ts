@@ -1,5 +1,4 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { listImages } from "../../client/images.ts";
 import { IMAGE_FIELD } from "../../model/image.ts";
 import { listed } from "../../std/listed.ts";
 import type { Context } from "../core/command.ts";
@@ -11,8 +10,8 @@ import { amount, instant, instantOrNull } from "../output/human.ts";
 /** `image list`. */
 export async function run(context: Context): Promise<ExitCode> {
   const cluster = await context.cluster();
-  const [images, made] = await Promise.all([
-    listImages(cluster.server),
+  const [{ items: images }, made] = await Promise.all([
+    cluster.call("GET /images"),
     cluster.vms({ "custom.name": IMAGE_FIELD }),
   ]);
   const { format, quiet } = context.options;

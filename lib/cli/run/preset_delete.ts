@@ -6,7 +6,7 @@ import type { Input } from "../core/input.ts";
 /** `preset delete`. */
 export async function run(context: Context, input: Input): Promise<ExitCode> {
   const name = input.required("name");
-  await (await context.cluster()).server.request("DELETE", `/defaults/presets/${encodeURIComponent(name)}`);
+  await (await context.cluster()).call("DELETE /defaults/presets/{name}", { name });
   context.printer.done({ name }, `${name}: deleted`);
   return ExitCode.ok;
 }

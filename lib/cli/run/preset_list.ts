@@ -1,5 +1,4 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { getDefaults } from "../../client/defaults.ts";
 import type { Preset } from "../../model/defaults.ts";
 import type { Context } from "../core/command.ts";
 import { ExitCode } from "../core/exit_code.ts";
@@ -7,7 +6,7 @@ import { isForPeople } from "../output/format.ts";
 
 /** `preset list`. */
 export async function run({ cluster, printer, err, options }: Context): Promise<ExitCode> {
-  const { presets } = await getDefaults((await cluster()).server);
+  const { presets } = await (await cluster()).call("GET /defaults");
   if (presets.length === 0 && isForPeople(options.format) && !options.quiet) {
     err.line("No presets. virtx preset set makes one.");
     return ExitCode.ok;

@@ -24,8 +24,8 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
   const flags = Object.fromEntries(
     PRESET_FLAGS.filter((flag) => input.flag(flag)).map((flag) => [flag, input.strings(flag)]),
   );
-  const { server } = await context.cluster();
-  await server.request("PUT", `/defaults/presets/${encodeURIComponent(name)}`, { flags });
+  const cluster = await context.cluster();
+  await cluster.call("PUT /defaults/presets/{name}", { name, body: { flags } });
   context.printer.done({ name, flags }, `${name}: set`);
   return ExitCode.ok;
 }

@@ -1,5 +1,4 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { getDefaults } from "../../client/defaults.ts";
 import { VirtxError } from "../../model/error.ts";
 import type { Context } from "../core/command.ts";
 import { ExitCode } from "../core/exit_code.ts";
@@ -11,11 +10,11 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
   if (withdraws && paths.length === 0) {
     throw new VirtxError("invalid", "--withdraw needs the path of an offer");
   }
-  const { server } = await context.cluster();
+  const cluster = await context.cluster();
   for (const path of paths) {
-    await server.request(withdraws ? "DELETE" : "PUT", `/defaults/offers/${encodeURIComponent(path)}`);
+    await cluster.call(`${withdraws ? "DELETE" : "PUT"} /defaults/offers/{name}`, { name: path });
   }
-  const { offers = [] } = await getDefaults(server);
+  const { offers = [] } = await cluster.call("GET /defaults");
   await context.printer.list({
     name: (path) => path,
     columns: [{ heading: "OFFERED", text: (path) => path }],

@@ -9,7 +9,6 @@ import type { ExitCode } from "../core/exit_code.ts";
 import type { Input } from "../core/input.ts";
 import { definitionFromFlags } from "../definition/flags.ts";
 import { templateDefinition, withLinkedDisks } from "../definition/restore.ts";
-import { listImages } from "../../client/images.ts";
 
 /** The definition that --template stands for. */
 async function fromTemplate(context: Context, input: Input): Promise<Vmdef | undefined> {
@@ -18,7 +17,8 @@ async function fromTemplate(context: Context, input: Input): Promise<Vmdef | und
   if (name === undefined || (input.string("file") ?? input.argument("file") ?? input.string("image"))) {
     throw new VirtxError("invalid", "--template needs --name, and neither a file nor --image");
   }
-  const image = (await listImages((await context.cluster()).server)).find((one) => one.name === template);
+  const { items } = await (await context.cluster()).call("GET /images");
+  const image = items.find((one) => one.name === template);
   if (image !== undefined) return templateDefinition(image, name);
   throw new VirtxError(
     "no_such_image",
@@ -39,9 +39,7 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
   if (preset !== undefined && file !== undefined) {
     throw new VirtxError("invalid", "Describe the VM by one of a file, --template and --preset");
   }
-  const defaults = preset === undefined
-    ? new Map()
-    : await presetFlags((await context.cluster()).server, preset);
+  const defaults = preset === undefined ? new Map() : await presetFlags(await context.cluster(), preset);
   const flags = await definitionFlags(input.withDefaults(defaults), context);
   if (file === undefined && !hasAny(flags)) {
     throw new VirtxError("invalid", "Describe the VM by --file, or by at least --name, --memory and --disk");

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { resolve } from "node:path/posix";
 import { findVm } from "../../client/directory.ts";
+import { requestFor } from "../../client/routes.ts";
 import { changeEach } from "../changes/bulk.ts";
 import type { Context } from "../core/command.ts";
 import type { ExitCode } from "../core/exit_code.ts";
@@ -14,9 +15,7 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
   return await changeEach({ context, input, cluster, vms }, (vm) => ({
     vm,
     title: `Exporting ${vm.name}`,
-    method: "POST",
-    path: `/vms/${vm.uuid}/ova`,
-    body: { path },
+    ...requestFor("POST /vms/{uuid}/ova", { uuid: vm.uuid, body: { path } }),
     done: () => `exported to ${path}`,
     details: () => ({ path }),
     begun: "exporting",

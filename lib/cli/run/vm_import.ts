@@ -1,12 +1,13 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { type Cluster, withQuery } from "../../client/cluster.ts";
+import type { Cluster } from "../../client/cluster.ts";
 import { directoryOf } from "../../client/directory.ts";
-import { readImport } from "../../client/imports.ts";
+import { type BodyOf, requestFor } from "../../client/routes.ts";
 import { VirtxError } from "../../model/error.ts";
 import { carryOut, isNoWait } from "../changes/change.ts";
 import { readText } from "../changes/text_input.ts";
 import { confirm } from "../changes/prompt.ts";
 import { Tracker } from "../changes/tracker.ts";
+import { definitionQuery } from "../changes/update.ts";
 import type { Context } from "../core/command.ts";
 import { ExitCode } from "../core/exit_code.ts";
 import type { Input } from "../core/input.ts";
@@ -20,13 +21,8 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
   const yes = input.flag("yes");
   const cluster = await context.cluster();
   const body = await bodyOf(cluster, input);
-  const query = { duplicate_name: input.flag("allow-duplicate-name") ? "allow" : undefined };
-  const { body: told } = await cluster.server.request(
-    "POST",
-    withQuery("/vms/import", { ...query, dry_run: "true" }),
-    body,
-  );
-  const verdict = readImport(told);
+  const query = definitionQuery(input);
+  const verdict = await cluster.call("POST /vms/import?dry_run=true", { query, body });
   const isDry = input.flag("dry-run");
   const findings = importLines(verdict);
   if (isDry || (!verdict.fits && !options.quiet)) await printer.list(IMPORT_VIEW, findings);
@@ -48,9 +44,7 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
   const outcome = await carryOut({
     vm: { uuid, name: vmname },
     title: `Importing ${vmname}`,
-    method: "POST",
-    path: withQuery("/vms/import", query),
-    body,
+    ...requestFor("POST /vms/import", { query, body }),
     done: (result) => {
       uuid = String(result);
       return `imported, ${uuid}`;
@@ -64,7 +58,7 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
 }
 
 /** The body of the request: an existing domain, or a file and the host on which it is to be defined. */
-async function bodyOf(cluster: Cluster, input: Input): Promise<unknown> {
+async function bodyOf(cluster: Cluster, input: Input): Promise<BodyOf<"POST /vms/import">> {
   const domain = input.argument("domain");
   const file = input.string("file");
   if ((domain === undefined) === (file === undefined)) {

@@ -1,9 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { resolve } from "node:path/posix";
-import { withQuery } from "../../client/cluster.ts";
-import { fieldsOf } from "../../client/fields.ts";
-import { normaliseVmdef } from "../../model/normalise.ts";
-import type { Vmdef } from "../../model/vm.ts";
 import { createVm, placed } from "../changes/creation.ts";
 import { definitionFlags } from "../changes/definition_input.ts";
 import type { Context } from "../core/command.ts";
@@ -17,12 +13,8 @@ import { sanitize } from "../output/sanitize.ts";
 export async function run(context: Context, input: Input): Promise<ExitCode> {
   const cluster = await context.cluster();
   const ova = resolve(input.required("file"));
-  const told = fieldsOf(
-    (await cluster.server.request("GET", withQuery("/ova", { path: ova }))).body,
-    "the OVA",
-  );
-  const found = normaliseVmdef(told.raw("vmdef") as Vmdef);
-  for (const warning of told.texts("warnings")) context.err.line(sanitize(`${found.name}: ${warning}`));
+  const { vmdef: found, warnings } = await cluster.call("GET /ova", { query: { path: ova } });
+  for (const warning of warnings) context.err.line(sanitize(`${found.name}: ${warning}`));
   const flags = await definitionFlags(input, context);
   const { name = found.name } = flags;
   const base = name === found.name ? found : copyDefinition(found, name);

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import type { ImportAnswer } from "../../client/imports.ts";
+import type { DefinitionIssue, ImportVerdict } from "../../model/api.gen.ts";
 import type { View } from "../output/printer.ts";
 
 /** Something that an import keeps or changes, warns of, or is refused for. */
@@ -9,14 +9,19 @@ export interface ImportLine {
 }
 
 /** Everything about an import, with the reasons against it last. */
-export function importLines({ keeps, changes, warnings, obstacles }: ImportAnswer): readonly ImportLine[] {
+export function importLines({ keeps, changes, warnings, obstacles }: ImportVerdict): readonly ImportLine[] {
   const lines = (what: ImportLine["what"], texts: readonly string[]) => texts.map((text) => ({ what, text }));
   return [
     ...lines("keeps", keeps),
     ...lines("changes", changes),
-    ...lines("warns", warnings),
-    ...lines("refused", obstacles),
+    ...lines("warns", warnings.map(issueText)),
+    ...lines("refused", obstacles.map(issueText)),
   ];
+}
+
+/** "osdisk.path: is in use". */
+export function issueText({ field, message }: DefinitionIssue): string {
+  return `${field.replace(/^vmdef\./, "")}: ${message}`;
 }
 
 const STYLES = { keeps: undefined, changes: "green", warns: "yellow", refused: "red" } as const;
