@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { needsLease } from "../model/disk_ref.ts";
 import { attribute, child, children } from "./element.ts";
+import { mayHaveIscsi } from "./iscsi.ts";
 import { sourcePath } from "./parse_devices.ts";
 import { readXml } from "./read.ts";
 
@@ -18,4 +19,9 @@ export function rawLuns(xml: string): ReadonlyMap<string, string> {
       needsLease(sourcePath(disk));
   });
   return new Map(disks.map((disk) => [attribute(child(disk, "target"), "dev") ?? "", sourcePath(disk)]));
+}
+
+/** Whether libvirt's XML may have a disk for which {@link needsLease} holds. It does not parse the XML. */
+export function mayNeedLease(xml: string): boolean {
+  return xml.includes("dev='/dev/") || mayHaveIscsi(xml);
 }

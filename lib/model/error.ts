@@ -92,7 +92,7 @@ export function errorMessage(error: unknown): string {
   return error instanceof Error ? error.message : String(error);
 }
 
-/** Returns the answer, or the error with which libvirt refused. Throws if libvirt is away. */
+/** Returns the answer, or the error with which it was refused. Throws if the service is away. */
 export async function orRefusal<T>(answer: Promise<T>): Promise<T | VirtxError> {
   try {
     return await answer;

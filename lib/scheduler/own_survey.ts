@@ -80,7 +80,7 @@ export class OwnSurvey {
   }
 
   async #reaches(path: string): Promise<boolean> {
-    if (diskRef(path).access === "login") return false; // nobody asks for these, and a question must not open connections
+    if (diskRef(path).access === "login") return false; // a survey must not open connections
     try {
       await this.#o.storage.identify(path, { atGlance: true });
       return true;

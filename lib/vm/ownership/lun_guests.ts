@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { mayHaveIscsi } from "../../domain_xml/iscsi.ts";
+import { mayNeedLease } from "../../domain_xml/raw_luns.ts";
 import type { HostMonitor } from "../../host/monitor.ts";
 import { needsLease } from "../../model/disk_ref.ts";
 import { Runstate } from "../../model/enums.ts";
@@ -41,7 +41,7 @@ export class LunGuests {
   /** Shows that this host is alive, if a guest here has a block device or an iSCSI disk. */
   async tell(): Promise<void> {
     const hasGuest = [...this.#o.monitor.domains()].some(({ runstate, xml = "" }) =>
-      runstate !== Runstate.poweroff && (xml.includes("dev='/dev/") || mayHaveIscsi(xml))
+      runstate !== Runstate.poweroff && mayNeedLease(xml)
     );
     if (hasGuest) await this.#giveSign();
   }

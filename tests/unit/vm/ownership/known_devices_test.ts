@@ -86,6 +86,7 @@ Deno.test("a VM does not start on what its host has mounted, or swaps to", async
     kind: "conflict",
     message: /^Cannot start VM "web": .*"\/dev\/mapper\/data": this host has mounted it, .* at \/srv$/,
   });
+  await assert.rejects(host.vms.check.boot(VM, BOOT), /this host has mounted it/);
   libc.readKernelFile = readKernelFile;
   libc.findKernelFile = (path) =>
     path === "/proc/swaps" ? `Filename Type\n${KERNEL_PATH}\tpartition\n` : findKernelFile.call(libc, path);
