@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import type { GuestInfo } from "../model/api.gen.ts";
 import { Runstate } from "../model/enums.ts";
 import { VirtxError } from "../model/error.ts";
-import type { GuestInfo } from "../model/guest.ts";
 import { forEachConcurrently } from "../std/concurrently.ts";
 import type { Cluster } from "./cluster.ts";
 import { ifKnown } from "./optional.ts";

@@ -2,8 +2,9 @@
 import { Health } from "../diagnostics/health.ts";
 import type { Logger } from "../diagnostics/log.ts";
 import { Metrics } from "../diagnostics/metrics.ts";
+import type { HostCondition } from "../model/api.gen.ts";
 import { enumName, HostState } from "../model/enums.ts";
-import type { HostCondition, HostFault } from "../model/host_condition.ts";
+import type { HostFault } from "../model/host_condition.ts";
 import type { ToldStorage } from "../model/told_storage.ts";
 import type { Seal } from "../pki/seal.ts";
 import type { Clock } from "../std/clock.ts";

@@ -2,8 +2,8 @@
 import { cpuUsage } from "node:process";
 import { type Labelled, labelsText, type Sample } from "../diagnostics/metrics.ts";
 import { addVmMetrics, vmLabels } from "../host/vm_metrics.ts";
+import type { Hostresource } from "../model/api.gen.ts";
 import { enumName, HostState, Runstate } from "../model/enums.ts";
-import type { Hostresource } from "../model/host.ts";
 import type { MigrationInfo } from "../model/vm.ts";
 import { Sockets } from "../posix/sockets.ts";
 import { Job } from "../std/regularly.ts";

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /** Finds the source of a mapping on this host (the kernel's ABI: sysfs-bus-pci, sysfs-bus-usb, vfio-mdev). */
 import type { MappedSource } from "../domain_xml/mappings.ts";
+import type { Mapping } from "../model/api.gen.ts";
 import { VirtxError } from "../model/error.ts";
-import type { Mapping } from "../model/mapping.ts";
 import type { Libc } from "../posix/libc.ts";
 import { reasonOf } from "../posix/reason.ts";
 import { settlesWithin } from "../std/timeout.ts";

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { BlockStats, DomainStats, NetStats } from "../libvirt/stats.ts";
-import { byFigure, type HostFigures, type Samples, type Usage } from "../model/usage.ts";
+import type { HostFigures } from "../model/api.gen.ts";
+import { byFigure, type Samples, type Usage } from "../model/usage.ts";
 import type { Clock } from "../std/clock.ts";
 import { History } from "./history.ts";
 import { isActive, type LocalDomain } from "./local_domains.ts";

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import type { GuestInterface } from "../model/api.gen.ts";
 import { VirtxError } from "../model/error.ts";
-import type { AgentReport, AgentTask, GuestInterface } from "../model/guest.ts";
+import type { AgentReport, AgentTask } from "../model/guest.ts";
 import { KeyedMutex } from "../std/mutex.ts";
 import { AddressSource, AGENT_WAITS_FOREVER, ErrorCode, ShutdownFlag, SshKeysFlag } from "./constants.ts";
 import { type Domain, withDomain } from "./domain.ts";

@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /** Reads what a guest says of itself, within limits, and without characters that would harm a terminal. */
 import { isIP } from "node:net";
-import type { AgentReport, GuestInterface } from "../model/guest.ts";
+import type { GuestInterface } from "../model/api.gen.ts";
+import type { AgentReport } from "../model/guest.ts";
 import { UNPRINTABLE } from "../model/rules.ts";
 import type { TypedParameters } from "./typed_params.ts";
 

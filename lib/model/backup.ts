@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import type { BackupDisk } from "./api.gen.ts";
 import { IMAGES_ROOT, isBelow, SHARED_ROOT } from "./paths.ts";
 import { pathProblem } from "./rules.ts";
 import type { Consistency } from "./snapshot.ts";
@@ -10,20 +11,6 @@ export const BACKUP_CHAIN_MAX = 30;
 
 /** The name of a backup is its time in UTC: 20261226-153000. */
 export const BACKUP_NAME = /^\d{8}-\d{6}$/;
-
-/** What a backup has of a disk. */
-export interface BackupDisk {
-  /** The path that it had in the VM. */
-  readonly path: string;
-  /** The size that the guest saw. */
-  readonly bytes: number;
-  /** MiB that it takes in this backup. */
-  readonly physical: number;
-  /** The backup since which it only has the changes. Empty if it is complete. */
-  readonly parent: string;
-  /** Why it is complete. Empty if it is not. */
-  readonly why: string;
-}
 
 /** A copy of a VM at one instant. It never changes, and outlives the VM. */
 export interface Backup {

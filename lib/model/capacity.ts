@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import type { CapacityPlan, RebalancingMove } from "./api.gen.ts";
 import { MigrationType } from "./enums.ts";
 import { COLD_MIGRATION, type VmMigrateOptions } from "./vm.ts";
 
@@ -21,58 +22,7 @@ export interface WhatIf {
 }
 
 /** A VM that no host could take. */
-export interface HomelessVm {
-  /** Empty for a VM that does not exist yet. */
-  readonly uuid: string;
-  readonly name: string;
-  readonly memory: number;
-  /** The reasons of the hosts. */
-  readonly reason: string;
-}
-
-/** The answer to a {@link WhatIf}, for the worst case. */
-export interface CapacityPlan {
-  /** Whether all VMs find a host in every case that was tried. */
-  readonly fits: boolean;
-  /** The names of the lost hosts. */
-  readonly lost: readonly string[];
-  /** How many VMs need a host, and how many of them find none. */
-  readonly vms: number;
-  readonly unplaced: number;
-  /** The largest VMs without a host. */
-  readonly homeless: readonly HomelessVm[];
-  /** The highest load of a host afterwards. 1 means fully used. */
-  readonly load: number;
-  /** How many combinations of lost hosts were tried, and in how many a VM finds no host. */
-  readonly cases: number;
-  readonly failing: number;
-  /** False if there are too many combinations. Then only those of the largest hosts were tried. */
-  readonly exhaustive: boolean;
-  /** The names of the hosts that could not be asked for their networks and storage. */
-  readonly unchecked: readonly string[];
-}
-
-/** A migration that evens out the load, or mends a broken rule. */
-export interface RebalancingMove {
-  /** UUIDs. */
-  readonly vm: string;
-  readonly source: string;
-  readonly target: string;
-  readonly name: string;
-  /** Its cost: the memory that has to be sent. 0 for a VM that is off. */
-  readonly sent: number;
-  readonly live: boolean;
-  /** Its gain, in words. */
-  readonly gain: string;
-}
-
-/** Migrations that are to be carried out in this order. */
-export interface Rebalancing {
-  readonly moves: readonly RebalancingMove[];
-  /** The highest load of a host before and after all of them. */
-  readonly before: number;
-  readonly after: number;
-}
+export type HomelessVm = CapacityPlan["homeless"][number];
 
 /** When a rebalancing stops. */
 export interface RebalancingLimits {

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import type { DrainVm } from "./api.gen.ts";
 
 /** The drain of a host, named as in JSON. Times are UTC milliseconds. */
 
@@ -61,17 +62,7 @@ export function isOutcome(state: string): boolean {
 }
 
 /** A VM in a drain. */
-export interface DrainedVm {
-  readonly vm: string;
-  readonly name: string;
-  readonly state: DrainState;
-  /** The UUID of the host where it is, or to which it is on its way. */
-  readonly host: string;
-  /** Why it has not simply moved, or empty. */
-  readonly reason: string;
-  /** Whether the drain has shut it down, and has not started it again yet. */
-  readonly interrupted: boolean;
-}
+export type DrainedVm = DrainVm;
 
 export const DRAIN_PHASES = ["draining", "drained", "rebooting", "resuming", "resumed"] as const;
 

@@ -1,44 +1,13 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import type { GuestAddressesItem, GuestInfo, GuestInterface } from "./api.gen.ts";
+
 /** What a guest tells of itself. None of it can be trusted: its owner decides what the agent says. */
 
-/** A network interface inside a guest. */
-export interface GuestInterface {
-  /** Its name in the guest. Empty if the host has found the addresses. */
-  readonly name: string;
-  /** In lower case. Empty if it has none. */
-  readonly mac: string;
-  /** Without loopback and link-local addresses. */
-  readonly addresses: readonly string[];
-}
-
-export interface GuestFileSystem {
-  readonly mountpoint: string;
-  readonly type: string;
-  /** MiB, or 0 if the agent does not tell. */
-  readonly total: number;
-  readonly used: number;
-}
-
 /** The answer of a guest's agent. Texts that it does not tell are empty. */
-export interface AgentReport {
-  readonly hostname: string;
-  readonly os: string;
-  readonly kernel: string;
-  /** Those who are logged in. */
-  readonly users: readonly string[];
-  readonly filesystems: readonly GuestFileSystem[];
-  readonly interfaces: readonly GuestInterface[];
-}
+export type AgentReport = Omit<GuestInfo, "noagent" | "source">;
 
 /** Who knows the addresses: the agent, or else the host's table of neighbours, or libvirt's DHCP server. */
 export const ADDRESS_SOURCES = ["agent", "arp", "dhcp", "none"] as const;
-
-/** All that is known of the inside of a guest. */
-export interface GuestInfo extends AgentReport {
-  /** Why no agent answers, with what to do. Missing if one does. */
-  readonly noagent?: string | undefined;
-  readonly source: (typeof ADDRESS_SOURCES)[number];
-}
 
 /** What an agent can be asked to do. */
 export type AgentTask =
@@ -65,10 +34,7 @@ export function reachableAddresses(
 }
 
 /** The addresses of a VM's guest, see {@link reachableAddresses}. */
-export interface VmAddresses {
-  readonly uuid: string;
-  readonly addresses: readonly string[];
-}
+export type VmAddresses = GuestAddressesItem;
 
 /** The report of a guest whose agent tells nothing. */
 export const NO_REPORT: AgentReport = {

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import type { HaEvictionItem, HaFreeze, HaVmRestarted } from "./api.gen.ts";
 import type { DesiredState } from "./desired_state.ts";
 import { DEFAULT_HA_POLICY, type HaPolicy } from "./ha_record.ts";
 
@@ -17,12 +18,7 @@ export const FREEZE_MAX_S = 7 * 86_400;
 export const GRACE_S = 180, GRACE_MAX_S = 3_600;
 
 /** Whether an isolated host was asked to give a VM up. */
-export interface EvictedVm {
-  readonly uuid: string;
-  readonly name: string;
-  /** Why it was not asked, and the guest runs on. Empty if it was. */
-  readonly refusal: string;
-}
+export type EvictedVm = HaEvictionItem;
 
 /** What the owner of a VM has chosen with `virtx ha enable`. */
 export interface OwnerPolicy extends HaPolicy {
@@ -40,15 +36,6 @@ export const DEFAULT_OWNER_POLICY: OwnerPolicy = {
 /** The fields of a policy that a request changes. */
 export type HaPolicyChange = { readonly [Field in keyof OwnerPolicy]?: OwnerPolicy[Field] | undefined };
 
-/** That no host restarts a VM until a time. Times are UTC milliseconds. */
-export interface HaFreeze {
-  readonly since: number;
-  readonly until: number;
-  readonly by: string;
-  /** In the administrator's words. May be empty. */
-  readonly reason: string;
-}
-
 /** A state as people see it. Later versions may add states. Times are UTC milliseconds. */
 export interface HaState {
   readonly uuid: string;
@@ -65,12 +52,7 @@ export interface HaState {
 }
 
 /** The last restart of a VM. */
-export interface HaRestart {
-  /** UTC milliseconds, by the clock of the host that did it. */
-  readonly at: number;
-  /** What had happened, and what proved it. */
-  readonly why: string;
-}
+export type HaRestart = HaVmRestarted;
 
 /** A VM with high availability. */
 export interface HaVmState extends HaState {

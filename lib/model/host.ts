@@ -1,12 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import type { Cpuarch, HostResources } from "./api.gen.ts";
 import type { HostState } from "./enums.ts";
 import type { Cpudef } from "./vm.ts";
-
-export interface Cpuarch {
-  /** libvirt's name for it: x86_64, aarch64. */
-  readonly arch: string;
-  readonly vendor: string;
-}
 
 /** The properties of a host. They change only with a reboot. */
 export interface Hostdef {
@@ -22,22 +17,7 @@ export interface Hostdef {
   readonly osv: string;
 }
 
-/** One resource, in MiB for memory and hugepages, in MHz for CPU (accounting.md). */
-export interface Hostresource {
-  readonly total: number;
-  readonly used: number;
-  readonly free: number;
-  readonly usedos: number;
-  readonly reservedvms: number;
-  readonly usedvms: number;
-  readonly availablevms: number;
-}
-
-export interface Hostresources {
-  readonly memory: Hostresource;
-  readonly hp: Hostresource;
-  readonly cpu: Hostresource;
-}
+export type Hostresources = HostResources;
 
 /** A host as GET /hosts/{uuid} returns it. */
 export interface Host {

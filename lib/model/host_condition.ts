@@ -1,19 +1,12 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import type { HostCondition } from "./api.gen.ts";
+
 /** The parts that a host can lack while Serf reports it as alive, and Serf itself. */
 export const HOST_PARTS = ["serf", "virtxd", "libvirt", "storage"] as const;
 export type HostPart = (typeof HOST_PARTS)[number];
 
 /** The faults that a host can report itself. It cannot report that its own virtxd is away. */
 export type HostFault = Exclude<HostPart, "virtxd">;
-
-/** Something that a host lacks at the moment, as users see it. */
-export interface HostCondition {
-  readonly part: HostPart;
-  /** The end of a sentence about the host: "libvirt on it is away". */
-  readonly reason: string;
-  /** UTC milliseconds, on the clock of the host that shows it. */
-  readonly since: number;
-}
 
 /** Whether the state of the host's VMs is unknown while this condition lasts. */
 export function hidesVms({ part }: HostCondition): boolean {

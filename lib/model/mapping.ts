@@ -1,21 +1,11 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import type { Mapping } from "./api.gen.ts";
 import { isBelow } from "./paths.ts";
 import { pathProblem } from "./rules.ts";
 import { isUuid } from "./uuid.ts";
 
 export const MAPPING_KINDS = ["pci", "usb", "mdev", "directory"] as const;
 export type MappingKind = (typeof MAPPING_KINDS)[number];
-
-/**
- * A name that an administrator has given to a device or a directory of one host. A VM only has the name, so
- * it can start on each host that has a mapping of that name.
- */
-export interface Mapping {
-  readonly name: string;
-  readonly kind: MappingKind;
-  /** A PCI address, a USB port, the UUID of a mediated device, or a path. */
-  readonly source: string;
-}
 
 /** A mapping as its host tells it. */
 export interface MappingInfo extends Mapping {

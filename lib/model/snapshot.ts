@@ -1,4 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import type { Snapshot } from "./api.gen.ts";
+
 /** The most snapshots of a VM, and the most layers over one disk. Each layer makes reads slower. */
 export const SNAPSHOTS_MAX = 32;
 export const SNAPSHOT_DESCRIPTION_MAX = 256;
@@ -10,23 +12,6 @@ export const SNAPSHOT_DESCRIPTION_MAX = 256;
  */
 export const CONSISTENCIES = ["off", "memory", "frozen", "crash"] as const;
 export type Consistency = (typeof CONSISTENCIES)[number];
-
-/** The disks of a VM at one instant, to which it can return. */
-export interface Snapshot {
-  readonly name: string;
-  readonly description: string;
-  /** UTC milliseconds. */
-  readonly taken: number;
-  /** The snapshot from which the VM had come. Empty if there is none. */
-  readonly parent: string;
-  /** Whether the VM's present state comes from this one. */
-  readonly current: boolean;
-  readonly consistency: Consistency;
-  /** The paths of its disks. */
-  readonly disks: readonly string[];
-  /** MiB on the storage: what the guest had written since the snapshot before, and its memory. */
-  readonly physical: number;
-}
 
 /** The snapshots of a VM, the oldest first. */
 export interface SnapshotList {

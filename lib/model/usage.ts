@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+
 /** What a VM or a host uses: CPU, memory, disks and network. */
 export const USAGE_FIGURES = ["cpu", "memory", "read", "written", "received", "sent"] as const;
 export type UsageFigure = (typeof USAGE_FIGURES)[number];
@@ -11,21 +12,6 @@ export type Samples = Readonly<Record<UsageFigure, readonly (number | null)[]>> 
   /** UTC milliseconds, the oldest first. */
   readonly ts: readonly number[];
 };
-
-/** What a guest uses now. */
-export interface VmUsage extends Usage {
-  readonly uuid: string;
-  /** Its latest samples of `cpu`, the oldest first, if they were asked for. */
-  readonly cpuhistory?: readonly number[] | undefined;
-}
-
-/** What a host and its guests use now. */
-export interface HostFigures {
-  /** When it was measured, in UTC milliseconds. */
-  readonly ts: number;
-  readonly host: Usage;
-  readonly items: readonly VmUsage[];
-}
 
 /** How far the samples reach back. */
 export const HISTORY_MS = 3_600_000;

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import type { HostCondition } from "../model/api.gen.ts";
 import { enumName, HostState, NetType } from "../model/enums.ts";
 import { countedMiB } from "../model/hardware.ts";
 import type { Host } from "../model/host.ts";
-import type { HostCondition } from "../model/host_condition.ts";
 import { type HostSettings, maintenanceReason } from "../model/host_settings.ts";
 import { isKeptNet } from "../model/kept.ts";
 import { NO_RULES, rulesOf } from "../model/placement_rules.ts";

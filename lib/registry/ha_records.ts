@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import * as z from "zod";
+import type { HaFreeze } from "../model/api.gen.ts";
 import { errorMessage, VirtxError } from "../model/error.ts";
-import { HA_CLASSES, type HaFreeze, type HaRestart, type OwnerPolicy } from "../model/ha.ts";
+import { HA_CLASSES, type HaRestart, type OwnerPolicy } from "../model/ha.ts";
 import { HA_PHASES, type HaRecord } from "../model/ha_record.ts";
 import { isUuid } from "../model/uuid.ts";
 import type { Tree } from "../posix/tree.ts";

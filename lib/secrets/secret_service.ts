@@ -2,6 +2,7 @@
 import { showDomain } from "../domain_xml/show.ts";
 import { ifReadable } from "../domain_xml/if_readable.ts";
 import { iscsiDisks } from "../domain_xml/iscsi.ts";
+import type { SecretList } from "../model/api.gen.ts";
 import type { Mode } from "../model/dry_run.ts";
 import { parseIscsi } from "../model/iscsi.ts";
 import type { Inventory } from "../cluster/inventory/inventory.ts";
@@ -28,14 +29,6 @@ export interface SecretServiceOptions {
   readonly isOut: (host: string) => boolean;
   readonly clock: Clock;
   readonly log: Logger;
-}
-
-/** All secrets, as administrators see them. */
-export interface SecretList {
-  /** `vms` has the names of the VMs that use it. */
-  readonly items: readonly (SecretInfo & { readonly vms: readonly string[] })[];
-  /** The names of the hosts that cannot decrypt them yet. */
-  readonly lacking: readonly string[];
 }
 
 /** What the API does with secrets. Nothing here returns a value. Errors are VirtxErrors. */

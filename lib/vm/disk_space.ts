@@ -2,9 +2,9 @@
 import { plainImageProblem } from "../domain_xml/disk_files.ts";
 import { parseAllDisks } from "../domain_xml/parse.ts";
 import { readTree } from "../domain_xml/snapshots.ts";
+import type { DiskUsage } from "../model/api.gen.ts";
 import { OFF } from "../model/desired_state.ts";
 import { supports } from "../model/disk_ref.ts";
-import type { DiskUsage } from "../model/disk_usage.ts";
 import type { Mode } from "../model/dry_run.ts";
 import { DiskDevice, DiskProvisioning } from "../model/enums.ts";
 import { VirtxError } from "../model/error.ts";

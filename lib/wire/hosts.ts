@@ -50,7 +50,7 @@ const Hostresource = z.object({
   reservedvms: figure("Promised to VMs"),
   usedvms: figure("In use by VMs"),
   availablevms: figure("What further VMs can have: total − reservedvms − usedos"),
-}).openapi("Hostresource") satisfies z.ZodType<model.Hostresource>;
+}).openapi("Hostresource");
 
 /** The record of a host about itself. */
 export const HostSchema = z.object({

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import type { CapacityPlan } from "../../lib/model/capacity.ts";
+import type { CapacityPlan } from "../../lib/model/api.gen.ts";
 import type { PlacementVm } from "../../lib/placement/facts.ts";
 import { memoryOf, placeAll } from "../../lib/placement/place_all.ts";
 import { Placement } from "../../lib/placement/placement.ts";

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
+import type { HostCondition } from "../../lib/model/api.gen.ts";
 import { freeze, kill } from "../../scripts/lab/faults/processes.ts";
 import { until } from "../../scripts/lab/until.ts";
 import { HostState, Runstate } from "../../lib/model/enums.ts";
-import type { HostCondition } from "../../lib/model/host_condition.ts";
 import { dependentSteps } from "../support/dependent_steps.ts";
 import { EventReader } from "../support/event_reader.ts";
 import { CliHost } from "./support/cli_host.ts";

@@ -1,24 +1,26 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import type { GuestInfo } from "../../lib/model/api.gen.ts";
 import type { GuestSignal } from "../../lib/model/keys.ts";
 import type { Inventory } from "../../lib/cluster/inventory/inventory.ts";
 import { Runstate } from "../../lib/model/enums.ts";
 import { VirtxError } from "../../lib/model/error.ts";
-import type {
-  DefinitionVerdict,
-  ImportVerdict,
-  MigrationInfo,
-  MigrationVerdict,
-  Vm,
-  VmBootOptions,
-  VmCreateOptions,
-  Vmdef,
-  VmDeleteOptions,
-  VmImportOptions,
-  VmMigrateOptions,
-  VmShutdownOptions,
-  VmUpdateOptions,
+import {
+  allDisks,
+  type DefinitionVerdict,
+  type ImportVerdict,
+  type MigrationInfo,
+  type MigrationVerdict,
+  vcpus,
+  type Vm,
+  type VmBootOptions,
+  type VmCreateOptions,
+  type Vmdef,
+  type VmDeleteOptions,
+  type VmImportOptions,
+  type VmMigrateOptions,
+  type VmShutdownOptions,
+  type VmUpdateOptions,
 } from "../../lib/model/vm.ts";
-import { allDisks, vcpus } from "../../lib/model/vm.ts";
 import { type Precondition, requireTag } from "../../lib/vm/local/definition_tag.ts";
 import { NO_MIGRATION } from "../../lib/vm/migration/migration_progress.ts";
 import { type OperationControl, unlessCancelled } from "../../lib/vm/operations/operation_handle.ts";
@@ -28,7 +30,7 @@ import type {
   VmChecks,
   VmUseCases,
 } from "../../lib/vm/interfaces/use_cases.ts";
-import { type AgentTask, type GuestInfo, NO_REPORT, type VmAddresses } from "../../lib/model/guest.ts";
+import { type AgentTask, NO_REPORT, type VmAddresses } from "../../lib/model/guest.ts";
 import { unwiped } from "../../lib/vm/changes/disks.ts";
 import { requireValidChange } from "../../lib/vm/changes/valid_change.ts";
 

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import type { Hostresource } from "../../lib/model/host.ts";
+import type { Hostresource } from "../../lib/model/api.gen.ts";
 import { NO_RULES, type PlacementRules } from "../../lib/model/placement_rules.ts";
 import type { PlacementHost, PlacementVm } from "../../lib/placement/facts.ts";
 

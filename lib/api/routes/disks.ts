@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { respondJson } from "../../http/respond.ts";
-import type { DiskUsage } from "../../model/disk_usage.ts";
 import { DRY_RUN } from "../../model/dry_run.ts";
 import { ALWAYS_RESPONSIVE, type Responsive } from "../../posix/files.ts";
 import type { DiskUseCases } from "../../vm/interfaces/disk_use_cases.ts";
@@ -15,7 +14,7 @@ const DiskUsageSchema = z.object({
   size: int64("MiB that the guest sees; 0 if the disk cannot be measured"),
   physical: int64("MiB on the storage, with the files of its snapshots, and without a linked image"),
   snapshots: int64("MiB of that in the files that snapshots have added"),
-}).openapi("DiskUsage") satisfies z.ZodType<DiskUsage>;
+}).openapi("DiskUsage");
 
 const DiskUsageListSchema = z.object({ items: z.array(DiskUsageSchema) }).openapi("DiskUsageList");
 const SparsifiedSchema = z.object({ freed: int64("MiB") }).openapi("Sparsified");

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { respondEmpty, respondJson } from "../../http/respond.ts";
 import type { ErrorKind } from "../../model/error.ts";
-import { ADDRESS_SOURCES, type AgentTask, type GuestInfo } from "../../model/guest.ts";
+import { ADDRESS_SOURCES, type AgentTask } from "../../model/guest.ts";
 import { textProblem } from "../../model/rules.ts";
 import type { Clock } from "../../std/clock.ts";
 import type { VmUseCases } from "../../vm/interfaces/use_cases.ts";
@@ -48,7 +48,7 @@ const GuestInfoSchema = z.object({
     description:
       "Who knows the addresses: the agent, the host's table of neighbours, or libvirt's DHCP server",
   }),
-}).openapi("GuestInfo") satisfies z.ZodType<GuestInfo>;
+}).openapi("GuestInfo");
 
 const PasswordSchema = z.strictObject({
   user: User,

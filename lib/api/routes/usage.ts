@@ -3,7 +3,7 @@ import type { Inventory } from "../../cluster/inventory/inventory.ts";
 import type { HostUsage } from "../../host/usage.ts";
 import { respondJson } from "../../http/respond.ts";
 import { unknownVm } from "../../model/error_texts.ts";
-import { byFigure, type HostFigures, type Samples, type UsageFigure } from "../../model/usage.ts";
+import { byFigure, type Samples, type UsageFigure } from "../../model/usage.ts";
 import { int64, timestamp, Uuid } from "../../wire/fields.ts";
 import * as z from "../../wire/zod.ts";
 import type { Endpoints } from "../pipeline/endpoints.ts";
@@ -39,7 +39,7 @@ const FiguresSchema = z.object({
       cpuhistory: z.array(z.number()).optional().describe("Its latest samples of cpu, the oldest first"),
     }).openapi("VmUsage"),
   ).describe("The VMs that had a guest then"),
-}).openapi("HostFigures") satisfies z.ZodType<HostFigures>;
+}).openapi("HostFigures");
 
 const FiguresQuery = z.strictObject({
   history: z.string().refine(

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { HOST_PARTS, type HostCondition } from "../../model/host_condition.ts";
+import { HOST_PARTS } from "../../model/host_condition.ts";
 import { flag, int64, text, timestamp, Uuid } from "../../wire/fields.ts";
 import { CpuarchSchema, figure, HostCpudefSchema, HostSchema, HostStateSchema } from "../../wire/hosts.ts";
 import * as z from "../../wire/zod.ts";
@@ -14,7 +14,7 @@ const conditions = z.array(
     }),
     reason: text("In words, as the end of a sentence about the host"),
     since: timestamp("When the answering host learned of it"),
-  }).openapi("HostCondition") satisfies z.ZodType<HostCondition>,
+  }).openapi("HostCondition"),
 ).openapi({
   description:
     "The known faults of the host. All hosts learn them within 20 s. A host without a Serf agent " +

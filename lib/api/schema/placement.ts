@@ -1,10 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import {
-  type CapacityPlan,
-  DEFAULT_REBALANCING,
-  type Rebalancing,
-  type WhatIf,
-} from "../../model/capacity.ts";
+import { DEFAULT_REBALANCING, type WhatIf } from "../../model/capacity.ts";
 import { MEMORY_MAX_MIB, VCPUS_MAX } from "../../model/limits.ts";
 import { LABEL, LABEL_RULE } from "../../model/placement_rules.ts";
 import { isUnicastAddress } from "../../std/address.ts";
@@ -77,7 +72,7 @@ export const CapacityPlanSchema = z.object({
   failing: int32("In how many a VM finds no host"),
   exhaustive: flag("Whether those were all combinations, or only those of the largest hosts"),
   unchecked: z.array(text("The name of a host that could not be asked for its networks and storage")),
-}).openapi("CapacityPlan") satisfies z.ZodType<CapacityPlan>;
+}).openapi("CapacityPlan");
 
 export const RebalancingLimitsSchema = z.strictObject({
   moves: int16("Maximum number of migrations", 1_000, 1).default(DEFAULT_REBALANCING.moves),
@@ -98,7 +93,7 @@ export const RebalancingSchema = z.object({
   })).openapi({ description: "Migrations, in the order in which they fit" }),
   before: Load,
   after: Load,
-}).openapi("Rebalancing") satisfies z.ZodType<Rebalancing>;
+}).openapi("Rebalancing");
 
 const Machines = z.array(text("The newest machine type of a chipset"));
 

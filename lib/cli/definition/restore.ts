@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /** The definitions that bring back what a backup or a template has. */
-import type { Backup, BackupDisk } from "../../model/backup.ts";
+import type { BackupDisk } from "../../model/api.gen.ts";
+import type { Backup } from "../../model/backup.ts";
 import { DiskDevice, DiskManagement, DiskProvisioning } from "../../model/enums.ts";
 import { VirtxError } from "../../model/error.ts";
 import { type Image, IMAGE_FIELD } from "../../model/image.ts";

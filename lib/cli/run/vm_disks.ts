@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import type { DiskUsage } from "../../model/disk_usage.ts";
+import type { DiskUsage } from "../../model/api.gen.ts";
 import { VirtxError } from "../../model/error.ts";
 import { forEachConcurrently } from "../../std/concurrently.ts";
 import { selectVms } from "../changes/select.ts";

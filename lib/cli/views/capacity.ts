@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import type { CapacityPlan, HomelessVm, RebalancingMove } from "../../model/capacity.ts";
+import type { CapacityPlan, RebalancingMove } from "../../model/api.gen.ts";
+import type { HomelessVm } from "../../model/capacity.ts";
 import type { HostSettings } from "../../model/host_settings.ts";
 import { listed } from "../../std/listed.ts";
 import type { DetailLine } from "../output/details.ts";

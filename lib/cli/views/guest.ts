@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import type { GuestFileSystem, GuestInfo, GuestInterface } from "../../model/guest.ts";
+import type { GuestFileSystem, GuestInfo, GuestInterface } from "../../model/api.gen.ts";
 import { type DetailSection, INDENT, renderDetails } from "../output/details.ts";
 import { amount } from "../output/human.ts";
 import type { Printer } from "../output/printer.ts";

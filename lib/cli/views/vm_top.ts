@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { type Samples, USAGE_FIGURES, type UsageFigure, type VmUsage } from "../../model/usage.ts";
+import type { VmUsage } from "../../model/api.gen.ts";
+import { type Samples, USAGE_FIGURES, type UsageFigure } from "../../model/usage.ts";
 import { amount, rate } from "../output/human.ts";
 import type { View } from "../output/printer.ts";
 import { sparkline } from "../output/sparkline.ts";

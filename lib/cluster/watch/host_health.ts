@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { Logger } from "../../diagnostics/log.ts";
+import type { HostCondition } from "../../model/api.gen.ts";
 import { HostState } from "../../model/enums.ts";
-import type { HostCondition, HostFault } from "../../model/host_condition.ts";
+import type { HostFault } from "../../model/host_condition.ts";
 import type { Clock } from "../../std/clock.ts";
 import type { Random, Timers } from "../../std/timers.ts";
 import type { HostReport } from "../../wire/host_report.ts";

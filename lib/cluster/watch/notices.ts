@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { Health } from "../../diagnostics/health.ts";
-import type { HostCondition } from "../../model/host_condition.ts";
+import type { HostCondition } from "../../model/api.gen.ts";
 import type { Logger } from "../../diagnostics/log.ts";
 import type { Member } from "../members/ports.ts";
 

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { isDefect, logPeriodicFailure } from "../../diagnostics/defect.ts";
 import { Renewals } from "../../lease/renewals.ts";
+import type { HaFreeze } from "../../model/api.gen.ts";
 import { HostState } from "../../model/enums.ts";
 import { errorMessage } from "../../model/error.ts";
-import type { HaFreeze } from "../../model/ha.ts";
 import type { HaRecord, Incarnation } from "../../model/ha_record.ts";
 import type { HostSettings } from "../../model/host_settings.ts";
 import { deadAfterS, type LeaseHost, mayHold } from "../../model/lease.ts";

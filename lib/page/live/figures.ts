@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { AnswerOf, Route } from "../../client/routes.ts";
-import type { HostFigures } from "../../model/usage.ts";
+import type { HostFigures } from "../../model/api.gen.ts";
 import { forEachConcurrently } from "../../std/concurrently.ts";
 import { useAnswer } from "./answers.ts";
 import { ask } from "./api.ts";

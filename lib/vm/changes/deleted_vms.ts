@@ -5,6 +5,7 @@ import { lockedScreensWarning, withholdSecrets } from "../../domain_xml/secrets.
 import { parseDomainXml } from "../../domain_xml/parse.ts";
 import type { Inventory } from "../../cluster/inventory/inventory.ts";
 import { isDefect, logFailure } from "../../diagnostics/defect.ts";
+import type { EmptiedTrash, RestoredVm, TrashedVm } from "../../model/api.gen.ts";
 import { Firmware } from "../../model/enums.ts";
 import { errorMessage, VirtxError } from "../../model/error.ts";
 import type { Logger } from "../../diagnostics/log.ts";
@@ -14,7 +15,7 @@ import type { Registry } from "../../registry/registry.ts";
 import type { SecretDefinitions } from "../../registry/secret_definitions.ts";
 import type { Trash } from "../../storage/trash.ts";
 import type { TrashInfo } from "../../storage/trash_info.ts";
-import type { EmptiedTrash, RestoredVm, TrashedVm, TrashUseCases } from "../interfaces/use_cases.ts";
+import type { TrashUseCases } from "../interfaces/use_cases.ts";
 import type { DiskOwners } from "../ownership/disk_owners.ts";
 import type { LinkedClones } from "../ownership/linked_clones.ts";
 import type { Creations } from "./creations.ts";

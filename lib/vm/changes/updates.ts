@@ -8,12 +8,12 @@ import { variablesFile } from "../../domain_xml/variables.ts";
 import type { ClusterPlatform } from "../../host/cluster_platform.ts";
 import { readDefinition } from "../../host/definition.ts";
 import type { DefinedDomain, HostMonitor } from "../../host/monitor.ts";
+import type { Modernization } from "../../model/api.gen.ts";
 import { OFF } from "../../model/desired_state.ts";
 import { DRY_RUN, type Mode } from "../../model/dry_run.ts";
 import { Runstate } from "../../model/enums.ts";
 import { errorMessage, isInvalid, VirtxError } from "../../model/error.ts";
 import type { ApplyMode } from "../../model/live_edit.ts";
-import type { Modernization } from "../../model/modernization.ts";
 import { variablesPath } from "../../model/paths.ts";
 import {
   allDisks,

@@ -3,9 +3,10 @@ import { unlessDefect } from "../../diagnostics/defect.ts";
 import type { Logger } from "../../diagnostics/log.ts";
 import { shortcomings } from "../../domain_xml/standard_devices.ts";
 import type { Hypervisor } from "../../libvirt/hypervisor.ts";
+import type { GuestInfo } from "../../model/api.gen.ts";
 import { Runstate } from "../../model/enums.ts";
 import { VirtxError } from "../../model/error.ts";
-import { type AgentReport, type AgentTask, type GuestInfo, NO_REPORT } from "../../model/guest.ts";
+import { type AgentReport, type AgentTask, NO_REPORT } from "../../model/guest.ts";
 import { SingleFlight } from "../../std/single_flight.ts";
 import type { LocalVms } from "../local/local_vms.ts";
 

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import type { DiskUsage } from "../../model/api.gen.ts";
 import type { BackedUpDisk, Backup, BackupOptions, Extent } from "../../model/backup.ts";
-import type { DiskUsage } from "../../model/disk_usage.ts";
 import type { Mode } from "../../model/dry_run.ts";
 import type { Image } from "../../model/image.ts";
 import type { SnapshotList, SnapshotOptions } from "../../model/snapshot.ts";

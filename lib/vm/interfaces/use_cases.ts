@@ -1,4 +1,12 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import type {
+  EmptiedTrash,
+  GuestInfo,
+  Modernization,
+  RescanItem,
+  RestoredVm,
+  TrashedVm,
+} from "../../model/api.gen.ts";
 import type { Mode } from "../../model/dry_run.ts";
 import type {
   DefinitionPermissions,
@@ -16,15 +24,13 @@ import type {
   VmUpdateOptions,
 } from "../../model/vm.ts";
 import type { IoPause } from "../../host/io_errors.ts";
-import type { AgentTask, GuestInfo, VmAddresses } from "../../model/guest.ts";
+import type { AgentTask, VmAddresses } from "../../model/guest.ts";
 import type { GuestSignal } from "../../model/keys.ts";
-import type { Modernization } from "../../model/modernization.ts";
 import type { OvaProposal } from "../../model/ova.ts";
 import type { PoolView } from "../../model/pool.ts";
 import type { WipeOptions } from "../../model/wipe.ts";
 import type { LunView } from "../../storage/luns.ts";
 import type { IscsiNode } from "../../storage/open_iscsi.ts";
-import type { TrashedState } from "../../storage/trash_entries.ts";
 import type { Precondition } from "../local/definition_tag.ts";
 import type { CopyStep, DomainStatus, TargetCheck } from "../../wire/migrations.ts";
 import type { OperationControl } from "../operations/operation_handle.ts";
@@ -219,11 +225,7 @@ export interface UsedPool extends PoolView {
 }
 
 /** A LUN of a guest, with the sizes in MiB that the guest saw before a rescan and sees now. */
-export interface RescannedDisk {
-  readonly path: string;
-  readonly before: number;
-  readonly size: number;
-}
+export type RescannedDisk = RescanItem;
 
 /** What an iSCSI portal shows to this host. */
 export interface IscsiDiscovery {
@@ -291,42 +293,6 @@ export interface IscsiSessionUseCases {
   rescan(): Promise<void>;
   /** @throws VirtxError conflict: this host or one of its VMs has a LUN of the target */
   logout(node: IscsiNode, mode?: Mode): Promise<void>;
-}
-
-/** The files that one change deleted, as far as they are known. */
-export interface TrashedVm {
-  readonly id: string;
-  /** The UUIDs of the VM and of the host that deleted it, and the VM's name. Empty if unknown. */
-  readonly vm: string;
-  readonly name: string;
-  readonly host: string;
-  /** UTC milliseconds by the clock of the storage server, or 0 if unknown. */
-  readonly deleted: number;
-  /** From this time on it may be emptied. */
-  readonly until: number;
-  /** Whether the VM itself was deleted, rather than only some of its disks. */
-  readonly definition: boolean;
-  /** MiB. */
-  readonly size: number;
-  readonly files: readonly { readonly path: string; readonly state: TrashedState }[];
-  /** Whether a host is restoring or emptying it. */
-  readonly busy: boolean;
-  /** Why some of it is unknown, or an empty text. */
-  readonly damage: string;
-}
-
-/** The result of a restore. */
-export interface RestoredVm {
-  /** The UUID of the VM that was defined again, or an empty text. */
-  readonly vm: string;
-  readonly files: readonly string[];
-  readonly warnings: readonly string[];
-}
-
-/** The ids that were deleted for good, and those that are left. */
-export interface EmptiedTrash {
-  readonly emptied: readonly string[];
-  readonly left: readonly { readonly id: string; readonly reason: string }[];
 }
 
 /**

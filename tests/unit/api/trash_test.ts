@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
+import type { TrashedVm } from "../../../lib/model/api.gen.ts";
 import { VirtxError } from "../../../lib/model/error.ts";
-import type { TrashedVm, TrashUseCases } from "../../../lib/vm/interfaces/use_cases.ts";
+import type { TrashUseCases } from "../../../lib/vm/interfaces/use_cases.ts";
 import { apiFixture, HERE } from "../../support/api_fixture.ts";
 import { hostEntry, numberedUuid } from "../../support/vm_info.ts";
 import { SMALL_VMDEF } from "../../support/vmdef_examples.ts";
