@@ -185,6 +185,12 @@ export const SETTINGS = {
     default: 3_600_000,
     help: "How long creating, copying or merging a disk may make no progress before it fails.",
   }),
+  subclusters: setting({
+    group: "storage",
+    type: switchType,
+    default: true,
+    help: "Create thin qcow2 disks and overlays with subclusters, which make small first writes cheap.",
+  }),
   trashHours: setting({
     group: "storage",
     type: integer(0, 8_760),

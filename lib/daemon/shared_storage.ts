@@ -104,6 +104,7 @@ export async function openStorage(
     deviceWorker: () => new Worker(Deno.mainModule, { type: "module", name: "device" }),
     qemuImg: QEMU_IMG,
     concurrency: config.provisionConcurrency,
+    subclusters: config.subclusters,
     timeoutMs: config.provisionTimeout,
     trashMs: config.trashHours * HOUR_MS,
     log,

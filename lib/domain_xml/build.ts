@@ -19,6 +19,7 @@ import { rootPorts, SPARE_PORTS } from "./pci.ts";
 import { NO_LISTENER } from "./screens.ts";
 import { writeSettings } from "./settings.ts";
 import { STANDARD_DEVICES } from "./standard_devices.ts";
+import { writeTuning } from "./tuning.ts";
 import { watchdogElement } from "./watchdog.ts";
 
 /** The machine type that a firmware implies (protocol.md §1). aarch64 has only one. */
@@ -45,6 +46,7 @@ export function buildDomainXml(
   const def = withKeptSettings(request);
   const document = XmlDocument.parse(printXml(domainElement(uuid, def, context, operations)), "domain");
   writeSettings(document.root, def, context);
+  writeTuning(document.root, def, context);
   return document.print();
 }
 

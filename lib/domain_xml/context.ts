@@ -19,6 +19,8 @@ export interface DomainContext {
   /** The machine types of this host, and those that all hosts have. */
   readonly machines?: ReadonlySet<string> | undefined;
   readonly clusterMachines?: ReadonlySet<string> | undefined;
+  /** The fast AIO modes that all hosts have. */
+  readonly aioModes?: ReadonlySet<string> | undefined;
   /** Whether a bridge is one of Linux or of Open vSwitch. Undefined if that is not known. */
   readonly bridgeKind?: (name: string) => "linux" | "switch" | undefined;
 }

@@ -15,6 +15,7 @@ import { editErrorPolicy } from "./error_policy.ts";
 import { ASKED_NAMESPACE, metadataElement, putMetadata, VM_NAMESPACE } from "./metadata.ts";
 import { parseDomainXml } from "./parse.ts";
 import { writeSettings } from "./settings.ts";
+import { writeTuning } from "./tuning.ts";
 import { editWatchdog } from "./watchdog.ts";
 
 /**
@@ -49,6 +50,7 @@ export function editDomainXml(xml: string, request: Vmdef, context: DomainContex
   editWatchdog(edit);
   editMetadata(edit);
   writeSettings(domain, to, context);
+  writeTuning(domain, to, context, from);
   keepDiskOrder(edit, parseDomainXml(document.print()).def);
   const edited = document.print();
   requireTold(parseDomainXml(edited).def, to);

@@ -18,6 +18,13 @@ const ENLIGHTENMENTS = ["relaxed", "vapic", "spinlocks", "vpindex", "runtime", "
 /** These need a newer kernel, so they are only used if libvirt lists them. */
 const NEWER_ENLIGHTENMENTS = ["frequencies", "tlbflush", "ipi"];
 const SPINLOCK_RETRIES = 0x1fff;
+/** Windows counts RTC ticks, so it must get missed ones. Each read of the emulated HPET leaves the guest. */
+const TIMERS = [
+  { name: "rtc", tickpolicy: "catchup" },
+  { name: "pit", tickpolicy: "delay" },
+  { name: "hpet", present: "no" },
+];
+const HYPERV_TIMER = { name: "hypervclock", present: "yes" };
 
 /** Undefined if none was chosen, or one of a later version. */
 export function readGuestSystem(domain: XmlElement): GuestSystem | undefined {
@@ -33,11 +40,7 @@ export function writeGuestSystem(domain: XmlNode, os: GuestSystem | undefined, c
   if (os === "windows" || before === "windows") suitWindows(domain, os === "windows", context);
 }
 
-function suitWindows(
-  domain: XmlNode,
-  isWindows: boolean,
-  { domainType, arch, capabilities }: DomainContext,
-): void {
+function suitWindows(domain: XmlNode, isWindows: boolean, context: DomainContext): void {
   const clock = domain.child("clock") ?? domain.append(element("clock"));
   clock.set("offset", isWindows ? "localtime" : "utc");
   const devices = domain.child("devices");
@@ -45,28 +48,41 @@ function suitWindows(
     device.name === "input" && attribute(device, "type") === "tablet"
   );
   if (tablet) devices?.put(tablet, tabletElement(isWindows ? "usb" : "virtio"));
+  if (!isWindows) writeEnlightenments(domain, false, context);
+}
 
-  const features = domain.child("features") ?? domain.append(element("features"));
-  const timer = clock.children.find((timer) => attribute(timer, "name") === "hypervclock");
-  if (!isWindows) {
+/** Adds the enlightenments and timers for Windows that a domain does not mention, or removes them all. */
+export function writeEnlightenments(
+  domain: XmlNode,
+  isOn: boolean,
+  { domainType, arch, capabilities }: DomainContext,
+): void {
+  const part = (of: XmlNode, name: string): XmlNode => of.child(name) ?? of.append(element(name));
+  const [clock, features] = [part(domain, "clock"), part(domain, "features")];
+  const timer = (name: string) => clock.children.find((one) => attribute(one, "name") === name);
+  if (!isOn) {
     features.remove(features.child("hyperv"));
-    clock.remove(timer);
-  } else if (domainType === "kvm" && arch === "x86_64" && !features.child("hyperv")) {
-    const offered = capabilities?.enlightenments;
-    const names = offered
-      ? [...ENLIGHTENMENTS, ...NEWER_ENLIGHTENMENTS].filter((name) => offered.has(name))
-      : ENLIGHTENMENTS;
-    // libvirt lists spinlocks even if the kernel has no Hyper-V support.
-    if (!names.includes("relaxed")) return;
-    const enabled = names.map((name) =>
-      element(
-        name,
-        { state: "on", retries: name === "spinlocks" ? SPINLOCK_RETRIES : undefined },
-        // Each kernel that can list its enlightenments (5.11) has direct timers (5.0).
-        name === "stimer" && offered ? element("direct", { state: "on" }) : undefined,
-      )
-    );
-    features.append(element("hyperv", {}, enabled));
-    clock.put(timer, element("timer", { name: "hypervclock", present: "yes" }));
+    for (const { name } of [...TIMERS, HYPERV_TIMER]) clock.remove(timer(name));
   }
+  if (!isOn || arch !== "x86_64") return;
+  for (const one of TIMERS) if (!timer(one.name)) clock.append(element("timer", one));
+  const offered = capabilities?.enlightenments, old = features.child("hyperv");
+  const names = offered
+    ? [...ENLIGHTENMENTS, ...NEWER_ENLIGHTENMENTS].filter((name) => offered.has(name))
+    : ENLIGHTENMENTS;
+  // They depend on each other, so none is added if somebody has switched one off.
+  const isCustomised = (attribute(old, "mode") ?? "custom") !== "custom" ||
+    old?.children.some((one) => attribute(one, "state") === "off") ||
+    attribute(timer(HYPERV_TIMER.name), "present") === "no";
+  // libvirt lists spinlocks even if the kernel has no Hyper-V support.
+  if (domainType !== "kvm" || !names.includes("relaxed") || isCustomised) return;
+  for (const name of names.filter((name) => !old?.child(name))) {
+    part(features, "hyperv").append(element(
+      name,
+      { state: "on", retries: name === "spinlocks" ? SPINLOCK_RETRIES : undefined },
+      // Each kernel that can list its enlightenments (5.11) has direct timers (5.0).
+      name === "stimer" && offered ? element("direct", { state: "on" }) : undefined,
+    ));
+  }
+  if (!timer(HYPERV_TIMER.name)) clock.append(element("timer", HYPERV_TIMER));
 }

@@ -12,6 +12,7 @@ import { machineOf } from "./machine.ts";
 import { metadataEntry, WORK_NAMESPACES } from "./metadata.ts";
 import { parseDomain } from "./parse.ts";
 import { readXml } from "./read.ts";
+import { needsIoUring } from "./tuning.ts";
 
 /** The needs of a definition (model/needs.ts), with the pins of other tools. None if it cannot be read. */
 export function needsInXml(xml: string): readonly string[] {
@@ -48,6 +49,7 @@ export function platformNeedsInXml(xml: string): readonly string[] {
     const cpu_features = readCpuModel(child(domain, "cpu")).removed.map((name) => `-${name}`);
     return [
       ...attribute(domain, "type") === "kvm" ? ["accelerator:kvm"] : [],
+      ...needsIoUring(domain) ? ["aio:io_uring"] : [],
       ...emulator ? [`emulator:${emulator}`.slice(0, NEED_MAX)] : [],
       ...platformNeeds({ ...parseDomain(domain).def, cpu_features, machine: machineOf(domain) }),
     ];

@@ -42,7 +42,7 @@ export function readNetSettings(node: XmlElement): NetSettings {
  */
 export function writeNetSettings(
   node: XmlNode,
-  { link, vlan, trunk, mtu, bandwidth, queues }: NetSettings,
+  { link, vlan, trunk, mtu, bandwidth }: NetSettings,
 ): void {
   const before = readNetSettings(node);
   const put = (name: string, fresh: XmlElement | undefined) =>
@@ -53,9 +53,6 @@ export function writeNetSettings(
   if (before.bandwidth !== bandwidth) {
     const limits = DIRECTIONS.map((way) => element(way, { average: (bandwidth ?? 0) * KIB_PER_MIB }));
     put("bandwidth", bandwidth ? element("bandwidth", {}, limits) : undefined);
-  }
-  if (before.queues !== queues) {
-    (node.child("driver") ?? node.append(element("driver"))).set("queues", queues);
   }
 }
 

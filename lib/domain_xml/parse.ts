@@ -23,6 +23,7 @@ import { readDescription } from "./settings.ts";
 import { summarise } from "./summary.ts";
 import { withThreadSetting } from "./threadless.ts";
 import { hasSecureBoot, hasTpm } from "./trusted_boot.ts";
+import { withTuning } from "./tuning.ts";
 import { readWatchdog } from "./watchdog.ts";
 
 /** The content of a domain's XML. */
@@ -55,7 +56,7 @@ export function parseDomain(domain: XmlElement): ParsedDomain {
   const { uuid, name, vlanid, custom, vcpus } = summarise(domain, metadata);
   return {
     uuid,
-    def: {
+    def: withTuning({
       name,
       cpudef: {
         ...parseCpu(child(domain, "cpu"), vcpus, attribute(metadata.asked, "cpu")),
@@ -85,7 +86,7 @@ export function parseDomain(domain: XmlElement): ParsedDomain {
       }),
       ...readHardware(domain),
       custom,
-    },
+    }, domain),
     operations: metadata.operations,
   };
 }

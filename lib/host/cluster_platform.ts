@@ -10,10 +10,12 @@ import { Firmware } from "../model/enums.ts";
 import { isAway, VirtxError } from "../model/error.ts";
 import { machineVersion, resolveMachine } from "../model/machine_type.ts";
 import type { Vmdef } from "../model/vm.ts";
+import type { Libc } from "../posix/libc.ts";
 import type { PlatformRecord, PlatformRecords } from "../registry/platform_record.ts";
 import type { Clock } from "../std/clock.ts";
 import { forEachConcurrently } from "../std/concurrently.ts";
 import { isSameData } from "../std/json.ts";
+import { fastAioModes } from "./aio_modes.ts";
 import type { HostMonitor } from "./monitor.ts";
 
 /** Dependencies of {@link ClusterPlatform}. */
@@ -22,6 +24,7 @@ export interface ClusterPlatformOptions {
   readonly monitor: Pick<HostMonitor, "uuid" | "context">;
   readonly inventory: Pick<Inventory, "hosts">;
   readonly storage: { refusal(): Promise<VirtxError | undefined> };
+  readonly libc?: Pick<Libc, "findKernelFile">;
   readonly records: PlatformRecords;
   readonly clock: Clock;
 }
@@ -61,12 +64,18 @@ export class ClusterPlatform {
     this.#published = value;
   }
 
-  /** This host's context, with the machine types that all hosts have. */
+  /** This host's context, with the machine types and AIO modes that all hosts have. */
   async context(firmware: Firmware): Promise<DomainContext> {
     const context = this.#o.monitor.context(firmware);
     if (!context.machines?.size) return context;
-    const { hosts } = await this.#hosts();
-    return { ...context, clusterMachines: common(hosts, "machines") };
+    const { hosts, isComplete } = await this.#hosts();
+    const aioModes = isComplete ? common(hosts, "aio") : undefined;
+    return { ...context, clusterMachines: common(hosts, "machines"), aioModes };
+  }
+
+  /** 0.2.0 publishes no record, and cannot tell whether a snapshot overlay with subclusters has data. */
+  async readsSubclusters(): Promise<boolean> {
+    return (await this.#hosts()).isComplete;
   }
 
   /** The best CPU model: one that all hosts run as a whole if possible, and the one with most features. */
@@ -128,6 +137,7 @@ export class ClusterPlatform {
       features: [...features],
       known: [...capabilities?.knownCpuModels ?? []],
       usable: [...capabilities?.cpuModels ?? []],
+      aio: this.#o.libc && domainType !== "test" ? await fastAioModes(this.#o.libc) : [],
     };
   }
 
@@ -147,7 +157,9 @@ export class ClusterPlatform {
   }
 
   /** The hosts to which a VM of this host could move, with this one, and the names of the others. */
-  async #hosts(): Promise<{ hosts: (PlatformRecord & { name: string })[]; skipped: string[] }> {
+  async #hosts(): Promise<
+    { hosts: (PlatformRecord & { name: string })[]; skipped: string[]; isComplete: boolean }
+  > {
     const { inventory, monitor } = this.#o;
     const own = await this.#own(),
       all = [...inventory.hosts()].sort((a, b) => a.def.name < b.def.name ? -1 : 1);
@@ -163,7 +175,7 @@ export class ClusterPlatform {
       if (record?.arch === own.arch && record.domainType === own.domainType) hosts.push({ ...record, name });
       else skipped.push(name);
     }
-    return { hosts, skipped };
+    return { hosts, skipped, isComplete: others.every(({ uuid }) => this.#cache.get(uuid)?.record) };
   }
 
   async #refresh(host: string, maxAgeMs: number): Promise<void> {
@@ -184,7 +196,7 @@ export class ClusterPlatform {
 
 function common(
   [first, ...others]: readonly PlatformRecord[],
-  list: "machines" | "features" | "known" | "usable",
+  list: "machines" | "features" | "known" | "usable" | "aio",
 ): ReadonlySet<string> {
   return others.reduce((all, host) => all.intersection(new Set(host[list])), new Set(first?.[list]));
 }

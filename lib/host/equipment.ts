@@ -9,6 +9,7 @@ import { VirtxError } from "../model/error.ts";
 import { COPIES_NEED, needText, parseNeed, SNAPSHOTS_NEED } from "../model/needs.ts";
 import type { Libc } from "../posix/libc.ts";
 import { once } from "../std/once.ts";
+import { fastAioModes } from "./aio_modes.ts";
 import { type CpuHost, whyNoFeature, whyNoModel } from "./cpu_support.ts";
 import type { HostMonitor } from "./monitor.ts";
 
@@ -119,6 +120,7 @@ export class Equipment {
       case "emulator":
       case "machine":
       case "address":
+      case "aio":
       case "numa":
         return await this.#whyNoPlatform(kind, value);
       case "mapping":
@@ -133,7 +135,7 @@ export class Equipment {
   }
 
   async #whyNoPlatform(
-    kind: "accelerator" | "emulator" | "machine" | "address" | "numa",
+    kind: "accelerator" | "emulator" | "machine" | "address" | "aio" | "numa",
     value: string,
   ): Promise<string | undefined> {
     const { libc, hypervisor, monitor } = this.#o;
@@ -162,6 +164,9 @@ export class Equipment {
           ? undefined
           : `this host has ${addressBits}`;
       }
+      case "aio":
+        if ((await fastAioModes(libc)).includes(value)) return undefined;
+        return "this host does not have it (virtx vm update --disk PATH,aio=threads)";
       case "numa":
         return NUMA_ADVISORS.some(exists) ? undefined : "the package numad is not installed on this host";
     }

@@ -5,6 +5,10 @@
 export const DISK_CACHES = ["none", "directsync", "writethrough", "writeback"] as const;
 export type DiskCache = (typeof DISK_CACHES)[number];
 
+/** How QEMU submits disk I/O, the best first. */
+export const AIO_MODES = ["auto", "io_uring", "native", "threads"] as const;
+export type AioMode = (typeof AIO_MODES)[number];
+
 export const VIDEO_MODELS = ["virtio", "vga", "bochs", "qxl", "cirrus", "none"] as const;
 export type VideoModel = (typeof VIDEO_MODELS)[number];
 
@@ -35,6 +39,9 @@ export interface Hardware {
   readonly machine?: string | undefined;
   readonly video?: VideoModel | undefined;
   readonly serial_ports?: number | undefined;
+  /** False switches these defaults off. `hyperv` covers the enlightenments and timers for Windows. */
+  readonly free_page_reporting?: boolean | undefined;
+  readonly hyperv?: boolean | undefined;
   readonly smbios?: Smbios | undefined;
   /** The names of devices and directories that it gets of its host, see mapping.ts. */
   readonly mappings?: readonly string[] | undefined;
@@ -52,6 +59,8 @@ export const NEUTRAL_HARDWARE = {
   machine: "",
   video: "virtio",
   serial_ports: 1,
+  free_page_reporting: true,
+  hyperv: true,
   smbios: {},
   mappings: [],
   cloud_init_secret: "",

@@ -20,6 +20,7 @@ const KINDS = {
   machine: { field: "machine", words: (name: string) => `the machine type ${name}` },
   model: { field: "cpudef.model", words: (model: string) => `the CPU model ${model}` },
   address: { field: "memory", words: (bits: string) => `${bits} physical address bits` },
+  aio: { field: "disks", words: (mode: string) => `the AIO mode ${mode}` },
   numa: { field: "numa.placement", words: () => "automatic NUMA placement" },
 } as const;
 type NeedKind = keyof typeof KINDS;

@@ -72,6 +72,7 @@ function normaliseDisk(loose: Loose<Disk>): Disk {
       discard: loose?.discard,
       readonly: loose?.readonly,
       cache: loose?.cache,
+      aio: loose?.aio,
       iothread: loose?.iothread,
       detect_zeroes: loose?.detect_zeroes,
       serial: loose?.serial,
@@ -121,6 +122,8 @@ export function normaliseHardware(loose: Loose<Hardware>): Hardware {
       oem: smbios.oem?.length ? list(smbios.oem) : undefined,
     }),
     machine: loose?.machine,
+    free_page_reporting: loose?.free_page_reporting,
+    hyperv: loose?.hyperv,
     mappings: list(loose?.mappings),
     cloud_init_secret: loose?.cloud_init_secret,
   });

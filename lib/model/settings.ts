@@ -28,6 +28,7 @@ const OF_DISK: Neutral<Disk> = {
   readonly: false,
   serial: "",
   cache: "none",
+  aio: "auto",
   detect_zeroes: false,
   iothread: true,
 };

@@ -26,6 +26,11 @@ export function validateDisk(issues: Issues, at: string, disk: Disk): void {
   const isCached = (disk.cache ?? "none") !== "none";
   issues.check(!isCached || disk.device !== DiskDevice.lun, `${at}.cache`, "must be none for a LUN");
   issues.check(
+    disk.aio !== "native" || !isCached || disk.cache === "directsync",
+    `${at}.aio`,
+    "can only be native with the cache none or directsync",
+  );
+  issues.check(
     disk.iothread !== false || disk.bus === DiskBus.virtioBlk,
     `${at}.iothread`,
     "can only be off on virtio-blk",

@@ -14,7 +14,7 @@ import {
 } from "./enums.ts";
 import type { FieldIssue } from "./error.ts";
 import type { WatchdogAction } from "./guest_watchdog.ts";
-import type { DiskCache, Hardware } from "./hardware.ts";
+import type { AioMode, DiskCache, Hardware } from "./hardware.ts";
 import type { IoErrorPolicy } from "./io_error_policy.ts";
 import type { ApplyMode, EditStep, PendingChange } from "./live_edit.ts";
 import type { Operation } from "./operation.ts";
@@ -58,6 +58,8 @@ export interface Disk {
   /** How the host caches it, and whether zeros that the guest writes take no space. Settings. */
   readonly cache?: DiskCache | undefined;
   readonly detect_zeroes?: boolean | undefined;
+  /** A setting. */
+  readonly aio?: AioMode | undefined;
   /** False if a disk on virtio-blk has no I/O thread of its own. A setting. */
   readonly iothread?: boolean | undefined;
   /** Whether the guest only reads it. Several VMs can share such a disk. A setting. */

@@ -16,6 +16,8 @@ const StoredPlatform = z.object({
   /** The CPU models that its libvirt knows, and those that its QEMU can run. */
   known: Names,
   usable: Names,
+  /** Its fast AIO modes. */
+  aio: Names.optional(),
 });
 
 /** What a host can give its guests. */

@@ -246,7 +246,7 @@ export class BackupStore {
     const file = this.file(place, diskFile(index));
     await makeForGuests(tree, directoryOf(place));
     await tree.files.create(file, PRIVATE_FILE);
-    await qemuImg.createOverlay(file, parent && `../${parent.split("/").slice(-2).join("/")}`, bytes);
+    await qemuImg.createOverlay(file, parent && `../${parent.split("/").slice(-2).join("/")}`, bytes, false);
     return file;
   }
 

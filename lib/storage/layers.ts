@@ -56,9 +56,9 @@ export class Layers {
   }
 
   /** Creates an empty layer over a chain, on stable storage. */
-  async create(path: string, chain: readonly string[]): Promise<void> {
+  async create(path: string, chain: readonly string[], subclusters: boolean): Promise<void> {
     const { bytes } = await this.content(chain);
-    await this.fill(path, (file) => this.#o.qemuImg.createOverlay(file, chain[0] ?? "", bytes));
+    await this.fill(path, (file) => this.#o.qemuImg.createOverlay(file, chain[0] ?? "", bytes, subclusters));
   }
 
   /** Creates a file of a snapshot, whose name must be free. It is on stable storage when this resolves. */

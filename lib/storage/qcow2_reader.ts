@@ -29,15 +29,18 @@ export class Qcow2Reader {
     private readonly clusterBytes: number,
     /** Where each L2 table is. 0 if there is none. */
     private readonly tables: readonly number[],
+    private readonly hasSubclusters: boolean,
   ) {}
 
   /** @throws VirtxError invalid */
   static async open(files: Files, file: string): Promise<Qcow2Reader> {
     await inspectImage(files, file, "qcow2", () => true);
     const header = viewOf(await files.readStart(file, QCOW2_HEADER_BYTES));
-    if (header.getUint32(4) !== 3 || header.getBigUint64(72) & EXTENDED_L2) throw unreadable();
+    if (header.getUint32(4) !== 3) throw unreadable();
     const l1 = await readEntries(files, file, Number(header.getBigUint64(40)), header.getUint32(36));
-    return new Qcow2Reader(files, file, 2 ** header.getUint32(20), l1.map((entry) => Number(entry & OFFSET)));
+    const tables = l1.map((entry) => Number(entry & OFFSET));
+    const hasSubclusters = (header.getBigUint64(72) & EXTENDED_L2) !== 0n;
+    return new Qcow2Reader(files, file, 2 ** header.getUint32(20), tables, hasSubclusters);
   }
 
   /** Whether everything is read from the backing file. */
@@ -47,6 +50,7 @@ export class Qcow2Reader {
 
   /** What the file has of a range of the disk, in order. The rest is read from the backing file. */
   async runs(start: number, end: number): Promise<readonly Run[]> {
+    if (this.hasSubclusters) throw unreadable(); // only backups are read, and they have none
     const { clusterBytes } = this;
     const perTable = clusterBytes / ENTRY_BYTES, span = perTable * clusterBytes;
     const runs: Run[] = [];

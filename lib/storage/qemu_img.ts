@@ -20,6 +20,8 @@ export interface QemuImgOptions {
   readonly concurrency: number;
   /** How long a process may make no progress. */
   readonly timeoutMs: number;
+  /** Whether thin qcow2 images and overlays get subclusters. Default: true. */
+  readonly subclusters?: boolean | undefined;
   /** Instead of {@link GRACE_MS}. */
   readonly graceMs?: number | undefined;
   /** The storage of the images. */
@@ -48,6 +50,9 @@ const SMALL_COPY_MIB = 64;
 const CHECKS = 4;
 /** The tables of a qcow2 image take at most this and a thousandth of the image's size. */
 const METADATA_MIB = 64;
+
+/** With subclusters, a first write of 4 KiB allocates 4 KiB instead of copying or zeroing 64 KiB. */
+const SUBCLUSTERS = ["-o", "extended_l2=on,cluster_size=128k"];
 
 /** ENOSPC and EDQUOT in the words of libc, because qemu-img does not print the errno. */
 const NO_SPACE = /No space left on device|Disk quota exceeded/;
@@ -104,9 +109,11 @@ export class QemuImg {
   readonly #log: Logger;
   readonly #concurrency: number;
   readonly #queues = new Map<Queue, Semaphore>();
+  readonly #layout: readonly string[];
   #stuck = 0;
 
-  constructor({ program, concurrency, timeoutMs, graceMs = GRACE_MS, files, log }: QemuImgOptions) {
+  constructor({ program, concurrency, timeoutMs, graceMs = GRACE_MS, files, log, subclusters = true }: QemuImgOptions) {
+    this.#layout = subclusters ? SUBCLUSTERS : [];
     this.#program = program;
     this.#timeoutMs = timeoutMs;
     this.#graceMs = graceMs;
@@ -125,7 +132,8 @@ export class QemuImg {
    */
   async create(image: NewImage, signal?: AbortSignal): Promise<void> {
     const { path, format, sizeMiB } = image;
-    const args = ["create", "-q", "-f", format, "-o", preallocation(image), THE_FILE, sizeOf(image)];
+    const options = ["-o", preallocation(image), ...format === "qcow2" && !image.thick ? this.#layout : []];
+    const args = ["create", "-q", "-f", format, ...options, THE_FILE, sizeOf(image)];
     await this.#run({ path, args, maxMiB: sizeMiB, thick: image.thick }, signal);
   }
 
@@ -154,9 +162,10 @@ export class QemuImg {
   /**
    * Makes an existing file of ours an empty qcow2 image. Throws as {@link create}.
    * @param base the backing file for its header, which is not opened
+   * @param subclusters false if a reader of its tables does not know them
    */
-  async createOverlay(path: string, base: string | undefined, bytes: number): Promise<void> {
-    const args = ["create", "-q", "-f", "qcow2", THE_FILE, String(bytes)];
+  async createOverlay(path: string, base: string | undefined, bytes: number, subclusters = true): Promise<void> {
+    const args = ["create", "-q", "-f", "qcow2", ...subclusters ? this.#layout : [], THE_FILE, String(bytes)];
     await this.#run({ path, args, literal: base ? naming(base) : [], maxMiB: bytes / 2 ** 20 });
   }
 

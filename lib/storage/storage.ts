@@ -87,6 +87,8 @@ export interface StorageOptions {
   readonly initiator?: IscsiDisksOptions["initiator"];
   /** How many disks are created at the same time. Default: 2. */
   readonly concurrency?: number | undefined;
+  /** See QemuImgOptions. */
+  readonly subclusters?: boolean | undefined;
   /** How long work on a disk may make no progress. Default: half an hour. */
   readonly timeoutMs?: number | undefined;
   /** How long deleted disks can be restored. With 0 they are deleted at once. Default: one day. */
@@ -181,6 +183,7 @@ export class Storage {
     this.#qemuImg = new QemuImg({
       program: qemuImg,
       concurrency,
+      subclusters: options.subclusters,
       timeoutMs,
       files: tree.files,
       log: options.log,

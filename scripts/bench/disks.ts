@@ -3,7 +3,7 @@ import type { Backup } from "../../lib/model/backup.ts";
 import { CliHost } from "../../tests/lab/support/cli_host.ts";
 import { LabCluster } from "../../tests/lab/support/lab_cluster.ts";
 import { TestLab } from "../../tests/lab/support/test_lab.ts";
-import type { Bench, BenchRow } from "./row.ts";
+import { atMostTimes, type Bench, type BenchRow } from "./row.ts";
 
 const MOST = 1.1;
 /** The guest changes this many pieces of 1 MiB between two backups. */
@@ -25,19 +25,8 @@ const bench: Bench = async ({ skip }) => {
     );
     return Number(said) / 1e6;
   };
-  const row = (name: string, unit: string, value: number, comparedTo: string, comparedValue: number) => {
-    const ratio = value / comparedValue;
-    rows.push({
-      name,
-      value,
-      unit,
-      comparedTo,
-      comparedValue,
-      ratio,
-      target: `≤ ${MOST} ×`,
-      ok: ratio <= MOST,
-    });
-  };
+  const row = (name: string, unit: string, value: number, comparedTo: string, comparedValue: number) =>
+    rows.push(atMostTimes(MOST, name, unit, value, comparedTo, comparedValue));
   const compare = async (name: string, ours: string, theirs: string) =>
     row(name, "ms", await timed(`virtx ${ours}`), "qemu-img and virsh", await timed(theirs));
 
@@ -65,6 +54,16 @@ const bench: Bench = async ({ skip }) => {
     "vm clone full copy",
     "qemu-img convert -t writeback -O qcow2 /vms/ds/full.qcow2 /vms/ds/plain.qcow2 && virsh define plain.xml",
   );
+  const alone = await timed(`virtx ${create} alone --disk size=1GiB`);
+  const [beside] = await Promise.all([
+    // The last test fails if an export has ended too early.
+    desk.shows("pgrep -c qemu-img", /^2$/m).then(() => timed(`virtx ${create} beside --disk size=1GiB`))
+      .finally(() => desk.must("[ $(pgrep -c qemu-img) = 2 ]")),
+    ...["full", "copy"].map((vm) =>
+      desk.must(`virtx vm export-ova ${vm} /vms/ds/${vm}.ova && rm /vms/ds/${vm}.ova`)
+    ),
+  ]);
+  rows.push(atMostTimes(2, "create a VM beside two exports", "ms", beside, "alone", alone));
   await desk.must("virtx vm start full && virsh start plain");
   await compare(
     "snapshot of a running VM",
@@ -85,7 +84,9 @@ const bench: Bench = async ({ skip }) => {
       `"qemu-io -d ${device} \\"write -P 7 $((n * 30))M 1M\\""; done`,
   );
   const readMiB = async () =>
-    Number(await desk.must(`awk '/^rchar/ { print $2 }' /proc/$(cat /run/libvirt/qemu/${uuid}.pid)/io`)) /
+    Number(
+      await desk.must(`awk '/^read_bytes/ { print $2 }' /proc/$(cat /run/libvirt/qemu/${uuid}.pid)/io`),
+    ) /
     2 ** 20;
   const before = await readMiB();
   await desk.must("virtx vm backup full");

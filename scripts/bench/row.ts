@@ -34,6 +34,19 @@ export function atMost(name: string, value: number, unit: string, most: number):
   return { name, value, unit, target: `≤ ${most} ${unit}`, ok: value <= most };
 }
 
+/** A row for a value that may be at most a multiple of another. */
+export function atMostTimes(
+  most: number,
+  name: string,
+  unit: string,
+  value: number,
+  comparedTo: string,
+  comparedValue: number,
+): BenchRow {
+  const ratio = value / comparedValue;
+  return { name, value, unit, comparedTo, comparedValue, ratio, target: `≤ ${most} ×`, ok: ratio <= most };
+}
+
 /**
  * The row with the median of the values. With an even number of rows, the greater of the two in the middle.
  */

@@ -266,6 +266,24 @@ Deno.test("the last release shares a secured cluster, and reads what this versio
     await isWell(cluster);
   });
 
+  await t.step("the last release runs a tuned VM, and continues from its memory snapshot", async () => {
+    await run(
+      one,
+      `${create} tuned --host virt1 --cpus 2 --cpu-model maximum --net bridge=br0 --os windows`,
+      "put tuned 0 4 && virtx vm start tuned && virtx snapshot create tuned one --memory",
+      "qemu-img info -U /vms/ds/tuned/*.layer-*.qcow2 | grep 'extended l2: false'",
+      "virtx vm migrate tuned --host virt2",
+    );
+    await run(
+      two,
+      "virtx snapshot revert tuned one --yes && virtx vm kill tuned --yes",
+      "virtx vm update tuned --description kept && virtx snapshot delete tuned one --yes && has tuned 0 4",
+      "virtx vm migrate tuned --host virt1",
+    );
+    assert.match(await one.must("virtx vm modernize tuned"), /up to date/);
+    assert.doesNotMatch(await one.must("virtx vm export tuned"), /queues/);
+  });
+
   await t.step("after a downgrade, snapshots, backups, trash, HA and tokens still work", async () => {
     await run(
       one,

@@ -29,6 +29,9 @@ const anyDisk = withOneOf(
   }),
   { path: "raw", provisioning: "thick" },
   { path: "qcow2", management: "managed" },
+  { aio: "auto" },
+  { aio: "threads" },
+  { aio: "native", cache: "none" },
   { pool: "/vms" },
   { image: "base" },
   { image: "base", linked: true },
@@ -80,6 +83,8 @@ const anySettings = withOneOf(
     cpu_quota: [0, 1, 150],
     cpu_features: [[], ["-hle", "+aes"]],
     video: ["virtio", "vga", "none"],
+    free_page_reporting: SWITCH,
+    hyperv: SWITCH,
     serial_ports: [1, 3],
     machine: ["", "q35", "pc-q35-7.2"],
     smbios: [{}, { manufacturer: "m", product: "p", version: "1", serial: "s", sku: "k", family: "f" }, {

@@ -17,6 +17,8 @@ export const TUNED_VMDEF: Vmdef = {
   video: "vga",
   machine: "pc-i440fx-6.2",
   serial_ports: 3,
+  free_page_reporting: false,
+  hyperv: false,
   smbios: { manufacturer: "A <&> B", serial: "ds=nocloud", oem: ["a,b", "c"] },
   mappings: ["gpu", "data"],
   cloud_init_secret: "login",

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { CPU_LIST_MAX } from "../../model/cpu_list.ts";
 import { HARDWARE_ITEMS_MAX, VIDEO_MODELS } from "../../model/hardware.ts";
-import { int32, text } from "../../wire/fields.ts";
+import { flag, int32, text } from "../../wire/fields.ts";
 import * as z from "../../wire/zod.ts";
 
 const KEPT = "An update without this field keeps it";
@@ -28,6 +28,8 @@ export const HARDWARE = {
     description: `Its video card; virtio by default. ${KEPT}`,
   }),
   serial_ports: int32(`1 to 4. The first one is its console. ${KEPT}`).optional(),
+  free_page_reporting: flag(`The guest returns free memory to its host, as by default. ${KEPT}`).optional(),
+  hyperv: flag(`Windows gets Hyper-V enlightenments and tuned timers, as by default. ${KEPT}`).optional(),
   smbios: z.strictObject({
     manufacturer: text("System manufacturer").optional(),
     product: text("Product name").optional(),

@@ -29,7 +29,7 @@ import {
 } from "../../model/limits.ts";
 import { CLOUD_INIT_ITEMS_MAX } from "../../model/cloud_init.ts";
 import { WATCHDOG_ACTIONS } from "../../model/guest_watchdog.ts";
-import { DISK_CACHES } from "../../model/hardware.ts";
+import { AIO_MODES, DISK_CACHES } from "../../model/hardware.ts";
 import { IO_ERROR_POLICIES } from "../../model/io_error_policy.ts";
 import { APPLY_MODES } from "../../model/live_edit.ts";
 import { normaliseVmdef } from "../../model/normalise.ts";
@@ -106,6 +106,9 @@ const Disk = z.strictObject({
   cache: z.enum(DISK_CACHES).optional().openapi({
     description: `How the host caches it; none by default. writeback rules out high availability. ${KEPT}`,
   }),
+  aio: z.enum(AIO_MODES).optional().openapi({
+    description: `How QEMU submits its I/O; auto: the best mode that all hosts have. ${KEPT}`,
+  }),
   iothread: flag(`On virtio-blk: whether it has an I/O thread of its own, as by default. ${KEPT}`).optional(),
   readonly: flag(`The guest only reads the file, and other VMs can do the same. ${KEPT}`).optional(),
   detect_zeroes: flag(`Zeros that the guest writes take no space. ${KEPT}`).optional(),
@@ -136,7 +139,7 @@ const Net = z.strictObject({
   }),
   mtu: int32(`The largest packet in bytes; 0: the usual one. ${KEPT}`).optional(),
   bandwidth: int32(`Bandwidth limit, MiB/s, in each direction; 0: no limit. ${KEPT}`).optional(),
-  queues: int32(`How many CPUs can work on its packets; 0: one. ${KEPT}`).optional(),
+  queues: int32(`How many CPUs can work on its packets; 0: the VM's default. ${KEPT}`).optional(),
 }).openapi("Net", { description: "A NIC" });
 
 export const NetworkListSchema = z.object({

@@ -26,6 +26,18 @@ export const MACHINE_FLAGS: readonly Flag[] = [
   },
   { name: "serial-ports", value: "<number>", summary: "1 to 4; the first one is its console" },
   {
+    name: "free-page-reporting",
+    value: "<yes|no>",
+    choices: ["yes", "no"],
+    summary: "Return the guest's free memory to the host (default: yes)",
+  },
+  {
+    name: "hyperv",
+    value: "<yes|no>",
+    choices: ["yes", "no"],
+    summary: "Hyper-V enlightenments and timers for Windows (default: yes)",
+  },
+  {
     name: "smbios",
     value: "<name=text>",
     repeat: true,

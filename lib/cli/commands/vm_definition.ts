@@ -61,7 +61,7 @@ const DEFINITION_FLAGS: readonly Flag[] = [
     repeat: true,
     summary:
       "size=20GiB creates a disk, path=/vms/ds/x.qcow2 uses an existing one; also: pool=fast, bus=, device=cdrom, " +
-      "prov=thick, iops=500, bandwidth=100MiB, discard=yes, cache=writeback, detect_zeroes=yes, " +
+      "prov=thick, iops=500, bandwidth=100MiB, discard=yes, cache=writeback, aio=native, detect_zeroes=yes, " +
       "iothread=no, serial=, image=, readonly=yes (to share it with other VMs)",
   },
   {

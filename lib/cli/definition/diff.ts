@@ -101,7 +101,10 @@ const USUAL: Words = {
   bandwidth: "no limit",
   vlan: "that of the VM",
   mtu: "the usual one",
-  queues: "one",
+  queues: "the default",
+  aio: "auto",
+  "Free page reporting": "on",
+  "Hyper-V": "on",
   discard: "no discard",
   iothread: "its own",
   Video: "virtio",
@@ -158,11 +161,14 @@ const NETS: Kind<Net> = {
 };
 
 /** How the host reads and writes a disk, in words. */
-export function cachingWords({ cache = "none", detect_zeroes, iothread, readonly }: Partial<Disk>): Words {
+export function cachingWords(
+  { cache = "none", aio = "auto", detect_zeroes, iothread, readonly }: Partial<Disk>,
+): Words {
   return {
     ...(readonly && { "access": "read-only" }),
     ...(iothread === false && { "iothread": "no I/O thread" }),
     ...(cache !== "none" && { "cache": `cache ${cache}` }),
+    ...(aio !== "auto" && { "aio": `aio ${aio}` }),
     ...(detect_zeroes && { "detection of zeros": "detects zeros" }),
   };
 }

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { DiskBus, DiskDevice, DiskManagement, DiskProvisioning } from "../../model/enums.ts";
-import { DISK_CACHES } from "../../model/hardware.ts";
+import { AIO_MODES, DISK_CACHES } from "../../model/hardware.ts";
 import { isLunPath, normaliseIscsi } from "../../model/iscsi.ts";
 import { DISK_MAX_MIB, DISK_RATE_MAX } from "../../model/limits.ts";
 import { IMAGES_ROOT, isBelow, SEEDS_ROOT, SHARED_ROOT } from "../../model/paths.ts";
@@ -34,6 +34,7 @@ const DISK_KEYS = {
   discard: [],
   readonly: ["read-only"],
   cache: [],
+  aio: ["io"],
   iothread: [],
   detect_zeroes: ["detect-zeroes"],
   serial: [],
@@ -64,6 +65,7 @@ export function readDisk(field: Field): DiskDraft {
       discard: table?.get("discard")?.flag(),
       readonly: table?.get("readonly")?.flag(),
       cache: readChoice(table?.get("cache"), DISK_CACHES),
+      aio: readChoice(table?.get("aio"), AIO_MODES),
       iothread: table?.get("iothread")?.flag(),
       detect_zeroes: table?.get("detect_zeroes")?.flag(),
       serial: table?.get("serial")?.text(),
@@ -134,6 +136,7 @@ export function completeDisk(given: Partial<Disk> & { readonly path: string }): 
     ...(given.discard && { discard: true }),
     ...(given.readonly && { readonly: true }),
     ...(given.cache && given.cache !== "none" && { cache: given.cache }),
+    ...(given.aio && given.aio !== "auto" && { aio: given.aio }),
     ...(given.iothread === false && { iothread: false }),
     ...(given.detect_zeroes && { detect_zeroes: true }),
     ...(given.serial && { serial: given.serial }),

@@ -128,11 +128,7 @@ export class ExistingVm {
       isOnSameNetwork,
       (_before, after, at, index) => after.mac === "" && at === index,
     ]);
-    return nets.map((net, at) => ({
-      ...net,
-      mac: old[found[at] ?? -1]?.mac ?? net.mac,
-      ...net.queues === 1 && { queues: undefined }, // libvirt drops the default
-    }));
+    return nets.map((net, at) => ({ ...net, mac: old[found[at] ?? -1]?.mac ?? net.mac }));
   }
 }
 

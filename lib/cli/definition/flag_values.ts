@@ -32,7 +32,7 @@ export function netPairs(issues: Issues, flag: string, text: string): Readonly<R
   return typed(pairs(issues, flag, text));
 }
 
-const SWITCHES: ReadonlyMap<string, boolean> = new Map(
+export const SWITCHES: ReadonlyMap<string, boolean> = new Map(
   Object.entries({ yes: true, on: true, true: true, no: false, off: false, false: false }),
 );
 

@@ -14,7 +14,7 @@ import type { Issues } from "../../model/rules.ts";
 import { formatSize } from "../output/units.ts";
 import { readChoice } from "./choices.ts";
 import { Field } from "./field.ts";
-import { numeric } from "./flag_values.ts";
+import { numeric, SWITCHES } from "./flag_values.ts";
 
 /** The flag for each setting. */
 export const HARDWARE_FLAGS: Readonly<Record<keyof Hardware, string>> = {
@@ -26,6 +26,8 @@ export const HARDWARE_FLAGS: Readonly<Record<keyof Hardware, string>> = {
   machine: "machine",
   video: "video",
   serial_ports: "serial-ports",
+  free_page_reporting: "free-page-reporting",
+  hyperv: "hyperv",
   smbios: "smbios",
   mappings: "map",
   cloud_init_secret: "cloud-init-secret",
@@ -56,6 +58,8 @@ export function readHardware(get: (key: keyof Hardware) => Field | undefined): H
     machine: get("machine")?.text(),
     video: readChoice(get("video"), VIDEO_MODELS),
     serial_ports: get("serial_ports")?.count(),
+    free_page_reporting: get("free_page_reporting")?.flag(),
+    hyperv: get("hyperv")?.flag(),
     smbios: smbios && {
       ...Object.fromEntries(SMBIOS_FIELDS.map((name) => [name, smbios.get(name)?.text()])),
       oem: texts(smbios.get("oem")),
@@ -78,6 +82,7 @@ function valueOf(key: keyof Hardware, texts: readonly string[], base: Hardware):
   const last = texts.at(-1) ?? "";
   if (last === "none" && key !== "video") return undefined;
   if (key === "cpu_features" || key === "mappings") return texts.flatMap((text) => text.split(","));
+  if (typeof NEUTRAL_HARDWARE[key] === "boolean") return SWITCHES.get(last) ?? last;
   if (key !== "smbios") return typeof NEUTRAL_HARDWARE[key] === "number" ? numeric(last) : last;
   const pairs = texts.map((text) => text.split(/=(.*)/s, 2));
   const oem = pairs.flatMap(([name, text = ""]) => name === "oem" ? [text] : []);
@@ -110,6 +115,8 @@ export function hardwareWords(def: Hardware): Readonly<Record<string, string>> {
     "Machine type": others.machine,
     "Video": others.video === "none" ? "no card" : others.video,
     "Serial ports": others.serial_ports,
+    "Free page reporting": others.free_page_reporting === false && "off",
+    "Hyper-V": others.hyperv === false && "off",
     "SMBIOS": smbios && smbiosText(smbios),
     "Mappings": others.mappings?.join(", "),
     "cloud-init secret": others.cloud_init_secret,

@@ -106,7 +106,12 @@ function diskTree(disk: Disk): unknown {
       : {}),
     ...(disk.iops && { iops: disk.iops }),
     ...(disk.bandwidth && { bandwidth: sizeText(disk.bandwidth) }),
-    ...given({ cache: disk.cache, detect_zeroes: disk.detect_zeroes, iothread: disk.iothread }),
+    ...given({
+      cache: disk.cache,
+      aio: disk.aio,
+      detect_zeroes: disk.detect_zeroes,
+      iothread: disk.iothread,
+    }),
     ...given({ discard: disk.discard, serial: disk.serial, image: disk.image, source: disk.source }),
     ...given({ readonly: disk.readonly, linked: disk.linked, backup: disk.backup }),
   };

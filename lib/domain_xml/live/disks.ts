@@ -15,6 +15,7 @@ import {
   type XmlElement,
 } from "../element.ts";
 import { diskElements } from "../parse_devices.ts";
+import { aioOf } from "../tuning.ts";
 import {
   AT_START,
   type Difference,
@@ -159,6 +160,9 @@ export function* changedDisk(
   if (path !== "" && isRetuned) {
     const what = `change the cache, the detection of zeros or the I/O thread of "${path}"`;
     yield { key: `cache of ${key}`, field, what, remedy: AT_START };
+  }
+  if (path !== "" && aioOf(live.node) !== aioOf(node)) {
+    yield { key: `aio of ${key}`, field, what: `change the AIO mode of "${path}"`, remedy: AT_START };
   }
   if (path === "" || isDeepStrictEqual([live.disk.iops ?? 0, live.disk.bandwidth ?? 0], [iops, bandwidth])) {
     return;

@@ -7,6 +7,7 @@ import { attribute, child, descend } from "../element.ts";
 import { machineOf } from "../machine.ts";
 import { pluggableCpus } from "../online_cpus.ts";
 import { missingDevices, STANDARD_DEVICES } from "../standard_devices.ts";
+import { reportsFreePages } from "../tuning.ts";
 import { AT_START, type Difference, type Machine } from "./difference.ts";
 import { disksOf } from "./disks.ts";
 
@@ -30,6 +31,7 @@ const FIXED: readonly (readonly [string, string, (def: Vmdef) => unknown])[] = [
   ["hugepage_size", "the size of its hugepages", ({ hugepage_size }) => hugepage_size],
   ["video", "the video card", ({ video }) => video],
   ["serial_ports", "the number of serial ports", ({ serial_ports }) => serial_ports],
+  ["hyperv", "the Hyper-V enlightenments", ({ hyperv }) => hyperv],
   ["smbios", "the SMBIOS strings", ({ smbios }) => smbios],
   ["mappings", "what it gets of its host", ({ mappings }) => mappings],
 ];
@@ -57,6 +59,12 @@ export function* fieldDifferences(live: Machine, wanted: Machine): Generator<Dif
   for (const [field, words, of] of FIXED) if (differs(of)) yield changed(field, words, AT_START);
   const [before, after] = [live, wanted].map((machine) => [...disksOf(machine).keys()][0]);
   if (before !== after) yield changed("osdisk", "the disk from which it boots", AT_START);
+  // With a new balloon or hugepages it is only a consequence.
+  const isImplied = missingDevices(live.devices).includes("balloon") || differs(({ memory }) => memory.hp);
+  const isRetuned = !isImplied && reportsFreePages(live.domain) !== reportsFreePages(wanted.domain);
+  if (isRetuned || differs(({ free_page_reporting }) => free_page_reporting)) {
+    yield changed("free_page_reporting", "free page reporting", AT_START);
+  }
   const missing = missingDevices(wanted.devices);
   for (const device of missingDevices(live.devices).filter((device) => !missing.includes(device))) {
     yield { key: device, field: "devices", what: `add ${STANDARD_DEVICES[device].what}`, remedy: AT_START };

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import { XmlDocument } from "../../domain_xml/document.ts";
 import { hasLocalTpm } from "../../domain_xml/left_behind.ts";
 import { machineInXml, withMachine } from "../../domain_xml/machine.ts";
 import { parseDomainXml } from "../../domain_xml/parse.ts";
@@ -10,6 +11,7 @@ import {
   withDevice,
   withRootPorts,
 } from "../../domain_xml/standard_devices.ts";
+import { writeTuning } from "../../domain_xml/tuning.ts";
 import { localVariables, withVariablesFile } from "../../domain_xml/variables.ts";
 import type { ClusterPlatform } from "../../host/cluster_platform.ts";
 import type { Hypervisor } from "../../libvirt/hypervisor.ts";
@@ -56,7 +58,16 @@ const STEPS: readonly ((parts: StepParts, vm: string, xml: string) => Promise<St
   addDevices,
   closeScreens,
   upgradeMachine,
+  tune,
 ];
+
+const TUNED_ELEMENTS = {
+  disk: "disk AIO",
+  interface: "NIC queues",
+  memballoon: "free page reporting",
+  features: "Hyper-V enlightenments",
+  clock: "timers",
+} as const;
 
 /** The steps that a VM of this host needs. */
 export async function stepsFor(parts: StepParts, vm: string, xml: string): Promise<readonly Step[]> {
@@ -106,12 +117,38 @@ async function upgradeMachine({ platform }: StepParts, _vm: string, xml: string)
   if (
     machineVersion(machine) === 0 || def.machine === machine || def.os === "windows" || /<hyperv\b/.test(xml)
   ) return [];
-  // A saved memory only fits its own machine type.
-  if (readTree(xml).snapshots.some(({ consistency }) => consistency === "memory")) return [];
+  if (hasMemorySnapshots(xml)) return [];
   const newest = resolveMachine(chipsetOf(machine), (await platform.context(def.firmware)).clusterMachines);
   if (machineVersion(newest) <= machineVersion(machine)) return [];
   const what = `upgrade its machine type from ${machine} to ${newest}`;
   return [{ name: "machine", what, edit: (xml) => withMachine(xml, newest) }];
+}
+
+async function tune({ platform }: StepParts, _vm: string, xml: string): Promise<Steps> {
+  if (hasMemorySnapshots(xml)) return [];
+  const { def } = parseDomainXml(xml), context = await platform.context(def.firmware);
+  const tuned = (xml: string): XmlDocument => {
+    const document = XmlDocument.parse(xml, "domain");
+    writeTuning(document.root, def, context);
+    return document;
+  };
+  // An earlier step adds a missing balloon.
+  const base = shortcomings(xml).devices.includes("balloon") ? withDevice(xml, "balloon") : xml;
+  const [before, after] = [XmlDocument.parse(base, "domain"), tuned(base)].map((
+    { root },
+  ) => [...root.children, ...root.child("devices")?.children ?? []]);
+  const gains = Object.entries(TUNED_ELEMENTS).filter(([name]) =>
+    after?.some((node) =>
+      node.name === name && !before?.some((old) => old.name === name && old.print() === node.print())
+    )
+  ).map(([, words]) => words);
+  if (gains.length === 0) return [];
+  return [{ name: "performance", what: `tune ${gains.join(", ")}`, edit: (xml) => tuned(xml).print() }];
+}
+
+/** A saved memory only fits the machine that it was saved from. */
+function hasMemorySnapshots(xml: string): boolean {
+  return readTree(xml).snapshots.some(({ consistency }) => consistency === "memory");
 }
 
 function closeScreens(_parts: StepParts, _vm: string, xml: string): Steps {

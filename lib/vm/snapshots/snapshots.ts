@@ -5,6 +5,7 @@ import { pendingChanges } from "../../domain_xml/live/plan.ts";
 import { markChange } from "../../domain_xml/marks.ts";
 import { chainsIn, continuedXml, readTree, withNewGeneration } from "../../domain_xml/snapshots.ts";
 import type { DefinedDomain } from "../../host/monitor.ts";
+import type { ClusterPlatform } from "../../host/cluster_platform.ts";
 import { OFF } from "../../model/desired_state.ts";
 import { DRY_RUN, type Mode } from "../../model/dry_run.ts";
 import { Runstate } from "../../model/enums.ts";
@@ -26,6 +27,7 @@ import { alsoAbortedBy } from "../../std/notices.ts";
 
 /** Dependencies of {@link Snapshots}. */
 export interface SnapshotsOptions extends LayeredVmOptions {
+  readonly platform: Pick<ClusterPlatform, "readsSubclusters">;
   readonly work: VmWork;
   readonly turns: Pick<VmTurns, "isAwaited">;
   readonly shared: Pick<SharedDefinitions, "require">;

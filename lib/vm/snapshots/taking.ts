@@ -5,6 +5,7 @@ import { hasLocalTpm } from "../../domain_xml/left_behind.ts";
 import { parseDomainXml } from "../../domain_xml/parse.ts";
 import { switchXml } from "../../domain_xml/snapshots.ts";
 import { variablesFile, warnOfLocalVariables } from "../../domain_xml/variables.ts";
+import type { ClusterPlatform } from "../../host/cluster_platform.ts";
 import { VirtxError } from "../../model/error.ts";
 import { IMAGES_ROOT, isBelow, variablesPath } from "../../model/paths.ts";
 import { type Consistency, type SnapshotOptions, SNAPSHOTS_MAX } from "../../model/snapshot.ts";
@@ -17,7 +18,10 @@ import { requireContainedFiles } from "../ownership/contained_files.ts";
 import { keepingOwners } from "../ownership/kept_owners.ts";
 import type { LayeredVm, LayeredVmOptions, LayerState } from "./layered_vm.ts";
 
-type Options = LayeredVmOptions & { readonly clock: Clock };
+type Options = LayeredVmOptions & {
+  readonly clock: Clock;
+  readonly platform: Pick<ClusterPlatform, "readsSubclusters">;
+};
 
 /**
  * The definition gets the new tops before the guest does. They are empty, so a restart with them finds all
@@ -73,7 +77,7 @@ export async function checkSnapshot(o: Options, vm: LayeredVm, options: Snapshot
 
 /** Creates an empty layer over each of these. Returns the tree with them as tops, which is not saved yet. */
 export async function withNewTops(
-  { storage: { layers }, fault }: LayeredVmOptions,
+  { storage: { layers }, platform, fault }: Options,
   vm: LayeredVm,
   before: trees.SnapshotTree,
   below: readonly trees.Layer[],
@@ -81,9 +85,10 @@ export async function withNewTops(
   const tops = below.map(({ disk, id }) => ({ disk, id: newId(), parent: id }));
   for (const top of tops) nameBelowRoot(`${trees.fileOf(top)}y`); // it may be too long, and ".memory" is longer
   const tree = trees.withLayers(before, tops);
+  const subclusters = await platform.readsSubclusters();
   await vm.save(tree, "listed");
   for (const top of tops) {
-    await layers.create(trees.fileOf(top), trees.chainOf(tree, top).slice(1));
+    await layers.create(trees.fileOf(top), trees.chainOf(tree, top).slice(1), subclusters);
     await fault?.("snapshot.created");
   }
   return trees.withTops(tree, tops);

@@ -25,6 +25,8 @@ Deno.test("flags set the hardware, leave the rest alone, and remove it", () => {
     hugepage_size: ["1GiB"],
     video: ["vga"],
     serial_ports: ["3"],
+    free_page_reporting: ["no"],
+    hyperv: ["no"],
     machine: ["pc-i440fx-6.2"],
     smbios: ["manufacturer=A <&> B", "serial=ds=nocloud", "oem=a,b", "oem=c"],
     mappings: ["gpu", "data"],
