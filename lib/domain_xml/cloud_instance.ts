@@ -1,20 +1,15 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-/** The cloud-init instance that a VM last booted as. Clones inherit it, as they do the disks. */
-import { attribute, element, printXml } from "./element.ts";
+/** The cloud-init instance that a VM last booted as. Copies inherit it, as they do the disks. */
+import type { CloudInstance } from "../model/cloud_init.ts";
+import type { Vmdef } from "../model/vm.ts";
+import { XmlDocument } from "./document.ts";
+import { attribute, element, printXml, type XmlElement } from "./element.ts";
 import { ifReadable } from "./if_readable.ts";
-import { metadataEntry } from "./metadata.ts";
+import { metadataEntry, putMetadata } from "./metadata.ts";
+import { parseDomainXml } from "./parse.ts";
 import { readXml } from "./read.ts";
 
 const NAMESPACE = "virtxd-cloud-instance";
-
-export interface CloudInstance {
-  /** The UUID of the VM that booted. In a clone that has not, it is the original's. */
-  readonly vm: string;
-  readonly id: string;
-  /** The ID that its definition gave then. `id` differs if the user's meta-data had another one. */
-  readonly derived: string;
-  readonly isClone: boolean;
-}
 
 /** Undefined if the VM is not known to have had a seed. */
 export function readCloudInstance(xml: string | undefined): CloudInstance | undefined {
@@ -26,7 +21,24 @@ export function readCloudInstance(xml: string | undefined): CloudInstance | unde
 
 /** The change that writes the record, or removes it (virDomainSetMetadata). */
 export function cloudInstanceChange(instance: CloudInstance | undefined) {
-  const { isClone, ...ids } = instance ?? { isClone: false };
-  const xml = instance && printXml(element("instance", { ...ids, clone: isClone ? "yes" : undefined }));
+  const xml = instance && printXml(instanceElement(instance));
   return { uri: NAMESPACE, key: NAMESPACE, xml, live: false };
+}
+
+/** The definition for a backup or a template. VMs that are made from it need the record to get a seed. */
+export function storableDefinition(
+  xml: string,
+): Vmdef & { readonly cloud_instance: CloudInstance | undefined } {
+  return { ...parseDomainXml(xml).def, cloud_instance: readCloudInstance(xml) };
+}
+
+/** Adds the record to the definition of a new VM. */
+export function withCloudInstance(xml: string, instance: CloudInstance): string {
+  const document = XmlDocument.parse(xml, "domain");
+  putMetadata(document.root, NAMESPACE, instanceElement(instance, NAMESPACE));
+  return document.print();
+}
+
+function instanceElement({ isClone, ...ids }: CloudInstance, xmlns?: string): XmlElement {
+  return element("instance", { xmlns, ...ids, clone: isClone ? "yes" : undefined });
 }

@@ -2,6 +2,16 @@
 import { type Issues, textProblem } from "./rules.ts";
 import type { CloudInit, Vmdef } from "./vm.ts";
 
+/** The cloud-init instance that a VM last booted as. */
+export interface CloudInstance {
+  /** The UUID of the VM that booted. In a copy that has not, it is the original's. */
+  readonly vm: string;
+  readonly id: string;
+  /** The ID that its definition gave then. `id` differs if the user's meta-data had another one. */
+  readonly derived: string;
+  readonly isClone: boolean;
+}
+
 /** The most items in each list of `cloud_init`. */
 export const CLOUD_INIT_ITEMS_MAX = 32;
 const KEY_MAX = 4_096;

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { createHash } from "node:crypto";
-import { gatewaysOf, isOutsideSubnets, staticAddresses } from "./cloud_init.ts";
+import { parseBackupId } from "./backup.ts";
+import { type CloudInstance, gatewaysOf, isOutsideSubnets, staticAddresses } from "./cloud_init.ts";
 import type { CloudInit, CloudInitName, Vmdef } from "./vm.ts";
 
 /** The NoCloud documents for the `cloud_init` of a definition, if it has one. JSON is YAML, too. */
@@ -22,7 +23,7 @@ export function cloudInitDocuments(
 
 /**
  * cloud-init provisions a guest once for each instance ID, so the ID changes with the VM and its settings.
- * The hashed text is a stored format: changing it would give every existing guest new SSH host keys.
+ * The hashed text is a stored format: changing it would provision every existing guest again.
  */
 export function instanceId(uuid: string, { cloud_init, nets: [nic] }: Vmdef): string {
   if (cloud_init === undefined) return uuid;
@@ -31,6 +32,16 @@ export function instanceId(uuid: string, { cloud_init, nets: [nic] }: Vmdef): st
     : undefined;
   const digest = createHash("sha256").update(cloudConfig(cloud_init) + json({ network })).digest("hex");
   return `${uuid}-${digest.slice(0, 8)}`;
+}
+
+/** A VM that is restored with its name and MAC addresses is the same machine, despite its new UUID. */
+export function inheritedInstance(vm: string, def: Vmdef, old: Vmdef, last: CloudInstance): CloudInstance {
+  const identity = ({ name, nets }: Vmdef): string => JSON.stringify([name, nets.map(({ mac }) => mac)]);
+  const isRestored = parseBackupId(def.osdisk.backup ?? "")?.vm === last.vm &&
+    identity(def) === identity(old);
+  // Changed settings need a new instance ID.
+  const isUnchanged = def.cloud_init === undefined || last.derived === instanceId(last.vm, def);
+  return isRestored && isUnchanged ? { ...last, vm, derived: instanceId(vm, def) } : last;
 }
 
 function json(value: object): string {

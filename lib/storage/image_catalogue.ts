@@ -12,7 +12,7 @@ import { BODY_MAX_BYTES } from "../model/limits.ts";
 import { IMAGES_ROOT, isBelow } from "../model/paths.ts";
 import { allDisks, isWritten, type Vmdef } from "../model/vm.ts";
 import { parseIfJson } from "../std/json.ts";
-import { STORED_VARIABLES, storedVmdef } from "./stored_vmdef.ts";
+import { STORED_VARIABLES, type StoredVm, storedVm } from "./stored_vmdef.ts";
 import { errnoCode } from "../posix/errno.ts";
 import type { Files } from "../posix/files.ts";
 import { onStorage } from "../posix/storage_error.ts";
@@ -98,14 +98,13 @@ export class ImageCatalogue {
   /** The definition of a template, and the real path of its UEFI variables. Undefined for another image. */
   async template(
     reference: string,
-  ): Promise<{ readonly def: Vmdef; readonly variables: string } | undefined> {
+  ): Promise<StoredVm | undefined> {
     const { files } = this.#o.tree;
     const at = this.#o.tree.at(`${DIRECTORY}/${imagePart(reference).name}`);
     const facts = await files.lstat(`${at}/${DEFINITION}`);
     const isSound = facts?.isFile && facts.size <= BODY_MAX_BYTES;
-    const def = isSound &&
-      storedVmdef(parseIfJson(await files.read(`${at}/${DEFINITION}`, BODY_MAX_BYTES) ?? ""));
-    return def ? { def, variables: `${at}/${STORED_VARIABLES}` } : undefined;
+    const text = isSound ? await files.read(`${at}/${DEFINITION}`, BODY_MAX_BYTES) : undefined;
+    return text && storedVm(parseIfJson(text), `${at}/${STORED_VARIABLES}`);
   }
 
   /**

@@ -13,7 +13,7 @@ import { Leases } from "../lease/leases.ts";
 import { inOva } from "../model/ova.ts";
 import { DEVICES_ROOT, IMAGES_ROOT, isBelow, SEEDS_ROOT } from "../model/paths.ts";
 import { parseBackupId } from "../model/backup.ts";
-import type { Disk, Vmdef } from "../model/vm.ts";
+import type { Disk } from "../model/vm.ts";
 import { once } from "../std/once.ts";
 import { isValidVolume, isVolume } from "../model/volume.ts";
 import type { Files } from "../posix/files.ts";
@@ -37,7 +37,7 @@ import type { CreatedDisk } from "./created_disk.ts";
 import type { BackupStore, StoredBackup } from "./backup_store.ts";
 import { type MeasuredContent, rawMismatch } from "./content.ts";
 import { Layers } from "./layers.ts";
-import { STORED_VARIABLES, storedVmdef } from "./stored_vmdef.ts";
+import { STORED_VARIABLES, type StoredVm, storedVm } from "./stored_vmdef.ts";
 import type { DiskCreator, DiskIdentity, DiskSource, NewDisk } from "./disk_source.ts";
 import { FirmwareVariables } from "./firmware_variables.ts";
 import type { FileMark } from "./file_mark.ts";
@@ -516,11 +516,11 @@ export class Storage {
    */
   async storedVm(
     { image, backup }: Disk,
-  ): Promise<{ readonly def: Vmdef; readonly variables: string } | undefined> {
-    return await onStorage("Cannot find the UEFI variables", async () => {
+  ): Promise<StoredVm | undefined> {
+    return await onStorage("Cannot read the template or backup", async () => {
       if (backup === undefined) return image === undefined ? undefined : await this.images.template(image);
-      const found = await this.#backup(backup), def = storedVmdef(found.manifest.vmdef);
-      return def && { def, variables: (await this.backups()).file(found, STORED_VARIABLES) };
+      const found = await this.#backup(backup);
+      return storedVm(found.manifest.vmdef, (await this.backups()).file(found, STORED_VARIABLES));
     });
   }
 

@@ -1,4 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import * as z from "zod";
+import type { CloudInstance } from "../model/cloud_init.ts";
 import { type Loose, normaliseVmdef } from "../model/normalise.ts";
 import { validateVmdef } from "../model/validate.ts";
 import type { Vmdef } from "../model/vm.ts";
@@ -18,4 +20,18 @@ export function storedVmdef(value: unknown): Vmdef | undefined {
   } catch {
     return undefined;
   }
+}
+
+/** What a backup or a template has beside its disks. `variables` is the real path of its UEFI variables. */
+export interface StoredVm {
+  readonly def: Vmdef;
+  readonly variables: string;
+  readonly instance: CloudInstance | undefined;
+}
+
+/** @param value a stored definition. Earlier versions ignore its `cloud_instance` */
+export function storedVm(value: unknown, variables: string): StoredVm | undefined {
+  const def = storedVmdef(value), id = z.string().regex(/^[ -~]{1,255}$/);
+  const schema = z.object({ cloud_instance: z.object({ vm: id, id, derived: id, isClone: z.boolean() }) });
+  return def && { def, variables, instance: schema.safeParse(value).data?.cloud_instance };
 }

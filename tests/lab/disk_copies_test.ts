@@ -77,9 +77,9 @@ Deno.test("disks are made from images, moved, cloned and exported with all their
         "a: started\n",
       );
       await one.must("virtx vm migrate a --host virt2 && virtx vm kill a --yes && virtx vm start a");
-      assert.match(await seed("a"), /instance-id: "mine"\n#cloud-config\n$/);
+      assert.match(await seed("a"), /instance-id: "mine"\n#cloud-config\n#cloud-boothook\n/);
       assert.match(await one.must(`virtx vm kill a --yes && ${start}`), /cloud-init skips most changes/);
-      assert.match(await one.must("virtx vm kill a --yes && virtx vm clone a b --start"), /machine-id/);
+      await one.must("virtx vm kill a --yes && virtx vm clone a b --start");
       assert.match(
         await seed("b"),
         /"instance-id": "[\w-]{36}".*"local-hostname": "b".*"dhcp-identifier": "mac"/s,
@@ -92,7 +92,7 @@ Deno.test("disks are made from images, moved, cloned and exported with all their
     await one.must("virtx vm update a --address 192.0.2.5/24 --address 2001:db8::5/64");
     assert.match(
       await two.must("virtx vm update web2 --ssh-key none --address 2001:DB8:0::5/64 --gateway fd00::1"),
-      /on-link.*also has 2001:DB8:0::5 .*replaces its SSH host keys.*keeps the old SSH keys/,
+      /on-link.*also has 2001:DB8:0::5 .*the old SSH keys work until/,
     );
     assert.match(
       await one.must(

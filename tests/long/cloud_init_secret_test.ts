@@ -21,7 +21,7 @@ Deno.test("a secret for cloud-init reaches its guest and its seed, and nothing e
 
   await using guest = await ServingGuest.start(one, "--user me --cloud-init-secret login");
   assert.match(
-    await guest.run("tr a-z A-Z < /seed/vendor-data"), // the host keeps what the guest prints
+    await guest.run("grep -A1 ^.cloud-config /seed/vendor-data | tr a-z A-Z"), // the host keeps what the guest prints
     new RegExp(`^#cloud-config {"password":"${PASSWORD}"`.toUpperCase()),
   );
   await one.must("virtx vm migrate web1 --host virt2");

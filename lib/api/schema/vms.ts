@@ -159,7 +159,7 @@ const CloudInit = z.strictObject({
 }).openapi("CloudInit", {
   description:
     "The cloud-init settings, passed at each start, with the VM's name. After a change, it treats the " +
-    `guest as a new instance, and generates new SSH host keys. An empty object removes it. ${KEPT}`,
+    `guest as a new instance, but keeps its SSH host keys. An empty object removes it. ${KEPT}`,
 });
 
 const CustomField = z.strictObject({

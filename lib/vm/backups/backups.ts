@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import * as z from "zod";
 import { isDefect, logFailure } from "../../diagnostics/defect.ts";
+import { storableDefinition } from "../../domain_xml/cloud_instance.ts";
 import { layersOver } from "../../domain_xml/disk_files.ts";
 import { markChange, readMark } from "../../domain_xml/marks.ts";
-import { parseDomainXml } from "../../domain_xml/parse.ts";
 import {
   type BackedUpDisk,
   type Backup,
@@ -215,7 +215,7 @@ export class Backups implements BackupUseCases {
       await fault?.("backup.begun");
       await begun.ended(signal).catch((error) => Promise.reject(signal.aborted ? signal.reason : error));
       await fault?.("backup.copied");
-      const { disks, consistency } = begun, { def: vmdef } = parseDomainXml(xml);
+      const { disks, consistency } = begun, vmdef = storableDefinition(xml);
       const manifest = { id, taken, consistency, scheduled: request.scheduled ?? false, vmdef, disks };
       const backup = await store.finish(place, { ...manifest, stamp: original?.stamp });
       await fault?.("backup.finished");

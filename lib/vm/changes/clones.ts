@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { cloneXml } from "../../domain_xml/clone.ts";
-import { readCloudInstance } from "../../domain_xml/cloud_instance.ts";
 import { layersOver, plainImageProblem } from "../../domain_xml/disk_files.ts";
 import { editDomainXml } from "../../domain_xml/edit.ts";
 import { lockedScreensWarning } from "../../domain_xml/secrets.ts";
@@ -97,9 +96,7 @@ export class Original {
   warnings(uuid: string): readonly FieldIssue[] {
     const tpm =
       "the clone gets an empty TPM, so a disk that is encrypted by the TPM asks for its recovery key";
-    const machineId = readCloudInstance(this.xml) &&
-      "the clone keeps the original's /etc/machine-id, unless that was reset (cloud-init clean --machine-id)";
-    return [hasLocalTpm(this.xml) ? tpm : undefined, machineId, lockedScreensWarning(uuid, this.xml)]
+    return [hasLocalTpm(this.xml) ? tpm : undefined, lockedScreensWarning(uuid, this.xml)]
       .flatMap((message) => message === undefined ? [] : [{ field: "clone_of", message }]);
   }
 

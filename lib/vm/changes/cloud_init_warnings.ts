@@ -4,7 +4,6 @@ import type { Inventory } from "../../cluster/inventory/inventory.ts";
 import { showDomain } from "../../domain_xml/show.ts";
 import type { HostMonitor } from "../../host/monitor.ts";
 import { addressBits, gatewaysOf, isOutsideSubnets, staticAddresses } from "../../model/cloud_init.ts";
-import { instanceId } from "../../model/cloud_init_documents.ts";
 import { NetType } from "../../model/enums.ts";
 import type { FieldIssue } from "../../model/error.ts";
 import { withKeptSettings } from "../../model/settings.ts";
@@ -38,21 +37,18 @@ export async function cloudInitWarnings(
       `gateway ${gateway} is outside the VM's subnets: it gets an on-link route, which guests without netplan may ignore`
     ),
     ...await addressConflicts(sources, vm, def, old),
-    ...old ? effectsOfChange(vm, def, old) : [],
+    ...old ? effectsOfChange(def, old) : [],
   ].map((message) => ({ field: CLOUD_INIT_FIELD, message }));
 }
 
-function* effectsOfChange(vm: string, def: Vmdef, old: Vmdef): Generator<string> {
+function* effectsOfChange(def: Vmdef, old: Vmdef): Generator<string> {
   const [before, after] = [old.cloud_init ?? {}, def.cloud_init ?? {}];
-  // A NIC without a MAC address in the request keeps its own.
-  const nets = def.nets.slice(0, 1).map((net) => ({ ...net, mac: net.mac || (old.nets[0]?.mac ?? "") }));
-  if (def.cloud_init && instanceId(vm, { ...def, nets }) !== instanceId(vm, old)) {
-    yield "cloud-init provisions the guest at its next start and replaces its SSH host keys " +
-      `(forget the old ones: ssh-keygen -R virtx-${vm})`;
-  }
   const loses = (list: "ssh_keys" | "packages") => before[list]?.some((one) => !after[list]?.includes(one));
+  if (loses("ssh_keys") && def.cloud_init) {
+    yield "the old SSH keys work until the guest's next start (revoke them now: virtx vm guest ssh-key --remove)";
+  }
   const staying = [
-    loses("ssh_keys") && "the old SSH keys (revoke them: virtx vm guest ssh-key --remove)",
+    loses("ssh_keys") && !def.cloud_init && "the old SSH keys (revoke them: virtx vm guest ssh-key --remove)",
     before.user && before.user !== after.user && `the account ${before.user}`,
     loses("packages") && "installed packages",
     before.address && !def.cloud_init && "its static address",

@@ -1,11 +1,13 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { Logger } from "../../diagnostics/log.ts";
 import { buildDomainXml } from "../../domain_xml/build.ts";
+import { withCloudInstance } from "../../domain_xml/cloud_instance.ts";
 import { parseDomainXml } from "../../domain_xml/parse.ts";
 import type { ClusterPlatform } from "../../host/cluster_platform.ts";
 import type { HostMonitor } from "../../host/monitor.ts";
 import type { Hypervisor } from "../../libvirt/hypervisor.ts";
 import { ignoreNotFound } from "../../libvirt/ignore_not_found.ts";
+import { inheritedInstance } from "../../model/cloud_init_documents.ts";
 import type { Mode } from "../../model/dry_run.ts";
 import { Firmware } from "../../model/enums.ts";
 import { type FieldIssue, VirtxError } from "../../model/error.ts";
@@ -96,10 +98,8 @@ export class Creations {
       }
       const { plan } = checked;
       const context = await platform.context(plan.def.firmware);
-      const made = original?.plan(uuid, plan.def, context) ?? {
-        newXml: buildDomainXml(uuid, plan.def, context),
-        ...await this.#storedVariables(uuid, vmdef),
-      };
+      const made = original?.plan(uuid, plan.def, context) ??
+        await this.#inheriting(uuid, vmdef, buildDomainXml(uuid, plan.def, context));
       if (this.#o.wipesLuns) await this.#o.wipes.wipe(provisioningWipes(uuid, vmdef), control);
       if (plan.def.firmware === Firmware.uefi) await storage.variables.prepare();
       await changes.apply({
@@ -146,14 +146,26 @@ export class Creations {
   }
 
   /**
-   * The step that gives a VM the UEFI variables of its template or backup. Many systems only boot by them.
+   * Gives a VM the cloud-init instance and the UEFI variables of its template or backup. Many systems only
+   * boot by those variables.
    */
-  async #storedVariables(uuid: string, def: Vmdef): Promise<Pick<ChangePlan, "copies" | "complete">> {
+  async #inheriting(
+    uuid: string,
+    def: Vmdef,
+    xml: string,
+  ): Promise<Pick<ChangePlan, "copies" | "complete"> & { readonly newXml: string }> {
     const { storage } = this.#o;
-    const stored = def.firmware === Firmware.uefi ? await storage.storedVm(def.osdisk) : undefined;
+    const stored = await storage.storedVm(def.osdisk);
+    if (stored === undefined) return { newXml: xml };
+    const newXml = stored.instance
+      ? withCloudInstance(xml, inheritedInstance(uuid, def, stored.def, stored.instance))
+      : xml;
     // They have the keys of Secure Boot, and each firmware has its own kind.
-    if (stored === undefined || Boolean(stored.def.secure_boot) !== Boolean(def.secure_boot)) return {};
+    if (def.firmware !== Firmware.uefi || Boolean(stored.def.secure_boot) !== Boolean(def.secure_boot)) {
+      return { newXml };
+    }
     return {
+      newXml,
       copies: "files",
       complete: async () => void await storage.variables.restore(uuid, stored.variables),
     };

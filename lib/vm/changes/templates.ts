@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import { storableDefinition } from "../../domain_xml/cloud_instance.ts";
 import { ifReadable } from "../../domain_xml/if_readable.ts";
-import { parseDomainXml } from "../../domain_xml/parse.ts";
 import { usedDisks } from "../../domain_xml/writable_disks.ts";
 import { type Image, imageNameIn } from "../../model/image.ts";
 import { IMAGES_ROOT, isBelow } from "../../model/paths.ts";
@@ -21,7 +21,7 @@ export class Templates implements TemplateUseCases {
     const { storage, vms } = this.o;
     const verb = `make template "${name}" of`;
     const original = await Original.read(this.o, uuid, verb);
-    const { def } = parseDomainXml(original.xml);
+    const def = storableDefinition(original.xml);
     warnOfLocalVariables(original.xml, control);
     return await onStorage(
       `Cannot ${vms.what(uuid, verb)}`,

@@ -46,9 +46,8 @@ export class Seed {
     await this.detach(uuid, domain.xml);
     const { def } = showDomain(uuid, domain.xml), last = readCloudInstance(domain.xml);
     if ((def.cloud_init ?? last ?? cloud_init[0] ?? vendorData) === undefined) return await start();
-    const { files, instance, warnings } = await planSeed(uuid, def, last, cloud_init);
-    const secret = vendorData === undefined ? {} : { "vendor-data": vendorData };
-    await this.#storage.writeSeed(uuid, { ...files, ...secret });
+    const { files, instance, warnings } = await planSeed(uuid, def, last, cloud_init, vendorData);
+    await this.#storage.writeSeed(uuid, files);
     const device = seedDeviceXml(uuid, domain.xml);
     await this.#hypervisor.attachDevice(uuid, device);
     try {

@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import type { CloudInstance } from "../../domain_xml/cloud_instance.ts";
+import type { CloudInstance } from "../../model/cloud_init.ts";
 import { cloudInitDocuments, instanceId } from "../../model/cloud_init_documents.ts";
 import type { VmBootOptions, Vmdef } from "../../model/vm.ts";
+import { vendorDataFor } from "./vendor_data.ts";
 
 /** What cloud-init gets at one boot. */
 export interface SeedPlan {
@@ -18,6 +19,7 @@ export async function planSeed(
   def: Vmdef,
   last: CloudInstance | undefined,
   request: VmBootOptions["cloud_init"],
+  secret?: string,
 ): Promise<SeedPlan> {
   const given = new Map(request.map(({ name, value }) => [name, value]));
   const derived = instanceId(vm, def);
@@ -35,6 +37,7 @@ export async function planSeed(
     files: {
       "meta-data": documents.get("ci-metadata") ?? `instance-id: ${id === vm ? id : JSON.stringify(id)}\n`,
       "user-data": documents.get("ci-userdata") ?? "#cloud-config\n",
+      "vendor-data": vendorDataFor(vm, def.cloud_init && !hasUserData ? ssh_keys ?? [] : undefined, secret),
       ...network !== undefined && { "network-config": network },
     },
     instance: id === undefined ? undefined : { vm, id, derived, isClone },

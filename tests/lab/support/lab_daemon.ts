@@ -10,7 +10,7 @@ import { until } from "../../../scripts/lab/until.ts";
 import { silentProgress } from "../../../scripts/progress.ts";
 import { isCertified } from "./secured_hosts.ts";
 
-const IMAGE_CACHE = fileURLToPath(new URL("../../../.lab/cache", import.meta.url));
+export const IMAGE_CACHE = fileURLToPath(new URL("../../../.lab/cache", import.meta.url));
 const INSTALLED = "/usr/local/bin/virtxd";
 const PORT = 8080;
 const SOCKET = "/run/virtxd/virtxd.sock";
