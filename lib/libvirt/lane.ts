@@ -3,6 +3,7 @@ import { VirtxError } from "../model/error.ts";
 import type { Connection } from "./connection.ts";
 import type { Connections } from "./connections.ts";
 import { libvirtAway } from "./error.ts";
+import { reportWait } from "../std/notices.ts";
 import { Pending } from "../std/pending.ts";
 
 /**
@@ -42,6 +43,8 @@ export class Budget {
 
 /** Options of a {@link Lane}. */
 export interface LaneOptions {
+  /** Its tasks in words, for operations that wait. */
+  readonly tasks?: string;
   /** How many tasks run at a time while libvirt answers. */
   readonly size: number;
   /** How many tasks can be open, including those that libvirt does not answer. Default: `size`. */
@@ -123,6 +126,10 @@ export class Lane implements AsyncDisposable {
     const running = this.#unfinished.add(this.#run(turn, task));
     if (signal?.aborted) leave();
     this.#admit();
+    if (!turn.begun) {
+      const over = reportWait(() => this.#obstacle);
+      turn.admitted.then(over, over);
+    }
     try {
       return await Promise.race([running, turn.givenUp]);
     } finally {
@@ -142,6 +149,14 @@ export class Lane implements AsyncDisposable {
     this.#closed = true;
     for (const turn of this.#waiting.splice(0)) turn.giveUp(libvirtAway("virtxd is ending"));
     await this.#unfinished.settled();
+  }
+
+  /** It names no VM, because the operation's user may not see the others. */
+  get #obstacle(): string {
+    const { tasks = "libvirt calls", size } = this.#o, open = this.#running + this.#slow;
+    return open >= size
+      ? `other ${tasks} on its host (${open} in progress)`
+      : "other libvirt calls on its host";
   }
 
   get #full(): boolean {

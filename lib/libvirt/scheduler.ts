@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { VirtxError } from "../model/error.ts";
 import { KeyedMutex } from "../std/mutex.ts";
+import { reportWait } from "../std/notices.ts";
 import type { Connection } from "./connection.ts";
 import { Connections } from "./connections.ts";
 import { type Domain, withDomain } from "./domain.ts";
@@ -23,13 +24,13 @@ const LANES = {
   /** Calls on one domain that do not need its QEMU. */
   looks: { size: 2, most: 4 },
   samples: { size: 2 },
-  changes: { size: 6, most: 14 },
-  starts: { size: 4, most: 8 },
+  changes: { size: 6, most: 14, tasks: "VM changes" },
+  starts: { size: 4, most: 8, tasks: "VM starts" },
   /** They last long, so they leave a place for changes, and for the calls that control migrations. */
-  migrations: { size: 4, spare: 1 },
+  migrations: { size: 4, spare: 1, tasks: "migrations or memory copies" },
   /** A guest can keep them waiting, so they leave half of the budget to others. */
-  agents: { size: 4, spare: 7 },
-  powerOff: { size: 3 },
+  agents: { size: 4, spare: 7, tasks: "guest agent calls" },
+  powerOff: { size: 3, tasks: "forced stops" },
 } as const;
 type LaneName = keyof typeof LANES;
 
@@ -289,9 +290,14 @@ export class Scheduler implements AsyncDisposable {
       const why = `libvirt did not answer for ${timeoutMs / 1000} s`;
       expired.abort(new VirtxError("timeout", `Cannot ${what} ${this.#o.nameOf(uuid)}: ${why}`));
     }, timeoutMs);
+    const over = reportWait(() => "another libvirt call on the VM");
     try {
-      return await turns.run(uuid, task, { signal: expired.signal });
+      return await turns.run(uuid, () => {
+        over();
+        return task();
+      }, { signal: expired.signal });
     } finally {
+      over();
       clearTimeout(timer);
     }
   }

@@ -3,11 +3,36 @@
  * Lets low layers report to the operation that they work for. Its AbortSignal reaches them anyway, so notices
  * travel back as events on that signal.
  */
+import { AsyncLocalStorage } from "node:async_hooks";
 
 /** A side effect that the user has to know of, or what the work waits for (undefined: the wait is over). */
 export type Notice = { readonly warning: string } | { readonly waitsFor: string | undefined };
 
 const EVENT = "notice";
+/** Shorter waits are normal, and would only hide the progress. */
+const NOTABLE_MS = 500;
+
+const current = new AsyncLocalStorage<AbortSignal>();
+
+/** Runs an operation's work, so that {@link reportWait} reaches it from calls that take no signal. */
+export function workingFor<T>(signal: AbortSignal, work: () => T): T {
+  return current.run(signal, work);
+}
+
+/** Tells the current operation, if any, what it waits for. Returns the function that ends the wait. */
+export function reportWait(waitsFor: () => string): () => void {
+  const signal = current.getStore();
+  let isReported = false;
+  const timer = signal && setInterval(() => {
+    isReported = true;
+    notify(signal, { waitsFor: waitsFor() });
+  }, NOTABLE_MS);
+  return () => {
+    clearInterval(timer);
+    if (isReported) notify(signal, { waitsFor: undefined });
+    isReported = false;
+  };
+}
 
 /** Tells the owner of the signal. */
 export function notify(signal: AbortSignal | undefined, notice: Notice): void {

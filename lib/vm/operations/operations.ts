@@ -2,6 +2,7 @@
 import type { Mode } from "../../model/dry_run.ts";
 import type { Clock } from "../../std/clock.ts";
 import { inBackground } from "../../std/background.ts";
+import { workingFor } from "../../std/notices.ts";
 import { isDefect, logFailure } from "../../diagnostics/defect.ts";
 import { VirtxError } from "../../model/error.ts";
 import type { Logger } from "../../diagnostics/log.ts";
@@ -256,7 +257,7 @@ export class Operations implements Disposable {
     let result: T;
     try {
       unlessCancelled(course, "Cannot begin the operation");
-      result = await work(course);
+      result = await workingFor(course.signal, () => work(course));
     } catch (error) {
       if (error instanceof UnsettledChange) {
         inBackground(this.#endWithChange(kept, error.settled));
