@@ -9,7 +9,7 @@ import { isUuid } from "../model/uuid.ts";
 import { AtomicDirectory } from "../posix/atomic_directory.ts";
 import type { Tree } from "../posix/tree.ts";
 import { parseIfJson } from "../std/json.ts";
-import type { MeasuredContent } from "./content.ts";
+import { contentOf, type MeasuredContent } from "./content.ts";
 import { inspectImage, toMiB } from "./image.ts";
 import { makeForGuests } from "./image_files.ts";
 import { nameBelowRoot } from "./location.ts";
@@ -20,6 +20,7 @@ import { storedVmdef } from "./stored_vmdef.ts";
 import { PRIVATE_FILE } from "./workshop.ts";
 
 const MANIFEST = "backup.json", MANIFEST_MAX_BYTES = 1 << 20;
+const SCRATCH = ".scratch";
 
 /** on-disk-format.md describes it. */
 const ManifestSchema = z.object({
@@ -257,6 +258,20 @@ export class BackupStore {
       { path: file, format: "qcow2", maxMiB: toMiB(content.bytes) },
       signal,
     );
+  }
+
+  /** Creates a temporary image for QEMU to write instead of `image`. Holes cost 32 times less in it. */
+  async createScratch(image: string, bytes: number): Promise<string> {
+    await this.#o.tree.files.create(image + SCRATCH, PRIVATE_FILE);
+    await this.#o.qemuImg.createCoarse(image + SCRATCH, bytes);
+    return image + SCRATCH;
+  }
+
+  /** Moves the data of that temporary image into `image`, without the holes. */
+  async compact(image: string, signal: AbortSignal): Promise<void> {
+    const { files } = this.#o.tree;
+    await this.fill(image, await contentOf(files, image + SCRATCH, "qcow2"), signal);
+    await files.unlink(image + SCRATCH);
   }
 
   /** Makes a backup complete. It is on stable storage when this resolves. */

@@ -112,7 +112,9 @@ export class QemuImg {
   readonly #layout: readonly string[];
   #stuck = 0;
 
-  constructor({ program, concurrency, timeoutMs, graceMs = GRACE_MS, files, log, subclusters = true }: QemuImgOptions) {
+  constructor(
+    { program, concurrency, timeoutMs, graceMs = GRACE_MS, files, log, subclusters = true }: QemuImgOptions,
+  ) {
     this.#layout = subclusters ? SUBCLUSTERS : [];
     this.#program = program;
     this.#timeoutMs = timeoutMs;
@@ -164,9 +166,20 @@ export class QemuImg {
    * @param base the backing file for its header, which is not opened
    * @param subclusters false if a reader of its tables does not know them
    */
-  async createOverlay(path: string, base: string | undefined, bytes: number, subclusters = true): Promise<void> {
+  async createOverlay(
+    path: string,
+    base: string | undefined,
+    bytes: number,
+    subclusters = true,
+  ): Promise<void> {
     const args = ["create", "-q", "-f", "qcow2", ...subclusters ? this.#layout : [], THE_FILE, String(bytes)];
     await this.#run({ path, args, literal: base ? naming(base) : [], maxMiB: bytes / 2 ** 20 });
+  }
+
+  /** The same without a backing file, and with the largest clusters that qcow2 has. */
+  async createCoarse(path: string, bytes: number): Promise<void> {
+    const args = ["create", "-q", "-f", "qcow2", "-o", "cluster_size=2M", THE_FILE, String(bytes)];
+    await this.#run({ path, args, maxMiB: bytes / 2 ** 20 });
   }
 
   /** Names another backing file in a header. No data is read or moved. Throws as {@link fill}. */

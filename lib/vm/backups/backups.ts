@@ -198,9 +198,9 @@ export class Backups implements BackupUseCases {
         await vms.refresh(uuid);
         await fault?.("backup.marked");
         const chainMax = request.full ? 1 : Math.min(request.chainMax ?? Infinity, BACKUP_CHAIN_MAX);
-        const requireRoom = (disks: readonly PlannedBackupDisk[]) =>
-          this.#requireGuestRoom(place, xml, disks);
-        const plan = { place, id, live: xml, paths, previous, chainMax, requireRoom };
+        const requireRoom = (mib: number) => this.#requireRoom(place, mib);
+        const dataMiB = (disk: PlannedBackupDisk) => this.#dataMiB(xml, disk);
+        const plan = { place, id, live: xml, paths, previous, chainMax, requireRoom, dataMiB };
         const begun = original
           ? await this.#beginOffline(original, place, paths)
           : await beginGuestBackup(this.#o, plan, control);
@@ -227,23 +227,12 @@ export class Backups implements BackupUseCases {
     return this.#o.storage.layers.requireRoom(`${pool === SHARED_ROOT ? IMAGES_ROOT : pool}/backup`, mib);
   }
 
-  /** Requires room for the disks of a guest that are copied completely. How much has changed is not known. */
-  async #requireGuestRoom(
-    place: BackupPlace,
-    live: string,
-    disks: readonly PlannedBackupDisk[],
-  ): Promise<void> {
-    let mib = 0;
-    for (const { path, bytes } of disks.filter(({ parent }) => parent === undefined)) {
-      // A LUN counts with all of its size, and so does an image that cannot be measured.
-      const content = await this.#o.storage.layers.content([...layersOver(live, path), path]).catch(
-        (error) => {
-          if (isDefect(error)) throw error;
-        },
-      );
-      mib += content?.physicalMiB ?? toMiB(bytes);
-    }
-    await this.#requireRoom(place, mib);
+  /** A LUN counts with all of its size, and so does an image that cannot be measured. */
+  async #dataMiB(live: string, { path, bytes }: PlannedBackupDisk): Promise<number> {
+    const content = await this.#o.storage.layers.content([...layersOver(live, path), path]).catch((error) => {
+      if (isDefect(error)) throw error;
+    });
+    return content?.physicalMiB ?? toMiB(bytes);
   }
 
   /** Measures the disks of a VM that is off, and requires room for them. */

@@ -14,6 +14,14 @@ import type { OperationControl } from "../operations/operation_handle.ts";
 /** How often libvirt is asked whether the copy is ready: soon at first, because most are small. */
 const FIRST_LOOK_MS = 20, LOOK_MS = 250;
 
+/**
+ * QEMU records every hole of a full copy. That costs more than the data in a disk of at least this size, and
+ * this many times its data. Pull mode could skip holes, but crashes QEMU 7.2 (platform-notes.md).
+ */
+const SPARSE_MIN_MIB = 16_384, SPARSE_RATIO = 500;
+/** How much 64 KiB of scattered data grow in a scratch image. */
+const SCRATCH_GROWTH = 32;
+
 type Options = FreezeOptions & { readonly hypervisor: Hypervisor; readonly store: BackupStore };
 
 /** A disk as the manifest will have it, before its file is measured. */
@@ -30,7 +38,8 @@ export interface GuestBackupPlan {
   /** The most backups in a chain. 1 asks for a full backup. */
   readonly chainMax: number;
   /** @throws VirtxError no_space */
-  readonly requireRoom: (disks: readonly PlannedBackupDisk[]) => Promise<void>;
+  readonly requireRoom: (mib: number) => Promise<void>;
+  readonly dataMiB: (disk: PlannedBackupDisk) => Promise<number>;
 }
 
 /** The name of the checkpoint that begins with a backup. */
@@ -55,7 +64,13 @@ export async function beginGuestBackup(o: Options, plan: GuestBackupPlan, contro
     disks.push({ path, bytes, parent, why, tracked: disk.tracked });
     copied.push({ ...disk, file, since: parent && checkpointOf(parent.id) });
   }
-  await plan.requireRoom(disks);
+  const sparse = await sparseDisks(plan, disks), scratched: string[] = [];
+  for (const [index, disk] of copied.entries()) {
+    const { bytes } = sparse.find(({ path }) => path === disk.path) ?? {};
+    if (bytes === undefined) continue;
+    copied[index] = { ...disk, file: await store.createScratch(disk.file, bytes) };
+    scratched.push(disk.file);
+  }
   const checkpoint = { name: checkpointOf(id), disks: trackedTargets(copied) };
   const [since] = copied.flatMap(({ since: name, target: disk }) => name ? [{ name, disk }] : []);
   const begin = () => hypervisor.backups.begin(place.vm, backupXml(copied), checkpoint, since);
@@ -65,7 +80,10 @@ export async function beginGuestBackup(o: Options, plan: GuestBackupPlan, contro
     await jobEnded(hypervisor, place.vm, signal, control);
     const job = await hypervisor.migrations.completed(place.vm);
     const isSameGuest = hypervisor.qemuPid(place.vm, libvirtName(live)) === pid;
-    if (isSameGuest && job?.operation === JobOperation.backup && job.type === JobType.completed) return;
+    if (isSameGuest && job?.operation === JobOperation.backup && job.type === JobType.completed) {
+      for (const file of scratched) await store.compact(file, signal);
+      return;
+    }
     throw new VirtxError(
       "storage",
       `QEMU has stopped copying: ${job?.error ?? "the guest or its job has ended"}`,
@@ -92,6 +110,28 @@ export async function endGuestBackup(
   const targets = isActive ? trackedTargets(guestDisks(await hypervisor.liveXml(uuid))) : [];
   await hypervisor.backups.drop(uuid, checkpointOf(id), isComplete ? [] : targets);
   if (previous) await hypervisor.backups.drop(uuid, checkpointOf(previous), isComplete ? targets : []);
+}
+
+/**
+ * Requires room for the full copies; how much has changed in other disks is not known. Returns those that
+ * are almost empty, if their scratch images fit as well.
+ */
+async function sparseDisks(
+  { dataMiB, requireRoom }: GuestBackupPlan,
+  disks: readonly PlannedBackupDisk[],
+): Promise<readonly PlannedBackupDisk[]> {
+  const sparse: PlannedBackupDisk[] = [];
+  let total = 0, scratch = 0;
+  for (const disk of disks.filter(({ parent }) => parent === undefined)) {
+    const mib = await dataMiB(disk);
+    total += mib;
+    if (disk.bytes / 2 ** 20 < Math.max(SPARSE_MIN_MIB, SPARSE_RATIO * mib)) continue;
+    sparse.push(disk);
+    scratch += SCRATCH_GROWTH * mib;
+  }
+  if (sparse.length > 0 && await requireRoom(total + scratch).then(() => true, () => false)) return sparse;
+  await requireRoom(total);
+  return [];
 }
 
 /** The file on which the copy of a disk builds, or why it has to be complete. */
