@@ -49,6 +49,7 @@ import { addDiscoveryOperation } from "./routes/discovery.ts";
 import { addDrainOperations } from "./routes/drains.ts";
 import { addPlacementOperations, type SchedulingUseCases } from "./routes/placement.ts";
 import { addIscsiOperations } from "./routes/iscsi.ts";
+import { addObjectOperations, type ServedKind } from "./routes/objects.ts";
 import { addOidcOperations } from "./routes/oidc.ts";
 import { addOperationOperations } from "./routes/operations.ts";
 import { OperationRelay } from "./events/operation_relay.ts";
@@ -126,6 +127,7 @@ export interface ApiOptions extends ServiceOptions {
   readonly poolProbe?: PoolChecking["probe"];
   /** Without it, there are no presets and no catalogue. */
   readonly defaults?: DefaultsUseCases;
+  readonly objects?: readonly ServedKind[];
   /** Without it, the memory of guests cannot be dumped. */
   readonly dump?: DumpUseCase;
   /** Without it, guests get no devices of this host. */
@@ -275,7 +277,8 @@ export function createApp(o: ApiOptions): Api {
     addPlacementOperations(endpoints, { ...o.scheduling, inventory, definitionOf, storage });
     addDrainOperations(endpoints, o.scheduling);
   }
-  if (o.defaults) addDefaultsOperations(endpoints, { defaults: o.defaults, storage });
+  if (o.defaults) addDefaultsOperations(endpoints, o.defaults);
+  for (const kind of o.objects ?? []) addObjectOperations(endpoints, kind, { ...o, forwarder });
   if (o.dump) addDumpOperation(endpoints, o.dump, tracking);
   if (o.usage) addUsageOperations(endpoints, { usage: o.usage, inventory });
   if (o.mappings) addMappingOperations(endpoints, o.mappings);

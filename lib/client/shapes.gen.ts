@@ -17,6 +17,8 @@ export const SHAPES: Readonly<Record<string, string | Readonly<Record<string, st
   ChapBinding: { portal: "string", target: "string?", user: "string" },
   ClusterCpu: { model: "string", removed: "string[]", extra: "string[]", machines: "string[]", hosts: "ClusterCpuHost[]", skipped: "string[]" },
   ClusterCpuHost: { name: "string", model: "string", machines: "string[]" },
+  ClusterObject: { spec: "unknown{}?", rejected: "unknown{}?", signer: "string?", hosts: "ClusterObjectHost[]" },
+  ClusterObjectHost: { problem: "string", host: "string" },
   Consistency: "string",
   Cpuarch: { arch: "string", vendor: "string" },
   Death: { generation: "number" },
@@ -65,6 +67,8 @@ export const SHAPES: Readonly<Record<string, string | Readonly<Record<string, st
   HostSettingsList: { items: "HostSettingsListItem[]" },
   HostSettingsListItem: { host: "string", tags: "string[]", failuredomain: "string", migrationaddress: "string?", maintenance: "HostSettingsListItemMaintenance?" },
   HostSettingsListItemMaintenance: { purpose: "string", by: "string", since: "number" },
+  HostSettingsObjectListAnswer: { items: "HostSettingsObjectListAnswerItem[]" },
+  HostSettingsObjectListAnswerItem: { name: "string", spec: "unknown{}" },
   HostState: "number",
   Hostdef: { name: "string", cpuarch: "Cpuarch", cpudef: "HostCpudef", tscfreq: "number", sysinfo: "HostdefSysinfo", osid: "string", osv: "string" },
   HostdefSysinfo: { version: "string", date: "string" },
@@ -168,6 +172,8 @@ export const SHAPES: Readonly<Record<string, string | Readonly<Record<string, st
   Vmruninfo: { runstate: "Runstate", host: "string", reason: "string?", why: "string?", since: "number?", next: "string?" },
   Vmstats: { cpu_utilization: "number", mhz_used: "number", memory_capacity: "number", memory_used: "number", disk_capacity: "number", disk_allocation: "number", disk_physical: "number", net_rx_bw: "number", net_tx_bw: "number", oplog: "VmstatsOplog" },
   VmstatsOplog: { items: "Operation[]" },
+  VolumePoolObjectListAnswer: { items: "VolumePoolObjectListAnswerItem[]" },
+  VolumePoolObjectListAnswerItem: { name: "string", spec: "unknown{}" },
   Whoami: { name: "string", role: "Role", scope: "TokenScope?" },
 };
 
@@ -208,6 +214,10 @@ export const ANSWERS: { readonly [Route in keyof api.Routes]?: string } = {
   "GET /hosts/{uuid}/drain": "Drain",
   "DELETE /hosts/{uuid}/drain": "Drain",
   "GET /defaults": "Defaults",
+  "GET /objects/volume-pools": "VolumePoolObjectListAnswer",
+  "GET /objects/volume-pools/{name}": "ClusterObject",
+  "GET /objects/host-settings": "HostSettingsObjectListAnswer",
+  "GET /objects/host-settings/{name}": "ClusterObject",
   "GET /vms/{uuid}/samples": "Samples",
   "GET /hosts/{uuid}/samples": "Samples",
   "GET /hosts/{uuid}/figures": "HostFigures",
@@ -258,12 +268,12 @@ export const ANSWERS: { readonly [Route in keyof api.Routes]?: string } = {
 export interface Shapes {
   AllowedDevices: api.AllowedDevices; AuditEntry: api.AuditEntry; AuditList: api.AuditList;
   Backup: api.Backup; BackupDisk: api.BackupDisk; BackupList: api.BackupList; BrokenLease: api.BrokenLease;
-  CapacityPlan: api.CapacityPlan; CapacityPlanHomeles: api.CapacityPlanHomeles; ChapBinding: api.ChapBinding; ClusterCpu: api.ClusterCpu; ClusterCpuHost: api.ClusterCpuHost; Consistency: api.Consistency; Cpuarch: api.Cpuarch;
+  CapacityPlan: api.CapacityPlan; CapacityPlanHomeles: api.CapacityPlanHomeles; ChapBinding: api.ChapBinding; ClusterCpu: api.ClusterCpu; ClusterCpuHost: api.ClusterCpuHost; ClusterObject: api.ClusterObject; ClusterObjectHost: api.ClusterObjectHost; Consistency: api.Consistency; Cpuarch: api.Cpuarch;
   Death: api.Death; Defaults: api.Defaults; DefaultsPreset: api.DefaultsPreset; DefinitionIssue: api.DefinitionIssue; DefinitionVerdict: api.DefinitionVerdict; DiskUsage: api.DiskUsage; DiskUsageList: api.DiskUsageList; Drain: api.Drain; DrainSettings: api.DrainSettings; DrainVm: api.DrainVm;
   EditStep: api.EditStep; EmptiedTrash: api.EmptiedTrash; EmptiedTrashLeftItem: api.EmptiedTrashLeftItem; ErrorCode: api.ErrorCode; Extent: api.Extent; Extents: api.Extents;
   FenceDeviceList: api.FenceDeviceList; FenceDeviceListItem: api.FenceDeviceListItem; FenceTest: api.FenceTest;
   GuestAddresses: api.GuestAddresses; GuestAddressesItem: api.GuestAddressesItem; GuestFileSystem: api.GuestFileSystem; GuestInfo: api.GuestInfo; GuestInterface: api.GuestInterface;
-  HaEviction: api.HaEviction; HaEvictionItem: api.HaEvictionItem; HaFreeze: api.HaFreeze; HaHost: api.HaHost; HaPolicy: api.HaPolicy; HaStatus: api.HaStatus; HaVm: api.HaVm; HaVmRestarted: api.HaVmRestarted; Health: api.Health; Host: api.Host; HostCondition: api.HostCondition; HostCpudef: api.HostCpudef; HostDrainAnswer: api.HostDrainAnswer; HostDrainAnswerVm: api.HostDrainAnswerVm; HostFigures: api.HostFigures; HostList: api.HostList; HostListFields: api.HostListFields; HostListItem: api.HostListItem; HostResources: api.HostResources; HostSettingsList: api.HostSettingsList; HostSettingsListItem: api.HostSettingsListItem; HostSettingsListItemMaintenance: api.HostSettingsListItemMaintenance; HostState: api.HostState; Hostdef: api.Hostdef; HostdefSysinfo: api.HostdefSysinfo; Hostresource: api.Hostresource;
+  HaEviction: api.HaEviction; HaEvictionItem: api.HaEvictionItem; HaFreeze: api.HaFreeze; HaHost: api.HaHost; HaPolicy: api.HaPolicy; HaStatus: api.HaStatus; HaVm: api.HaVm; HaVmRestarted: api.HaVmRestarted; Health: api.Health; Host: api.Host; HostCondition: api.HostCondition; HostCpudef: api.HostCpudef; HostDrainAnswer: api.HostDrainAnswer; HostDrainAnswerVm: api.HostDrainAnswerVm; HostFigures: api.HostFigures; HostList: api.HostList; HostListFields: api.HostListFields; HostListItem: api.HostListItem; HostResources: api.HostResources; HostSettingsList: api.HostSettingsList; HostSettingsListItem: api.HostSettingsListItem; HostSettingsListItemMaintenance: api.HostSettingsListItemMaintenance; HostSettingsObjectListAnswer: api.HostSettingsObjectListAnswer; HostSettingsObjectListAnswerItem: api.HostSettingsObjectListAnswerItem; HostState: api.HostState; Hostdef: api.Hostdef; HostdefSysinfo: api.HostdefSysinfo; Hostresource: api.Hostresource;
   Image: api.Image; ImageDependents: api.ImageDependents; ImageDependentsItem: api.ImageDependentsItem; ImageList: api.ImageList; ImportVerdict: api.ImportVerdict; Invitation: api.Invitation; IscsiDiscovery: api.IscsiDiscovery; IscsiDiscoveryClosedItem: api.IscsiDiscoveryClosedItem; IscsiDiscoveryItem: api.IscsiDiscoveryItem; IscsiDiscoveryMissingItem: api.IscsiDiscoveryMissingItem; IssuedToken: api.IssuedToken;
   JoinAnswer: api.JoinAnswer; JoinAnswerQemu: api.JoinAnswerQemu;
   Lease: api.Lease; LeaseHost: api.LeaseHost; LeaseKeys: api.LeaseKeys; LeaseList: api.LeaseList; LeaseListTiming: api.LeaseListTiming; LibvirtDomains: api.LibvirtDomains; LibvirtDomainsItem: api.LibvirtDomainsItem; LogLevelOption: api.LogLevelOption;
@@ -275,6 +285,6 @@ export interface Shapes {
   Samples: api.Samples; SecretList: api.SecretList; SecretListItem: api.SecretListItem; SecureCheck: api.SecureCheck; Snapshot: api.Snapshot; SnapshotList: api.SnapshotList; Sparsified: api.Sparsified;
   Token: api.Token; TokenList: api.TokenList; TokenScope: api.TokenScope; TokenScopeCustom: api.TokenScopeCustom; TokenScopeLimits: api.TokenScopeLimits; TrackedOperation: api.TrackedOperation; TrashList: api.TrashList; TrashedFile: api.TrashedFile; TrashedVm: api.TrashedVm;
   Usage: api.Usage;
-  Vm: api.Vm; VmList: api.VmList; VmListFields: api.VmListFields; VmListFieldsCustom: api.VmListFieldsCustom; VmListItem: api.VmListItem; VmRunstate: api.VmRunstate; VmUsage: api.VmUsage; Vmruninfo: api.Vmruninfo; Vmstats: api.Vmstats; VmstatsOplog: api.VmstatsOplog;
+  Vm: api.Vm; VmList: api.VmList; VmListFields: api.VmListFields; VmListFieldsCustom: api.VmListFieldsCustom; VmListItem: api.VmListItem; VmRunstate: api.VmRunstate; VmUsage: api.VmUsage; Vmruninfo: api.Vmruninfo; Vmstats: api.Vmstats; VmstatsOplog: api.VmstatsOplog; VolumePoolObjectListAnswer: api.VolumePoolObjectListAnswer; VolumePoolObjectListAnswerItem: api.VolumePoolObjectListAnswerItem;
   Whoami: api.Whoami;
 }

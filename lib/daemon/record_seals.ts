@@ -10,6 +10,7 @@ import { step } from "./start_failure.ts";
 export interface RecordSeals {
   readonly definitions: RecordSeal;
   readonly ha: RecordSeal;
+  readonly objects: RecordSeal;
   /** For unfinished changes and migrations of this host. */
   readonly journal: RecordSeal;
   /**
@@ -48,6 +49,7 @@ export async function openRecordSeals(
   return {
     definitions: new RecordSeal({ ...ofAllHosts, kind: "definition" }),
     ha: new RecordSeal({ ...ofAllHosts, kind: "ha" }),
+    objects: new RecordSeal({ ...ofAllHosts, kind: "object", isRequired: () => true }),
     journal: new RecordSeal({
       kind: "journal",
       credentials,

@@ -3,9 +3,9 @@ import { AuditTrail } from "../access/audit_trail.ts";
 import { createApp } from "../api/app.ts";
 import { Listeners } from "../api/listeners/listen.ts";
 import type { FencingUseCases } from "../api/routes/fencing.ts";
-import { DefaultsRecord } from "../registry/defaults.ts";
 import type { SocketAddress } from "../std/address.ts";
 import { Auditing } from "../api/pipeline/auditing.ts";
+import { methodsOf } from "../std/methods_of.ts";
 import type { PoolProbe } from "../storage/pool_probe.ts";
 import { OpenIscsi } from "../storage/open_iscsi.ts";
 import { StorageRoom } from "../storage/free_space.ts";
@@ -60,7 +60,7 @@ export async function serveApi(
   );
   const { landing, scheduler } = openScheduling(held, context, parts);
   const isOpen = credentials === undefined && config.listen.length > 0;
-  const defaults = new DefaultsRecord(parts.tree);
+  const { defaults, volumePools, hostSettings } = parts.objects;
   const api = createApp({
     audit: { trail, auditing },
     vms: landing.guard(config.compat === null ? vms : withDuplicateNames(vms)),
@@ -87,6 +87,10 @@ export async function serveApi(
     fencing: parts.fencing,
     pools: new LocalPools({ watch: parts.poolWatch, monitor, storage: parts.storage }),
     defaults,
+    objects: [
+      { id: "VolumePoolObject", objects: volumePools, ...methodsOf(vms.volumePools.watch, "problemOf") },
+      { id: "HostSettingsObject", objects: hostSettings },
+    ],
     data: new StoredData({ storage, files, defaults, lastOwners: parts.lastOwners }),
     dump: (uuid, mode) =>
       vms.dump(uuid, { directory: directories.stateFile(hostUuid, "dumps"), libc: parts.libc }, mode),

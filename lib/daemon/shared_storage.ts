@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { learnMachine } from "../host/machine.ts";
+import type { Defaults } from "../model/defaults.ts";
 import { VirtxError } from "../model/error.ts";
 import { isBelow } from "../model/paths.ts";
 import { errnoCode } from "../posix/errno.ts";
@@ -7,8 +8,12 @@ import { MOUNTS_FILE, mountsParser } from "../posix/mounts.ts";
 import { RemoteFiles } from "../posix/remote_files.ts";
 import { LookingFiles, ThriftyWorker } from "../posix/thrifty_worker.ts";
 import { Tree } from "../posix/tree.ts";
+import { ClusterObjects } from "../registry/cluster_objects.ts";
+import { DEFAULTS } from "../registry/defaults.ts";
+import { HOST_SETTINGS, type HostSettingsRecords } from "../registry/host_settings.ts";
 import { machineRecords } from "../registry/machine_record.ts";
-import { volumePoolRecords } from "../registry/volume_pool_record.ts";
+import { ObjectCache } from "../registry/object_cache.ts";
+import { VOLUME_POOLS, volumePoolRecords } from "../registry/volume_pool_record.ts";
 import { inBackground } from "../std/background.ts";
 import { StorageMount } from "../storage/mount.ts";
 import { PoolWatch } from "../storage/pool_watch.ts";
@@ -18,6 +23,7 @@ import { HostIdentity } from "../vm/ownership/host_identity.ts";
 import type { OtherHosts } from "./cluster.ts";
 import { openLeases } from "./leases.ts";
 import type { LocalHost } from "./local_host.ts";
+import { openRecordSeals, type RecordSeals } from "./record_seals.ts";
 import { Recovery } from "./recovery.ts";
 import type { StartContext } from "./start_context.ts";
 import { step } from "./start_failure.ts";
@@ -36,6 +42,13 @@ export interface SharedStorage {
   readonly recovery: Recovery;
   readonly storage: Storage;
   readonly poolWatch: PoolWatch;
+  readonly seals: RecordSeals | undefined;
+  /** Every kind of cluster object. */
+  readonly objects: {
+    readonly volumePools: ClusterObjects<typeof VOLUME_POOLS.absent>;
+    readonly hostSettings: HostSettingsRecords;
+    readonly defaults: ClusterObjects<Defaults>;
+  };
 }
 
 /**
@@ -93,13 +106,21 @@ export async function openStorage(
   const recovery = held.use(new Recovery(mount, health, log));
   const leases = held.use(openLeases(context, host, tree, mount));
   await step(`can root read and write ${directories.state}?`, () => leases.start());
+  const seals = await openRecordSeals(held, context, host);
+  const cache = held.use(await ObjectCache.open(directories.stateFile(hostUuid, "objects.json"), log));
+  const store = { tree, seal: seals?.objects, cache, health };
+  const objects = {
+    volumePools: new ClusterObjects(VOLUME_POOLS, store),
+    hostSettings: new ClusterObjects(HOST_SETTINGS, store),
+    defaults: new ClusterObjects(DEFAULTS, store),
+  };
   const storage = new Storage({
     libc,
     tree,
     hostUuid,
     mount: recovery,
     leases,
-    volumePools: volumePoolRecords(tree),
+    volumePools: volumePoolRecords(objects.volumePools),
     blockDevices: config.blockDevices,
     deviceWorker: () => new Worker(Deno.mainModule, { type: "module", name: "device" }),
     qemuImg: QEMU_IMG,
@@ -115,7 +136,7 @@ export async function openStorage(
   const poolWatch = held.use(
     new PoolWatch({ libc, tree, pools, fault: () => mount.fault, clock, health, log }),
   );
-  return { files, tree, mount, identity, recovery, storage, poolWatch };
+  return { files, tree, mount, identity, recovery, storage, poolWatch, seals, objects };
 }
 
 /** Fails if there is no storage on a host that never had one. Otherwise StorageMount knows what to expect. */

@@ -6,7 +6,7 @@ import { unlessMissing } from "../posix/unless_missing.ts";
 import { baseRecords } from "../registry/base_record.ts";
 import { HaRecords } from "../registry/ha_records.ts";
 import { hostRecords } from "../registry/host_record.ts";
-import { HostSettingsRecords } from "../registry/host_settings.ts";
+import type { HostSettingsRecords } from "../registry/host_settings.ts";
 import { Journal } from "../registry/journal.ts";
 import { lunRecords } from "../registry/lun_record.ts";
 import { machineRecords } from "../registry/machine_record.ts";
@@ -27,7 +27,6 @@ import { createVmService, type VmService } from "../vm/service.ts";
 import type { Access } from "./access.ts";
 import type { OtherHosts } from "./cluster.ts";
 import type { LocalHost } from "./local_host.ts";
-import { openRecordSeals } from "./record_seals.ts";
 import type { SharedStorage } from "./shared_storage.ts";
 import type { StartContext } from "./start_context.ts";
 import { step } from "./start_failure.ts";
@@ -61,7 +60,7 @@ export async function openVms(
 ): Promise<VmManagement> {
   const { directories, clock, log, health, fault } = context;
   const { hostUuid, hypervisor, monitor, inventory, cluster, peers } = parts;
-  const { files, tree, mount, identity, recovery, storage } = parts;
+  const { files, tree, mount, identity, recovery, storage, seals, objects: { hostSettings } } = parts;
   const due = `${directories.run}/${hostUuid}.autostart`;
   const operations = held.use(
     await step(`can ${directories.run} be written?`, async () => {
@@ -71,7 +70,6 @@ export async function openVms(
       return await Operations.open({ host: hostUuid, clock, log }, path);
     }),
   );
-  const seals = await openRecordSeals(held, context, parts);
   const registry = new Registry({ tree, hostUuid, seal: seals?.definitions, fault });
   const disks = diskRecords({ tree, fault });
   const holders = vmRecords({ tree, fault });
@@ -79,7 +77,6 @@ export async function openVms(
   const lastOwners = new LastOwners({ records: detached, storage, hostUuid, log });
   const haRecords = new HaRecords({ tree, seal: seals?.ha, fault });
   const records = hostRecords(tree);
-  const hostSettings = new HostSettingsRecords(tree);
   const bases = baseRecords({ tree, log });
   const trashSecrets = new SecretDefinitions(directories.stateFile(hostUuid, "trash-secrets"));
   const equipment = new Equipment({

@@ -80,6 +80,11 @@ export function startWatchers(
   every(15_000, "compare the registry with those of other hosts", () => doubleFiles.look());
   every(60_000, "look for the disks of all VMs", () => missingDisks.look());
   if (parts.hypervisor.driver === "QEMU") every(60_000, "limit the logs of serial consoles", tidyLogs);
+  // The other kinds have no signatures to renew, and are cached when they are read.
+  for (const objects of Object.values(parts.objects).filter(({ kind }) => !kind.allowsUnsigned)) {
+    const refresh = async () => await storage.refusal({ atGlance: true }) ?? await objects.refresh();
+    every(15_000, `refresh ${objects.kind.called}`, refresh).run();
+  }
   // No hurry: definitions protect disks as well, unless two hosts want one disk at the same instant.
   every(300_000, "record the disks of VMs", () => unrecordedDisks.look());
 }

@@ -21,6 +21,8 @@ export interface ChapBinding { readonly portal: string; readonly target?: string
 export interface CloudInitSecret { readonly value: string }
 export interface ClusterCpu { readonly model: string; readonly removed: readonly string[]; readonly extra: readonly string[]; readonly machines: readonly string[]; readonly hosts: readonly ClusterCpuHost[]; readonly skipped: readonly string[] }
 export interface ClusterCpuHost { readonly name: string; readonly model: string; readonly machines: readonly string[] }
+export interface ClusterObject { readonly spec?: Readonly<Record<string, unknown>> | undefined; readonly rejected?: Readonly<Record<string, unknown>> | undefined; readonly signer?: string | undefined; readonly hosts: readonly ClusterObjectHost[] }
+export interface ClusterObjectHost { readonly problem: string; readonly host: string }
 export type Consistency = "off" | "memory" | "frozen" | "crash";
 export interface Cpuarch { readonly arch: string; readonly vendor: string }
 export interface Death { readonly generation: number }
@@ -77,6 +79,8 @@ export interface HostSettingsChange { readonly tags?: readonly string[] | undefi
 export interface HostSettingsList { readonly items: readonly HostSettingsListItem[] }
 export interface HostSettingsListItem { readonly host: string; readonly tags: readonly string[]; readonly failuredomain: string; readonly migrationaddress?: string | undefined; readonly maintenance?: HostSettingsListItemMaintenance | undefined }
 export interface HostSettingsListItemMaintenance { readonly purpose: string; readonly by: string; readonly since: number }
+export interface HostSettingsObjectListAnswer { readonly items: readonly HostSettingsObjectListAnswerItem[] }
+export interface HostSettingsObjectListAnswerItem { readonly name: string; readonly spec: Readonly<Record<string, unknown>> }
 export type HostState = 0 | 1 | 2 | 3;
 export interface Hostdef { readonly name: string; readonly cpuarch: Cpuarch; readonly cpudef: HostCpudef; readonly tscfreq: number; readonly sysinfo: HostdefSysinfo; readonly osid: string; readonly osv: string }
 export interface HostdefSysinfo { readonly version: string; readonly date: string }
@@ -214,6 +218,8 @@ export interface Vmruninfo { readonly runstate: Runstate; readonly host: string;
 export interface Vmstats { readonly cpu_utilization: number; readonly mhz_used: number; readonly memory_capacity: number; readonly memory_used: number; readonly disk_capacity: number; readonly disk_allocation: number; readonly disk_physical: number; readonly net_rx_bw: number; readonly net_tx_bw: number; readonly oplog: VmstatsOplog }
 export interface VmstatsOplog { readonly items: readonly Operation[] }
 export interface VolumePoolAddition { readonly name: string }
+export interface VolumePoolObjectListAnswer { readonly items: readonly VolumePoolObjectListAnswerItem[] }
+export interface VolumePoolObjectListAnswerItem { readonly name: string; readonly spec: Readonly<Record<string, unknown>> }
 export interface WhatIf { readonly lose?: readonly string[] | undefined; readonly loseany?: number | undefined; readonly add?: readonly WhatIfAddItem[] | undefined }
 export interface WhatIfAddItem { readonly count: number; readonly vcpus: number; readonly memory: number }
 export interface Whoami { readonly name: string; readonly role: Role; readonly scope?: TokenScope | undefined }
@@ -288,6 +294,10 @@ export interface Routes {
   "PUT /defaults/catalogue": { body: CatalogueOptions; answer: unknown };
   "PUT /defaults/offers/{name}": { name: string; answer: unknown };
   "DELETE /defaults/offers/{name}": { name: string; answer: unknown };
+  "GET /objects/volume-pools": { answer: VolumePoolObjectListAnswer };
+  "GET /objects/volume-pools/{name}": { name: string; answer: ClusterObject };
+  "GET /objects/host-settings": { answer: HostSettingsObjectListAnswer };
+  "GET /objects/host-settings/{name}": { name: string; answer: ClusterObject };
   "POST /vms/{uuid}/dump": { uuid: string; answer: unknown };
   "GET /vms/{uuid}/samples": { uuid: string; answer: Samples };
   "GET /hosts/{uuid}/samples": { uuid: string; answer: Samples };

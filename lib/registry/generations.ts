@@ -31,9 +31,20 @@ const LITTERED_MAX = 1_000;
 const SWEPT = 200;
 /** How often a read or an update is repeated if other hosts interfere. */
 const ATTEMPTS = 10;
+/** How many earlier writes a generation names. */
+const ANCESTORS = 32;
+
+/** What a generation may have beside its value. Earlier versions ignore it, and drop it when they write. */
+interface Envelope {
+  readonly signature?: string | undefined;
+  /** The writes that led to this one, newest first. */
+  readonly after?: readonly string[] | undefined;
+}
+
+type Stored<T> = Envelope & { readonly write: string; readonly value: T | null };
 
 /** The current generation of a key. */
-export interface Generation<T> {
+export interface Generation<T> extends Envelope {
   readonly generation: number;
   /** The UUID of the write that created it. */
   readonly write: string;
@@ -86,7 +97,7 @@ export interface GenerationsOptions<T> {
 export class Generations<T> {
   readonly #o: GenerationsOptions<T>;
   readonly #fault: FaultHook;
-  readonly #stored: z.ZodType<{ readonly write: string; readonly value: T | null }>;
+  readonly #stored: z.ZodType<Stored<T>>;
   /** Temporary files that are left over, because the storage hung. */
   readonly #littered = new Set<string>();
 
@@ -95,6 +106,8 @@ export class Generations<T> {
     this.#fault = options.fault ?? noFault;
     this.#stored = z.object({
       format: z.literal(FORMAT),
+      signature: z.string().optional(),
+      after: z.array(z.string()).optional(),
       write: z.string().refine(isUuid),
       value: options.schema.nullable(),
     });
@@ -160,13 +173,31 @@ export class Generations<T> {
    * @returns false if another host was faster; read the key again
    */
   async replace(key: string, expected: number, value: T | undefined, seen?: string): Promise<boolean> {
+    return await this.#put(key, expected, { write: crypto.randomUUID(), value: value ?? null }, seen) ===
+      true;
+  }
+
+  /**
+   * Like {@link replace}, for keys that are never swept. A write that another host has built on at once still
+   * counts as won, because its successors name it.
+   * @returns undefined if the successors do not tell, as those of earlier versions
+   */
+  async append(key: string, seen: Generation<T> | undefined, next: Stored<T>): Promise<boolean | undefined> {
+    const after = lineageOf(seen).slice(0, ANCESTORS);
+    return await this.#put(key, seen?.generation ?? 0, { ...next, after }, seen?.write);
+  }
+
+  async #put(key: string, expected: number, next: Stored<T>, seen?: string): Promise<boolean | undefined> {
+    const text = JSON.stringify({ format: FORMAT, ...next });
+    if (Buffer.byteLength(text) > LIMIT_BYTES) {
+      throw new VirtxError("conflict", `Cannot record ${this.#o.called}: the limit is ${LIMIT_BYTES} bytes`);
+    }
     return await onStorage(`Cannot record ${this.#o.called}`, async () => {
       const { tree } = this.#o;
       const directory = this.#directory(key);
-      const write = crypto.randomUUID();
+      const { write } = next;
       const temp = tree.at(`${directory}/.${write}.tmp`);
       const target = tree.at(`${directory}/${expected + 1}.json`);
-      const text = JSON.stringify({ format: FORMAT, write, value: value ?? null });
       await tree.make(directory, DIRECTORY_MODE);
       let linked = false;
       try {
@@ -184,8 +215,12 @@ export class Generations<T> {
       const isNext = Math.max(...numbers) === expected + 1 && (expected === 0 || numbers.includes(expected));
       const before = tree.at(`${directory}/${expected}.json`);
       if (!isNext || (seen !== undefined && !await this.#isOf(before, seen))) {
-        await this.#files.unlink(target);
-        return false;
+        const now = next.after && await this.read(key);
+        const winner = now && lineageOf(now)[now.generation - expected - 1];
+        if (winner !== write) {
+          await this.#files.unlink(target);
+          return winner === undefined ? undefined : false;
+        }
       }
       await this.#files.syncDirectory(tree.at(directory));
       await this.#fault("decided");
@@ -261,8 +296,9 @@ export class Generations<T> {
     const facts = await this.#files.lstat(path);
     const content = await this.#content(path);
     if (!facts || !content) return "changing"; // a later generation has replaced it
-    const { value, write } = this.#parse(path, content);
-    return { generation, write, value: value ?? undefined, ageMs: Math.abs(now - facts.modifiedAt) };
+    const { value, write, signature, after } = this.#parse(path, content);
+    const ageMs = Math.abs(now - facts.modifiedAt);
+    return { generation, write, value: value ?? undefined, ageMs, ...after && { signature, after } };
   }
 
   /** Whether a key has a directory, without relying on a cache. */
@@ -342,10 +378,7 @@ export class Generations<T> {
     }
   }
 
-  #parse(
-    path: string,
-    content: Uint8Array<ArrayBuffer>,
-  ): { readonly write: string; readonly value: T | null } {
+  #parse(path: string, content: Uint8Array<ArrayBuffer>): Stored<T> {
     const record = parseIfJson(content);
     if (record === undefined) throw new VirtxError("conflict", `${path} is not JSON; ${BY_HAND}`);
     const format = z.object({ format: z.int() }).safeParse(record).data?.format;
@@ -367,6 +400,10 @@ export class Generations<T> {
   get #files(): Files {
     return this.#o.tree.files;
   }
+}
+
+function lineageOf(generation: Generation<unknown> | undefined): readonly string[] {
+  return generation ? [generation.write, ...generation.after ?? []] : [];
 }
 
 function generationsIn(names: readonly string[]): number[] {

@@ -25,7 +25,7 @@ export interface Verdict {
 
 export interface RecordSealOptions {
   /** A signature counts for records of one kind only, and in a journal only if it is this host's. */
-  readonly kind: "definition" | "journal" | "ha";
+  readonly kind: "definition" | "journal" | "ha" | "object";
   readonly credentials: CurrentCredentials;
   readonly seen: SeenNumbers;
   readonly clock: Clock;
@@ -52,10 +52,13 @@ export class RecordSeal {
     this.#o = options;
   }
 
-  /** Returns this host's signature for a record. Call {@link written} when the record is stored. */
-  sign(name: string, content: string): string {
+  /**
+   * Returns this host's signature for a record. Call {@link written} when the record is stored.
+   * @param renewed an earlier signature of this content. Its number is kept, so that an old record stays old
+   */
+  sign(name: string, content: string, renewed?: string): string {
     const { privateSigningKey } = this.#o.credentials.current;
-    const number = this.#next(name);
+    const number = numberOf(renewed ?? "") || this.#next(name);
     const signature = sign(null, this.#signed(name, number, content), privateSigningKey);
     return `${number} ${this.#certificate} ${signature.toString("base64")}`;
   }
@@ -78,6 +81,11 @@ export class RecordSeal {
   /** Whether a signature has the certificate that this host has now. That is not checked any further. */
   isOwn(signature: string | undefined): boolean {
     return SIGNATURE.exec(signature ?? "")?.[2] === this.#certificate;
+  }
+
+  /** False once this host was removed from the cluster. */
+  get isMember(): boolean {
+    return !this.#o.credentials.isRevoked(this.#o.credentials.current);
   }
 
   /** Whether records without a signature are refused. */
@@ -119,7 +127,7 @@ export class RecordSeal {
     }
     if (number < latest) return refuse("is older than what this host has seen of it");
     // A host that was removed while it was off still has to settle what it left half done.
-    if (kind === "definition" && credentials.isRevoked(signer)) return undefined;
+    if ((kind === "definition" || kind === "object") && credentials.isRevoked(signer)) return undefined;
     seen.note(name, number);
     return { signer: signer.host };
   }

@@ -75,7 +75,7 @@ export class Scheduler implements Disposable {
       mark: (maintenance) =>
         onStorage(
           `${maintenance ? "drain" : "resume"} host "${host.nameOf(host.uuid)}"`,
-          () => hostSettings.change(host.uuid, () => ({ maintenance })),
+          async () => void await hostSettings.change(host.uuid, (now) => ({ ...now, maintenance })),
         ),
       machine: thisMachine(bootMarkPath),
     });

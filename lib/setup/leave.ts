@@ -26,9 +26,8 @@ import { allOrNothing, type SetupTools } from "./setup_tools.ts";
 const TIMEOUT_MS = 60_000;
 
 /** What belongs to the membership, beside the credentials and the files of libvirt. The audit trail stays. */
-const OURS = ["access.json", "storage.json", "seen-definitions.json", "seen-journal.json"].map((name) =>
-  `${STATE_DIRECTORY}/${name}`
-);
+const OURS = ["access.json", "objects.json", "storage.json", "seen-definitions.json", "seen-journal.json"]
+  .map((name) => `${STATE_DIRECTORY}/${name}`);
 
 /**
  * `virtxd leave`: takes this host out of its cluster for good. The others forget it and refuse its

@@ -16,6 +16,8 @@ export interface VolumePoolRecord {
 export interface VolumePoolRecords {
   find(name: string): Promise<VolumePoolRecord | undefined>;
   all(): Promise<readonly VolumePoolRecord[]>;
+  /** As this host last read them. Needs no shared storage. */
+  cached(): readonly VolumePoolRecord[];
   /**
    * Replaces a record by compare-and-set. Undefined stands for no record.
    * @returns the record as it was
@@ -30,5 +32,6 @@ export interface VolumePoolRecords {
 export const NO_VOLUME_POOLS: VolumePoolRecords = {
   find: () => Promise.resolve(undefined),
   all: () => Promise.resolve([]),
+  cached: () => [],
   change: () => Promise.reject(new VirtxError("unimplemented", "this storage has no LVM pools")),
 };

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { DefaultsUseCases } from "../../lib/api/routes/defaults.ts";
+import type { ServedKind } from "../../lib/api/routes/objects.ts";
 import type { ImageUseCases } from "../../lib/api/routes/images.ts";
 import type { AuditTrail } from "../../lib/access/audit_trail.ts";
 import type { ApiOptions } from "../../lib/api/app.ts";
@@ -11,6 +12,8 @@ import type { SecuringUseCases } from "../../lib/api/routes/securing.ts";
 import type { Auditing } from "../../lib/api/pipeline/auditing.ts";
 import type { Admission } from "../../lib/cluster/admission.ts";
 import type { HaUseCases } from "../../lib/ha/use_cases.ts";
+import { HOST_SETTINGS } from "../../lib/registry/host_settings.ts";
+import { VOLUME_POOLS } from "../../lib/registry/volume_pool_record.ts";
 import type { ConsoleUseCases } from "../../lib/vm/guest/consoles.ts";
 import type { ScreenUseCases } from "../../lib/vm/guest/screens.ts";
 import type { UsageUseCases } from "../../lib/api/routes/usage.ts";
@@ -44,6 +47,10 @@ export const ALL_PARTS = {
   poolProbe: () => Promise.reject(new Error("no pool is checked")),
   mappings: () => Promise.reject(new Error("no mapping is read")),
   defaults: {} as DefaultsUseCases,
+  objects: [
+    { id: "VolumePoolObject", objects: { kind: VOLUME_POOLS } },
+    { id: "HostSettingsObject", objects: { kind: HOST_SETTINGS } },
+  ] as unknown as ServedKind[],
   dump: () => Promise.reject(new Error("no guest is dumped")),
   hosts: {} as HostUseCases,
   arrivals: {} as MigrationTargetUseCases,

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import { ClusterObjects } from "../../lib/registry/cluster_objects.ts";
 import { systemClock } from "../../lib/std/clock.ts";
 import type { FaultHook } from "../../lib/std/fault.ts";
 import { type Logger, silentLogger } from "../../lib/diagnostics/log.ts";
@@ -9,7 +10,7 @@ import { VirtxError } from "../../lib/model/error.ts";
 import { baseRecords } from "../../lib/registry/base_record.ts";
 import type { HaRecords } from "../../lib/registry/ha_records.ts";
 import { hostRecords } from "../../lib/registry/host_record.ts";
-import { HostSettingsRecords } from "../../lib/registry/host_settings.ts";
+import { HOST_SETTINGS } from "../../lib/registry/host_settings.ts";
 import { Journal } from "../../lib/registry/journal.ts";
 import { lunRecords } from "../../lib/registry/lun_record.ts";
 import { MigrationRecords } from "../../lib/registry/migration_record.ts";
@@ -113,7 +114,7 @@ export class VmHost implements AsyncDisposable {
         diskRecords: records,
         vmRecords: holders,
         hostRecords: hostRecords(shared.tree),
-        hostSettings: new HostSettingsRecords(shared.tree),
+        hostSettings: new ClusterObjects(HOST_SETTINGS, { tree: shared.tree }),
         baseRecords: baseRecords(place),
         lunRecords: lunRecords(shared.tree),
         signs: new SignsOfLife(shared.tree),

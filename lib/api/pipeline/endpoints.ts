@@ -13,6 +13,7 @@ import { authorize } from "./authorization.ts";
 import { describeOperation } from "./describe.ts";
 import type { Exchange } from "./exchange.ts";
 import { KnownPaths } from "./known_paths.ts";
+import { onStorage } from "./on_storage.ts";
 import type { Access, Operation, OperationHandler } from "./operation.ts";
 import { NO_QUERY } from "./query.ts";
 import type { Routing } from "./routing.ts";
@@ -92,6 +93,11 @@ export class Endpoints {
       },
     );
     if (operation.hot) this.#hot.push(this.#hotPath(operation, this.#scoped(operation, handler)));
+  }
+
+  /** For handlers that need the shared storage, see {@link onStorage}. */
+  onStorage<T>(what: string, task: () => Promise<T>): Promise<T> {
+    return onStorage(this.#storage, what, task);
   }
 
   /**

@@ -1,28 +1,28 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { invalidRequest } from "../../http/body.ts";
-import { respondEmpty, respondJson } from "../../http/respond.ts";
+import { respondJson } from "../../http/respond.ts";
 import { catalogueProblem, type Defaults, PRESET_FLAGS } from "../../model/defaults.ts";
-import { DRY_RUN } from "../../model/dry_run.ts";
-import type { FieldIssue } from "../../model/error.ts";
+import { type FieldIssue, VirtxError } from "../../model/error.ts";
 import { IMAGES_ROOT, isBelow } from "../../model/paths.ts";
 import { LABEL, LABEL_RULE } from "../../model/placement_rules.ts";
 import { Issues, pathProblem } from "../../model/rules.ts";
-import { ALWAYS_RESPONSIVE, type Responsive } from "../../posix/files.ts";
-import type { DefaultsRecord } from "../../registry/defaults.ts";
+import { type ClusterObjects, tagOf } from "../../registry/cluster_objects.ts";
+import { CLUSTER_DEFAULTS } from "../../registry/defaults.ts";
+import { byName } from "../../std/by_name.ts";
 import { text } from "../../wire/fields.ts";
 import * as z from "../../wire/zod.ts";
 import type { Endpoints } from "../pipeline/endpoints.ts";
-import { onStorage } from "../pipeline/on_storage.ts";
+import { entityTag } from "../pipeline/if_match.ts";
+import { addObjectChange } from "../pipeline/object_change.ts";
 
 /** What the API does with the presets and the catalogue. */
-export type DefaultsUseCases = Pick<
-  DefaultsRecord,
-  "read" | "setPreset" | "deletePreset" | "setCatalogue" | "offer" | "withdraw"
->;
+export type DefaultsUseCases = ClusterObjects<Defaults>;
 
 /** Characters of a preset as JSON, and of a URL. */
 const TEXT_MAX = 2_048;
 const OFFER_MAX = 256;
+const PRESETS_MAX = 100;
+const OFFERS_MAX = 50;
 
 const Flags = z.record(z.string(), z.array(z.string())).openapi({
   description: "The values of flags of virtx vm create, by their names without dashes",
@@ -35,20 +35,8 @@ const DefaultsSchema = z.object({
 }).openapi("Defaults") satisfies z.ZodType<Defaults>;
 
 /** Operations on what clients use for new VMs. Any host answers from the shared storage. */
-export function addDefaultsOperations(
-  endpoints: Endpoints,
-  o: { readonly defaults: DefaultsUseCases; readonly storage?: Responsive | undefined },
-): void {
-  const { defaults, storage = ALWAYS_RESPONSIVE } = o;
-  const failures = ["conflict", "storage", "unavailable", "timeout"] as const;
-  const changing = {
-    access: "admin",
-    tag: "Images",
-    answers: { 204: { description: "Done" } },
-    failures,
-  } as const;
-  const change = (what: string, task: () => Promise<void>) =>
-    onStorage(storage, what, task).then(() => respondEmpty(204));
+export function addDefaultsOperations(endpoints: Endpoints, objects: DefaultsUseCases): void {
+  const changing = { objects, nameIn: () => CLUSTER_DEFAULTS, tag: "Images" } as const;
 
   endpoints.add({
     id: "DefaultsGet",
@@ -57,12 +45,23 @@ export function addDefaultsOperations(
     path: "/defaults",
     tag: "Images",
     summary: "Get the presets for new VMs, and the catalogue of images",
-    answers: { 200: { description: "What administrators have set", schema: DefaultsSchema } },
+    answers: {
+      200: {
+        description: "What administrators have set",
+        schema: DefaultsSchema,
+        headers: { ETag: "For If-Match" },
+      },
+    },
     isFiltered: true,
-    failures,
-  }, async () => respondJson(200, await onStorage(storage, "read the defaults", () => defaults.read())));
+    failures: ["conflict", "storage", "unavailable", "timeout"],
+  }, async () => {
+    const defaults = await endpoints.onStorage("read the defaults", () => objects.of(CLUSTER_DEFAULTS));
+    const response = respondJson(200, defaults);
+    response.headers.set("etag", entityTag(tagOf(defaults)));
+    return response;
+  });
 
-  endpoints.add({
+  addObjectChange(endpoints, {
     ...changing,
     id: "PresetSet",
     method: "put",
@@ -74,23 +73,26 @@ export function addDefaultsOperations(
       rules: checkPreset,
       example: { flags: { cpus: ["2"], memory: ["4GiB"] } },
     },
-    dryRun: ({ name, body: { flags } }) => defaults.setPreset({ name: presetName(name), flags }, DRY_RUN),
-  }, ({ name, body: { flags } }) => {
-    const preset = { name: presetName(name), flags };
-    return change("set a preset", () => defaults.setPreset(preset));
+  }, (now, { name, body: { flags } }) => {
+    const presets = [...now.presets.filter((each) => each.name !== name), { name: presetName(name), flags }];
+    if (presets.length <= PRESETS_MAX) return { ...now, presets: presets.sort(byName) };
+    throw new VirtxError("conflict", `Cannot set preset "${name}": there are ${PRESETS_MAX} already`);
   });
 
-  endpoints.add({
+  addObjectChange(endpoints, {
     ...changing,
     id: "PresetDelete",
     method: "delete",
     path: "/defaults/presets/{name}",
     summary: "Delete a preset",
-    failures: ["not_found", ...failures],
-    dryRun: ({ name }) => defaults.deletePreset(name, DRY_RUN),
-  }, ({ name }) => change("delete a preset", () => defaults.deletePreset(name)));
+    failures: ["not_found"],
+  }, (now, { name }) => {
+    const presets = now.presets.filter((preset) => preset.name !== name);
+    if (presets.length < now.presets.length) return { ...now, presets };
+    throw new VirtxError("not_found", `Cannot delete preset "${name}": there is none`);
+  });
 
-  endpoints.add({
+  addObjectChange(endpoints, {
     ...changing,
     id: "CatalogueSet",
     method: "put",
@@ -105,29 +107,33 @@ export function addDefaultsOperations(
       example: { url: "https://cloud-images.ubuntu.com/releases" },
     },
     target: ({ body }) => body.url,
-    dryRun: ({ body }) => defaults.setCatalogue(body.url, DRY_RUN),
-  }, ({ body }) => change("name the catalogue", () => defaults.setCatalogue(body.url)));
+  }, (now, { body }) => ({ ...now, catalogue: body.url }));
 
   const offering = { ...changing, tag: "Storage", path: "/defaults/offers/{name}" } as const;
-  endpoints.add({
+  addObjectChange(endpoints, {
     ...offering,
     id: "OfferAdd",
     method: "put",
     summary: "Offer files to scoped tokens",
     description: "The name is a path below /vms/ds, in which * stands for anything, including /. " +
       "Scoped tokens may attach these files as CDs or read-only disks.",
-    dryRun: ({ name }) => defaults.offer(offerIn(name), DRY_RUN),
-  }, ({ name }) => change("offer files", () => defaults.offer(offerIn(name))));
+  }, (now, { name }) => {
+    const offers = [...new Set(now.offers).add(offerIn(name))].sort();
+    if (offers.length <= OFFERS_MAX) return { ...now, offers };
+    throw new VirtxError("conflict", `Cannot offer "${name}": the limit is ${OFFERS_MAX} offers; use *`);
+  });
 
-  endpoints.add({
+  addObjectChange(endpoints, {
     ...offering,
     id: "OfferDelete",
     method: "delete",
     summary: "Withdraw an offer",
     description: "VMs that have these files keep them.",
-    failures: ["not_found", ...failures],
-    dryRun: ({ name }) => defaults.withdraw(name, DRY_RUN),
-  }, ({ name }) => change("withdraw an offer", () => defaults.withdraw(name)));
+    failures: ["not_found"],
+  }, (now, { name }) => {
+    if (now.offers?.includes(name)) return { ...now, offers: now.offers.filter((offer) => offer !== name) };
+    throw new VirtxError("not_found", `Cannot withdraw "${name}": there is no such offer`);
+  });
 }
 
 /** @throws VirtxError invalid */

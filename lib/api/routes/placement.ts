@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { Inventory, VmEntry } from "../../cluster/inventory/inventory.ts";
 import type { ClusterPlatform } from "../../host/cluster_platform.ts";
-import { respondEmpty, respondJson } from "../../http/respond.ts";
+import { respondJson } from "../../http/respond.ts";
 import { VirtxError } from "../../model/error.ts";
 import { maySee } from "../../model/principal.ts";
 import type { Vmdef } from "../../model/vm.ts";
@@ -12,6 +12,7 @@ import { unknownVm } from "../../model/error_texts.ts";
 import { SURVEY_PATH, SurveyQuestionSchema, SurveySchema } from "../../wire/surveys.ts";
 import * as z from "../../wire/zod.ts";
 import type { Endpoints } from "../pipeline/endpoints.ts";
+import { addObjectChange } from "../pipeline/object_change.ts";
 import { onStorage } from "../pipeline/on_storage.ts";
 import {
   CapacityPlanSchema,
@@ -171,28 +172,23 @@ export function addPlacementOperations(
     failures: ["unavailable", "timeout"],
   }, async () => respondJson(200, { items: await (await scheduler()).survey.networks() }));
 
-  endpoints.add({
+  addObjectChange(endpoints, {
     id: "HostSettingsSet",
-    access: "admin",
     method: "put",
     path: "/hosts/{uuid}/settings",
     tag: "Hosts",
     summary: "Set the tags, failure domain and migration address of a host",
     description: "Any host answers. No VM is moved for it; PlacementRebalancing shows which should be.",
     body: { schema: HostSettingsChangeSchema, example: { tags: ["ssd"], failuredomain: "rack1" } },
-    answers: { 204: { description: "All hosts use them from now on" } },
-    failures: ["not_found", "conflict", ...failures],
-    dryRun: ({ uuid }) => hostSettings.of(known(uuid)),
-  }, async ({ uuid, body: { tags, failuredomain, migrationaddress } }) => {
-    const what = `change the settings of host ${known(uuid)}`;
-    const change = {
-      ...tags && { tags: [...new Set(tags)].sort() },
-      ...failuredomain !== undefined && { failureDomain: failuredomain || undefined },
-      ...migrationaddress !== undefined && { migrationAddress: migrationaddress || undefined },
-    };
-    await onStorage(storage, what, () => hostSettings.change(uuid, () => change));
-    return respondEmpty(204);
-  });
+    failures: ["not_found"],
+    objects: hostSettings,
+    nameIn: ({ uuid }) => known(uuid),
+  }, (now, { body: { tags, failuredomain, migrationaddress } }) => ({
+    ...now,
+    ...tags && { tags: [...new Set(tags)].sort() },
+    ...failuredomain !== undefined && { failureDomain: failuredomain || undefined },
+    ...migrationaddress !== undefined && { migrationAddress: migrationaddress || undefined },
+  }));
 
   endpoints.add({
     id: "ClusterSurvey",

@@ -1,12 +1,14 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { ifReadable } from "../../domain_xml/if_readable.ts";
 import { parseDomainXml } from "../../domain_xml/parse.ts";
+import type { Defaults } from "../../model/defaults.ts";
 import { isInvalid, isNotFound, VirtxError } from "../../model/error.ts";
 import type { Vmdef } from "../../model/vm.ts";
 import type { Scoped } from "../../model/vm_scope.ts";
 import type { Files } from "../../posix/files.ts";
 import { onStorage } from "../../posix/storage_error.ts";
-import type { DefaultsRecord } from "../../registry/defaults.ts";
+import type { ClusterObjects } from "../../registry/cluster_objects.ts";
+import { CLUSTER_DEFAULTS } from "../../registry/defaults.ts";
 import type { LastOwner } from "../../registry/ownership.ts";
 import { measureImage, toMiB } from "../../storage/image.ts";
 import type { Storage } from "../../storage/storage.ts";
@@ -18,7 +20,7 @@ export interface StoredDataOptions {
   readonly storage: Pick<Storage, "backups" | "images" | "trash" | "measure">;
   readonly files: Files;
   readonly lastOwners: LastOwners;
-  readonly defaults: Pick<DefaultsRecord, "read">;
+  readonly defaults: Pick<ClusterObjects<Defaults>, "of">;
 }
 
 /** What an entry of the trash would bring back. */
@@ -58,7 +60,7 @@ export class StoredData {
 
   /** The patterns of the files that every token may read. */
   async offers(): Promise<readonly string[]> {
-    return (await this.#o.defaults.read()).offers ?? [];
+    return (await this.#o.defaults.of(CLUSTER_DEFAULTS)).offers ?? [];
   }
 
   /** The definition in a backup, or undefined if there is no such backup. */

@@ -7,8 +7,9 @@ import { HostState, Runstate } from "../../../lib/model/enums.ts";
 import { DEFAULT_OWNER_POLICY, type HaVmState } from "../../../lib/model/ha.ts";
 import { firstRecord } from "../../../lib/model/ha_record.ts";
 import type { LeaseHost } from "../../../lib/model/lease.ts";
+import { ClusterObjects } from "../../../lib/registry/cluster_objects.ts";
 import { HaRecords, type StoredHaRecord } from "../../../lib/registry/ha_records.ts";
-import { HostSettingsRecords } from "../../../lib/registry/host_settings.ts";
+import { HOST_SETTINGS } from "../../../lib/registry/host_settings.ts";
 import { systemClock } from "../../../lib/std/clock.ts";
 import type { FaultHook } from "../../../lib/std/fault.ts";
 import { Operations } from "../../../lib/vm/operations/operations.ts";
@@ -62,7 +63,7 @@ export class HaHost implements AsyncDisposable {
     });
     const parts = {
       self: this.self,
-      hostSettings: new HostSettingsRecords(shared.tree),
+      hostSettings: new ClusterObjects(HOST_SETTINGS, { tree: shared.tree }),
       cluster: { member, unsure: undefined },
       restarts: vms.restarts,
       equipment: host.equipment,

@@ -6,7 +6,8 @@ import { Listeners } from "../../../lib/api/listeners/listen.ts";
 import { CATALOGUE } from "../../../lib/cli/commands/catalogue.ts";
 import { answer } from "../../../lib/cli/completion/answer.ts";
 import { offeredImages } from "../../../lib/client/simplestreams.ts";
-import { DefaultsRecord } from "../../../lib/registry/defaults.ts";
+import { ClusterObjects } from "../../../lib/registry/cluster_objects.ts";
+import { CLUSTER_DEFAULTS, DEFAULTS } from "../../../lib/registry/defaults.ts";
 import { run } from "../../../scripts/command.ts";
 import { apiFixture } from "../../support/api_fixture.ts";
 import { VIRTXD } from "../../support/program.ts";
@@ -16,7 +17,7 @@ import { SMALL_VMDEF } from "../../support/vmdef_examples.ts";
 async function served() {
   await using held = new AsyncDisposableStack();
   const shared = held.use(await SharedStorage.create());
-  const [defaults, { images }] = [new DefaultsRecord(shared.tree), shared.storage()];
+  const [defaults, { images }] = [new ClusterObjects(DEFAULTS, { tree: shared.tree }), shared.storage()];
   const fixture = apiFixture({
     defaults,
     images: Object.assign(images, { delete: () => assert.fail("not used") }),
@@ -54,10 +55,16 @@ Deno.test("a new VM gets the flags of a preset that it is not given, but no file
 
   const flags = { "ssh-key": ["/etc/shadow"] };
   assert.equal((await call("PUT", "/defaults/presets/forged", { flags })).status, 400);
-  await defaults.setPreset({ name: "forged", flags });
+  await defaults.change(
+    CLUSTER_DEFAULTS,
+    (now) => ({ ...now, presets: [...now.presets, { name: "forged", flags }] }),
+  );
   assert.match(await virtx(`${create} forged`), /takes no --ssh-key from a preset/);
-  await Promise.all([defaults.deletePreset("forged"), defaults.setCatalogue("https://example.org")]);
-  const { presets, catalogue } = await defaults.read();
+  await Promise.all([
+    defaults.change(CLUSTER_DEFAULTS, (now) => ({ ...now, presets: now.presets.slice(0, -1) })),
+    defaults.change(CLUSTER_DEFAULTS, (now) => ({ ...now, catalogue: "https://example.org" })),
+  ]);
+  const { presets, catalogue } = await defaults.of(CLUSTER_DEFAULTS);
   assert.deepEqual([presets.map(({ name }) => name), catalogue], [["small"], "https://example.org"]);
 });
 

@@ -4,7 +4,8 @@ import type { CpuComparison } from "../../../../lib/libvirt/cpu.ts";
 import { DiskProvisioning, NetType } from "../../../../lib/model/enums.ts";
 import { VirtxError } from "../../../../lib/model/error.ts";
 import { parsePlatform } from "../../../../lib/domain_xml/mod.ts";
-import { HostSettingsRecords } from "../../../../lib/registry/host_settings.ts";
+import { ClusterObjects } from "../../../../lib/registry/cluster_objects.ts";
+import { HOST_SETTINGS } from "../../../../lib/registry/host_settings.ts";
 import { TargetChecker, type TargetCheckerOptions } from "../../../../lib/vm/migration/migration_check.ts";
 import { parseTargetCheck, type TargetCheck } from "../../../../lib/wire/migrations.ts";
 import { OBSTACLES } from "../../../../lib/vm/migration/migration_obstacles.ts";
@@ -88,7 +89,7 @@ class Target implements AsyncDisposable {
       hypervisor: libvirt(but),
       monitor: { uuid: HERE, hasBridge: (name) => name === "br0", withPresentVms: (host) => host },
       equipment: { lacks: () => Promise.resolve([]) },
-      hostSettings: new HostSettingsRecords(this.shared.tree),
+      hostSettings: new ClusterObjects(HOST_SETTINGS, { tree: this.shared.tree }),
       inventory: { host: () => host },
       storage: this.shared.storage({ mount: MOUNT, blockDevices }),
       localDisks: {

@@ -1,0 +1,36 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import type * as z from "zod";
+import { respondEmpty } from "../../http/respond.ts";
+import type { ClusterObjects } from "../../registry/cluster_objects.ts";
+import type { Endpoints } from "./endpoints.ts";
+import { readIfMatch } from "./if_match.ts";
+import type { Input, Operation } from "./operation.ts";
+
+/**
+ * Adds an administrator's operation that edits a cluster object, with dry run and If-Match. Any host answers.
+ * @param edit see ClusterObjects.change
+ */
+export function addObjectChange<Spec, Body extends z.ZodType>(
+  endpoints: Endpoints,
+  { objects, nameIn, ...operation }: Omit<Operation<z.ZodObject, Body>, "access" | "answers"> & {
+    readonly objects: ClusterObjects<Spec>;
+    readonly nameIn: (input: Input<z.ZodObject, Body>) => string;
+  },
+  edit: (now: Spec, input: Input<z.ZodObject, Body>) => Spec,
+): void {
+  const change = (input: Input<z.ZodObject, Body>, isDryRun: boolean) => {
+    const precondition = readIfMatch(input.request.headers);
+    return objects.change(nameIn(input), (now) => edit(now, input), { isDryRun, precondition });
+  };
+  endpoints.add({
+    ...operation,
+    access: "admin",
+    headers: { "If-Match": { description: "The ETag that was read. A mismatch answers 412", example: "*" } },
+    answers: { 204: { description: "Done" } },
+    failures: [...operation.failures ?? [], "conflict", "stale", "storage", "unavailable", "timeout"],
+    dryRun: (input) => change(input, true),
+  }, async (input) => {
+    await endpoints.onStorage(`change ${objects.kind.called}`, () => change(input, false));
+    return respondEmpty(204);
+  });
+}
