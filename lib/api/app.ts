@@ -250,7 +250,6 @@ export function createApp(o: ApiOptions): Api {
     const remover = (host: string) => host === hostUuid ? o.admission?.otherAdmittingHost : signer();
     addHostOperations(endpoints, {
       hosts: o.hosts,
-      storage,
       access: o.access,
       remover,
       isActive,
@@ -274,7 +273,7 @@ export function createApp(o: ApiOptions): Api {
     if (o.poolProbe) addPoolCheckOperations(endpoints, { ...lookup, probe: o.poolProbe });
   }
   if (o.scheduling) {
-    addPlacementOperations(endpoints, { ...o.scheduling, inventory, definitionOf, storage });
+    addPlacementOperations(endpoints, { ...o.scheduling, inventory, definitionOf });
     addDrainOperations(endpoints, o.scheduling);
   }
   if (o.defaults) addDefaultsOperations(endpoints, o.defaults);
@@ -284,14 +283,14 @@ export function createApp(o: ApiOptions): Api {
   if (o.mappings) addMappingOperations(endpoints, o.mappings);
   if (o.iscsiSessions) addIscsiSessionOperations(endpoints, o.iscsiSessions);
   addDeviceOperations(endpoints, { access: o.access, signer });
-  if (o.leases) addLeaseOperations(endpoints, { leases: o.leases, storage });
-  if (o.ha) addHaOperations(endpoints, { ha: o.ha, storage });
+  if (o.leases) addLeaseOperations(endpoints, o.leases);
+  if (o.ha) addHaOperations(endpoints, o.ha);
   addOvaOperations(endpoints, { vms, tracking, storage });
   if (o.images) addImageOperations(endpoints, { images: o.images, tracking, storage });
   for (const add of [addSnapshotOperations, addBackupOperations, addTemplateOperations, addDiskOperations]) {
-    if (o.disks) add(endpoints, { disks: o.disks, tracking, storage, inventory });
+    if (o.disks) add(endpoints, { disks: o.disks, tracking, inventory });
   }
-  if (trash) addTrashOperations(endpoints, { trash, storage });
+  if (trash) addTrashOperations(endpoints, trash);
   addServiceOperations(endpoints, { ...o, metrics });
   addDiscoveryOperation(endpoints, { inventory, hostUuid, memberOf });
   metrics.gauge(

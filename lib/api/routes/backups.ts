@@ -7,12 +7,10 @@ import { VirtxError } from "../../model/error.ts";
 import { EXTRA_DISKS_MAX } from "../../model/limits.ts";
 import { SHARED_ROOT } from "../../model/paths.ts";
 import { maySee, type Principal } from "../../model/principal.ts";
-import { ALWAYS_RESPONSIVE } from "../../posix/files.ts";
 import type { BackupUseCases } from "../../vm/interfaces/disk_use_cases.ts";
 import { flag, int32, int64, text, timestamp, Uuid } from "../../wire/fields.ts";
 import * as z from "../../wire/zod.ts";
 import type { Endpoints } from "../pipeline/endpoints.ts";
-import { onStorage } from "../pipeline/on_storage.ts";
 import type { DiskRouteOptions } from "./disks.ts";
 import { integer } from "../schema/queries.ts";
 import { VmdefSchema } from "../schema/vms.ts";
@@ -68,13 +66,13 @@ export function addBackupOperations(
   endpoints: Endpoints,
   o: DiskRouteOptions & { readonly inventory: Pick<Inventory, "vm"> },
 ): void {
-  const { disks, tracking, storage = ALWAYS_RESPONSIVE } = o;
+  const { disks, tracking } = o;
   const common = {
     tag: "Backups",
     failures: ["not_found", "conflict", "storage", "unavailable", "timeout"],
   } as const;
   const use = <T>(what: string, task: (backups: BackupUseCases) => Promise<T>) =>
-    onStorage(storage, what, async () => await task(await disks.backups()));
+    endpoints.onStorage(what, async () => await task(await disks.backups()));
   const list = async (user: Principal | undefined, vm?: string) => {
     const found = await use("list backups", (all) => all.list(vm));
     return respondJson(200, {

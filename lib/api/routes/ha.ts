@@ -4,9 +4,7 @@ import { respondEmpty, respondJson } from "../../http/respond.ts";
 import { addWarning } from "../../http/warning.ts";
 import { DRY_RUN } from "../../model/dry_run.ts";
 import { nameOf } from "../../model/principal.ts";
-import { ALWAYS_RESPONSIVE, type Responsive } from "../../posix/files.ts";
 import type { Endpoints } from "../pipeline/endpoints.ts";
-import { onStorage } from "../pipeline/on_storage.ts";
 import {
   HaEvictionSchema,
   HaEvictOptionsSchema,
@@ -21,10 +19,7 @@ import {
 } from "../schema/ha.ts";
 
 /** Operations on high availability (high-availability.md). */
-export function addHaOperations(
-  endpoints: Endpoints,
-  { ha, storage = ALWAYS_RESPONSIVE }: { readonly ha: HaUseCases; readonly storage?: Responsive | undefined },
-): void {
+export function addHaOperations(endpoints: Endpoints, ha: HaUseCases): void {
   const tag = "High availability";
   const failures = ["conflict", "storage", "unavailable", "timeout"] as const;
 
@@ -81,8 +76,7 @@ export function addHaOperations(
     failures,
     dryRun: ({ uuid, body }) => ha.enable(uuid, toPolicyChange(body), DRY_RUN),
   }, async ({ uuid, body }) => {
-    const warning = await onStorage(
-      storage,
+    const warning = await endpoints.onStorage(
       "enable high availability",
       () => ha.enable(uuid, toPolicyChange(body)),
     );
@@ -101,7 +95,7 @@ export function addHaOperations(
     failures,
     dryRun: ({ uuid }) => ha.disable(uuid, DRY_RUN),
   }, async ({ uuid }) => {
-    await onStorage(storage, "disable high availability", () => ha.disable(uuid));
+    await endpoints.onStorage("disable high availability", () => ha.disable(uuid));
     return respondEmpty(204);
   });
 
@@ -122,7 +116,7 @@ export function addHaOperations(
     dryRun: async ({ uuid: host, body }) => refusals(await ha.evict({ host, ...body, by: "" }, DRY_RUN)),
   }, async ({ uuid: host, body: { seconds }, exchange: { principal } }) => {
     const evict = () => ha.evict({ host, seconds, by: principal ? nameOf(principal) : "" });
-    return respondJson(200, { items: await onStorage(storage, "evict the VMs of a host", evict) });
+    return respondJson(200, { items: await endpoints.onStorage("evict the VMs of a host", evict) });
   });
 
   endpoints.add({
@@ -140,7 +134,7 @@ export function addHaOperations(
     dryRun: ({ body }) => ha.freeze({ ...body, by: "" }, DRY_RUN),
   }, async ({ body, exchange: { principal } }) => {
     const freeze = () => ha.freeze({ ...body, by: principal ? nameOf(principal) : "" });
-    return respondJson(200, await onStorage(storage, "freeze high availability", freeze));
+    return respondJson(200, await endpoints.onStorage("freeze high availability", freeze));
   });
 
   endpoints.add({
@@ -155,7 +149,7 @@ export function addHaOperations(
     failures,
     dryRun: () => ha.thaw(DRY_RUN),
   }, async () => {
-    await onStorage(storage, "thaw high availability", () => ha.thaw());
+    await endpoints.onStorage("thaw high availability", () => ha.thaw());
     return respondEmpty(204);
   });
 }

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { DRY_RUN } from "../../model/dry_run.ts";
 import * as z from "../../wire/zod.ts";
-import { ALWAYS_RESPONSIVE, type Responsive } from "../../posix/files.ts";
 import { isDefect, logFailure } from "../../diagnostics/defect.ts";
 import type { Logger } from "../../diagnostics/log.ts";
 import { errorMessage } from "../../model/error.ts";
@@ -9,7 +8,6 @@ import { inBackground } from "../../std/background.ts";
 import { delay } from "../../std/delay.ts";
 import type { HostUseCases } from "../../vm/interfaces/use_cases.ts";
 import type { Endpoints } from "../pipeline/endpoints.ts";
-import { onStorage } from "../pipeline/on_storage.ts";
 import { respondEmpty } from "../../http/respond.ts";
 import { addWarning } from "../../http/warning.ts";
 import type { AccessUseCases } from "./tokens.ts";
@@ -38,7 +36,6 @@ export function addHostOperations(
   endpoints: Endpoints,
   o: {
     readonly hosts: HostUseCases;
-    readonly storage?: Responsive | undefined;
     /** Undefined if the cluster is not secured. */
     readonly access: AccessUseCases | undefined;
     /**
@@ -52,12 +49,12 @@ export function addHostOperations(
     readonly log: Logger;
   },
 ): void {
-  const { hosts, storage = ALWAYS_RESPONSIVE, access, remover, isActive, self, log } = o;
+  const { hosts, access, remover, isActive, self, log } = o;
   /** Whether the request revokes the certificate of a host that is active. */
   const isExpelled = (uuid: string, force: string | undefined) =>
     force === "true" && access !== undefined && uuid !== self && isActive(uuid);
   const remove = async (uuid: string, force: boolean, until = access?.revocationTime(uuid)) => {
-    await onStorage(storage, `remove host ${uuid}`, () => hosts.remove(uuid, { force }));
+    await endpoints.onStorage(`remove host ${uuid}`, () => hosts.remove(uuid, { force }));
     return access && await revoke(access, uuid, until);
   };
   /**

@@ -5,10 +5,8 @@ import type { Leases } from "../../lease/leases.ts";
 import { DRY_RUN, type Mode } from "../../model/dry_run.ts";
 import { deadAfterS } from "../../model/lease.ts";
 import { isLeaseKey } from "../../model/lease_key.ts";
-import { ALWAYS_RESPONSIVE, type Responsive } from "../../posix/files.ts";
 import { onStorage as explained } from "../../posix/storage_error.ts";
 import type { Endpoints } from "../pipeline/endpoints.ts";
-import { onStorage } from "../pipeline/on_storage.ts";
 import {
   BrokenLeaseSchema,
   LeaseBreakOptionsSchema,
@@ -24,13 +22,9 @@ export type LeaseUseCases = Pick<
 >;
 
 /** Operations on the leases of VMs and disks. */
-export function addLeaseOperations(
-  endpoints: Endpoints,
-  o: { readonly leases: LeaseUseCases; readonly storage?: Responsive | undefined },
-): void {
-  const { leases, storage = ALWAYS_RESPONSIVE } = o;
+export function addLeaseOperations(endpoints: Endpoints, leases: LeaseUseCases): void {
   const answering = <T>(what: string, task: () => Promise<T>) =>
-    onStorage(storage, what, () => explained(`Cannot ${what}`, task));
+    endpoints.onStorage(what, () => explained(`Cannot ${what}`, task));
   const failures = ["storage", "unavailable", "timeout"] as const;
   const breakLease = async (key: string, off: string | undefined, mode?: Mode) => {
     if (!isLeaseKey(key)) throw invalidRequest([{ field: "name", message: "must be the key of a lease" }]);

@@ -5,7 +5,6 @@ import { respondJson } from "../../http/respond.ts";
 import { VirtxError } from "../../model/error.ts";
 import { maySee } from "../../model/principal.ts";
 import type { Vmdef } from "../../model/vm.ts";
-import { ALWAYS_RESPONSIVE, type Responsive } from "../../posix/files.ts";
 import type { HostSettingsRecords } from "../../registry/host_settings.ts";
 import type { Scheduler } from "../../scheduler/scheduler.ts";
 import { unknownVm } from "../../model/error_texts.ts";
@@ -13,7 +12,6 @@ import { SURVEY_PATH, SurveyQuestionSchema, SurveySchema } from "../../wire/surv
 import * as z from "../../wire/zod.ts";
 import type { Endpoints } from "../pipeline/endpoints.ts";
 import { addObjectChange } from "../pipeline/object_change.ts";
-import { onStorage } from "../pipeline/on_storage.ts";
 import {
   CapacityPlanSchema,
   ClusterCpuSchema,
@@ -40,17 +38,16 @@ export function addPlacementOperations(
   o: SchedulingUseCases & {
     readonly inventory: Inventory;
     readonly definitionOf: (vm: VmEntry) => Promise<Vmdef>;
-    readonly storage?: Responsive | undefined;
   },
 ): void {
-  const { scheduler, hostSettings, inventory, storage = ALWAYS_RESPONSIVE } = o;
+  const { scheduler, hostSettings, inventory } = o;
   const failures = ["storage", "unavailable", "timeout"] as const;
   const known = (host: string) => {
     if (inventory.host(host)) return host;
     throw new VirtxError("no_such_host", `Cannot change the settings of host ${host}: it is not known`);
   };
   const advised = async (what: string, ask: (advisor: Scheduler["advisor"]) => Promise<unknown>) =>
-    respondJson(200, await onStorage(storage, what, async () => await ask((await scheduler()).advisor)));
+    respondJson(200, await endpoints.onStorage(what, async () => await ask((await scheduler()).advisor)));
 
   endpoints.add({
     id: "PlacementRank",
@@ -129,7 +126,7 @@ export function addPlacementOperations(
     answers: { 200: { description: "What the hosts have in common", schema: ClusterCpuSchema } },
     failures,
   }, async ({ exchange }) => {
-    const cpu = await onStorage(storage, "compare the CPUs of the hosts", () => o.platform.cpu());
+    const cpu = await endpoints.onStorage("compare the CPUs of the hosts", () => o.platform.cpu());
     const seen = new Set(
       [...inventory.hosts()].filter(({ uuid }) => maySee(exchange.principal, uuid)).map(({ def }) =>
         def.name
@@ -150,7 +147,7 @@ export function addPlacementOperations(
     answers: { 200: { description: "The hosts that have or had any", schema: HostSettingsListSchema } },
     failures,
   }, async ({ exchange }) => {
-    const all = await onStorage(storage, "read the settings of hosts", () => hostSettings.all());
+    const all = await endpoints.onStorage("read the settings of hosts", () => hostSettings.all());
     const items = [...all].filter(([host]) => inventory.host(host) && maySee(exchange.principal, host))
       .map(([host, { tags = [], failureDomain = "", migrationAddress, maintenance }]) => {
         return { host, tags, failuredomain: failureDomain, migrationaddress: migrationAddress, maintenance };

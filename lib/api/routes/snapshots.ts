@@ -9,13 +9,11 @@ import {
   type SnapshotList,
   type SnapshotOptions,
 } from "../../model/snapshot.ts";
-import { ALWAYS_RESPONSIVE } from "../../posix/files.ts";
 import type { SnapshotUseCases } from "../../vm/interfaces/disk_use_cases.ts";
 import type { OperationControl } from "../../vm/operations/operation_handle.ts";
 import { flag, int64, text, timestamp } from "../../wire/fields.ts";
 import * as z from "../../wire/zod.ts";
 import type { Endpoints } from "../pipeline/endpoints.ts";
-import { onStorage } from "../pipeline/on_storage.ts";
 import type { DiskRouteOptions } from "./disks.ts";
 import type { TrackedRequest } from "../pipeline/tracking.ts";
 
@@ -62,7 +60,7 @@ export function addSnapshotOperations(
   endpoints: Endpoints,
   o: DiskRouteOptions,
 ): void {
-  const { disks, tracking, storage = ALWAYS_RESPONSIVE } = o;
+  const { disks, tracking } = o;
   const failures = [
     "conflict",
     "refused",
@@ -97,7 +95,7 @@ export function addSnapshotOperations(
     async ({ uuid }) =>
       respondJson(
         200,
-        await onStorage(storage, "list snapshots", async () => (await disks.snapshots()).list(uuid)),
+        await endpoints.onStorage("list snapshots", async () => (await disks.snapshots()).list(uuid)),
       ),
   );
 

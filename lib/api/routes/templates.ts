@@ -1,11 +1,9 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { respondJson } from "../../http/respond.ts";
 import { LABEL, LABEL_RULE } from "../../model/placement_rules.ts";
-import { ALWAYS_RESPONSIVE } from "../../posix/files.ts";
 import { text, Uuid } from "../../wire/fields.ts";
 import * as z from "../../wire/zod.ts";
 import type { Endpoints } from "../pipeline/endpoints.ts";
-import { onStorage } from "../pipeline/on_storage.ts";
 import type { DiskRouteOptions } from "./disks.ts";
 import { ImageSchema } from "./images.ts";
 
@@ -17,7 +15,7 @@ export function addTemplateOperations(
   endpoints: Endpoints,
   o: DiskRouteOptions,
 ): void {
-  const { disks, tracking, storage = ALWAYS_RESPONSIVE } = o;
+  const { disks, tracking } = o;
   const failures = ["not_found", "storage", "unavailable", "timeout"] as const;
 
   endpoints.add({
@@ -62,6 +60,6 @@ export function addTemplateOperations(
     failures,
   }, async ({ name }) => {
     const find = async () => await (await disks.templates()).dependents(name);
-    return respondJson(200, { items: await onStorage(storage, "list the VMs of an image", find) });
+    return respondJson(200, { items: await endpoints.onStorage("list the VMs of an image", find) });
   });
 }

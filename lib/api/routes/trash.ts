@@ -1,9 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { maySee, visibleHosts } from "../../model/principal.ts";
-import { ALWAYS_RESPONSIVE, type Responsive } from "../../posix/files.ts";
 import type { TrashUseCases } from "../../vm/interfaces/use_cases.ts";
 import type { Endpoints } from "../pipeline/endpoints.ts";
-import { onStorage } from "../pipeline/on_storage.ts";
 import { respondEmpty, respondJson } from "../../http/respond.ts";
 import {
   EmptiedTrashSchema,
@@ -15,16 +13,7 @@ import {
 } from "../schema/trash.ts";
 
 /** Operations on deleted VMs whose storage can still be restored. */
-export function addTrashOperations(
-  endpoints: Endpoints,
-  o: {
-    readonly trash: TrashUseCases;
-    readonly storage?: Responsive | undefined;
-  },
-): void {
-  const { trash, storage = ALWAYS_RESPONSIVE } = o;
-  const answering = <T>(what: string, task: () => Promise<T>) => onStorage(storage, what, task);
-
+export function addTrashOperations(endpoints: Endpoints, trash: TrashUseCases): void {
   endpoints.add({
     id: "TrashList",
     access: "viewer",
@@ -40,7 +29,7 @@ export function addTrashOperations(
     answers: { 200: { description: "The trash", schema: TrashListSchema } },
     failures: ["not_found", "storage", "unavailable", "timeout"],
   }, async ({ exchange }) => {
-    const all = await answering("list the trash", () => trash.list());
+    const all = await endpoints.onStorage("list the trash", () => trash.list());
     const items = all.filter(({ host }) => maySee(exchange.principal, host));
     return respondJson(200, { hours: trash.hours, items });
   });
@@ -64,7 +53,7 @@ export function addTrashOperations(
     failures: ["not_found", "conflict", "refused", "storage", "unavailable", "timeout"],
     dryRun: ({ uuid }) => trash.checkRestore(uuid),
   }, async ({ uuid }) => {
-    return respondJson(200, await answering(`restore ${uuid}`, () => trash.restore(uuid)));
+    return respondJson(200, await endpoints.onStorage(`restore ${uuid}`, () => trash.restore(uuid)));
   });
 
   endpoints.add({
@@ -79,7 +68,7 @@ export function addTrashOperations(
     failures: ["not_found", "conflict", "storage", "unavailable", "timeout"],
     dryRun: ({ uuid, query: { force } }) => trash.checkEmpty(uuid, { force: force === "true" }),
   }, async ({ uuid, query: { force } }) => {
-    await answering(`empty ${uuid}`, () => trash.empty(uuid, { force: force === "true" }));
+    await endpoints.onStorage(`empty ${uuid}`, () => trash.empty(uuid, { force: force === "true" }));
     return respondEmpty(204);
   });
 
@@ -96,5 +85,5 @@ export function addTrashOperations(
     answers: { 200: { description: "What was removed and what was kept", schema: EmptiedTrashSchema } },
     failures: ["storage", "unavailable", "timeout"],
     dryRun: () => trash.list(),
-  }, async () => respondJson(200, await answering("empty the trash", () => trash.emptyAll())));
+  }, async () => respondJson(200, await endpoints.onStorage("empty the trash", () => trash.emptyAll())));
 }
