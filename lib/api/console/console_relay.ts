@@ -3,6 +3,7 @@ import type { Logger } from "../../diagnostics/log.ts";
 import { ByteBuffer } from "../../std/bytes.ts";
 import { delay } from "../../std/delay.ts";
 import { RateLimit } from "../../std/rate_limit.ts";
+import { Job } from "../../std/regularly.ts";
 import type { RequestsOfConnection } from "../pipeline/exchange.ts";
 import type { ServerWebSocket } from "../../http/accepted_websocket.ts";
 import type { ConsoleStream } from "../../http/console_stream.ts";
@@ -62,7 +63,7 @@ export class ConsoleRelay {
   readonly #done = Promise.withResolvers<ConsoleTraffic>();
   readonly #opening: ReturnType<typeof setTimeout>;
   readonly #connection: RequestsOfConnection | undefined;
-  readonly #looking: ReturnType<typeof setInterval> | undefined;
+  readonly #looking: Job | undefined;
   /** The number of bytes that had arrived at about the time of the last message, and that time. */
   #base: { readonly bytes: number; readonly atMs: number } | undefined;
   readonly #messages = new RateLimit(MESSAGES_MAX);
@@ -87,7 +88,9 @@ export class ConsoleRelay {
     this.#kind = kind;
     this.#socket = socket;
     this.#connection = connection;
-    if (connection?.receivedBytes() !== undefined) this.#looking = setInterval(() => this.#look(), LOOK_MS);
+    if (connection?.receivedBytes() !== undefined) {
+      this.#looking = new Job(() => this.#look(), { pauseMs: () => LOOK_MS }).runIn(LOOK_MS);
+    }
     this.#line = line;
     this.#log = log;
     this.done = this.#done.promise;
@@ -132,7 +135,7 @@ export class ConsoleRelay {
 
   #finish(end: WebSocketEnd): void {
     clearTimeout(this.#opening);
-    clearInterval(this.#looking);
+    this.#looking?.[Symbol.dispose]();
     this.#end ??= end;
     this.#input = new ByteBuffer();
     this.#line.close();

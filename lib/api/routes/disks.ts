@@ -1,12 +1,10 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { respondJson } from "../../http/respond.ts";
 import { DRY_RUN } from "../../model/dry_run.ts";
-import { ALWAYS_RESPONSIVE, type Responsive } from "../../posix/files.ts";
 import type { DiskUseCases } from "../../vm/interfaces/disk_use_cases.ts";
 import { int64, text } from "../../wire/fields.ts";
 import * as z from "../../wire/zod.ts";
 import type { Endpoints } from "../pipeline/endpoints.ts";
-import { onStorage } from "../pipeline/on_storage.ts";
 import type { Tracking } from "../pipeline/tracking.ts";
 
 const DiskUsageSchema = z.object({
@@ -23,7 +21,6 @@ const SparsifiedSchema = z.object({ freed: int64("MiB") }).openapi("Sparsified")
 export interface DiskRouteOptions {
   readonly disks: DiskUseCases;
   readonly tracking: Tracking;
-  readonly storage?: Responsive | undefined;
 }
 
 /** Operations on the space that the disks of a VM take. */
@@ -31,7 +28,7 @@ export function addDiskOperations(
   endpoints: Endpoints,
   o: DiskRouteOptions,
 ): void {
-  const { disks, tracking, storage = ALWAYS_RESPONSIVE } = o;
+  const { disks, tracking } = o;
   const failures = ["conflict", "storage", "unavailable", "timeout"] as const;
 
   endpoints.add({
@@ -46,7 +43,7 @@ export function addDiskOperations(
     failures,
   }, async ({ uuid }) => {
     const measure = async () => await (await disks.space()).usage(uuid);
-    return respondJson(200, { items: await onStorage(storage, "measure the disks of a VM", measure) });
+    return respondJson(200, { items: await endpoints.onStorage("measure the disks of a VM", measure) });
   });
 
   endpoints.add({

@@ -14,6 +14,7 @@ import { layerId, type SnapshotList, type SnapshotOptions } from "../../model/sn
 import * as trees from "../../model/snapshot_tree.ts";
 import { onStorage } from "../../posix/storage_error.ts";
 import type { Clock } from "../../std/clock.ts";
+import { regularly } from "../../std/regularly.ts";
 import { imageDisks } from "../changes/layered_disks.ts";
 import type { SharedDefinitions } from "../changes/shared_definitions.ts";
 import type { VmWork } from "../changes/work.ts";
@@ -210,15 +211,13 @@ export class Snapshots implements SnapshotUseCases {
   async #tidy(vm: LayeredVm, kinds: typeof ALL, control?: OperationControl): Promise<void> {
     const { work, turns } = this.#o;
     const awaited = new AbortController();
-    const timer = setInterval(() => (work.isClosing || turns.isAwaited(vm.uuid)) && awaited.abort(), LOOK_MS);
+    using _watch = regularly(LOOK_MS, () => (work.isClosing || turns.isAwaited(vm.uuid)) && awaited.abort());
     try {
       const signal = alsoAbortedBy(control?.signal, awaited.signal);
       await new Tidying(this.#o, vm, signal, control).run(kinds);
     } catch (error) {
       const hasGivenWay = awaited.signal.aborted && error instanceof VirtxError && error.kind === "cancelled";
       throw hasGivenWay ? new VirtxError("cancelled", "another operation goes first") : error;
-    } finally {
-      clearInterval(timer);
     }
   }
 
