@@ -29,7 +29,7 @@ export async function openAccess(
       credentials,
       authority: new AuthorityFile(directories.pki),
       clock,
-      onDevices: (patterns) => storage.allowDevices(patterns),
+      onDevices: (patterns) => storage.devices.allowed.follow(patterns),
       health,
       log,
       fault,

@@ -4,7 +4,8 @@ import { VirtxError } from "../model/error.ts";
 import type { Health } from "../diagnostics/health.ts";
 import type { Logger } from "../diagnostics/log.ts";
 import { Job } from "../std/regularly.ts";
-import type { CheckDepth, Mounted, StorageMount } from "../storage/mount.ts";
+import type { CheckDepth } from "../storage/drivers/driver.ts";
+import type { Mounted, StorageMount } from "../storage/mount.ts";
 
 /** The delay after a failed attempt. */
 const RETRY_MS = 5_000;

@@ -7,7 +7,7 @@ import type { SocketAddress } from "../std/address.ts";
 import { Auditing } from "../api/pipeline/auditing.ts";
 import { methodsOf } from "../std/methods_of.ts";
 import type { PoolProbe } from "../storage/pool_probe.ts";
-import { OpenIscsi } from "../storage/open_iscsi.ts";
+import { OpenIscsi } from "../storage/drivers/iscsi/open_iscsi.ts";
 import { StorageRoom } from "../storage/free_space.ts";
 import { VmConsoles } from "../vm/guest/consoles.ts";
 import { VmScreens } from "../vm/guest/screens.ts";

@@ -9,7 +9,7 @@ import type { Libc } from "../posix/libc.ts";
 import { LocalFiles } from "../posix/local_files.ts";
 import { Tree } from "../posix/tree.ts";
 import type { Problem } from "../setup/problems.ts";
-import { BlockDevices } from "../storage/block_devices.ts";
+import { BlockDevices } from "../storage/drivers/lun/block_devices.ts";
 import { ImageReach } from "../storage/image_reach.ts";
 import { type ContainedFilesOptions, requireContainedFiles } from "../vm/ownership/contained_files.ts";
 
@@ -25,7 +25,7 @@ export async function startProblems(
   try {
     await using hypervisor = await Hypervisor.open({ uri, log: silentLogger });
     const devices = new BlockDevices(libc, blockDevices);
-    devices.follow(allowedDevices);
+    devices.allowed.follow(allowedDevices);
     const tree = new Tree(IMAGES_ROOT, new LocalFiles(libc));
     const reach = new ImageReach(tree, (path) => devices.allows(path));
     return await reachProblems({ hypervisor, reach });

@@ -5,7 +5,7 @@ import type { Mode } from "../model/dry_run.ts";
 import { VirtxError } from "../model/error.ts";
 import type { EvictedVm, HaEvent, HaPolicyChange, HaStatus } from "../model/ha.ts";
 import { regularly } from "../std/regularly.ts";
-import type { CheckDepth } from "../storage/mount.ts";
+import type { CheckDepth } from "../storage/drivers/driver.ts";
 import type { HaLoop } from "./loop.ts";
 import { type HaParts, vmName } from "./observe/parts.ts";
 import type { EvictionOrder, HaUseCases } from "./use_cases.ts";

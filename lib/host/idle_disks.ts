@@ -7,15 +7,15 @@ import { DiskDevice } from "../model/enums.ts";
 import { isAway, type VirtxError } from "../model/error.ts";
 import { inBackground } from "../std/background.ts";
 import { Coalescer } from "../std/coalescer.ts";
-import type { CheckDepth } from "../storage/mount.ts";
+import type { Disks } from "../storage/disks.ts";
+import type { CheckDepth } from "../storage/drivers/driver.ts";
 import { isActive } from "./local_domains.ts";
 import type { HostMonitor } from "./monitor.ts";
 import type { DiskSizes } from "./vm_figures.ts";
 
 /** The storage of disks. Its calls return soon, even if it hangs. */
 interface MeasuredStorage {
-  /** @throws VirtxError */
-  measure(path: string): Promise<DiskSizes>;
+  readonly disks: Pick<Disks, "measure">;
   /** Why it cannot be used now: it hangs, or is not mounted. */
   refusal(depth: CheckDepth): Promise<VirtxError | undefined>;
 }
@@ -78,9 +78,9 @@ export class IdleDisks implements Disposable {
     const sizes: DiskSizes[] = [];
     for (const { device, path } of parseAllDisks(xml)) {
       if (device === DiskDevice.cdrom) continue;
-      sizes.push(await this.#o.storage.measure(path));
+      sizes.push(await this.#o.storage.disks.measure(path));
       for (const layer of layersOver(xml, path)) {
-        sizes.push({ ...await this.#o.storage.measure(layer), capacity: 0 });
+        sizes.push({ ...await this.#o.storage.disks.measure(layer), capacity: 0 });
       }
     }
     return sizes;

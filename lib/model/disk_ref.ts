@@ -8,7 +8,16 @@ import { isVolume } from "./volume.ts";
 export type DriverKind = "file" | "lun" | "iscsi" | "lvm";
 
 /** What virtxd can do with a disk. Whatever a kind does not list is refused. */
-type Capability = "create" | "trash" | "resize" | "hotplug" | "snapshot" | "copy" | "sparsify" | "wipe";
+type Capability =
+  | "create"
+  | "trash"
+  | "destroy"
+  | "resize"
+  | "hotplug"
+  | "snapshot"
+  | "copy"
+  | "sparsify"
+  | "wipe";
 
 /** How a kind of disk behaves. No trait has a default: a wrong guess could give a disk two writers. */
 interface DiskTraits {
@@ -51,7 +60,7 @@ const TRAITS: Readonly<Record<DiskRef["kind"], DiskTraits>> = {
     isCommon: true,
     identity: "path",
     access: "activation",
-    can: ["create"],
+    can: ["create", "destroy"],
   },
   hostFile: { ...FILE, ...UNMANAGED },
   foreign: { ...UNMANAGED, medium: "network", identity: "unknown", lock: "unknown", access: "direct" },

@@ -1,5 +1,4 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { DEVICES_ROOT, isBelow } from "./paths.ts";
 
 /** The paths of disks that QEMU reaches by its own initiator: `iscsi://portal[:port]/target/lun`. */
 
@@ -24,11 +23,6 @@ const NAME = /^(?:iqn|eui|naa)\.[\w.:-]{1,219}$/;
 /** Whether a path is meant as an iSCSI disk. It need not be valid. */
 export function isIscsi(path: string): boolean {
   return path.startsWith(ISCSI_SCHEME);
-}
-
-/** Whether a path leads to a LUN or another block device. QEMU's image locks do not protect those. */
-export function isLunPath(path: string): boolean {
-  return isBelow(path, DEVICES_ROOT) || isIscsi(path);
 }
 
 /** Whether a text is the name of a target or of an initiator. */

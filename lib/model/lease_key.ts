@@ -67,7 +67,7 @@ export function vmLeaseKey(uuid: string): string {
  * The key of the lease of a LUN or another block device, by whichever path or initiator it is reached. For a
  * LUN with an NAA designator it equals {@link leaseKey}, so hosts of the prototype take the same lease. Other
  * names may be too long for a key, and are hashed.
- * @param name its world-wide name, see storage/block_devices.ts
+ * @param name its world-wide name, see storage/drivers/lun/block_devices.ts
  */
 export function lunLeaseKey(name: string): string {
   return /^[0-9a-f]{16,32}$/.test(name) ? `3${name}` : deviceKey(name);

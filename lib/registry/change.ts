@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import type { FileMark } from "../storage/file_mark.ts";
-import type { CreatedDisk } from "../storage/created_disk.ts";
+import type { CreatedDisk } from "../storage/drivers/driver.ts";
+import type { FileMark } from "../storage/drivers/file_mark.ts";
 
 /**
  * An unfinished change of a VM, as the journal stores it. It contains everything that is needed to complete

@@ -6,7 +6,7 @@ import type { Health } from "../diagnostics/health.ts";
 import type { Logger } from "../diagnostics/log.ts";
 import { isUuid } from "../model/uuid.ts";
 import type { Change } from "./change.ts";
-import { FileMark } from "../storage/file_mark.ts";
+import { FileMark } from "../storage/drivers/file_mark.ts";
 import type { Tree } from "../posix/tree.ts";
 import { onStorage } from "../posix/storage_error.ts";
 import { RecordDirectory } from "./record_directory.ts";

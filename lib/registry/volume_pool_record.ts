@@ -3,7 +3,7 @@ import * as z from "zod";
 import { poolId } from "../model/pool.ts";
 import { isUuid } from "../model/uuid.ts";
 import { isPoolName, volumePoolPath } from "../model/volume.ts";
-import type { VolumePoolRecord, VolumePoolRecords } from "../storage/volume_pool_records.ts";
+import type { VolumePoolRecord, VolumePoolRecords } from "../storage/drivers/lvm/volume_pool_records.ts";
 import type { ClusterObjects, ObjectKind } from "./cluster_objects.ts";
 
 export const VOLUME_POOLS: ObjectKind<VolumePoolRecord | undefined> = {

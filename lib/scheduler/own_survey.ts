@@ -26,7 +26,7 @@ export interface OwnSurveyOptions {
   readonly monitor: Pick<HostMonitor, "uuid" | "domains" | "bridges" | "hasBridge" | "withPresentVms">;
   readonly hypervisor: Pick<Hypervisor, "activeNetworks">;
   readonly equipment: Pick<Equipment, "lacks">;
-  readonly storage: Pick<Storage, "identify">;
+  readonly storage: Pick<Storage, "disks">;
   readonly poolWatch: { list(): readonly PoolView[] };
 }
 
@@ -82,7 +82,7 @@ export class OwnSurvey {
   async #reaches(path: string): Promise<boolean> {
     if (diskRef(path).access === "login") return false; // a survey must not open connections
     try {
-      await this.#o.storage.identify(path, { atGlance: true });
+      await this.#o.storage.disks.identify(path, { atGlance: true });
       return true;
     } catch (error) {
       if (error instanceof VirtxError) return false;

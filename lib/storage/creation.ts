@@ -4,7 +4,7 @@ import type { FaultHook } from "../std/fault.ts";
 import { errnoCode } from "../posix/errno.ts";
 import { type Files, parentOf } from "../posix/files.ts";
 import type { Tree } from "../posix/tree.ts";
-import type { CreatedDisk } from "./created_disk.ts";
+import type { CreatedDisk } from "./drivers/driver.ts";
 import { locateImage, nameBelowRoot, pathOf, splitName } from "./location.ts";
 
 /** The allowed characters of a tag, which makes temporary names unique among all changes of all hosts. */

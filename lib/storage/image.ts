@@ -2,6 +2,7 @@
 import { DiskProvisioning } from "../model/enums.ts";
 import { VirtxError } from "../model/error.ts";
 import type { Files } from "../posix/files.ts";
+import { type DiskFacts, type DiskSizes, toMiB } from "./drivers/driver.ts";
 import type { ImageFormat } from "./location.ts";
 import {
   backingReference,
@@ -10,26 +11,6 @@ import {
   QCOW2_START_BYTES,
   qcow2Capacity,
 } from "./qcow2.ts";
-
-/** What was found out about an existing disk. */
-export interface DiskFacts {
-  /** Virtual size, rounded up. */
-  readonly sizeMiB: number;
-  /** The same in bytes, for image files. */
-  readonly bytes?: number;
-  /**
-   * Thick if all blocks are allocated that the guest can write; none for a block device, where it is unknown.
-   */
-  readonly prov: DiskProvisioning;
-  readonly format: ImageFormat;
-  /** The space it takes on the storage, rounded up. */
-  readonly physicalMiB: number;
-  /**
-   * Whether a qcow2 image was not closed properly, or is in use with lazy refcounts. QEMU repairs it when it
-   * opens it.
-   */
-  readonly dirty: boolean;
-}
 
 /**
  * Inspects an image file without trusting its content: the format is given, and a qcow2 header is used only
@@ -65,16 +46,6 @@ export async function inspectImage(
   };
 }
 
-/** The sizes of a disk in bytes, as libvirt reports them for a domain that is off. */
-export interface DiskSizes {
-  /** The size that the guest sees. */
-  readonly capacity: number;
-  /** The space that it uses on the storage. */
-  readonly allocation: number;
-  /** The length of its file. */
-  readonly physical: number;
-}
-
 /** Measures an image file, also one that {@link inspectImage} refuses. */
 export async function measureImage(files: Files, path: string, format: ImageFormat): Promise<DiskSizes> {
   const info = await files.lstat(path);
@@ -85,7 +56,4 @@ export async function measureImage(files: Files, path: string, format: ImageForm
   return { capacity, allocation: info.blocks * 512, physical: info.size };
 }
 
-/** Converts bytes to MiB, rounded up: 0 would mean "unset". */
-export function toMiB(bytes: number): number {
-  return Math.ceil(bytes / (1 << 20));
-}
+export { toMiB };

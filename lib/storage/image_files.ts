@@ -5,7 +5,7 @@ import { isSnapshotFile } from "../model/snapshot.ts";
 import { errnoCode } from "../posix/errno.ts";
 import type { Files } from "../posix/files.ts";
 import type { Tree } from "../posix/tree.ts";
-import { type FileMark, markOf } from "./file_mark.ts";
+import { type FileMark, markOf } from "./drivers/file_mark.ts";
 import { locateDisk, nameBelowRoot, pathOf, splitName } from "./location.ts";
 
 /** QEMU has to pass through the directory. */

@@ -1,8 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import { diskRef, type DriverKind } from "../model/disk_ref.ts";
 import { VirtxError } from "../model/error.ts";
-import { isIscsi } from "../model/iscsi.ts";
 import { isOwn, OWN_DIRECTORY } from "../model/paths.ts";
-import { isVolume } from "../model/volume.ts";
 
 /** The format in which QEMU reads an image. The extension decides, never the content (on-disk-format.md). */
 export type ImageFormat = "qcow2" | "raw";
@@ -10,7 +9,6 @@ export type ImageFormat = "qcow2" | "raw";
 const FORMATS: Readonly<Record<string, ImageFormat>> = { qcow2: "qcow2", raw: "raw", iso: "raw" };
 
 const FILES = "/vms/ds/";
-const DEVICES = "/dev/";
 
 /** NAME_MAX of Linux file systems, in bytes. */
 const NAME_LIMIT = 255;
@@ -28,18 +26,19 @@ export interface ImageLocation {
 }
 
 /** The location of a disk, on one of the kinds of storage. */
-export type DiskLocation = ImageLocation | { readonly kind: "device" | "iscsi" | "volume" };
+export type DiskLocation = ImageLocation | { readonly kind: Exclude<DriverKind, "file"> };
 
 /**
  * Parses a disk's path in a definition.
  * @throws VirtxError invalid, with the reason
  */
 export function locateDisk(path: string): DiskLocation {
-  if (isIscsi(path)) return { kind: "iscsi" };
-  if (!isNormalised(path)) throw refusal("the path is not absolute and normalised");
-  if (isVolume(path)) return { kind: "volume" };
-  if (path.startsWith(DEVICES)) return { kind: "device" };
-  if (!path.startsWith(FILES)) throw refusal(`it is neither below ${FILES} nor below ${DEVICES}`);
+  const { kind, medium } = diskRef(path);
+  if (kind === "foreign" || medium !== "network" && !isNormalised(path)) {
+    throw refusal("the path is not absolute and normalised");
+  }
+  if (kind === "hostFile") throw refusal(`it is neither below ${FILES} nor below /dev/`);
+  if (kind !== "file") return { kind };
   const name = path.slice(FILES.length);
   if (name.startsWith("ci/")) throw refusal(`${FILES}ci is kept for cloud-init seeds`);
   if (isOwn(path)) throw refusal(`directories called ${OWN_DIRECTORY} are kept for virtxd itself`);

@@ -12,6 +12,7 @@ import type { ToldStorage } from "../model/told_storage.ts";
 import { errnoCode, systemReason } from "../posix/errno.ts";
 import type { Files } from "../posix/files.ts";
 import { isAsGuarded, type WriteGuard } from "../posix/files_port.ts";
+import type { CheckDepth } from "./drivers/driver.ts";
 import { FORMAT_FILE, formatFlaw } from "./storage_format.ts";
 import { decodeStorageId, encodeStorageId, ID_FILE } from "./storage_id.ts";
 import type { RememberedStorage, StorageMemory } from "./storage_memory.ts";
@@ -106,15 +107,6 @@ export function judgeStorage(
     reason: `${root} is not the cluster's storage, which is ${other.id} on ${other.host}: is it mounted?`,
     isOther: true,
   };
-}
-
-/** How closely the storage is checked. */
-export interface CheckDepth {
-  /**
-   * The last check counts if it has found no fault, and the storage is still mounted as it was. That takes
-   * two calls instead of twenty. It is meant for periodic work, not for the changes that users ask for.
-   */
-  readonly atGlance?: boolean;
 }
 
 /** Tells which storage the host has, and whether it is there. */

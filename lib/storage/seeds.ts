@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { VirtxError } from "../model/error.ts";
+import { onStorage } from "../posix/storage_error.ts";
 import type { FaultHook } from "../std/fault.ts";
 import { isUuid } from "../model/uuid.ts";
 import { AtomicDirectory } from "../posix/atomic_directory.ts";
@@ -29,15 +30,18 @@ export class Seeds {
   async write(uuid: string, documents: Readonly<Record<string, string>>): Promise<void> {
     const encoder = new TextEncoder();
     const files = new Map(Object.entries(documents).map(([name, text]) => [name, encoder.encode(text)]));
-    await this.#directoryOf(uuid).write(FILE, () => writeIso9660(LABEL, files));
+    const write = () => this.#directoryOf(uuid).write(FILE, () => writeIso9660(LABEL, files));
+    await onStorage(`Cannot write the cloud-init seed of VM ${uuid}`, write);
   }
 
   /** Removes a VM's seed and its directory, if there are any. */
   async delete(uuid: string): Promise<void> {
-    const directory = this.#directoryOf(uuid);
-    await directory.sweep();
-    await directory.remove(FILE);
-    await this.#tree.files.rmdirIfEmpty(this.#tree.at(nameOf(uuid)));
+    await onStorage(`Cannot delete the cloud-init seed of VM ${uuid}`, async () => {
+      const directory = this.#directoryOf(uuid);
+      await directory.sweep();
+      await directory.remove(FILE);
+      await this.#tree.files.rmdirIfEmpty(this.#tree.at(nameOf(uuid)));
+    });
   }
 
   #directoryOf(uuid: string): AtomicDirectory {

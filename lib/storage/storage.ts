@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { dirname, resolve } from "node:path/posix";
-import { DiskProvisioning, enumName } from "../model/enums.ts";
 import { VirtxError } from "../model/error.ts";
 import { isIscsi } from "../model/iscsi.ts";
 import { errnoCode } from "../posix/errno.ts";
@@ -10,10 +9,7 @@ import { type FaultHook, noFault } from "../std/fault.ts";
 import type { Health } from "../diagnostics/health.ts";
 import type { Logger } from "../diagnostics/log.ts";
 import { Leases } from "../lease/leases.ts";
-import { inOva } from "../model/ova.ts";
-import { DEVICES_ROOT, IMAGES_ROOT, isBelow, SEEDS_ROOT } from "../model/paths.ts";
-import { parseBackupId } from "../model/backup.ts";
-import type { Disk } from "../model/vm.ts";
+import { DEVICES_ROOT, IMAGES_ROOT, isBelow } from "../model/paths.ts";
 import { once } from "../std/once.ts";
 import { isValidVolume, isVolume } from "../model/volume.ts";
 import type { Files } from "../posix/files.ts";
@@ -31,35 +27,29 @@ import { onStorage } from "../posix/storage_error.ts";
 import { Tree } from "../posix/tree.ts";
 import { Appliances } from "./appliances.ts";
 import { ArrivingDisks } from "./arriving_disks.ts";
-import { BlockDevices } from "./block_devices.ts";
+import { DiskContents } from "./disk_contents.ts";
+import { Disks } from "./disks.ts";
+import { BlockDevices } from "./drivers/lun/block_devices.ts";
 import { nameWithin } from "./common_path.ts";
-import type { CreatedDisk } from "./created_disk.ts";
-import type { BackupStore, StoredBackup } from "./backup_store.ts";
-import { type MeasuredContent, rawMismatch } from "./content.ts";
+import type { BackupStore } from "./backup_store.ts";
+import { FileDriver } from "./file_driver.ts";
 import { Layers } from "./layers.ts";
-import { STORED_VARIABLES, type StoredVm, storedVm } from "./stored_vmdef.ts";
-import type { DiskCreator, DiskIdentity, DiskSource, NewDisk } from "./disk_source.ts";
+import type { CheckDepth, DiskIdentity } from "./drivers/driver.ts";
 import { FirmwareVariables } from "./firmware_variables.ts";
-import type { FileMark } from "./file_mark.ts";
-import { type DiskFacts, type DiskSizes, toMiB } from "./image.ts";
 import { ImageCatalogue } from "./image_catalogue.ts";
-import { ImageCreator } from "./image_creator.ts";
-import { ImageDisks } from "./image_disks.ts";
-import { imageAt, ImageFiles } from "./image_files.ts";
+import { ImageFiles } from "./image_files.ts";
 import { ImageReach } from "./image_reach.ts";
-import { IscsiDisks, type IscsiDisksOptions } from "./iscsi_disks.ts";
-import { type DiskLocation, locateDisk, locateImage, nameBelowRoot, splitName } from "./location.ts";
-import { ALWAYS_MOUNTED, type CheckDepth, type Mounted } from "./mount.ts";
+import { IscsiDisks, type IscsiDisksOptions } from "./drivers/iscsi/iscsi_disks.ts";
+import { ALWAYS_MOUNTED, type Mounted } from "./mount.ts";
 import { backingName, hasRawBase, QCOW2_START_BYTES } from "./qcow2.ts";
 import { QemuImg } from "./qemu_img.ts";
-import { listLuns, lunAt, type LunView } from "./luns.ts";
+import { listLuns, lunAt, type LunView } from "./drivers/lun/luns.ts";
 import { PoolRoom } from "./pool_room.ts";
 import { Pools } from "./pools.ts";
 import { Seeds } from "./seeds.ts";
 import { Trash } from "./trash.ts";
-import type { Removal, RemovalOutcome } from "./trash_removal.ts";
-import { NO_VOLUME_POOLS, type VolumePoolRecords } from "./volume_pool_records.ts";
-import type { Volumes } from "./volumes.ts";
+import { NO_VOLUME_POOLS, type VolumePoolRecords } from "./drivers/lvm/volume_pool_records.ts";
+import type { Volumes } from "./drivers/lvm/volumes.ts";
 import { Workshop } from "./workshop.ts";
 
 /** How many files are looked at at a time. */
@@ -73,7 +63,7 @@ export interface StorageOptions {
   readonly hostUuid: string;
   /** Tells whether the storage is there. By default it always is. */
   readonly mount?: Mounted | undefined;
-  /** The block devices that VMs may use here, beside {@link Storage.allowDevices}: see AllowedDevices. */
+  /** The block devices that VMs may use here, beside those of the cluster's list: see AllowedDevices. */
   readonly blockDevices: readonly string[];
   /** By default this host takes no leases, and only respects those of others. */
   readonly leases?: Leases | undefined;
@@ -112,16 +102,13 @@ export interface BackingFile {
   readonly isRaw: boolean;
 }
 
-/**
- * The storage of disks: image files below /vms/ds, and volumes of LVM, which it creates, inspects and
- * deletes, and block devices, which it only inspects (on-disk-format.md). A {@link DiskSource} has what is
- * special about each kind. Storage never follows a symbolic link below /vms/ds, never overwrites a file, and
- * never lets the content of an image decide how it is read.
- *
- * Errors name the disk. They are VirtxErrors of the kinds invalid (the path or the image), denied (a block
- * device that is not allowed), storage, timeout, and cancelled (the signal aborted).
- */
+/** Builds the parts of this host's storage. Other code names the parts that it needs. */
 export class Storage {
+  readonly disks: Disks;
+  readonly files: FileDriver;
+  readonly devices: BlockDevices;
+  readonly seeds: Seeds;
+  readonly contents: DiskContents = new DiskContents(this);
   readonly variables: FirmwareVariables;
   readonly leases: Leases;
   /** The file systems that are mounted below /vms/ds. */
@@ -144,30 +131,23 @@ export class Storage {
   /** Their code is loaded by the first call. */
   readonly backups: () => Promise<BackupStore>;
   readonly workshop: Workshop;
-  readonly #qemuImg: QemuImg;
   readonly #libc: Libc;
   readonly #tree: Tree;
   readonly #mount: Mounted;
-  readonly #devices: BlockDevices;
-  readonly #sources: Readonly<Record<Exclude<DiskLocation["kind"], "volume">, DiskSource>>;
-  readonly #images: ImageFiles;
-  readonly #seeds: Seeds;
-  readonly #log: Logger;
   /** The deleted files. */
   readonly trash: Trash;
 
   constructor(options: StorageOptions) {
-    const { tree, qemuImg = "qemu-img", concurrency = 2, timeoutMs = 1_800_000, fault = noFault } = options;
-    this.#log = options.log;
+    const { tree, concurrency = 2, timeoutMs = 1_800_000, fault = noFault } = options;
     this.#libc = options.libc;
     this.#mount = options.mount ?? ALWAYS_MOUNTED;
     this.leases = options.leases ?? new Leases(options);
     this.pools = new Pools(options);
     this.#tree = new Tree(`${tree.root}/ds`, tree.files);
-    this.#devices = new BlockDevices(options.libc, options.blockDevices, options.deviceWorker);
-    this.iscsi = new IscsiDisks({ ...options, allowed: this.#devices.allowed });
-    this.#images = new ImageFiles(this.#tree);
-    this.reach = new ImageReach(this.#tree, (path) => this.#devices.allows(path));
+    this.devices = new BlockDevices(options.libc, options.blockDevices, options.deviceWorker);
+    this.iscsi = new IscsiDisks({ ...options, allowed: this.devices.allowed });
+    const images = new ImageFiles(this.#tree);
+    this.reach = new ImageReach(this.#tree, (path) => this.devices.allows(path));
     this.variables = new FirmwareVariables(this.#tree, (point) => fault(`variables.${point}`));
     this.trash = new Trash({
       tree: this.#tree,
@@ -179,9 +159,9 @@ export class Storage {
       health: options.health,
       fault: (point) => fault(`trash.${point}`),
     });
-    this.room = new PoolRoom({ images: this.#images, trash: this.trash });
-    this.#qemuImg = new QemuImg({
-      program: qemuImg,
+    this.room = new PoolRoom({ images, trash: this.trash });
+    const qemuImg = new QemuImg({
+      program: options.qemuImg ?? "qemu-img",
       concurrency,
       subclusters: options.subclusters,
       timeoutMs,
@@ -189,7 +169,7 @@ export class Storage {
       log: options.log,
     });
     this.workshop = new Workshop(this.#tree, options.hostUuid);
-    const tools = { tree: this.#tree, room: this.room, qemuImg: this.#qemuImg, workshop: this.workshop };
+    const tools = { tree: this.#tree, room: this.room, qemuImg, workshop: this.workshop };
     this.images = new ImageCatalogue({
       ...tools,
       trash: this.trash,
@@ -200,22 +180,31 @@ export class Storage {
     this.layers = new Layers({ ...tools, pools });
     this.arriving = new ArrivingDisks({ ...tools, pools, fault: (point) => fault(`arriving.${point}`) });
     this.backups = once(async () => new (await import("./backup_store.ts")).BackupStore({ ...tools, pools }));
-    const creator = new ImageCreator({
+    this.files = new FileDriver({
       ...tools,
-      pools: this.pools,
-      contentFor: (disk) => this.contentFor(disk),
+      pools,
+      images,
+      trash: this.trash,
+      layers: this.layers,
+      arriving: this.arriving,
+      log: options.log,
+      contentFor: (disk) => this.contents.contentFor(disk),
       fault: (point) => fault(`storage.${point}`),
     });
-    this.#sources = {
-      file: new ImageDisks({ tree: this.#tree, creator, log: options.log }),
-      device: this.#devices,
-      iscsi: this.iscsi,
-    };
     this.volumePools = options.volumePools ?? NO_VOLUME_POOLS;
     const { volumePools: records, leases } = this;
-    const ofVolumes = { ...options, records, leases, devices: this.#devices, luns: () => this.luns(), fault };
-    this.volumes = once(() => import("./volumes.ts").then(({ Volumes }) => new Volumes(ofVolumes)));
-    this.#seeds = new Seeds(this.#tree, (point) => fault(`seed.${point}`));
+    const ofVolumes = { ...options, records, leases, devices: this.devices, luns: () => this.luns(), fault };
+    this.volumes = once(() =>
+      import("./drivers/lvm/volumes.ts").then(({ Volumes }) => new Volumes(ofVolumes))
+    );
+    const drivers = {
+      file: () => this.files,
+      lun: () => this.devices,
+      iscsi: () => this.iscsi,
+      lvm: this.volumes,
+    };
+    this.disks = new Disks({ drivers, room: this.room, log: options.log });
+    this.seeds = new Seeds(this.#tree, (point) => fault(`seed.${point}`));
   }
 
   /** The id of the storage, or undefined if it is not known. */
@@ -230,78 +219,9 @@ export class Storage {
     return this.#files.refusal() ?? await this.#mount.check(depth);
   }
 
-  /** Lets VMs use the block devices that the cluster's list has, instead of those of an earlier list. */
-  allowDevices(patterns: readonly string[]): void {
-    this.#devices.follow(patterns);
-  }
-
   /** Whether VMs may use this block device. */
   allowsDevice(path: string): boolean {
-    return isValidVolume(path) || this.#devices.allows(path);
-  }
-
-  /**
-   * Inspects an existing disk.
-   * @throws VirtxError invalid: there is none, or QEMU must not open it
-   */
-  async inspect(disk: Disk): Promise<DiskFacts> {
-    return await onStorage(
-      `Cannot use disk "${disk.path}"`,
-      async () => (await this.#source(disk.path)).inspect(disk.path),
-    );
-  }
-
-  /** See {@link rawMismatch}. For a disk that has passed {@link inspect}. */
-  async formatWarning(path: string): Promise<string | undefined> {
-    const location = locateDisk(path);
-    if (location.kind !== "file" || location.format !== "raw") return undefined;
-    const mismatch = await onStorage(
-      `Cannot use disk "${path}"`,
-      () => rawMismatch(this.#files, this.#at(path)),
-    );
-    return mismatch && `disk "${path}" ${mismatch}`;
-  }
-
-  /** The sizes of an existing disk, whatever else is wrong with it. */
-  async measure(path: string): Promise<DiskSizes> {
-    return await onStorage(
-      `Cannot measure disk "${path}"`,
-      async () => (await this.#source(path)).measure(path),
-    );
-  }
-
-  /**
-   * Makes sure that an existing file has only one path before a VM begins to write to it. Another VM could
-   * use it by a second path.
-   * @throws VirtxError storage
-   */
-  async requireSoleName(path: string): Promise<void> {
-    await onStorage(`Cannot use disk "${path}"`, async () => {
-      await this.pools.requireRight(path);
-      await this.pools.requireOnePlace(path);
-      if (await this.arriving.isUnfinished(path)) {
-        throw new VirtxError("storage", "it is an unfinished copy from a migration");
-      }
-      const { links = 1 } = await this.#files.lstat(this.#tree.at(nameBelowRoot(path))) ?? {};
-      if (links === 1 || links - await this.#ownLinks(path) <= 1) return;
-      throw new VirtxError(
-        "storage",
-        "it has another name (a hard link), by which another VM could get it; remove that, or use a copy",
-      );
-    });
-  }
-
-  /**
-   * Identifies a disk on every host that shares it: a file by its inode number and time of creation, and a
-   * device by its world-wide name. Also works for seeds. Throws as {@link inspect}.
-   * @param depth at a glance, a volume is looked up in recent metadata, and a LUN that hangs is given up soon
-   */
-  async identify(path: string, depth?: CheckDepth): Promise<DiskIdentity> {
-    return await onStorage(`Cannot use disk "${path}"`, async () => {
-      await this.pools.requireRight(path);
-      const source = isBelow(path, SEEDS_ROOT) ? this.#sources.file : await this.#source(path);
-      return await source.identify(path, depth);
-    });
+    return isValidVolume(path) || this.devices.allows(path);
   }
 
   /**
@@ -344,7 +264,7 @@ export class Storage {
    */
   worldWideName(path: string): string | undefined {
     if (isVolume(path)) return path;
-    return this.iscsi.lastSeen(path)?.name ?? this.#devices.worldWideName(path);
+    return this.iscsi.lastSeen(path)?.name ?? this.devices.worldWideName(path);
   }
 
   /**
@@ -353,7 +273,7 @@ export class Storage {
    */
   identifyDevice(path: string): DiskIdentity | undefined {
     if (isVolume(path)) return undefined;
-    return this.iscsi.lastSeen(path) ?? this.#devices.find(path);
+    return this.iscsi.lastSeen(path) ?? this.devices.find(path);
   }
 
   /**
@@ -363,7 +283,7 @@ export class Storage {
   async requireFreeDevice(path: string): Promise<void> {
     const device = await this.#deviceAt(path);
     if (device === undefined) return;
-    await onStorage(`Cannot use disk "${path}"`, () => Promise.resolve(this.#devices.requireFree(device)));
+    await onStorage(`Cannot use disk "${path}"`, () => Promise.resolve(this.devices.requireFree(device)));
   }
 
   /**
@@ -373,25 +293,17 @@ export class Storage {
   async requireUnusedDevice(path: string): Promise<void> {
     const device = await this.#deviceAt(path);
     if (device === undefined) return;
-    await onStorage(`Cannot use disk "${path}"`, () => Promise.resolve(this.#devices.requireUnused(device)));
-  }
-
-  /** What is needed to write to a block device. */
-  get devices(): Pick<
-    BlockDevices,
-    "wipeableName" | "isPartitioned" | "open" | "find" | "worldWideName" | "mappedVolumes"
-  > {
-    return this.#devices;
+    await onStorage(`Cannot use disk "${path}"`, () => Promise.resolve(this.devices.requireUnused(device)));
   }
 
   /** The LUNs of this host, allowed to VMs or not. */
   async luns(): Promise<readonly LunView[]> {
-    return await listLuns(this.#libc, this.#devices);
+    return await listLuns(this.#libc, this.devices);
   }
 
   /** The LUN or other common device at a path. Undefined if there is none. */
   lunAt(path: string): LunView | undefined {
-    return isVolume(path) ? undefined : lunAt(this.#devices, path);
+    return isVolume(path) ? undefined : lunAt(this.devices, path);
   }
 
   /**
@@ -399,7 +311,7 @@ export class Storage {
    * on it.
    */
   overlappingDevices(path: string): readonly string[] {
-    return isVolume(path) ? [] : this.#devices.overlapping(path); // its LUN belongs to its pool
+    return isVolume(path) ? [] : this.devices.overlapping(path); // its LUN belongs to its pool
   }
 
   /**
@@ -417,7 +329,7 @@ export class Storage {
     return await onStorage("Cannot compare the files of disks", async () => {
       const files = new Map<string, Set<string>>();
       for (const path of paths) {
-        for (const same of [path, ...this.#devices.overlapping(path)].flatMap((at) => this.#waysOf(at))) {
+        for (const same of [path, ...this.devices.overlapping(path)].flatMap((at) => this.#waysOf(at))) {
           const file = await this.#fileAt(same);
           if (file !== undefined) files.set(file, (files.get(file) ?? new Set()).add(path));
         }
@@ -449,7 +361,7 @@ export class Storage {
    * they may hang.
    */
   async commonPath(name: string): Promise<string | undefined> {
-    const path = this.#devices.backingFile(name) ?? name;
+    const path = this.devices.backingFile(name) ?? name;
     if (path.includes("\0") || isBelow(path, DEVICES_ROOT)) return undefined;
     const mounts = mountsIn(this.#libc.readKernelFile(MOUNTS_FILE));
     const [mount, storage] = [path, this.#tree.root].map((file) => mountOf(file, mounts));
@@ -485,175 +397,6 @@ export class Storage {
     });
   }
 
-  /**
-   * What a new disk is a copy of, or undefined if it is empty. The caller decides whether the request may
-   * read that.
-   * @throws VirtxError no_such_image, and as {@link inspect}
-   */
-  async contentFor({ image, source, backup, layers = [] }: NewDisk): Promise<MeasuredContent | undefined> {
-    if (image !== undefined) {
-      return await onStorage(`Cannot use image "${image}"`, () => this.images.content(image));
-    }
-    if (backup !== undefined) {
-      return await onStorage(`Cannot restore backup ${backup}`, async () => {
-        const found = await this.#backup(backup),
-          disk = found.manifest.disks[parseBackupId(backup)?.disk ?? -1];
-        return await (await this.backups()).content(found, disk?.path ?? "");
-      });
-    }
-    if (source === undefined) return undefined;
-    return await onStorage(`Cannot copy disk "${source}"`, async () => {
-      const part = inOva(source);
-      return await (part
-        ? this.appliances.disk(part.ova, part.name)
-        : this.layers.content([...layers, source]));
-    });
-  }
-
-  /**
-   * The VM from whose template or backup a new disk is made, and the real path of its UEFI variables. That
-   * file need not exist. Undefined if the disk is made in another way.
-   */
-  async storedVm(
-    { image, backup }: Disk,
-  ): Promise<StoredVm | undefined> {
-    return await onStorage("Cannot read the template or backup", async () => {
-      if (backup === undefined) return image === undefined ? undefined : await this.images.template(image);
-      const found = await this.#backup(backup);
-      return storedVm(found.manifest.vmdef, (await this.backups()).file(found, STORED_VARIABLES));
-    });
-  }
-
-  async #backup(id: string): Promise<StoredBackup> {
-    const { vm = "none", name = "" } = parseBackupId(id) ?? {};
-    return await (await this.backups()).find(vm, name);
-  }
-
-  /** A thick disk takes its new blocks at once. @throws VirtxError no_space */
-  async requireRoomToGrow({ path, size, prov }: Pick<Disk, "path" | "size" | "prov">): Promise<void> {
-    if (prov !== DiskProvisioning.thick) return;
-    await onStorage(`Cannot enlarge disk "${path}"`, async () => {
-      const needed = size - toMiB((await this.layers.content([path])).bytes);
-      const free = await this.room.freeMiB(await this.room.poolOf(path)) ?? Infinity;
-      if (needed > free) throw new VirtxError("no_space", `it needs ${needed} MiB, but ${free} MiB are free`);
-    });
-  }
-
-  /** Enlarges an image file that no guest has open. That cannot be undone. */
-  async grow({ path, size, prov }: Disk): Promise<void> {
-    await this.requireRoomToGrow({ path, size, prov });
-    await onStorage(`Cannot enlarge disk "${path}"`, async () => {
-      const { file } = await this.layers.content([path]);
-      const { format } = locateImage(path);
-      await this.#qemuImg.grow({ path: file, format, sizeMiB: size, thick: prov === DiskProvisioning.thick });
-    });
-  }
-
-  /**
-   * Plans the names of a disk for the journal, without creating anything. Plan all disks of a change before
-   * provisioning the first one.
-   * @param tag letters, digits, "-" and "."; must be unique
-   */
-  async plan(disk: Disk, tag: string): Promise<CreatedDisk> {
-    return await onStorage(
-      `Cannot create disk "${disk.path}"`,
-      async () => (await this.#creator(disk.path)).plan(disk, tag),
-    );
-  }
-
-  /**
-   * Creates a disk as planned. Afterwards call {@link commit} to keep it or {@link undo} to remove it. If it
-   * throws, it has undone what it could; call undo() to make sure.
-   */
-  async provision(created: CreatedDisk, disk: NewDisk, signal?: AbortSignal): Promise<void> {
-    const began = performance.now();
-    const what = `disk "${disk.path}" (${disk.size} MiB, ${enumName(DiskProvisioning, disk.prov)})`;
-    try {
-      await onStorage(
-        `Cannot create ${what}`,
-        async () => (await this.#creator(disk.path)).create(created, disk, signal),
-      );
-    } catch (error) {
-      throw isVolume(disk.path) ? error : await this.room.explained(error, disk.path);
-    }
-    this.#log.info("disk created", {
-      path: disk.path,
-      mib: disk.size,
-      ms: Math.round(performance.now() - began),
-    });
-  }
-
-  /** How much of a disk that is being provisioned has been written so far, in MiB. */
-  async writtenMiB(created: CreatedDisk): Promise<number> {
-    return await onStorage(
-      `Cannot inspect disk "${created.path}"`,
-      async () => (await this.#creator(created.path)).writtenMiB(created),
-    );
-  }
-
-  /** Keeps a provisioned disk. May be repeated. */
-  async commit(created: CreatedDisk): Promise<void> {
-    await onStorage(
-      `Cannot keep disk "${created.path}"`,
-      async () => (await this.#creator(created.path)).commit(created),
-    );
-  }
-
-  /** Removes whatever was created of a planned disk, and no other file. May be repeated. */
-  async undo(created: CreatedDisk): Promise<void> {
-    await onStorage(
-      `Cannot undo the creation of disk "${created.path}"`,
-      async () => (await this.#creator(created.path)).undo(created),
-    );
-  }
-
-  /**
-   * Identifies the file of a disk for {@link discard}. Call it when the deletion is decided.
-   * @returns undefined if there is no file
-   * @throws VirtxError invalid: it is a block device, or not a regular file; storage: its file system is not
-   * mounted
-   */
-  async mark(path: string): Promise<FileMark | undefined> {
-    return await onStorage(`Cannot delete disk "${path}"`, async () => {
-      if (isVolume(path)) return await (await this.volumes()).mark(path);
-      const mark = await this.trash.mark(path);
-      await this.pools.requireMounted(path);
-      return mark;
-    });
-  }
-
-  /** Whether there is a file at the path of a disk below /vms/ds. Far cheaper than {@link mark}. */
-  async exists(path: string): Promise<boolean> {
-    return await onStorage(
-      `Cannot look for disk "${path}"`,
-      async () => await this.#files.lstat(this.#tree.at(imageAt(path).name)) !== undefined,
-    );
-  }
-
-  /** Removes exactly the files that a change has decided on. May be repeated. See {@link Trash.put}. */
-  async discard(removal: Removal): Promise<RemovalOutcome> {
-    return await onStorage(`Cannot delete the disks of VM "${removal.name}"`, async () => {
-      for (const { path } of removal.files) await this.pools.requireMounted(path);
-      return await this.trash.put(removal);
-    });
-  }
-
-  /**
-   * Writes the cloud-init seed of a VM.
-   * @param documents file name (user-data, meta-data, network-config) → content
-   */
-  async writeSeed(uuid: string, documents: Readonly<Record<string, string>>): Promise<void> {
-    await onStorage(
-      `Cannot write the cloud-init seed of VM ${uuid}`,
-      () => this.#seeds.write(uuid, documents),
-    );
-  }
-
-  /** Removes the cloud-init seed of a VM, if there is one. */
-  async deleteSeed(uuid: string): Promise<void> {
-    await onStorage(`Cannot delete the cloud-init seed of VM ${uuid}`, () => this.#seeds.delete(uuid));
-  }
-
   /** The path of a block device. An iSCSI disk has one if the kernel of this host is logged in to it, too. */
   async #deviceAt(path: string): Promise<string | undefined> {
     if (!isIscsi(path)) return path;
@@ -663,31 +406,8 @@ export class Storage {
 
   /** The path of a disk, and that of the file behind it if it is a loop device. */
   #waysOf(path: string): readonly string[] {
-    const file = this.#devices.backingFile(path);
+    const file = this.devices.backingFile(path);
     return file === undefined ? [path] : [path, file];
-  }
-
-  /** How many further names virtxd itself has given a file, while it is created or restored. */
-  async #ownLinks(path: string): Promise<number> {
-    const { directory, base } = splitName(nameBelowRoot(path));
-    const at = directory === "" ? this.#tree.root : this.#tree.at(directory);
-    let links = await this.trash.isBusyWith(path) ? 1 : 0;
-    for (const name of await this.#files.names(at)) {
-      if (!name.startsWith(`.${base}.`) || !name.endsWith(".tmp")) continue;
-      if (await this.#images.isOne(`${at}/${name}`, `${at}/${base}`)) links++;
-    }
-    return links;
-  }
-
-  async #source(path: string): Promise<DiskSource> {
-    const { kind } = locateDisk(path);
-    return kind === "volume" ? await this.volumes() : this.#sources[kind];
-  }
-
-  async #creator(path: string): Promise<DiskCreator> {
-    const { creator } = await this.#source(path);
-    if (creator !== undefined) return creator;
-    throw new VirtxError("invalid", "block devices are never created");
   }
 
   get #files(): Files {
@@ -706,7 +426,7 @@ export class Storage {
   async #fileAt(path: string): Promise<string | undefined> {
     if (path.includes("\0")) return undefined;
     if (isIscsi(path) || isVolume(path)) return this.worldWideName(path);
-    const found = this.#devices.identity(path) ??
+    const found = this.devices.identity(path) ??
       await this.#files.identity(this.#at(path), { follow: true });
     return typeof found === "object" ? `${found.device} ${found.inode}` : found;
   }

@@ -5,7 +5,7 @@ import { AtomicDirectory } from "../posix/atomic_directory.ts";
 import { errnoCode, systemReason } from "../posix/errno.ts";
 import type { Files } from "../posix/files.ts";
 import type { Tree } from "../posix/tree.ts";
-import { isSameFile } from "./file_mark.ts";
+import { isSameFile } from "./drivers/file_mark.ts";
 import { imageAt, ImageFiles } from "./image_files.ts";
 import { pathOf, splitName } from "./location.ts";
 import type { Pools } from "./pools.ts";

@@ -3,7 +3,7 @@ import * as z from "zod";
 import { VirtxError } from "../model/error.ts";
 import { isUuid } from "../model/uuid.ts";
 import { RECORD_FORMATS } from "../model/versions.ts";
-import { FileMark } from "./file_mark.ts";
+import { FileMark } from "./drivers/file_mark.ts";
 
 /** Enough for a definition with every character escaped, and for many files. */
 export const TRASH_INFO_LIMIT_BYTES = 16 << 20;

@@ -9,7 +9,7 @@ import { errnoCode, systemReason } from "../posix/errno.ts";
 import { type Files, parentOf } from "../posix/files.ts";
 import { onStorage } from "../posix/storage_error.ts";
 import type { Tree } from "../posix/tree.ts";
-import { type FileMark, isSameFile } from "./file_mark.ts";
+import { type FileMark, isSameFile } from "./drivers/file_mark.ts";
 import { IMAGE_DIRECTORY_MODE, imageAt, ImageFiles } from "./image_files.ts";
 import { nameBelowRoot, splitName } from "./location.ts";
 import { isDiskFull } from "./disk_full.ts";

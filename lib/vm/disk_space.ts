@@ -31,7 +31,7 @@ export class DiskSpace implements DiskSpaceUseCases {
         path !== "" && device !== DiskDevice.cdrom
       );
       return Promise.all(disks.map(async ({ path }) => {
-        const { capacity = 0, allocation = 0 } = await storage.measure(path).catch(unlessUnknown) ?? {};
+        const { capacity = 0, allocation = 0 } = await storage.disks.measure(path).catch(unlessUnknown) ?? {};
         const snapshots = await this.#physicalMiB(filesOfDisk(tree, path));
         return { path, size: toMiB(capacity), physical: toMiB(allocation) + snapshots, snapshots };
       }));

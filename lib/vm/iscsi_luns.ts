@@ -5,10 +5,10 @@ import type { KnownDevice } from "../domain_xml/metadata.ts";
 import { knownDevicesOf } from "../domain_xml/parse.ts";
 import type { HostMonitor } from "../host/monitor.ts";
 import { VirtxError } from "../model/error.ts";
-import { worldWideName } from "../storage/block_devices.ts";
-import type { IscsiDisks } from "../storage/iscsi_disks.ts";
-import { IscsiSurvey, type SurveyedLun } from "../storage/iscsi_survey.ts";
-import type { LunView } from "../storage/luns.ts";
+import { worldWideName } from "../storage/drivers/lun/block_devices.ts";
+import type { IscsiDisks } from "../storage/drivers/iscsi/iscsi_disks.ts";
+import { IscsiSurvey, type SurveyedLun } from "../storage/drivers/iscsi/iscsi_survey.ts";
+import type { LunView } from "../storage/drivers/lun/luns.ts";
 import type { IscsiDiscovery, UsedLun } from "./interfaces/use_cases.ts";
 
 /** The iSCSI LUNs that this host reaches or should reach, and which of its VMs have them. */

@@ -95,7 +95,7 @@ export class VmDetails {
       const seen = storage.iscsi.lastSeen(disk.path); // a login for each request would flood the target
       if (seen !== undefined) return { ...disk, size: seen.sizeMiB };
       let { size } = disk;
-      const looked = storage.inspect(disk).then(({ sizeMiB }) => {
+      const looked = storage.disks.inspect(disk).then(({ sizeMiB }) => {
         size = sizeMiB;
       }).catch((error) => {
         logFailure(log, "debug", "cannot inspect disk", error, { path: disk.path });

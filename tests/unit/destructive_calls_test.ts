@@ -10,7 +10,7 @@ const DESTRUCTIVE = new RegExp(
     /\.(unlink|rename|writeAt|punchZeros|undefine|truncate|removeAll)\(/,
     /Deno\.(remove|rename|truncate|write(Text)?File|copyFile|create)(Sync)?\(|truncate: true/,
     /\b(lvm|layers)\.remove\(|[fF]iles\.(write|remove|replace)\(|\b(rm|unlink|rename|writeFile)Sync\(/,
-    /\b(storage|store)\.discard\(|[tT]rash\.(put|makeRoom)\(/,
+    /\b(files|store)\.discard\(|[tT]rash\.(put|makeRoom)\(/,
   ].map(({ source }) => source).join("|"),
   "g",
 );
@@ -35,16 +35,16 @@ const REVIEWED: Readonly<Record<string, readonly [calls: number, why: string]>> 
   "storage/firmware_variables.ts": [2, "both write to new names"],
   "storage/image_catalogue.ts": [7, "new files, and an unused image on request"],
   "storage/layers.ts": [2, "holes for zeros, and files of snapshots"],
-  "storage/open_iscsi.ts": [1, "its own node record"],
+  "storage/drivers/iscsi/open_iscsi.ts": [1, "its own node record"],
   "storage/pool_probe.ts": [3, "its own probes"],
   "storage/pool_room.ts": [1, "purges the trash for a new disk, and says so"],
   "storage/pools.ts": [2, "its own records"],
-  "storage/storage.ts": [1, "passes a removal to the trash"],
+  "storage/file_driver.ts": [1, "passes a removal to the trash"],
   "storage/trash.ts": [5, "second names, and entries that are expired or emptied"],
   "storage/trash_claims.ts": [2, "renames an entry to claim it"],
   "storage/trash_entries.ts": [2, "its own probe"],
   "storage/trash_removal.ts": [3, "moves to the trash; unlinks only for a permanent deletion"],
-  "storage/volumes.ts": [2, "an unfinished volume, or one that is deleted on request"],
+  "storage/drivers/lvm/volumes.ts": [2, "an unfinished volume, or one that is deleted on request"],
   "storage/workshop.ts": [1, "its work directories"],
   "vm/backups/backups.ts": [1, "an unfinished backup"],
   "vm/changes/disk_removal.ts": [1, "to the trash, after requireTakes"],
@@ -68,7 +68,7 @@ Deno.test("no code destroys data behind the trash's back", () => {
     });
   assert.ok(
     unreviewed.length === 0,
-    "Users' files are deleted by Trash.requireTakes and Storage.discard. If these calls are safe, update " +
+    "Users' files are deleted by Trash.requireTakes and FileDriver.discard. If these calls are safe, update " +
       `REVIEWED:\n${unreviewed.join("\n")}`,
   );
 });

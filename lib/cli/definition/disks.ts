@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import { needsLease } from "../../model/disk_ref.ts";
 import { DiskBus, DiskDevice, DiskManagement, DiskProvisioning } from "../../model/enums.ts";
 import { AIO_MODES, DISK_CACHES } from "../../model/hardware.ts";
-import { isLunPath, normaliseIscsi } from "../../model/iscsi.ts";
+import { normaliseIscsi } from "../../model/iscsi.ts";
 import { DISK_MAX_MIB, DISK_RATE_MAX } from "../../model/limits.ts";
 import { IMAGES_ROOT, isBelow, SEEDS_ROOT, SHARED_ROOT } from "../../model/paths.ts";
 import type { Disk } from "../../model/vm.ts";
@@ -118,7 +119,7 @@ const BUS_FOR: Readonly<Record<DiskDevice, DiskBus>> = {
  */
 export function completeDisk(given: Partial<Disk> & { readonly path: string }): Disk {
   const { path, size = 0, man } = given;
-  const file = !isLunPath(path);
+  const file = !needsLease(path);
   const device = given.device ?? (file && path.endsWith(".iso") ? DiskDevice.cdrom : DiskDevice.disk);
   const made = size > 0 && (file || isVolume(path)) && device === DiskDevice.disk &&
     man !== DiskManagement.unmanaged;

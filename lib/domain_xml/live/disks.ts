@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { isDeepStrictEqual } from "node:util";
+import { diskRef, supports } from "../../model/disk_ref.ts";
 import { DiskBus, DiskDevice } from "../../model/enums.ts";
-import { IMAGES_ROOT, isBelow } from "../../model/paths.ts";
+import { IMAGES_ROOT } from "../../model/paths.ts";
 import { allDisks, type Disk } from "../../model/vm.ts";
 import { threadIds } from "../edit_disks.ts";
 import {
@@ -182,7 +183,7 @@ function changeMedium(drive: XmlElement, wanted: XmlElement): LiveAction {
 /** Why a disk can neither come nor go while the guest runs. Undefined if it can. */
 function whyFixed({ disk: { path, device, bus }, node }: PlacedDisk): string | undefined {
   if (device === DiskDevice.cdrom) return "a CD-ROM drive is not plugged while the guest runs";
-  if (attribute(node, "type") !== "file" || !isBelow(path, IMAGES_ROOT)) {
+  if (attribute(node, "type") !== diskRef(path).medium || !supports(path, "hotplug")) {
     return `only files below ${IMAGES_ROOT} are plugged while the guest runs`;
   }
   const isVirtio = bus === DiskBus.virtioBlk || bus === DiskBus.virtioScsi;

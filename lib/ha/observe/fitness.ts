@@ -72,7 +72,9 @@ export async function lacking(
     // A login to an iSCSI target is left to the start: repeated every few seconds, it would flood the target.
     const isSeen = (path: string) =>
       diskRef(path).access !== "login" && !networkDisks.includes(path) && !volumes.has(path);
-    for (const path of diskPaths(uuid, xml).filter(isSeen)) await storage.identify(path, { atGlance: true });
+    for (const path of diskPaths(uuid, xml).filter(isSeen)) {
+      await storage.disks.identify(path, { atGlance: true });
+    }
     return (await equipment.lacks([...needsInXml(xml), ...platformNeedsInXml(xml)], uuid))[0]?.message;
   } catch (error) {
     if (error instanceof VirtxError) return errorMessage(error);

@@ -5,7 +5,7 @@ import { parseSummary } from "../../domain_xml/summary.ts";
 import { lostLeases } from "../../model/lease_key.ts";
 import type { Change } from "../../registry/change.ts";
 import type { SecretDefinition } from "../../registry/secret_definitions.ts";
-import type { FileMark } from "../../storage/file_mark.ts";
+import type { FileMark } from "../../storage/drivers/file_mark.ts";
 import { disksOf } from "../ownership/registered_disks.ts";
 import type { PlannedDisk } from "./disks.ts";
 

@@ -11,7 +11,7 @@ import type { SecretDefinitions } from "../../registry/secret_definitions.ts";
 import type { Clock } from "../../std/clock.ts";
 import { forEachConcurrently } from "../../std/concurrently.ts";
 import type { FaultHook } from "../../std/fault.ts";
-import type { FileMark } from "../../storage/file_mark.ts";
+import type { FileMark } from "../../storage/drivers/file_mark.ts";
 import type { Storage } from "../../storage/storage.ts";
 import { type OperationControl, unlessCancelled } from "../operations/operation_handle.ts";
 import type { DiskOwners } from "../ownership/disk_owners.ts";
@@ -119,7 +119,7 @@ export class Changes {
       await plan.confirm?.();
       hasFiles = true;
       for (const { disk, created } of plan.provision) {
-        await this.#o.storage.provision(created, disk, control?.signal);
+        await this.#o.storage.disks.provision(created, disk, control?.signal);
         await this.#faultPoint(prepared, "provisioned");
       }
       unlessCancelled(control, `Cannot ${plan.op} ${named(plan)}`);
@@ -159,7 +159,7 @@ export class Changes {
     const marks = { ...change.marks };
     for (const [path, { inode, born }] of Object.entries(marks)) {
       if (!supports(path, "trash")) continue;
-      const now = await storage.mark(path).catch(unlessDefect(log, "cannot inspect a disk", { path }));
+      const now = await storage.disks.mark(path).catch(unlessDefect(log, "cannot inspect a disk", { path }));
       if (now && now.inode === inode && now.born === born) marks[path] = now;
     }
     return { ...change, marks };
@@ -295,7 +295,7 @@ export class Changes {
       await this.#register(change.vm);
     }
     const unresumed = await this.#libvirt.resumeMoved(change);
-    for (const created of change.created) await storage.commit(created);
+    for (const created of change.created) await storage.disks.commit(created);
     await this.#faultPoint(change, "kept");
     const taken = await owners.hold(change.vm, lost(change).filter((path) => change.removed.includes(path)));
     const running = await this.#libvirt.startedWith(change);
@@ -317,7 +317,7 @@ export class Changes {
       await this.#o.trashSecrets.remove(change.id);
     }
     await this.#faultPoint(change, "deleted");
-    if (change.newXml === undefined) await storage.deleteSeed(change.vm);
+    if (change.newXml === undefined) await storage.seeds.delete(change.vm);
     if (change.newXml === undefined) await holders.release(change.vm);
     await owners.release(
       change.vm,
@@ -344,7 +344,9 @@ export class Changes {
     await this.#faultPoint(change, "reverted");
     const own = new Set(this.#unlessTaken(change, change.created.map(({ path }) => path), others));
     for (const created of change.created.toReversed()) {
-      await (own.has(created.path) ? this.#o.storage.undo(created) : this.#o.storage.commit(created));
+      await (own.has(created.path)
+        ? this.#o.storage.disks.undo(created)
+        : this.#o.storage.disks.commit(created));
     }
     if (change.oldXml === undefined) await this.#o.holders.release(change.vm);
     await this.#o.owners.release(change.vm, gained(change), change.id);
@@ -418,7 +420,7 @@ export class Changes {
     const { vm, op, created, removed } = change;
     const isUseless = change.phase === "prepared" && change.copies === "mirror" &&
       !await this.#isUsed(change);
-    for (const disk of created) await (isUseless ? storage.undo(disk) : storage.commit(disk));
+    for (const disk of created) await (isUseless ? storage.disks.undo(disk) : storage.disks.commit(disk));
     if (isUseless) await this.#o.owners.release(vm, gained(change), change.id);
     const kept = [...isUseless ? [] : created.map(({ path }) => path), ...removed].join(", ");
     log.warn("gave up a change of a VM that another host has by now", { vm, op, host: holder, kept });

@@ -8,8 +8,8 @@ import { variablesFile } from "../../domain_xml/variables.ts";
 import type { HostMonitor } from "../../host/monitor.ts";
 import type { Hypervisor } from "../../libvirt/hypervisor.ts";
 import { OFF } from "../../model/desired_state.ts";
+import { diskRef, supports } from "../../model/disk_ref.ts";
 import { type FieldIssue, VirtxError } from "../../model/error.ts";
-import { IMAGES_ROOT, isBelow } from "../../model/paths.ts";
 import { allDisks, type Vmdef } from "../../model/vm.ts";
 import { onStorage } from "../../posix/storage_error.ts";
 import type { MeasuredContent } from "../../storage/content.ts";
@@ -72,7 +72,7 @@ export class Original {
       }
       await onStorage(`Cannot ${what}`, () => requireKnownLayers(o.storage.layers, xml));
       const files = allDisks(readable({ ...domain, xml }, verb).def).map(({ path }) => path)
-        .filter((path) => isBelow(path, IMAGES_ROOT)).flatMap((path) => [...layersOver(xml, path), path]);
+        .filter((path) => diskRef(path).inFilePool).flatMap((path) => [...layersOver(xml, path), path]);
       const check = await watchSources(o, uuid, files, what);
       const times = await Promise.all(
         files.map(async (path) => `${path} ${await o.storage.modifiedAt(path)}`),
@@ -85,7 +85,7 @@ export class Original {
   async contents(paths: readonly string[]): Promise<readonly MeasuredContent[]> {
     const contents: MeasuredContent[] = [];
     for (const path of paths) {
-      const problem = isBelow(path, IMAGES_ROOT) ? plainImageProblem(this.xml, path) : "is no image file";
+      const problem = supports(path, "copy") ? plainImageProblem(this.xml, path) : "is no image file";
       if (problem !== undefined) throw new VirtxError("conflict", `disk "${path}" ${problem}`);
       contents.push(await this.o.storage.layers.content([...layersOver(this.xml, path), path]));
     }

@@ -155,7 +155,7 @@ export class Creations {
     xml: string,
   ): Promise<Pick<ChangePlan, "copies" | "complete"> & { readonly newXml: string }> {
     const { storage } = this.#o;
-    const stored = await storage.storedVm(def.osdisk);
+    const stored = await storage.contents.storedVm(def.osdisk);
     if (stored === undefined) return { newXml: xml };
     const newXml = stored.instance
       ? withCloudInstance(xml, inheritedInstance(uuid, def, stored.def, stored.instance))

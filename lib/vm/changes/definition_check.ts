@@ -14,12 +14,11 @@ import { countedMiB } from "../../model/hardware.ts";
 import { isKeptNet } from "../../model/kept.ts";
 import { chipsetOf, XAPIC_VCPUS_MAX } from "../../model/machine_type.ts";
 import { fieldOfNeed, needsIn } from "../../model/needs.ts";
-import { IMAGES_ROOT } from "../../model/paths.ts";
 import { didYouMean } from "../../model/suggest.ts";
 import { allDisks, type DefinitionVerdict, namedDisks, vcpus, type Vmdef } from "../../model/vm.ts";
-import { isVolume, volumeAt, volumePoolPath } from "../../model/volume.ts";
 import type { Registry } from "../../registry/registry.ts";
-import { namesOverlap } from "../../storage/block_devices.ts";
+import type { DiskPool } from "../../storage/drivers/driver.ts";
+import { namesOverlap } from "../../storage/drivers/lun/block_devices.ts";
 import type { Storage } from "../../storage/storage.ts";
 import { idsElsewhere } from "../ownership/claims.ts";
 import { belongsTo, type DiskOwners } from "../ownership/disk_owners.ts";
@@ -37,18 +36,7 @@ export interface DefinitionCheckerOptions {
   readonly equipment: Pick<Equipment, "lacks">;
   readonly inventory: Pick<Inventory, "host" | "vm" | "vms">;
   readonly registry: Pick<Registry, "ofOthers">;
-  readonly storage: Pick<
-    Storage,
-    | "plan"
-    | "inspect"
-    | "contentFor"
-    | "requireSoleName"
-    | "requireUnusedDevice"
-    | "room"
-    | "volumes"
-    | "formatWarning"
-    | "worldWideName"
-  >;
+  readonly storage: Pick<Storage, "disks" | "contents" | "files" | "requireUnusedDevice" | "worldWideName">;
   readonly diskUsers: Pick<DiskUsers, "find">;
   readonly owners: Pick<DiskOwners, "recorded">;
   /** Whether the `prov` of a new LUN is honoured. */
@@ -179,29 +167,14 @@ export class DefinitionChecker {
    * files in the trash may still make some.
    */
   async #rooms({ provision }: DiskPlan, def: Vmdef): Promise<readonly Room[]> {
-    const { storage } = this.#o;
-    const pools = new Map<string, string[]>();
-    const made = provision.map(({ disk }) => disk.path);
-    const among = (paths: readonly string[]) => provision.filter(({ disk }) => paths.includes(disk.path));
-    for (const path of made.filter((path) => !isVolume(path))) {
-      const pool = await storage.room.poolOf(path);
-      pools.set(pool, [...pools.get(pool) ?? [], path]);
-    }
+    const pools: DiskPool[] = [];
+    for (const { disk } of provision) pools.push(await this.#o.storage.disks.poolOf(disk.path));
     const rooms: Room[] = [];
-    for (const [pool, paths] of Map.groupBy(made.filter(isVolume), (path) => volumeAt(path).pool)) {
-      rooms.push(
-        storageRoom(among(paths), def, volumePoolPath(pool), await (await storage.volumes()).freeMiB(pool)),
-      );
-    }
-    for (const [pool, paths] of pools) {
-      const free = await storage.room.freeMiB(pool);
+    for (const [at, pool] of new Map(pools.map((pool) => [pool.path, pool]))) {
+      const free = await pool.freeMiB(), disks = provision.filter((_, index) => pools[index]?.path === at);
       if (free === undefined) continue;
-      const at = pool === "" ? IMAGES_ROOT : `${IMAGES_ROOT}/${pool}`;
-      const room = storageRoom(among(paths), def, at, free);
-      const isShort = room.obstacles.length > 0;
-      rooms.push(
-        isShort ? storageRoom(among(paths), def, at, free + await storage.room.reclaimableMiB(pool)) : room,
-      );
+      const isShort = storageRoom(disks, def, at, free).obstacles.length > 0;
+      rooms.push(storageRoom(disks, def, at, free + (isShort && await pool.reclaimableMiB?.() || 0)));
     }
     return rooms;
   }
@@ -264,7 +237,7 @@ export class DefinitionChecker {
     const obstacles: DefinitionObstacle[] = [];
     for (const { field, path } of disks) {
       try {
-        if (diskRef(path).inFilePool) await this.#o.storage.requireSoleName(path);
+        if (diskRef(path).inFilePool) await this.#o.storage.files.requireSoleName(path);
         else if (!isRestored) await this.#o.storage.requireUnusedDevice(path);
       } catch (error) {
         if (!(error instanceof VirtxError) || !["invalid", "storage", "conflict"].includes(error.kind)) {

@@ -24,7 +24,7 @@ export function canGrow(disk: Disk): boolean {
  * @param xml of the guest, or the definition of a VM that is off
  */
 export async function growingDisks(
-  storage: Pick<Storage, "measure">,
+  storage: Pick<Storage, "disks">,
   xml: string,
   def: Vmdef,
 ): Promise<readonly Growth[]> {
@@ -33,7 +33,7 @@ export async function growingDisks(
     const target = guestTarget(xml, disk.path);
     if (target === undefined || plainImageProblem(xml, disk.path) !== undefined) continue;
     // The check of the definition tells what is wrong with a file that cannot be measured.
-    const sizes = await storage.measure(disk.path).catch((error) => {
+    const sizes = await storage.disks.measure(disk.path).catch((error) => {
       if (!(error instanceof VirtxError) || error.kind !== "invalid") throw error;
     });
     if (!sizes || disk.size <= Math.ceil(sizes.capacity / 2 ** 20)) continue;

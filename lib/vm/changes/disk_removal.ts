@@ -1,12 +1,11 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { isDefect, logFailure } from "../../diagnostics/defect.ts";
+import { logFailure } from "../../diagnostics/defect.ts";
 import type { Logger } from "../../diagnostics/log.ts";
 import { leasesIn } from "../../domain_xml/leases.ts";
 import { supports } from "../../model/disk_ref.ts";
-import { errorMessage, VirtxError } from "../../model/error.ts";
+import { errorMessage } from "../../model/error.ts";
 import { vmLeaseKey } from "../../model/lease_key.ts";
 import type { Change } from "../../registry/change.ts";
-import type { FileMark } from "../../storage/file_mark.ts";
 import type { Storage } from "../../storage/storage.ts";
 import type { ChangeOutcome } from "../interfaces/use_cases.ts";
 import { endDiskLeases, endUnusedLeases } from "../leases/ended_leases.ts";
@@ -14,7 +13,7 @@ import { nameIn, unleased } from "./change_plan.ts";
 
 /** Dependencies of {@link DiskRemoval}. */
 export interface DiskRemovalOptions {
-  readonly storage: Pick<Storage, "discard" | "volumes" | "leases" | "exists">;
+  readonly storage: Pick<Storage, "files" | "disks" | "leases">;
   /** This host's UUID. */
   readonly host: string;
   readonly log: Logger;
@@ -47,11 +46,11 @@ export class DiskRemoval {
       const mark = marks[path];
       return mark === undefined ? [] : [{ path, mark }];
     });
-    const files = marked.filter(({ path }) => supports(path, "trash"));
-    const volumes = marked.filter(({ path }) => !supports(path, "trash"));
-    for (const { path, mark } of volumes) await this.#discardVolume(path, mark);
+    const files = marked.filter(({ path }) => !supports(path, "destroy"));
+    const volumes = marked.filter(({ path }) => supports(path, "destroy"));
+    for (const { path, mark } of volumes) await this.#o.storage.disks.destroy(path, mark);
     try {
-      const { failures: failed, until } = await this.#o.storage.discard({
+      const { failures: failed, until } = await this.#o.storage.files.discard({
         id,
         vm,
         name: nameIn(oldXml) ?? vm,
@@ -71,19 +70,6 @@ export class DiskRemoval {
     } catch (error) {
       logFailure(this.#o.log, "warn", "cannot remove a VM's disks", error, { vm });
       return { warning: errorMessage(error) };
-    }
-  }
-
-  /**
-   * Its pool or a lease may be held for a moment. The change then stays in the journal, and is tried again.
-   */
-  async #discardVolume(path: string, mark: FileMark): Promise<void> {
-    try {
-      await (await this.#o.storage.volumes()).discard(path, mark);
-    } catch (error) {
-      if (isDefect(error)) throw error;
-      const message = `Cannot delete volume "${path}" yet: ${errorMessage(error)}`;
-      throw new VirtxError("storage_unavailable", message, { cause: error });
     }
   }
 

@@ -13,8 +13,7 @@ import {
   ownsStorage,
   type Vmdef,
 } from "../../model/vm.ts";
-import type { CreatedDisk } from "../../storage/created_disk.ts";
-import type { NewDisk } from "../../storage/disk_source.ts";
+import type { CreatedDisk, NewDisk } from "../../storage/drivers/driver.ts";
 import { toMiB } from "../../storage/image.ts";
 import type { Storage } from "../../storage/storage.ts";
 import { canGrow } from "./disk_growth.ts";
@@ -52,7 +51,7 @@ export interface DiskPlan {
  * @throws VirtxError if the storage cannot be read
  */
 export async function planDisks(
-  storage: Pick<Storage, "plan" | "inspect" | "contentFor" | "formatWarning">,
+  storage: Pick<Storage, "disks" | "contents" | "files">,
   def: Vmdef,
   old: Vmdef | undefined,
   tag: string,
@@ -77,12 +76,12 @@ export async function planDisks(
     }
     try {
       if (kept === undefined && isProvisioned(disk)) {
-        const content = await storage.contentFor(disk);
+        const content = await storage.contents.contentFor(disk);
         if (content !== undefined && disk.size < toMiB(content.bytes)) {
           const message = `must be at least the ${toMiB(content.bytes)} MiB of what is copied`;
           obstacles.push({ code: "invalid", field: `${field}.size`, message });
         }
-        const created = await storage.plan(disk, `${tag}.${provision.length}`);
+        const created = await storage.disks.plan(disk, `${tag}.${provision.length}`);
         provision.push({ disk, created, ...content && !disk.linked && { copiedMiB: content.physicalMiB } });
         disks.push(disk);
         continue;
@@ -90,8 +89,8 @@ export async function planDisks(
       if (isCopy(disk)) {
         throw new VirtxError("invalid", `disk "${disk.path}" exists, and only a new one can be a copy`);
       }
-      const facts = await storage.inspect(disk);
-      const warning = kept === undefined && await storage.formatWarning(disk.path);
+      const facts = await storage.disks.inspect(disk);
+      const warning = kept === undefined && await storage.files.formatWarning(disk.path);
       if (warning) misnamed.push({ field: `${field}.path`, message: warning });
       const isLun = disk.device === DiskDevice.lun; // prov does not describe a LUN, and is kept as requested
       const prov = isLun ? disk.prov : ownsStorage(disk) ? kept?.prov || facts.prov : DiskProvisioning.none;
@@ -162,7 +161,7 @@ export async function provisioned(
   if (slow.length === 0) return undefined;
   const total = slow.reduce((sum, one) => sum + initialMiB(one), 0);
   const written = await Promise.all(
-    slow.map(async (one) => Math.min(initialMiB(one), await storage.writtenMiB(one.created))),
+    slow.map(async (one) => Math.min(initialMiB(one), await storage.disks.writtenMiB(one.created))),
   );
   return { total, done: written.reduce((sum, mib) => sum + mib, 0), rate: 0, timeleft: 0 };
 }

@@ -2,6 +2,7 @@
 import { layersOver } from "../../domain_xml/disk_files.ts";
 import type { DefinedDomain } from "../../host/monitor.ts";
 import type { Hypervisor } from "../../libvirt/hypervisor.ts";
+import { DRY_RUN } from "../../model/dry_run.ts";
 import type { Vmdef } from "../../model/vm.ts";
 import { onStorage } from "../../posix/storage_error.ts";
 import type { Storage } from "../../storage/storage.ts";
@@ -45,7 +46,7 @@ export class OfflineEdit {
         () => requireKnownLayers(o.storage.layers, domain.xml),
       );
     }
-    for (const disk of growing) await o.storage.requireRoomToGrow(disk);
+    for (const disk of growing) await o.storage.disks.resize(disk, DRY_RUN);
     return new OfflineEdit(o, domain.uuid, def, growing);
   }
 
@@ -57,7 +58,7 @@ export class OfflineEdit {
       ? await watchSources(this.#o, this.#uuid, sources, `change VM "${this.def.name}"`)
       : undefined;
     const outcome = await apply({ ...plan, ...check && { copies: "files", complete: check } });
-    await growAll(this.#growing, (disk) => this.#o.storage.grow(disk));
+    await growAll(this.#growing, (disk) => this.#o.storage.disks.resize(disk));
     return outcome;
   }
 }

@@ -2,8 +2,8 @@
 import { storableDefinition } from "../../domain_xml/cloud_instance.ts";
 import { ifReadable } from "../../domain_xml/if_readable.ts";
 import { usedDisks } from "../../domain_xml/writable_disks.ts";
+import { diskRef } from "../../model/disk_ref.ts";
 import { type Image, imageNameIn } from "../../model/image.ts";
-import { IMAGES_ROOT, isBelow } from "../../model/paths.ts";
 import { isSnapshotFile } from "../../model/snapshot.ts";
 import { onStorage } from "../../posix/storage_error.ts";
 import type { Registry } from "../../registry/registry.ts";
@@ -56,7 +56,7 @@ export class Templates implements TemplateUseCases {
       for (const [uuid, xml] of definitions) {
         const { name = uuid, disks = [] } = ifReadable(() => usedDisks(xml)) ?? {};
         const files = disks.flatMap(({ source }) => typeof source === "string" ? source : [])
-          .filter((path) => isBelow(path, IMAGES_ROOT) && path.endsWith(".qcow2") && !isSnapshotFile(path));
+          .filter((path) => diskRef(path).inFilePool && path.endsWith(".qcow2") && !isSnapshotFile(path));
         const bases = await Promise.all(files.map((path) => storage.backingFile(path)));
         if (bases.some((base) => imageNameIn(base?.path ?? "") === image)) found.push({ uuid, name });
       }

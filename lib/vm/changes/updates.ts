@@ -29,7 +29,7 @@ import {
 import { isWipedWithVm } from "../../model/wipe.ts";
 import { onStorage } from "../../posix/storage_error.ts";
 import type { Clock } from "../../std/clock.ts";
-import type { FileMark } from "../../storage/file_mark.ts";
+import type { FileMark } from "../../storage/drivers/file_mark.ts";
 import type { PendingChanges } from "../local/pending_changes.ts";
 import { holdEndingLeases } from "../leases/ended_leases.ts";
 import type { LocalVms } from "../local/local_vms.ts";
@@ -486,7 +486,7 @@ export class Updates {
         continue;
       }
       try {
-        remove.set(path, await storage.mark(path));
+        remove.set(path, await storage.disks.mark(path));
       } catch (error) {
         if (!isInvalid(error)) throw error;
         logFailure(log, "warn", "keeping a disk that is not a file", error, { vm: uuid, path });
@@ -499,7 +499,7 @@ export class Updates {
   /** Those of the files that exist. */
   async #marked(paths: readonly string[]): Promise<Removal> {
     const marks = await Promise.all(
-      paths.map(async (path) => [path, await this.#o.storage.mark(path)] as const),
+      paths.map(async (path) => [path, await this.#o.storage.disks.mark(path)] as const),
     );
     return new Map(marks.filter(([, mark]) => mark !== undefined));
   }
@@ -507,7 +507,7 @@ export class Updates {
   /** The file with the VM's UEFI variables, if it is on shared storage and belongs to the VM. */
   async #ownVariables({ uuid, xml }: DefinedDomain): Promise<Removal> {
     const path = variablesPath(uuid);
-    return new Map(variablesFile(xml) === path ? [[path, await this.#o.storage.mark(path)]] : []);
+    return new Map(variablesFile(xml) === path ? [[path, await this.#o.storage.disks.mark(path)]] : []);
   }
 }
 

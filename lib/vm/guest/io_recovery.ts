@@ -9,6 +9,7 @@ import { isBelow } from "../../model/paths.ts";
 import type { PoolView } from "../../model/pool.ts";
 import { inBackground } from "../../std/background.ts";
 import type { Timers } from "../../std/timers.ts";
+import type { Disks } from "../../storage/disks.ts";
 import type { Storage } from "../../storage/storage.ts";
 import { ruleFor } from "./io_pause_rule.ts";
 
@@ -24,7 +25,7 @@ const FIGURES_MS = 60_000;
 /** Dependencies of {@link IoRecovery}. */
 export interface IoRecoveryOptions {
   readonly monitor: Pick<HostMonitor, "ioPauses" | "onIoPause" | "domain">;
-  readonly storage: Pick<Storage, "refusal" | "measure">;
+  readonly storage: Pick<Storage, "refusal"> & { readonly disks: Pick<Disks, "measure"> };
   readonly pools: { list(): readonly PoolView[] };
   /** Carries out the guest's rule. See Guests.recover. */
   readonly recover: (vm: string, rule: "resume" | "kill") => Promise<void>;
@@ -136,7 +137,7 @@ export class IoRecovery implements Disposable {
           }
           if (free < ROOM_MIB) return `${pool.path} has ${free} MiB free, less than ${ROOM_MIB} MiB`;
         }
-        await storage.measure(disk).catch((error) => {
+        await storage.disks.measure(disk).catch((error) => {
           // virtxd does not look at every disk that other tools have given to a VM.
           if (!isInvalid(error)) throw error;
         });

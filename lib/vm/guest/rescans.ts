@@ -16,7 +16,7 @@ import type { IscsiLogins } from "../attach/iscsi_logins.ts";
 /** Dependencies of {@link Rescans}. */
 export interface RescansOptions {
   readonly hypervisor: Pick<Hypervisor, "liveXml" | "diskCapacity" | "resizeDisk">;
-  readonly storage: Pick<Storage, "measure">;
+  readonly storage: Pick<Storage, "disks">;
   readonly vms: Pick<LocalVms, "require" | "what">;
   readonly work: Pick<VmWork, "exclusively">;
   readonly iscsiLogins: Pick<IscsiLogins, "preflight">;
@@ -53,7 +53,7 @@ export class Rescans {
   async #grow(uuid: string, name: string, path: string, verb: string): Promise<RescannedDisk> {
     const { hypervisor, storage, vms } = this.#o;
     const before = await hypervisor.diskCapacity(uuid, name);
-    const { capacity } = await storage.measure(path);
+    const { capacity } = await storage.disks.measure(path);
     if (capacity < before) {
       const why = `disk "${path}" has shrunk from ${toMiB(before)} to ${
         toMiB(capacity)

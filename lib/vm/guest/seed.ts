@@ -47,7 +47,7 @@ export class Seed {
     const { def } = showDomain(uuid, domain.xml), last = readCloudInstance(domain.xml);
     if ((def.cloud_init ?? last ?? cloud_init[0] ?? vendorData) === undefined) return await start();
     const { files, instance, warnings } = await planSeed(uuid, def, last, cloud_init, vendorData);
-    await this.#storage.writeSeed(uuid, files);
+    await this.#storage.seeds.write(uuid, files);
     const device = seedDeviceXml(uuid, domain.xml);
     await this.#hypervisor.attachDevice(uuid, device);
     try {

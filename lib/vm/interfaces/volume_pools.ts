@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { Mode } from "../../model/dry_run.ts";
 import type { PoolFault, PoolWarning } from "../../model/pool.ts";
-import type { DatedReport } from "../../storage/group_reports.ts";
+import type { DatedReport } from "../../storage/drivers/lvm/group_reports.ts";
 
 /** A pool of volumes as this host sees it. */
 export interface VolumePoolView {

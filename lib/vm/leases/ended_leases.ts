@@ -45,7 +45,7 @@ export async function holdEndingLeases(
  * @returns why leases are left, or undefined if none are
  */
 export async function endDiskLeases(
-  { storage, log }: { readonly storage: Pick<Storage, "leases" | "exists">; readonly log: Logger },
+  { storage, log }: { readonly storage: Pick<Storage, "leases" | "files">; readonly log: Logger },
   vm: string,
   paths: readonly string[],
 ): Promise<string | undefined> {
@@ -56,7 +56,7 @@ export async function endDiskLeases(
     try {
       await onStorage(`Cannot end the lease of disk "${path}"`, async () => {
         const isOfOther = await storage.leases.isOfOther(key, vm);
-        if (isOfOther && (!diskRef(path).inFilePool || await storage.exists(path))) return;
+        if (isOfOther && (!diskRef(path).inFilePool || await storage.files.exists(path))) return;
         await storage.leases.end(key, vm);
       });
     } catch (error) {

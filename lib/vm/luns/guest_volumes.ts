@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { DefinedDomain, HostMonitor } from "../../host/monitor.ts";
+import { diskRef } from "../../model/disk_ref.ts";
 import { Runstate } from "../../model/enums.ts";
 import { lunLeaseKey } from "../../model/lease_key.ts";
-import { isValidVolume, isVolume, volumeAt } from "../../model/volume.ts";
 import { onStorage } from "../../posix/storage_error.ts";
 import { inBackground } from "../../std/background.ts";
 import type { FaultHook } from "../../std/fault.ts";
@@ -15,7 +15,7 @@ const ARRIVAL_MS = 120_000, ARRIVAL_LOOK_MS = 1_000;
 
 /** Dependencies of {@link GuestVolumes}. Fault point: `boot.volumes_active`. */
 export interface GuestVolumesOptions {
-  readonly storage: Pick<Storage, "volumes" | "volumePools" | "leases" | "devices">;
+  readonly storage: Pick<Storage, "volumes" | "disks" | "leases" | "devices">;
   readonly monitor: Pick<HostMonitor, "domain" | "domains">;
   readonly fault?: FaultHook | undefined;
 }
@@ -39,7 +39,7 @@ export class GuestVolumes {
    */
   async around({ xml }: DefinedDomain, what: string, start: () => Promise<void>): Promise<void> {
     const { storage: { leases }, fault } = this.#o;
-    const paths = (disksOf(xml) ?? []).filter(isVolume);
+    const paths = (disksOf(xml) ?? []).filter(needsActivation);
     if (paths.length === 0) return await start();
     await using active = new AsyncDisposableStack();
     await onStorage(`Cannot ${what}`, async () => {
@@ -56,7 +56,7 @@ export class GuestVolumes {
    * @throws VirtxError why a volume cannot be activated
    */
   async expect(vm: string, disks: readonly string[]): Promise<void> {
-    const paths = disks.filter(isVolume);
+    const paths = disks.filter(needsActivation);
     if (paths.length === 0) return;
     await using active = new AsyncDisposableStack();
     await this.#activate(active, paths);
@@ -77,7 +77,7 @@ export class GuestVolumes {
    * @throws VirtxError see Volumes.requireSameLun
    */
   async requireSame({ xml }: DefinedDomain, what: string): Promise<void> {
-    for (const path of (disksOf(xml) ?? []).filter(isValidVolume)) {
+    for (const path of (disksOf(xml) ?? []).filter(needsActivation)) {
       const volumes = await this.#o.storage.volumes();
       await onStorage(`Cannot ${what} with disk "${path}"`, () => volumes.requireSameLun(path));
     }
@@ -85,12 +85,12 @@ export class GuestVolumes {
 
   /** Which of these LUNs have a volume of a VM of this host: a description of the VM, by path. */
   async users(luns: readonly string[]): Promise<ReadonlyMap<string, string>> {
-    const { monitor, storage: { devices, volumePools } } = this.#o;
+    const { monitor, storage: { devices, volumes } } = this.#o;
     const users = new Map<string, string>();
     for (const { uuid, summary, xml = "" } of [...monitor.domains()]) {
-      for (const volume of (disksOf(xml) ?? []).filter(isValidVolume)) {
-        const pool = await volumePools.find(volumeAt(volume).pool);
-        for (const path of luns.filter((path) => pool && devices.worldWideName(path) === pool.lun)) {
+      for (const volume of (disksOf(xml) ?? []).filter(needsActivation)) {
+        const lun = await (await volumes()).lunOf(volume);
+        for (const path of luns.filter((path) => lun && devices.worldWideName(path) === lun)) {
           users.set(path, `VM "${summary.name}" (${uuid}), which has "${volume}"`);
         }
       }
@@ -107,9 +107,10 @@ export class GuestVolumes {
   }
 
   async #activate(active: AsyncDisposableStack, paths: readonly string[]): Promise<void> {
-    const volumes = await this.#o.storage.volumes();
-    for (const path of paths) {
-      active.use(await onStorage(`disk "${path}" cannot be activated`, () => volumes.activate(path)));
-    }
+    for (const path of paths) active.use(await this.#o.storage.disks.activate(path));
   }
+}
+
+function needsActivation(path: string): boolean {
+  return diskRef(path).access === "activation";
 }

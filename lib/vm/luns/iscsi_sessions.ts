@@ -3,7 +3,7 @@ import type { ChapSecrets } from "../../model/chap.ts";
 import type { Mode } from "../../model/dry_run.ts";
 import { VirtxError } from "../../model/error.ts";
 import { KeyedMutex } from "../../std/mutex.ts";
-import type { IscsiNode, OpenIscsi } from "../../storage/open_iscsi.ts";
+import type { IscsiNode, OpenIscsi } from "../../storage/drivers/iscsi/open_iscsi.ts";
 import type { Storage } from "../../storage/storage.ts";
 import type { IscsiSessionUseCases } from "../interfaces/use_cases.ts";
 

@@ -10,7 +10,7 @@ import { lunLeaseKey } from "../../model/lease_key.ts";
 import { lunId } from "../../model/pool.ts";
 import { allDisks } from "../../model/vm.ts";
 import { changeLun, type LunRecords } from "../../registry/lun_record.ts";
-import { clear, register, reservationKey, seize } from "../../storage/reservations.ts";
+import { clear, register, reservationKey, seize } from "../../storage/drivers/lun/reservations.ts";
 import type { Storage } from "../../storage/storage.ts";
 import { sharedDevices, writtenDevices } from "../ownership/registered_disks.ts";
 

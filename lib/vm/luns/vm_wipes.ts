@@ -5,7 +5,7 @@ import { DiskDevice, DiskProvisioning } from "../../model/enums.ts";
 import { VirtxError } from "../../model/error.ts";
 import { allDisks, type Vmdef } from "../../model/vm.ts";
 import { isWipedWithVm, type WipeMode } from "../../model/wipe.ts";
-import { namesOverlap, worldWideName } from "../../storage/block_devices.ts";
+import { namesOverlap, worldWideName } from "../../storage/drivers/lun/block_devices.ts";
 import type { Storage } from "../../storage/storage.ts";
 import type { WipeRequest } from "./lun_wipes.ts";
 
@@ -65,7 +65,7 @@ export function updateWipes(
  * @throws VirtxError invalid: it has a volume
  */
 export function deletionWipes(vm: string, { def, xml }: Defined, mode: WipeMode, rate = 0): WipeRequest {
-  const volume = allDisks(def).find(({ path }) => needsLease(path) && supports(path, "create"));
+  const volume = allDisks(def).find(({ path }) => supports(path, "destroy"));
   if (volume !== undefined) {
     const why = "volumes are not wiped when they are deleted, but before a VM gets their space";
     throw new VirtxError("invalid", `Cannot wipe "${volume.path}": ${why}; delete the VM without a wipe`);

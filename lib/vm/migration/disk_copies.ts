@@ -47,7 +47,7 @@ export async function measureLocalDisks(
 
 /** What the record of a migration says about these disks. Undefined if there are none. */
 export async function beginCopies(
-  storage: Pick<Storage, "arriving" | "mark" | "trash">,
+  storage: Pick<Storage, "arriving" | "disks" | "trash">,
   vm: string,
   disks: readonly LocalDisk[],
 ): Promise<DiskCopies | undefined> {
@@ -59,7 +59,7 @@ export async function beginCopies(
   );
   const marked = disks.map(async (disk) => {
     await storage.arriving.keep(vm, disk.path); // the host that it came from may never have said so
-    const { inode = "", born } = await storage.mark(disk.path) ?? {};
+    const { inode = "", born } = await storage.disks.mark(disk.path) ?? {};
     return { ...disk, inode, born };
   });
   return { id: crypto.randomUUID(), disks: await Promise.all(marked) };
@@ -72,17 +72,17 @@ export async function beginCopies(
  * @throws VirtxError storage
  */
 export async function discardOriginals(
-  storage: Pick<Storage, "mark" | "discard">,
+  storage: Pick<Storage, "disks" | "files">,
   { vm, source, copies }: MigrationRecord,
   name: string,
 ): Promise<void> {
   if (copies === undefined) return;
   const files = [];
   for (const { path, inode, born } of copies.disks) {
-    const mark = await storage.mark(path);
+    const mark = await storage.disks.mark(path);
     if (mark?.inode === inode && mark.born === born) files.push({ path, mark });
   }
   const removal = { id: copies.id, vm, name, host: source, xml: undefined, files, now: false };
-  const { failures } = await storage.discard(removal);
+  const { failures } = await storage.files.discard(removal);
   if (failures.length > 0) throw new VirtxError("storage", failures.join("; "));
 }

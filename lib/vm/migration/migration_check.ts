@@ -11,7 +11,7 @@ import { parseNeed } from "../../model/needs.ts";
 import type { MigrationVerdict } from "../../model/vm.ts";
 import type { HostSettingsRecords } from "../../registry/host_settings.ts";
 import { isUnicastAddress } from "../../std/address.ts";
-import { isSameDevice, worldWideName } from "../../storage/block_devices.ts";
+import { isSameDevice, worldWideName } from "../../storage/drivers/lun/block_devices.ts";
 import type { Storage } from "../../storage/storage.ts";
 import type { DiskOwners } from "../ownership/disk_owners.ts";
 import type { DiskUsers } from "../ownership/disk_users.ts";
@@ -26,7 +26,7 @@ export interface TargetCheckerOptions {
   readonly equipment: Pick<Equipment, "lacks">;
   readonly hostSettings: Pick<HostSettingsRecords, "of">;
   readonly inventory: Pick<Inventory, "host">;
-  readonly storage: Pick<Storage, "id" | "identify" | "iscsi" | "refusal" | "leases" | "arriving">;
+  readonly storage: Pick<Storage, "id" | "disks" | "iscsi" | "refusal" | "leases" | "arriving">;
   /** Knows the disks of this host's VMs only. The source checks those of other hosts. */
   readonly localDisks: Pick<DiskUsers, "users">;
   readonly owners: Pick<DiskOwners, "recorded">;
@@ -154,7 +154,7 @@ export class TargetChecker {
    */
   async #disk(disk: TargetCheck["disks"][number], obstacles: Obstacles): Promise<void> {
     const { path } = disk;
-    const here = await orRefusal(this.#o.storage.identify(path));
+    const here = await orRefusal(this.#o.storage.disks.identify(path));
     if (here instanceof VirtxError) {
       obstacles.require(false, "disk_missing", here.message);
       return;

@@ -134,7 +134,7 @@ export async function describeForTarget(
 /** Identifies the disks of a VM for other hosts. The errors name the VM, which the storage does not know. */
 async function identities(storage: Storage, vm: string, paths: readonly string[]) {
   try {
-    return await Promise.all(paths.map(async (path) => ({ path, ...await storage.identify(path) })));
+    return await Promise.all(paths.map(async (path) => ({ path, ...await storage.disks.identify(path) })));
   } catch (error) {
     throw VirtxError.wrap(error, `Cannot migrate VM "${vm}"`);
   }

@@ -29,7 +29,7 @@ import { type Settlement, settlementOf } from "./migration_settlement.ts";
 export interface MigrationSettlerOptions {
   readonly hypervisor: Hypervisor;
   readonly monitor: HostMonitor;
-  readonly storage: Pick<Storage, "mark" | "discard">;
+  readonly storage: Pick<Storage, "disks" | "files">;
   readonly vms: Pick<LocalVms, "nameOf">;
   readonly registry: Registry;
   readonly records: Pick<MigrationRecords, "remove">;

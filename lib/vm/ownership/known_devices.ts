@@ -8,7 +8,7 @@ import type { Hypervisor } from "../../libvirt/hypervisor.ts";
 import { diskRef } from "../../model/disk_ref.ts";
 import type { Mode } from "../../model/dry_run.ts";
 import { VirtxError } from "../../model/error.ts";
-import { isSameDevice, worldWideName } from "../../storage/block_devices.ts";
+import { isSameDevice, worldWideName } from "../../storage/drivers/lun/block_devices.ts";
 import type { Storage } from "../../storage/storage.ts";
 import { writtenDevices } from "./registered_disks.ts";
 

@@ -17,7 +17,7 @@ import { type HostRecord, type HostRecords, RECORDED_TEXT_MAX } from "../../regi
 import type { MachineRecords } from "../../registry/machine_record.ts";
 import type { Registry } from "../../registry/registry.ts";
 import { listed } from "../../std/listed.ts";
-import type { CheckDepth } from "../../storage/mount.ts";
+import type { CheckDepth } from "../../storage/drivers/driver.ts";
 import { RegisteredVms } from "./registered_vms.ts";
 import type { HostUseCases } from "../interfaces/use_cases.ts";
 

@@ -6,7 +6,7 @@ import { diskPathProblem, diskRef } from "../../model/disk_ref.ts";
 import { deviceKey, imageKey } from "../../model/lease_key.ts";
 import type { LastOwner, LastOwnerRecords } from "../../registry/ownership.ts";
 import { settlesWithin } from "../../std/timeout.ts";
-import type { DiskIdentity } from "../../storage/disk_source.ts";
+import type { DiskIdentity } from "../../storage/drivers/driver.ts";
 import type { Storage } from "../../storage/storage.ts";
 
 /** A pool that hangs must not keep a VM from losing a disk there. */
@@ -15,7 +15,7 @@ const IDENTIFY_MS = 10_000;
 /** Dependencies of {@link LastOwners}. */
 export interface LastOwnersOptions {
   readonly records: LastOwnerRecords;
-  readonly storage: Pick<Storage, "identify" | "identifyDevice" | "worldWideName" | "pools">;
+  readonly storage: Pick<Storage, "disks" | "identifyDevice" | "worldWideName" | "pools">;
   readonly hostUuid: string;
   readonly log: Logger;
 }
@@ -102,7 +102,7 @@ export class LastOwners {
       const [identity, device] = [storage.worldWideName(path), storage.identifyDevice(path)];
       return identity && device ? { identity, sizeMiB: device.sizeMiB } : undefined;
     }
-    const found = storage.identify(path, { atGlance: true })
+    const found = storage.disks.identify(path, { atGlance: true })
       .catch(unlessDefect(log, "cannot identify a disk", { path }));
     return await settlesWithin(IDENTIFY_MS, found) && await found || undefined;
   }

@@ -19,7 +19,7 @@ const NAMED_MAX = 5;
 /** Dependencies of {@link MissingDisks}. */
 export interface MissingDisksOptions {
   readonly monitor: Pick<HostMonitor, "uuid" | "domains">;
-  readonly storage: Pick<Storage, "exists" | "refusal">;
+  readonly storage: Pick<Storage, "files" | "refusal">;
   readonly health: Health;
   readonly hostName: (uuid: string) => string;
   readonly log: Logger;
@@ -82,7 +82,7 @@ export class MissingDisks {
 
   async #exists(path: string): Promise<boolean> {
     try {
-      return await this.#o.storage.exists(path);
+      return await this.#o.storage.files.exists(path);
     } catch (error) {
       // If one disk cannot be checked, the others still have to be.
       if (error instanceof VirtxError && ["invalid", "storage"].includes(error.kind)) return true;

@@ -17,7 +17,7 @@ import type { LastOwners } from "./last_owners.ts";
 
 /** Dependencies of {@link StoredData}. */
 export interface StoredDataOptions {
-  readonly storage: Pick<Storage, "backups" | "images" | "trash" | "measure">;
+  readonly storage: Pick<Storage, "backups" | "images" | "trash" | "disks">;
   readonly files: Files;
   readonly lastOwners: LastOwners;
   readonly defaults: Pick<ClusterObjects<Defaults>, "of">;
@@ -51,7 +51,7 @@ export class StoredData {
   /** The virtual size of a disk in MiB, or 0 if this host has no such disk. */
   async sizeMiB(path: string): Promise<number> {
     try {
-      return toMiB((await this.#o.storage.measure(path)).capacity);
+      return toMiB((await this.#o.storage.disks.measure(path)).capacity);
     } catch (error) {
       if (error instanceof VirtxError && ["invalid", "denied", "not_found"].includes(error.kind)) return 0;
       throw error;

@@ -6,16 +6,16 @@ import { parseDomainXml } from "../../domain_xml/parse.ts";
 import { switchXml } from "../../domain_xml/snapshots.ts";
 import { variablesFile, warnOfLocalVariables } from "../../domain_xml/variables.ts";
 import type { ClusterPlatform } from "../../host/cluster_platform.ts";
+import { supports } from "../../model/disk_ref.ts";
 import { VirtxError } from "../../model/error.ts";
-import { IMAGES_ROOT, isBelow, variablesPath } from "../../model/paths.ts";
+import { IMAGES_ROOT, variablesPath } from "../../model/paths.ts";
 import { type Consistency, type SnapshotOptions, SNAPSHOTS_MAX } from "../../model/snapshot.ts";
 import * as trees from "../../model/snapshot_tree.ts";
 import { nameBelowRoot } from "../../storage/location.ts";
 import type { Clock } from "../../std/clock.ts";
 import { whileFrozen } from "../guest/freezes.ts";
 import type { OperationControl } from "../operations/operation_handle.ts";
-import { requireContainedFiles } from "../ownership/contained_files.ts";
-import { keepingOwners } from "../ownership/kept_owners.ts";
+import { readyToOpen } from "../ownership/kept_owners.ts";
 import type { LayeredVm, LayeredVmOptions, LayerState } from "./layered_vm.ts";
 
 type Options = LayeredVmOptions & {
@@ -104,12 +104,7 @@ async function switchGuest(
 ): Promise<Consistency> {
   const { hypervisor, storage, fault } = o;
   const xml = await hypervisor.definition(uuid);
-  const chains = await requireContainedFiles(
-    { hypervisor, reach: storage.reach },
-    { uuid, xml },
-    "Cannot go on",
-  );
-  const labelled = await keepingOwners(o, xml, chains);
+  const labelled = await readyToOpen(o, { uuid, xml }, "Cannot go on");
   const take = async (file?: string) => {
     await hypervisor.snapshots.take(uuid, switchXml(live, labelled, disks, file), { hasMemory: !!file });
     await fault?.("snapshot.taken");
@@ -137,7 +132,7 @@ async function chosenDisks(
   if (unknown !== undefined) throw new VirtxError("invalid", `it has no disk "${unknown}" to leave out`);
   const disks = [...new Set([...defined, ...used])].filter((path) => !exclude.includes(path));
   for (const path of disks) {
-    const problem = !isBelow(path, IMAGES_ROOT)
+    const problem = !supports(path, "snapshot")
       ? `is no file below ${IMAGES_ROOT}`
       : plainImageProblem(xml, path) ??
         (used.includes(path) ? plainImageProblem(live ?? xml, path) : undefined);

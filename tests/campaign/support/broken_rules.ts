@@ -34,7 +34,7 @@ export const BROKEN_RULES: readonly BrokenRule[] = [
   {
     name: "a deletion takes what has the path",
     replacements: [{
-      file: "lib/storage/file_mark.ts",
+      file: "lib/storage/drivers/file_mark.ts",
       find: "  if (one.inode !== two.inode || one.bytes !== two.bytes) return false;",
       put: "  if (one.bytes === two.bytes) return true;",
     }],

@@ -32,12 +32,12 @@ async function start() {
   const measure = async (path: string) => {
     measured.push(path);
     if (failure) throw failure;
-    return await storage.measure(path);
+    return await storage.disks.measure(path);
   };
   const idle = resources.use(
     new IdleDisks({
       monitor,
-      storage: { measure, refusal: () => Promise.resolve(refusal) },
+      storage: { disks: { measure }, refusal: () => Promise.resolve(refusal) },
       log: silentLogger,
     }),
   );

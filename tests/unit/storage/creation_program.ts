@@ -23,7 +23,7 @@ const storage = new Storage({
   fault: killAtPoint(Number(point)),
 });
 const disk = diskAt(path);
-const created = await storage.plan(disk, "tag");
-await storage.provision(created, disk);
-if (end === "undo") await storage.undo(created);
-else await storage.commit(created);
+const created = await storage.disks.plan(disk, "tag");
+await storage.disks.provision(created, disk);
+if (end === "undo") await storage.disks.undo(created);
+else await storage.disks.commit(created);

@@ -2,7 +2,7 @@
 import { fileURLToPath } from "node:url";
 import assert from "node:assert/strict";
 import { libcPaths } from "../../../lib/posix/symbols.ts";
-import type { CreatedDisk } from "../../../lib/storage/created_disk.ts";
+import type { CreatedDisk } from "../../../lib/storage/drivers/driver.ts";
 import { runKilledAt } from "../../support/killed.ts";
 import { run } from "../../support/run.ts";
 import { changesBelow } from "../../support/traced.ts";
@@ -18,7 +18,7 @@ const program = fileURLToPath(new URL("./creation_program.ts", import.meta.url))
 
 Deno.test("the plan names all that will be made, and makes nothing", async () => {
   await using shared = await SharedStorage.create();
-  assert.deepEqual(await shared.storage().plan(disk, "tag"), {
+  assert.deepEqual(await shared.storage().disks.plan(disk, "tag"), {
     path: "/vms/ds/new/deep/a.qcow2",
     temp: "/vms/ds/new/deep/.a.qcow2.tag.tmp",
     directories: ["/vms/ds/new", "/vms/ds/new/deep"],
@@ -35,13 +35,13 @@ Deno.test("a failure at any step of a creation leaves nothing behind", async (t)
           if (point === failing) throw new Error(`failed at ${point}`);
         },
       });
-      const created = await storage.plan(disk, "tag");
-      await assert.rejects(storage.provision(created, disk), {
+      const created = await storage.disks.plan(disk, "tag");
+      await assert.rejects(storage.disks.provision(created, disk), {
         kind: "storage",
         message: /Cannot create disk "\/vms\/ds\/new\/deep\/a\.qcow2" \(16 MiB, thin\): failed at storage/,
       });
       assert.deepEqual(await shared.names(), []);
-      await storage.undo(created);
+      await storage.disks.undo(created);
     });
   }
 });
@@ -51,18 +51,18 @@ Deno.test("killed at any step of a creation, it can be undone until it is commit
   for (let n = 1;; n++) {
     await using shared = await SharedStorage.create();
     const storage = shared.storage();
-    const created = await storage.plan(disk, "tag");
+    const created = await storage.disks.plan(disk, "tag");
     const point = await runKilledAt(n, program, shared.root, disk.path);
     if (point === undefined) break;
     killedAt.push(point);
     if (point === "storage.committed") {
-      await storage.commit(created);
-      await storage.commit(created);
+      await storage.disks.commit(created);
+      await storage.disks.commit(created);
       assert.deepEqual(await shared.names(), [...names.directories, names.file]);
     } else {
       assert.ok((await shared.names()).includes(names.temp), point);
-      await storage.undo(created);
-      await storage.undo(created);
+      await storage.disks.undo(created);
+      await storage.disks.undo(created);
       assert.deepEqual(await shared.names(), [], point);
     }
   }
@@ -111,11 +111,11 @@ Deno.test("killed at any step of an undo, it can be undone again", async () => {
   for (let n = 4;; n++) { // the points before are of the creation
     await using shared = await SharedStorage.create();
     const storage = shared.storage();
-    const created = await storage.plan(disk, "tag");
+    const created = await storage.disks.plan(disk, "tag");
     const point = await runKilledAt(n, program, shared.root, disk.path, "undo");
     if (point === undefined) break;
     killedAt.push(point);
-    await storage.undo(created);
+    await storage.disks.undo(created);
     assert.deepEqual(await shared.names(), [], point);
   }
   assert.deepEqual(killedAt, ["storage.unlinked", "storage.undone"]);
@@ -168,14 +168,14 @@ Deno.test("undo removes what is ours and nothing else, whatever state it finds, 
     await t.step(state, async () => {
       await using shared = await SharedStorage.create();
       const storage = shared.storage();
-      const created = await storage.plan(disk, "tag");
+      const created = await storage.disks.plan(disk, "tag");
       for (const command of make) {
         const [program = "", ...args] = command.split(" ");
         await run("env", "-C", shared.at("/vms/ds"), program, ...args);
       }
-      await storage.undo(created);
+      await storage.disks.undo(created);
       assert.deepEqual(await shared.names(), left);
-      await storage.undo(created);
+      await storage.disks.undo(created);
       assert.deepEqual(await shared.names(), left);
     });
   }
@@ -185,9 +185,9 @@ Deno.test("an undo keeps directories that were there before", async () => {
   await using shared = await SharedStorage.create();
   await Deno.mkdir(shared.at("/vms/ds/new"));
   const storage = shared.storage();
-  const created = await storage.plan(disk, "tag");
-  await storage.provision(created, disk);
-  await storage.undo(created);
+  const created = await storage.disks.plan(disk, "tag");
+  await storage.disks.provision(created, disk);
+  await storage.disks.undo(created);
   assert.deepEqual(await shared.names(), ["new/"]);
 });
 
@@ -195,9 +195,11 @@ Deno.test("two disks of one change share the directories that were made for them
   await using shared = await SharedStorage.create();
   const storage = shared.storage();
   const disks = [disk, diskAt("/vms/ds/new/deep/b.raw")];
-  const planned = await Promise.all(disks.map((each, index) => storage.plan(each, `tag.${index}`)));
-  for (const [index, created] of planned.entries()) await storage.provision(created, disks[index] ?? disk);
-  for (const created of planned) await storage.undo(created);
+  const planned = await Promise.all(disks.map((each, index) => storage.disks.plan(each, `tag.${index}`)));
+  for (const [index, created] of planned.entries()) {
+    await storage.disks.provision(created, disks[index] ?? disk);
+  }
+  for (const created of planned) await storage.disks.undo(created);
   assert.deepEqual(await shared.names(), []);
 });
 
@@ -205,9 +207,9 @@ Deno.test("a temporary name that is taken belongs to somebody else, and stays", 
   await using shared = await SharedStorage.create();
   await Deno.mkdir(shared.at("/vms/ds/new"));
   const storage = shared.storage();
-  const created = await storage.plan(diskAt("/vms/ds/new/a.raw"), "tag");
+  const created = await storage.disks.plan(diskAt("/vms/ds/new/a.raw"), "tag");
   await Deno.writeTextFile(shared.at(created.temp), "another's");
-  await assert.rejects(storage.provision(created, diskAt(created.path)), {
+  await assert.rejects(storage.disks.provision(created, diskAt(created.path)), {
     kind: "storage",
     message: /EEXIST/,
   });
@@ -217,7 +219,7 @@ Deno.test("a temporary name that is taken belongs to somebody else, and stays", 
 Deno.test("names from a journal that do not fit together are refused, and nothing is touched", async () => {
   await using shared = await SharedStorage.create();
   const storage = shared.storage();
-  const good = await storage.plan(disk, "tag");
+  const good = await storage.disks.plan(disk, "tag");
   await Deno.mkdir(shared.at("/vms/ds/other"));
   await Deno.writeTextFile(shared.at("/vms/ds/other.raw"), "another's");
   const bad: Partial<CreatedDisk>[] = [
@@ -232,8 +234,16 @@ Deno.test("names from a journal that do not fit together are refused, and nothin
     { directories: ["/vms"] },
   ];
   for (const fields of bad) {
-    await assert.rejects(storage.undo({ ...good, ...fields }), { kind: "invalid" }, JSON.stringify(fields));
-    await assert.rejects(storage.commit({ ...good, ...fields }), { kind: "invalid" }, JSON.stringify(fields));
+    await assert.rejects(
+      storage.disks.undo({ ...good, ...fields }),
+      { kind: "invalid" },
+      JSON.stringify(fields),
+    );
+    await assert.rejects(
+      storage.disks.commit({ ...good, ...fields }),
+      { kind: "invalid" },
+      JSON.stringify(fields),
+    );
   }
   assert.deepEqual(await shared.names(), ["other.raw", "other/"]);
 });

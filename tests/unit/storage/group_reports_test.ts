@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
-import { GroupReports } from "../../../lib/storage/group_reports.ts";
-import type { GroupReport } from "../../../lib/storage/lvm.ts";
+import { GroupReports } from "../../../lib/storage/drivers/lvm/group_reports.ts";
+import type { GroupReport } from "../../../lib/storage/drivers/lvm/lvm.ts";
 
 const REPORT: GroupReport = { bytes: 2, freeBytes: 1, volumes: [] };
 

@@ -16,7 +16,7 @@ async function image(shared: SharedStorage, ...more: string[]): Promise<string> 
 
 /** Inspects that image. */
 function inspect(shared: SharedStorage) {
-  return shared.storage().inspect(diskAt("/vms/ds/a.qcow2"));
+  return shared.storage().disks.inspect(diskAt("/vms/ds/a.qcow2"));
 }
 
 /** Overwrites bytes of a file. */
@@ -89,7 +89,7 @@ Deno.test("an image with a backing file on a server is refused, and that server 
   for (const base of [`nbd://${server}/disk`, `nbd:${server}`, `https://${server}/disk.raw`, json]) {
     await image(shared, "-u", "-F", "raw", "-b", base); // -u: without opening it
     await assert.rejects(inspect(shared), { kind: "invalid", message: /it has a backing file/ });
-    await shared.storage().measure("/vms/ds/a.qcow2");
+    await shared.storage().disks.measure("/vms/ds/a.qcow2");
   }
   listener.close();
   await accepting;
@@ -120,12 +120,21 @@ Deno.test("an image is measured whatever its backing file, but an impossible siz
   const path = await image(shared, "-u", "-F", "raw", "-b", "base.raw");
   const { size, blocks } = await Deno.stat(path);
   const expected = { capacity: 64 << 20, allocation: (blocks ?? 0) * 512, physical: size };
-  assert.deepEqual(await storage.measure("/vms/ds/a.qcow2"), expected);
+  assert.deepEqual(await storage.disks.measure("/vms/ds/a.qcow2"), expected);
   await patch(path, 24, 0x80);
-  await assert.rejects(storage.measure("/vms/ds/a.qcow2"), { kind: "invalid", message: /out of bounds$/ });
+  await assert.rejects(storage.disks.measure("/vms/ds/a.qcow2"), {
+    kind: "invalid",
+    message: /out of bounds$/,
+  });
   await patch(path, 0, 0);
-  await assert.rejects(storage.measure("/vms/ds/a.qcow2"), { kind: "invalid", message: /no qcow2 header$/ });
-  await assert.rejects(storage.measure("/vms/ds/none.raw"), { kind: "invalid", message: /no regular file$/ });
+  await assert.rejects(storage.disks.measure("/vms/ds/a.qcow2"), {
+    kind: "invalid",
+    message: /no qcow2 header$/,
+  });
+  await assert.rejects(storage.disks.measure("/vms/ds/none.raw"), {
+    kind: "invalid",
+    message: /no regular file$/,
+  });
 });
 
 Deno.test("an image that is marked dirty is told", async () => {
@@ -161,7 +170,7 @@ Deno.test("a raw disk on which the guest wrote a qcow2 header is still raw, with
   const image = shared.at("/vms/ds/a.raw");
   await run("qemu-img", "create", "-q", "-f", "qcow2", "-b", "/etc/passwd", "-F", "raw", image, "1G");
   await Deno.truncate(image, 3 << 20);
-  const facts = await shared.storage().inspect(diskAt("/vms/ds/a.raw"));
+  const facts = await shared.storage().disks.inspect(diskAt("/vms/ds/a.raw"));
   assert.deepEqual([facts.format, facts.sizeMiB, facts.prov], ["raw", 3, DiskProvisioning.thin]);
 });
 
@@ -169,7 +178,7 @@ Deno.test("an ISO image is raw, sizes are rounded up, and what is empty or no fi
   await using shared = await SharedStorage.create();
   const storage = shared.storage();
   await Deno.writeFile(shared.at("/vms/ds/cd.iso"), new Uint8Array(2048));
-  const { format, sizeMiB, physicalMiB } = await storage.inspect(diskAt("/vms/ds/cd.iso"));
+  const { format, sizeMiB, physicalMiB } = await storage.disks.inspect(diskAt("/vms/ds/cd.iso"));
   assert.deepEqual({ format, sizeMiB, physicalMiB }, { format: "raw", sizeMiB: 1, physicalMiB: 1 });
   await Deno.writeFile(shared.at("/vms/ds/empty.raw"), new Uint8Array());
   await Deno.mkdir(shared.at("/vms/ds/dir.raw"));
@@ -183,6 +192,6 @@ Deno.test("an ISO image is raw, sizes are rounded up, and what is empty or no fi
       ["none/none.raw", /it does not exist/],
     ] as const
   ) {
-    await assert.rejects(storage.inspect(diskAt(`/vms/ds/${name}`)), { kind: "invalid", message });
+    await assert.rejects(storage.disks.inspect(diskAt(`/vms/ds/${name}`)), { kind: "invalid", message });
   }
 });

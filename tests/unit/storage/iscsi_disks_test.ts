@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import type { Question, Told } from "../../../lib/iscsi/initiator.ts";
 import { devicePattern } from "../../../lib/model/device_pattern.ts";
 import { VirtxError } from "../../../lib/model/error.ts";
-import { IscsiSurvey } from "../../../lib/storage/iscsi_survey.ts";
+import { IscsiSurvey } from "../../../lib/storage/drivers/iscsi/iscsi_survey.ts";
 import { SharedStorage } from "../../support/shared_storage.ts";
 
 const TARGET = "iqn.2026-01.test:disks";
@@ -28,18 +28,24 @@ Deno.test("a host connects only to allowed portals, whichever LUNs are allowed",
   await using shared = await SharedStorage.create();
   const initiator = new Portal();
   const storage = shared.storage({ initiator });
-  storage.allowDevices(["*", "iscsi://san:3261", "iscsi://san.example/*/*"]);
-  await assert.rejects(storage.identify(PATH), { kind: "denied", message: /storage allow iscsi:\/\/san$/ });
+  storage.devices.allowed.follow(["*", "iscsi://san:3261", "iscsi://san.example/*/*"]);
+  await assert.rejects(storage.disks.identify(PATH), {
+    kind: "denied",
+    message: /storage allow iscsi:\/\/san$/,
+  });
   assert.equal(initiator.logins, 0);
-  storage.allowDevices(["iscsi://san"]);
-  await assert.rejects(storage.identify(PATH), { kind: "denied", message: new RegExp(`allow ${NAME}$`) });
+  storage.devices.allowed.follow(["iscsi://san"]);
+  await assert.rejects(storage.disks.identify(PATH), {
+    kind: "denied",
+    message: new RegExp(`allow ${NAME}$`),
+  });
   for (const patterns of [["iscsi://san", "600a*"], ["iscsi://san/*/*"]]) {
-    storage.allowDevices(patterns);
-    assert.deepEqual(await storage.identify(PATH), { identity: `naa.${NAME}`, sizeMiB: 8 });
+    storage.devices.allowed.follow(patterns);
+    assert.deepEqual(await storage.disks.identify(PATH), { identity: `naa.${NAME}`, sizeMiB: 8 });
   }
   assert.equal(storage.worldWideName(PATH), NAME);
   initiator.identity = "";
-  await assert.rejects(storage.identify(PATH), /has no WWN/);
+  await assert.rejects(storage.disks.identify(PATH), /has no WWN/);
 });
 
 Deno.test("a pattern names one portal", () => {
@@ -58,7 +64,7 @@ Deno.test("lists share one login for a while, and keep the LUNs of a portal that
   const survey = new IscsiSurvey(storage.iscsi, () => now);
   const list = async () => (await survey.list([])).map(({ lun, fault }) => [lun?.name, fault?.health]);
   assert.deepEqual([await list(), initiator.logins], [[], 0]);
-  storage.allowDevices(["iscsi://san"]);
+  storage.devices.allowed.follow(["iscsi://san"]);
   await storage.iscsi.look(PATH); // loads the modules, for which a list would not wait on a busy machine
   storage.iscsi.initiatorName = () => Promise.resolve("iqn.2026-01.test:host");
   assert.deepEqual(await list(), [[NAME, undefined]]);

@@ -11,7 +11,7 @@ Deno.test("a seed holds the documents, and a new one replaces it", async () => {
   const storage = shared.storage();
   for (const text of ["first", "the second"]) {
     const documents = { "user-data": `#cloud-config\n# ${text}\n`, "meta-data": `instance-id: ${VM}\n` };
-    await storage.writeSeed(VM, documents);
+    await storage.seeds.write(VM, documents);
     const { rockRidge } = readIso(await Deno.readFile(shared.at(`/vms/ds/ci/${VM}/seed.iso`)));
     assert.equal(rockRidge.label, "cidata");
     assert.deepEqual(Object.fromEntries(rockRidge.files), documents);
@@ -21,13 +21,13 @@ Deno.test("a seed holds the documents, and a new one replaces it", async () => {
 
 Deno.test("a seed that cannot be written leaves the old one", async () => {
   await using shared = await SharedStorage.create();
-  await shared.storage().writeSeed(VM, { "user-data": "old" });
+  await shared.storage().seeds.write(VM, { "user-data": "old" });
   const failing = shared.storage({
     fault: (point) => {
       if (point === "seed.written") throw new Error("failed");
     },
   });
-  await assert.rejects(failing.writeSeed(VM, { "user-data": "new" }), {
+  await assert.rejects(failing.seeds.write(VM, { "user-data": "new" }), {
     kind: "storage",
     message: `Cannot write the cloud-init seed of VM ${VM}: failed`,
   });
@@ -39,16 +39,16 @@ Deno.test("a seed that cannot be written leaves the old one", async () => {
 Deno.test("deleting a seed removes its directory, leftovers of a crash too, and does not mind if there is none", async () => {
   await using shared = await SharedStorage.create();
   const storage = shared.storage();
-  await storage.deleteSeed(VM);
-  await storage.writeSeed(VM, { "user-data": "" });
+  await storage.seeds.delete(VM);
+  await storage.seeds.write(VM, { "user-data": "" });
   await Deno.writeTextFile(shared.at(`/vms/ds/ci/${VM}/.seed.iso.tmp`), "half");
-  await storage.deleteSeed(VM);
-  await storage.deleteSeed(VM);
+  await storage.seeds.delete(VM);
+  await storage.seeds.delete(VM);
   assert.deepEqual(await shared.names(), ["ci/"]);
 });
 
 Deno.test("a seed is only for a UUID", async () => {
   await using shared = await SharedStorage.create();
-  await assert.rejects(shared.storage().writeSeed("..", {}), { kind: "invalid" });
-  await assert.rejects(shared.storage().deleteSeed("../x"), { kind: "invalid" });
+  await assert.rejects(shared.storage().seeds.write("..", {}), { kind: "invalid" });
+  await assert.rejects(shared.storage().seeds.delete("../x"), { kind: "invalid" });
 });

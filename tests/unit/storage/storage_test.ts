@@ -19,9 +19,9 @@ const { thin, thick, none } = DiskProvisioning;
 
 /** Creates and keeps a disk. */
 async function make(storage: Storage, disk = diskAt("/vms/ds/a.qcow2")): Promise<void> {
-  const created = await storage.plan(disk, "tag");
-  await storage.provision(created, disk);
-  await storage.commit(created);
+  const created = await storage.disks.plan(disk, "tag");
+  await storage.disks.provision(created, disk);
+  await storage.disks.commit(created);
 }
 
 for (const format of ["qcow2", "raw"] as const) {
@@ -33,7 +33,7 @@ for (const format of ["qcow2", "raw"] as const) {
       const file = shared.at(disk.path);
       const info = JSON.parse(await run("qemu-img", "info", "--output=json", "-f", format, file));
       assert.equal(info["virtual-size"], 24 << 20);
-      const facts = await shared.storage().inspect(disk);
+      const facts = await shared.storage().disks.inspect(disk);
       assert.deepEqual({ ...facts, physicalMiB: 0 }, {
         sizeMiB: 24,
         bytes: 24 << 20,
@@ -81,9 +81,9 @@ Deno.test("one of two hosts that create the same file at the same time wins, and
         await barrier.promise;
       },
     });
-    const created = await storage.plan(disk, tag);
+    const created = await storage.disks.plan(disk, tag);
     try {
-      await storage.provision(created, disk);
+      await storage.disks.provision(created, disk);
       return { created, storage, error: undefined };
     } catch (error) {
       return { created, storage, error };
@@ -94,10 +94,10 @@ Deno.test("one of two hosts that create the same file at the same time wins, and
   assert.ok(winner && loser);
   assert.match((loser.error as Error).message, /it already exists/);
   assert.equal((loser.error as VirtxError).kind, "storage");
-  await loser.storage.undo(loser.created);
-  await winner.storage.commit(winner.created);
+  await loser.storage.disks.undo(loser.created);
+  await winner.storage.disks.commit(winner.created);
   assert.deepEqual(await shared.names(), ["new/", "new/a.qcow2"]);
-  assert.equal((await shared.storage().inspect(disk)).sizeMiB, 16);
+  assert.equal((await shared.storage().disks.inspect(disk)).sizeMiB, 16);
 });
 
 Deno.test("a thick disk for which there is no room is refused with the sizes, and leaves nothing behind", async () => {
@@ -135,7 +135,7 @@ Deno.test("qemu-img is killed when the caller gives up or the time is over, and 
 
   const attempt = async (timeoutMs: number, signal?: AbortSignal) => {
     const storage = shared.storage({ qemuImg: program, timeoutMs });
-    await storage.provision(await storage.plan(disk, "tag"), disk, signal);
+    await storage.disks.provision(await storage.disks.plan(disk, "tag"), disk, signal);
   };
   const assertGone = async () => {
     const pid = (await Deno.readTextFile(pidFile)).trim();
@@ -186,9 +186,9 @@ Deno.test("disks that cannot be created are refused before anything happens", as
       [diskAt(`/vms/ds/${"a".repeat(240)}.raw`), /is not below/],
     ] as const
   ) {
-    await assert.rejects(storage.plan(disk, "0123456789"), { kind: "invalid", message });
+    await assert.rejects(storage.disks.plan(disk, "0123456789"), { kind: "invalid", message });
   }
-  await assert.rejects(storage.plan(diskAt("/vms/ds/a.raw"), "../x"), { kind: "internal" });
+  await assert.rejects(storage.disks.plan(diskAt("/vms/ds/a.raw"), "../x"), { kind: "internal" });
   assert.deepEqual(await shared.names(), []);
 });
 
@@ -205,21 +205,24 @@ Deno.test("no path leads out of /vms/ds: not by dots, nor protocols, nor a symbo
 
   for (const path of HOSTILE_PATHS) {
     const disk = diskAt(path);
-    await assert.rejects(storage.plan(disk, "tag"), { kind: "invalid" }, path);
-    await assert.rejects(storage.inspect(disk), { kind: "invalid" }, path);
-    await assert.rejects(storage.mark(path), { kind: "invalid" }, path);
+    await assert.rejects(storage.disks.plan(disk, "tag"), { kind: "invalid" }, path);
+    await assert.rejects(storage.disks.inspect(disk), { kind: "invalid" }, path);
+    await assert.rejects(storage.disks.mark(path), { kind: "invalid" }, path);
   }
   for (const path of ["/vms/ds/link/a.raw", "/vms/ds/sub/link/a.raw"]) {
     const refusal = { kind: "storage", message: /link" is a symbolic link$/ };
-    await assert.rejects(storage.plan(diskAt(path), "tag"), refusal);
-    await assert.rejects(storage.inspect(diskAt(path)), refusal);
-    await assert.rejects(storage.mark(path), refusal);
+    await assert.rejects(storage.disks.plan(diskAt(path), "tag"), refusal);
+    await assert.rejects(storage.disks.inspect(diskAt(path)), refusal);
+    await assert.rejects(storage.disks.mark(path), refusal);
   }
-  await assert.rejects(storage.inspect(diskAt("/vms/ds/b.raw")), {
+  await assert.rejects(storage.disks.inspect(diskAt("/vms/ds/b.raw")), {
     kind: "invalid",
     message: /not a regular file/,
   });
-  await assert.rejects(storage.mark("/vms/ds/b.raw"), { kind: "invalid", message: /not a regular file/ });
+  await assert.rejects(storage.disks.mark("/vms/ds/b.raw"), {
+    kind: "invalid",
+    message: /not a regular file/,
+  });
   assert.deepEqual(await shared.names(), before);
   assert.equal((await Deno.stat(elsewhere.at("a.raw"))).size, 1 << 20);
 });
@@ -229,8 +232,8 @@ Deno.test("without /vms/ds nothing is created on the disk below the mount point"
   await Deno.remove(shared.at("/vms/ds"));
   const storage = shared.storage();
   const refusal = { kind: "storage", message: /does not exist: is the shared storage mounted\?/ };
-  await assert.rejects(storage.plan(diskAt("/vms/ds/a.raw"), "tag"), refusal);
-  await assert.rejects(storage.writeSeed("6ba7b810-9dad-41d1-80b4-00c04fd430c8", {}), refusal);
+  await assert.rejects(storage.disks.plan(diskAt("/vms/ds/a.raw"), "tag"), refusal);
+  await assert.rejects(storage.seeds.write("6ba7b810-9dad-41d1-80b4-00c04fd430c8", {}), refusal);
 });
 
 Deno.test("where a file system below /vms/ds is not mounted, nothing is created or deleted until it is, or is given up", async () => {
@@ -251,11 +254,11 @@ Deno.test("where a file system below /vms/ds is not mounted, nothing is created 
   };
   for (const host of [storage, shared.storage()]) {
     await assert.rejects(make(host, disk), refusal);
-    await assert.rejects(host.mark(disk.path), refusal);
+    await assert.rejects(host.disks.mark(disk.path), refusal);
   }
   await make(storage, diskAt("/vms/ds/fast.raw"));
   assert.deepEqual(await shared.names(), ["fast pool/", "fast.raw"]);
-  await mounted(async () => assert.ok(await storage.mark(disk.path)));
+  await mounted(async () => assert.ok(await storage.disks.mark(disk.path)));
   await Deno.remove(`${shared.root}/.virtxd/pools`, { recursive: true });
   await make(storage, disk);
 });
@@ -282,18 +285,18 @@ Deno.test("where another file system is mounted in the place of the cluster's, n
   for (const host of [storage, shared.storage()]) {
     await on("two", async () => {
       await assert.rejects(make(host, diskAt("/vms/ds/fast/b.raw")), refusal);
-      await assert.rejects(host.mark(disk.path), refusal);
-      await assert.rejects(host.identify(disk.path), refusal);
-      await assert.rejects(host.requireSoleName(disk.path), refusal);
+      await assert.rejects(host.disks.mark(disk.path), refusal);
+      await assert.rejects(host.disks.identify(disk.path), refusal);
+      await assert.rejects(host.files.requireSoleName(disk.path), refusal);
       assert.match(await host.pools.intruderAt("/vms/ds/fast") ?? "", refusal.message);
     });
     await on("one", async () => {
-      assert.ok((await host.identify(disk.path)).identity);
+      assert.ok((await host.disks.identify(disk.path)).identity);
       assert.equal(await host.pools.intruderAt("/vms/ds/fast"), undefined);
     });
   }
   shared.mountsSeem("ext4"); // each host has its own
-  await on("two", async () => assert.ok(await storage.mark(disk.path)));
+  await on("two", async () => assert.ok(await storage.disks.mark(disk.path)));
 });
 
 Deno.test("no VM gets a disk on a file system that other hosts have at another path, until it has moved", async () => {
@@ -317,14 +320,14 @@ Deno.test("no VM gets a disk on a file system that other hosts have at another p
   };
   await at("b", async () => {
     await there.pools.announce();
-    await assert.rejects(there.requireSoleName("/vms/ds/b/x.raw"), refusal);
+    await assert.rejects(there.files.requireSoleName("/vms/ds/b/x.raw"), refusal);
     await assert.rejects(make(there, diskAt("/vms/ds/b/y.raw")), refusal);
-    assert.ok(await there.mark("/vms/ds/b/x.raw")); // it can be deleted
+    assert.ok(await there.disks.mark("/vms/ds/b/x.raw")); // it can be deleted
   });
-  await at("a", () => here.requireSoleName("/vms/ds/a/x.raw"));
+  await at("a", () => here.files.requireSoleName("/vms/ds/a/x.raw"));
   await at("b", async () => {
     await Deno.remove(`${pool}/.virtxd/storage.json`);
-    await there.requireSoleName("/vms/ds/b/x.raw");
+    await there.files.requireSoleName("/vms/ds/b/x.raw");
     await make(there, diskAt("/vms/ds/b/y.raw"));
   });
 });
@@ -340,8 +343,8 @@ Deno.test("on a file system that is mounted inside another one below /vms/ds, no
   const refusal = { kind: "storage", message: /mounted inside another one, "\/vms\/ds\/outer";/ };
   await assert.rejects(make(storage, diskAt("/vms/ds/outer/deep/inner/a.raw")), refusal);
   await Deno.writeTextFile(`${inner}/b.raw`, "there");
-  await assert.rejects(storage.requireSoleName("/vms/ds/outer/deep/inner/b.raw"), refusal);
-  assert.ok(await storage.mark("/vms/ds/outer/deep/inner/b.raw")); // it can be deleted
+  await assert.rejects(storage.files.requireSoleName("/vms/ds/outer/deep/inner/b.raw"), refusal);
+  assert.ok(await storage.disks.mark("/vms/ds/outer/deep/inner/b.raw")); // it can be deleted
   await make(storage, diskAt("/vms/ds/outer/deep/a.raw"));
 });
 
@@ -535,8 +538,8 @@ Deno.test("a block device that its host has mounted is not given to a VM", async
     kind: "conflict",
     message: `Cannot use disk "${path}": this host has mounted it, or a part of it, at ${mounted.path}`,
   };
-  await assert.rejects(storage.inspect(diskAt(path)), refused);
-  await assert.rejects(storage.identify(path), refused);
+  await assert.rejects(storage.disks.inspect(diskAt(path)), refused);
+  await assert.rejects(storage.disks.identify(path), refused);
 });
 
 Deno.test("the cluster's list allows a LUN by its name, and a device without one by a path that all hosts share", async () => {
@@ -546,7 +549,7 @@ Deno.test("the cluster's list allows a LUN by its name, and a device without one
   const { path } = device;
   const storage = shared.storage({ blockDevices: [] });
   const allowed = (pattern: string) => {
-    storage.allowDevices([pattern]);
+    storage.devices.allowed.follow([pattern]);
     return storage.allowsDevice(path);
   };
   libc.blockDeviceName = () => "mpath-3600a0980aa01aa01";
@@ -560,15 +563,15 @@ Deno.test("the cluster's list allows a LUN by its name, and a device without one
   ]);
   const hint =
     /--block-devices of virtxd allows it here, or on all hosts: virtx storage allow 600a0980aa01aa01$/;
-  await assert.rejects(storage.inspect(diskAt(path)), { kind: "denied", message: hint });
+  await assert.rejects(storage.disks.inspect(diskAt(path)), { kind: "denied", message: hint });
 
   libc.blockDeviceName = () => undefined;
   assert.deepEqual(["*", path, "/dev/loop*", "/dev/sd*"].map(allowed), [false, true, true, false]);
   assert.equal(storage.worldWideName(path), undefined);
-  storage.allowDevices([path]);
+  storage.devices.allowed.follow([path]);
   assert.equal(storage.worldWideName(path), path);
   assert.equal(storage.worldWideName("/dev/null"), undefined);
-  assert.deepEqual(await storage.identify(path), { identity: path, sizeMiB: 7 });
+  assert.deepEqual(await storage.disks.identify(path), { identity: path, sizeMiB: 7 });
   libc.blockDeviceName = () => "naa.600a0980aa01aa01"; // a LUN's own name counts
   assert.equal(storage.worldWideName(path), "600a0980aa01aa01");
 });
@@ -598,7 +601,7 @@ Deno.test("a LUN is listed once, by the path that it has on all hosts, and with 
   libc.blockDeviceName = (path) => names[path];
   libc.blockDeviceBytes = () => 8 << 20;
   const storage = shared.storage({ blockDevices: [] });
-  storage.allowDevices([two]);
+  storage.devices.allowed.follow([two]);
   const refusal = "no administrator has allowed it to VMs";
   assert.deepEqual(await storage.luns(), [
     { name: one, path: "/dev/mapper/data", sizeMiB: 8, refusal },
@@ -626,26 +629,29 @@ Deno.test("a block device is taken only if the configuration allows its path, an
   const facts = { sizeMiB: 7, prov: none, format: "raw", physicalMiB: 7, dirty: false };
 
   for (const patterns of [[device.path], ["/dev/loop*"], ["/dev/null", device.path]]) {
-    assert.deepEqual(await shared.storage({ blockDevices: patterns }).inspect(disk), facts);
+    assert.deepEqual(await shared.storage({ blockDevices: patterns }).disks.inspect(disk), facts);
   }
   const sizes = { capacity: 7 << 20, allocation: 7 << 20, physical: 7 << 20 };
-  assert.deepEqual(await shared.storage({ blockDevices: [device.path] }).measure(device.path), sizes);
+  assert.deepEqual(await shared.storage({ blockDevices: [device.path] }).disks.measure(device.path), sizes);
   for (
     const patterns of [[], ["/dev/loop"], ["/*"], ["/dev/lo.p*"], [`${device.path}0`], ["/dev/disk/by-id/*"]]
   ) {
     const message =
       `Cannot use disk "${device.path}": VMs are not allowed to use this block device; --block-devices of virtxd allows it here`;
-    await assert.rejects(shared.storage({ blockDevices: patterns }).inspect(disk), {
+    await assert.rejects(shared.storage({ blockDevices: patterns }).disks.inspect(disk), {
       kind: "denied",
       message,
     });
   }
   const storage = shared.storage({ blockDevices: ["/dev/*"] });
-  await assert.rejects(storage.inspect(diskAt("/dev/null")), {
+  await assert.rejects(storage.disks.inspect(diskAt("/dev/null")), {
     kind: "invalid",
     message: /not a block device/,
   });
-  await assert.rejects(storage.inspect(diskAt("/dev/none")), { kind: "invalid", message: /does not exist/ });
-  await assert.rejects(storage.mark(device.path), { kind: "invalid", message: /never deleted/ });
+  await assert.rejects(storage.disks.inspect(diskAt("/dev/none")), {
+    kind: "invalid",
+    message: /does not exist/,
+  });
+  await assert.rejects(storage.disks.mark(device.path), { kind: "invalid", message: /never deleted/ });
   assert.deepEqual(await Deno.readFile(device.backing), content);
 });

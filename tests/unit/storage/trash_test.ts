@@ -42,7 +42,7 @@ async function make(shared: SharedStorage, word: string, ...paths: readonly stri
 async function decide(storage: Storage, paths: readonly string[], id = ID): Promise<Removal> {
   const files = [];
   for (const path of paths) {
-    const mark = await storage.mark(path);
+    const mark = await storage.disks.mark(path);
     if (mark !== undefined) files.push({ path, mark });
   }
   return { id, vm: numberedUuid(7), name: "web", host: HERE, xml: "<domain/>", files, now: false };
@@ -62,8 +62,8 @@ Deno.test("deleted files leave their paths, with directories that become empty, 
   await using shared = await SharedStorage.create();
   await make(shared, "old", OS, DATA, "/vms/ds/other/kept.raw");
   const storage = shared.storage();
-  const before = await storage.mark(OS);
-  const outcome = await storage.discard(await decide(storage, [OS, DATA, "/vms/ds/web/none.raw"]));
+  const before = await storage.disks.mark(OS);
+  const outcome = await storage.files.discard(await decide(storage, [OS, DATA, "/vms/ds/web/none.raw"]));
   assert.deepEqual(await shared.names(), ["other/", "other/kept.raw"]);
 
   const [entry, ...others] = await storage.trash.list();
@@ -77,7 +77,7 @@ Deno.test("deleted files leave their paths, with directories that become empty, 
 
   assert.deepEqual(await storage.trash.restore(ID), [OS, DATA]);
   assert.equal(await content(shared, OS), `${OS} old`);
-  assert.deepEqual(await storage.mark(OS), before);
+  assert.deepEqual(await storage.disks.mark(OS), before);
   assert.deepEqual(await storage.trash.list(), []);
   assert.deepEqual(await trashed(shared), []);
 });
@@ -90,7 +90,7 @@ Deno.test("a deletion that is carried out late leaves a file alone that has the 
   await Deno.remove(shared.at(OS));
   await make(shared, "new", OS);
   for (let n = 0; n < 2; n++) {
-    assert.deepEqual(await storage.discard(removal), { failures: [], until: undefined });
+    assert.deepEqual(await storage.files.discard(removal), { failures: [], until: undefined });
     assert.equal(await content(shared, OS), `${OS} new`);
   }
   assert.deepEqual(await storage.trash.list(), []);
@@ -120,7 +120,7 @@ Deno.test("a file that takes the path at the very last moment is put back", asyn
   const storage = shared.storage({ tree: new Tree(shared.root, new Swapping(shared.libc, ["before"])) });
   const removal = await decide(storage, [OS]);
   for (let n = 0; n < 2; n++) {
-    await storage.discard(removal);
+    await storage.files.discard(removal);
     assert.equal(await content(shared, OS), "another's");
     assert.deepEqual(await trashed(shared), []);
   }
@@ -134,7 +134,7 @@ Deno.test("another's file whose path is taken again is kept and reported until i
       const health = new Health();
       const tree = new Tree(shared.root, new Swapping(shared.libc, ["before", "after"]));
       const storage = shared.storage({ health, tree, trashMs: 1 });
-      await storage.discard(await decide(storage, [OS]));
+      await storage.files.discard(await decide(storage, [OS]));
       assert.equal(await content(shared, OS), "a third's");
       assert.match(health.conditions[0]?.reason ?? "", /nobody deleted, from \/vms\/ds\/web\/os\.raw/);
 
@@ -176,7 +176,7 @@ Deno.test("killed at any step, a deletion ends the same way when it is repeated,
     await t.step(`${n}: ${point}`, async () => {
       const gone = [OS, DATA].filter((path) => !exists(shared.at(path)));
       await make(shared, "new", ...gone);
-      for (let again = 0; again < 2; again++) await storage.discard(removal);
+      for (let again = 0; again < 2; again++) await storage.files.discard(removal);
       for (const path of [OS, DATA]) {
         assert.equal(await content(shared, path), gone.includes(path) ? `${path} new` : undefined);
       }
@@ -204,7 +204,7 @@ async function cutOff(
 ): Promise<string | undefined> {
   const storage = shared.storage({ hostUuid: HERE });
   await make(shared, "old", OS, DATA);
-  await storage.discard({ ...await decide(storage, [OS, DATA]), ...removal });
+  await storage.files.discard({ ...await decide(storage, [OS, DATA]), ...removal });
   return await runKilledAt(n, program, shared.root, action, ID, HERE);
 }
 
@@ -291,13 +291,13 @@ Deno.test("a claim has the form that earlier versions know, and theirs is given 
   await using shared = await SharedStorage.create();
   const storage = shared.storage();
   await make(shared, "old", OS);
-  await storage.discard(await decide(storage, [OS]));
+  await storage.files.discard(await decide(storage, [OS]));
   const at = shared.at("/vms/ds/.virtxd/trash");
   await storage.trash.restore(ID, async () => {
     const [name] = await Array.fromAsync(Deno.readDir(at));
     assert.match(name?.name ?? "", /^\.([0-9a-f-]{36})\.[0-9a-f-]{36}\.claimed$/);
   });
-  await storage.discard(await decide(storage, [OS]));
+  await storage.files.discard(await decide(storage, [OS]));
   await Deno.rename(`${at}/${ID}`, `${at}/.${ID}.7d5ee3f3-51c6-4a0f-9a2f-3ff55c4b1c86.claimed`);
   const busy = async () => (await storage.trash.list()).map(({ busy }) => busy);
   assert.ok(await storage.trash.settle(NO_VMS));
@@ -320,7 +320,7 @@ Deno.test("a restore that another host has taken for dead, and repeated, takes n
     },
   });
   await make(shared, "old", OS, DATA);
-  await storage.discard(await decide(storage, [OS, DATA]));
+  await storage.files.discard(await decide(storage, [OS, DATA]));
   await assert.rejects(storage.trash.restore(ID), { kind: "storage" });
   assert.equal(await content(shared, OS), `${OS} old`);
   assert.equal(await content(shared, DATA), `${DATA} old`);
@@ -343,7 +343,7 @@ Deno.test("an entry that is claimed while the trash is looked through is among w
   const files = new Renamed(shared.libc);
   const storage = shared.storage({ tree: new Tree(shared.root, files) });
   await make(shared, "old", OS);
-  await storage.discard(await decide(storage, [OS]));
+  await storage.files.discard(await decide(storage, [OS]));
   const { promise: listed, resolve } = Promise.withResolvers<void>();
   let restoring: Promise<unknown> | undefined;
   files.task = async () => {
@@ -371,7 +371,7 @@ Deno.test("an entry is claimed though the answer of the storage was lost", async
   await using shared = await SharedStorage.create();
   const storage = shared.storage({ tree: new Tree(shared.root, new Repeating(shared.libc)) });
   await make(shared, "old", OS);
-  await storage.discard(await decide(storage, [OS]));
+  await storage.files.discard(await decide(storage, [OS]));
   assert.deepEqual(await storage.trash.restore(ID), [OS]);
 });
 
@@ -379,7 +379,7 @@ Deno.test("a restore that finds one path taken, or whose VM cannot be defined, c
   await using shared = await SharedStorage.create();
   const storage = shared.storage();
   await make(shared, "old", OS, DATA);
-  await storage.discard(await decide(storage, [OS, DATA]));
+  await storage.files.discard(await decide(storage, [OS, DATA]));
   await make(shared, "new", DATA);
   await assert.rejects(storage.trash.restore(ID), {
     kind: "conflict",
@@ -400,16 +400,16 @@ Deno.test("expired entries are removed, others stay, and without a grace period 
   const storage = shared.storage();
   await make(shared, "old", OS, DATA);
   const [now, never] = [numberedUuid(2), numberedUuid(3)];
-  const gone = await storage.discard({ ...await decide(storage, [OS], now), now: true });
+  const gone = await storage.files.discard({ ...await decide(storage, [OS], now), now: true });
   assert.deepEqual(gone, { failures: [], until: undefined });
   assert.deepEqual(await trashed(shared), []);
   await make(shared, "old", OS);
-  await shared.storage({ trashMs: 0 }).discard(await decide(storage, [OS], never));
+  await shared.storage({ trashMs: 0 }).files.discard(await decide(storage, [OS], never));
   assert.deepEqual(await storage.trash.list(), []);
 
   await make(shared, "old", OS);
-  await shared.storage({ trashMs: 1 }).discard(await decide(storage, [OS], now));
-  await storage.discard(await decide(storage, [DATA], never));
+  await shared.storage({ trashMs: 1 }).files.discard(await decide(storage, [OS], now));
+  await storage.files.discard(await decide(storage, [DATA], never));
   await new Promise((resolve) => setTimeout(resolve, 20));
   const probe = shared.at(`/vms/ds/.virtxd/trash/.now.${ID}.tmp`); // of a host that was cut off
   await Deno.writeTextFile(probe, "");
@@ -426,11 +426,11 @@ Deno.test("a clock that jumps does not empty the trash, neither the storage's no
   );
   assert.ok(ahead && behind);
   await make(shared, "old", OS, DATA);
-  const { until = 0 } = await behind.discard(await decide(behind, [OS]));
+  const { until = 0 } = await behind.files.discard(await decide(behind, [OS]));
   assert.ok(until > Date.now() + DAY_MS / 2);
   await ahead.trash.tidy();
   assert.equal((await ahead.trash.list()).length, 1);
-  await shared.storage({ trashMs: 1 }).discard(await decide(ahead, [DATA], numberedUuid(2)));
+  await shared.storage({ trashMs: 1 }).files.discard(await decide(ahead, [DATA], numberedUuid(2)));
   await new Promise((resolve) => setTimeout(resolve, 20));
   await behind.trash.tidy();
   assert.equal((await behind.trash.list()).length, 2);
@@ -451,7 +451,7 @@ Deno.test("an entry without a grace period has not expired for other hosts while
   });
   await make(shared, "old", OS, DATA);
   const removal = { ...await decide(storage, [OS, DATA]), now: true };
-  assert.deepEqual(await storage.discard(removal), { failures: [], until: undefined });
+  assert.deepEqual(await storage.files.discard(removal), { failures: [], until: undefined });
   assert.equal(looks, 2);
   assert.deepEqual(await shared.names(), []);
   assert.deepEqual(await other.trash.list(), []);
@@ -507,12 +507,12 @@ Deno.test("below a file system of its own, the trash lies in that", async () => 
   await using _mount = await Mounted.tmpfs(pool);
   const path = "/vms/ds/pool/web/os.raw";
   await make(shared, "old", path);
-  await storage.discard(await decide(storage, [path]));
+  await storage.files.discard(await decide(storage, [path]));
   assert.deepEqual(await trashed(shared), [`${pool}/.virtxd/trash/${ID}/0`]);
   assert.deepEqual(await shared.names(), ["pool/"]);
   await storage.trash.restore(ID);
   assert.equal(await content(shared, path), `${path} old`);
-  await storage.discard(await decide(storage, [path]));
+  await storage.files.discard(await decide(storage, [path]));
   await storage.trash.empty(ID);
   assert.deepEqual(await trashed(shared), []);
 });
@@ -524,13 +524,13 @@ Deno.test("where a new disk would not fit, the oldest of what was deleted goes f
   const thick = (name: string) => diskAt(`/vms/ds/${name}.raw`, { size: 12, prov: DiskProvisioning.thick });
   const operation = new OperationHandle();
   const provision = async (name: string, size = 12) => {
-    const created = await storage.plan(thick(name), name);
-    await storage.provision(created, { ...thick(name), size }, operation.signal);
-    await storage.commit(created);
+    const created = await storage.disks.plan(thick(name), name);
+    await storage.disks.provision(created, { ...thick(name), size }, operation.signal);
+    await storage.disks.commit(created);
   };
   for (const [n, name] of ["first", "second", "third"].entries()) {
     await provision(name);
-    await storage.discard(await decide(storage, [thick(name).path], numberedUuid(20 + n)));
+    await storage.files.discard(await decide(storage, [thick(name).path], numberedUuid(20 + n)));
   }
   await assert.rejects(provision("hopeless", 50), { code: "no_space" });
   assert.equal(await storage.room.reclaimableMiB(), 36);
@@ -547,9 +547,9 @@ Deno.test("where a new disk would not fit, the oldest of what was deleted goes f
   await run("sh", "-c", `head -c 40M /dev/zero > ${shared.at("/vms/ds/filler")} 2>/dev/null || true`);
   const removal = await decide(storage, [thick("fifth").path]);
   await assert.rejects(storage.trash.requireTakes([thick("fifth").path], ""), { code: "no_space" });
-  await assert.rejects(storage.discard(removal), /No space left/);
-  assert.ok(await storage.exists(thick("fifth").path));
-  await storage.discard({ ...removal, now: true });
+  await assert.rejects(storage.files.discard(removal), /No space left/);
+  assert.ok(await storage.files.exists(thick("fifth").path));
+  await storage.files.discard({ ...removal, now: true });
   assert.deepEqual(await shared.names(), ["filler", "fourth.raw", "sixth.raw"]);
 });
 
@@ -560,15 +560,15 @@ Deno.test("a new disk takes room from the trash of its own file system alone", a
   await Deno.mkdir(pool);
   await using _mount = await Mounted.tmpfs(pool, "20m");
   await make(shared, "old", OS);
-  await storage.discard(await decide(storage, [OS], numberedUuid(20)));
+  await storage.files.discard(await decide(storage, [OS], numberedUuid(20)));
   const provision = async (name: string) => {
     const disk = diskAt(`/vms/ds/pool/${name}/os.raw`, { size: 12, prov: DiskProvisioning.thick });
-    const created = await storage.plan(disk, name);
-    await storage.provision(created, disk);
-    await storage.commit(created);
+    const created = await storage.disks.plan(disk, name);
+    await storage.disks.provision(created, disk);
+    await storage.disks.commit(created);
     return disk.path;
   };
-  await storage.discard(await decide(storage, [await provision("first")], numberedUuid(21)));
+  await storage.files.discard(await decide(storage, [await provision("first")], numberedUuid(21)));
   await provision("second");
   assert.deepEqual((await storage.trash.list()).map(({ id }) => id), [numberedUuid(20)]);
   await assert.rejects(provision("third"), { code: "no_space", message: /\([78] MiB are free\)$/ });
@@ -579,11 +579,14 @@ Deno.test("a creation that fails for another reason leaves the trash alone, what
   await using shared = await SharedStorage.create();
   const storage = shared.storage();
   await make(shared, "old", OS);
-  await storage.discard(await decide(storage, [OS]));
+  await storage.files.discard(await decide(storage, [OS]));
   const disk = diskAt("/vms/ds/no space/quota/os.raw");
-  const created = await storage.plan(disk, "tag");
+  const created = await storage.disks.plan(disk, "tag");
   await Deno.writeTextFile(shared.at("/vms/ds/no space"), "a file where a directory was to be");
-  await assert.rejects(storage.provision(created, disk), { code: "storage", message: /not a directory/i });
+  await assert.rejects(storage.disks.provision(created, disk), {
+    code: "storage",
+    message: /not a directory/i,
+  });
   assert.deepEqual((await storage.trash.list()).map(({ id }) => id), [ID]);
 });
 
@@ -596,7 +599,7 @@ Deno.test("where the file system of an entry's files is not mounted, it is neith
   {
     await using _mount = await Mounted.tmpfs(pool);
     await make(shared, "old", path);
-    await storage.discard({ ...await decide(storage, [path]), xml: undefined });
+    await storage.files.discard({ ...await decide(storage, [path]), xml: undefined });
   }
   const refusal = { kind: "conflict", message: /no file system is mounted at "\/vms\/ds\/pool"/ };
   await assert.rejects(storage.trash.restore(ID), refusal);
@@ -621,7 +624,7 @@ Deno.test("where another file system is mounted in the place of that of an entry
   for (const name of ["one", "two"]) await Deno.mkdir(`${others}/${name}`);
   await on("one", async () => {
     await make(shared, "old", path);
-    await storage.discard(await decide(storage, [path]));
+    await storage.files.discard(await decide(storage, [path]));
   });
   await on("two", async () => {
     await assert.rejects(storage.trash.restore(ID), { kind: "storage", message: /another file system/ });
@@ -707,7 +710,7 @@ Deno.test("UEFI variables go with the disks, and come back with them; the place 
   const storage = shared.storage();
   const variables = "/vms/ds/nvram/00000000-0000-4000-8000-000000000007.fd";
   await make(shared, "old", OS, variables);
-  await storage.discard(await decide(storage, [OS, variables]));
+  await storage.files.discard(await decide(storage, [OS, variables]));
   assert.deepEqual(await shared.names(), ["nvram/"]);
   assert.deepEqual(await storage.trash.restore(ID), [OS, variables]);
   assert.equal(await content(shared, variables), `${variables} old`);
@@ -725,10 +728,13 @@ Deno.test("whatever error a move meets, the file stays, and the outcome promises
     const storage = shared.storage({ tree: new Tree(shared.root, files) });
     await make(shared, "old", OS, DATA);
     const failures = [`Cannot delete disk "${OS}": ${code}`];
-    assert.deepEqual(await storage.discard(await decide(storage, [OS])), { failures, until: undefined });
+    assert.deepEqual(await storage.files.discard(await decide(storage, [OS])), {
+      failures,
+      until: undefined,
+    });
     assert.deepEqual(await storage.trash.list(), []);
 
-    assert.deepEqual((await storage.discard(await decide(storage, [OS, DATA]))).failures, failures);
+    assert.deepEqual((await storage.files.discard(await decide(storage, [OS, DATA]))).failures, failures);
     await storage.trash.restore(ID, (_, paths) => Promise.resolve(assert.deepEqual(paths, [DATA, OS])));
     for (const path of [OS, DATA]) assert.equal(await content(shared, path), `${path} old`);
   }

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
 import { Libc } from "../../../lib/posix/libc.ts";
-import { BlockDevices } from "../../../lib/storage/block_devices.ts";
-import { wipeDevice } from "../../../lib/storage/wipe.ts";
+import { BlockDevices } from "../../../lib/storage/drivers/lun/block_devices.ts";
+import { wipeDevice } from "../../../lib/storage/drivers/lun/wipe.ts";
 import { deviceWorker } from "../../support/device_worker.ts";
 import { fakeDevices } from "../../support/fake_devices.ts";
 import { LoopDevice } from "../../support/loop_device.ts";

@@ -4,7 +4,7 @@ import { DiskBus, DiskDevice, DiskManagement, DiskProvisioning } from "../../../
 import { VirtxError } from "../../../../lib/model/error.ts";
 import type { Disk, Vmdef } from "../../../../lib/model/vm.ts";
 import { planDisks, unwiped } from "../../../../lib/vm/changes/disks.ts";
-import { diskAt } from "../../../support/shared_storage.ts";
+import { diskAt, SharedStorage } from "../../../support/shared_storage.ts";
 import { SMALL_VMDEF } from "../../../support/vmdef_examples.ts";
 
 const LUN: Disk = {
@@ -16,26 +16,27 @@ const LUN: Disk = {
   size: 1024,
 };
 
-/** Storage in which that LUN exists, and nothing can be made of it. */
-const STORAGE = {
-  plan: () => Promise.reject(new Error("nothing is to be made")),
-  formatWarning: () => Promise.resolve(undefined),
-  contentFor: () => Promise.resolve(undefined),
-  inspect: () =>
-    Promise.resolve({
-      sizeMiB: 1024,
-      prov: DiskProvisioning.none,
-      format: "raw" as const,
-      physicalMiB: 1024,
-      dirty: false,
-    }),
-};
+const FACTS = {
+  sizeMiB: 1024,
+  prov: DiskProvisioning.none,
+  format: "raw",
+  physicalMiB: 1024,
+  dirty: false,
+} as const;
+
+/** Storage in which that LUN exists. */
+function withLun(shared: SharedStorage) {
+  const storage = shared.storage();
+  storage.devices.inspect = () => Promise.resolve(FACTS);
+  return storage;
+}
 
 Deno.test("a LUN with a prov is taken as it is, new and kept, and keeps its prov in the definition", async () => {
+  await using shared = await SharedStorage.create();
   for (const size of [0, 1024]) {
     const def = { ...SMALL_VMDEF, osdisk: { ...LUN, size } };
     for (const old of [undefined, def, { ...def, osdisk: { ...LUN, prov: DiskProvisioning.none } }]) {
-      const { plan, obstacles } = await planDisks(STORAGE, def, old, "tag");
+      const { plan, obstacles } = await planDisks(withLun(shared), def, old, "tag");
       assert.deepEqual(obstacles, []);
       assert.deepEqual(plan.provision, []);
       assert.deepEqual(plan.def.osdisk, LUN);
@@ -44,13 +45,16 @@ Deno.test("a LUN with a prov is taken as it is, new and kept, and keeps its prov
 });
 
 Deno.test("a LUN of another size is not what was asked for", async () => {
+  await using shared = await SharedStorage.create();
   const def = { ...SMALL_VMDEF, osdisk: { ...LUN, size: 2048 } };
-  const { obstacles } = await planDisks(STORAGE, def, undefined, "tag");
+  const { obstacles } = await planDisks(withLun(shared), def, undefined, "tag");
   assert.deepEqual(obstacles.map(({ field }) => field), ["vmdef.osdisk.size"]);
 });
 
 Deno.test("a disk that stays as it is may be one that no new VM would get", async () => {
-  const storage = { ...STORAGE, inspect: () => Promise.reject(new VirtxError("denied", "not allowed")) };
+  await using shared = await SharedStorage.create();
+  const storage = shared.storage();
+  storage.disks.inspect = () => Promise.reject(new VirtxError("denied", "not allowed"));
   const refused = async (osdisk: Disk, old: Vmdef | undefined) => {
     const { obstacles } = await planDisks(storage, { ...SMALL_VMDEF, osdisk }, old, "tag");
     return obstacles.map(({ field }) => field);

@@ -40,10 +40,12 @@ function paused(disks: readonly string[], operations: readonly Operation[] = [])
     },
     storage: {
       refusal: () => Promise.resolve(undefined),
-      measure: (path) =>
-        path.includes("hung")
-          ? new Promise(() => {})
-          : Promise.resolve({ capacity: 0, allocation: 0, physical: 0 }),
+      disks: {
+        measure: (path) =>
+          path.includes("hung")
+            ? new Promise(() => {})
+            : Promise.resolve({ capacity: 0, allocation: 0, physical: 0 }),
+      },
     },
     pools: { list: () => [{ path: "/vms", figures: pool, fault: pool.fault } as unknown as PoolView] },
     recover: () => {

@@ -5,9 +5,12 @@ import { Health } from "../../../../lib/diagnostics/health.ts";
 import { silentLogger } from "../../../../lib/diagnostics/log.ts";
 import { VirtxError } from "../../../../lib/model/error.ts";
 import { delay } from "../../../../lib/std/delay.ts";
-import type { GroupReport } from "../../../../lib/storage/lvm.ts";
-import { NO_VOLUME_POOLS, type VolumePoolRecord } from "../../../../lib/storage/volume_pool_records.ts";
-import type { Volumes } from "../../../../lib/storage/volumes.ts";
+import type { GroupReport } from "../../../../lib/storage/drivers/lvm/lvm.ts";
+import {
+  NO_VOLUME_POOLS,
+  type VolumePoolRecord,
+} from "../../../../lib/storage/drivers/lvm/volume_pool_records.ts";
+import type { Volumes } from "../../../../lib/storage/drivers/lvm/volumes.ts";
 import { VolumePoolWatch } from "../../../../lib/vm/luns/volume_pool_watch.ts";
 import { until } from "../../../../scripts/lab/until.ts";
 

@@ -13,7 +13,7 @@ import { diskAt, SharedStorage } from "../../../support/shared_storage.ts";
 import { VmHost } from "../../../support/vm_host.ts";
 import { numberedUuid } from "../../../support/vm_info.ts";
 import { SMALL_VMDEF } from "../../../support/vmdef_examples.ts";
-import { NO_VOLUME_POOLS } from "../../../../lib/storage/volume_pool_records.ts";
+import { NO_VOLUME_POOLS } from "../../../../lib/storage/drivers/lvm/volume_pool_records.ts";
 
 const PATH = "/dev/virtxd.san/web.disk0";
 const LUN = "6".repeat(32);
@@ -51,7 +51,10 @@ Deno.test("no VM gets an active volume by its name in /dev/mapper, whatever is a
   const name = `/sys/dev/block/${libc.blockDeviceNumber("/dev/dm-0")}/dm/name`;
   libc.findKernelFile = (path) => path === name ? "virtxd.san-web.disk0\n" : findKernelFile(path);
   assert.ok(!storage.allowsDevice("/dev/dm-0"));
-  await assert.rejects(storage.inspect(diskAt("/dev/dm-0")), { kind: "denied", message: /volume of a pool/ });
+  await assert.rejects(storage.disks.inspect(diskAt("/dev/dm-0")), {
+    kind: "denied",
+    message: /volume of a pool/,
+  });
 });
 
 Deno.test("a host without leases starts no guest with a volume", async () => {

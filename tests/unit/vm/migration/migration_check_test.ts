@@ -66,10 +66,10 @@ class Target implements AsyncDisposable {
     const shared = await SharedStorage.create();
     const storage = shared.storage();
     const disk = diskAt(DISK, { size: 8, prov: DiskProvisioning.thin });
-    const created = await storage.plan(disk, "test");
-    await storage.provision(created, disk);
-    await storage.commit(created);
-    return new Target(shared, { ...FITS, disks: [{ path: DISK, ...await storage.identify(DISK) }] });
+    const created = await storage.disks.plan(disk, "test");
+    await storage.disks.provision(created, disk);
+    await storage.disks.commit(created);
+    return new Target(shared, { ...FITS, disks: [{ path: DISK, ...await storage.disks.identify(DISK) }] });
   }
 
   async check(

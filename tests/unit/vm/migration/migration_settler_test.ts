@@ -44,7 +44,7 @@ for (const isAbandoned of [false, true]) {
         {
           arriving: IDLE as typeof storage.arriving,
           trash: storage.trash,
-          mark: (path) => storage.mark(path),
+          disks: storage.disks,
         },
         VM,
         [disk],
@@ -55,6 +55,6 @@ for (const isAbandoned of [false, true]) {
     const options = new Proxy(own, { get: (_, part) => part in own ? Reflect.get(own, part) : IDLE });
     const settler = new MigrationSettler(options as unknown as MigrationSettlerOptions, new MigrationRuns());
     await settler.step(run, { kind: "moved" });
-    assert.equal(await storage.mark(PATH) !== undefined, isAbandoned);
+    assert.equal(await storage.disks.mark(PATH) !== undefined, isAbandoned);
   });
 }

@@ -547,7 +547,7 @@ Deno.test("a creation that another host has taken over is given up, and its disk
   await using host = await VmHost.start();
   const { shared, journal, vms, vmRecords } = host;
   const storage = shared.storage();
-  const created = await storage.plan(WEB.osdisk, "tag");
+  const created = await storage.disks.plan(WEB.osdisk, "tag");
   const vm = numberedUuid(9);
   const newXml = testDomainXml({ uuid: vm, name: "web" });
   const nothing = { oldXml: undefined, removed: [] };
@@ -561,7 +561,7 @@ Deno.test("a creation that another host has taken over is given up, and its disk
     created: [created],
     ...nothing,
   });
-  await storage.provision(created, WEB.osdisk);
+  await storage.disks.provision(created, WEB.osdisk);
   await vmRecords.replace(vm, 0, { vm, host: OTHER_HOST });
   assert.equal((await shared.names()).length, 2);
   await vms.recover();

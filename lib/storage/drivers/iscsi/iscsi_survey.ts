@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { VirtxError } from "../model/error.ts";
-import { portalUrl } from "../model/iscsi.ts";
-import type { PoolFault } from "../model/pool.ts";
-import { awaitedLater } from "../std/background.ts";
-import { forEachConcurrently } from "../std/concurrently.ts";
-import { settlesWithin } from "../std/timeout.ts";
+import { VirtxError } from "../../../model/error.ts";
+import { portalUrl } from "../../../model/iscsi.ts";
+import type { PoolFault } from "../../../model/pool.ts";
+import { awaitedLater } from "../../../std/background.ts";
+import { forEachConcurrently } from "../../../std/concurrently.ts";
+import { settlesWithin } from "../../../std/timeout.ts";
 import { addressOf, type IscsiDisks, type SeenLun } from "./iscsi_disks.ts";
 
 /** How long a list waits for a portal. Other hosts wait 3 s for the list. */

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { createHash } from "node:crypto";
-import { VirtxError } from "../model/error.ts";
-import { errnoCode } from "../posix/errno.ts";
-import type { OpenDevice } from "../posix/open_device.ts";
+import { VirtxError } from "../../../model/error.ts";
+import { errnoCode } from "../../../posix/errno.ts";
+import type { OpenDevice } from "../../../posix/open_device.ts";
 
 /** From <linux/pr.h>; the same on x86_64 and aarch64. */
 const IOC_PR = {

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { VirtxError } from "../model/error.ts";
-import type { Libc } from "../posix/libc.ts";
-import { onStorage } from "../posix/storage_error.ts";
-import { runTool, type Tool } from "../posix/run_tool.ts";
+import { VirtxError } from "../../../model/error.ts";
+import type { Libc } from "../../../posix/libc.ts";
+import { onStorage } from "../../../posix/storage_error.ts";
+import { runTool, type Tool } from "../../../posix/run_tool.ts";
 
 /** iscsid gives up a portal that does not answer after two minutes. */
 const ISCSIADM: Tool = { path: "/usr/sbin/iscsiadm", from: "open-iscsi", timeoutMs: 180_000 };

@@ -1,20 +1,27 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import type { Leases } from "../lease/leases.ts";
-import { DiskProvisioning } from "../model/enums.ts";
-import { VirtxError } from "../model/error.ts";
-import { lunLeaseKey } from "../model/lease_key.ts";
-import type { Disk } from "../model/vm.ts";
-import { isValidVolume, VOLUME_RULE, volumeAt, volumePath } from "../model/volume.ts";
-import type { BlockDevices } from "./block_devices.ts";
-import type { CreatedDisk } from "./created_disk.ts";
-import type { DiskCreator, DiskIdentity, DiskSource } from "./disk_source.ts";
-import type { FileMark } from "./file_mark.ts";
-import { type DiskFacts, type DiskSizes, toMiB } from "./image.ts";
+import type { Leases } from "../../../lease/leases.ts";
+import { DiskProvisioning } from "../../../model/enums.ts";
+import { VirtxError } from "../../../model/error.ts";
+import { lunLeaseKey } from "../../../model/lease_key.ts";
+import type { Disk } from "../../../model/vm.ts";
+import { isValidVolume, VOLUME_RULE, volumeAt, volumePath, volumePoolPath } from "../../../model/volume.ts";
+import type { BlockDevices } from "../lun/block_devices.ts";
+import {
+  type CheckDepth,
+  type CreatedDisk,
+  type DiskCreator,
+  type DiskFacts,
+  type DiskIdentity,
+  type DiskPool,
+  type DiskSizes,
+  type StorageDriver,
+  toMiB,
+} from "../driver.ts";
+import type { FileMark } from "../file_mark.ts";
 import type { LogicalVolume } from "./lvm.ts";
-import type { CheckDepth } from "./mount.ts";
 import { VolumeGroups, type VolumeGroupsOptions } from "./volume_groups.ts";
 import { VolumeMappings } from "./volume_mappings.ts";
-import { wipeDevice } from "./wipe.ts";
+import { wipeDevice } from "../lun/wipe.ts";
 
 /** How old the metadata may be where it is only shown. Each report starts a program. */
 const SHOWN_MS = 5_000;
@@ -34,7 +41,7 @@ export interface VolumesOptions extends VolumeGroupsOptions {
  * The volumes of the pools on LUNs. A new volume has a name of its own until all of it is zeros, so no VM
  * gets what another one has left. It keeps that name as a tag, which proves which change has made it.
  */
-export class Volumes implements DiskSource, DiskCreator {
+export class Volumes implements StorageDriver, DiskCreator {
   readonly creator: DiskCreator = this;
   readonly groups: VolumeGroups;
   readonly mappings: VolumeMappings;
@@ -72,7 +79,7 @@ export class Volumes implements DiskSource, DiskCreator {
    */
   async requireSameLun(path: string): Promise<void> {
     const { devices } = this.#o;
-    const mapped = devices.find(validated(path));
+    const mapped = isValidVolume(path) ? devices.find(path) : undefined;
     if (mapped === undefined) return;
     const pool = await this.groups.require(volumeAt(path).pool);
     const [device] = devices.beneath(path);
@@ -87,12 +94,20 @@ export class Volumes implements DiskSource, DiskCreator {
     if (volumes.every(({ identity }) => identity !== mapped.identity)) throw new VirtxError("conflict", lost);
   }
 
-  /** The free space of a pool in MiB. */
-  async freeMiB(pool: string): Promise<number> {
-    return toMiB((await this.groups.reports(await this.groups.require(pool)).recent(SHOWN_MS)).freeBytes);
+  poolOf(path: string): Promise<DiskPool> {
+    const { groups } = this, { pool } = volumeAt(path);
+    const report = async () => await groups.reports(await groups.require(pool)).recent(SHOWN_MS);
+    return Promise.resolve({
+      path: volumePoolPath(pool),
+      freeMiB: async () => toMiB((await report()).freeBytes),
+    });
   }
 
-  /** Makes a volume a device of this host, see {@link VolumeMappings.map}. */
+  /** The WWN of the LUN that has a volume, or undefined if there is no such pool. */
+  async lunOf(path: string): Promise<string | undefined> {
+    return isValidVolume(path) ? (await this.#o.records.find(volumeAt(path).pool))?.lun : undefined;
+  }
+
   async activate(path: string): Promise<AsyncDisposable> {
     const volume = volumeAt(validated(path));
     const pool = await this.groups.require(volume.pool);
@@ -149,14 +164,13 @@ export class Volumes implements DiskSource, DiskCreator {
     await this.remove(created.path, ({ tags }) => UNFINISHED.test(name) && tags.includes(name));
   }
 
-  /** Identifies a volume for {@link discard}, in the form that the journal has for files. */
+  /** Identifies a volume for {@link destroy}, in the form that the journal has for files. */
   async mark(path: string): Promise<FileMark | undefined> {
     const found = await this.#find(validated(path));
     return found && { inode: found.identity, bytes: found.bytes, modified: "" };
   }
 
-  /** Removes the volume that was marked, and no later one of its name. May be repeated. */
-  async discard(path: string, mark: FileMark): Promise<void> {
+  async destroy(path: string, mark: FileMark): Promise<void> {
     await this.remove(path, ({ identity }) => identity === mark.inode);
   }
 

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { VirtxError } from "../model/error.ts";
+import { VirtxError } from "../../../model/error.ts";
 
 /** What the shared storage says of a pool of volumes. The volumes themselves are only in LVM's metadata. */
 export interface VolumePoolRecord {

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import * as z from "zod";
-import type { FileIdentity } from "../posix/libc.ts";
+import type { FileIdentity } from "../../posix/libc.ts";
 
 /**
  * Identifies the file that a path named at some moment. It can be stored, is valid on all hosts that share

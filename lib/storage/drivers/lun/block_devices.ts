@@ -1,22 +1,22 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { DiskProvisioning } from "../model/enums.ts";
-import { VirtxError } from "../model/error.ts";
-import { DEVICES_ROOT, isBelow } from "../model/paths.ts";
-import { NOT_ALLOWED } from "../model/pool.ts";
-import { GROUP_PREFIX } from "../model/volume.ts";
-import { errnoCode } from "../posix/errno.ts";
-import type { Libc } from "../posix/libc.ts";
-import { MOUNTS_FILE, mountsIn } from "../posix/mounts.ts";
-import { OpenDevice } from "../posix/open_device.ts";
+import { DiskProvisioning } from "../../../model/enums.ts";
+import { VirtxError } from "../../../model/error.ts";
+import { DEVICES_ROOT, isBelow } from "../../../model/paths.ts";
+import { NOT_ALLOWED } from "../../../model/pool.ts";
+import { GROUP_PREFIX } from "../../../model/volume.ts";
+import { errnoCode } from "../../../posix/errno.ts";
+import type { Libc } from "../../../posix/libc.ts";
+import { MOUNTS_FILE, mountsIn } from "../../../posix/mounts.ts";
+import { OpenDevice } from "../../../posix/open_device.ts";
 import { AllowedDevices } from "./allowed_devices.ts";
-import type { DiskIdentity, DiskSource } from "./disk_source.ts";
-import { type DiskFacts, type DiskSizes, toMiB } from "./image.ts";
+import { type DiskFacts, type DiskIdentity, type DiskSizes, type StorageDriver, toMiB } from "../driver.ts";
 import { devicesOn, overlappingDevices } from "./overlapping_devices.ts";
 
 /** The block devices that VMs may use. They are never created or deleted, and only written to on request. */
-export class BlockDevices implements DiskSource {
+export class BlockDevices implements StorageDriver {
   readonly #libc: Libc;
-  readonly #allowed: AllowedDevices;
+  /** The patterns of this host and of the cluster. They are also for iSCSI disks. */
+  readonly allowed: AllowedDevices;
   readonly #worker: (() => Worker) | undefined;
 
   /**
@@ -26,22 +26,12 @@ export class BlockDevices implements DiskSource {
   constructor(libc: Libc, own: readonly string[], worker?: () => Worker) {
     this.#worker = worker;
     this.#libc = libc;
-    this.#allowed = new AllowedDevices(own);
-  }
-
-  /** Replaces the patterns of the cluster. */
-  follow(common: readonly string[]): void {
-    this.#allowed.follow(common);
-  }
-
-  /** The patterns of this host and of the cluster. They are also for iSCSI disks. */
-  get allowed(): AllowedDevices {
-    return this.#allowed;
+    this.allowed = new AllowedDevices(own);
   }
 
   /** Whether VMs may use what is at this path. */
   allows(path: string): boolean {
-    return this.#allowed.has(path, () => this.#nameOf(path)) && !this.#isVolume(path);
+    return this.allowed.has(path, () => this.#nameOf(path)) && !this.#isVolume(path);
   }
 
   /** Also throws as {@link requireFree}. */
@@ -68,7 +58,7 @@ export class BlockDevices implements DiskSource {
   async identify(path: string): Promise<DiskIdentity> {
     const { sizeMiB } = await this.inspect(path);
     const identity = this.#libc.blockDeviceName(path) ?? "";
-    const isCommon = worldWideName(identity) === undefined && this.#allowed.isCommon(path);
+    const isCommon = worldWideName(identity) === undefined && this.allowed.isCommon(path);
     return { identity: isCommon ? path : identity, sizeMiB };
   }
 
@@ -86,7 +76,7 @@ export class BlockDevices implements DiskSource {
    */
   worldWideName(path: string): string | undefined {
     const isCommon = () =>
-      this.#allowed.isCommon(path) && ifThere(path, () => this.#libc.blockDeviceNumber(path));
+      this.allowed.isCommon(path) && ifThere(path, () => this.#libc.blockDeviceNumber(path));
     return this.#nameOf(path) ?? (isCommon() ? path : undefined);
   }
 
@@ -158,7 +148,7 @@ export class BlockDevices implements DiskSource {
   requireUnused(path: string): void {
     this.#requireUnheld(path);
     const name = this.#nameOf(path);
-    if (!this.isPartitioned(path) || this.#allowed.names(path, name)) return;
+    if (!this.isPartitioned(path) || this.allowed.names(path, name)) return;
     const how = name === undefined ? "" : `virtx storage allow ${name}, or `;
     throw new VirtxError(
       "conflict",

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { VirtxError } from "../model/error.ts";
-import { POOL_SILENT_MS } from "../model/pool.ts";
-import { SingleFlight } from "../std/single_flight.ts";
-import { settlesWithin } from "../std/timeout.ts";
+import { VirtxError } from "../../../model/error.ts";
+import { POOL_SILENT_MS } from "../../../model/pool.ts";
+import { SingleFlight } from "../../../std/single_flight.ts";
+import { settlesWithin } from "../../../std/timeout.ts";
 import type { GroupReport } from "./lvm.ts";
 
 /** The report of a group, and when it was asked for in UTC milliseconds. */

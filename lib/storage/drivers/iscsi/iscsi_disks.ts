@@ -1,16 +1,15 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { initiatorName } from "../iscsi/initiator_name.ts";
-import type { Initiator, Told } from "../iscsi/initiator.ts";
-import { probeCommand } from "../iscsi/probe_command.ts";
-import { type ChapPeer, type ChapSecrets, noChapSecrets } from "../model/chap.ts";
-import { DiskProvisioning } from "../model/enums.ts";
-import { VirtxError } from "../model/error.ts";
-import { type IscsiAddress, iscsiPath, iscsiProblem, parseIscsi, portalUrl } from "../model/iscsi.ts";
-import type { AllowedDevices } from "./allowed_devices.ts";
-import { worldWideName } from "./block_devices.ts";
-import type { DiskIdentity, DiskSource } from "./disk_source.ts";
-import { type DiskFacts, type DiskSizes, toMiB } from "./image.ts";
-import type { Libc } from "../posix/libc.ts";
+import { initiatorName } from "../../../iscsi/initiator_name.ts";
+import type { Initiator, Told } from "../../../iscsi/initiator.ts";
+import { probeCommand } from "../../../iscsi/probe_command.ts";
+import { type ChapPeer, type ChapSecrets, noChapSecrets } from "../../../model/chap.ts";
+import { DiskProvisioning } from "../../../model/enums.ts";
+import { VirtxError } from "../../../model/error.ts";
+import { type IscsiAddress, iscsiPath, iscsiProblem, parseIscsi, portalUrl } from "../../../model/iscsi.ts";
+import type { AllowedDevices } from "../lun/allowed_devices.ts";
+import { worldWideName } from "../lun/block_devices.ts";
+import { type DiskFacts, type DiskIdentity, type DiskSizes, type StorageDriver, toMiB } from "../driver.ts";
+import type { Libc } from "../../../posix/libc.ts";
 
 /** A LUN as its target has described it. */
 export interface SeenLun extends DiskIdentity {
@@ -35,7 +34,7 @@ export interface IscsiDisksOptions {
  * Whoever may define VMs could make hosts connect to any address, and a target can claim any identity. So an
  * administrator allows the portal before a host connects to it, and the LUN before a VM gets it.
  */
-export class IscsiDisks implements DiskSource {
+export class IscsiDisks implements StorageDriver {
   readonly #o: IscsiDisksOptions;
   /** By path. */
   readonly #seen = new Map<string, SeenLun>();
@@ -160,7 +159,7 @@ export class IscsiDisks implements DiskSource {
   }
 
   async #ask(peer: ChapPeer, luns?: readonly number[], initiator?: string): Promise<Told> {
-    const { Initiator } = await import("../iscsi/initiator.ts");
+    const { Initiator } = await import("../../../iscsi/initiator.ts");
     this.#initiator ??= new Initiator(probeCommand(this.#o.libc));
     const login = await this.#secrets.passwordFor(peer);
     return await this.#initiator.ask({

@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { logFailure } from "../diagnostics/defect.ts";
-import type { Logger } from "../diagnostics/log.ts";
-import { VirtxError } from "../model/error.ts";
-import { GROUP_PREFIX, type VolumeAddress } from "../model/volume.ts";
-import { runTool, type Tool } from "../posix/run_tool.ts";
-import { delay } from "../std/delay.ts";
-import { KeyedMutex } from "../std/mutex.ts";
-import { SingleFlight } from "../std/single_flight.ts";
+import { logFailure } from "../../../diagnostics/defect.ts";
+import type { Logger } from "../../../diagnostics/log.ts";
+import { VirtxError } from "../../../model/error.ts";
+import { GROUP_PREFIX, type VolumeAddress } from "../../../model/volume.ts";
+import { runTool, type Tool } from "../../../posix/run_tool.ts";
+import { delay } from "../../../std/delay.ts";
+import { KeyedMutex } from "../../../std/mutex.ts";
+import { SingleFlight } from "../../../std/single_flight.ts";
 import { hideVolumesFromUdev } from "./udev_rule.ts";
 
 const DMSETUP: Tool = { path: "/usr/sbin/dmsetup", from: "lvm2", timeoutMs: 120_000 };

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import type { Libc } from "../posix/libc.ts";
+import type { Libc } from "../../../posix/libc.ts";
 
 /**
  * The devices that the kernel has made from this one or from its partitions, by their names: "sda1", "dm-3".

@@ -1,16 +1,16 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { logFailure } from "../diagnostics/defect.ts";
-import type { Logger } from "../diagnostics/log.ts";
-import type { Leases } from "../lease/leases.ts";
-import { VirtxError } from "../model/error.ts";
-import { lunLeaseKey } from "../model/lease_key.ts";
-import { isPoolName } from "../model/volume.ts";
-import { inBackground } from "../std/background.ts";
-import { delay } from "../std/delay.ts";
-import type { FaultHook } from "../std/fault.ts";
-import { Mutex } from "../std/mutex.ts";
+import { logFailure } from "../../../diagnostics/defect.ts";
+import type { Logger } from "../../../diagnostics/log.ts";
+import type { Leases } from "../../../lease/leases.ts";
+import { VirtxError } from "../../../model/error.ts";
+import { lunLeaseKey } from "../../../model/lease_key.ts";
+import { isPoolName } from "../../../model/volume.ts";
+import { inBackground } from "../../../std/background.ts";
+import { delay } from "../../../std/delay.ts";
+import type { FaultHook } from "../../../std/fault.ts";
+import { Mutex } from "../../../std/mutex.ts";
 import { GroupReports } from "./group_reports.ts";
-import type { LunView } from "./luns.ts";
+import type { LunView } from "../lun/luns.ts";
 import { type GroupReport, Lvm } from "./lvm.ts";
 import type { VolumePoolRecord, VolumePoolRecords } from "./volume_pool_records.ts";
 

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { errorMessage, VirtxError } from "../model/error.ts";
-import { GROUP_PREFIX } from "../model/volume.ts";
-import { replacePrivateFile } from "../posix/private_file.ts";
-import { readIfAny } from "../posix/read_if_any.ts";
+import { errorMessage, VirtxError } from "../../../model/error.ts";
+import { GROUP_PREFIX } from "../../../model/volume.ts";
+import { replacePrivateFile } from "../../../posix/private_file.ts";
+import { readIfAny } from "../../../posix/read_if_any.ts";
 
 /** It comes after the rules that name a volume, and before those that read it. A boot removes it. */
 const PATH = "/run/udev/rules.d/57-virtxd-volumes.rules";

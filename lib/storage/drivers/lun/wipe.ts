@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { VirtxError } from "../model/error.ts";
-import type { WipeMode, WipeOptions } from "../model/wipe.ts";
-import { errnoCode } from "../posix/errno.ts";
-import type { OpenDevice } from "../posix/open_device.ts";
-import { delay } from "../std/delay.ts";
+import { VirtxError } from "../../../model/error.ts";
+import type { WipeMode, WipeOptions } from "../../../model/wipe.ts";
+import { errnoCode } from "../../../posix/errno.ts";
+import type { OpenDevice } from "../../../posix/open_device.ts";
+import { delay } from "../../../std/delay.ts";
 
 /** BLKDISCARD and BLKZEROOUT of <linux/fs.h>; the same on x86_64 and aarch64. */
 const IOCTLS: Readonly<Record<WipeMode, number>> = { discard: 0x1277, zero: 0x127f };

@@ -1,0 +1,70 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import { parseBackupId } from "../model/backup.ts";
+import { inOva } from "../model/ova.ts";
+import type { Disk } from "../model/vm.ts";
+import { onStorage } from "../posix/storage_error.ts";
+import type { Appliances } from "./appliances.ts";
+import type { BackupStore, StoredBackup } from "./backup_store.ts";
+import type { MeasuredContent } from "./content.ts";
+import type { NewDisk } from "./drivers/driver.ts";
+import type { ImageCatalogue } from "./image_catalogue.ts";
+import type { Layers } from "./layers.ts";
+import { STORED_VARIABLES, type StoredVm, storedVm } from "./stored_vmdef.ts";
+
+interface ContentSources {
+  readonly images: ImageCatalogue;
+  readonly appliances: Appliances;
+  readonly layers: Layers;
+  readonly backups: () => Promise<BackupStore>;
+}
+
+/** Finds what new disks are made from: an image, a backup, an appliance, or another disk. */
+export class DiskContents {
+  constructor(private readonly from: ContentSources) {}
+
+  /**
+   * What a new disk is a copy of, or undefined if it is empty. The caller decides whether the request may
+   * read that.
+   * @throws VirtxError no_such_image, and as Disks.inspect
+   */
+  async contentFor({ image, source, backup, layers = [] }: NewDisk): Promise<MeasuredContent | undefined> {
+    if (image !== undefined) {
+      return await onStorage(`Cannot use image "${image}"`, () => this.from.images.content(image));
+    }
+    if (backup !== undefined) {
+      return await onStorage(`Cannot restore backup ${backup}`, async () => {
+        const found = await this.#backup(backup),
+          disk = found.manifest.disks[parseBackupId(backup)?.disk ?? -1];
+        return await (await this.from.backups()).content(found, disk?.path ?? "");
+      });
+    }
+    if (source === undefined) return undefined;
+    return await onStorage(`Cannot copy disk "${source}"`, async () => {
+      const part = inOva(source);
+      return await (part
+        ? this.from.appliances.disk(part.ova, part.name)
+        : this.from.layers.content([...layers, source]));
+    });
+  }
+
+  /**
+   * The VM from whose template or backup a new disk is made, and the real path of its UEFI variables. That
+   * file need not exist. Undefined if the disk is made in another way.
+   */
+  async storedVm(
+    { image, backup }: Disk,
+  ): Promise<StoredVm | undefined> {
+    return await onStorage("Cannot read the template or backup", async () => {
+      if (backup === undefined) {
+        return image === undefined ? undefined : await this.from.images.template(image);
+      }
+      const found = await this.#backup(backup);
+      return storedVm(found.manifest.vmdef, (await this.from.backups()).file(found, STORED_VARIABLES));
+    });
+  }
+
+  async #backup(id: string): Promise<StoredBackup> {
+    const { vm = "none", name = "" } = parseBackupId(id) ?? {};
+    return await (await this.from.backups()).find(vm, name);
+  }
+}

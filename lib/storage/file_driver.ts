@@ -1,0 +1,256 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import type { Logger } from "../diagnostics/log.ts";
+import type { Mode } from "../model/dry_run.ts";
+import { DiskProvisioning } from "../model/enums.ts";
+import { VirtxError } from "../model/error.ts";
+import { CATALOGUE_ROOT, imagePart, isImageFile } from "../model/image.ts";
+import { IMAGES_ROOT, isBelow, SEEDS_ROOT } from "../model/paths.ts";
+import type { Disk } from "../model/vm.ts";
+import { onStorage } from "../posix/storage_error.ts";
+import type { Tree } from "../posix/tree.ts";
+import type { FaultHook } from "../std/fault.ts";
+import type { ArrivingDisks } from "./arriving_disks.ts";
+import { Creation } from "./creation.ts";
+import { type MeasuredContent, rawMismatch } from "./content.ts";
+import type {
+  CreatedDisk,
+  DiskCreator,
+  DiskFacts,
+  DiskIdentity,
+  DiskPool,
+  DiskSizes,
+  NewDisk,
+  StorageDriver,
+} from "./drivers/driver.ts";
+import type { FileMark } from "./drivers/file_mark.ts";
+import { inspectImage, measureImage, toMiB } from "./image.ts";
+import { imageAt, type ImageFiles } from "./image_files.ts";
+import type { Layers } from "./layers.ts";
+import { type ImageFormat, locateDisk, locateImage, nameBelowRoot, splitName } from "./location.ts";
+import type { PoolRoom } from "./pool_room.ts";
+import type { Pools } from "./pools.ts";
+import type { NewImage, QemuImg } from "./qemu_img.ts";
+import type { Trash } from "./trash.ts";
+import type { Removal, RemovalOutcome } from "./trash_removal.ts";
+
+/** The largest size whose MiB fit into an int32. */
+const MAX_SIZE_MIB = 0x7fff_ffff;
+
+/** Dependencies of {@link FileDriver}. */
+export interface FileDriverOptions {
+  /** /vms/ds */
+  readonly tree: Tree;
+  readonly pools: Pools;
+  readonly room: PoolRoom;
+  readonly qemuImg: QemuImg;
+  readonly images: ImageFiles;
+  readonly trash: Trash;
+  readonly layers: Pick<Layers, "content">;
+  readonly arriving: Pick<ArrivingDisks, "isUnfinished">;
+  readonly contentFor: (disk: NewDisk) => Promise<MeasuredContent | undefined>;
+  readonly log: Logger;
+  /** See {@link Creation}. */
+  readonly fault: FaultHook;
+}
+
+/**
+ * Image files below /vms/ds (on-disk-format.md). It never follows a symbolic link there, never overwrites a
+ * file, and never lets the content of an image decide how it is read.
+ */
+export class FileDriver implements StorageDriver, DiskCreator {
+  readonly creator: DiskCreator = this;
+  readonly #o: FileDriverOptions;
+  readonly #creation: Creation;
+
+  constructor(options: FileDriverOptions) {
+    this.#o = options;
+    this.#creation = new Creation(options.tree, options.fault);
+  }
+
+  async inspect(path: string): Promise<DiskFacts> {
+    const { name, directory, format } = locateImage(path);
+    await this.#o.tree.missing(directory);
+    const facts = await inspectImage(this.#o.tree.files, this.#o.tree.at(name), format, isImageFile);
+    if (facts.dirty) this.#o.log.info("image is in use or was not closed properly", { path });
+    return facts;
+  }
+
+  async measure(path: string): Promise<DiskSizes> {
+    const { name, directory, format } = locateImage(path);
+    await this.#o.tree.missing(directory);
+    return await measureImage(this.#o.tree.files, this.#o.tree.at(name), format);
+  }
+
+  /** Identifies a file by its inode number and time of creation. Also works for cloud-init seeds. */
+  async identify(path: string): Promise<DiskIdentity> {
+    await this.#o.pools.requireRight(path);
+    const { name, format } = isBelow(path, SEEDS_ROOT) ? seedAt(path) : locateImage(path);
+    await this.#o.tree.missing(splitName(name).directory);
+    const file = this.#o.tree.at(name);
+    const { sizeMiB } = await inspectImage(this.#o.tree.files, file, format, isImageFile);
+    const found = await this.#o.tree.files.identity(file);
+    const born = found?.born;
+    return {
+      identity: found === undefined ? "" : `inode ${found.inode}`,
+      ...(born !== undefined && { born: String(born) }),
+      sizeMiB,
+    };
+  }
+
+  async plan(disk: Disk, tag: string): Promise<CreatedDisk> {
+    const { pools } = this.#o;
+    newImage(disk);
+    await pools.requireMounted(disk.path);
+    await pools.requireOnePlace(disk.path);
+    return await this.#creation.plan(disk.path, tag);
+  }
+
+  async create(created: CreatedDisk, disk: NewDisk, signal?: AbortSignal): Promise<void> {
+    const { pools, room, qemuImg, contentFor } = this.#o;
+    const content = await contentFor(disk);
+    if (content !== undefined && toMiB(content.bytes) > disk.size) {
+      throw new VirtxError("conflict", "what it is copied from has grown meanwhile; try again");
+    }
+    // A partition table has a part at the very end of its disk.
+    const isAsLarge = content !== undefined && toMiB(content.bytes) === disk.size;
+    const image = { ...newImage(disk), ...isAsLarge && { sizeMiB: content.bytes / 2 ** 20 } };
+    await pools.requireMounted(disk.path);
+    // A disk in an archive may be compressed, so nobody knows how much space it needs.
+    const isBounded = content?.part !== undefined && image.format === "qcow2" && !image.thick;
+    const maxMiB = Math.min(
+      disk.size,
+      isBounded ? await room.spareMiB(await room.poolOf(disk.path)) : Infinity,
+    );
+    const fill = async (path: string) => {
+      if (disk.linked) {
+        const { name, file } = imagePart(disk.image ?? "");
+        return await qemuImg.createOverlay(
+          path,
+          `${CATALOGUE_ROOT}/${name}/${file}`,
+          image.sizeMiB * 2 ** 20,
+        );
+      }
+      await qemuImg.create({ ...image, path }, signal);
+      if (content === undefined || disk.isMirror) return;
+      // A thick disk must not share its blocks.
+      const isOffloaded = !image.thick && !content.part && pools.copiesItself(content.file, path);
+      await qemuImg.fill(content, { ...image, path, maxMiB, isOffloaded }, signal);
+    };
+    await room.making(image, () => this.#creation.create(created, fill), signal);
+  }
+
+  async writtenMiB(created: CreatedDisk): Promise<number> {
+    return await this.#creation.writtenMiB(created);
+  }
+
+  async commit(created: CreatedDisk): Promise<void> {
+    await this.#o.pools.requireMounted(created.path);
+    await this.#creation.commit(created);
+  }
+
+  async undo(created: CreatedDisk): Promise<void> {
+    await this.#o.pools.requireMounted(created.path);
+    await this.#creation.undo(created);
+  }
+
+  async mark(path: string): Promise<FileMark | undefined> {
+    const mark = await this.#o.trash.mark(path);
+    await this.#o.pools.requireMounted(path);
+    return mark;
+  }
+
+  async poolOf(path: string): Promise<DiskPool> {
+    const { room } = this.#o, pool = await room.poolOf(path);
+    const at = pool === "" ? IMAGES_ROOT : `${IMAGES_ROOT}/${pool}`;
+    return { path: at, freeMiB: () => room.freeMiB(pool), reclaimableMiB: () => room.reclaimableMiB(pool) };
+  }
+
+  /** A thick disk takes its new blocks at once. */
+  async resize({ path, size, prov }: Disk, { isDryRun }: Mode): Promise<void> {
+    const { layers, room, qemuImg } = this.#o, thick = prov === DiskProvisioning.thick;
+    if (isDryRun && !thick) return;
+    const { file, bytes } = await layers.content([path]), needed = size - toMiB(bytes);
+    const free = thick ? await room.freeMiB(await room.poolOf(path)) ?? Infinity : Infinity;
+    if (needed > free) throw new VirtxError("no_space", `it needs ${needed} MiB, but ${free} MiB are free`);
+    if (!isDryRun) await qemuImg.grow({ path: file, format: locateImage(path).format, sizeMiB: size, thick });
+  }
+
+  /** See {@link rawMismatch}. For a disk that has passed {@link inspect}. */
+  async formatWarning(path: string): Promise<string | undefined> {
+    const location = locateDisk(path);
+    if (location.kind !== "file" || location.format !== "raw") return undefined;
+    const mismatch = await onStorage(
+      `Cannot use disk "${path}"`,
+      () => rawMismatch(this.#o.tree.files, this.#o.tree.at(location.name)),
+    );
+    return mismatch && `disk "${path}" ${mismatch}`;
+  }
+
+  /**
+   * Makes sure that an existing file has only one path before a VM begins to write to it. Another VM could
+   * use it by a second path.
+   * @throws VirtxError storage
+   */
+  async requireSoleName(path: string): Promise<void> {
+    await onStorage(`Cannot use disk "${path}"`, async () => {
+      await this.#o.pools.requireRight(path);
+      await this.#o.pools.requireOnePlace(path);
+      if (await this.#o.arriving.isUnfinished(path)) {
+        throw new VirtxError("storage", "it is an unfinished copy from a migration");
+      }
+      const { links = 1 } = await this.#o.tree.files.lstat(this.#o.tree.at(nameBelowRoot(path))) ?? {};
+      if (links === 1 || links - await this.#ownLinks(path) <= 1) return;
+      throw new VirtxError(
+        "storage",
+        "it has another name (a hard link), by which another VM could get it; remove that, or use a copy",
+      );
+    });
+  }
+
+  /** Whether there is a file at the path of a disk below /vms/ds. Far cheaper than {@link mark}. */
+  async exists(path: string): Promise<boolean> {
+    return await onStorage(
+      `Cannot look for disk "${path}"`,
+      async () => await this.#o.tree.files.lstat(this.#o.tree.at(imageAt(path).name)) !== undefined,
+    );
+  }
+
+  /** Removes exactly the files that a change has decided on. May be repeated. See {@link Trash.put}. */
+  async discard(removal: Removal): Promise<RemovalOutcome> {
+    return await onStorage(`Cannot delete the disks of VM "${removal.name}"`, async () => {
+      for (const { path } of removal.files) await this.#o.pools.requireMounted(path);
+      return await this.#o.trash.put(removal);
+    });
+  }
+
+  /** How many further names virtxd itself has given a file, while it is created or restored. */
+  async #ownLinks(path: string): Promise<number> {
+    const { directory, base } = splitName(nameBelowRoot(path));
+    const at = directory === "" ? this.#o.tree.root : this.#o.tree.at(directory);
+    let links = await this.#o.trash.isBusyWith(path) ? 1 : 0;
+    for (const name of await this.#o.tree.files.names(at)) {
+      if (!name.startsWith(`.${base}.`) || !name.endsWith(".tmp")) continue;
+      if (await this.#o.images.isOne(`${at}/${name}`, `${at}/${base}`)) links++;
+    }
+    return links;
+  }
+}
+
+/** @throws VirtxError invalid: the disk cannot be created */
+function newImage(disk: Disk): NewImage {
+  const { format, extension } = locateImage(disk.path);
+  if (extension === "iso") {
+    throw new VirtxError("invalid", "an ISO image cannot be created, only used");
+  }
+  if (disk.prov === DiskProvisioning.none) {
+    throw new VirtxError("invalid", "its provisioning must be thin or thick");
+  }
+  if (!Number.isInteger(disk.size) || disk.size < 1 || disk.size > MAX_SIZE_MIB) {
+    throw new VirtxError("invalid", `its size of ${disk.size} MiB is out of bounds`);
+  }
+  return { path: disk.path, format, sizeMiB: disk.size, thick: disk.prov === DiskProvisioning.thick };
+}
+
+function seedAt(path: string): { readonly name: string; readonly format: ImageFormat } {
+  return { name: nameBelowRoot(path), format: "raw" };
+}
