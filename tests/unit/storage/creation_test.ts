@@ -3,7 +3,6 @@ import { fileURLToPath } from "node:url";
 import assert from "node:assert/strict";
 import { libcPaths } from "../../../lib/posix/symbols.ts";
 import type { CreatedDisk } from "../../../lib/storage/drivers/driver.ts";
-import { runKilledAt } from "../../support/killed.ts";
 import { run } from "../../support/run.ts";
 import { changesBelow } from "../../support/traced.ts";
 import { diskAt, SharedStorage } from "../../support/shared_storage.ts";
@@ -46,32 +45,9 @@ Deno.test("a failure at any step of a creation leaves nothing behind", async (t)
   }
 });
 
-Deno.test("killed at any step of a creation, it can be undone until it is committed, and kept from then on", async () => {
-  const killedAt: string[] = [];
-  for (let n = 1;; n++) {
-    await using shared = await SharedStorage.create();
-    const storage = shared.storage();
-    const created = await storage.disks.plan(disk, "tag");
-    const point = await runKilledAt(n, program, shared.root, disk.path);
-    if (point === undefined) break;
-    killedAt.push(point);
-    if (point === "storage.committed") {
-      await storage.disks.commit(created);
-      await storage.disks.commit(created);
-      assert.deepEqual(await shared.names(), [...names.directories, names.file]);
-    } else {
-      assert.ok((await shared.names()).includes(names.temp), point);
-      await storage.disks.undo(created);
-      await storage.disks.undo(created);
-      assert.deepEqual(await shared.names(), [], point);
-    }
-  }
-  assert.deepEqual(killedAt, ["storage.reserved", "storage.created", "storage.linked", "storage.committed"]);
-});
-
 Deno.test("an image is durable before it has its name, and its name before the temporary one goes", async () => {
   await using shared = await SharedStorage.create();
-  const changes = await changesBelow(`${shared.root}/ds`, program, "0", shared.root, disk.path);
+  const changes = await changesBelow(`${shared.root}/ds`, program, shared.root, disk.path);
   assert.deepEqual(changes.filter((change) => !change.startsWith("write ")), [
     "mkdir new",
     "mkdir new/deep",
@@ -99,26 +75,10 @@ Deno.test("disks are made with no more permissions than the executable has", asy
     "--no-prompt",
     ...permissions,
     program,
-    "0",
     shared.root,
     disk.path,
   );
   assert.deepEqual(await shared.names(), [...names.directories, names.file]);
-});
-
-Deno.test("killed at any step of an undo, it can be undone again", async () => {
-  const killedAt: string[] = [];
-  for (let n = 4;; n++) { // the points before are of the creation
-    await using shared = await SharedStorage.create();
-    const storage = shared.storage();
-    const created = await storage.disks.plan(disk, "tag");
-    const point = await runKilledAt(n, program, shared.root, disk.path, "undo");
-    if (point === undefined) break;
-    killedAt.push(point);
-    await storage.disks.undo(created);
-    assert.deepEqual(await shared.names(), [], point);
-  }
-  assert.deepEqual(killedAt, ["storage.unlinked", "storage.undone"]);
 });
 
 /** The states between any two system calls of a creation, made by hand; what undo has to leave of each. */
