@@ -15,7 +15,7 @@ import { IscsiLuns } from "./iscsi_luns.ts";
 export interface LocalPoolsOptions {
   readonly watch: { list(): readonly PoolView[] };
   readonly monitor: Pick<HostMonitor, "domains" | "guestDisks" | "ioPauses">;
-  readonly storage: Pick<Storage, "luns" | "lunAt" | "iscsi">;
+  readonly storage: Pick<Storage, "paths" | "iscsi">;
 }
 
 /** The pools of files and LUNs of this host, and which of its VMs use them. */
@@ -48,10 +48,12 @@ export class LocalPools implements PoolUseCases {
 
   async luns(): Promise<readonly UsedLun[]> {
     const { monitor, storage } = this.#o;
-    const luns = new Map((await storage.luns()).map((lun) => [lun.name, { lun, vms: new Set<string>() }]));
+    const luns = new Map(
+      (await storage.paths.luns()).map((lun) => [lun.name, { lun, vms: new Set<string>() }]),
+    );
     for (const domain of monitor.domains()) {
       for (const disk of this.#disksOf(domain)) {
-        const lun = storage.lunAt(disk);
+        const lun = storage.paths.lunAt(disk);
         if (lun === undefined) continue;
         const known = luns.get(lun.name) ?? { lun, vms: new Set() };
         known.vms.add(domain.uuid);

@@ -364,7 +364,7 @@ export function createVmService(options: VmServiceOptions): VmService {
 
     isOpen: async (vm) => isMigrating(vm) || (await journal.list()).some((change) => change.vm === vm),
     async deviceUsers(paths) {
-      const wiped = await storage.sameFiles(paths, wipes.paths);
+      const wiped = await storage.paths.sameFiles(paths, wipes.paths);
       const ofVolumes = await guestVolumes.users(paths);
       const users = await localDisks.users(paths, "", "any");
       return new Map([...wiped.map(({ path }) => [path, "a wipe"] as const), ...ofVolumes, ...users]);

@@ -37,7 +37,7 @@ export async function unfitness(
   }
   // A LUN that this host has lost shows no world-wide name any more. That is when the VM needs another host.
   const isLost = (path: string) =>
-    wasFit && diskRef(path).medium === "block" && !parts.storage.identifyDevice(path);
+    wasFit && diskRef(path).medium === "block" && !parts.storage.paths.identifyDevice(path);
   const local = diskPaths(uuid, xml).filter((path) => !isSharedDisk(path, parts.storage) && !isLost(path));
   for (const path of local) reasons.push(`its disk "${path}" is on ${here} only (move it to /vms/ds)`);
   // The kernel of a host that was cut off writes its cache later, when another guest has the disk.

@@ -112,7 +112,7 @@ export class Attachments {
     const o = this.#o, { hypervisor, holders } = o, { uuid, xml } = domain, what = o.vms.what(uuid, "resume");
     const { state, reason } = await hypervisor.state(uuid);
     const afterError = (...steps: Attachment[]) => isPausedByIoError(state, reason) ? steps : [];
-    const hasNfs = () => heldDisks(xml).some((path) => o.storage.isOnNfs(path));
+    const hasNfs = () => heldDisks(xml).some((path) => o.storage.paths.isOnNfs(path));
     const requireGuest = isGuarded(xml) ? "requireLeasedGuest" : "requireOwnGuest";
     await attach([
       // A LUN that was taken away causes such a pause, and another one may be in its place by now.
@@ -234,7 +234,9 @@ export class Attachments {
   /** A real start leaves this to libvirt, which creates the UEFI variables if they are missing. */
   async #requirePresent(uuid: string, chains: ImageChains, cannot: string): Promise<void> {
     for (const path of chains.keys()) {
-      if (path === variablesPath(uuid) || await this.#o.storage.modifiedAt(path) !== undefined) continue;
+      if (path === variablesPath(uuid) || await this.#o.storage.paths.modifiedAt(path) !== undefined) {
+        continue;
+      }
       throw new VirtxError("conflict", `${cannot}: "${path}" does not exist`);
     }
   }

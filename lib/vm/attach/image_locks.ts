@@ -6,7 +6,7 @@ import { VirtxError } from "../../model/error.ts";
 import type { Clock } from "../../std/clock.ts";
 import { delay } from "../../std/delay.ts";
 import { listed } from "../../std/listed.ts";
-import type { Storage } from "../../storage/storage.ts";
+import type { HostPaths } from "../../storage/host_paths.ts";
 import type { VmWork } from "../changes/work.ts";
 import type { LocalVms } from "../local/local_vms.ts";
 import { type OperationControl, unlessCancelled } from "../operations/operation_handle.ts";
@@ -25,7 +25,7 @@ const RETRY_MS = 3_000;
 /** Dependencies of {@link ImageLocks}. */
 export interface ImageLocksOptions {
   readonly inventory: Pick<Inventory, "hosts">;
-  readonly storage: Pick<Storage, "lockLease">;
+  readonly storage: { readonly paths: Pick<HostPaths, "lockLease"> };
   readonly owners: Pick<DiskOwners, "users">;
   readonly vms: Pick<LocalVms, "what">;
   readonly work: Pick<VmWork, "requireOpen">;
@@ -60,7 +60,9 @@ export class ImageLocks {
         if (!(error instanceof VirtxError) || !LOCKED.test(error.message)) throw error;
         const [, image = ""] = IMAGE.exec(error.message) ?? [];
         if (!isWaiting) await this.#requireUnused(vm, image, error);
-        const lost = this.#lostWithin(1_000 * ((this.#o.storage.lockLease(image) ?? LEASE_S) + MARGIN_S));
+        const lost = this.#lostWithin(
+          1_000 * ((this.#o.storage.paths.lockLease(image) ?? LEASE_S) + MARGIN_S),
+        );
         if (lost === undefined) throw error;
         const waitsfor = `the storage to free the locks of ${lost.names}`;
         if (!isWaiting) this.#o.log.warn("a start waits", { vm, image, waitsfor, ms: lost.leftMs });

@@ -75,7 +75,7 @@ export class Original {
         .filter((path) => diskRef(path).inFilePool).flatMap((path) => [...layersOver(xml, path), path]);
       const check = await watchSources(o, uuid, files, what);
       const times = await Promise.all(
-        files.map(async (path) => `${path} ${await o.storage.modifiedAt(path)}`),
+        files.map(async (path) => `${path} ${await o.storage.paths.modifiedAt(path)}`),
       );
       return new Original(o, xml, check, times.join());
     }, { isDryRun });

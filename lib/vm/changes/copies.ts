@@ -43,13 +43,13 @@ export function sourceObstacles(
 export async function watchSources(
   { hypervisor, storage }: {
     readonly hypervisor: Pick<Hypervisor, "isActive">;
-    readonly storage: Pick<Storage, "modifiedAt">;
+    readonly storage: Pick<Storage, "paths">;
   },
   vm: string,
   paths: readonly string[],
   verb: string,
 ): Promise<() => Promise<undefined>> {
-  const times = async () => (await Promise.all(paths.map((path) => storage.modifiedAt(path)))).join();
+  const times = async () => (await Promise.all(paths.map((path) => storage.paths.modifiedAt(path)))).join();
   const before = await times();
   return async () => {
     if (!await hypervisor.isActive(vm) && await times() === before) return;

@@ -36,7 +36,7 @@ export interface DefinitionCheckerOptions {
   readonly equipment: Pick<Equipment, "lacks">;
   readonly inventory: Pick<Inventory, "host" | "vm" | "vms">;
   readonly registry: Pick<Registry, "ofOthers">;
-  readonly storage: Pick<Storage, "disks" | "contents" | "files" | "requireUnusedDevice" | "worldWideName">;
+  readonly storage: Pick<Storage, "disks" | "contents" | "files" | "paths">;
   readonly diskUsers: Pick<DiskUsers, "find">;
   readonly owners: Pick<DiskOwners, "recorded">;
   /** Whether the `prov` of a new LUN is honoured. */
@@ -238,7 +238,7 @@ export class DefinitionChecker {
     for (const { field, path } of disks) {
       try {
         if (diskRef(path).inFilePool) await this.#o.storage.files.requireSoleName(path);
-        else if (!isRestored) await this.#o.storage.requireUnusedDevice(path);
+        else if (!isRestored) await this.#o.storage.paths.requireUnusedDevice(path);
       } catch (error) {
         if (!(error instanceof VirtxError) || !["invalid", "storage", "conflict"].includes(error.kind)) {
           throw error;
@@ -412,15 +412,15 @@ function newlyRead(def: Vmdef, old: Vmdef | undefined, { provision }: DiskPlan):
  * destroy one when it formats the other.
  */
 function* doubledLuns(
-  storage: Pick<Storage, "worldWideName">,
+  storage: Pick<Storage, "paths">,
   def: Vmdef,
   gained: readonly GainedDisk[],
 ): Generator<DefinitionObstacle> {
   const isGained = (path: string) => gained.some((disk) => disk.path === path);
   const seen = allDisks(def).map(({ path }) => path).filter((path) => needsLease(path) && !isGained(path));
   for (const { field, path } of gained.filter(({ path }) => needsLease(path))) {
-    const name = storage.worldWideName(path);
-    const twin = name && seen.find((other) => namesOverlap(name, storage.worldWideName(other) ?? ""));
+    const name = storage.paths.worldWideName(path);
+    const twin = name && seen.find((other) => namesOverlap(name, storage.paths.worldWideName(other) ?? ""));
     seen.push(path);
     if (!twin) continue;
     yield {

@@ -11,7 +11,7 @@ import type { Storage } from "../../storage/storage.ts";
 /** Dependencies of {@link SharedDefinitions}. */
 export interface SharedDefinitionsOptions {
   readonly monitor: Pick<HostMonitor, "context" | "uuid">;
-  readonly storage: Pick<Storage, "allowsDevice">;
+  readonly storage: Pick<Storage, "paths">;
   /** The name of a host, for messages. */
   readonly hostName: (uuid: string) => string;
 }
@@ -73,6 +73,6 @@ export class SharedDefinitions {
     const emulators = Object.values(Firmware).flatMap((firmware) =>
       monitor.context(firmware).capabilities?.emulator ?? []
     );
-    return reachesOut(xml, { emulators, allowsDevice: (path) => storage.allowsDevice(path) });
+    return reachesOut(xml, { emulators, allowsDevice: (path) => storage.paths.allowsDevice(path) });
   }
 }

@@ -57,7 +57,7 @@ export class Templates implements TemplateUseCases {
         const { name = uuid, disks = [] } = ifReadable(() => usedDisks(xml)) ?? {};
         const files = disks.flatMap(({ source }) => typeof source === "string" ? source : [])
           .filter((path) => diskRef(path).inFilePool && path.endsWith(".qcow2") && !isSnapshotFile(path));
-        const bases = await Promise.all(files.map((path) => storage.backingFile(path)));
+        const bases = await Promise.all(files.map((path) => storage.paths.backingFile(path)));
         if (bases.some((base) => imageNameIn(base?.path ?? "") === image)) found.push({ uuid, name });
       }
       return found;

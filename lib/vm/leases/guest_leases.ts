@@ -30,7 +30,7 @@ export interface GuestLeasesOptions {
     Hypervisor,
     "definitionWithSecrets" | "replaceDefinition" | "kept" | "qemuPid" | "destroy"
   >;
-  readonly storage: Pick<Storage, "leases" | "worldWideName" | "isOnSharedMount">;
+  readonly storage: Pick<Storage, "leases" | "paths">;
   readonly vms: Pick<LocalVms, "what" | "refresh">;
   /** See VmWork. */
   readonly work: { requireOpen(what: string): void; requireStorage(what: string): Promise<void> };

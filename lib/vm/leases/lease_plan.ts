@@ -6,7 +6,7 @@ import { DiskManagement } from "../../model/enums.ts";
 import { GUEST_LEASES_MAX } from "../../model/lease.ts";
 import { isLeaseKey, leaseKey, lunLeaseKey, vmLeaseKey } from "../../model/lease_key.ts";
 import { allDisks } from "../../model/vm.ts";
-import type { Storage } from "../../storage/storage.ts";
+import type { HostPaths } from "../../storage/host_paths.ts";
 import { disksOf } from "../ownership/registered_disks.ts";
 
 /** The leases with which a guest is to start. */
@@ -20,11 +20,11 @@ export interface LeasePlan {
 /** Whether other hosts may reach a disk. */
 export function isSharedDisk(
   path: string,
-  storage: Pick<Storage, "worldWideName" | "isOnSharedMount">,
+  storage: { readonly paths: Pick<HostPaths, "worldWideName" | "isOnSharedMount"> },
 ): boolean {
   const { medium, inFilePool } = diskRef(path);
-  return medium === "network" || inFilePool || storage.isOnSharedMount(path) ||
-    storage.worldWideName(path) !== undefined;
+  return medium === "network" || inFilePool || storage.paths.isOnSharedMount(path) ||
+    storage.paths.worldWideName(path) !== undefined;
 }
 
 /**
@@ -35,13 +35,13 @@ export function isSharedDisk(
 export function planLeases(
   uuid: string,
   xml: string,
-  storage: Pick<Storage, "worldWideName" | "isOnSharedMount">,
+  storage: { readonly paths: Pick<HostPaths, "worldWideName" | "isOnSharedMount"> },
 ): LeasePlan {
   const present = leasesIn(xml);
   const written = disksOf(xml) ?? [];
   const disks = allDisks(showDomain(uuid, xml).def).filter(({ path }) => path !== "");
   const luns = new Map(written.flatMap((path) => {
-    const name = storage.worldWideName(path);
+    const name = storage.paths.worldWideName(path);
     return name === undefined ? [] : [[lunLeaseKey(name), path] as const];
   }));
   // The prototype also leases a managed disk that is only read.

@@ -4,14 +4,14 @@ import type { Mode } from "../../model/dry_run.ts";
 import { VirtxError } from "../../model/error.ts";
 import { KeyedMutex } from "../../std/mutex.ts";
 import type { IscsiNode, OpenIscsi } from "../../storage/drivers/iscsi/open_iscsi.ts";
-import type { Storage } from "../../storage/storage.ts";
+import type { HostPaths } from "../../storage/host_paths.ts";
 import type { IscsiSessionUseCases } from "../interfaces/use_cases.ts";
 
 /** Dependencies of {@link IscsiSessions}. */
 export interface IscsiSessionsOptions {
   readonly initiator: OpenIscsi;
   readonly chap: Pick<ChapSecrets, "passwordFor">;
-  readonly storage: Pick<Storage, "requireFreeDevice">;
+  readonly storage: { readonly paths: Pick<HostPaths, "requireFreeDevice"> };
   /** Who on this host has each of these devices, or one that is built on it: a VM or a wipe, in words. */
   readonly users: (paths: readonly string[]) => Promise<ReadonlyMap<string, string>>;
 }
@@ -47,7 +47,7 @@ export class IscsiSessions implements IscsiSessionUseCases {
       for (const [path, user] of await users(devices)) {
         throw new VirtxError("disk_in_use", `its LUN "${path}" belongs to ${user}`);
       }
-      for (const path of devices) await storage.requireFreeDevice(path);
+      for (const path of devices) await storage.paths.requireFreeDevice(path);
       if (!isDryRun) await initiator.logout(node);
     });
   }

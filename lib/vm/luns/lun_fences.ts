@@ -11,6 +11,7 @@ import { lunId } from "../../model/pool.ts";
 import { allDisks } from "../../model/vm.ts";
 import { changeLun, type LunRecords } from "../../registry/lun_record.ts";
 import { clear, register, reservationKey, seize } from "../../storage/drivers/lun/reservations.ts";
+import type { HostPaths } from "../../storage/host_paths.ts";
 import type { Storage } from "../../storage/storage.ts";
 import { sharedDevices, writtenDevices } from "../ownership/registered_disks.ts";
 
@@ -19,7 +20,7 @@ export interface LunFencesOptions {
   /** This host's UUID. */
   readonly host: string;
   readonly lunRecords: LunRecords;
-  readonly storage: Pick<Storage, "worldWideName" | "devices">;
+  readonly storage: Pick<Storage, "devices"> & { readonly paths: Pick<HostPaths, "worldWideName"> };
   readonly leases: Pick<Leases, "underLease">;
 }
 
@@ -54,12 +55,12 @@ export class LunFences {
     { isDryRun }: Mode = {},
   ): Promise<void> {
     const { lunRecords, storage } = this.#o;
-    const name = storage.worldWideName(path);
+    const name = storage.paths.worldWideName(path);
     if (name === undefined || diskRef(path).medium !== "block") {
       throw new VirtxError("conflict", `Cannot fence "${path}": only LUNs of the kernel have reservations`);
     }
     // Guests register in the name of their host, so the host's registration would replace theirs.
-    const mayBeIt = (other: string) => (storage.worldWideName(other) ?? name) === name;
+    const mayBeIt = (other: string) => (storage.paths.worldWideName(other) ?? name) === name;
     if (isOn && definitions.flatMap(reservedByGuest).some(mayBeIt)) {
       throw new VirtxError(
         "conflict",
@@ -118,7 +119,7 @@ export class LunFences {
     const { lunRecords, storage } = this.#o;
     const luns: Lun[] = [];
     for (const path of paths.filter((path) => diskRef(path).medium === "block")) {
-      const name = storage.worldWideName(path);
+      const name = storage.paths.worldWideName(path);
       if (name !== undefined && (await lunRecords.read(lunId(name)))?.value?.fence) luns.push({ path, name });
     }
     return luns;

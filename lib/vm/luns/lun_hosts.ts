@@ -15,7 +15,7 @@ export interface LunHostsOptions {
   /** This host's UUID. */
   readonly host: string;
   readonly lunRecords: LunRecords;
-  readonly storage: Pick<Storage, "worldWideName" | "isOnSharedMount" | "leases">;
+  readonly storage: Pick<Storage, "paths" | "leases">;
   readonly hostName: (uuid: string) => string;
 }
 
@@ -123,7 +123,7 @@ export class LunHosts {
     const { storage, lunRecords } = this.#o;
     const luns: Lun[] = [];
     for (const path of disksOf(xml) ?? []) {
-      const name = storage.worldWideName(path);
+      const name = storage.paths.worldWideName(path);
       if (name === undefined || diskRef(path).identity !== "wwn") continue; // a volume always has a lease
       luns.push({ path, name, record: (await lunRecords.read(lunId(name)))?.value ?? {} });
     }

@@ -35,20 +35,20 @@ export function updateWipes(
   vm: string,
   def: Vmdef,
   old: Defined,
-  storage: Pick<Storage, "worldWideName" | "identifyDevice">,
+  storage: Pick<Storage, "paths">,
 ): WipeRequest {
   const paths = allDisks(old.def).map(({ path }) => path);
   const known = knownDevicesOf(old.xml).filter(({ path }) => paths.includes(path));
   const had = [
-    ...paths.flatMap((path) => storage.worldWideName(path) ?? []),
+    ...paths.flatMap((path) => storage.paths.worldWideName(path) ?? []),
     ...known.flatMap(({ identity }) => worldWideName(identity) ?? []),
   ];
   const request = provisioningWipes(vm, def);
   const luns = request.luns.filter(({ path }) =>
-    !paths.includes(path) && !had.some((name) => namesOverlap(name, storage.worldWideName(path) ?? ""))
+    !paths.includes(path) && !had.some((name) => namesOverlap(name, storage.paths.worldWideName(path) ?? ""))
   );
   const lost = paths.find((path) =>
-    needsLease(path) && !storage.identifyDevice(path) && known.every((one) => one.path !== path)
+    needsLease(path) && !storage.paths.identifyDevice(path) && known.every((one) => one.path !== path)
   );
   if (luns[0] === undefined || lost === undefined) return { ...request, luns };
   throw new VirtxError(

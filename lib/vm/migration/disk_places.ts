@@ -3,7 +3,7 @@ import { join } from "node:path/posix";
 import type { Platform } from "../../domain_xml/mod.ts";
 import type { Hypervisor } from "../../libvirt/hypervisor.ts";
 import { diskRef } from "../../model/disk_ref.ts";
-import type { Storage } from "../../storage/storage.ts";
+import type { HostPaths } from "../../storage/host_paths.ts";
 
 /** The disks of a VM that is to migrate, by how virtxd finds out whether the target has them. */
 export interface DiskPlaces {
@@ -26,7 +26,7 @@ export interface DiskPlaces {
 export async function diskPlaces(
   { hypervisor, storage }: {
     readonly hypervisor: Pick<Hypervisor, "poolDirectory">;
-    readonly storage: Pick<Storage, "isOnSharedMount">;
+    readonly storage: { readonly paths: Pick<HostPaths, "isOnSharedMount"> };
   },
   disks: readonly string[],
   { networkDisks, volumes }: Pick<Platform, "networkDisks" | "volumes">,
@@ -39,7 +39,7 @@ export async function diskPlaces(
     const path = volume ? join(await hypervisor.poolDirectory(volume.pool), volume.volume) : disk;
     const isFile = diskRef(path).medium === "file";
     const isFar = volume && !isFile || networkDisks.includes(disk) ||
-      isFile && !diskRef(path).inFilePool && storage.isOnSharedMount(path);
+      isFile && !diskRef(path).inFilePool && storage.paths.isOnSharedMount(path);
     if (isFar) unseen.push(disk);
     else comparable.push(path);
   }

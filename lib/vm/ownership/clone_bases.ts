@@ -26,7 +26,7 @@ export interface CloneBasesOptions {
   };
   readonly registry: Pick<Registry, "list" | "skim">;
   readonly records: Pick<BaseRecords, "list" | "peek" | "write" | "remove">;
-  readonly storage: Pick<Storage, "sameFiles" | "refusal">;
+  readonly storage: Pick<Storage, "paths" | "refusal">;
   readonly clones: Pick<LinkedClones, "bases">;
   readonly diskUsers: Pick<DiskUsers, "find">;
   /** The name of a VM, for messages. */
@@ -121,7 +121,7 @@ export class CloneBases {
       host === monitor.uuid ? bases : bases.filter((path) => diskRef(path).isCommon)
     );
     if (told.length === 0) return;
-    const same = await storage.sameFiles(disksOf(xml) ?? [], told);
+    const same = await storage.paths.sameFiles(disksOf(xml) ?? [], told);
     const { base, perhaps } = await diskUsers.find(same.map(({ path }) => path), uuid, { bases: true });
     const [clone] = [...base, ...perhaps];
     if (clone === undefined) return;

@@ -17,7 +17,7 @@ import { DiskPaths } from "./disk_paths.ts";
 export async function commonNames(
   { hypervisor, storage }: {
     readonly hypervisor: Pick<Hypervisor, "poolDirectory">;
-    readonly storage: Pick<Storage, "commonPath">;
+    readonly storage: Pick<Storage, "paths">;
   },
   xml: string,
 ): Promise<ReadonlyMap<string, DiskUsage>> {
@@ -27,7 +27,7 @@ export async function commonNames(
     if (typeof source === "string" && diskRef(source).isCommon) continue;
     const path = await diskPaths.of(source);
     if (path === undefined || diskRef(path).medium === "network") continue;
-    const common = diskRef(path).isCommon ? path : await storage.commonPath(path);
+    const common = diskRef(path).isCommon ? path : await storage.paths.commonPath(path);
     if (common !== undefined) found.set(common, usage);
   }
   return found;

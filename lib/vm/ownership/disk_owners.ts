@@ -41,7 +41,7 @@ export interface DiskOwnersOptions {
   readonly monitor: HostMonitor;
   readonly claims: DiskClaims;
   readonly diskUsers: Pick<DiskUsers, "find">;
-  readonly storage: Pick<Storage, "worldWideName" | "overlappingDevices" | "iscsi">;
+  readonly storage: Pick<Storage, "paths" | "iscsi">;
   /** The names of a VM and of a host, for messages. */
   readonly vmName: (uuid: string) => string;
   readonly hostName: (uuid: string) => string;
@@ -274,7 +274,7 @@ export class DiskOwners {
    * it.
    */
   async #userOfOverlap(path: string, key: string, except: string): Promise<DiskOwner | undefined> {
-    for (const other of this.#o.storage.overlappingDevices(path)) {
+    for (const other of this.#o.storage.paths.overlappingDevices(path)) {
       const isSame = this.#keyOf(other) === key; // one of the ways to a LUN, or its multipath device
       const user = isSame ? undefined : await this.recorded(other, except);
       if (user !== undefined) return { ...user, description: `${user.description}, which has "${other}"` };
@@ -294,7 +294,7 @@ export class DiskOwners {
   }
 
   #keyOf(path: string): string | undefined {
-    const name = this.#o.storage.worldWideName(path);
+    const name = this.#o.storage.paths.worldWideName(path);
     return name === undefined ? imageKey(path) : deviceKey(name);
   }
 

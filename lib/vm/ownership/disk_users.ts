@@ -3,6 +3,7 @@ import { ifReadable } from "../../domain_xml/if_readable.ts";
 import { textOfDisk } from "../../domain_xml/iscsi.ts";
 import { COUNTS_AS, type DiskUse, type UsedDisk, usedDisks } from "../../domain_xml/writable_disks.ts";
 import { needsLease } from "../../model/disk_ref.ts";
+import type { HostPaths } from "../../storage/host_paths.ts";
 import type { Storage } from "../../storage/storage.ts";
 import type { LinkedClones } from "./linked_clones.ts";
 
@@ -42,7 +43,9 @@ export type FoundUsers = Readonly<Record<HeldDisk["use"] | "read", ReadonlyMap<s
 export interface DiskUsersOptions {
   /** If several sources know the VM of a disk, the first one describes it. */
   readonly sources: readonly DiskHolders[];
-  readonly storage: Pick<Storage, "sameFiles"> & { readonly iscsi: Pick<Storage["iscsi"], "recall"> };
+  readonly storage: { readonly paths: Pick<HostPaths, "sameFiles"> } & {
+    readonly iscsi: Pick<Storage["iscsi"], "recall">;
+  };
   /** Finds backing files. Undefined if they do not matter. */
   readonly clones?: Pick<LinkedClones, "bases"> | undefined;
 }
@@ -108,7 +111,7 @@ export class DiskUsers {
       Array.from(new Set(unrecorded.map(({ path }) => path)), (path) => storage.iscsi.recall(path)),
     );
     const others = new Set(held.map(({ path }) => path));
-    const same = Map.groupBy(await storage.sameFiles(paths, others), ({ other }) => other);
+    const same = Map.groupBy(await storage.paths.sameFiles(paths, others), ({ other }) => other);
     const note = (path: string, use: HeldDisk["use"], user: string) => {
       if (use === "any") found.read.set(path, user);
       for (const one of use === "base" || use === "perhaps" ? [use, "any"] as const : COUNTS_AS[use]) {

@@ -11,6 +11,7 @@ import type { Hypervisor } from "../../libvirt/hypervisor.ts";
 import { diskRef } from "../../model/disk_ref.ts";
 import { VirtxError } from "../../model/error.ts";
 import { onStorage } from "../../posix/storage_error.ts";
+import type { HostPaths } from "../../storage/host_paths.ts";
 import type { ImageReach } from "../../storage/image_reach.ts";
 import { type ImageChains, requireContainedFiles } from "./contained_files.ts";
 
@@ -20,7 +21,10 @@ export interface KeptOwnersOptions {
     Hypervisor,
     "capabilities" | "definitionWithSecrets" | "replaceDefinition" | "start"
   >;
-  readonly storage: { isOnNfs(path: string): boolean; readonly reach: Pick<ImageReach, "takeFromRoot"> };
+  readonly storage: {
+    readonly paths: Pick<HostPaths, "isOnNfs">;
+    readonly reach: Pick<ImageReach, "takeFromRoot">;
+  };
   readonly log: Logger;
 }
 
@@ -85,7 +89,7 @@ export async function readyToOpen(
 }
 
 function hasNfs({ storage }: KeptOwnersOptions, chains: ImageChains): boolean {
-  return [...chains.keys()].some((path) => storage.isOnNfs(path));
+  return [...chains.keys()].some((path) => storage.paths.isOnNfs(path));
 }
 
 /** Gives the images on NFS to QEMU's user. Returns those for which libvirt has nothing left to do. */
@@ -97,7 +101,7 @@ async function usableImages(
 ): Promise<readonly string[]> {
   const usable: string[] = [];
   for (const { path, bases } of relabelledImages(xml)) {
-    if (!storage.isOnNfs(path)) continue;
+    if (!storage.paths.isOnNfs(path)) continue;
     // A file without a chain was not checked: it is a device, or outside the shared storage.
     const files = [path, ...bases].flatMap((file) => chains.get(file ?? "") ?? "");
     if (!files.every((file) => diskRef(file).inFilePool)) continue;

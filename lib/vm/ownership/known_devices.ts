@@ -15,7 +15,7 @@ import { writtenDevices } from "./registered_disks.ts";
 /** Dependencies of {@link KnownDevices}. */
 export interface KnownDevicesOptions {
   readonly hypervisor: Pick<Hypervisor, "setMetadata">;
-  readonly storage: Pick<Storage, "identifyDevice" | "requireFreeDevice">;
+  readonly storage: Pick<Storage, "paths">;
   /** The name of a VM, for messages. */
   readonly vmName: (uuid: string) => string;
 }
@@ -51,7 +51,7 @@ export class KnownDevices {
     const used = writtenDevices(xml);
     const found = new Map<string, string>();
     for (const { path, ...before } of ifReadable(() => knownDevicesOf(xml)) ?? []) {
-      const now = used.includes(path) ? this.#o.storage.identifyDevice(path) : undefined;
+      const now = used.includes(path) ? this.#o.storage.paths.identifyDevice(path) : undefined;
       if (now === undefined) continue; // libvirt tells if it is missing
       if (isSameDevice(now.identity, before.identity) && now.sizeMiB >= before.sizeMiB) continue;
       const was = `was ${described(before)} ${whenKnown(before)}`;
@@ -67,7 +67,7 @@ export class KnownDevices {
   async take({ uuid, xml }: DefinedDomain, { isDryRun }: Mode = {}): Promise<void> {
     for (const path of writtenDevices(xml)) {
       try {
-        await this.#o.storage.requireFreeDevice(path);
+        await this.#o.storage.paths.requireFreeDevice(path);
       } catch (error) {
         throw VirtxError.wrap(error, `Cannot start VM "${this.#o.vmName(uuid)}"`);
       }
@@ -93,7 +93,7 @@ export class KnownDevices {
  * @param before the definition before an update
  */
 export function withNewDevices(
-  storage: Pick<Storage, "identifyDevice">,
+  storage: Pick<Storage, "paths">,
   xml: string,
   before?: string,
 ): string {
@@ -114,9 +114,9 @@ export function whenKnown({ isNew }: Pick<KnownDevice, "isNew">): string {
   return isNew ? "when the VM got it" : "when the VM last started";
 }
 
-function identified(storage: Pick<Storage, "identifyDevice">, paths: readonly string[]): KnownDevice[] {
+function identified(storage: Pick<Storage, "paths">, paths: readonly string[]): KnownDevice[] {
   return paths.flatMap((path) => {
-    const { identity, sizeMiB } = storage.identifyDevice(path) ?? {};
+    const { identity, sizeMiB } = storage.paths.identifyDevice(path) ?? {};
     return identity === undefined || sizeMiB === undefined ? [] : [{ path, identity, sizeMiB }];
   });
 }

@@ -15,7 +15,7 @@ const IDENTIFY_MS = 10_000;
 /** Dependencies of {@link LastOwners}. */
 export interface LastOwnersOptions {
   readonly records: LastOwnerRecords;
-  readonly storage: Pick<Storage, "disks" | "identifyDevice" | "worldWideName" | "pools">;
+  readonly storage: Pick<Storage, "disks" | "paths" | "pools">;
   readonly hostUuid: string;
   readonly log: Logger;
 }
@@ -87,7 +87,7 @@ export class LastOwners {
   /** All paths and partitions of a LUN share a key, so a new owner of one ends the claims on the others. */
   #key(path: string): string {
     if (diskRef(path).identity !== "wwn") return imageKey(path) ?? deviceKey(path);
-    return deviceKey(this.#o.storage.worldWideName(path)?.replace(/-part\d+$/, "") ?? path);
+    return deviceKey(this.#o.storage.paths.worldWideName(path)?.replace(/-part\d+$/, "") ?? path);
   }
 
   async #describe(path: string, xml: string): Promise<LastOwner | undefined> {
@@ -99,7 +99,7 @@ export class LastOwners {
   async #identify(path: string): Promise<DiskIdentity | undefined> {
     const { storage, log } = this.#o;
     if (diskRef(path).identity === "wwn") {
-      const [identity, device] = [storage.worldWideName(path), storage.identifyDevice(path)];
+      const [identity, device] = [storage.paths.worldWideName(path), storage.paths.identifyDevice(path)];
       return identity && device ? { identity, sizeMiB: device.sizeMiB } : undefined;
     }
     const found = storage.disks.identify(path, { atGlance: true })

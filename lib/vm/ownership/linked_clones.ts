@@ -4,14 +4,15 @@ import type { Logger } from "../../diagnostics/log.ts";
 import { diskRef } from "../../model/disk_ref.ts";
 import { VirtxError } from "../../model/error.ts";
 import { forEachConcurrently } from "../../std/concurrently.ts";
-import type { BackingFile, Storage } from "../../storage/storage.ts";
+import type { BackingFile } from "../../storage/host_paths.ts";
+import type { Storage } from "../../storage/storage.ts";
 
 /** How many images are looked at at a time. */
 const READS = 8;
 
 /** Dependencies of {@link LinkedClones}. */
 export interface LinkedClonesOptions {
-  readonly storage: Pick<Storage, "backingFile" | "isOnSharedMount" | "modifiedAt">;
+  readonly storage: Pick<Storage, "paths">;
   readonly log: Logger;
 }
 
@@ -68,7 +69,7 @@ export class LinkedClones {
       const { bases, unread } = await this.bases(new Map([[image, ""]]));
       for (const { message } of unread.values()) warnings.push(`"${image}" may be damaged: ${message}`);
       for (const base of bases.keys()) {
-        const written = await this.#o.storage.modifiedAt(base);
+        const written = await this.#o.storage.paths.modifiedAt(base);
         if (written === undefined) {
           warnings.push(`"${image}" cannot be used: its backing file "${base}" is gone`);
         } else if (written > since) {
@@ -86,7 +87,7 @@ export class LinkedClones {
     const { storage, log } = this.#o;
     if (!this.#isLayered(image)) return undefined;
     try {
-      return await storage.backingFile(image);
+      return await storage.paths.backingFile(image);
     } catch (error) {
       if (!(error instanceof VirtxError) || error.kind !== "invalid") throw error;
       logFailure(log, "warn", "cannot find the backing file of an image", error, { path: image });
@@ -101,7 +102,7 @@ export class LinkedClones {
    */
   #isLayered(path: string): boolean {
     if (diskRef(path).inFilePool) return !/\.(?:raw|iso)$/.test(path);
-    return path.endsWith(".qcow2") && !this.#o.storage.isOnSharedMount(path);
+    return path.endsWith(".qcow2") && !this.#o.storage.paths.isOnSharedMount(path);
   }
 }
 

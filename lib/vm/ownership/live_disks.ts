@@ -20,7 +20,7 @@ export interface LiveDisksOptions {
   readonly hypervisor: Pick<Hypervisor, "liveXml" | "kept" | "poolDirectory">;
   readonly monitor: Pick<HostMonitor, "domain" | "domains" | "guestDisks" | "onSample">;
   readonly registry: Registry;
-  readonly storage: Pick<Storage, "commonPath" | "refusal">;
+  readonly storage: Pick<Storage, "paths" | "refusal">;
   readonly owners: Pick<DiskOwners, "hold" | "release">;
   readonly log: Logger;
 }

@@ -14,7 +14,7 @@ import { type DiskHolders, disksIn, type HeldDisk } from "./disk_users.ts";
 export interface RegisteredDisksOptions {
   readonly hypervisor: Pick<Hypervisor, "poolDirectory">;
   readonly registry: Pick<Registry, "ofOthers">;
-  readonly storage: Pick<Storage, "leadsToSharedMount">;
+  readonly storage: Pick<Storage, "paths">;
   /** The name of a host, for messages. */
   readonly hostName: (uuid: string) => string;
 }
@@ -38,7 +38,7 @@ export class RegisteredDisks implements DiskHolders {
     for (const path of wanted) {
       if (diskRef(path).isCommon) continue;
       // A device name such as /dev/sda can be a different device on each host, or the same LUN.
-      if (diskRef(path).medium === "block" || await storage.leadsToSharedMount(path)) shared.add(path);
+      if (diskRef(path).medium === "block" || await storage.paths.leadsToSharedMount(path)) shared.add(path);
     }
     const held: HeldDisk[] = [];
     for await (const { host, vm, xml, file } of registry.ofOthers()) {

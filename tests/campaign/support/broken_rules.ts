@@ -80,8 +80,8 @@ export const BROKEN_RULES: readonly BrokenRule[] = [
     replacements: [
       {
         file: "lib/storage/storage.ts",
-        find: "return this.#files.refusal() ?? await this.#mount.check(depth);",
-        put: "return this.#files.refusal() ?? await Promise.resolve(depth && undefined);",
+        find: "return this.#tree.files.refusal() ?? await this.#mount.check(depth);",
+        put: "return this.#tree.files.refusal() ?? await Promise.resolve(depth && undefined);",
       },
       {
         file: "lib/storage/mount.ts",

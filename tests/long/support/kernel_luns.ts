@@ -87,11 +87,11 @@ Deno.test("only the host that has started a VM, and the targets of its migration
   await run("sh", "-ec", THREE_INITIATORS);
   using libc = Libc.open();
   const devices = new BlockDevices(libc, ["/dev/*", "/dev/mapper/*"], deviceWorker);
-  const storage = { devices, worldWideName: (path: string) => devices.worldWideName(path) };
+  const storage = { devices, paths: devices };
   const records = lunRecords(localTree(await Deno.makeTempDir(), libc));
   const paths = ["/dev/sda", "/dev/sdb", "/dev/sdc"] as const;
   const [a, b, c] = paths;
-  await until("the LUN to appear", () => paths.every(storage.worldWideName) || undefined, PATIENCE_MS);
+  await until("the LUN to appear", () => paths.every(devices.worldWideName) || undefined, PATIENCE_MS);
   let isLeaseHeld = false;
   const host = () =>
     new LunFences({
@@ -124,7 +124,7 @@ Deno.test("only the host that has started a VM, and the targets of its migration
   assert.deepEqual(await writable(paths), paths, "without the fence");
 
   await t.step("with multipath, all paths of a host keep the right to write", async () => {
-    await run("sh", "-ec", MULTIPATH, storage.worldWideName(a) ?? "");
+    await run("sh", "-ec", MULTIPATH, devices.worldWideName(a) ?? "");
     const both = "/dev/mapper/both";
     assert.match(devices.refusal(a) ?? "", /has built \/dev\/dm-\d on it/);
     await one.set(both, true);
@@ -177,7 +177,7 @@ Deno.test("the kernel logs in with CHAP, finds new LUNs, and logs out unless the
   const sessions = new IscsiSessions({
     initiator,
     chap: { passwordFor: () => Promise.resolve({ secret: "", usage: "", user: "lab", password }) },
-    storage: { requireFreeDevice: (path) => Promise.try(() => devices.requireFree(path)) },
+    storage: { paths: { requireFreeDevice: (path) => Promise.try(() => devices.requireFree(path)) } },
     users: (paths) => Promise.resolve(new Map(paths.flatMap((path) => user ? [[path, user]] : []))),
   });
   const luns = (count: number) =>

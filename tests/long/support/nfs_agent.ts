@@ -90,7 +90,7 @@ function agent() {
       } as unknown as HostEntry);
       const locks = new ImageLocks({
         inventory: { hosts: () => [lost()].values() },
-        storage: { lockLease: () => lease },
+        storage: { paths: { lockLease: () => lease } },
         owners: { users: () => Promise.resolve(new Map()) },
         vms: { what: () => "start it" },
         work: { requireOpen() {} },

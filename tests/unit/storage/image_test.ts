@@ -100,18 +100,18 @@ Deno.test("the backing file of an image is found, however its name is written", 
   await using shared = await SharedStorage.create();
   const storage = shared.storage();
   const path = "/vms/ds/a.qcow2";
-  assert.equal(await storage.backingFile(path), undefined);
+  assert.equal(await storage.paths.backingFile(path), undefined);
   await image(shared);
-  assert.equal(await storage.backingFile(path), undefined);
+  assert.equal(await storage.paths.backingFile(path), undefined);
   const base = "/vms/ds/base.raw";
   const json = `json:{"driver":"raw","file":{"driver":"file","filename":"${base}"}}`;
   for (const name of [base, "base.raw", "../ds/base.raw", `file:${base}`, json]) {
     await image(shared, "-u", "-F", "raw", "-b", name); // -u: without opening it
-    assert.equal((await storage.backingFile(path))?.path, base, name);
+    assert.equal((await storage.paths.backingFile(path))?.path, base, name);
   }
   const link = "/vms/ds/link.qcow2";
   await Deno.symlink(shared.at(path), shared.at(link));
-  assert.equal((await storage.backingFile(link))?.path, base);
+  assert.equal((await storage.paths.backingFile(link))?.path, base);
 });
 
 Deno.test("an image is measured whatever its backing file, but an impossible size is refused", async () => {

@@ -43,7 +43,7 @@ Deno.test("a host connects only to allowed portals, whichever LUNs are allowed",
     storage.devices.allowed.follow(patterns);
     assert.deepEqual(await storage.disks.identify(PATH), { identity: `naa.${NAME}`, sizeMiB: 8 });
   }
-  assert.equal(storage.worldWideName(PATH), NAME);
+  assert.equal(storage.paths.worldWideName(PATH), NAME);
   initiator.identity = "";
   await assert.rejects(storage.disks.identify(PATH), /has no WWN/);
 });

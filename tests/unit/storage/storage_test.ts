@@ -361,9 +361,9 @@ Deno.test("a file is one, whichever path leads to it", async () => {
   await using _mount = await Mounted.bind(at("new"), at("twice"));
   const names = ["old/a.raw", "link.raw", "hard.raw", "twice/a.raw"].map((name) => `/vms/ds/${name}`);
   const others = [...names, "/vms/ds/old/c.raw", "/vms/ds/new/b.raw", at("old/a.raw")];
-  const same = await storage.sameFiles(["/vms/ds/new/a.raw", "/vms/ds/gone.raw"], others);
+  const same = await storage.paths.sameFiles(["/vms/ds/new/a.raw", "/vms/ds/gone.raw"], others);
   assert.deepEqual(same.map(({ other }) => other).toSorted(), [...names, at("old/a.raw")].toSorted());
-  assert.deepEqual(await storage.sameFiles(["/vms/ds/gone.raw"], ["/vms/ds/none.raw"]), []);
+  assert.deepEqual(await storage.paths.sameFiles(["/vms/ds/gone.raw"], ["/vms/ds/none.raw"]), []);
 });
 
 Deno.test("the name that other hosts know a file by is found, whatever links and mounts lead to it here", async () => {
@@ -389,9 +389,9 @@ Deno.test("the name that other hosts know a file by is found, whatever links and
     "own.raw/a.raw": undefined,
   };
   for (const [name, common] of Object.entries(names)) {
-    assert.equal(await storage.commonPath(here.at(name)), common, name);
+    assert.equal(await storage.paths.commonPath(here.at(name)), common, name);
   }
-  assert.equal(await storage.commonPath(`${here.at("link/a.raw")}\0`), undefined);
+  assert.equal(await storage.paths.commonPath(`${here.at("link/a.raw")}\0`), undefined);
 });
 
 Deno.test("an image and a loop device that leads to it are one", async () => {
@@ -400,7 +400,8 @@ Deno.test("an image and a loop device that leads to it are one", async () => {
   await Deno.symlink(device.dir.path, shared.at("/vms/ds/there"));
   const storage = shared.storage();
   const image = "/vms/ds/there/backing";
-  const isSame = async (path: string, other: string) => (await storage.sameFiles([path], [other])).length > 0;
+  const isSame = async (path: string, other: string) =>
+    (await storage.paths.sameFiles([path], [other])).length > 0;
   assert.ok(await isSame(image, device.path));
   assert.ok(await isSame(device.path, image));
   {
@@ -408,12 +409,12 @@ Deno.test("an image and a loop device that leads to it are one", async () => {
     assert.ok(await isSame(image, partition.path));
     assert.ok(await isSame(partition.path, image));
   }
-  assert.equal(await storage.commonPath(device.path), undefined);
+  assert.equal(await storage.paths.commonPath(device.path), undefined);
   const own = shared.at("/vms/ds/own.raw");
   await Deno.copyFile(device.backing, own);
   const loop = (await run("losetup", "--find", "--show", own)).trim();
   try {
-    assert.equal(await storage.commonPath(loop), "/vms/ds/own.raw");
+    assert.equal(await storage.paths.commonPath(loop), "/vms/ds/own.raw");
   } finally {
     await run("losetup", "--detach", loop);
   }
@@ -431,7 +432,7 @@ Deno.test("files are compared whatever names other tools and images have for the
     `/vms/ds/${"long".repeat(99)}`,
     ...names,
   ];
-  const same = await shared.storage().sameFiles(["/vms/ds/a.raw"], others);
+  const same = await shared.storage().paths.sameFiles(["/vms/ds/a.raw"], others);
   assert.deepEqual(same.map(({ other }) => other).toSorted(), names.toSorted());
 });
 
@@ -444,7 +445,7 @@ Deno.test("an image that is deleted just before its header is read has no backin
     await Deno.remove(path);
     return await readStart.call(tree.files, path, bytes);
   };
-  assert.equal(await shared.storage({ tree }).backingFile("/vms/ds/a.qcow2"), undefined);
+  assert.equal(await shared.storage({ tree }).paths.backingFile("/vms/ds/a.qcow2"), undefined);
 });
 
 Deno.test("shared file systems that hang delay nothing that is about files on others", async () => {
@@ -460,7 +461,7 @@ Deno.test("shared file systems that hang delay nothing that is about files on ot
   tree.files.identity = (path, options) =>
     path.startsWith(hung) ? new Promise(() => {}) : identity.call(tree.files, path, options);
   const others = ["/vms/ds/hung/a.raw", `${hung}/b.raw`, "/vms/ds/link.raw"];
-  const found = shared.storage({ tree }).sameFiles(["/vms/ds/a.raw"], others);
+  const found = shared.storage({ tree }).paths.sameFiles(["/vms/ds/a.raw"], others);
   assert.ok(await settlesWithin(60_000, found), "it waits for the file system that hangs");
   assert.deepEqual(await found, [{ path: "/vms/ds/a.raw", other: "/vms/ds/link.raw" }]);
 });
@@ -490,7 +491,7 @@ Deno.test("a LUN is one, whichever of its devices a path leads to", async () => 
   const paths = Object.keys(identifiers);
   const same: string[] = [];
   for (const [at, path] of paths.entries()) {
-    for (const { other } of await storage.sameFiles([path], paths.slice(at + 1))) {
+    for (const { other } of await storage.paths.sameFiles([path], paths.slice(at + 1))) {
       same.push(`${path} ${other}`);
     }
   }
@@ -509,7 +510,9 @@ Deno.test("a LUN overlaps its partitions and the devices on them, but two partit
   const storage = shared.storage();
   const paths = Object.keys(DEVICES);
   const overlaps = async (path: string) =>
-    (await storage.sameFiles([path], paths.filter((other) => other !== path))).map(({ other }) => other);
+    (await storage.paths.sameFiles([path], paths.filter((other) => other !== path))).map(({ other }) =>
+      other
+    );
   const [lun = "", boot = "", rest = "", web = "", mail = "", path = "", map = "", part = ""] = paths;
   assert.deepEqual(await overlaps(lun), [boot, rest, web, mail]);
   assert.deepEqual(await overlaps(boot), [lun]);
@@ -524,7 +527,7 @@ Deno.test("the kernel tells which partitions a disk has, and of which disk one i
   await using device = await LoopDevice.create(7);
   await using partition = await device.partition();
   const overlaps = async (path: string, other: string) =>
-    (await shared.storage().sameFiles([path], [other, "/dev/null"])).length === 1;
+    (await shared.storage().paths.sameFiles([path], [other, "/dev/null"])).length === 1;
   assert.ok(await overlaps(device.path, partition.path));
   assert.ok(await overlaps(partition.path, device.path));
 });
@@ -550,7 +553,7 @@ Deno.test("the cluster's list allows a LUN by its name, and a device without one
   const storage = shared.storage({ blockDevices: [] });
   const allowed = (pattern: string) => {
     storage.devices.allowed.follow([pattern]);
-    return storage.allowsDevice(path);
+    return storage.paths.allowsDevice(path);
   };
   libc.blockDeviceName = () => "mpath-3600a0980aa01aa01";
   assert.deepEqual(["*", "600a0980*", "600a0980aa01aa01", "600a0980aa01aa0", "naa.*", "600A*"].map(allowed), [
@@ -567,13 +570,13 @@ Deno.test("the cluster's list allows a LUN by its name, and a device without one
 
   libc.blockDeviceName = () => undefined;
   assert.deepEqual(["*", path, "/dev/loop*", "/dev/sd*"].map(allowed), [false, true, true, false]);
-  assert.equal(storage.worldWideName(path), undefined);
+  assert.equal(storage.paths.worldWideName(path), undefined);
   storage.devices.allowed.follow([path]);
-  assert.equal(storage.worldWideName(path), path);
-  assert.equal(storage.worldWideName("/dev/null"), undefined);
+  assert.equal(storage.paths.worldWideName(path), path);
+  assert.equal(storage.paths.worldWideName("/dev/null"), undefined);
   assert.deepEqual(await storage.disks.identify(path), { identity: path, sizeMiB: 7 });
   libc.blockDeviceName = () => "naa.600a0980aa01aa01"; // a LUN's own name counts
-  assert.equal(storage.worldWideName(path), "600a0980aa01aa01");
+  assert.equal(storage.paths.worldWideName(path), "600a0980aa01aa01");
 });
 
 Deno.test("a LUN is listed once, by the path that it has on all hosts, and with the reason why VMs do not get it", async () => {
@@ -603,16 +606,21 @@ Deno.test("a LUN is listed once, by the path that it has on all hosts, and with 
   const storage = shared.storage({ blockDevices: [] });
   storage.devices.allowed.follow([two]);
   const refusal = "no administrator has allowed it to VMs";
-  assert.deepEqual(await storage.luns(), [
+  assert.deepEqual(await storage.paths.luns(), [
     { name: one, path: "/dev/mapper/data", sizeMiB: 8, refusal },
     { name: two, path: `/dev/disk/by-id/wwn-0x${two}`, sizeMiB: 8, refusal: undefined },
   ]);
-  assert.deepEqual(storage.lunAt("/dev/dm-1"), { name: "LVM-a", path: "/dev/dm-1", sizeMiB: 8, refusal });
-  assert.equal(storage.lunAt("/dev/sdd"), undefined);
+  assert.deepEqual(storage.paths.lunAt("/dev/dm-1"), {
+    name: "LVM-a",
+    path: "/dev/dm-1",
+    sizeMiB: 8,
+    refusal,
+  });
+  assert.equal(storage.paths.lunAt("/dev/sdd"), undefined);
   const { readKernelFile } = libc;
   libc.readKernelFile = (path) =>
     `${readKernelFile.call(libc, path)}9 1 253:9999 / /srv rw - ext4 /dev/sdc rw\n`;
-  assert.match((await storage.luns())[1]?.refusal ?? "", /mounted it, .* at \/srv$/);
+  assert.match((await storage.paths.luns())[1]?.refusal ?? "", /mounted it, .* at \/srv$/);
 });
 
 Deno.test("a block device is taken only if the configuration allows its path, and never created or deleted", async () => {

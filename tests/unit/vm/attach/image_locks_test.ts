@@ -35,7 +35,7 @@ function fixture(
   let now = 100_000;
   const locks = new ImageLocks({
     inventory,
-    storage: { lockLease: (path) => path === IMAGE ? 15 : undefined },
+    storage: { paths: { lockLease: (path) => path === IMAGE ? 15 : undefined } },
     vms: { what: (_, verb) => `${verb} VM "web"` },
     work: {
       requireOpen: (what) => {

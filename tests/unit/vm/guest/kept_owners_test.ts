@@ -28,7 +28,7 @@ async function fixture(shared: SharedStorage, files: readonly string[]) {
   await Deno.mkdir(at("ceph"));
   for (const name of files) await Deno.writeTextFile(at(name), "", { mode: 0o600 });
   const reach = new ImageReach(new Tree(shared.at("/vms/ds"), shared.tree.files), (path) => path === LUN);
-  const storage = { reach, isOnNfs: (path: string) => !path.startsWith("/vms/ds/ceph/") };
+  const storage = { reach, paths: { isOnNfs: (path: string) => !path.startsWith("/vms/ds/ceph/") } };
   const libvirt = { definition: "", started: "" };
   return {
     at,

@@ -28,7 +28,7 @@ function start(shared: SharedStorage, xml: string, mode: LeaseMode, managedSave 
       replaceDefinition: () => Promise.resolve(xml),
       kept: () => Promise.resolve({ managedSave }),
     },
-    storage: { leases, worldWideName: () => undefined, isOnSharedMount: () => false },
+    storage: { leases, paths: { worldWideName: () => undefined, isOnSharedMount: () => false } },
     vms: { what: () => "start", refresh: () => Promise.resolve() },
     log: silentLogger,
   };

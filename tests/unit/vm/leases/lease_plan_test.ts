@@ -10,8 +10,10 @@ const WWN = "6001405000000000000000000000000";
 const FOREIGN = "<lease><lockspace>other</lockspace><key>k</key><target path='/srv/k'/></lease>";
 /** /dev/mapper/lun3 is the LUN whose name ends with 3. */
 const STORAGE = {
-  worldWideName: (path: string) => /^\/dev\/mapper\/lun\d$/.test(path) ? WWN + path.at(-1) : undefined,
-  isOnSharedMount: () => false,
+  paths: {
+    worldWideName: (path: string) => /^\/dev\/mapper\/lun\d$/.test(path) ? WWN + path.at(-1) : undefined,
+    isOnSharedMount: () => false,
+  },
 };
 
 function disk(path: string, { man = "U", more = "" } = {}): string {

@@ -10,7 +10,10 @@ Deno.test("a fence never touches the reservations of guests", async () => {
   const fences = new LunFences({
     host: crypto.randomUUID(),
     lunRecords: lunRecords(shared.tree),
-    storage: { devices, worldWideName: (path) => path === "/dev/sda" ? "6".repeat(32) : undefined },
+    storage: {
+      devices,
+      paths: { worldWideName: (path) => path === "/dev/sda" ? "6".repeat(32) : undefined },
+    },
     leases,
   });
   // No device can be opened here, so each attempt would fail in another way.

@@ -46,11 +46,11 @@ Deno.test("no VM gets an active volume by its name in /dev/mapper, whatever is a
   const { libc } = shared;
   fakeDevices(libc);
   const storage = shared.storage({ blockDevices: ["/dev/*", "/dev/*/*"] });
-  assert.ok(storage.allowsDevice("/dev/dm-0"));
+  assert.ok(storage.paths.allowsDevice("/dev/dm-0"));
   const { findKernelFile } = libc;
   const name = `/sys/dev/block/${libc.blockDeviceNumber("/dev/dm-0")}/dm/name`;
   libc.findKernelFile = (path) => path === name ? "virtxd.san-web.disk0\n" : findKernelFile(path);
-  assert.ok(!storage.allowsDevice("/dev/dm-0"));
+  assert.ok(!storage.paths.allowsDevice("/dev/dm-0"));
   await assert.rejects(storage.disks.inspect(diskAt("/dev/dm-0")), {
     kind: "denied",
     message: /volume of a pool/,
@@ -97,7 +97,7 @@ Deno.test("a LUN with a multipath device is not found by a link that leads to a 
   libc.blockDeviceName = (path) => names.get(path);
   libc.blockDeviceBytes = () => 1 << 20;
   const storage = shared.storage();
-  assert.equal(storage.lunAt("/dev/dm-2")?.path, mapped);
+  assert.equal(storage.paths.lunAt("/dev/dm-2")?.path, mapped);
   names.set(single, `mpath-3${LUN}`);
-  assert.equal(storage.lunAt("/dev/dm-2")?.path, single);
+  assert.equal(storage.paths.lunAt("/dev/dm-2")?.path, single);
 });

@@ -326,21 +326,21 @@ Deno.test("a host removes backing files from its record only when it has read al
   assert.deepEqual(await told(), all);
 
   bases = start();
-  const { backingFile } = storage;
-  storage.backingFile = () => Promise.reject(new VirtxError("storage", "Input/output error"));
+  const { backingFile } = storage.paths;
+  storage.paths.backingFile = () => Promise.reject(new VirtxError("storage", "Input/output error"));
   await bases.tell();
   assert.deepEqual(await told(), all);
-  storage.backingFile = (path) =>
+  storage.paths.backingFile = (path) =>
     path === "/vms/ds/clone.qcow2"
       ? Promise.reject(new VirtxError("unavailable", "its file system does not answer"))
-      : backingFile.call(storage, path);
+      : backingFile.call(storage.paths, path);
   const another = XML.replace("/vms/ds/clone.qcow2", "/vms/ds/other.qcow2");
   const on = ["-b", "golden.qcow2", "-F", "qcow2", "-u"];
   await run("qemu-img", "create", "-q", "-f", "qcow2", ...on, shared.at("/vms/ds/other.qcow2"), "8M");
   domains.push({ uuid: THIEF, xml: another, ts: 1 });
   await bases.tell();
   assert.deepEqual(await told(), ["/vms/ds/golden.qcow2", ...all]);
-  storage.backingFile = backingFile;
+  storage.paths.backingFile = backingFile;
 
   domains.splice(0, 2, { uuid: CLONE, xml: undefined, ts: 1 }); // libvirt does not tell its definition
   bases = start();

@@ -30,12 +30,14 @@ function xml(...paths: readonly string[]): string {
 
 const STORAGE = {
   iscsi: { recall: () => Promise.resolve() },
-  sameFiles: (paths: readonly string[], others: Iterable<string>) =>
-    Promise.resolve(
-      [...others].flatMap((other) =>
-        paths.filter((path) => resolved(path) === resolved(other)).map((path) => ({ path, other }))
+  paths: {
+    sameFiles: (paths: readonly string[], others: Iterable<string>) =>
+      Promise.resolve(
+        [...others].flatMap((other) =>
+          paths.filter((path) => resolved(path) === resolved(other)).map((path) => ({ path, other }))
+        ),
       ),
-    ),
+  },
 };
 
 /**
