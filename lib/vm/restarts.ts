@@ -128,7 +128,7 @@ export class Restarts {
       if (!await desired.isWantedHere(vm)) throw calledOff;
     };
     await requireWanted();
-    await guests.boot(vm, { cloud_init: [] }, control, requireWanted);
+    await guests.boot(vm, { cloud_init: [] }, { control, lastCheck: requireWanted });
     // A stop that came at the last moment has found no guest, and has answered that the VM is off.
     if (!await desired.isStopped(vm)) return;
     await guests.shutdown(vm, { force: 2 });

@@ -396,7 +396,7 @@ export function createVmService(options: VmServiceOptions): VmService {
     },
     named: vms.withLibvirtName.bind(vms),
     recordedHost: (...args) => recordedHost(options, ...args),
-    boot: (uuid, ...others) => desired.start(uuid, () => guests.boot(uuid, ...others)),
+    boot: (uuid, how, control) => desired.start(uuid, () => guests.boot(uuid, how, { control })),
     shutdown: (uuid, how) => desired.stop(uuid, () => guests.shutdown(uuid, how)),
     addresses: addresses.list.bind(addresses),
     guest: agents.info.bind(agents),
@@ -406,11 +406,11 @@ export function createVmService(options: VmServiceOptions): VmService {
     abortMigration: migrationUseCases.abort.bind(migrationUseCases),
 
     check: {
-      boot: (...args) => guests.checkBoot(...args),
-      shutdown: (uuid, options) => desired.checkStop(uuid, () => guests.checkShutdown(uuid, options)),
-      pause: (uuid) => guests.checkPause(uuid),
-      resume: (uuid) => guests.checkResume(uuid),
-      signal: (...args) => guests.checkSignal(...args),
+      boot: (uuid, how) => guests.boot(uuid, how, DRY_RUN),
+      shutdown: (uuid, options) => desired.checkStop(uuid, () => guests.shutdown(uuid, options, DRY_RUN)),
+      pause: (uuid) => guests.pause(uuid, DRY_RUN),
+      resume: (uuid) => guests.resume(uuid, DRY_RUN),
+      signal: (uuid, signal) => guests.signal(uuid, signal, DRY_RUN),
       rescan: async (uuid) => void await rescans.rescan(uuid, DRY_RUN),
       askAgent: (...args) => agents.check(...args),
       delete: async (uuid, ...others) => {

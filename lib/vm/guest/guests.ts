@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { diskRef } from "../../model/disk_ref.ts";
-import { DRY_RUN } from "../../model/dry_run.ts";
+import type { Mode } from "../../model/dry_run.ts";
 import type { Attachments, Start } from "../attach/attachments.ts";
 import type { Equipment } from "../../host/equipment.ts";
 import { adaptingAll, equip, equipConsoles } from "./equipping.ts";
@@ -31,7 +31,6 @@ import type { BackupRuns } from "../local/backup_runs.ts";
 import type { Settlement } from "../changes/settlement.ts";
 import type { DesiredStates } from "./desired_states.ts";
 import { ACTIVE, type LocalVms } from "../local/local_vms.ts";
-import type { OperationControl } from "../operations/operation_handle.ts";
 import type { OperationLog } from "../operations/operation_log.ts";
 import type { RegistrySync } from "../ownership/registry_sync.ts";
 import type { VmHolders } from "../ownership/vm_holders.ts";
@@ -76,25 +75,12 @@ export class Guests {
     this.#seed = new Seed(options);
   }
 
-  /** @param lastCheck may throw to call the start off. It comes after all waits for leases and locks */
-  async boot(
-    uuid: string,
-    options: VmBootOptions,
-    control?: OperationControl,
-    lastCheck?: () => Promise<void>,
-  ): Promise<void> {
+  async boot(uuid: string, options: VmBootOptions, how: Start): Promise<void> {
     await this.#requireStorageToBoot(uuid, options);
-    if (OFF.includes(this.#o.vms.find(uuid, "start").runstate)) {
+    if (!how.isDryRun && OFF.includes(this.#o.vms.find(uuid, "start").runstate)) {
       await this.#o.runs.giveWay(uuid, { to: "a start", waits: false });
     }
-    const start = (domain: DefinedDomain) => this.#start(domain, options, { control, lastCheck });
-    await this.#operate("VmBoot", uuid, "start", OFF, start);
-  }
-
-  /** The dry run of {@link boot}. */
-  async checkBoot(uuid: string, options: VmBootOptions): Promise<void> {
-    await this.#requireStorageToBoot(uuid, options);
-    await this.#check(uuid, "start", OFF, (domain) => this.#start(domain, options, DRY_RUN));
+    await this.#operate("VmBoot", uuid, "start", OFF, (domain) => this.#start(domain, options, how), how);
   }
 
   async #start(domain: DefinedDomain, options: VmBootOptions, how: Start): Promise<void> {
@@ -112,66 +98,35 @@ export class Guests {
    * @param options force: 0 asks the guest; 1 ends its QEMU with SIGTERM; 2 ends it with
    * SIGKILL if needed
    */
-  async shutdown(uuid: string, { force }: VmShutdownOptions): Promise<void> {
-    if (force !== 0) return await this.#powerOff(uuid, force === 1);
-    await this.#operate("VmShutdown", uuid, "stop", [Runstate.running], () => askToShutDown(this.#o, uuid));
-  }
-
-  /** The dry run of {@link shutdown}. By force, it waits neither for libvirt nor for other operations. */
-  async checkShutdown(uuid: string, { force }: VmShutdownOptions): Promise<void> {
-    if (force === 0) return await this.#check(uuid, "stop", [Runstate.running]);
-    const { vms, work } = this.#o;
-    const verb = force === 1 ? "stop" : "kill";
-    if (force === 1) work.requireService(vms.what(uuid, verb));
-    vms.requireState(uuid, verb, vms.find(uuid, verb).runstate, ACTIVE);
-  }
-
-  async checkSignal(uuid: string, { kind }: GuestSignal): Promise<void> {
-    await this.#check(uuid, SIGNAL_VERBS[kind], [Runstate.running]);
-  }
-
-  async checkPause(uuid: string): Promise<void> {
-    await this.#check(uuid, "pause", this.#pausable(uuid));
-  }
-
-  async checkResume(uuid: string): Promise<void> {
-    await this.#check(uuid, "resume", [Runstate.paused], (vm) => this.#o.attachments.resume(vm, DRY_RUN));
+  async shutdown(uuid: string, { force }: VmShutdownOptions, mode: Mode = {}): Promise<void> {
+    if (force !== 0) return await this.#powerOff(uuid, force === 1, mode);
+    const ask = async () => void (mode.isDryRun || await askToShutDown(this.#o, uuid));
+    await this.#operate("VmShutdown", uuid, "stop", [Runstate.running], ask, mode);
   }
 
   /** See VmUseCases.signal. */
-  async signal(uuid: string, signal: GuestSignal): Promise<void> {
+  async signal(uuid: string, signal: GuestSignal, { isDryRun }: Mode = {}): Promise<void> {
     const { hypervisor, vms, work, log } = this.#o;
     const verb = SIGNAL_VERBS[signal.kind];
     await work.exclusively(uuid, verb, async () => {
       await vms.require(uuid, verb, [Runstate.running]);
+      if (isDryRun) return;
       await hypervisor.signal(uuid, signal);
       log.info("a guest has got a signal", { vm: uuid, signal: signal.kind });
-    }, { onGuest: true });
-  }
-
-  async pause(uuid: string): Promise<void> {
-    await this.#operate(
-      "VmPause",
-      uuid,
-      "pause",
-      this.#pausable(uuid),
-      () => this.#o.hypervisor.suspend(uuid),
-    );
+    }, { onGuest: !isDryRun, isDryRun });
   }
 
   /** A guest that an I/O error has paused can be paused as well. The record of that keeps it so. */
-  #pausable(uuid: string): readonly Runstate[] {
-    return this.#o.monitor.ioPauses.has(uuid) ? [Runstate.running, Runstate.paused] : [Runstate.running];
+  async pause(uuid: string, mode: Mode = {}): Promise<void> {
+    const { hypervisor, monitor } = this.#o;
+    const allowed = monitor.ioPauses.has(uuid) ? [Runstate.running, Runstate.paused] : [Runstate.running];
+    const suspend = async () => void (mode.isDryRun || await hypervisor.suspend(uuid));
+    await this.#operate("VmPause", uuid, "pause", allowed, suspend, mode);
   }
 
-  async resume(uuid: string): Promise<void> {
-    await this.#operate(
-      "VmResume",
-      uuid,
-      "resume",
-      [Runstate.paused],
-      (vm) => this.#o.attachments.resume(vm),
-    );
+  async resume(uuid: string, mode?: Mode): Promise<void> {
+    const resume = (domain: DefinedDomain) => this.#o.attachments.resume(domain, mode);
+    await this.#operate("VmResume", uuid, "resume", [Runstate.paused], resume, mode);
   }
 
   /**
@@ -222,15 +177,16 @@ export class Guests {
    * Ends the guest's QEMU process without waiting for other operations on the VM. By force, this also works
    * while libvirt is away.
    */
-  async #powerOff(uuid: string, graceful: boolean): Promise<void> {
+  async #powerOff(uuid: string, graceful: boolean, { isDryRun }: Mode = {}): Promise<void> {
     const { vms, work, powerOffs } = this.#o;
     const verb = graceful ? "stop" : "kill";
     const what = vms.what(uuid, verb);
     if (graceful) work.requireService(what);
-    else work.requireOpen(what);
+    else if (!isDryRun) work.requireOpen(what);
     const { runstate, xml } = vms.find(uuid, verb);
     const name = xml === undefined ? undefined : libvirtName(xml);
     const check = (found: Runstate) => vms.requireState(uuid, verb, found, ACTIVE);
+    if (isDryRun) return check(runstate);
     try {
       await work.awaited(powerOffs.run(uuid, { graceful, name, runstate, check }));
     } catch (error) {
@@ -241,7 +197,7 @@ export class Guests {
 
   /**
    * Runs an operation on a guest: checks its state in libvirt, records the operation in the VM's log, and
-   * updates the inventory.
+   * updates the inventory. A dry run records nothing, and its task must change nothing.
    */
   async #operate(
     op: RecordedOperation,
@@ -249,9 +205,11 @@ export class Guests {
     verb: string,
     allowed: readonly Runstate[],
     task: (domain: DefinedDomain) => Promise<void>,
+    { isDryRun }: Mode = {},
   ): Promise<void> {
     const { vms, work, settlement, operationLog, registrySync } = this.#o;
     await work.exclusively(uuid, verb, async () => {
+      if (isDryRun) return await task(await vms.require(uuid, verb, allowed));
       // A guest that was paused for the move of a disk must not write before the registry has the new file.
       const mayBeMoving = op === "VmResume" && !this.#o.monitor.ioPauses.has(uuid);
       if (allowed === OFF || mayBeMoving) await settlement.settle(uuid, verb);
@@ -261,21 +219,7 @@ export class Guests {
       } finally {
         await registrySync.publish(uuid);
       }
-    }, { onGuest: true });
-  }
-
-  /** The dry run of an operation on a guest. */
-  async #check(
-    uuid: string,
-    verb: string,
-    allowed: readonly Runstate[],
-    check?: (domain: DefinedDomain) => Promise<void>,
-  ): Promise<void> {
-    const { vms, work } = this.#o;
-    await work.exclusively(uuid, verb, async () => {
-      const domain = await vms.require(uuid, verb, allowed);
-      await check?.(domain);
-    }, DRY_RUN);
+    }, { onGuest: !isDryRun, isDryRun });
   }
 
   /** What starts the guest from the memory of a snapshot, if that is asked for. */
