@@ -26,6 +26,10 @@ export const SHAPES: Readonly<Record<string, string | Readonly<Record<string, st
   DefaultsPreset: { name: "string", flags: "string[]{}" },
   DefinitionIssue: { field: "string", message: "string" },
   DefinitionVerdict: { host: "string", name: "string", fits: "boolean", obstacles: "DefinitionIssue[]", warnings: "DefinitionIssue[]", steps: "EditStep[]?" },
+  DiskBus: "number",
+  DiskDevice: "number",
+  DiskManagement: "number",
+  DiskProvisioning: "number",
   DiskUsage: { path: "string", size: "number", physical: "number", snapshots: "number" },
   DiskUsageList: { items: "DiskUsage[]" },
   Drain: { phase: "string", options: "DrainSettings", by: "string", started: "number", ended: "number", bringback: "boolean", problem: "string", vms: "DrainVm[]", guests: "string[]" },
@@ -73,11 +77,13 @@ export const SHAPES: Readonly<Record<string, string | Readonly<Record<string, st
   Hostdef: { name: "string", cpuarch: "Cpuarch", cpudef: "HostCpudef", tscfreq: "number", sysinfo: "HostdefSysinfo", osid: "string", osv: "string" },
   HostdefSysinfo: { version: "string", date: "string" },
   Hostresource: { total: "number", used: "number", free: "number", usedos: "number", reservedvms: "number", usedvms: "number", availablevms: "number" },
-  Image: { name: "string", size: "number", physical: "number", added: "number", origin: "string", vmdef: "Vmdef?" },
+  Image: { name: "string", size: "number", physical: "number", added: "number", origin: "string", source_format: "string?", vmdef: "Vmdef?" },
   ImageDependents: { items: "ImageDependentsItem[]" },
   ImageDependentsItem: { uuid: "string", name: "string" },
   ImageList: { items: "Image[]" },
   ImportVerdict: { host: "string", name: "string", fits: "boolean", obstacles: "DefinitionIssue[]", warnings: "DefinitionIssue[]", steps: "EditStep[]?", vm: "string", vmname: "string", keeps: "string[]", changes: "string[]" },
+  ImportedCd: { path: "string", device: "DiskDevice", bus: "DiskBus", man: "DiskManagement", prov: "DiskProvisioning", size: "number", iops: "number?", bandwidth: "number?", discard: "boolean?", cache: "string?", aio: "string?", iothread: "boolean?", readonly: "boolean?", detect_zeroes: "boolean?", serial: "string?", image: "string?", source: "string?", linked: "boolean?", backup: "string?" },
+  ImportedNic: { model: "NetModel", mac: "string", link: "string?", vlan: "number?", trunk: "number[]?", mtu: "number?", bandwidth: "number?", queues: "number?", network: "string" },
   Invitation: { token: "string", address: "string", expires: "number" },
   IscsiDiscovery: { host: "string", initiator: "string", items: "IscsiDiscoveryItem[]", closed: "IscsiDiscoveryClosedItem[]", missing: "IscsiDiscoveryMissingItem[]" },
   IscsiDiscoveryClosedItem: { target: "string", reason: "string" },
@@ -103,6 +109,7 @@ export const SHAPES: Readonly<Record<string, string | Readonly<Record<string, st
   MigrationVerdictObstacle: { code: "string", message: "string", soft: "boolean?" },
   Modernization: { steps: "ModernizationStep[]", obstacles: "string[]", warnings: "string[]" },
   ModernizationStep: { name: "string", what: "string" },
+  NetModel: "number",
   NetType: "number",
   Network: { name: "string", nettype: "NetType" },
   NetworkList: { items: "Network[]" },
@@ -114,7 +121,7 @@ export const SHAPES: Readonly<Record<string, string | Readonly<Record<string, st
   OperationList: { items: "TrackedOperation[]", missing: "OperationListMissingItem[]" },
   OperationListMissingItem: { host: "string", name: "string", reason: "string" },
   OperationProgress: { total: "number", done: "number", rate: "number", timeleft: "number", waitsfor: "string?", target: "string?" },
-  OvaProposal: { vmdef: "Vmdef", warnings: "string[]" },
+  OvaProposal: { vmdef: "Vmdef", warnings: "string[]", path: "string?", cds: "ImportedCd[]?", nics: "ImportedNic[]?", uuid: "string?" },
   PendingChange: { field: "string", what: "string" },
   Pool: { uuid: "string", path: "string", kind: "string", type: "string", source: "string", capacity: "number?", free: "number?", health: "string", latency: "number", ts: "number", lease: "number?", guard: "string?", fence: "boolean?", assigned: "string?", wipe: "PoolWipe?", volumes: "PoolVolume[]?", hosts: "PoolOnHost[]", vms: "string[]" },
   PoolAnswer: { uuid: "string", path: "string", kind: "string", type: "string", source: "string", capacity: "number?", free: "number?", health: "string", latency: "number", ts: "number", lease: "number?", guard: "string?", fence: "boolean?", assigned: "string?", wipe: "PoolAnswerWipe?", volumes: "PoolAnswerVolume[]?", hosts: "PoolOnHost[]", vms: "string[]", missing: "PoolAnswerMissingItem[]" },
@@ -269,16 +276,16 @@ export interface Shapes {
   AllowedDevices: api.AllowedDevices; AuditEntry: api.AuditEntry; AuditList: api.AuditList;
   Backup: api.Backup; BackupDisk: api.BackupDisk; BackupList: api.BackupList; BrokenLease: api.BrokenLease;
   CapacityPlan: api.CapacityPlan; CapacityPlanHomeles: api.CapacityPlanHomeles; ChapBinding: api.ChapBinding; ClusterCpu: api.ClusterCpu; ClusterCpuHost: api.ClusterCpuHost; ClusterObject: api.ClusterObject; ClusterObjectHost: api.ClusterObjectHost; Consistency: api.Consistency; Cpuarch: api.Cpuarch;
-  Death: api.Death; Defaults: api.Defaults; DefaultsPreset: api.DefaultsPreset; DefinitionIssue: api.DefinitionIssue; DefinitionVerdict: api.DefinitionVerdict; DiskUsage: api.DiskUsage; DiskUsageList: api.DiskUsageList; Drain: api.Drain; DrainSettings: api.DrainSettings; DrainVm: api.DrainVm;
+  Death: api.Death; Defaults: api.Defaults; DefaultsPreset: api.DefaultsPreset; DefinitionIssue: api.DefinitionIssue; DefinitionVerdict: api.DefinitionVerdict; DiskBus: api.DiskBus; DiskDevice: api.DiskDevice; DiskManagement: api.DiskManagement; DiskProvisioning: api.DiskProvisioning; DiskUsage: api.DiskUsage; DiskUsageList: api.DiskUsageList; Drain: api.Drain; DrainSettings: api.DrainSettings; DrainVm: api.DrainVm;
   EditStep: api.EditStep; EmptiedTrash: api.EmptiedTrash; EmptiedTrashLeftItem: api.EmptiedTrashLeftItem; ErrorCode: api.ErrorCode; Extent: api.Extent; Extents: api.Extents;
   FenceDeviceList: api.FenceDeviceList; FenceDeviceListItem: api.FenceDeviceListItem; FenceTest: api.FenceTest;
   GuestAddresses: api.GuestAddresses; GuestAddressesItem: api.GuestAddressesItem; GuestFileSystem: api.GuestFileSystem; GuestInfo: api.GuestInfo; GuestInterface: api.GuestInterface;
   HaEviction: api.HaEviction; HaEvictionItem: api.HaEvictionItem; HaFreeze: api.HaFreeze; HaHost: api.HaHost; HaPolicy: api.HaPolicy; HaStatus: api.HaStatus; HaVm: api.HaVm; HaVmRestarted: api.HaVmRestarted; Health: api.Health; Host: api.Host; HostCondition: api.HostCondition; HostCpudef: api.HostCpudef; HostDrainAnswer: api.HostDrainAnswer; HostDrainAnswerVm: api.HostDrainAnswerVm; HostFigures: api.HostFigures; HostList: api.HostList; HostListFields: api.HostListFields; HostListItem: api.HostListItem; HostResources: api.HostResources; HostSettingsList: api.HostSettingsList; HostSettingsListItem: api.HostSettingsListItem; HostSettingsListItemMaintenance: api.HostSettingsListItemMaintenance; HostSettingsObjectListAnswer: api.HostSettingsObjectListAnswer; HostSettingsObjectListAnswerItem: api.HostSettingsObjectListAnswerItem; HostState: api.HostState; Hostdef: api.Hostdef; HostdefSysinfo: api.HostdefSysinfo; Hostresource: api.Hostresource;
-  Image: api.Image; ImageDependents: api.ImageDependents; ImageDependentsItem: api.ImageDependentsItem; ImageList: api.ImageList; ImportVerdict: api.ImportVerdict; Invitation: api.Invitation; IscsiDiscovery: api.IscsiDiscovery; IscsiDiscoveryClosedItem: api.IscsiDiscoveryClosedItem; IscsiDiscoveryItem: api.IscsiDiscoveryItem; IscsiDiscoveryMissingItem: api.IscsiDiscoveryMissingItem; IssuedToken: api.IssuedToken;
+  Image: api.Image; ImageDependents: api.ImageDependents; ImageDependentsItem: api.ImageDependentsItem; ImageList: api.ImageList; ImportVerdict: api.ImportVerdict; ImportedCd: api.ImportedCd; ImportedNic: api.ImportedNic; Invitation: api.Invitation; IscsiDiscovery: api.IscsiDiscovery; IscsiDiscoveryClosedItem: api.IscsiDiscoveryClosedItem; IscsiDiscoveryItem: api.IscsiDiscoveryItem; IscsiDiscoveryMissingItem: api.IscsiDiscoveryMissingItem; IssuedToken: api.IssuedToken;
   JoinAnswer: api.JoinAnswer; JoinAnswerQemu: api.JoinAnswerQemu;
   Lease: api.Lease; LeaseHost: api.LeaseHost; LeaseKeys: api.LeaseKeys; LeaseList: api.LeaseList; LeaseListTiming: api.LeaseListTiming; LibvirtDomains: api.LibvirtDomains; LibvirtDomainsItem: api.LibvirtDomainsItem; LogLevelOption: api.LogLevelOption;
   MappingList: api.MappingList; MappingListItem: api.MappingListItem; MigrationInfo: api.MigrationInfo; MigrationInfoProgress: api.MigrationInfoProgress; MigrationState: api.MigrationState; MigrationVerdict: api.MigrationVerdict; MigrationVerdictObstacle: api.MigrationVerdictObstacle; Modernization: api.Modernization; ModernizationStep: api.ModernizationStep;
-  NetType: api.NetType; Network: api.Network; NetworkList: api.NetworkList;
+  NetModel: api.NetModel; NetType: api.NetType; Network: api.Network; NetworkList: api.NetworkList;
   Oidc: api.Oidc; OidcClient: api.OidcClient; OidcRoles: api.OidcRoles; OpenApiAnswer: api.OpenApiAnswer; Operation: api.Operation; OperationList: api.OperationList; OperationListMissingItem: api.OperationListMissingItem; OperationProgress: api.OperationProgress; OvaProposal: api.OvaProposal;
   PendingChange: api.PendingChange; Pool: api.Pool; PoolAnswer: api.PoolAnswer; PoolAnswerMissingItem: api.PoolAnswerMissingItem; PoolAnswerVolume: api.PoolAnswerVolume; PoolAnswerWipe: api.PoolAnswerWipe; PoolCheck: api.PoolCheck; PoolList: api.PoolList; PoolListMissingItem: api.PoolListMissingItem; PoolListPausedItem: api.PoolListPausedItem; PoolOnHost: api.PoolOnHost; PoolVerdict: api.PoolVerdict; PoolVolume: api.PoolVolume; PoolWarning: api.PoolWarning; PoolWipe: api.PoolWipe; Problem: api.Problem; ProblemError: api.ProblemError; ProblemLibvirt: api.ProblemLibvirt; PrometheusTarget: api.PrometheusTarget; PrometheusTargetLabels: api.PrometheusTargetLabels;
   Ranking: api.Ranking; Ready: api.Ready; Rebalancing: api.Rebalancing; RebalancingMove: api.RebalancingMove; Recertification: api.Recertification; Rescan: api.Rescan; RescanItem: api.RescanItem; RestoredVm: api.RestoredVm; Role: api.Role; Runstate: api.Runstate;

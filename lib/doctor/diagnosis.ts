@@ -19,6 +19,7 @@ import { credentialProblems, NEW_CERTIFICATE } from "./credential_problems.ts";
 import { fenceProblems } from "./fence_problems.ts";
 import { haProblems } from "./ha_problems.ts";
 import { hypervisorProblems } from "./hypervisor_problems.ts";
+import { importAdvice } from "./import_advice.ts";
 import { leaseProblems } from "./lease_problems.ts";
 import { neighbourProblems } from "./neighbour_problems.ts";
 import { permissionProblems } from "./permission_problems.ts";
@@ -91,7 +92,7 @@ export async function diagnose(version: string): Promise<Diagnosis> {
   const advice = await attempt(
     problems,
     "the platform",
-    async () => [...storageAdvice(libc), ...await platformAdvice(libc)],
+    async () => [...storageAdvice(libc), ...await importAdvice(), ...await platformAdvice(libc)],
   );
   return {
     host: plan?.name ?? libc.readKernelFile("/proc/sys/kernel/hostname").trim(),

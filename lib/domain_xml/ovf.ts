@@ -1,89 +1,12 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /** The descriptor of an appliance: DMTF DSP0243, "Open Virtualization Format", with CIM's resource types. */
-import { DiskBus, DiskDevice, Firmware } from "../model/enums.ts";
-import { VirtxError } from "../model/error.ts";
+import { DiskDevice, Firmware } from "../model/enums.ts";
 import { allDisks, vcpus, type Vmdef } from "../model/vm.ts";
-import {
-  attribute,
-  type Content,
-  element,
-  integer,
-  printXml,
-  trimmedText,
-  type XmlElement,
-} from "./element.ts";
-import { ifReadable } from "./if_readable.ts";
-import { readXml } from "./read.ts";
-import { markupOf } from "./scan.ts";
+import { type Content, element, printXml } from "./element.ts";
 
-const CPU = 3, MEMORY = 4, ETHERNET = 10, DISK = 17, SATA = 20;
-/** Far more devices than any VM has. */
-const ITEMS_MAX = 256;
+const OTHER = 1, CPU = 3, MEMORY = 4, ETHERNET = 10, DISK = 17, SATA = 20;
 const CIM = "http://schemas.dmtf.org/wbem/wscim/1/cim-schema/2";
 const STREAM_VMDK = "http://www.vmware.com/interfaces/specifications/vmdk.html#streamOptimized";
-
-/** What a descriptor says of its machine. */
-export interface Appliance {
-  readonly name: string;
-  readonly cpus: number;
-  readonly memoryMiB: number;
-  readonly firmware: Firmware;
-  readonly isWindows: boolean;
-  /** Each with the name of its file in the archive, or undefined if it is empty. */
-  readonly disks: readonly { readonly file: string | undefined; readonly bus: DiskBus }[];
-  /** What its interfaces were connected to. An archive must not choose its networks here. */
-  readonly networks: readonly string[];
-}
-
-/**
- * Reads a descriptor of VMware, VirtualBox or virtxd. Guests from elsewhere may lack the drivers for virtio,
- * so their disks are on SATA.
- * @throws VirtxError invalid
- */
-export function readOvf(xml: string): Appliance {
-  const envelope = ifReadable(() =>
-    readXml(xml, /<((?:\w+:)?Envelope)\b/.exec(markupOf(xml))?.[1] ?? "Envelope")
-  );
-  const all = (name: string, root = envelope) => root === undefined ? [] : [...descendants(root, name)];
-  const [system, other] = all("VirtualSystem");
-  if (system === undefined || other !== undefined) {
-    throw new VirtxError("invalid", "its descriptor is not that of exactly one VM");
-  }
-  const text = (item: XmlElement | undefined, name: string) => item ? trimmedText(all(name, item)[0]) : "";
-  const [hardware] = all("VirtualHardwareSection", system);
-  const items = ["Item", "StorageItem", "EthernetPortItem"].flatMap((name) =>
-    hardware ? all(name, hardware) : []
-  );
-  if (items.length > ITEMS_MAX) throw new VirtxError("invalid", "its VM has too many devices");
-  const ofType = (type: number) => items.filter((item) => integer(text(item, "ResourceType")) === type);
-  const [memory] = ofType(MEMORY), [os] = all("OperatingSystemSection", system);
-  const isUefi =
-    all("Config", system).some((one) =>
-      valueOf(one, "key") === "firmware" && valueOf(one, "value") === "efi"
-    ) ||
-    all("Firmware", system).some((one) => valueOf(one, "type")?.startsWith("EFI"));
-  const pairs = (name: string, key: string, value: string) =>
-    new Map(all(name).map((one) => [valueOf(one, key), valueOf(one, value)]));
-  const [references, files] = [pairs("Disk", "diskId", "fileRef"), pairs("File", "id", "href")];
-  const fileOf = (item: XmlElement) => {
-    const reference = references.get(text(item, "HostResource").split("/").at(-1));
-    return reference && files.get(reference);
-  };
-  return {
-    name: text(system, "Name") || (valueOf(system, "id") ?? ""),
-    cpus: integer(text(ofType(CPU)[0], "VirtualQuantity")) ?? 1,
-    memoryMiB: Math.ceil(
-      (integer(text(memory, "VirtualQuantity")) ?? 0) * unitMiB(text(memory, "AllocationUnits")),
-    ),
-    firmware: isUefi ? Firmware.uefi : Firmware.bios,
-    isWindows: /(?<!dar)win/i.test(`${valueOf(os, "osType")} ${text(os, "Description")}`),
-    disks: ofType(DISK).map((item) => ({
-      file: fileOf(item),
-      bus: busOf(item),
-    })),
-    networks: ofType(ETHERNET).map((item) => text(item, "Connection")),
-  };
-}
 
 /** A disk in an archive that is being written. In bytes. */
 export interface OvfFile {
@@ -93,7 +16,7 @@ export interface OvfFile {
 }
 
 /**
- * Writes a descriptor with devices that all products have. An attribute of virtxd's own tells a disk's bus.
+ * Writes a descriptor with devices that all products have. An optional section has virtxd's own settings.
  * @param files one for each disk that is no CD-ROM
  */
 export function printOvf(def: Vmdef, files: readonly OvfFile[]): string {
@@ -132,6 +55,12 @@ export function printOvf(def: Vmdef, files: readonly OvfFile[]): string {
       element("Name", {}, def.name),
       element("OperatingSystemSection", { "ovf:id": 1, "vmw:osType": os }, info("Operating system")),
       element("VirtualHardwareSection", {}, info("Hardware"), ...hardwareOf(def)),
+      element(
+        "virtxd:SettingsSection",
+        { "ovf:required": "false" },
+        info("Settings for virtxd"),
+        element("virtxd:VirtxdDefinition", {}, JSON.stringify(def)),
+      ),
     ),
   ));
 }
@@ -144,7 +73,9 @@ function hardwareOf(def: Vmdef): readonly Content[] {
     return element("Item", attributes, all.map(([name, value]) => element(`rasd:${name}`, {}, value)));
   };
   const controller = item({ ElementName: "SATA", ResourceType: SATA, ResourceSubType: "AHCI" });
-  const firmware = { "ovf:required": "false", "vmw:key": "firmware", "vmw:value": "efi" };
+  const optional = { "ovf:required": "false" };
+  const config = (key: string, value: string) =>
+    element("vmw:Config", { ...optional, "vmw:key": key, "vmw:value": value });
   return [
     controller,
     item({ ElementName: "CPUs", ResourceType: CPU, VirtualQuantity: def.cpudef.online ?? vcpus(def.cpudef) }),
@@ -166,41 +97,19 @@ function hardwareOf(def: Vmdef): readonly Content[] {
         { "virtxd:bus": bus },
       )
     ),
-    def.nets.map(({ name }, at) =>
+    def.nets.map(({ name, mac }, at) =>
       item({
+        ...mac && { Address: mac },
         ElementName: `Interface ${at}`,
         ResourceType: ETHERNET,
         ResourceSubType: "E1000",
         Connection: name,
       })
     ),
-    def.firmware === Firmware.uefi ? element("vmw:Config", firmware) : undefined,
+    def.tpm
+      ? item({ ElementName: "TPM", ResourceType: OTHER, ResourceSubType: "vmware.vtpm" }, optional)
+      : undefined,
+    def.firmware === Firmware.uefi ? config("firmware", "efi") : undefined,
+    def.secure_boot ? config("bootOptions.efiSecureBootEnabled", "true") : undefined,
   ];
-}
-
-/** Products differ in their prefixes, so only local names count. */
-function* descendants(root: XmlElement, local: string): Generator<XmlElement> {
-  for (const inner of root.children) {
-    if (localName(inner.name) === local) yield inner;
-    else yield* descendants(inner, local);
-  }
-}
-
-function valueOf(of: XmlElement | undefined, local: string): string | undefined {
-  return [...of?.attributes ?? []].find(([name]) => localName(name) === local)?.[1];
-}
-
-function localName(name: string): string {
-  return name.slice(name.indexOf(":") + 1);
-}
-
-function busOf(item: XmlElement): DiskBus {
-  return Object.values(DiskBus).find((bus) => bus === integer(attribute(item, "virtxd:bus"))) ?? DiskBus.sata;
-}
-
-/** "byte * 2^30", or the older "MegaBytes". */
-function unitMiB(unit: string): number {
-  const power = /^byte *\* *2\^(\d\d)$/.exec(unit)?.[1] ??
-    { b: 0, k: 10, g: 30 }[unit.charAt(0).toLowerCase()] ?? 20;
-  return 2 ** (Number(power) - 20);
 }

@@ -30,6 +30,10 @@ export interface Defaults { readonly presets: readonly DefaultsPreset[]; readonl
 export interface DefaultsPreset { readonly name: string; readonly flags: Readonly<Record<string, readonly string[]>> }
 export interface DefinitionIssue { readonly field: string; readonly message: string }
 export interface DefinitionVerdict { readonly host: string; readonly name: string; readonly fits: boolean; readonly obstacles: readonly DefinitionIssue[]; readonly warnings: readonly DefinitionIssue[]; readonly steps?: readonly EditStep[] | undefined }
+export type DiskBus = 0 | 1 | 2 | 3;
+export type DiskDevice = 0 | 1 | 2;
+export type DiskManagement = 0 | 1;
+export type DiskProvisioning = 0 | 1 | 2;
 export interface DiskUsage { readonly path: string; readonly size: number; readonly physical: number; readonly snapshots: number }
 export interface DiskUsageList { readonly items: readonly DiskUsage[] }
 export interface Drain { readonly phase: "draining" | "drained" | "rebooting" | "resuming" | "resumed"; readonly options: DrainSettings; readonly by: string; readonly started: number; readonly ended: number; readonly bringback: boolean; readonly problem: string; readonly vms: readonly DrainVm[]; readonly guests: readonly string[] }
@@ -85,12 +89,14 @@ export type HostState = 0 | 1 | 2 | 3;
 export interface Hostdef { readonly name: string; readonly cpuarch: Cpuarch; readonly cpudef: HostCpudef; readonly tscfreq: number; readonly sysinfo: HostdefSysinfo; readonly osid: string; readonly osv: string }
 export interface HostdefSysinfo { readonly version: string; readonly date: string }
 export interface Hostresource { readonly total: number; readonly used: number; readonly free: number; readonly usedos: number; readonly reservedvms: number; readonly usedvms: number; readonly availablevms: number }
-export interface Image { readonly name: string; readonly size: number; readonly physical: number; readonly added: number; readonly origin: string; readonly vmdef?: Vmdef | undefined }
+export interface Image { readonly name: string; readonly size: number; readonly physical: number; readonly added: number; readonly origin: string; readonly source_format?: string | undefined; readonly vmdef?: Vmdef | undefined }
 export interface ImageAddOptions { readonly name: string; readonly from: string; readonly checksum?: string | undefined }
 export interface ImageDependents { readonly items: readonly ImageDependentsItem[] }
 export interface ImageDependentsItem { readonly uuid: string; readonly name: string }
 export interface ImageList { readonly items: readonly Image[] }
 export interface ImportVerdict { readonly host: string; readonly name: string; readonly fits: boolean; readonly obstacles: readonly DefinitionIssue[]; readonly warnings: readonly DefinitionIssue[]; readonly steps?: readonly EditStep[] | undefined; readonly vm: string; readonly vmname: string; readonly keeps: readonly string[]; readonly changes: readonly string[] }
+export interface ImportedCd { readonly path: string; readonly device: DiskDevice; readonly bus: DiskBus; readonly man: DiskManagement; readonly prov: DiskProvisioning; readonly size: number; readonly iops?: number | undefined; readonly bandwidth?: number | undefined; readonly discard?: boolean | undefined; readonly cache?: "none" | "directsync" | "writethrough" | "writeback" | undefined; readonly aio?: "auto" | "io_uring" | "native" | "threads" | undefined; readonly iothread?: boolean | undefined; readonly readonly?: boolean | undefined; readonly detect_zeroes?: boolean | undefined; readonly serial?: string | undefined; readonly image?: string | undefined; readonly source?: string | undefined; readonly linked?: boolean | undefined; readonly backup?: string | undefined }
+export interface ImportedNic { readonly model: NetModel; readonly mac: string; readonly link?: "up" | "down" | undefined; readonly vlan?: number | undefined; readonly trunk?: readonly number[] | undefined; readonly mtu?: number | undefined; readonly bandwidth?: number | undefined; readonly queues?: number | undefined; readonly network: string }
 export interface Invitation { readonly token: string; readonly address: string; readonly expires: number }
 export interface IscsiDiscovery { readonly host: string; readonly initiator: string; readonly items: readonly IscsiDiscoveryItem[]; readonly closed: readonly IscsiDiscoveryClosedItem[]; readonly missing: readonly IscsiDiscoveryMissingItem[] }
 export interface IscsiDiscoveryClosedItem { readonly target: string; readonly reason: string }
@@ -123,6 +129,7 @@ export interface MigrationVerdict { readonly host: string; readonly name: string
 export interface MigrationVerdictObstacle { readonly code: string; readonly message: string; readonly soft?: boolean | undefined }
 export interface Modernization { readonly steps: readonly ModernizationStep[]; readonly obstacles: readonly string[]; readonly warnings: readonly string[] }
 export interface ModernizationStep { readonly name: string; readonly what: string }
+export type NetModel = 0 | 1 | 2;
 export type NetType = 0 | 1;
 export interface Network { readonly name: string; readonly nettype: NetType }
 export interface NetworkList { readonly items: readonly Network[] }
@@ -135,8 +142,8 @@ export interface OperationList { readonly items: readonly TrackedOperation[]; re
 export interface OperationListMissingItem { readonly host: string; readonly name: string; readonly reason: string }
 export interface OperationProgress { readonly total: number; readonly done: number; readonly rate: number; readonly timeleft: number; readonly waitsfor?: string | undefined; readonly target?: string | undefined }
 export interface OvaExportOptions { readonly path: string }
-export interface OvaImportOptions { readonly ova: string; readonly vmdef: Vmdef; readonly host?: string | undefined }
-export interface OvaProposal { readonly vmdef: Vmdef; readonly warnings: readonly string[] }
+export interface OvaImportOptions { readonly ova: string; readonly uuid?: string | undefined; readonly vmdef: Vmdef; readonly host?: string | undefined }
+export interface OvaProposal { readonly vmdef: Vmdef; readonly warnings: readonly string[]; readonly path?: string | undefined; readonly cds?: readonly ImportedCd[] | undefined; readonly nics?: readonly ImportedNic[] | undefined; readonly uuid?: string | undefined }
 export interface PendingChange { readonly field: string; readonly what: string }
 export interface PlacementRankOptions { readonly vmdef: Vmdef }
 export interface Pool { readonly uuid: string; readonly path: string; readonly kind: "nfs" | "shared" | "local" | "lun" | "lvm"; readonly type: string; readonly source: string; readonly capacity?: number | undefined; readonly free?: number | undefined; readonly health: "ok" | "not_allowed" | "read_only" | "unusable" | "other_storage" | "not_mounted" | "silent"; readonly latency: number; readonly ts: number; readonly lease?: number | undefined; readonly guard?: "lease" | "host" | undefined; readonly fence?: boolean | undefined; readonly assigned?: string | undefined; readonly wipe?: PoolWipe | undefined; readonly volumes?: readonly PoolVolume[] | undefined; readonly hosts: readonly PoolOnHost[]; readonly vms: readonly string[] }
@@ -322,7 +329,7 @@ export interface Routes {
   "POST /hosts/{uuid}/ha/evict": { uuid: string; body?: HaEvictOptions; answer: HaEviction };
   "PUT /ha/freeze": { body: HaFreezeOptions; answer: HaFreeze };
   "DELETE /ha/freeze": { answer: unknown };
-  "GET /ova": { query: { path: string }; answer: OvaProposal };
+  "GET /ova": { query: { path: string; vm?: string; size?: string }; answer: OvaProposal };
   "POST /ova/import": { query?: { duplicate_name?: string }; body: OvaImportOptions; answer: unknown };
   "POST /ova/import?dry_run=true": { query?: { duplicate_name?: string }; body: OvaImportOptions; answer: DefinitionVerdict };
   "POST /vms/{uuid}/ova": { uuid: string; body: OvaExportOptions; answer: unknown };

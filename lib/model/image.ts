@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import { VirtxError } from "./error.ts";
 import { IMAGES_ROOT, OWN_DIRECTORY } from "./paths.ts";
 import { LABEL, LABEL_RULE } from "./placement_rules.ts";
 import type { Vmdef } from "./vm.ts";
@@ -13,6 +14,8 @@ export interface Image {
   readonly added: number;
   /** The URL or the path that it came from, without credentials and query. Empty if unknown. */
   readonly origin: string;
+  /** The format that was detected. Only in the answer to an addition. */
+  readonly source_format?: string | undefined;
   /** Only for a template: the VM that it was made from. Each disk but CDs has its `image`. */
   readonly vmdef?: Vmdef | undefined;
 }
@@ -22,7 +25,7 @@ export interface ImageAddOptions {
   readonly name: string;
   /** An http or https URL, or a file below /vms/ds. */
   readonly from: string;
-  /** `sha256:` or `sha512:`, and the digest of the download in hexadecimal. Empty for a file. */
+  /** `sha256:` or `sha512:`, and the digest of the download in hexadecimal. Optional for a file. */
   readonly checksum: string;
 }
 
@@ -57,10 +60,21 @@ export function isImageFile(path: string): boolean {
   return imageNameIn(path) !== undefined;
 }
 
-/** The algorithm and the digest in a checksum, or undefined if it is none. The length tells the algorithm. */
+/** Reads `HEX`, `sha256:HEX`, or a line of sha256sum or openssl. Undefined for anything else. */
 export function parseChecksum(text: string): { algorithm: "sha256" | "sha512"; digest: string } | undefined {
-  const [, short, long] =
-    /^(?:sha256:)?([0-9a-f]{64})$|^(?:sha512:)?([0-9a-f]{128})$/.exec(text.toLowerCase()) ?? [];
-  if (short !== undefined) return { algorithm: "sha256", digest: short };
-  return long === undefined ? undefined : { algorithm: "sha512", digest: long };
+  const [, bits, digest = ""] = /^(?:sha(?:2?-)?(256|512)(?: ?\(.*\))? ?[:= ] ?)?([0-9a-f]+)(?:[ \t].*)?$/
+    .exec(text.trim().toLowerCase()) ?? [];
+  if (bits !== undefined && Number(bits) !== 4 * digest.length) return undefined;
+  if (digest.length === 64) return { algorithm: "sha256", digest };
+  return digest.length === 128 ? { algorithm: "sha512", digest } : undefined;
+}
+
+/** @throws VirtxError invalid: the file has another checksum */
+export async function requireChecksum(
+  checksum: string,
+  digestOf: (algorithm: string) => string | Promise<string>,
+): Promise<void> {
+  const { algorithm = "sha256", digest } = parseChecksum(checksum) ?? {}, found = await digestOf(algorithm);
+  if (found === digest) return;
+  throw new VirtxError("invalid", `its checksum is ${algorithm}:${found}, which differs from the given one`);
 }

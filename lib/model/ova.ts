@@ -1,23 +1,63 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import { DiskDevice } from "./enums.ts";
 import { IMAGES_ROOT, isBelow, isOwn } from "./paths.ts";
 import { pathProblem } from "./rules.ts";
-import type { Vmdef } from "./vm.ts";
+import type { Disk, Net, Vmdef } from "./vm.ts";
 
 /** The VM that an OVA describes. Its disks have their files in the archive as their `source`. */
 export interface OvaProposal {
   readonly vmdef: Vmdef;
   /** What the archive has and the definition lacks. */
   readonly warnings: readonly string[];
+  /** The file that was read: for a folder, its descriptor. Earlier versions lack this and the rest. */
+  readonly path?: string | undefined;
+  readonly nics?: readonly ImportedNic[] | undefined;
+  /** Its CDs, to append to the disks. Earlier clients would refuse a definition with them. */
+  readonly cds?: readonly Disk[] | undefined;
+  /** Its SMBIOS UUID. libvirt shows a guest the UUID of its VM, so the VM has to get this one. */
+  readonly uuid?: string | undefined;
 }
 
-/** The problem with the path of an OVA, or undefined. */
-export function ovaPathProblem(path: string): string | undefined {
-  const isSound = isBelow(path, IMAGES_ROOT) && !isOwn(path) && path.endsWith(".ova");
-  return pathProblem(path) ?? (isSound ? undefined : `must be an .ova file below ${IMAGES_ROOT}`);
+/** A NIC and the name of its former network. The user connects it: a file must not choose its networks. */
+export type ImportedNic = Omit<Net, "name" | "nettype"> & { readonly network: string };
+
+/** Selects one of the VMs and deployment sizes of an OVF descriptor. */
+export interface OvaChoice {
+  readonly vm?: string | undefined;
+  readonly size?: string | undefined;
 }
 
-/** Splits the source of a disk that is in an OVA: `/vms/ds/x.ova/disk1.vmdk`. Undefined for other sources. */
+/** The warning of a proposal about a NIC. Clients omit it if they connect the NIC. */
+export function nicWarning({ network, mac }: ImportedNic): string {
+  return `its NIC ${mac && `${mac} `}on "${network}" is left out; --net connects it`;
+}
+
+export type ImportFormat = "ova" | "ovf" | "vmx" | "vma";
+
+/** The kind of import source that a file name stands for. */
+export function importFormat(path: string): ImportFormat | undefined {
+  const [, archive, text] = /\.(?:(ova|vma)(?:\.(?:gz|xz|zst|bz2|lzo))?|(ovf|vmx))$/i.exec(path) ?? [];
+  return (archive ?? text)?.toLowerCase() as ImportFormat | undefined;
+}
+
+/** Whether imports may read, and exports write, at this path. */
+export function isTransferPath(path: string): boolean {
+  return pathProblem(path) === undefined && isBelow(path, IMAGES_ROOT) && !isOwn(path);
+}
+
+/** The `source` of a disk that is imported: `/vms/ds/x.ova/disk1.vmdk`. */
+export function sourceIn(ova: string, name: string): string {
+  return `${ova}/${name.replace(/^\.\//, "").replaceAll("/", "%2F")}`;
+}
+
+/** Splits such a source. Undefined for other sources. */
 export function inOva(source: string): { readonly ova: string; readonly name: string } | undefined {
-  const [, ova, name = ""] = /^(.*\.ova)\/([^/]+)$/.exec(source) ?? [];
-  return ova === undefined ? undefined : { ova, name };
+  const [, ova = "", name = ""] = /^(.*)\/([^/]+)$/.exec(source) ?? [], format = importFormat(ova);
+  const isOurs = format !== "ova" && /\.(qcow2|raw)$/.test(name); // a disk of a VM named "x.vmx"
+  return format && !isOurs ? { ova, name } : undefined;
+}
+
+/** Whether it is a CD whose file an import creates. Like any CD, it is not managed afterwards. */
+export function isImportedCd({ device, source = "", image, backup, linked }: Disk): boolean {
+  return device === DiskDevice.cdrom && inOva(source) !== undefined && !(image ?? backup ?? linked);
 }

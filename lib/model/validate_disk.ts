@@ -4,6 +4,7 @@ import { parseBackupId } from "./backup.ts";
 import { imageNameProblem, imagePart } from "./image.ts";
 import { iscsiProblem, isIscsi } from "./iscsi.ts";
 import { DISK_MAX_MIB, DISK_RATE_MAX } from "./limits.ts";
+import { inOva, isImportedCd } from "./ova.ts";
 import { DEVICES_ROOT, IMAGES_ROOT, isBelow, isOwn, OWN_DIRECTORY, SEEDS_ROOT } from "./paths.ts";
 import { type Issues, pathProblem } from "./rules.ts";
 import { isSnapshotFile } from "./snapshot.ts";
@@ -43,7 +44,8 @@ export function validateDisk(issues: Issues, at: string, disk: Disk): void {
   // Only files are locked, so that no guest writes while others read.
   issues.check(!disk.readonly || isBelow(disk.path, IMAGES_ROOT), `${at}.readonly`, "is only for a file");
   validateDevice(issues, at, disk);
-  if (isCopy(disk)) validateCopy(issues, at, disk);
+  if (isImportedCd(disk)) issues.report(`${at}.source`, pathProblem(disk.source ?? ""));
+  else if (isCopy(disk)) validateCopy(issues, at, disk);
   // without a medium
   if (disk.path === "" && disk.device === DiskDevice.cdrom) return validateProvisioning(issues, at, disk);
   if (isIscsi(disk.path)) return validateIscsi(issues, at, disk);
@@ -69,7 +71,7 @@ function validateCopy(issues: Issues, at: string, disk: Disk): void {
   }
   if (image !== undefined) issues.report(field, imageNameProblem(imagePart(image).name));
   else if (source !== undefined && issues.report(field, pathProblem(source))) {
-    const isImage = isBelow(source, IMAGES_ROOT) && /\.(qcow2|raw|ova\/[^/]+)$/.test(source);
+    const isImage = isBelow(source, IMAGES_ROOT) && (/\.(qcow2|raw)$/.test(source) || !!inOva(source));
     issues.check(isImage, field, `must be a .qcow2 or .raw file below ${IMAGES_ROOT}`);
   }
   issues.check(

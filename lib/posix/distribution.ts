@@ -15,6 +15,7 @@ const PACKAGES: Readonly<Record<string, Partial<Record<Family, string>>>> = {
   "open-iscsi": { rhel: "iscsi-initiator-utils" },
   "qemu-block-extra": { rhel: "libiscsi", suse: "qemu-block-iscsi" },
   "qemu-utils": { rhel: "qemu-img", suse: "qemu-tools" },
+  "xz-utils": { rhel: "xz", suse: "xz" },
   ...Deno.build.arch === "aarch64"
     ? {
       "ovmf": { debian: "qemu-efi-aarch64", rhel: "edk2-aarch64", suse: "qemu-uefi-aarch64" },

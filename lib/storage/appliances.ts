@@ -4,22 +4,17 @@ import { errnoCode } from "../posix/errno.ts";
 import { parentOf } from "../posix/files.ts";
 import type { Tree } from "../posix/tree.ts";
 import type { MeasuredContent } from "./content.ts";
-import { archiveEntries, diskAt } from "./foreign_images.ts";
-import { toMiB } from "./image.ts";
+import type { ImportSource } from "./import_source.ts";
+import type { StagingOptions } from "./formats/staging.ts";
 import { IMAGE_DIRECTORY_MODE } from "./image_files.ts";
 import { nameBelowRoot, splitName } from "./location.ts";
 import type { PoolRoom } from "./pool_room.ts";
-import { QCOW2_HEADER_BYTES, qcow2Capacity } from "./qcow2.ts";
 import type { QemuImg } from "./qemu_img.ts";
-import { filledUp, TAR_BLOCK, type TarEntry, tarHeader } from "./tar.ts";
+import { filledUp, TAR_BLOCK, tarHeader } from "./formats/tar.ts";
 import type { Workshop } from "./workshop.ts";
 
-/** More than any descriptor has. */
-const DESCRIPTOR_MAX_BYTES = 1 << 20;
 /** How much of a disk is written into an archive at a time. */
 const PIECE_BYTES = 4 << 20;
-/** Where the header of a VMDK image has its size, and the unit of that. */
-const VMDK_CAPACITY_AT = 12, SECTOR = 512;
 
 /** Dependencies of {@link Appliances}. */
 export interface AppliancesOptions {
@@ -48,34 +43,15 @@ export class Appliances {
     this.#o = options;
   }
 
-  /** The OVF descriptor in an archive. @throws VirtxError invalid */
-  async descriptor(path: string): Promise<string> {
-    const { file, entry } = await this.#find(path, "an OVF descriptor", (name) => /\.ovf$/i.test(name));
-    if (entry.size > DESCRIPTOR_MAX_BYTES) throw new VirtxError("invalid", "its descriptor is too large");
-    return new TextDecoder().decode(await this.#o.tree.files.readStart(file, entry.size, entry.offset));
+  /** Opens an OVA, an .ovf or .vmx file or its folder, or a Proxmox backup. @throws VirtxError invalid */
+  async open(path: string, task: Pick<StagingOptions, "signal" | "progress"> = {}): Promise<ImportSource> {
+    return await (await import("./import_source.ts")).ImportSource.open({ ...this.#o, ...task }, path);
   }
 
-  /** Checks an archive against its manifest, if it has one. @throws VirtxError invalid, cancelled */
-  async verify(path: string, signal?: AbortSignal): Promise<void> {
-    const { file } = await this.#find(path, "files", () => true);
-    await (await import("./ova_manifest.ts")).requireManifestTrue(this.#o.tree.files, file, signal);
-  }
-
-  /** A disk in an archive, by the name of its file. @throws VirtxError invalid */
-  async disk(path: string, name: string): Promise<MeasuredContent> {
-    const { files } = this.#o.tree;
-    const { file, entry } = await this.#find(path, `the file "${name}"`, (one) => one === name);
-    const content = await diskAt(files, file, entry);
-    if (content.format === "vhdx") {
-      throw new VirtxError("invalid", "it is a VHDX image; unpack it, and add it as an image");
-    }
-    const header = await files.readStart(file, QCOW2_HEADER_BYTES, entry.offset);
-    const bytes = content.format === "vmdk"
-      ? SECTOR * Number(new DataView(header.buffer, header.byteOffset).getBigUint64(VMDK_CAPACITY_AT, true))
-      : content.format === "qcow2"
-      ? qcow2Capacity(header)
-      : filledUp(entry.size);
-    return { ...content, bytes, physicalMiB: toMiB(entry.size) };
+  /** Measures a disk of such a source. Undefined if it would have to be unpacked. */
+  async disk(path: string, name: string): Promise<MeasuredContent | undefined> {
+    await using source = await this.open(path);
+    return await source.measure(name);
   }
 
   /**
@@ -137,19 +113,6 @@ export class Appliances {
       throw new VirtxError("invalid", "it must be in the pool of /vms itself");
     }
     if (await tree.files.lstat(tree.at(nameBelowRoot(path)))) throw taken();
-  }
-
-  async #find(
-    path: string,
-    what: string,
-    isWanted: (name: string) => boolean,
-  ): Promise<{ readonly file: string; readonly entry: TarEntry }> {
-    const { tree } = this.#o;
-    await tree.missing(splitName(nameBelowRoot(path)).directory); // it refuses symbolic links
-    const file = tree.at(nameBelowRoot(path));
-    const entry = (await archiveEntries(tree.files, file))?.find(({ name }) => isWanted(name));
-    if (entry === undefined) throw new VirtxError("invalid", `it is no archive with ${what}`);
-    return { file, entry };
   }
 }
 

@@ -27,7 +27,10 @@ export class DiskContents {
    * read that.
    * @throws VirtxError no_such_image, and as Disks.inspect
    */
-  async contentFor({ image, source, backup, layers = [] }: NewDisk): Promise<MeasuredContent | undefined> {
+  async contentFor(
+    { image, source, backup, staged, layers = [] }: NewDisk,
+  ): Promise<MeasuredContent | undefined> {
+    if (staged) return staged;
     if (image !== undefined) {
       return await onStorage(`Cannot use image "${image}"`, () => this.from.images.content(image));
     }

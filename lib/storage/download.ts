@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { createHash } from "node:crypto";
 import { VirtxError } from "../model/error.ts";
-import { parseChecksum } from "../model/image.ts";
+import { parseChecksum, requireChecksum } from "../model/image.ts";
 import { outsideClient } from "../posix/outside_client.ts";
 import { reasonOf } from "../posix/reason.ts";
 import { ByteBuffer } from "../std/bytes.ts";
@@ -48,10 +48,7 @@ export async function download(
     progress(written, total);
   }
   await flush();
-  const found = hash.digest("hex");
-  if (found !== wanted.digest) {
-    throw new VirtxError("invalid", `its checksum is ${wanted.algorithm}:${found}`);
-  }
+  await requireChecksum(checksum, () => hash.digest("hex"));
 }
 
 async function* pieces(url: string, cancelled: AbortSignal | undefined) {

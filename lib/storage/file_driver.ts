@@ -4,6 +4,7 @@ import type { Mode } from "../model/dry_run.ts";
 import { DiskProvisioning } from "../model/enums.ts";
 import { VirtxError } from "../model/error.ts";
 import { CATALOGUE_ROOT, imagePart, isImageFile } from "../model/image.ts";
+import { inOva, isImportedCd } from "../model/ova.ts";
 import { IMAGES_ROOT, isBelow, SEEDS_ROOT } from "../model/paths.ts";
 import type { Disk } from "../model/vm.ts";
 import { onStorage } from "../posix/storage_error.ts";
@@ -99,7 +100,7 @@ export class FileDriver implements StorageDriver, DiskCreator {
 
   async plan(disk: Disk, tag: string): Promise<CreatedDisk> {
     const { pools } = this.#o;
-    newImage(disk);
+    if (!isImportedCd(disk)) newImage(disk); // its size is only known once it is unpacked
     await pools.requireMounted(disk.path);
     await pools.requireOnePlace(disk.path);
     return await this.#creation.plan(disk.path, tag);
@@ -107,6 +108,8 @@ export class FileDriver implements StorageDriver, DiskCreator {
 
   async create(created: CreatedDisk, disk: NewDisk, signal?: AbortSignal): Promise<void> {
     const { pools, room, qemuImg, contentFor } = this.#o;
+    const isImported = inOva(disk.source ?? "") !== undefined && disk.backup === undefined;
+    if (isImported && !disk.staged) throw new VirtxError("internal", "its source has not been verified");
     const content = await contentFor(disk);
     if (content !== undefined && toMiB(content.bytes) > disk.size) {
       throw new VirtxError("conflict", "what it is copied from has grown meanwhile; try again");
@@ -116,7 +119,7 @@ export class FileDriver implements StorageDriver, DiskCreator {
     const image = { ...newImage(disk), ...isAsLarge && { sizeMiB: content.bytes / 2 ** 20 } };
     await pools.requireMounted(disk.path);
     // A disk in an archive may be compressed, so nobody knows how much space it needs.
-    const isBounded = content?.part !== undefined && image.format === "qcow2" && !image.thick;
+    const isBounded = isImported && image.format === "qcow2" && !image.thick;
     const maxMiB = Math.min(
       disk.size,
       isBounded ? await room.spareMiB(await room.poolOf(disk.path)) : Infinity,
@@ -133,7 +136,7 @@ export class FileDriver implements StorageDriver, DiskCreator {
       await qemuImg.create({ ...image, path }, signal);
       if (content === undefined || disk.isMirror) return;
       // A thick disk must not share its blocks.
-      const isOffloaded = !image.thick && !content.part && pools.copiesItself(content.file, path);
+      const isOffloaded = !image.thick && !disk.staged && pools.copiesItself(content.file, path);
       await qemuImg.fill(content, { ...image, path, maxMiB, isOffloaded }, signal);
     };
     await room.making(image, () => this.#creation.create(created, fill), signal);
@@ -239,7 +242,7 @@ export class FileDriver implements StorageDriver, DiskCreator {
 /** @throws VirtxError invalid: the disk cannot be created */
 function newImage(disk: Disk): NewImage {
   const { format, extension } = locateImage(disk.path);
-  if (extension === "iso") {
+  if (extension === "iso" && !isImportedCd(disk)) {
     throw new VirtxError("invalid", "an ISO image cannot be created, only used");
   }
   if (disk.prov === DiskProvisioning.none) {

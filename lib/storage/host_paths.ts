@@ -23,7 +23,7 @@ import type { DiskIdentity } from "./drivers/driver.ts";
 import type { IscsiDisks } from "./drivers/iscsi/iscsi_disks.ts";
 import type { BlockDevices } from "./drivers/lun/block_devices.ts";
 import { listLuns, lunAt, type LunView } from "./drivers/lun/luns.ts";
-import { backingName, hasRawBase, QCOW2_START_BYTES } from "./qcow2.ts";
+import { backingName, hasRawBase, QCOW2_START_BYTES } from "./formats/qcow2.ts";
 
 /** How many files are looked at at a time. */
 const LOOKS = 8;

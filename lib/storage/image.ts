@@ -10,7 +10,7 @@ import {
   QCOW2_HEADER_BYTES,
   QCOW2_START_BYTES,
   qcow2Capacity,
-} from "./qcow2.ts";
+} from "./formats/qcow2.ts";
 
 /**
  * Inspects an image file without trusting its content: the format is given, and a qcow2 header is used only

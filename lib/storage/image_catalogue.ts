@@ -7,6 +7,7 @@ import {
   type ImageAddOptions,
   imageNameProblem,
   imagePart,
+  requireChecksum,
 } from "../model/image.ts";
 import { BODY_MAX_BYTES } from "../model/limits.ts";
 import { IMAGES_ROOT, isBelow } from "../model/paths.ts";
@@ -18,9 +19,8 @@ import type { Files } from "../posix/files.ts";
 import { onStorage } from "../posix/storage_error.ts";
 import type { Tree } from "../posix/tree.ts";
 import type { FaultHook } from "../std/fault.ts";
-import { contentOf, type MeasuredContent, rawMismatch } from "./content.ts";
-import { notify } from "../std/notices.ts";
-import { onlyDiskIn } from "./foreign_images.ts";
+import { contentOf, type MeasuredContent } from "./content.ts";
+import type { Staging } from "./formats/staging.ts";
 import { toMiB } from "./image.ts";
 import { makeForGuests } from "./image_files.ts";
 import { findLayers } from "./layer_search.ts";
@@ -53,7 +53,7 @@ export interface ImageCatalogueOptions {
 /** How an addition is followed and cancelled. */
 export interface Addition {
   readonly signal?: AbortSignal | undefined;
-  /** Told how much has been downloaded, in MiB. */
+  /** Told how much has been downloaded or read, in MiB. */
   readonly progress?: (done: number, total: number) => void;
 }
 
@@ -150,14 +150,13 @@ export class ImageCatalogue {
       await this.requireFree(name);
       await using fetched = await workshop.open();
       const file = await this.#fetch(fetched, from, checksum, addition);
-      const before = await stateOf(files, file);
-      const content = await onlyDiskIn(files, file);
-      if (!file.endsWith(".raw")) {
-        await (await import("./ova_manifest.ts")).requireManifestTrue(files, file, addition.signal);
-      } else {
-        const mismatch = await rawMismatch(files, file);
-        if (mismatch) notify(addition.signal, { warning: `"${from}" ${mismatch}` });
+      await requireUnlocked(files, file);
+      await using staging = await this.#staging(addition);
+      const source = await staging.open(file, withoutSecrets(from).split("/").at(-1));
+      if (checksum !== "" && isBelow(from, IMAGES_ROOT)) {
+        await requireChecksum(checksum, (algorithm) => staging.digest([source], algorithm));
       }
+      const content = await (await import("./formats/disks.ts")).onlyDiskIn(staging, source);
       await using made = await workshop.open();
       const path = await made.file(DISK);
       await qemuImg.convert(
@@ -165,11 +164,12 @@ export class ImageCatalogue {
         { path, format: "qcow2", maxMiB: await room.spareMiB() },
         addition.signal,
       );
-      // Another header could have made qemu-img read another file.
-      if (await stateOf(files, file) !== before) throw new VirtxError("conflict", "it has changed meanwhile");
+      await requireUnlocked(files, file);
+      await staging.requireUnchanged();
       await contentOf(files, path, "qcow2");
       await files.sync(path);
-      return await this.#publish(made, name, withoutSecrets(from));
+      const source_format = content.format === "vpc" ? "vhd" : content.format;
+      return { ...await this.#publish(made, name, withoutSecrets(from)), source_format };
     });
   }
 
@@ -180,9 +180,14 @@ export class ImageCatalogue {
       await this.requireFree(name);
       if (!isBelow(from, IMAGES_ROOT)) return;
       const file = await this.#plainFile(from);
-      await stateOf(files, file);
-      await onlyDiskIn(files, file);
+      await requireUnlocked(files, file);
+      await using staging = await this.#staging({});
+      await (await import("./formats/disks.ts")).checkOnlyDisk(staging, await staging.open(file));
     });
+  }
+
+  async #staging(addition: Addition): Promise<Staging> {
+    return new (await import("./formats/staging.ts")).Staging({ ...this.#o, ...addition });
   }
 
   /** @throws VirtxError duplicate: an image has the name */
@@ -319,13 +324,12 @@ function taken(): VirtxError {
   return new VirtxError("duplicate", "there is one of that name; delete it first");
 }
 
-/** What changes when somebody writes to a file. @throws VirtxError disk_in_use */
-async function stateOf(files: Files, file: string): Promise<string> {
+/** @throws VirtxError disk_in_use */
+async function requireUnlocked(files: Files, file: string): Promise<void> {
   const facts = await files.lstat(file);
   if (facts?.isFile && await files.isLocked(file)) {
     throw new VirtxError("disk_in_use", "a guest or another program has it open");
   }
-  return `${facts?.size} ${facts?.modifiedAt}`;
 }
 
 /** A URL may have a password, or a token in its query. */

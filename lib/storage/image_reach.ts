@@ -5,7 +5,13 @@ import { IMAGES_ROOT, isBelow } from "../model/paths.ts";
 import { isSnapshotFile } from "../model/snapshot.ts";
 import type { FileUse, Taken } from "../posix/files.ts";
 import type { Tree } from "../posix/tree.ts";
-import { backingFormats, backingReference, hasDataFile, hasRawBase, QCOW2_START_BYTES } from "./qcow2.ts";
+import {
+  backingFormats,
+  backingReference,
+  hasDataFile,
+  hasRawBase,
+  QCOW2_START_BYTES,
+} from "./formats/qcow2.ts";
 
 /**
  * The formats that a backing file may have: an image in these formats is a single file, or its further files

@@ -5,7 +5,7 @@ import { layerId, snapshotFile, SNAPSHOTS_MAX } from "../model/snapshot.ts";
 import { errnoCode } from "../posix/errno.ts";
 import type { Tree } from "../posix/tree.ts";
 import { nameBelowRoot } from "./location.ts";
-import { backingReference, QCOW2_START_BYTES } from "./qcow2.ts";
+import { backingReference, QCOW2_START_BYTES } from "./formats/qcow2.ts";
 import { Qcow2Reader } from "./qcow2_reader.ts";
 
 /**

@@ -2,7 +2,7 @@
 import { VirtxError } from "../model/error.ts";
 import type { Files } from "../posix/files.ts";
 import { inspectImage } from "./image.ts";
-import { QCOW2_HEADER_BYTES } from "./qcow2.ts";
+import { QCOW2_HEADER_BYTES } from "./formats/qcow2.ts";
 
 /** The bits of a table's entry. */
 const OFFSET = 0x00ff_ffff_ffff_fe00n, ZERO = 1n, COMPRESSED = 1n << 62n;

@@ -316,6 +316,8 @@ function opened(content: Content): string {
   const node = [content, ...content.bases ?? []].reduceRight<object | null>((below, { format, part }, at) => {
     const whole = { driver: "file", filename: theOther(at) };
     const file = part ? { driver: "raw", offset: part.offset, size: part.size, file: whole } : whole;
+    // Otherwise QEMU takes the size of some VHDs from their geometry, which cuts off their end.
+    if (format === "vpc") return { driver: format, force_size_calc: "current_size", file };
     return { driver: format, backing: format === "qcow2" || format === "vmdk" ? below : undefined, file };
   }, null);
   return `json:${JSON.stringify(node)}`;

@@ -13,7 +13,7 @@ import { type FileMark, isSameFile } from "./drivers/file_mark.ts";
 import { IMAGE_DIRECTORY_MODE, imageAt, ImageFiles } from "./image_files.ts";
 import { nameBelowRoot, splitName } from "./location.ts";
 import type { Pools } from "./pools.ts";
-import { backingName, QCOW2_START_BYTES } from "./qcow2.ts";
+import { backingName, QCOW2_START_BYTES } from "./formats/qcow2.ts";
 import { entryName, TRASH, TrashClaims } from "./trash_claims.ts";
 import { type Located, TrashEntries, type TrashEntry } from "./trash_entries.ts";
 import type { TrashInfo } from "./trash_info.ts";

@@ -7,6 +7,7 @@
  */
 const LAB_PACKAGES = [
   "bindfs",
+  "bzip2",
   "curl",
   "dmidecode",
   "e2fsprogs",
@@ -18,6 +19,7 @@ const LAB_PACKAGES = [
   "libvirt-clients",
   "libvirt-daemon",
   "libvirt-daemon-driver-qemu",
+  "lzop",
   "mtools",
   "openipmi", // with ipmi_sim
   "ovmf",
@@ -38,6 +40,8 @@ const LAB_PACKAGES = [
   "tgt",
   "tmux",
   "xfsprogs",
+  "xz-utils",
+  "zstd",
 ];
 
 /** Packages that Debian 13 and later versions have split off from those above, or from essential ones. */

@@ -34,6 +34,7 @@ const REVIEWED: Readonly<Record<string, readonly [calls: number, why: string]>> 
   "storage/creation.ts": [3, "the file that it has just created, proven by its inode"],
   "storage/firmware_variables.ts": [2, "both write to new names"],
   "storage/image_catalogue.ts": [7, "new files, and an unused image on request"],
+  "storage/formats/staging.ts": [1, "files in its work directory"],
   "storage/layers.ts": [2, "holes for zeros, and files of snapshots"],
   "storage/drivers/iscsi/open_iscsi.ts": [1, "its own node record"],
   "storage/pool_probe.ts": [3, "its own probes"],

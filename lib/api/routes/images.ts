@@ -25,15 +25,17 @@ export const ImageSchema = z.object({
   physical: int64("What it takes on the storage, MiB"),
   added: timestamp("When it was added"),
   origin: text("The URL or the path that it came from"),
+  source_format: text("The format that was detected; only in the answer of ImageAdd").optional(),
   vmdef: VmdefSchema.optional(),
 }).openapi("Image") satisfies z.ZodType<Image>;
 
 const ImageAddOptionsSchema = z.strictObject({
   name: text("A name that no image has"),
   from: text(
-    `An http or https URL, or a file below ${IMAGES_ROOT}: qcow2, raw, VMDK, VHDX, or an OVA with one disk`,
+    `An http or https URL, or a file below ${IMAGES_ROOT}: qcow2, raw, VMDK, VDI, VHD, VHDX, ` +
+      "or an OVA with one disk. It may be compressed",
   ),
-  checksum: text("For a URL: the SHA-256 or SHA-512 of the file, in hexadecimal").default(""),
+  checksum: text("The SHA-256 or SHA-512 of the file, in hexadecimal. A URL requires it").default(""),
 }).openapi("ImageAddOptions") satisfies z.ZodType<ImageAddOptions>;
 
 /** Operations on the images from which VMs are made. Any host answers from the shared storage. */
@@ -126,7 +128,7 @@ function checkAddition({ name, from, checksum }: ImageAddOptions): readonly Fiel
   } else {
     const isFile = pathProblem(from) === undefined && isBelow(from, IMAGES_ROOT) && !isOwn(from);
     issues.check(isFile, "from", `must be an http or https URL, or a file below ${IMAGES_ROOT}`);
-    issues.check(checksum === "", "checksum", "is only for a URL");
+    issues.check(!checksum || !!parseChecksum(checksum), "checksum", "must be a SHA-256 or SHA-512");
   }
   return issues.found;
 }

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { respondEmpty, respondJson } from "../../http/respond.ts";
-import { ovaPathProblem, type OvaProposal } from "../../model/ova.ts";
+import { isTransferPath, type OvaProposal } from "../../model/ova.ts";
 import { ALWAYS_RESPONSIVE, type Responsive } from "../../posix/files.ts";
 import type { VmUseCases } from "../../vm/interfaces/use_cases.ts";
 import { hostWish, text, Uuid } from "../../wire/fields.ts";
@@ -10,16 +10,29 @@ import { onStorage } from "../pipeline/on_storage.ts";
 import type { Tracking } from "../pipeline/tracking.ts";
 import { DefinitionQuerySchema } from "../schema/queries.ts";
 import { VM_CREATE_EXAMPLE } from "../schema/vm_example.ts";
-import { DefinitionVerdictSchema, VmdefSchema } from "../schema/vms.ts";
+import { DefinitionVerdictSchema, Disk, Net, VmdefSchema } from "../schema/vms.ts";
 import { answerCreation, checkNewVmdef } from "./vms.ts";
 
 const EXAMPLE = "/vms/ds/web1.ova";
 const OvaPath = text("An .ova file below /vms/ds")
-  .refine((path) => ovaPathProblem(path) === undefined, "must be an .ova file below /vms/ds");
+  .refine((path) => isTransferPath(path) && path.endsWith(".ova"), "must be an .ova file below /vms/ds");
+const SourcePath = text("Below /vms/ds: an OVA, an .ovf or .vmx file, or a Proxmox backup (.vma)")
+  .refine(isTransferPath, "must be below /vms/ds");
+
+const NicSchema = Net.omit({ name: true, nettype: true }).required({ model: true, mac: true })
+  .extend({ network: text("What it was connected to") }).openapi("ImportedNic");
 
 const ProposalSchema = z.object({
   vmdef: VmdefSchema,
   warnings: z.array(text("What the archive has and the definition lacks")),
+  path: text("The file that was read, for VmImportOva. For a folder, its descriptor").optional(),
+  cds: z.array(
+    Disk.required({ path: true, device: true, bus: true, man: true, prov: true, size: true }).openapi(
+      "ImportedCd",
+    ),
+  ).optional(),
+  nics: z.array(NicSchema).optional(),
+  uuid: text("Its SMBIOS UUID, for VmImportOva").optional(),
 }).openapi("OvaProposal") satisfies z.ZodType<OvaProposal>;
 
 /** Operations on OVA files on the shared storage. They are for admins, because such a file has no owner. */
@@ -37,15 +50,20 @@ export function addOvaOperations(
       method: "get",
       path: "/ova",
       tag: "VMs",
-      summary: "Read an OVA",
+      summary: "Read a VM of VMware, VirtualBox or Proxmox",
       description:
-        "Proposes the definition for VmImportOva. Its disks name their files in the archive as source.",
-      query: z.strictObject({ path: OvaPath }),
+        "Proposes the definition for VmImportOva. Its disks name their files in the archive as source. " +
+        "Append cds to its disks, and connect nics to your networks.",
+      query: z.strictObject({
+        path: SourcePath,
+        vm: text("Which of several VMs in an OVF descriptor").optional(),
+        size: text("Which of its deployment sizes, instead of the default").optional(),
+      }),
       answers: { 200: { description: "The VM that it describes", schema: ProposalSchema } },
       failures,
     },
-    async ({ query: { path } }) =>
-      respondJson(200, await onStorage(storage, "read an OVA", () => vms.readOva(path))),
+    async ({ query: { path, ...choice } }) =>
+      respondJson(200, await onStorage(storage, "read an OVA", () => vms.readOva(path, choice))),
   );
 
   endpoints.add({
@@ -55,11 +73,13 @@ export function addOvaOperations(
     path: "/ova/import",
     tag: "VMs",
     summary: "Create a VM from an OVA",
-    description: "As VmCreate, but disks may have their source in the archive, as OvaGet proposes.",
+    description: "As VmCreate, but disks may have their source in the archive, as OvaGet proposes. " +
+      "With uuid, the VM gets that UUID.",
     query: DefinitionQuerySchema,
     body: {
       schema: z.strictObject({
-        ova: OvaPath,
+        ova: SourcePath,
+        uuid: Uuid.optional(),
         vmdef: VmdefSchema,
         host: hostWish("Host to create it on, or empty for the host that receives the request"),
       }).openapi("OvaImportOptions"),
@@ -74,7 +94,7 @@ export function addOvaOperations(
     tracked: true,
     timeoutClass: "storage",
     failures: [...failures, "not_found", "cancelled", "duplicate"],
-  }, (input) => answerCreation({ vms, tracking }, input));
+  }, (input) => answerCreation({ vms, tracking }, { ...input, uuid: input.body.uuid ?? "" }));
 
   endpoints.add({
     id: "VmExportOva",
@@ -83,7 +103,7 @@ export function addOvaOperations(
     path: "/vms/{uuid}/ova",
     tag: "VMs",
     summary: "Export a VM as an OVA",
-    description: "The VM must be off. The archive has its disks, CPUs, memory, NICs and kind of firmware.",
+    description: "The VM must be off. The archive has its disks, NICs and settings.",
     body: {
       schema: z.strictObject({ path: OvaPath }).openapi("OvaExportOptions"),
       example: { path: EXAMPLE },

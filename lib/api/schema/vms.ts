@@ -84,7 +84,7 @@ const Cpudef = z.strictObject({
 export const XML_MAX = 500_000;
 export const UUID_OR_NOTHING = /^$|^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$/;
 
-const Disk = z.strictObject({
+export const Disk = z.strictObject({
   path: text(
     "An image below /vms/ds (.qcow2, .raw, .iso), a block device below /dev, or iscsi://portal[:port]/target/lun",
   )
@@ -126,7 +126,7 @@ const Disk = z.strictObject({
   ).optional(),
 }).openapi("Disk", { description: "A disk, CD-ROM or LUN" });
 
-const Net = z.strictObject({
+export const Net = z.strictObject({
   name: text("Name of the libvirt network or of the bridge").openapi({ minLength: 1, maxLength: NAME_MAX }),
   nettype: enumeration("NetType", "What a NIC connects to", NetType).optional(),
   model: enumeration("NetModel", "The network card that the guest sees", NetModel).optional(),

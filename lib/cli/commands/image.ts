@@ -15,7 +15,8 @@ export const IMAGE_COMMANDS: readonly Command[] = [
     path: ["image", "add"],
     summary: "Add an image from a URL or a file",
     description:
-      "It may be qcow2, raw, VMDK, VHDX, or an OVA with one disk. The server fetches and checks it, and keeps " +
+      "It may be qcow2, raw, VMDK, VDI, VHD, VHDX, or an OVA with one disk, also compressed with gzip, " +
+      "xz, zstd, bzip2 or lzop. The server fetches and checks it, and keeps " +
       "it on the shared storage, where no VM can change it. A file stays where it is. Every operator can " +
       "then use the image: vm create --image.",
     arguments: [
@@ -26,7 +27,7 @@ export const IMAGE_COMMANDS: readonly Command[] = [
       {
         name: "checksum",
         value: "<digest>",
-        summary: "For a URL: the published SHA-256 or SHA-512",
+        summary: "The published SHA-256 or SHA-512; required for a URL",
       },
       { name: "catalogue", summary: "<from> is a name or an alias in the catalogue, which has the checksum" },
       ARCH,

@@ -146,11 +146,13 @@ const DEFINITION_FLAGS: readonly Flag[] = [
   ...MACHINE_FLAGS,
 ];
 
+const SECURE_BOOT: Flag = { name: "secure-boot", summary: "UEFI Secure Boot; cannot be changed later" };
+
 /** The same for a new VM. */
 export const NEW_VM_FLAGS: readonly Flag[] = [
   ...DEFINITION_FLAGS,
   { name: "image", value: "<name>", kind: "image", summary: "Its first disk is a copy of this image" },
-  { name: "secure-boot", summary: "UEFI Secure Boot; cannot be changed later" },
+  SECURE_BOOT,
 ];
 
 /** Flags that take something from a VM. */
@@ -405,14 +407,27 @@ export const VM_DEFINITION_COMMANDS: readonly Command[] = [
   },
   {
     path: ["vm", "import-ova"],
-    summary: "Create a VM from an OVA of VMware, VirtualBox or virtxd",
+    summary: "Import a VM from VMware, VirtualBox, Proxmox or an OVA",
     description:
-      "The file must be on the shared storage. Its disks are copied, and flags override what it says. A " +
-      "guest from elsewhere may lack the virtio drivers, so its disks are on SATA. It only gets the NICs " +
-      "of --net; Windows may need model=e1000. The checksums in the archive are checked, but not its " +
-      "signature.",
-    arguments: [OVA],
-    flags: [...DEFINITION_FLAGS, ON_HOST, START, DUPLICATE_NAME, DRY_RUN, ...WAIT_FLAGS],
+      "Reads an OVA, an .ovf or .vmx file or its folder, or a Proxmox backup (.vma) on the shared storage. " +
+      "Its disks are copied, flags override its settings, and whatever is not imported is listed.\n\n" +
+      "The n-th --net connects the n-th NIC; --net from=NAME,bridge=br0 connects all NICs of that former " +
+      "network. MAC addresses and the SMBIOS UUID are kept, unless you make a copy with --name or " +
+      "--duplicate-name. Checksums are verified; signatures are not.",
+    arguments: [{ ...OVA, summary: "A file or folder below /vms/ds" }],
+    flags: [
+      { name: "vm", value: "<id>", summary: "Which of several VMs in an OVF descriptor" },
+      { name: "size", value: "<id>", summary: "Which of its deployment sizes" },
+      { name: "keep-ids", summary: "Keep MAC addresses, UUID and generation ID under another name" },
+      { name: "new-ids", summary: "Give it new MAC addresses, UUID and generation ID" },
+      ...DEFINITION_FLAGS,
+      SECURE_BOOT,
+      ON_HOST,
+      START,
+      DUPLICATE_NAME,
+      DRY_RUN,
+      ...WAIT_FLAGS,
+    ],
     examples: [{
       command: "virtx vm import-ova /vms/ds/web2.ova --name web7 --net bridge=br0",
       summary: "With a name and a network of ours",

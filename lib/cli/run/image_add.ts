@@ -1,11 +1,13 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { resolve } from "node:path/posix";
 import { requestFor } from "../../client/routes.ts";
+import { looseFields } from "../../std/fields.ts";
 import { changeEach } from "../changes/bulk.ts";
 import { catalogueImages, chooseImage } from "../changes/catalogue.ts";
 import type { Context } from "../core/command.ts";
 import type { ExitCode } from "../core/exit_code.ts";
 import type { Input } from "../core/input.ts";
+import { formatSize } from "../output/units.ts";
 
 /** `image add`. */
 export async function run(context: Context, input: Input): Promise<ExitCode> {
@@ -21,7 +23,11 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
     ...requestFor("POST /images", {
       body: { name, from: source, checksum: input.string("checksum") ?? offered?.sha256 ?? "" },
     }),
-    done: (_result, warning) => warning === "" ? "added" : `added; ${warning}`,
+    done: (result, warning) => {
+      const image = looseFields(result), format = image.text("source_format");
+      const found = format ? ` (${format}, ${formatSize(image.number("size") ?? 0)})` : "";
+      return `added${found}${warning && `; ${warning}`}`;
+    },
     begun: "adding",
   }));
 }

@@ -1,24 +1,28 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { resolve } from "node:path/posix";
+import { VirtxError } from "../../model/error.ts";
 import { createVm, placed } from "../changes/creation.ts";
 import { definitionFlags } from "../changes/definition_input.ts";
 import type { Context } from "../core/command.ts";
 import type { ExitCode } from "../core/exit_code.ts";
 import type { Input } from "../core/input.ts";
-import { copyDefinition } from "../definition/copy.ts";
-import { definitionFromFlags } from "../definition/flags.ts";
+import { importedDefinition } from "../definition/imported.ts";
 import { sanitize } from "../output/sanitize.ts";
 
 /** `vm import-ova`. */
 export async function run(context: Context, input: Input): Promise<ExitCode> {
+  if (input.flag("keep-ids") && input.flag("new-ids")) {
+    throw new VirtxError("invalid", "Give either --keep-ids or --new-ids");
+  }
   const cluster = await context.cluster();
-  const ova = resolve(input.required("file"));
-  const { vmdef: found, warnings } = await cluster.call("GET /ova", { query: { path: ova } });
-  for (const warning of warnings) context.err.line(sanitize(`${found.name}: ${warning}`));
+  const query = { path: resolve(input.required("file")), vm: input.string("vm"), size: input.string("size") };
+  const proposal = await cluster.call("GET /ova", { query });
+  const { path: ova = query.path, uuid, vmdef: { name } } = proposal;
   const flags = await definitionFlags(input, context);
-  const { name = found.name } = flags;
-  const base = name === found.name ? found : copyDefinition(found, name);
-  const vmdef = definitionFromFlags(flags, base);
+  const isCopy = (flags.name ?? name) !== name || input.flag("duplicate-name") || input.flag("new-ids");
+  const keepsIds = input.flag("keep-ids") || !isCopy;
+  const { vmdef, warnings } = importedDefinition(proposal, flags, keepsIds);
+  for (const warning of warnings) context.err.line(sanitize(`${name}: ${warning}`));
   const { host, chosen } = await placed(vmdef, cluster, input);
-  return await createVm({ vmdef, host, ova }, { context, cluster, input, chosen });
+  return await createVm({ vmdef, host, ova, ...keepsIds && { uuid } }, { context, cluster, input, chosen });
 }

@@ -2,6 +2,7 @@
 import type { Mode } from "../../model/dry_run.ts";
 import { DiskProvisioning } from "../../model/enums.ts";
 import type { Disk } from "../../model/vm.ts";
+import type { MeasuredContent } from "./content.ts";
 import type { FileMark } from "./file_mark.ts";
 
 /** Identifies a disk on every host that shares it. */
@@ -43,9 +44,14 @@ export interface StorageDriver {
 
 /**
  * A disk to be created. With `isMirror`, it only gets the size of its source: QEMU copies the content.
- * `layers` are those of snapshots over the source, the top first.
+ * `layers` are those of snapshots over the source, the top first. `staged` is a source from outside the
+ * pools that has been checked already.
  */
-export type NewDisk = Disk & { readonly isMirror?: boolean; readonly layers?: readonly string[] };
+export type NewDisk = Disk & {
+  readonly staged?: MeasuredContent;
+  readonly isMirror?: boolean;
+  readonly layers?: readonly string[];
+};
 
 /**
  * Creates disks in steps that the journal records, so that another process can finish or undo them after a

@@ -79,7 +79,7 @@ export class Creations {
   }
 
   async create(
-    { vmdef, host, clone_of, ova, duplicateName }: VmCreateOptions & DefinitionPermissions,
+    { vmdef, host, clone_of, ova, uuid: kept, duplicateName }: VmCreateOptions & DefinitionPermissions,
     uuid: string,
     control?: OperationControl,
   ): Promise<string> {
@@ -88,15 +88,16 @@ export class Creations {
     this.#requireHere(verb, host);
     return await work.onStorage(uuid, verb, async () => {
       const started = clock();
+      await this.#requireUnused(kept, verb);
       const original = await this.#original({ vmdef, clone_of, ova }, verb);
       vmdef = await platform.resolve(vmdef, undefined, control);
       using claim = claims.take(uuid, vmdef);
       const checked = await this.#check(uuid, vmdef, claim, duplicateName);
       requireNone(checked.obstacles, verb);
-      if (ova !== undefined) {
-        await onStorage(`Cannot import "${ova}"`, () => storage.appliances.verify(ova, control?.signal));
-      }
       const { plan } = checked;
+      await using staged = ova === undefined ? undefined : await (await import("./staged_import.ts"))
+        .stageImport(storage.appliances, ova, plan.provision, control);
+      await this.#requireUnused(kept, verb); // staging can take hours
       const context = await platform.context(plan.def.firmware);
       const made = original?.plan(uuid, plan.def, context) ??
         await this.#inheriting(uuid, vmdef, buildDomainXml(uuid, plan.def, context));
@@ -109,6 +110,10 @@ export class Creations {
         ...made,
         newXml: withNewDevices(storage, made.newXml),
         provision: original ? withSourceLayers(plan.provision, original.xml) : plan.provision,
+        ...staged && {
+          provision: staged.provision,
+          complete: () => staged.requireUnchanged().then(made.complete),
+        },
         remove: new Map(),
         confirm: () => this.#confirm(uuid, vmdef, checked, verb),
       }, control);
@@ -129,12 +134,13 @@ export class Creations {
   }
 
   async checkCreate(
-    { vmdef, host, clone_of, ova, duplicateName }: VmCreateOptions & DefinitionPermissions,
+    { vmdef, host, clone_of, ova, uuid: kept, duplicateName }: VmCreateOptions & DefinitionPermissions,
   ): Promise<DefinitionVerdict> {
     const verb = `create VM "${vmdef.name}"`;
     this.#requireHere(verb, host);
     const uuid = crypto.randomUUID();
     return await this.#o.work.onStorage(uuid, verb, async () => {
+      await this.#requireUnused(kept, verb);
       const original = await this.#original({ vmdef, clone_of, ova }, verb, true);
       vmdef = await this.#o.platform.resolve(vmdef);
       const claim = { issues: this.#o.claims.issues(uuid, vmdef) };
@@ -169,6 +175,20 @@ export class Creations {
       copies: "files",
       complete: async () => void await storage.variables.restore(uuid, stored.variables),
     };
+  }
+
+  /** An imported file chooses this UUID, so it must not inherit what another VM has left under it. */
+  async #requireUnused(uuid: string | undefined, verb: string): Promise<void> {
+    if (uuid === undefined) return;
+    const { imports, storage } = this.#o;
+    requireNone(await imports.clashes(uuid), verb);
+    await onStorage(`Cannot ${verb}`, async () => {
+      const hasRemains = (await storage.trash.list()).some(({ info }) => info?.vm === uuid) ||
+        await storage.variables.exist(uuid) || (await (await storage.backups()).list(uuid)).length > 0;
+      if (!hasRemains) return;
+      const why = `a deleted VM with the UUID ${uuid} is in the trash, or has backups or UEFI variables`;
+      throw new VirtxError("conflict", `${why}; --new-ids gives it another`);
+    });
   }
 
   /** The VM that is cloned, if any. @throws VirtxError invalid: a source is none of its disks */

@@ -3,6 +3,7 @@ import { isDeepStrictEqual } from "node:util";
 import { diskRef } from "../../model/disk_ref.ts";
 import { DiskDevice, DiskManagement, DiskProvisioning } from "../../model/enums.ts";
 import { type ErrorKind, type FieldIssue, VirtxError } from "../../model/error.ts";
+import { isImportedCd } from "../../model/ova.ts";
 import { withoutSettings } from "../../model/settings.ts";
 import {
   allDisks,
@@ -75,9 +76,9 @@ export async function planDisks(
       continue;
     }
     try {
-      if (kept === undefined && isProvisioned(disk)) {
+      if (kept === undefined && (isProvisioned(disk) || isImportedCd(disk))) {
         const content = await storage.contents.contentFor(disk);
-        if (content !== undefined && disk.size < toMiB(content.bytes)) {
+        if (content !== undefined && isProvisioned(disk) && disk.size < toMiB(content.bytes)) {
           const message = `must be at least the ${toMiB(content.bytes)} MiB of what is copied`;
           obstacles.push({ code: "invalid", field: `${field}.size`, message });
         }

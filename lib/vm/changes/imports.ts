@@ -156,7 +156,7 @@ export class Imports {
       field: "xml",
       message: `${message}; ${way}`,
     }));
-    const obstacles = [...await this.#clashes(uuid, xml), ...definition.obstacles, ...reaching];
+    const obstacles = [...await this.clashes(uuid, xml), ...definition.obstacles, ...reaching];
     const isNamed = before.name !== uuid && !newids;
     return {
       ...this.#about(uuid, def.name),
@@ -189,9 +189,9 @@ export class Imports {
    * Identifiers and resources that must be unique and that other VMs have. MAC addresses, generation ids and
    * disks are checked as in any new definition.
    */
-  async #clashes(uuid: string, xml: string): Promise<readonly DefinitionObstacle[]> {
+  async clashes(uuid: string, xml?: string): Promise<readonly DefinitionObstacle[]> {
     const { inventory, registry, hypervisor } = this.#o;
-    const { name } = domainIds(xml);
+    const name = xml === undefined ? uuid : domainIds(xml).name;
     const found: DefinitionObstacle[] = [];
     const clash = (field: string, message: string) =>
       found.push({ code: "conflict", field, message: `${message}; --new-ids (newids) gives it another` });
@@ -203,7 +203,7 @@ export class Imports {
     } else if (domains.some((domain) => domain.name === name)) {
       clash("name", `a domain of this host has the name ${name} in libvirt`);
     }
-    const variables = variablesFile(xml);
+    const variables = xml && variablesFile(xml);
     if (variables !== undefined && this.#hasVariables(variables, uuid)) {
       clash("nvram", `another VM has its UEFI variables in ${variables}`);
     }

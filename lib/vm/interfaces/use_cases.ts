@@ -26,7 +26,7 @@ import type {
 import type { IoPause } from "../../host/io_errors.ts";
 import type { AgentTask, VmAddresses } from "../../model/guest.ts";
 import type { GuestSignal } from "../../model/keys.ts";
-import type { OvaProposal } from "../../model/ova.ts";
+import type { OvaChoice, OvaProposal } from "../../model/ova.ts";
 import type { PoolView } from "../../model/pool.ts";
 import type { WipeOptions } from "../../model/wipe.ts";
 import type { LunView } from "../../storage/drivers/lun/luns.ts";
@@ -104,7 +104,7 @@ export interface VmUseCases {
   /** Tells what {@link import} would do, without doing it. */
   checkImport(options: VmImportOptions, uuid: string): Promise<ImportVerdict>;
   /** The VM that an OVA on the shared storage describes. @throws VirtxError invalid */
-  readOva(path: string): Promise<OvaProposal>;
+  readOva(path: string, choice?: OvaChoice): Promise<OvaProposal>;
   /** Writes a VM that is off to a new OVA on the shared storage. */
   exportOva(uuid: string, path: string, control?: OperationControl): Promise<void>;
   /** Tells what {@link create} would do, without doing it. */

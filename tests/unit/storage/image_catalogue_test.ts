@@ -57,7 +57,7 @@ Deno.test("a file that would make QEMU read another one becomes no image", async
   await run("tar", "-C", at(""), "-cf", at("packed"), "backed");
   await run("tar", "-C", at(""), "-cf", at("cut"), "data.raw");
   await Deno.truncate(at("cut"), 4_096);
-  await run("gzip", at("other"));
+  await run("gzip", "-k", at("backed"));
   for (
     const file of [
       "backed",
@@ -68,7 +68,7 @@ Deno.test("a file that would make QEMU read another one becomes no image", async
       "etc/passwd",
       "packed",
       "cut",
-      "other.gz",
+      "backed.gz",
     ]
   ) {
     await assert.rejects(images.add(fromFile("bad", file)), {
@@ -79,11 +79,11 @@ Deno.test("a file that would make QEMU read another one becomes no image", async
   assert.equal(await unfinished(shared), "");
 });
 
-Deno.test("a raw disk is copied as it is, whatever its guest has written, and not while it changes", async () => {
+Deno.test("a raw disk is never read in a format that its guest has forged, nor while it changes", async () => {
   await using scene = await withData();
   const { shared, at } = scene;
   await qemuImg("create", "-f", "qcow2", at("guest.raw"), "1G");
-  assert.equal((await shared.storage().images.add(fromFile("a", "guest.raw"))).size, 1);
+  await assert.rejects(shared.storage().images.add(fromFile("a", "guest.raw")), /named .raw, but .* qcow2/);
   const writing = at("writing-qemu-img");
   await Deno.writeTextFile(writing, `#!/bin/sh\necho >> ${at("data.raw")}\nexec qemu-img "$@"\n`, {
     mode: 0o755,

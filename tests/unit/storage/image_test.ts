@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { DiskProvisioning } from "../../../lib/model/enums.ts";
 import { VirtxError } from "../../../lib/model/error.ts";
-import { parseQcow2Header, QCOW2_HEADER_BYTES } from "../../../lib/storage/qcow2.ts";
+import { parseQcow2Header, QCOW2_HEADER_BYTES } from "../../../lib/storage/formats/qcow2.ts";
 import { FORGERIES } from "../../support/hostile/hostile_images.ts";
 import { run } from "../../support/run.ts";
 import { diskAt, SharedStorage } from "../../support/shared_storage.ts";

@@ -4,7 +4,6 @@ import fc from "fast-check";
 import { readXml } from "../../../../lib/domain_xml/read.ts";
 import { markupOf } from "../../../../lib/domain_xml/scan.ts";
 import { DiskProvisioning } from "../../../../lib/model/enums.ts";
-import { OperationHandle } from "../../../../lib/vm/operations/operation_handle.ts";
 import { run } from "../../../support/run.ts";
 import { diskAt } from "../../../support/shared_storage.ts";
 import { VmHost } from "../../../support/vm_host.ts";
@@ -60,7 +59,7 @@ Deno.test("no text in CDATA is taken for markup", () => {
   );
 });
 
-Deno.test("an image that is named like a raw file is attached or added with a warning", async () => {
+Deno.test("an image that is named like a raw file is attached with a warning, and not added", async () => {
   await using host = await VmHost.start();
   const { vms, shared, storage } = host;
   const uuid = await vms.create({ vmdef: WEB, host: "" });
@@ -73,12 +72,10 @@ Deno.test("an image that is named like a raw file is attached or added with a wa
   ) {
     const path = `/vms/ds/${format}.raw`;
     await run("qemu-img", "create", "-q", "-f", format, shared.at(path), "1M");
-    const adding = new OperationHandle();
-    await storage.images.add({ name: format, from: path, checksum: "" }, { signal: adding.signal });
+    const adding = storage.images.add({ name: format, from: path, checksum: "" });
+    await (name ? assert.rejects(adding, new RegExp(`seems to be a ${name} image`)) : adding);
     const disks = [diskAt(path, { size: 0, prov: DiskProvisioning.none })];
-    const updated = await vms.update(uuid, { vmdef: { ...def, disks }, deletestorage: false });
-    for (const { warning } of [adding, updated]) {
-      assert.equal(warning && /is read as raw .* seems to be a (\w+) image/.exec(warning)?.[1], name);
-    }
+    const { warning } = await vms.update(uuid, { vmdef: { ...def, disks }, deletestorage: false });
+    assert.equal(warning && /is read as raw .* seems to be a (\w+) image/.exec(warning)?.[1], name);
   }
 });

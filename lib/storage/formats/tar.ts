@@ -1,14 +1,16 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /** The headers of tar archives (POSIX, pax: "ustar Interchange Format"). */
-import { VirtxError } from "../model/error.ts";
+import { normalize } from "node:path/posix";
+import { VirtxError } from "../../model/error.ts";
 
 /** Bytes in a header. Contents are filled up to a multiple of it. */
 export const TAR_BLOCK = 512;
 
 /** Where the fields of a header begin. */
 const MODE = 100, OWNER = 108, GROUP = 116, SIZE = 124, TIME = 136, SUM = 148, TYPE = 156, MAGIC = 257;
+const PREFIX = 345;
 /** More than an OVA has. */
-const ENTRIES_MAX = 256;
+const ENTRIES_MAX = 4_096, EXTENSION_MAX_BYTES = 1 << 16;
 
 /** A regular file in an archive. In bytes. */
 export interface TarEntry {
@@ -23,28 +25,42 @@ export function isTar(start: Uint8Array): boolean {
 }
 
 /**
- * The regular files in an archive.
- * @param read returns the block at an offset
+ * The regular files in an archive, with pax and GNU long names. It skips their content, which the streaming
+ * tar libraries would have to read.
+ * @param isLast stops at the first file that it accepts
  * @throws VirtxError invalid
  */
 export async function tarEntries(
-  read: (offset: number) => Promise<Uint8Array>,
+  read: (offset: number, length: number) => Promise<Uint8Array>,
   archiveBytes: number,
+  isLast?: (name: string) => boolean,
 ): Promise<readonly TarEntry[]> {
-  const entries: TarEntry[] = [];
+  const entries = new Map<string, TarEntry>();
+  const refusal = (why: string) => new VirtxError("invalid", `it is a tar archive that ${why}`);
+  let pax = "", longName = "";
   for (let at = 0, count = 0; at + TAR_BLOCK <= archiveBytes; count++) {
-    const header = await read(at);
+    const header = await read(at, TAR_BLOCK), type = textAt(header, TYPE, 1);
     if (header.every((byte) => byte === 0)) break;
-    const [offset, size] = [at + TAR_BLOCK, sizeIn(header)];
-    if (!isTar(header) || !(offset + size <= archiveBytes) || count === ENTRIES_MAX) {
-      throw new VirtxError("invalid", "it is a tar archive that is damaged or cut short");
-    }
-    if (["", "0"].includes(textAt(header, TYPE, 1))) {
-      entries.push({ name: textAt(header, 0, MODE), offset, size });
-    }
+    const [offset, size] = [at + TAR_BLOCK, Number(/^\d+ size=(\d+)$/m.exec(pax)?.[1] ?? sizeIn(header))];
+    if (!isTar(header) || !(offset + size <= archiveBytes)) throw refusal("is damaged or cut short");
+    if (count === ENTRIES_MAX) throw refusal(`has more than ${ENTRIES_MAX} entries`);
+    if (type === "S" || pax.includes(" GNU.sparse.")) throw refusal("has a sparse file; unpack it first");
     at = offset + filledUp(size);
+    if (type === "x" || type === "L") {
+      const text = new TextDecoder().decode(await read(offset, Math.min(size, EXTENSION_MAX_BYTES)));
+      if (type === "x") pax = text;
+      longName = (type === "x" ? /^\d+ path=(.{1,4096})$/m : /^([^\0]{1,4096})/).exec(text)?.[1] ?? "";
+      continue;
+    }
+    const prefix = header[MAGIC + 5] === 0 ? textAt(header, PREFIX, 155) : ""; // GNU has other fields there
+    const name = normalize(`./${longName || `${prefix}/${textAt(header, 0, MODE)}`}`);
+    pax = longName = "";
+    if (!["", "0"].includes(type) || /(^|\/)\._/.test(name)) continue; // macOS keeps attributes in "._" files
+    if (entries.has(name)) throw refusal(`has "${name}" twice`);
+    entries.set(name, { name, offset, size });
+    if (isLast?.(name)) break;
   }
-  return entries;
+  return [...entries.values()];
 }
 
 /** The header of a regular file. @param name at most 100 bytes */

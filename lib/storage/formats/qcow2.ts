@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { VirtxError } from "../model/error.ts";
+import { VirtxError } from "../../model/error.ts";
 
 /** How many bytes of a file have to be read. */
 export const QCOW2_HEADER_BYTES = 112;

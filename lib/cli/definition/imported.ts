@@ -1,0 +1,78 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import { enumName, NetModel } from "../../model/enums.ts";
+import { VirtxError } from "../../model/error.ts";
+import { type ImportedNic, nicWarning, type OvaProposal } from "../../model/ova.ts";
+import { IMAGES_ROOT } from "../../model/paths.ts";
+import { Issues } from "../../model/rules.ts";
+import { allDisks, type Vmdef } from "../../model/vm.ts";
+import { copyDefinition } from "./copy.ts";
+import { pairs } from "./flag_values.ts";
+import { type DefinitionFlags, definitionFromFlags } from "./flags.ts";
+
+/** Applies flags to the proposal of an import. @throws VirtxError invalid */
+export function importedDefinition(
+  { vmdef: found, nics = [], cds = [], uuid, warnings }: OvaProposal,
+  flags: DefinitionFlags,
+  keepsIds: boolean,
+): { readonly vmdef: Vmdef; readonly warnings: readonly string[] } {
+  const { name = found.name } = flags;
+  const renamed = name === found.name ? found : copyDefinition(found, name);
+  const [osdisk = found.osdisk, ...disks] = [...allDisks(renamed), ...flags.cdrom ? [] : cds].map((disk) => ({
+    ...disk,
+    path: disk.path.replace(`${IMAGES_ROOT}/${found.name}/`, () => `${IMAGES_ROOT}/${name}/`),
+  }));
+  const genid = keepsIds ? found.genid : found.genid && "auto";
+  const { net, connected } = connect(nics, flags, keepsIds);
+  const vmdef = definitionFromFlags({ ...flags, net }, { ...renamed, osdisk, disks, genid });
+  const changed = connected.filter(({ mac }) =>
+    mac && !keepsIds && vmdef.nets.every((net) => net.mac !== mac)
+  );
+  return {
+    vmdef,
+    warnings: [
+      ...warnings.filter((line) => nics.every((nic) => nicWarning(nic) !== line)),
+      ...nics.filter((nic) => !connected.includes(nic)).map(nicWarning),
+      ...uuid && !keepsIds ? ["it gets a new SMBIOS UUID; --keep-ids keeps it"] : [],
+      ...changed.map(({ mac }) => `its NIC ${mac} gets a new MAC address; --keep-ids keeps it`),
+    ],
+  };
+}
+
+/** Completes each --net from the NIC that it stands for: by `from=`, or else by position. */
+function connect(
+  nics: readonly ImportedNic[],
+  { net: flags = [], vlan }: DefinitionFlags,
+  keepsIds: boolean,
+): { net: string[]; connected: ImportedNic[] } {
+  const issues = new Issues(), tables = flags.map((text) => pairs(issues, "--net", text));
+  const networks = [...new Set(nics.map(({ network }) => network))];
+  for (const [at, { from }] of tables.entries()) {
+    if (from === undefined) continue;
+    issues.check(networks.includes(from), "--net from", `must be one of ${JSON.stringify(networks)}`);
+    issues.check(tables.findIndex((one) => one.from === from) === at, "--net from", `names "${from}" twice`);
+  }
+  if (issues.found.length > 0) {
+    throw new VirtxError("invalid", "Cannot connect its NICs", { issues: issues.found });
+  }
+  const positional = tables.filter(({ from }) => from === undefined), connected: ImportedNic[] = [];
+  const completed = nics.flatMap((nic) => {
+    const { network, mac, model, trunk, ...settings } = nic;
+    const table = tables.find(({ from }) => from === network) ?? positional.shift();
+    if (!table) return [];
+    connected.push(nic);
+    return {
+      ...settings,
+      ...vlan !== undefined && { vlan: undefined },
+      model: enumName(NetModel, model),
+      ...trunk?.length && { trunk: trunk.join("+") },
+      ...settings.bandwidth && { bandwidth: `${settings.bandwidth}MiB` },
+      ...keepsIds && mac && { mac },
+      ...table,
+    };
+  });
+  const net = [...completed, ...positional].map((table) =>
+    Object.entries(table).filter(([key, value]) => key !== "from" && value !== undefined)
+      .map(([key, value]) => `${key}=${String(value).replaceAll(",", ",,")}`).join()
+  );
+  return { net, connected };
+}

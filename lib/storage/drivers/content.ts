@@ -1,0 +1,20 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+/** An image file whose content is copied. Its header was found to name no other file. */
+export interface Content {
+  /** Its real path on this host. */
+  readonly file: string;
+  /** The name of its format in QEMU. */
+  readonly format: "qcow2" | "raw" | "vmdk" | "vhdx" | "vdi" | "vpc";
+  /** Where the image is in the file, if that is an archive. In bytes. */
+  readonly part?: { readonly offset: number; readonly size: number } | undefined;
+  /** The files below it, the nearest first. They are used instead of the one that a header names. */
+  readonly bases?: readonly Content[] | undefined;
+}
+
+/** The same for a format that virtxd can measure. */
+export interface MeasuredContent extends Content {
+  /** The size that a guest sees. */
+  readonly bytes: number;
+  /** The space that it takes. */
+  readonly physicalMiB: number;
+}

@@ -1,0 +1,57 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import { NetModel } from "../../model/enums.ts";
+import type { Loose } from "../../model/normalise.ts";
+import type { ImportedNic } from "../../model/ova.ts";
+import type { Disk, Vmdef } from "../../model/vm.ts";
+import { refuse } from "../../storage/formats/slice.ts";
+
+/** What each reader makes of another product's description of a VM. */
+export interface ForeignVm {
+  /** Without disks and NICs. */
+  readonly def: NonNullable<Loose<Vmdef>>;
+  /** The boot disk first. */
+  readonly disks: readonly ForeignDisk[];
+  readonly nics: readonly ImportedNic[];
+  /** Its SMBIOS UUID. */
+  readonly uuid?: string | undefined;
+  /** What it has and cannot be imported. */
+  readonly dropped: readonly string[];
+  /** Choices that were made for the user. */
+  readonly notes?: readonly string[];
+}
+
+/** Without a `file`, it is empty. */
+export type ForeignDisk = Partial<Disk> & { readonly file?: string | undefined };
+
+/** @throws VirtxError invalid */
+export function count(text: string | undefined, what: string): number {
+  if (!text) refuse(`its ${what} is missing`);
+  return /^\d{1,15}$/.test(text) ? Number(text) : refuse(`its ${what} is not a number: "${text}"`);
+}
+
+/** Guest licences often count sockets, so they are kept. */
+export function topology(cpus: number, coresPerSocket: number): { sockets: number; cores: number } {
+  const cores = coresPerSocket > 0 && cpus % coresPerSocket === 0 ? coresPerSocket : cpus;
+  return { sockets: cpus / cores || 1, cores };
+}
+
+export function guestSystem(description: string): Vmdef["os"] {
+  return /(?<!dar)win/i.test(description) ? "windows" : undefined;
+}
+
+/** A model that virtxd lacks becomes an Intel NIC of its time, for which guests have a driver. */
+export function nic(network: string, type: string, address: string): ImportedNic {
+  const { virtio, e1000e, e1000 } = NetModel, digits = address.replace(/[:-]/g, "").toLowerCase();
+  return {
+    network,
+    model: /virtio/i.test(type) ? virtio : /e1000e|vmxnet3/i.test(type) ? e1000e : e1000,
+    mac: /^(?!0+$)[0-9a-f][02468ace][0-9a-f]{10}$/.test(digits) ? digits.replace(/..\B/g, "$&:") : "",
+  };
+}
+
+/** Sorts addresses such as scsi0:10 by number. Those in `first` come first, in that order. */
+export function byAddress(first: readonly string[]): (a: string, b: string) => number {
+  const rank = (address: string) => first.includes(address) ? first.indexOf(address) : first.length;
+  const padded = (address: string) => address.replace(/\d+/g, (digits) => digits.padStart(4, "0"));
+  return (a, b) => rank(a) - rank(b) || Number(padded(a) > padded(b)) - Number(padded(a) < padded(b));
+}

@@ -1,0 +1,94 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import { DiskBus, DiskDevice, DiskManagement, DiskProvisioning, Firmware } from "../../model/enums.ts";
+import { DESCRIPTION_MAX, DISK_MAX_MIB, NAME_MAX } from "../../model/limits.ts";
+import { normaliseVmdef } from "../../model/normalise.ts";
+import { isImportedCd, nicWarning, type OvaChoice, type OvaProposal, sourceIn } from "../../model/ova.ts";
+import { IMAGES_ROOT } from "../../model/paths.ts";
+import type { Disk } from "../../model/vm.ts";
+import { onStorage } from "../../posix/storage_error.ts";
+import type { Appliances } from "../../storage/appliances.ts";
+import { toMiB } from "../../storage/image.ts";
+import { refuse } from "../../storage/formats/slice.ts";
+import type { ImportSource } from "../../storage/import_source.ts";
+import type { ForeignVm } from "./foreign_vm.ts";
+import { readOvf } from "./ovf.ts";
+import { readProxmox } from "./proxmox.ts";
+import { readVmx } from "./vmx.ts";
+
+const DISKS_MAX = 256;
+
+/** See VmUseCases.readOva. */
+export async function propose(
+  appliances: Appliances,
+  path: string,
+  choice: OvaChoice = {},
+): Promise<OvaProposal> {
+  return await onStorage(`Cannot read "${path}"`, async () => {
+    await using source = await appliances.open(path);
+    const vm = await read(source, choice), { def, nics, uuid } = vm;
+    const name = def.name?.replace(/[^\w.]+/g, "-").replace(/^[-.]+/, "").slice(0, NAME_MAX) || "appliance";
+    const [osdisk = refuse("its VM has no disk"), ...disks] = await disksOf(source, vm, name);
+    const vmdef = normaliseVmdef({
+      ...def,
+      ...{ name, osdisk, disks, nets: [] },
+      cpudef: { model: "host-model", ...def.cpudef },
+      description: def.description?.replace(/(?![\n\t])\p{Cc}/gu, "").slice(0, DESCRIPTION_MAX) || undefined,
+      secure_boot: def.secure_boot || undefined,
+      tpm: def.tpm || undefined,
+    });
+    const dropped = [
+      ...vm.dropped,
+      ...def.firmware === Firmware.uefi ? ["UEFI variables; the guest may need a new boot entry"] : [],
+      ...def.tpm ? ["TPM state; BitLocker will ask for its recovery key"] : [],
+    ];
+    const lost = dropped.map((what) => `not imported: ${what}`);
+    const cds = vmdef.disks.filter(isImportedCd);
+    return {
+      path: source.path,
+      vmdef: { ...vmdef, disks: vmdef.disks.filter((disk) => !cds.includes(disk)) },
+      cds,
+      nics,
+      uuid,
+      warnings: [...vm.notes ?? [], ...lost, ...nics.map(nicWarning)],
+    };
+  });
+}
+
+async function read(source: ImportSource, choice: OvaChoice): Promise<ForeignVm> {
+  const text = await source.descriptor();
+  if (source.format === "ova" || source.format === "ovf") return readOvf(text, choice);
+  if (choice.vm || choice.size) refuse("--vm and --size are only for OVA and OVF");
+  if (source.format === "vmx") return readVmx(text);
+  const { devices, configs } = await source.vma(), vm = readProxmox(text, devices.map(({ name }) => name));
+  return configs.has("qemu-server.fw") ? { ...vm, dropped: [...vm.dropped, "firewall rules"] } : vm;
+}
+
+/** The disks, then the CDs. They are on SATA by default, because the guest may lack virtio drivers. */
+async function disksOf(source: ImportSource, vm: ForeignVm, name: string): Promise<Partial<Disk>[]> {
+  if (vm.disks.length > DISKS_MAX) refuse("its VM has too many devices");
+  const disks: Partial<Disk>[] = [], cds: Partial<Disk>[] = [];
+  for (const { file, ...disk } of vm.disks) {
+    const measured = file === undefined ? undefined : await source.measure(file);
+    const common = {
+      bus: DiskBus.sata,
+      ...disk,
+      size: Math.max(disk.size ?? 0, toMiB(measured?.bytes ?? 0)),
+      // Its content comes from this import alone.
+      ...{
+        source: file && sourceIn(source.path, file),
+        image: undefined,
+        backup: undefined,
+        linked: undefined,
+      },
+    };
+    if (!(common.size <= DISK_MAX_MIB)) refuse(`its disk of ${common.size} MiB is too large`);
+    if (disk.device === DiskDevice.cdrom) {
+      cds.push({ ...common, path: `${IMAGES_ROOT}/${name}/cd${cds.length}.iso`, size: 0 });
+    } else {
+      if (common.size === 0) refuse(`its descriptor gives no capacity for disk ${file ?? disks.length}`);
+      const path = `${IMAGES_ROOT}/${name}/disk${disks.length}.qcow2`;
+      disks.push({ prov: DiskProvisioning.thin, ...common, path, man: DiskManagement.managed });
+    }
+  }
+  return [...disks, ...cds];
+}

@@ -1,0 +1,90 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import { Buffer } from "node:buffer";
+import { unescape } from "node:querystring";
+import { DiskBus, Firmware } from "../../model/enums.ts";
+import { SMBIOS_FIELDS } from "../../model/hardware.ts";
+import { isUuid } from "../../model/uuid.ts";
+import { given } from "../../std/given.ts";
+import { byAddress, count, type ForeignDisk, type ForeignVm, nic } from "./foreign_vm.ts";
+
+/** Bookkeeping, and devices that every VM of virtxd has. */
+const IMPLIED = /^(meta|digest|parent|lock|agent|tablet|rng0|serial0|hotplug)$/;
+
+/**
+ * Reads Proxmox's qemu-server.conf (qm.conf(5)).
+ * @param devices the names of the disks in the backup
+ * @throws VirtxError invalid
+ */
+export function readProxmox(text: string, devices: readonly string[]): ForeignVm {
+  const lines = (text.split(/^\[/m)[0] ?? "").split(/\r?\n/); // sections are snapshots and pending changes
+  const values = new Map(lines.flatMap((line) => {
+    const [, key, value = ""] = /^([\w-]+):(.*)/.exec(line) ?? [];
+    return key ? [[key, value.trim()]] : [];
+  }));
+  const unread = new Set(values.keys()), dropped: string[] = [];
+  /** `value,key=value`. The first has the key "". */
+  const options = (key: string): ReadonlyMap<string, string> => {
+    unread.delete(key);
+    const parts = values.get(key)?.split(",") ?? [];
+    return new Map(
+      parts.map((part) => [/^([^=]*)=/.exec(part)?.[1] ?? "", part.slice(part.indexOf("=") + 1)]),
+    );
+  };
+  const get = (key: string) => options(key).get("") ?? "";
+  const reportRest = (key: string, known: RegExp) => {
+    for (const [name, value] of options(key)) if (!known.test(name)) dropped.push(`${key} ${name}=${value}`);
+  };
+  const keys = (pattern: RegExp, first: readonly string[] = []) =>
+    [...values.keys()].filter((key) => pattern.test(key)).sort(byAddress(first));
+
+  const order = [...options("boot").get("order")?.split(";", 64) ?? [], get("bootdisk")];
+  const scsi = get("scsihw").startsWith("virtio") ? DiskBus.virtioScsi : DiskBus.sata;
+  const disks = keys(/^(ide|sata|scsi|virtio)\d+$/, order).flatMap((key): ForeignDisk[] => {
+    const disk = options(key), volume = disk.get("") ?? disk.get("file"), file = `drive-${key}`;
+    if (!devices.includes(file)) {
+      if (volume !== "none") dropped.push(`${key} "${volume}", which is not in the backup`);
+      return [];
+    }
+    reportRest(key, /^(|file|size|format|media|backup|iothread|discard|serial)$/);
+    const bus = key.startsWith("virtio") ? DiskBus.virtioBlk : key.startsWith("scsi") ? scsi : DiskBus.sata;
+    const discard = disk.get("discard") === "on" || undefined;
+    return [{ file, bus, ...given({ discard, serial: disk.get("serial") }) }];
+  });
+  const nics = keys(/^net\d+$/).map((key) => {
+    const net = options(key), [type = "", mac = ""] = [...net].find(([, value]) => value.includes(":")) ?? [];
+    reportRest(key, /^(|model|macaddr|bridge|tag|link_down|virtio|e1000e?)$/);
+    return {
+      ...nic(net.get("bridge") ?? "", net.get("model") ?? net.get("") ?? type, mac),
+      ...net.has("tag") && { vlan: count(net.get("tag"), `${key} tag`) },
+      ...net.get("link_down") === "1" && { link: "down" as const },
+    };
+  });
+  const smbios = options("smbios1"), uuid = smbios.get("uuid")?.toLowerCase() ?? "";
+  const strings = SMBIOS_FIELDS.filter((name) => smbios.has(name)).map((name) => [
+    name,
+    Buffer.from(smbios.get(name) ?? "", smbios.get("base64") === "1" ? "base64" : "utf8").toString(),
+  ]);
+  const isUefi = get("bios") === "ovmf", number = (key: string) => count(get(key) || "1", key);
+  const comments = lines.filter((line) => /^#(?!qmdump#|vzdump#)/.test(line));
+  const def: ForeignVm["def"] = {
+    name: get("name"),
+    description: comments.map((line) => unescape(line.slice(1))).join("\n"),
+    cpudef: {
+      sockets: number("sockets"),
+      cores: number("cores"),
+      ...get("vcpus") && { online: number("vcpus") },
+    },
+    memory: { total: count(get("memory") || options("memory").get("current") || "512", "memory") },
+    firmware: isUefi ? Firmware.uefi : Firmware.bios,
+    machine: get("machine").includes("q35") && !isUefi ? "q35" : undefined,
+    secure_boot: options("efidisk0").get("pre-enrolled-keys") === "1" && isUefi,
+    tpm: options("tpmstate0").size > 0,
+    os: get("ostype").startsWith("w") ? "windows" : undefined,
+    genid: isUuid(get("vmgenid").toLowerCase()) ? get("vmgenid") : "",
+    smbios: strings.length > 0 ? Object.fromEntries(strings) : undefined,
+  };
+  // Only the keys: a value may be a password.
+  const rest = [...unread].filter((key) => !IMPLIED.test(key) && values.get(key) !== "0");
+  if (rest.length > 0) dropped.push(`settings ${rest.join(", ")}`);
+  return { def, disks, nics, uuid: isUuid(uuid) ? uuid : undefined, dropped };
+}

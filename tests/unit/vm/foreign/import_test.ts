@@ -1,0 +1,128 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import assert from "node:assert/strict";
+import { Buffer } from "node:buffer";
+import { importedDefinition } from "../../../../lib/cli/definition/imported.ts";
+import { NetModel } from "../../../../lib/model/enums.ts";
+import { nicWarning } from "../../../../lib/model/ova.ts";
+import { item, ovf, PROXMOX, PROXMOX_UUID, vma, VMX } from "../../../support/imports/samples.ts";
+import { run } from "../../../support/run.ts";
+import { VmHost } from "../../../support/vm_host.ts";
+import { SMALL_VMDEF } from "../../../support/vmdef_examples.ts";
+
+const sh = ({ shared }: VmHost, line: string) => run("sh", "-ec", `cd ${shared.at("/vms/ds")}; ${line}`);
+
+/** The folder "in" has a VM whose disk has the data of d.raw. */
+async function withFolder(descriptor = ovf()): Promise<VmHost> {
+  const host = await VmHost.start();
+  await sh(
+    host,
+    `mkdir in; seq 40000 > d.raw; truncate -s 1M d.raw
+    qemu-img convert -O vmdk -o subformat=streamOptimized d.raw in/os.vmdk`,
+  );
+  await Deno.writeTextFile(host.shared.at("/vms/ds/in/a.ovf"), descriptor);
+  return host;
+}
+
+async function imported(host: VmHost, file: string, name: string): Promise<string> {
+  const proposal = await host.vms.readOva(`/vms/ds/${file}`), { path: ova, uuid } = proposal;
+  const { vmdef } = importedDefinition(proposal, { name, cpus: "1" }, true);
+  const vm = await host.vms.create({ vmdef, host: "", ova, uuid }, uuid);
+  await sh(host, `qemu-img compare d.raw ${name}/disk0.qcow2`);
+  return vm;
+}
+
+Deno.test("an OVF imports in each usual packing", async () => {
+  await using host = await withFolder();
+  const long = "d".repeat(120);
+  for (
+    const [at, [file, line]] of Object.entries({
+      "w": "sha256sum * > a.mf",
+      "X.OVA": "echo x > ._a.ovf; openssl sha256 * > a.mf; tar cHf pax $f .",
+      "nested.ova": `tar cf $f --transform 's,^,${long}/,' *`,
+      "a.ova.gz": "iconv -t utf16 ../in/a.ovf > a.ovf; tar czf $f os.vmdk a.ovf",
+      "chunks.ova": "gzip < os.vmdk | split -b 30000 -da 9 - os.vmdk.; rm os.vmdk; tar cf $f *",
+      "href.ova": "mkdir d; mv os.vmdk 'd/o s.vmdk'; sed -i 's,os.vmdk,./d/o%20s.vmdk,' a.ovf; tar cf $f *",
+    }).entries()
+  ) {
+    await sh(host, `rm -rf w; cp -r in w; cd w; f=../${file}; ${line}`);
+    const { def } = await host.vms.get(await imported(host, file, `vm${at}`));
+    assert.deepEqual([def.osdisk.size, def.disks[0]?.size], [2, 3], file);
+  }
+  assert.equal(await sh(host, "find .virtxd/work -type f"), "");
+});
+
+Deno.test("a CD is copied, and a descriptor reaches no file of another VM", async () => {
+  await using host = await withFolder(ovf(item(15, 9, { HostResource: "ovf:/file/cd" })));
+  await sh(host, "head -c 4096 d.raw > in/tools.iso; cp d.raw in/other.raw; ln -s ../d.raw in/link.iso");
+  const { def } = await host.vms.get(await imported(host, "in", "mail"));
+  assert.equal(def.disks[1]?.path, "/vms/ds/mail/cd0.iso");
+  await sh(host, "cmp in/tools.iso mail/cd0.iso");
+  for (
+    const href of [
+      "../d.raw",
+      "..%2Fmail%2Fcd0.iso",
+      host.shared.at("/vms/ds/d.raw"),
+      "other.raw",
+      "link.iso",
+    ]
+  ) {
+    await sh(host, `sed 's,tools.iso,${href},' in/a.ovf > in/b.ovf`);
+    await assert.rejects(imported(host, "in/b.ovf", "thief"), /is outside|another VM|folder lacks/, href);
+  }
+  await assert.rejects(imported(host, "in", "two"), /name one of a.ovf, b.ovf/);
+});
+
+Deno.test("a folder of an ESXi datastore imports, unless its disk is short or has a snapshot", async () => {
+  await using host = await withFolder();
+  await Deno.writeTextFile(host.shared.at("/vms/ds/in/a.vmx"), VMX);
+  await sh(
+    host,
+    `cd in; rm a.ovf; cp ../d.raw os-flat.vmdk
+    printf '# Disk DescriptorFile\ncreateType="vmfs"\nRW 2048 VMFS "os-flat.vmdk"\n' > os.vmdk`,
+  );
+  await imported(host, "in", "mail");
+  await sh(host, "truncate -s -512 in/os-flat.vmdk");
+  await assert.rejects(imported(host, "in", "two"), /os-flat.vmdk.* truncated/);
+  await sh(host, `echo 'parentFileNameHint="base.vmdk"' >> in/os.vmdk`);
+  await assert.rejects(imported(host, "in", "two"), /snapshot/);
+});
+
+Deno.test("a Proxmox backup imports once with its UUID, and a cut one leaves nothing", async () => {
+  await using host = await withFolder();
+  const at = (name: string) => host.shared.at(`/vms/ds/${name}`);
+  await sh(host, "qemu-img create -f qcow2 nested 1G; truncate -s 256K nested"); // what a guest may write
+  const parts = vma(PROXMOX, {
+    "drive-scsi0": await Deno.readFile(at("nested")),
+    "drive-virtio1": await Deno.readFile(at("d.raw")),
+  });
+  await Deno.writeFile(at("a.vma"), Buffer.concat(parts));
+  await Deno.writeFile(at("cut.vma"), Buffer.concat(parts.slice(0, -1)));
+  await assert.rejects(imported(host, "cut.vma", "mail"), /truncated/);
+  assert.equal(await sh(host, "zstd -q a.vma; test ! -e mail; find .virtxd/work -type f"), "");
+  assert.equal(await imported(host, "a.vma.zst", "mail"), PROXMOX_UUID);
+  await sh(host, "qemu-img compare -f raw nested mail/disk1.qcow2");
+  await assert.rejects(imported(host, "a.vma", "two"), /has the UUID.*--new-ids/);
+  await host.vms.delete(PROXMOX_UUID, { deletestorage: true });
+  await assert.rejects(imported(host, "a.vma", "two"), /deleted VM.*--new-ids/);
+});
+
+Deno.test("--net connects NICs by position or by their former network", () => {
+  const nics = ["LAN", "DMZ", "LAN"].map((network, at) => (
+    { network, model: NetModel.e1000e, mac: `00:50:56:00:00:0${at}`, vlan: 7 }
+  ));
+  const connect = (keepsIds: boolean, ...net: string[]) => {
+    const proposal = { vmdef: { ...SMALL_VMDEF, nets: [] }, nics, warnings: nics.map(nicWarning) };
+    const { vmdef, warnings } = importedDefinition(proposal, { net }, keepsIds);
+    return [
+      ...vmdef.nets.map(({ name, model, mac, vlan }) => `${name} ${model} ${mac.slice(-2)} ${vlan}`),
+      ...warnings,
+    ];
+  };
+  assert.deepEqual(connect(true, "bridge=b,model=virtio", "from=LAN,bridge=a"), [
+    "a 1 00 7",
+    "b 0 01 7",
+    "a 1 02 7",
+  ]);
+  assert.match(connect(false, "bridge=a").join(), /^a 1 {2}7,.*:01 on "DMZ" is left out.*:00 gets a new MAC/);
+  assert.throws(() => connect(true, "from=WAN,bridge=a"), /Cannot connect/);
+});
