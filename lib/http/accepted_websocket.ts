@@ -1,6 +1,9 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import type { IncomingMessage } from "node:http";
 import { inBackground } from "../std/background.ts";
-import type { WebSocketConnection } from "./websocket_connection.ts";
+import type { ByteStream } from "../std/bytes.ts";
+import { BROKEN, WebSocketConnection, type WebSocketEnd } from "./websocket_connection.ts";
+import { duplexOf, loadWs, WS_OPTIONS } from "./ws.ts";
 
 /** The client is asked for a confirmation each time that this many bytes were sent. */
 const CONFIRM_BYTES = 16 * 1024;
@@ -19,9 +22,9 @@ export interface ServerWebSocket {
 }
 
 /**
- * A WebSocket that was accepted on a connection of node:https, which the runtime cannot upgrade. Large binary
- * messages can arrive in pieces, each as a message. A client that uses node:tls reads from the network even
- * while it is paused, so it has to confirm what it has processed.
+ * A WebSocket that was accepted on a connection of node:https, which the runtime cannot upgrade. A client
+ * that uses node:tls reads from the network even while it is paused, so it has to confirm what it has
+ * processed.
  */
 export class AcceptedWebSocket implements ServerWebSocket {
   onopen: ServerWebSocket["onopen"] = null;
@@ -42,8 +45,10 @@ export class AcceptedWebSocket implements ServerWebSocket {
     return this.#bufferedAmount;
   }
 
-  /** Begins when the client has the server's consent. Resolves when the WebSocket has ended. */
-  async run(connection: WebSocketConnection): Promise<void> {
+  /** Completes the handshake with these headers. Resolves when the WebSocket has ended. */
+  async run(request: IncomingMessage, stream: ByteStream, headers: Headers): Promise<void> {
+    const connection = await accept(request, stream, headers);
+    if (connection === undefined) return this.#closed({ code: BROKEN, reason: "the handshake failed" });
     this.#connection = connection;
     this.#readyState = WebSocket.OPEN;
     this.onopen?.(new Event("open"));
@@ -51,7 +56,10 @@ export class AcceptedWebSocket implements ServerWebSocket {
       const data = part.kind === "text" ? part.text : part.bytes.buffer;
       this.onmessage?.(new MessageEvent("message", { data }));
     }
-    const { code, reason } = await connection.ended;
+    this.#closed(await connection.ended);
+  }
+
+  #closed({ code, reason }: WebSocketEnd): void {
     this.#readyState = WebSocket.CLOSED;
     this.onclose?.(new CloseEvent("close", { code, reason }));
   }
@@ -72,4 +80,25 @@ export class AcceptedWebSocket implements ServerWebSocket {
     this.#readyState = WebSocket.CLOSING;
     inBackground(this.#connection.close(code, reason));
   }
+}
+
+/** Undefined if the request is no valid handshake, which `ws` answers with 400. */
+async function accept(
+  request: IncomingMessage,
+  stream: ByteStream,
+  headers: Headers,
+): Promise<WebSocketConnection | undefined> {
+  const { WebSocketServer } = await loadWs();
+  // The chosen protocol is among the headers.
+  const server = new WebSocketServer({ ...WS_OPTIONS, noServer: true, handleProtocols: () => false });
+  server.on("headers", (lines) => headers.forEach((value, name) => lines.push(`${name}: ${value}`)));
+  return await new Promise((resolve) => {
+    const socket = duplexOf(stream).on("close", () => resolve(undefined));
+    server.handleUpgrade(
+      request,
+      socket,
+      new Uint8Array(),
+      (ws) => resolve(new WebSocketConnection(ws, "server")),
+    );
+  });
 }

@@ -1,11 +1,16 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { type SocketAddress } from "../std/address.ts";
+import type { IncomingMessage } from "node:http";
+import type { SocketAddress } from "../std/address.ts";
 import type { ByteStream } from "../std/bytes.ts";
 import { VirtxError } from "../model/error.ts";
 import { reasonOf } from "../posix/reason.ts";
+import { readBytes } from "./read_bytes.ts";
 import type { ClientIdentity } from "./transport.ts";
-import { closeQuietly, WebSocketConnection } from "./websocket_connection.ts";
-import { upgrade, type UpgradeRequest } from "./websocket_handshake.ts";
+import { WebSocketConnection } from "./websocket_connection.ts";
+import { closeQuietly, duplexOf, loadWs, WS_OPTIONS } from "./ws.ts";
+
+/** The longest body of a refusal, in bytes. */
+const REFUSAL_MAX = 1024 * 1024;
 
 /** Where a server listens. */
 export type ServerAddress =
@@ -14,7 +19,13 @@ export type ServerAddress =
   }
   | { readonly path: string };
 
-export interface WebSocketOptions extends UpgradeRequest {
+export interface WebSocketOptions {
+  /** Path and query. */
+  readonly path: string;
+  /** The server's name and port, for the Host header. */
+  readonly authority: string;
+  readonly protocol: string;
+  readonly headers: Headers;
   /** The server's address, or a function that opens a connection to it. */
   readonly to: ServerAddress | (() => ByteStream);
   /** The time until the WebSocket is open or refused, in milliseconds. */
@@ -28,10 +39,6 @@ export interface WebSocketOptions extends UpgradeRequest {
  * The client's end of a WebSocket. If the server refuses it, unlike the runtime's own it returns the answer.
  */
 export class WebSocketClient extends WebSocketConnection {
-  private constructor(connection: ByteStream, rest: Uint8Array) {
-    super(connection, "client", rest);
-  }
-
   /**
    * Opens a WebSocket. If the server refuses, returns its answer, which the caller has to read.
    * @throws VirtxError unreachable, timeout; an abort by the signal throws the signal's reason
@@ -47,9 +54,8 @@ export class WebSocketClient extends WebSocketConnection {
       connection = await connect(to, ended);
       if (ended.aborted) close();
       const answer = await upgrade(connection, o);
-      if ("rest" in answer) return new WebSocketClient(connection, answer.rest);
-      close();
-      return answer.refusal;
+      if (answer instanceof Response) close();
+      return answer;
     } catch (cause) {
       close();
       signal?.throwIfAborted();
@@ -69,4 +75,28 @@ async function connect(to: WebSocketOptions["to"], signal: AbortSignal): Promise
   const { hostname, port, tls } = to;
   if (tls === undefined) return await Deno.connect({ hostname, port, signal });
   return await Deno.connectTls({ hostname, port, ...tls, alpnProtocols: ["http/1.1"] });
+}
+
+async function upgrade(connection: ByteStream, o: WebSocketOptions): Promise<WebSocketClient | Response> {
+  const { WebSocket } = await loadWs();
+  const ws = new WebSocket(`ws://localhost${o.path}`, o.protocol, {
+    ...WS_OPTIONS,
+    headers: { ...Object.fromEntries(o.headers), host: o.authority },
+    createConnection: () => duplexOf(connection),
+  });
+  return await new Promise((resolve, reject) => {
+    ws.on("open", () => resolve(new WebSocketClient(ws, "client")));
+    ws.on("unexpected-response", (_, answer) => resolve(refusalOf(answer)));
+    ws.on("error", reject);
+  });
+}
+
+async function refusalOf(answer: IncomingMessage): Promise<Response> {
+  const { statusCode: status = 0 } = answer;
+  if (status < 200 || status > 599) throw new Error(`the server answered with HTTP status ${status}`);
+  const body = await readBytes(ReadableStream.from(answer), REFUSAL_MAX, () => {
+    throw new Error(`the server answered with more than ${REFUSAL_MAX} bytes`);
+  });
+  const headers = Object.entries(answer.headers).map(([name, value]) => [name, String(value)]);
+  return new Response(body.length > 0 ? body : null, { status, headers });
 }

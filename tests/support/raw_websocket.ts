@@ -1,6 +1,9 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { ServerAddress } from "../../lib/http/websocket_client.ts";
 
+/** The types of frames (RFC 6455 §5.2). */
+export const Opcode = { continuation: 0, text: 1, binary: 2, ping: 9 } as const;
+
 /** A WebSocket frame of a client (RFC 6455 §5.2). The mask is zero, so that the payload is sent unchanged. */
 export function rawFrame(opcode: number, payload: Uint8Array, final = true): Uint8Array<ArrayBuffer> {
   const { length } = payload;

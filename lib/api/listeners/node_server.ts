@@ -6,8 +6,6 @@ import type { Socket } from "node:net";
 import type { Duplex } from "node:stream";
 import { AcceptedWebSocket } from "../../http/accepted_websocket.ts";
 import { SocketStream } from "../../http/socket_stream.ts";
-import { WebSocketConnection } from "../../http/websocket_connection.ts";
-import { consent } from "../../http/websocket_handshake.ts";
 import type { CurrentCredentials } from "../../pki/current_credentials.ts";
 import { tlsOptions } from "../../pki/tls_options.ts";
 import { formatAddress, type SocketAddress } from "../../std/address.ts";
@@ -152,8 +150,7 @@ export class NodeServer<Client> implements OpenServer, Disposable {
     });
     if (response === undefined) return void socket.destroy();
     if (response.status === 101 && accepted !== undefined) {
-      socket.write(await consent(incoming.headers["sec-websocket-key"] ?? "", response.headers));
-      return await accepted.run(new WebSocketConnection(new SocketStream(socket, rest), "server"));
+      return await accepted.run(incoming, new SocketStream(socket, rest), response.headers);
     }
     const outgoing = new ServerResponse(incoming);
     outgoing.shouldKeepAlive = false; // what follows the request is not HTTP

@@ -2,7 +2,7 @@
 import { dialScreen } from "../../client/console.ts";
 import { findVm } from "../../client/directory.ts";
 import type { ConsoleStream } from "../../http/console_stream.ts";
-import { closeQuietly } from "../../http/websocket_connection.ts";
+import { closeQuietly } from "../../http/ws.ts";
 import { errorMessage, VirtxError } from "../../model/error.ts";
 import { Libc } from "../../posix/libc.ts";
 import { reasonOf } from "../../posix/reason.ts";

@@ -10,7 +10,6 @@ import {
 } from "../../../lib/http/console_protocol.ts";
 import { Listeners } from "../../../lib/api/listeners/listen.ts";
 import { type ServerAddress, WebSocketClient } from "../../../lib/http/websocket_client.ts";
-import { Opcode } from "../../../lib/http/websocket_frames.ts";
 import { awaitedLater } from "../../../lib/std/background.ts";
 import { HostState } from "../../../lib/model/enums.ts";
 import { VirtxError } from "../../../lib/model/error.ts";
@@ -19,7 +18,7 @@ import { ApiCluster, type ApiHost } from "../../support/api_cluster.ts";
 import { apiFixture, HERE } from "../../support/api_fixture.ts";
 import { MemoryConsoles } from "../../support/memory_consoles.ts";
 import { rawExchange } from "../../support/raw_http.ts";
-import { flood, openRawWebSocket, rawFrame } from "../../support/raw_websocket.ts";
+import { flood, Opcode, openRawWebSocket, rawFrame } from "../../support/raw_websocket.ts";
 import { steady } from "../../support/steady.ts";
 import { TempDir } from "../../support/temp_dir.ts";
 import { refusal } from "../../support/libvirt_connections.ts";

@@ -143,7 +143,7 @@ async function withAgreeingServer(
     using connection = await listener.accept();
     const chunk = new Uint8Array(4096);
     const request = new TextDecoder().decode(chunk.subarray(0, await connection.read(chunk) ?? 0));
-    const key = /sec-websocket-key: (\S+)/.exec(request)?.[1] ?? "";
+    const key = /sec-websocket-key: (\S+)/i.exec(request)?.[1] ?? "";
     const digest = await crypto.subtle.digest(
       "SHA-1",
       new TextEncoder().encode(`${key}258EAFA5-E914-47DA-95CA-C5AB0DC85B11`),
@@ -166,9 +166,10 @@ async function withAgreeingServer(
 }
 
 for (
-  const [what, frame] of [
+  const [what, frame, reason = /empty frames/] of [
     ["empty messages", [0x82, 0]],
-    ["empty fragments of a text", [0x01, 0]],
+    ["the start of a text", [0x01, 0], /invalid opcode/],
+    ["empty fragments of a text", [0x00, 0], /Too many message fragments/],
     ["pings, and does not take the answers,", [0x89, 1, 112]],
     ["pongs", [0x8a, 0]],
     ["texts", [0x81, 1, 120]],
@@ -176,12 +177,13 @@ for (
 ) {
   Deno.test(`a server that sends ${what} without end is hung up on before it takes much memory`, async () => {
     await withAgreeingServer(async (connection) => {
+      if (frame[0] === 0) await connection.write(Uint8Array.of(0x01, 0));
       const many = new Uint8Array(60_000).map((_, at) => frame[at % frame.length] ?? 0);
       assert.ok(await flood(connection, many, 10_000) < 200 << 20);
     }, async (socket) => {
       const before = Deno.memoryUsage().rss;
       while (await socket.read() !== undefined);
-      assert.match((await socket.ended).reason, /empty frames/);
+      assert.match((await socket.ended).reason, reason);
       assert.ok(Deno.memoryUsage().rss - before < 200 << 20);
     });
   });
@@ -209,7 +211,7 @@ Deno.test("fragments are put together, also with a ping between them, which is a
     using connection = await listener.accept();
     const chunk = new Uint8Array(4096);
     const request = new TextDecoder().decode(chunk.subarray(0, await connection.read(chunk) ?? 0));
-    const key = /sec-websocket-key: (\S+)/.exec(request)?.[1] ?? "";
+    const key = /sec-websocket-key: (\S+)/i.exec(request)?.[1] ?? "";
     const digest = await crypto.subtle.digest(
       "SHA-1",
       new TextEncoder().encode(`${key}258EAFA5-E914-47DA-95CA-C5AB0DC85B11`),
@@ -300,14 +302,15 @@ Deno.test("a refusal is handed to the caller with its status, headers and body",
 
 for (
   const [what, answer, message] of [
-    ["is no HTTP", "SSH-2.0-OpenSSH_9.2\r\n\r\n", /something other than HTTP/],
-    ["hangs up", "", /an incomplete message/],
+    ["is no HTTP", "SSH-2.0-OpenSSH_9.2\r\n\r\n", /does not speak HTTP/],
+    ["hangs up", "", /the server hung up/],
+    ["switches to no protocol", "HTTP/1.1 101 x\r\n\r\n", /HTTP status 101/],
     [
       "accepts another key",
-      "HTTP/1.1 101 x\r\nsec-websocket-accept: AAAA\r\n\r\n",
-      /a wrong key for the WebSocket/,
+      "HTTP/1.1 101 x\r\nconnection: upgrade\r\nupgrade: websocket\r\nsec-websocket-accept: AAAA\r\n\r\n",
+      /Invalid Sec-WebSocket-Accept/,
     ],
-    ["has an endless head", `HTTP/1.1 200 ok\r\n${"x: y\r\n".repeat(10_000)}`, /too many headers/],
+    ["has an endless head", `HTTP/1.1 200 ok\r\n${"x: y\r\n".repeat(10_000)}`, /does not speak HTTP/],
   ] as const
 ) {
   Deno.test(`a server that ${what} is told of as such`, async () => {
