@@ -8,13 +8,17 @@ import { renderDetails } from "../output/details.ts";
 export async function run({ cluster, printer, out }: Context): Promise<ExitCode> {
   const settings = await (await cluster()).call("GET /oidc");
   const { issuer, keys, client, claim, roles } = settings;
-  await printer.one({ name: () => issuer, record: () => ({ ...settings }) }, settings, () =>
-    renderDetails([
-      { lines: [["Issuer", issuer], ["Its keys", keys], ["Client id", client]] },
-      {
-        heading: `Roles by the claim ${claim}`,
-        lines: ROLES.map((role) => [role, roles[role].join(", ")] as const),
-      },
-    ], out.colours));
+  await printer.one(
+    { name: () => issuer, record: () => ({ issuer, client, keys, claim, roles }) },
+    settings,
+    () =>
+      renderDetails([
+        { lines: [["Issuer", issuer], ["Its keys", keys], ["Client id", client]] },
+        {
+          heading: `Roles by the claim ${claim}`,
+          lines: ROLES.map((role) => [role, roles[role].join(", ")] as const),
+        },
+      ], out.colours),
+  );
   return ExitCode.ok;
 }
