@@ -123,3 +123,14 @@ Deno.test("no directories of a layer import each other in a circle", async () =>
   const found = nodesInCircles(inside.map(({ file, target }) => [directoryOf(file), directoryOf(target)]));
   assert.deepEqual(found, []);
 });
+
+Deno.test("commands and screens name a route instead of building a request", async () => {
+  const byHand = /server\.request\(|method: "[A-Z]+",|\bfetch\(["`]/;
+  const found: string[] = [];
+  for (const directory of ["cli", "page/actions", "page/consoles", "page/screens"]) {
+    for await (const url of sources(new URL(`lib/${directory}/`, ROOT))) {
+      if (byHand.test(await Deno.readTextFile(url))) found.push(pathOf(url));
+    }
+  }
+  assert.deepEqual(found, [], "use Cluster.call or requestFor");
+});
