@@ -71,7 +71,7 @@ export class LiveMove {
     { readonly steps: readonly EditStep[]; readonly obstacles: readonly DefinitionObstacle[] }
   > {
     const { source, path } = this.#disk;
-    const what = `move disk "${source}" to "${path}", with a short pause at the end`;
+    const what = `move disk "${source}" to "${path}", with two short pauses`;
     return Promise.resolve({ steps: [{ field: "disks", what, when: "now" }], obstacles: [] });
   }
 
@@ -111,7 +111,10 @@ export class LiveMove {
     const { hypervisor, fault } = this.#o;
     const [{ uuid }, { path }] = [this.#domain, this.#disk];
     const labelled = await readyToOpen(this.#o, { uuid, xml: newXml }, this.#what);
+    // QEMU 7.2 crashes if the guest writes before a synchronous mirror is set up. Undoing resumes it, too.
+    await hypervisor.suspend(uuid);
     await hypervisor.mirrors.begin(uuid, this.#target, mirrorXml(labelled, path));
+    await hypervisor.resume(uuid);
     await fault?.("update.mirroring");
     control?.follow(async () => {
       const { done, total } = await hypervisor.mirrors.progress(uuid, this.#target);
