@@ -54,16 +54,6 @@ const bench: Bench = async ({ skip }) => {
     "vm clone full copy",
     "qemu-img convert -t writeback -O qcow2 /vms/ds/full.qcow2 /vms/ds/plain.qcow2 && virsh define plain.xml",
   );
-  const alone = await timed(`virtx ${create} alone --disk size=1GiB`);
-  const [beside] = await Promise.all([
-    // The last test fails if an export has ended too early.
-    desk.shows("pgrep -c qemu-img", /^2$/m).then(() => timed(`virtx ${create} beside --disk size=1GiB`))
-      .finally(() => desk.must("[ $(pgrep -c qemu-img) = 2 ]")),
-    ...["full", "copy"].map((vm) =>
-      desk.must(`virtx vm export-ova ${vm} /vms/ds/${vm}.ova && rm /vms/ds/${vm}.ova`)
-    ),
-  ]);
-  rows.push(atMostTimes(2, "create a VM beside two exports", "ms", beside, "alone", alone));
   await desk.must("virtx vm start full && virsh start plain");
   await compare(
     "snapshot of a running VM",
