@@ -16,7 +16,7 @@ import { OperationLog } from "./operations/operation_log.ts";
 /** Dependencies of {@link InterruptedOperations}. */
 export interface InterruptedOperationsOptions {
   readonly hypervisor: Hypervisor;
-  readonly storage: Storage;
+  readonly storage: Pick<Storage, "seeds">;
   readonly monitor: HostMonitor;
   readonly inventory: Inventory;
   readonly work: VmWork;

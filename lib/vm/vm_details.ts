@@ -21,7 +21,7 @@ import { machineInXml } from "../domain_xml/machine.ts";
 export interface VmDetailsOptions {
   readonly hypervisor: Hypervisor;
   readonly monitor: HostMonitor;
-  readonly storage: Storage;
+  readonly storage: Pick<Storage, "disks" | "iscsi">;
   readonly vms: LocalVms;
   readonly guestLeases: Pick<GuestLeases, "guardOf">;
   readonly pending: Pick<PendingChanges, "of">;

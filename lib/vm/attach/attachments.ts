@@ -38,7 +38,10 @@ import { resumeAfterIoError } from "./resumption.ts";
 /** Dependencies of {@link Attachments}. */
 export interface AttachmentsOptions extends ImageLocksOptions {
   readonly hypervisor: Hypervisor;
-  readonly storage: Storage;
+  readonly storage: Pick<
+    Storage,
+    "arriving" | "layers" | "leases" | "paths" | "pools" | "reach" | "variables"
+  >;
   readonly desired: { requireCurrent(vm: string): Promise<void> };
   readonly owners: DiskOwners;
   readonly holders: VmHolders;

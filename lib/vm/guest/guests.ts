@@ -41,7 +41,7 @@ export interface GuestsOptions {
   readonly hypervisor: Hypervisor;
   readonly monitor: Pick<HostMonitor, "ioPauses">;
   readonly equipment: Equipment;
-  readonly storage: Storage;
+  readonly storage: Pick<Storage, "pools" | "seeds">;
   readonly vms: LocalVms;
   readonly work: VmWork;
   readonly settlement: Settlement;

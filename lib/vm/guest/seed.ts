@@ -18,9 +18,9 @@ import { planSeed } from "./seed_plan.ts";
  */
 export class Seed {
   readonly #hypervisor: Hypervisor;
-  readonly #storage: Storage;
+  readonly #storage: Pick<Storage, "seeds">;
 
-  constructor(options: { hypervisor: Hypervisor; storage: Storage }) {
+  constructor(options: { hypervisor: Hypervisor; storage: Pick<Storage, "seeds"> }) {
     this.#hypervisor = options.hypervisor;
     this.#storage = options.storage;
   }

@@ -37,7 +37,7 @@ export interface MigrationUseCasesOptions {
   readonly hypervisor: Hypervisor;
   readonly monitor: HostMonitor;
   readonly inventory: Inventory;
-  readonly storage: Storage;
+  readonly storage: Pick<Storage, "arriving" | "disks" | "trash">;
   readonly vms: LocalVms;
   readonly work: VmWork;
   readonly planner: MigrationPlanner;
