@@ -15,6 +15,7 @@
  *     deno task test long --resume   the same without the files that have passed on exactly this source.
  *                                    On two processors all of them take about five hours
  *     deno task test debians         `deno task test` on a new Debian 12 and 13, as root and as a user
+ *     deno task test stock           our .deb on emulated Debian 12 and 13 hosts with AppArmor, NFS and leases
  *     deno task test campaign        ten minutes of random requests, other tools and failures, and the tests
  *                                    of its checker
  *     … --seed 5                     repeats the random choices of the run with that seed
@@ -87,6 +88,7 @@ const EACH_ALONE: Readonly<Record<string, number>> = {
   "tests/long": 2 * navigator.hardwareConcurrency,
   "tests/debians": 1,
   "tests/campaign": 1,
+  "tests/stock": 1,
 };
 
 /** @param beside other directories whose tests run at the same time */
@@ -352,7 +354,7 @@ async function script(): Promise<number> {
         resumes,
       });
     }
-    const fresh = paths.some((path) => /^(debians|fresh|long)\b/.test(path));
+    const fresh = paths.some((path) => /^(debians|fresh|long|stock)\b/.test(path));
     const hasBrowser = paths.some((path) => /^(lab|long)(\/page_|\/?$)/.test(path));
     await ensurePackages(progress, [
       ...fresh ? FRESH_ROOT_PACKAGES : ["git"],
