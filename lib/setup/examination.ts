@@ -41,6 +41,8 @@ const PORTS = [
 
 /** How long the shared storage may take. */
 const STORAGE_MS = 10_000;
+/** A newly installed libvirt probes every QEMU before its first answer. */
+const LIBVIRT_MS = 180_000;
 /** Clocks may differ by this much. */
 export const CLOCK_TOLERANCE_MS = 5 * 60_000;
 /** This version did not exist before. */
@@ -212,7 +214,7 @@ async function firstOf(paths: readonly string[]): Promise<string | undefined> {
 
 /** @throws VirtxError unavailable */
 async function askLibvirt(uri: string): Promise<LibvirtHost> {
-  await using hypervisor = await Hypervisor.open({ uri, log: silentLogger });
+  await using hypervisor = await Hypervisor.open({ uri, log: silentLogger, queryTimeoutMs: LIBVIRT_MS });
   const [capabilities, name] = await Promise.all([hypervisor.capabilities(), hypervisor.hostname()]);
   const { uuid } = parseCapabilities(capabilities).host;
   if (uuid !== undefined) return { uuid, name };

@@ -11,7 +11,7 @@ import { servingDaemon, tcpSocket, writeLibvirtFiles } from "./libvirt_setup.ts"
 import { awaitListener, SERF_RPC } from "./listening.ts";
 import { SERF_FILES, serfSettings } from "./serf_settings.ts";
 import { SERF_UNIT_PATH } from "./serf_unit.ts";
-import { UNIT_PATH } from "./service_unit.ts";
+import { isOurUnit, UNIT_PATH } from "./service_unit.ts";
 import type { SetupTools } from "./setup_tools.ts";
 import type { Systemd } from "./systemd.ts";
 
@@ -72,6 +72,7 @@ export async function writeMembership(
   if (plan.serfUnit !== undefined) await write(SERF_UNIT_PATH, plan.serfUnit, READABLE, "Serf's service");
   await write(DEFAULT_CONFIG_PATH, plan.settings, READABLE, "virtxd's settings");
   if (plan.unit !== undefined) await write(UNIT_PATH, plan.unit, READABLE, "virtxd's service");
+  else if (await removeOwnUnit(tools)) changes++;
   await write(GROUP_FILE, GROUP, READABLE, "the group that may use virtxd");
   const link = await linkClient(tools, plan.program);
   if (link !== undefined) await note(true, link, "the command line");
@@ -113,10 +114,20 @@ export async function requireRestart({ files }: SetupTools): Promise<void> {
 
 /** Writes virtxd's unit if it is missing, or if another version of virtxd has written it. */
 export async function renewUnit(tools: SetupTools, { unit }: Pick<HostPlan, "unit">): Promise<void> {
-  if (unit === undefined || await readIfAny(UNIT_PATH) === unit) return;
+  if (unit === undefined) return void await removeOwnUnit(tools);
+  if (await readIfAny(UNIT_PATH) === unit) return;
   await requireRestart(tools);
   await tools.files.write(UNIT_PATH, unit, READABLE);
   tools.report.step("wrote", UNIT_PATH, "virtxd's service");
+}
+
+/** Removes a unit of ours, which would hide the package's and its upgrades. Returns whether there was one. */
+async function removeOwnUnit(tools: SetupTools): Promise<boolean> {
+  if (!isOurUnit(await readIfAny(UNIT_PATH) ?? "")) return false;
+  await requireRestart(tools);
+  await tools.files.remove(UNIT_PATH);
+  tools.report.step("removed", UNIT_PATH, "the package has virtxd's service");
+  return true;
 }
 
 /** Whether files were written for which the services have not been restarted. */

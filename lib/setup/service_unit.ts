@@ -124,6 +124,10 @@ export async function planUnit(
     if (unit === undefined) continue;
     const isPackaged = unit.startsWith(PACKAGED_MARK);
     if (isPackaged && PACKAGED_NAMES.includes(program)) return { text: undefined, isPackaged, problems: [] };
+    if (isOurUnit(unit)) {
+      const hidden = await planUnit(program, false, paths.slice(paths.indexOf(path) + 1));
+      if (hidden.isPackaged) return hidden;
+    }
     if (isPackaged || isOurUnit(unit)) break;
     if (!INSECURE.test(unit)) return { text: undefined, problems: [] };
     if (replaceInsecure) return { text: unit.replace(INSECURE, "$1"), problems: [] };

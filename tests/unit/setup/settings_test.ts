@@ -122,6 +122,9 @@ Deno.test("the unit of the package is used for the package's executable, and not
   assert.equal((await planUnit("/opt/virtxd", false, paths)).text, serviceUnit("/opt/virtxd"));
   // A host that was alone has a unit that hides the package's, and starts no Serf.
   await Deno.writeTextFile(dir.at("etc"), serviceUnit("/usr/bin/virtxd", { isAlone: true }));
+  assert.equal((await planUnit("/usr/bin/virtxd", false, paths)).text, undefined);
+  assert.equal((await planUnit("/opt/virtxd", false, paths)).text, serviceUnit("/opt/virtxd"));
+  await Deno.remove(dir.at("usr"));
   assert.equal((await planUnit("/usr/bin/virtxd", false, paths)).text, serviceUnit("/usr/bin/virtxd"));
 });
 
