@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { learnMachine } from "../host/machine.ts";
-import type { Defaults } from "../model/defaults.ts";
+import type { Defaults } from "../model/api.gen.ts";
 import { VirtxError } from "../model/error.ts";
 import { isBelow } from "../model/paths.ts";
 import { errnoCode } from "../posix/errno.ts";

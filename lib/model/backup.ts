@@ -43,12 +43,6 @@ export interface BackupOptions {
 
 export const BACKUP_DEADLINE_S = 60;
 
-/** Bytes of a disk. */
-export interface Extent {
-  readonly offset: number;
-  readonly length: number;
-}
-
 /** A disk in a backup. */
 export interface BackedUpDisk {
   readonly vm: string;

@@ -1,19 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-/** What administrators have chosen for the new VMs of a cluster. Clients apply it; no VM depends on it. */
-export interface Defaults {
-  readonly presets: readonly Preset[];
-  /** The URL of a catalogue of images in simplestreams form, or empty. */
-  readonly catalogue: string;
-  /** Files that scoped tokens may attach as CDs or read-only disks. `*` stands for anything. */
-  readonly offers?: readonly string[] | undefined;
-}
+import type { DefaultsPreset } from "./api.gen.ts";
 
 /** A named set of flags for `virtx vm create`. */
-export interface Preset {
-  readonly name: string;
-  /** The values of each flag, by its name without dashes. */
-  readonly flags: Readonly<Record<string, readonly string[]>>;
-}
+export type Preset = DefaultsPreset;
 
 /** The flags that a preset may have. None names a file of the client, or what only one VM can have. */
 export const PRESET_FLAGS: readonly string[] = [

@@ -5,7 +5,6 @@ import { pathProblem } from "./rules.ts";
 import { isUuid } from "./uuid.ts";
 
 export const MAPPING_KINDS = ["pci", "usb", "mdev", "directory"] as const;
-export type MappingKind = (typeof MAPPING_KINDS)[number];
 
 /** A mapping as its host tells it. */
 export interface MappingInfo extends Mapping {

@@ -1,5 +1,4 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import type { Snapshot } from "./api.gen.ts";
 
 /** The most snapshots of a VM, and the most layers over one disk. Each layer makes reads slower. */
 export const SNAPSHOTS_MAX = 32;
@@ -12,13 +11,6 @@ export const SNAPSHOT_DESCRIPTION_MAX = 256;
  */
 export const CONSISTENCIES = ["off", "memory", "frozen", "crash"] as const;
 export type Consistency = (typeof CONSISTENCIES)[number];
-
-/** The snapshots of a VM, the oldest first. */
-export interface SnapshotList {
-  readonly items: readonly Snapshot[];
-  /** Whether files of deleted snapshots are still to be merged or removed. */
-  readonly unfinished: boolean;
-}
 
 export interface SnapshotOptions {
   readonly name: string;

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import * as z from "zod";
-import type { Defaults } from "../model/defaults.ts";
+import type { Defaults } from "../model/api.gen.ts";
 import type { ObjectKind } from "./cluster_objects.ts";
 
 /** The name of a cluster's only object of this kind. */

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import * as z from "zod";
-import { type Backup, BACKUP_CHAIN_MAX, BACKUP_NAME, type Extent } from "../model/backup.ts";
+import type { Extent } from "../model/api.gen.ts";
+import { type Backup, BACKUP_CHAIN_MAX, BACKUP_NAME } from "../model/backup.ts";
 import type { Mode } from "../model/dry_run.ts";
 import { VirtxError } from "../model/error.ts";
 import { IMAGES_ROOT, OWN_DIRECTORY, SHARED_ROOT } from "../model/paths.ts";

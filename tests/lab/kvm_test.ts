@@ -2,7 +2,7 @@
 /** Guests under KVM. Their disks are empty, because nested KVM may run nothing but firmware. */
 import assert from "node:assert/strict";
 import { type MappedSource, withMappedDevices } from "../../lib/domain_xml/mappings.ts";
-import type { ClusterCpu } from "../../lib/model/cluster_cpu.ts";
+import type { ClusterCpu } from "../../lib/model/api.gen.ts";
 import { exists } from "../../scripts/files.ts";
 import { CliHost } from "./support/cli_host.ts";
 import { LabCluster } from "./support/lab_cluster.ts";

@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { invalidRequest } from "../../http/body.ts";
 import { respondJson } from "../../http/respond.ts";
-import { catalogueProblem, type Defaults, PRESET_FLAGS } from "../../model/defaults.ts";
+import type { Defaults } from "../../model/api.gen.ts";
+import { catalogueProblem, PRESET_FLAGS } from "../../model/defaults.ts";
 import { type FieldIssue, VirtxError } from "../../model/error.ts";
 import { IMAGES_ROOT, isBelow } from "../../model/paths.ts";
 import { LABEL, LABEL_RULE } from "../../model/placement_rules.ts";
@@ -32,7 +33,7 @@ const DefaultsSchema = z.object({
   presets: z.array(z.object({ name: text("Its name"), flags: Flags })),
   catalogue: text("The URL of a catalogue of images in simplestreams form, or empty"),
   offers: z.array(text("Files that scoped tokens may read, see OfferAdd")).optional(),
-}).openapi("Defaults") satisfies z.ZodType<Defaults>;
+}).openapi("Defaults");
 
 /** Operations on what clients use for new VMs. Any host answers from the shared storage. */
 export function addDefaultsOperations(endpoints: Endpoints, objects: DefaultsUseCases): void {

@@ -3,12 +3,7 @@ import { respondEmpty, respondJson } from "../../http/respond.ts";
 import { EXTRA_DISKS_MAX } from "../../model/limits.ts";
 import { LABEL, LABEL_RULE } from "../../model/placement_rules.ts";
 import { textProblem } from "../../model/rules.ts";
-import {
-  CONSISTENCIES,
-  SNAPSHOT_DESCRIPTION_MAX,
-  type SnapshotList,
-  type SnapshotOptions,
-} from "../../model/snapshot.ts";
+import { CONSISTENCIES, SNAPSHOT_DESCRIPTION_MAX, type SnapshotOptions } from "../../model/snapshot.ts";
 import type { SnapshotUseCases } from "../../vm/interfaces/disk_use_cases.ts";
 import type { OperationControl } from "../../vm/operations/operation_handle.ts";
 import { flag, int64, text, timestamp } from "../../wire/fields.ts";
@@ -43,7 +38,7 @@ const SnapshotListSchema = z.object({
     }).openapi("Snapshot"),
   ),
   unfinished: flag("Whether files of deleted snapshots are still to be merged or removed"),
-}).openapi("SnapshotList") satisfies z.ZodType<SnapshotList>;
+}).openapi("SnapshotList");
 
 const SnapshotOptionsSchema = z.strictObject({
   name: Name,

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import type { ClusterCpu } from "../../model/cluster_cpu.ts";
+import type { ClusterCpu } from "../../model/api.gen.ts";
 import type { Context } from "../core/command.ts";
 import { ExitCode } from "../core/exit_code.ts";
 import { renderDetails } from "../output/details.ts";

@@ -2,15 +2,15 @@
 import * as z from "zod";
 import { isDefect, logFailure } from "../../diagnostics/defect.ts";
 import { storableDefinition } from "../../domain_xml/cloud_instance.ts";
-import { layersOver } from "../../domain_xml/disk_files.ts";
+import { layersOver, writtenDisks } from "../../domain_xml/disk_files.ts";
 import { markChange, readMark } from "../../domain_xml/marks.ts";
+import type { Extent } from "../../model/api.gen.ts";
 import {
   type BackedUpDisk,
   type Backup,
   BACKUP_CHAIN_MAX,
   BACKUP_NAME,
   type BackupOptions,
-  type Extent,
 } from "../../model/backup.ts";
 import { OFF } from "../../model/desired_state.ts";
 import { DRY_RUN, type Mode } from "../../model/dry_run.ts";
@@ -30,7 +30,6 @@ import type { FreezeOptions } from "../guest/freezes.ts";
 import type { BackupUseCases } from "../interfaces/disk_use_cases.ts";
 import type { OperationControl } from "../operations/operation_handle.ts";
 import { warnOfLocalVariables } from "../../domain_xml/variables.ts";
-import { writtenDisks } from "../../domain_xml/disk_files.ts";
 import type { BackupRuns } from "../local/backup_runs.ts";
 import { beginGuestBackup, endGuestBackup, type PlannedBackupDisk } from "./guest_backup.ts";
 import { alsoAbortedBy } from "../../std/notices.ts";

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import type { DiskUsage } from "../../model/api.gen.ts";
-import type { BackedUpDisk, Backup, BackupOptions, Extent } from "../../model/backup.ts";
+import type { DiskUsage, Extent, SnapshotList } from "../../model/api.gen.ts";
+import type { BackedUpDisk, Backup, BackupOptions } from "../../model/backup.ts";
 import type { Mode } from "../../model/dry_run.ts";
 import type { Image } from "../../model/image.ts";
-import type { SnapshotList, SnapshotOptions } from "../../model/snapshot.ts";
+import type { SnapshotOptions } from "../../model/snapshot.ts";
 import type { OperationControl } from "../operations/operation_handle.ts";
 
 /** The snapshots of this host's VMs. A VM must be off or run, unless something else is said. */

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { ifReadable } from "../../domain_xml/if_readable.ts";
 import { parseDomainXml } from "../../domain_xml/parse.ts";
-import type { Defaults } from "../../model/defaults.ts";
+import type { Defaults } from "../../model/api.gen.ts";
 import { isInvalid, isNotFound, VirtxError } from "../../model/error.ts";
 import type { Vmdef } from "../../model/vm.ts";
 import type { Scoped } from "../../model/vm_scope.ts";
