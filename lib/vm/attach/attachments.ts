@@ -154,7 +154,7 @@ export class Attachments {
     return xml;
   }
 
-  /** Prepares the source of a migration. In a dry run, the targets report who else has the VM or its disks. */
+  /** Prepares the source of a migration. In a dry run, targets report who else has the VM or its disks. */
   async leave(domain: DefinedDomain, isLive: boolean, mode?: Mode): Promise<void> {
     const { vms, holders, owners, guestLeases } = this.#o, { uuid } = domain;
     await attach([

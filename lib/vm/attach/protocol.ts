@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { Mode } from "../../model/dry_run.ts";
 
-/** One step by which a host gives a guest its devices. Its parts run in this order, and refuse by throwing. */
+/** One step by which a host gives a guest its devices. Its parts run in order, and refuse by throwing. */
 export interface Attachment {
   /** Also the dry run. A check that is a compare-and-set writes its record, except in a dry run. */
   readonly check?: (mode: Mode) => unknown;
