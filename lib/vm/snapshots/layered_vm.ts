@@ -20,6 +20,9 @@ import type { CloneBases } from "../ownership/clone_bases.ts";
 import type { DiskOwners } from "../ownership/disk_owners.ts";
 import type { VmHolders } from "../ownership/vm_holders.ts";
 
+/** These change no chain, and a host that takes the VM over can repeat them. So the registry may lag. */
+const REPEATABLE_STEPS: readonly string[] = ["pausing", "resume", "forget", "remove"];
+
 /** Dependencies of {@link LayeredVm}. */
 export interface LayeredVmOptions {
   readonly hypervisor: Hypervisor;
@@ -40,6 +43,9 @@ export interface LayeredVmOptions {
  * its guest holds its lease, or else this object does until it is disposed.
  */
 export class LayeredVm implements AsyncDisposable {
+  /** The last definition that needs no further write to the registry. */
+  #recorded: string | undefined;
+
   private constructor(
     private readonly o: LayeredVmOptions,
     /** As it was at the beginning. */
@@ -92,7 +98,22 @@ export class LayeredVm implements AsyncDisposable {
    * @throws VirtxError conflict: other tools have changed the chain of a disk
    */
   async look(): Promise<LayerState> {
-    const { hypervisor, storage, registry } = this.o;
+    const state = await this.read();
+    await this.record(state.xml);
+    return state;
+  }
+
+  /** Writes a definition to the registry, unless this operation has done so. */
+  async record(xml: string): Promise<void> {
+    if (this.mode.isDryRun || xml === this.#recorded) return;
+    this.#recorded = undefined; // a failed write may have replaced the file
+    await this.o.registry.write(this.uuid, xml);
+    this.#recorded = xml;
+  }
+
+  /** Like {@link look}, without the registry. */
+  async read(): Promise<LayerState> {
+    const { hypervisor, storage } = this.o;
     const xml = await hypervisor.definition(this.uuid);
     const live = await hypervisor.isActive(this.uuid) ? await hypervisor.liveXml(this.uuid) : undefined;
     const [tree, defined] = [readTree(xml), chainsIn(xml)];
@@ -110,23 +131,24 @@ export class LayeredVm implements AsyncDisposable {
       );
     }
     await requireKnownLayers(storage.layers, xml);
-    if (!this.mode.isDryRun) await registry.write(this.uuid, xml);
     return { xml, live, tree, chains, used };
   }
 
   /**
-   * Defines the VM with a tree and its chains. The registry has that when this resolves.
+   * Defines the VM with a tree and its chains. The registry has that when this resolves, except after
+   * {@link REPEATABLE_STEPS}.
    * @param step the fault point that follows
    */
   async save(tree: SnapshotTree, step: string, edit = (xml: string) => xml): Promise<void> {
-    const { hypervisor, registry, fault } = this.o;
+    const { hypervisor, fault } = this.o;
     const before = await hypervisor.definitionWithSecrets(this.uuid);
     const defined = await hypervisor.replaceDefinition(this.uuid, before, edit(withTree(before, tree)));
     if (defined === undefined) {
       throw new VirtxError("conflict", "other tools have changed its definition meanwhile; try again");
     }
     await fault?.(`snapshot.${step}.defined`);
-    await registry.write(this.uuid, defined);
+    if (REPEATABLE_STEPS.includes(step) && before === this.#recorded) this.#recorded = defined;
+    await this.record(defined);
     await fault?.(`snapshot.${step}`);
   }
 }

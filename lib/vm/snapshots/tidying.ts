@@ -35,8 +35,11 @@ export class Tidying {
   /** Takes steps until none of these kinds is next. Returns the state then. */
   async run(kinds: readonly trees.TidyStep["kind"][]): Promise<LayerState> {
     for (;;) {
-      const state = await this.vm.look();
+      const state = await this.vm.read();
       const step = trees.nextStep(state.tree, state.chains);
+      // The guest is paused for this step, which touches no file: one write, after it, is enough.
+      const isPivot = step?.kind === "merged" && trees.childrenOf(state.tree, step.layer).length === 0;
+      if (!isPivot) await this.vm.record(state.xml);
       if (step === undefined || !kinds.includes(step.kind)) return state;
       if (step.kind === "merge") await this.#merge(state, step.layer);
       else {
