@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { ifReadable } from "../../domain_xml/if_readable.ts";
+import { chainsIn } from "../../domain_xml/snapshots.ts";
 import { usedDisks } from "../../domain_xml/writable_disks.ts";
 import { isDefect, logFailure } from "../../diagnostics/defect.ts";
 import type { Logger } from "../../diagnostics/log.ts";
@@ -7,6 +8,7 @@ import type { DefinedDomain, LocalDomain } from "../../host/monitor.ts";
 import type { Hypervisor } from "../../libvirt/hypervisor.ts";
 import { diskRef } from "../../model/disk_ref.ts";
 import { errorMessage, VirtxError } from "../../model/error.ts";
+import { isSnapshotFile } from "../../model/snapshot.ts";
 import type { BaseRecords } from "../../registry/base_record.ts";
 import type { Registry } from "../../registry/registry.ts";
 import type { Storage } from "../../storage/storage.ts";
@@ -96,7 +98,9 @@ export class CloneBases {
         const images = await diskPaths.ofAll(layered.map(({ source }) => source));
         const { bases, unread } = await clones.bases(new Map(images.map((image) => [image, ""])));
         for (const error of unread.values()) throw error;
-        this.#known.set(uuid, { xml, ts, bases: [...bases.keys()] });
+        // The disk's ownership record protects the files below the VM's own snapshot overlays.
+        const own = [...ifReadable(() => chainsIn(xml))?.values() ?? []].flatMap((chain) => chain.slice(1));
+        this.#known.set(uuid, { xml, ts, bases: [...bases.keys()].filter((base) => !own.includes(base)) });
       } catch (error) {
         if (isDefect(error)) throw error;
         isComplete = false;
@@ -120,9 +124,11 @@ export class CloneBases {
     const told = (await records.list()).flatMap(({ host, bases }) =>
       host === monitor.uuid ? bases : bases.filter((path) => diskRef(path).isCommon)
     );
-    if (told.length === 0) return;
-    const same = await storage.paths.sameFiles(disksOf(xml) ?? [], told);
-    const { base, perhaps } = await diskUsers.find(same.map(({ path }) => path), uuid, { bases: true });
+    const disks = disksOf(xml) ?? [];
+    const same = told.length === 0 ? [] : await storage.paths.sameFiles(disks, new Set(told));
+    // No host publishes snapshot overlays, but virsh can give one to another VM.
+    const suspects = new Set([...same.map(({ path }) => path), ...disks.filter(isSnapshotFile)]);
+    const { base, perhaps } = await diskUsers.find([...suspects], uuid, { bases: true });
     const [clone] = [...base, ...perhaps];
     if (clone === undefined) return;
     throw new VirtxError("disk_in_use", `Cannot ${verb} VM "${vmName(uuid)}": ${baseOfClone(...clone)}`);

@@ -164,3 +164,10 @@ Deno.test("an image stays while a disk in the trash is linked to it", async () =
   await storage.trash.empty(trash?.id ?? "");
   await remove();
 });
+
+Deno.test("a VM with a snapshot starts without a search for clones", async () => {
+  await using scene = await withSnapshot();
+  await scene.vms.cloneBases.tell();
+  scene.registry.ofOthers = () => assert.fail("the definitions of other hosts are read");
+  await scene.vms.boot(scene.vm, BOOT);
+});
