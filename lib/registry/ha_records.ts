@@ -140,11 +140,14 @@ export class HaRecords {
     return record !== undefined && !record.isDisabled;
   }
 
-  /** Brings {@link known} up to date, and returns it. */
-  async all(): Promise<ReadonlyMap<string, Found<StoredHaRecord>>> {
+  /**
+   * Brings {@link known} up to date, and returns it.
+   * @param skipped known records that are not read again
+   */
+  async all(skipped?: ReadonlySet<string>): Promise<ReadonlyMap<string, Found<StoredHaRecord>>> {
     const keys = (await this.#files.keys()).filter((key) => key !== FREEZE && isUuid(key));
     await forEachConcurrently(READERS, new Set([...keys, ...this.#known.keys()]), async (vm) => {
-      await this.read(vm);
+      if (!skipped?.has(vm)) await this.read(vm);
     });
     return this.#known;
   }

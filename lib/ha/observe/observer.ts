@@ -20,8 +20,9 @@ import {
 import { LocalGuests } from "./guests.ts";
 import { type HaParts, hostName, tooOld, vmName } from "./parts.ts";
 import { Placers } from "./placer.ts";
+import { QuietRecords } from "./quiet_records.ts";
 
-/** How often all records are looked at. Those of VMs in trouble are looked at each time. */
+/** How often records are swept, see QuietRecords. Those of VMs in trouble are looked at each time. */
 const SWEEP_MS = 10_000;
 /** How many VMs are looked at at a time. */
 const LOOKERS = 8;
@@ -51,7 +52,9 @@ export class Observer {
   readonly #guests: LocalGuests;
   readonly #placers: Placers;
   readonly #renewals: Renewals;
+  readonly #quiet: QuietRecords;
   #sweptAt = -Infinity;
+  #settingsAt = -Infinity;
   #leases: ReadonlyMap<string, LeaseHost> = new Map();
   #settings: ReadonlyMap<string, HostSettings> = new Map();
   #testimonies: ReadonlyMap<string, Testimony> = new Map();
@@ -61,6 +64,7 @@ export class Observer {
     this.#o = parts;
     this.#guests = new LocalGuests(parts);
     this.#placers = new Placers(parts);
+    this.#quiet = new QuietRecords(parts);
     this.#renewals = new Renewals(parts.self);
   }
 
@@ -115,9 +119,10 @@ export class Observer {
     this.#freeze = await records.freeze();
     await restarts.catchUp();
     if (performance.now() - this.#sweptAt >= SWEEP_MS) {
+      const isFull = this.#sweptAt === -Infinity, quiet = this.#quiet.pick();
       this.#sweptAt = performance.now();
-      await records.all();
-      await this.#readSettings();
+      await records.all(isFull ? undefined : quiet);
+      if (isFull) await this.#readSettings();
     }
     if (leases.member === undefined) {
       return this.blind(leases.fault ?? await leases.objection() ?? "this host is not in the lockspace");
@@ -136,15 +141,20 @@ export class Observer {
     });
     const astray = () => vms.filter(({ record }) => this.#isAstray(record)).length;
     const wereAstray = astray();
-    if (wereAstray > 0) await this.#readSettings();
+    const areSettingsOld = performance.now() - this.#settingsAt >= SWEEP_MS;
+    if (wereAstray > 0 || areSettingsOld && !vms.every((vm) => this.#isInOrder(vm))) {
+      await this.#readSettings();
+    }
     const sectors = await leases.hostLeases();
     this.#renewals.observe(sectors, performance.now());
+    const testified = this.#testimonies;
     this.#testimonies = new Map(
       Array.from(
         await leases.deaths(sectors),
         ([host, { proof, generation }]) => [host, { proof, hostGeneration: generation }],
       ),
     );
+    if (this.#testimonies.keys().some((host) => !testified.has(host))) this.sweepSoon();
     this.#takeLeases(await leases.knownHosts());
     if (mayRepeat && astray() > wereAstray) return await this.#look(false);
     const own = this.#leases.get(self), { member } = leases;
@@ -161,6 +171,7 @@ export class Observer {
   /** A host whose settings are damaged keeps those that were last read. */
   async #readSettings(): Promise<void> {
     const { hostSettings, log } = this.#o;
+    this.#settingsAt = performance.now();
     this.#settings = await hostSettings.all((host, error) => {
       logPeriodicFailure(log, "high availability cannot read the settings of a host", error, { host });
       return this.#settings.get(host) ?? {};
