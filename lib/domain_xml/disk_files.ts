@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /** What the XML of a VM says about the file of one disk. */
+import { isHostFile } from "../model/disk_ref.ts";
 import { isWritten } from "../model/vm.ts";
 import { parseAllDisks } from "./parse.ts";
 import { isImageFile } from "../model/image.ts";
@@ -17,13 +18,27 @@ export function plainImageProblem(xml: string, path: string): string | undefined
   if (disk === undefined) return "is no disk of the VM";
   const own = rootElement(disk);
   const format = attribute(child(own, "driver") ?? child(own, "format"), "type") ?? "raw";
-  if (!path.endsWith(`.${format}`)) return `is read as ${format}, which is not what its name says`;
+  if (!isHostFile(path) && !path.endsWith(`.${format}`)) {
+    return `is read as ${format}, which is not what its name says`;
+  }
   const source = child(disk, "source");
   if (child(disk, "encryption") ?? child(source, "encryption")) return "is encrypted";
   if (child(disk, "shareable")) return "is shared with other VMs";
-  const base = isImageFile(fileIn(child(own, "backingStore"))) ? undefined : child(own, "backingStore");
+  const base = isHostFile(path) || isImageFile(fileIn(child(own, "backingStore")))
+    ? undefined
+    : child(own, "backingStore");
   const hasParts = child(source, "slices") ?? child(source, "dataStore") ?? child(base, "source");
   return hasParts && "is only a part of the disk, or has it in a part";
+}
+
+/** How libvirt reads a disk: its file and format, then those of the backing files that it lists. */
+export function declaredChain(xml: string, path: string): readonly { file: string; format: string }[] {
+  const chain = [];
+  for (let at = disksIn(xml).find((one) => sourcePath(one) === path); at; at = child(at, "backingStore")) {
+    const format = attribute(child(at, "driver") ?? child(at, "format"), "type") ?? "raw";
+    if (child(at, "source")) chain.push({ file: fileIn(at), format });
+  }
+  return chain;
 }
 
 /** The layers of snapshots over a disk's own file, the top first. */

@@ -93,3 +93,13 @@ function kindOf(path: string): DiskRef["kind"] {
   if (isIscsi(path)) return "iscsi";
   return path.startsWith("/") ? "hostFile" : "foreign";
 }
+
+/** Whether it is a file outside the pools, such as in /var/lib/libvirt/images. */
+export function isHostFile(path: string = ""): boolean {
+  return kindOf(path) === "hostFile";
+}
+
+/** Why such a file cannot be copied or resized, and the way out. Undefined for other disks. */
+export function hostFileProblem(path: string): string | undefined {
+  return isHostFile(path) ? `is in no pool; move it first: virtx vm move-disk VM ${path} /vms` : undefined;
+}

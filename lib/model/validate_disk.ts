@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import { isHostFile } from "./disk_ref.ts";
 import { DiskBus, DiskDevice, DiskManagement, DiskProvisioning } from "./enums.ts";
 import { parseBackupId } from "./backup.ts";
 import { imageNameProblem, imagePart } from "./image.ts";
@@ -60,7 +61,12 @@ export function validateDisk(issues: Issues, at: string, disk: Disk): void {
 /** Only image files are copied, into files that virtxd creates. */
 function validateCopy(issues: Issues, at: string, disk: Disk): void {
   const { image, source, path, prov, size } = disk;
-  issues.check(size > 0, `${at}.size`, "must be given for a copy: at least that of what is copied");
+  const isMovedIn = isHostFile(source) && disk.backup === undefined; // only its host knows its size
+  issues.check(
+    size > 0 || isMovedIn,
+    `${at}.size`,
+    "must be given for a copy: at least that of what is copied",
+  );
   const field = `${at}.${image === undefined ? "source" : "image"}`;
   issues.check(image === undefined || source === undefined, field, "must not be given beside a source");
   const isLinkable = image !== undefined && path.endsWith(".qcow2") && prov === DiskProvisioning.thin;
@@ -72,7 +78,7 @@ function validateCopy(issues: Issues, at: string, disk: Disk): void {
   if (image !== undefined) issues.report(field, imageNameProblem(imagePart(image).name));
   else if (source !== undefined && issues.report(field, pathProblem(source))) {
     const isImage = isBelow(source, IMAGES_ROOT) && (/\.(qcow2|raw)$/.test(source) || !!inOva(source));
-    issues.check(isImage, field, `must be a .qcow2 or .raw file below ${IMAGES_ROOT}`);
+    issues.check(isImage || isMovedIn, field, `must be a .qcow2 or .raw file below ${IMAGES_ROOT}`);
   }
   issues.check(
     ownsStorage(disk) && prov !== DiskProvisioning.none && isBelow(path, IMAGES_ROOT),

@@ -35,7 +35,7 @@ export interface NewAppliance {
   readonly signal?: AbortSignal | undefined;
 }
 
-/** Reads and writes OVA files below /vms/ds. The errors only give the reason. */
+/** Reads the VMs of other products, and writes OVA files. The errors only give the reason. */
 export class Appliances {
   readonly #o: AppliancesOptions;
 
@@ -52,6 +52,11 @@ export class Appliances {
   async disk(path: string, name: string): Promise<MeasuredContent | undefined> {
     await using source = await this.open(path);
     return await source.measure(name);
+  }
+
+  /** A disk that libvirt has outside the pools. The caller decides whether the request may read it. */
+  async hostFile(chain: readonly { file: string; format: string }[]): Promise<MeasuredContent> {
+    return await (await import("./host_files.ts")).hostFileContent(this.#o.tree, chain);
   }
 
   /**

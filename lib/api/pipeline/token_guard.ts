@@ -2,6 +2,7 @@
 import type * as z from "zod";
 import type { VmEntry } from "../../cluster/inventory/inventory.ts";
 import { addWarning } from "../../http/warning.ts";
+import { isHostFile } from "../../model/disk_ref.ts";
 import { parseBackupId } from "../../model/backup.ts";
 import { DiskDevice } from "../../model/enums.ts";
 import { VirtxError } from "../../model/error.ts";
@@ -126,6 +127,12 @@ export class TokenGuard {
       // A repeated request names a source that its copy has replaced by now.
       if (source !== undefined && !had.some((disk) => disk.path === source || disk.path === path)) {
         throw new VirtxError("denied", `${asker.id} is not allowed: "${source}" is not a disk of this VM`);
+      }
+      if (isHostFile(source)) { // its size is unknown here, so no quota could hold
+        throw new VirtxError(
+          "denied",
+          `${asker.id} is not allowed: a scoped token cannot move "${source}" to a pool`,
+        );
       }
       if (backup !== undefined) {
         const { vm = "", name = "" } = parseBackupId(backup) ?? {};

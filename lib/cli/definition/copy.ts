@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { needsLease } from "../../model/disk_ref.ts";
+import { hostFileProblem, needsLease } from "../../model/disk_ref.ts";
 import { DiskManagement, DiskProvisioning } from "../../model/enums.ts";
 import { VirtxError } from "../../model/error.ts";
 import { IMAGES_ROOT, isBelow } from "../../model/paths.ts";
@@ -55,7 +55,8 @@ export function cloneDefinition(def: Vmdef, name: string, pool?: string): Vmdef 
     const beside = (isOwnDirectory ? parts.slice(0, -1) : parts).join("/");
     const path = isBelow(disk.path, IMAGES_ROOT) ? newPath(disk, name, taken, pool ?? beside) : undefined;
     if (path === undefined) {
-      const why = `disk ${disk.path} is no image file that can be read; --remove-disk leaves it out`;
+      const problem = hostFileProblem(disk.path) ?? "is no image file that can be read";
+      const why = `disk ${disk.path} ${problem}; --remove-disk leaves it out`;
       throw new VirtxError("invalid", `Cannot clone VM "${def.name}" as "${name}": ${why}`);
     }
     taken.add(path);

@@ -21,11 +21,10 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
   const vm = await findVm(cluster, input.required("vm"));
   const read = await cluster.vm(vm.uuid);
   const [disk, to] = [namedDisk(read.def, input.required("disk")), input.required("to")];
+  const name = basename(disk.path).replace(/(?<!\.qcow2|\.raw)(\.img)?$/, ".qcow2");
   const path = /\.(qcow2|raw)$/.test(to)
     ? to
-    : `${directoryIn(await pathOfPool(to, cluster, "Cannot move the disk"), read.def.name)}/${
-      basename(disk.path)
-    }`;
+    : `${directoryIn(await pathOfPool(to, cluster, "Cannot move the disk"), read.def.name)}/${name}`;
   if (path === disk.path) throw new VirtxError("invalid", `The disk is at ${path} already`);
   const [osdisk = disk, ...disks] = allDisks(read.def).map((one) =>
     one === disk ? copyOfDisk(disk, path) : one

@@ -8,7 +8,7 @@ import { variablesFile } from "../../domain_xml/variables.ts";
 import type { HostMonitor } from "../../host/monitor.ts";
 import type { Hypervisor } from "../../libvirt/hypervisor.ts";
 import { OFF } from "../../model/desired_state.ts";
-import { diskRef, supports } from "../../model/disk_ref.ts";
+import { diskRef, hostFileProblem, supports } from "../../model/disk_ref.ts";
 import { type FieldIssue, VirtxError } from "../../model/error.ts";
 import { allDisks, type Vmdef } from "../../model/vm.ts";
 import { onStorage } from "../../posix/storage_error.ts";
@@ -85,7 +85,9 @@ export class Original {
   async contents(paths: readonly string[]): Promise<readonly MeasuredContent[]> {
     const contents: MeasuredContent[] = [];
     for (const path of paths) {
-      const problem = supports(path, "copy") ? plainImageProblem(this.xml, path) : "is no image file";
+      const problem = supports(path, "copy")
+        ? plainImageProblem(this.xml, path)
+        : hostFileProblem(path) ?? "is no image file";
       if (problem !== undefined) throw new VirtxError("conflict", `disk "${path}" ${problem}`);
       contents.push(await this.o.storage.layers.content([...layersOver(this.xml, path), path]));
     }

@@ -1,10 +1,14 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /** The rules for new disks that are copies of other disks. */
-import { plainImageProblem } from "../../domain_xml/disk_files.ts";
+import { declaredChain, plainImageProblem } from "../../domain_xml/disk_files.ts";
 import type { Hypervisor } from "../../libvirt/hypervisor.ts";
+import { isHostFile } from "../../model/disk_ref.ts";
 import { VirtxError } from "../../model/error.ts";
 import { inOva } from "../../model/ova.ts";
 import { allDisks, namedDisks, type Vmdef } from "../../model/vm.ts";
+import { onStorage } from "../../posix/storage_error.ts";
+import type { NewDisk } from "../../storage/drivers/driver.ts";
+import { toMiB } from "../../storage/image.ts";
 import type { Storage } from "../../storage/storage.ts";
 import type { DefinitionObstacle } from "./obstacles.ts";
 
@@ -33,6 +37,26 @@ export function sourceObstacles(
     if (problem === undefined) return [];
     return [{ code: "invalid", field: `${field}.source`, message: `disk "${source}" ${problem}` }];
   });
+}
+
+/** Measures the sources outside the pools. Call it only after {@link sourceObstacles} has found none. */
+export async function withHostFiles(
+  { appliances }: Pick<Storage, "appliances">,
+  xml: string,
+  def: Vmdef,
+): Promise<Vmdef> {
+  const [osdisk = def.osdisk, ...disks] = await Promise.all(
+    allDisks(def).map(async (disk): Promise<NewDisk> => {
+      const { source = "" } = disk;
+      if (!isHostFile(source)) return disk;
+      const staged = await onStorage(
+        `Cannot move disk "${source}"`,
+        () => appliances.hostFile(declaredChain(xml, source)),
+      );
+      return { ...disk, staged, size: disk.size || toMiB(staged.bytes) };
+    }),
+  );
+  return { ...def, osdisk, disks };
 }
 
 /**

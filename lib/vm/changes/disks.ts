@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { isDeepStrictEqual } from "node:util";
-import { diskRef } from "../../model/disk_ref.ts";
+import { diskRef, hostFileProblem } from "../../model/disk_ref.ts";
 import { DiskDevice, DiskManagement, DiskProvisioning } from "../../model/enums.ts";
 import { type ErrorKind, type FieldIssue, VirtxError } from "../../model/error.ts";
 import { isImportedCd } from "../../model/ova.ts";
@@ -120,7 +120,9 @@ export async function planDisks(
       disks.push(disk);
       // Clients send back the last size that is known of an iSCSI disk, which nothing here can change.
       if (kept !== undefined && staysAsItIs(isRemote ? { ...disk, size: 0 } : disk, kept)) continue;
-      obstacles.push({ code: error.code, field: `${field}.path`, message: error.message });
+      const problem = kept && hostFileProblem(disk.path);
+      const message = problem ? `disk "${disk.path}" ${problem}` : error.message;
+      obstacles.push({ code: error.code, field: `${field}.path`, message });
     }
   }
   const [osdisk, ...rest] = disks;

@@ -15,7 +15,14 @@ import { VirtxError } from "../../model/error.ts";
 import { isKeptDisk } from "../../model/kept.ts";
 import { isBelow, VARIABLES_ROOT, variablesPath } from "../../model/paths.ts";
 import { isUuid } from "../../model/uuid.ts";
-import { allDisks, type Disk, type ImportVerdict, type Vmdef, type VmImportOptions } from "../../model/vm.ts";
+import {
+  allDisks,
+  type Disk,
+  type ImportVerdict,
+  isWritten,
+  type Vmdef,
+  type VmImportOptions,
+} from "../../model/vm.ts";
 import type { Registry } from "../../registry/registry.ts";
 import type { DiskClaims } from "../ownership/claims.ts";
 import type { CheckedDefinition, DefinitionChecker } from "./definition_check.ts";
@@ -284,7 +291,8 @@ function diskLines(def: Vmdef): readonly string[] {
 function placeOf(disk: Disk): string {
   if (!isKeptDisk(disk)) return "";
   return diskRef(disk.path).medium === "file"
-    ? ", where it is: it is not below /vms/ds, so the VM cannot leave this host"
+    ? ", where it is: it is not below /vms/ds, so the VM cannot leave this host" +
+      (isWritten(disk) ? `; virtx vm move-disk VM ${disk.path} /vms moves it to a pool` : "")
     : ", which virtxd keeps and does not change";
 }
 

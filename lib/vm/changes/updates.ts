@@ -48,7 +48,7 @@ import type { Changes } from "./changes.ts";
 import { CLOUD_INIT_FIELD } from "./cloud_init_warnings.ts";
 import type { DefinitionChecker } from "./definition_check.ts";
 import { type Precondition, requireTag } from "../local/definition_tag.ts";
-import { sourceObstacles, sourcesOf } from "./copies.ts";
+import { sourceObstacles, sourcesOf, withHostFiles } from "./copies.ts";
 import { unwiped } from "./disks.ts";
 import { type DefinitionChange, GuestEdit, type GuestEditOptions } from "./guest_edit.ts";
 import { layerObstacles, snapshotFiles, withSourceLayers } from "./layered_disks.ts";
@@ -113,7 +113,7 @@ export class Updates {
       vmdef = await platform.resolve(vmdef, old);
       const guest = await this.#beginEdit(domain, old, vmdef, apply, true);
       const taken = claims.issues(uuid, vmdef, old);
-      const { def } = guest;
+      const def = await withHostFiles(this.#o.storage, domain.xml, guest.def);
       const checked = await checker.check({
         vm: uuid,
         def,
@@ -158,7 +158,8 @@ export class Updates {
       const taken = claim.issues;
       const edit = await this.#beginEdit({ ...domain, xml }, old, vmdef, apply);
       const hasGuest = !(edit instanceof OfflineEdit);
-      const checked = await checker.check({ vm: uuid, def: edit.def, old, tag, taken, duplicateName });
+      const def = await withHostFiles(this.#o.storage, xml, edit.def);
+      const checked = await checker.check({ vm: uuid, def, old, tag, taken, duplicateName });
       requireNone(
         [...checked.obstacles, ...hasGuest ? onlyWhileOff(old, vmdef) : []],
         `change VM "${old.name}"`,

@@ -6,7 +6,7 @@ import { parseDomainXml } from "../../domain_xml/parse.ts";
 import { switchXml } from "../../domain_xml/snapshots.ts";
 import { variablesFile, warnOfLocalVariables } from "../../domain_xml/variables.ts";
 import type { ClusterPlatform } from "../../host/cluster_platform.ts";
-import { supports } from "../../model/disk_ref.ts";
+import { hostFileProblem, supports } from "../../model/disk_ref.ts";
 import { VirtxError } from "../../model/error.ts";
 import { IMAGES_ROOT, variablesPath } from "../../model/paths.ts";
 import { type Consistency, type SnapshotOptions, SNAPSHOTS_MAX } from "../../model/snapshot.ts";
@@ -132,6 +132,9 @@ async function chosenDisks(
   if (unknown !== undefined) throw new VirtxError("invalid", `it has no disk "${unknown}" to leave out`);
   const disks = [...new Set([...defined, ...used])].filter((path) => !exclude.includes(path));
   for (const path of disks) {
+    if (hostFileProblem(path)) {
+      throw refuse(`disk "${path}" ${hostFileProblem(path)}; or leave it out (--exclude)`);
+    }
     const problem = !supports(path, "snapshot")
       ? `is no file below ${IMAGES_ROOT}`
       : plainImageProblem(xml, path) ??

@@ -167,7 +167,9 @@ Deno.test("a scoped token reaches only data that it made, that its VMs had, or t
         disk("/dev/virtxd.san/red"),
         disk("iscsi://127.0.0.1/iqn.2026-01.org.example:red/1"),
       ],
-      source: [...files, "/vms/ds/red.ova/disk.vmdk"].map((source) => disk(file("copy"), { ...NEW, source })),
+      source: [...files, "/vms/ds/red.ova/disk.vmdk", "/vms/ds/red.vma/drive-scsi0", "/srv/red.img"].map((
+        source,
+      ) => disk(file("copy"), { ...NEW, source })),
       backup: [...backups].map(([vm, name]) => disk(file("copy"), { ...NEW, backup: `${vm}/${name}/0` })),
     };
     const changed = (more: Partial<Vmdef>) => ({ vmdef: { ...defined("blue2").vmdef, ...more } });

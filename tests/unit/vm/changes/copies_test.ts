@@ -6,6 +6,7 @@ import type { Disk, Vmdef } from "../../../../lib/model/vm.ts";
 import type { FaultHook } from "../../../../lib/std/fault.ts";
 import { run } from "../../../support/run.ts";
 import { diskAt } from "../../../support/shared_storage.ts";
+import { TempDir } from "../../../support/temp_dir.ts";
 import { VmHost } from "../../../support/vm_host.ts";
 import { SMALL_VMDEF } from "../../../support/vmdef_examples.ts";
 
@@ -128,4 +129,24 @@ Deno.test("a VM comes back from its OVA with its data, and an export replaces no
   assert.deepEqual([vmdef.name, vmdef.memory.total, vmdef.osdisk.size, warnings], ["web", 128, 4, []]);
   const imported = await vms.create({ vmdef: { ...vmdef, name: "two" }, host: "", ova });
   await scene.has(imported, vmdef.osdisk.path);
+});
+
+Deno.test("a disk outside the pools moves in as libvirt reads it, and no other file of the host does", async () => {
+  await using scene = await withWeb();
+  await using images = await TempDir.create();
+  const { vms, vm, shared, host: { host: { hypervisor } } } = scene;
+  const file = images.at("web.img"), xml = await hypervisor.definition(vm);
+  await hypervisor.define(xml.replace(OLD, file).replace("type='raw'", "type='qcow2'"), xml);
+  const over = (base: string) => run("qemu-img", "create", "-f", "qcow2", "-F", "raw", "-b", base, file);
+  const move = (source: string) =>
+    vms.update(vm, { vmdef: named("web", { ...COPY, size: 0, source }), deletestorage: false });
+  await Deno.copyFile(shared.at(OLD), images.at("base"));
+  await assert.rejects(move(images.at("base")), /is no disk of the VM/);
+  await over(`${shared.root}/data`);
+  await assert.rejects(move(file), /it refers to/);
+  await assert.rejects(vms.exportOva(vm, "/vms/ds/a.ova"), /move-disk/);
+  await over("base");
+  await move(file);
+  await Deno.remove(images.at("base"));
+  await scene.has(vm, NEW);
 });
