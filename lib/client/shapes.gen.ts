@@ -77,7 +77,7 @@ export const SHAPES: Readonly<Record<string, string | Readonly<Record<string, st
   Hostdef: { name: "string", cpuarch: "Cpuarch", cpudef: "HostCpudef", tscfreq: "number", sysinfo: "HostdefSysinfo", osid: "string", osv: "string" },
   HostdefSysinfo: { version: "string", date: "string" },
   Hostresource: { total: "number", used: "number", free: "number", usedos: "number", reservedvms: "number", usedvms: "number", availablevms: "number" },
-  Image: { name: "string", size: "number", physical: "number", added: "number", origin: "string", source_format: "string?", vmdef: "Vmdef?" },
+  Image: { name: "string", size: "number", physical: "number", added: "number", origin: "string", iso: "string?", source_format: "string?", vmdef: "Vmdef?" },
   ImageDependents: { items: "ImageDependentsItem[]" },
   ImageDependentsItem: { uuid: "string", name: "string" },
   ImageList: { items: "Image[]" },
@@ -168,6 +168,8 @@ export const SHAPES: Readonly<Record<string, string | Readonly<Record<string, st
   TrashList: { hours: "number", items: "TrashedVm[]" },
   TrashedFile: { path: "string", state: "string" },
   TrashedVm: { id: "string", vm: "string", name: "string", host: "string", deleted: "number", until: "number", definition: "boolean", size: "number", files: "TrashedFile[]", busy: "boolean", damage: "string" },
+  Upload: { path: "string", files: "UploadedFile[]" },
+  UploadedFile: { name: "string", size: "number" },
   Usage: { cpu: "number", memory: "number", read: "number", written: "number", received: "number", sent: "number" },
   Vm: { uuid: "string", def: "Vmdef", machine: "string?", libvirtname: "string?", managedsave: "boolean?", flaw: "string?", guard: "string?", pending: "PendingChange[]?", runinfo: "Vmruninfo", stats: "Vmstats", ts: "number" },
   VmList: { items: "VmListItem[]", next: "string?" },
@@ -240,6 +242,7 @@ export const ANSWERS: { readonly [Route in keyof api.Routes]?: string } = {
   "PUT /ha/freeze": "HaFreeze",
   "GET /ova": "OvaProposal",
   "POST /ova/import?dry_run=true": "DefinitionVerdict",
+  "GET /uploads/{name}": "Upload",
   "GET /images": "ImageList",
   "GET /vms/{uuid}/snapshots": "SnapshotList",
   "GET /backups": "BackupList",
@@ -291,7 +294,7 @@ export interface Shapes {
   Ranking: api.Ranking; Ready: api.Ready; Rebalancing: api.Rebalancing; RebalancingMove: api.RebalancingMove; Recertification: api.Recertification; Rescan: api.Rescan; RescanItem: api.RescanItem; RestoredVm: api.RestoredVm; Role: api.Role; Runstate: api.Runstate;
   Samples: api.Samples; SecretList: api.SecretList; SecretListItem: api.SecretListItem; SecureCheck: api.SecureCheck; Snapshot: api.Snapshot; SnapshotList: api.SnapshotList; Sparsified: api.Sparsified;
   Token: api.Token; TokenList: api.TokenList; TokenScope: api.TokenScope; TokenScopeCustom: api.TokenScopeCustom; TokenScopeLimits: api.TokenScopeLimits; TrackedOperation: api.TrackedOperation; TrashList: api.TrashList; TrashedFile: api.TrashedFile; TrashedVm: api.TrashedVm;
-  Usage: api.Usage;
+  Upload: api.Upload; UploadedFile: api.UploadedFile; Usage: api.Usage;
   Vm: api.Vm; VmList: api.VmList; VmListFields: api.VmListFields; VmListFieldsCustom: api.VmListFieldsCustom; VmListItem: api.VmListItem; VmRunstate: api.VmRunstate; VmUsage: api.VmUsage; Vmruninfo: api.Vmruninfo; Vmstats: api.Vmstats; VmstatsOplog: api.VmstatsOplog; VolumePoolObjectListAnswer: api.VolumePoolObjectListAnswer; VolumePoolObjectListAnswerItem: api.VolumePoolObjectListAnswerItem;
   Whoami: api.Whoami;
 }

@@ -76,6 +76,7 @@ export async function serveApi(
     ha: parts.ha,
     trash: landing.guardTrash(deleted),
     images: {
+      uploads: storage.images.uploads,
       list: () => storage.images.list(),
       add: (...args) => storage.images.add(...args),
       checkAdd: (options) => storage.images.checkAdd(options),

@@ -4,6 +4,7 @@ import { BODY_MAX_BYTES } from "../model/limits.ts";
 import { BodyBudget } from "./body_budget.ts";
 import { HttpError } from "./problem.ts";
 import { ByteBuffer } from "../std/bytes.ts";
+import { settlesWithin } from "../std/timeout.ts";
 
 /**
  * application/json with any parameters. A browser form cannot send it without a preflight request (WHATWG
@@ -14,6 +15,7 @@ const JSON_CONTENT = /^application\/json *(;|$)/i;
 /** The longest pause while a body arrives, and the longest time for all of it. */
 const STALL_MS = 10_000;
 const TOTAL_MS = 30_000;
+const PIECE_BYTES = 4 << 20;
 
 export interface ReceivedBody {
   /** The body as it arrived. */
@@ -101,6 +103,34 @@ export class BodyReader {
       throw new HttpError("body_incomplete", "The client hung up before its request's body was complete");
     }
   }
+}
+
+/**
+ * Streams a body of any size. Two buffers take turns, so a piece is only valid until the one after the next
+ * is requested.
+ * @throws VirtxError invalid: it stalls or breaks off
+ */
+export async function* binaryBody({ body }: Request): AsyncGenerator<Uint8Array<ArrayBuffer>> {
+  const reader = body?.getReader();
+  let piece = new Uint8Array(PIECE_BYTES), spare = new Uint8Array(PIECE_BYTES), length = 0;
+  while (reader) {
+    const reading = reader.read().catch(() => undefined);
+    if (!await settlesWithin(TOTAL_MS, reading)) {
+      throw new VirtxError("invalid", "its data has stopped arriving");
+    }
+    const read = await reading;
+    if (!read) throw new VirtxError("invalid", "the client hung up");
+    if (read.done) break;
+    for (let rest = read.value; rest.length > 0;) {
+      const part = rest.subarray(0, PIECE_BYTES - length);
+      piece.set(part, length);
+      rest = rest.subarray(part.length);
+      if ((length += part.length) < PIECE_BYTES) continue;
+      yield piece;
+      [piece, spare, length] = [spare, piece, 0];
+    }
+  }
+  if (length > 0) yield piece.subarray(0, length);
 }
 
 /** Calls back after a pause without progress, or when the total time is over. */

@@ -51,16 +51,17 @@ export class ApiClient implements Disposable {
   }
 
   /**
-   * Sends a request with a JSON body.
+   * Sends a request with a JSON body, or with bytes as they are.
    * @throws VirtxError the server's error; unreachable if there is no answer; timeout. An abort by the
    * caller's signal throws the signal's reason.
    */
   async request(method: string, path: string, body?: unknown, options: RequestOptions = {}): Promise<Reply> {
     const headers = new Headers({ ...this.#o.headers, ...options.headers });
-    if (body !== undefined) headers.set("content-type", JSON_TYPE);
+    const bytes = body instanceof Uint8Array ? body as Uint8Array<ArrayBuffer> : undefined;
+    if (body !== undefined) headers.set("content-type", bytes ? "application/octet-stream" : JSON_TYPE);
     const outgoing: Outgoing = {
       ...this.#outgoing(method, path, headers, options.signal),
-      body: body === undefined ? undefined : JSON.stringify(body),
+      body: body === undefined ? undefined : bytes ?? JSON.stringify(body),
       timeoutMs: options.timeoutMs ?? this.#o.timeoutMs ?? TIMEOUT_MS,
     };
     return await this.#transport.exchange(outgoing, async (response) => {

@@ -89,7 +89,7 @@ export type HostState = 0 | 1 | 2 | 3;
 export interface Hostdef { readonly name: string; readonly cpuarch: Cpuarch; readonly cpudef: HostCpudef; readonly tscfreq: number; readonly sysinfo: HostdefSysinfo; readonly osid: string; readonly osv: string }
 export interface HostdefSysinfo { readonly version: string; readonly date: string }
 export interface Hostresource { readonly total: number; readonly used: number; readonly free: number; readonly usedos: number; readonly reservedvms: number; readonly usedvms: number; readonly availablevms: number }
-export interface Image { readonly name: string; readonly size: number; readonly physical: number; readonly added: number; readonly origin: string; readonly source_format?: string | undefined; readonly vmdef?: Vmdef | undefined }
+export interface Image { readonly name: string; readonly size: number; readonly physical: number; readonly added: number; readonly origin: string; readonly iso?: string | undefined; readonly source_format?: string | undefined; readonly vmdef?: Vmdef | undefined }
 export interface ImageAddOptions { readonly name: string; readonly from: string; readonly checksum?: string | undefined }
 export interface ImageDependents { readonly items: readonly ImageDependentsItem[] }
 export interface ImageDependentsItem { readonly uuid: string; readonly name: string }
@@ -204,6 +204,8 @@ export interface TrashList { readonly hours: number; readonly items: readonly Tr
 export interface TrashRestoreOptions { readonly host?: string | undefined }
 export interface TrashedFile { readonly path: string; readonly state: "kept" | "missing" | "foreign" }
 export interface TrashedVm { readonly id: string; readonly vm: string; readonly name: string; readonly host: string; readonly deleted: number; readonly until: number; readonly definition: boolean; readonly size: number; readonly files: readonly TrashedFile[]; readonly busy: boolean; readonly damage: string }
+export interface Upload { readonly path: string; readonly files: readonly UploadedFile[] }
+export interface UploadedFile { readonly name: string; readonly size: number }
 export interface Usage { readonly cpu: number; readonly memory: number; readonly read: number; readonly written: number; readonly received: number; readonly sent: number }
 export interface Vm { readonly uuid: string; readonly def: Vmdef; readonly machine?: string | undefined; readonly libvirtname?: string | undefined; readonly managedsave?: boolean | undefined; readonly flaw?: string | undefined; readonly guard?: "lease" | "records" | "lost" | undefined; readonly pending?: readonly PendingChange[] | undefined; readonly runinfo: Vmruninfo; readonly stats: Vmstats; readonly ts: number }
 export interface VmBootOptions { readonly cloud_init?: readonly VmBootOptionsCloudInitItem[] | undefined; readonly once?: "cdrom" | "network" | undefined; readonly snapshot?: string | undefined }
@@ -333,6 +335,9 @@ export interface Routes {
   "POST /ova/import": { query?: { duplicate_name?: string }; body: OvaImportOptions; answer: unknown };
   "POST /ova/import?dry_run=true": { query?: { duplicate_name?: string }; body: OvaImportOptions; answer: DefinitionVerdict };
   "POST /vms/{uuid}/ova": { uuid: string; body: OvaExportOptions; answer: unknown };
+  "GET /uploads/{name}": { name: string; answer: Upload };
+  "PUT /uploads/{name}": { name: string; query: { file: string; size: string; offset?: string }; body: Uint8Array; answer: unknown };
+  "DELETE /uploads/{name}": { name: string; answer: unknown };
   "GET /images": { answer: ImageList };
   "POST /images": { body: ImageAddOptions; answer: unknown };
   "DELETE /images/{name}": { name: string; answer: unknown };

@@ -14,6 +14,8 @@ export interface Image {
   readonly added: number;
   /** The URL or the path that it came from, without credentials and query. Empty if unknown. */
   readonly origin: string;
+  /** Only for an ISO image: its path, for a CD-ROM. */
+  readonly iso?: string | undefined;
   /** The format that was detected. Only in the answer to an addition. */
   readonly source_format?: string | undefined;
   /** Only for a template: the VM that it was made from. Each disk but CDs has its `image`. */
@@ -39,6 +41,13 @@ export function imageNameProblem(name: string): string | undefined {
 
 /** Each image is a directory in this one. */
 export const CATALOGUE_ROOT = `${IMAGES_ROOT}/${OWN_DIRECTORY}/images`;
+
+/** ISO images are apart from the others, because definitions name them by path. */
+export const ISO_ROOT = `${IMAGES_ROOT}/.iso`;
+
+export function isoPath(name: string): string {
+  return `${ISO_ROOT}/${name}.iso`;
+}
 
 /**
  * The image and the file that the `image` of a disk means: `web` is the first disk of that image, and `web/1`

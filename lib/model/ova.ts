@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { DiskDevice } from "./enums.ts";
-import { IMAGES_ROOT, isBelow, isOwn } from "./paths.ts";
+import { IMAGES_ROOT, isBelow, isOwn, OWN_DIRECTORY } from "./paths.ts";
 import { pathProblem } from "./rules.ts";
 import type { Disk, Net, Vmdef } from "./vm.ts";
 
@@ -40,9 +40,13 @@ export function importFormat(path: string): ImportFormat | undefined {
   return (archive ?? text)?.toLowerCase() as ImportFormat | undefined;
 }
 
-/** Whether imports may read, and exports write, at this path. */
+/** Each upload is a folder in this one, and expires this long after its last write. */
+export const UPLOADS_ROOT = `${IMAGES_ROOT}/${OWN_DIRECTORY}/uploads`, UPLOAD_DAYS = 3;
+
+/** Whether imports may read this path. */
 export function isTransferPath(path: string): boolean {
-  return pathProblem(path) === undefined && isBelow(path, IMAGES_ROOT) && !isOwn(path);
+  return pathProblem(path) === undefined && isBelow(path, IMAGES_ROOT) &&
+    (!isOwn(path) || isBelow(path, UPLOADS_ROOT));
 }
 
 /** The `source` of a disk that is imported: `/vms/ds/x.ova/disk1.vmdk`. */

@@ -7,6 +7,8 @@ import {
   type ImageAddOptions,
   imageNameProblem,
   imagePart,
+  ISO_ROOT,
+  isoPath,
   requireChecksum,
 } from "../model/image.ts";
 import { BODY_MAX_BYTES } from "../model/limits.ts";
@@ -21,8 +23,9 @@ import type { Tree } from "../posix/tree.ts";
 import type { FaultHook } from "../std/fault.ts";
 import { contentOf, type MeasuredContent } from "./content.ts";
 import type { Staging } from "./formats/staging.ts";
+import { Uploads } from "./uploads.ts";
 import { toMiB } from "./image.ts";
-import { makeForGuests } from "./image_files.ts";
+import { IMAGE_DIRECTORY_MODE, makeForGuests } from "./image_files.ts";
 import { findLayers } from "./layer_search.ts";
 import { nameBelowRoot, splitName } from "./location.ts";
 import type { PoolRoom } from "./pool_room.ts";
@@ -75,17 +78,27 @@ export interface TemplateParts {
  * definition can refer to an image, so no guest can change it.
  */
 export class ImageCatalogue {
+  readonly uploads: Uploads;
   readonly #o: ImageCatalogueOptions;
 
   constructor(options: ImageCatalogueOptions) {
     this.#o = options;
+    this.uploads = new Uploads(options.tree, options.room);
   }
 
   /** All images, by name. One that is damaged has the size 0. */
   async list(): Promise<readonly Image[]> {
     return await onStorage("Cannot list the images", async () => {
       const names = (await this.#o.tree.directories(DIRECTORY)).filter((name) => !imageNameProblem(name));
-      return await Promise.all(names.sort().map((name) => this.#describe(name)));
+      const { tree } = this.#o, directory = nameBelowRoot(ISO_ROOT);
+      const isos = (await tree.missing(directory)).length > 0
+        ? []
+        : await tree.files.names(tree.at(directory));
+      const images = await Promise.all([
+        ...names.map((name) => this.#describe(name)),
+        ...isos.filter((file) => file.endsWith(".iso")).map((file) => this.#iso(file.slice(0, -4))),
+      ]);
+      return images.filter((image) => image !== undefined).sort((a, b) => a.name < b.name ? -1 : 1);
     });
   }
 
@@ -161,13 +174,14 @@ export class ImageCatalogue {
       const path = await made.file(DISK);
       await qemuImg.convert(
         content,
-        { path, format: "qcow2", maxMiB: await room.spareMiB() },
+        { path, format: content.isIso ? "raw" : "qcow2", maxMiB: await room.spareMiB() },
         addition.signal,
       );
       await requireUnlocked(files, file);
       await staging.requireUnchanged();
-      await contentOf(files, path, "qcow2");
       await files.sync(path);
+      if (content.isIso) return await this.#publishIso(path, name);
+      await contentOf(files, path, "qcow2");
       const source_format = content.format === "vpc" ? "vhd" : content.format;
       return { ...await this.#publish(made, name, withoutSecrets(from)), source_format };
     });
@@ -192,7 +206,27 @@ export class ImageCatalogue {
 
   /** @throws VirtxError duplicate: an image has the name */
   async requireFree(name: string): Promise<void> {
-    if (await this.#exists(name)) throw taken();
+    if (await this.#exists(name) || await this.#iso(name)) throw taken();
+  }
+
+  async #publishIso(file: string, name: string): Promise<Image> {
+    const { tree, tree: { files } } = this.#o;
+    await files.setAccess(file, 0o444, undefined); // guests on all hosts read it at once
+    await tree.make(nameBelowRoot(ISO_ROOT), IMAGE_DIRECTORY_MODE);
+    await files.link(file, tree.at(nameBelowRoot(isoPath(name)))).catch((error) => {
+      throw errnoCode(error) === "EEXIST" ? taken() : error;
+    });
+    await files.syncDirectory(tree.at(nameBelowRoot(ISO_ROOT)));
+    return { ...await this.#iso(name) ?? await this.#describe(name), source_format: "iso" };
+  }
+
+  async #iso(name: string): Promise<Image | undefined> {
+    const { tree } = this.#o, iso = isoPath(name);
+    if (imageNameProblem(name) || (await tree.missing(nameBelowRoot(ISO_ROOT))).length > 0) return undefined;
+    const facts = await tree.files.lstat(tree.at(nameBelowRoot(iso)));
+    if (!facts?.isFile) return undefined;
+    const { size, blocks, modifiedAt } = facts;
+    return { name, iso, size: toMiB(size), physical: toMiB(512 * blocks), added: modifiedAt, origin: "" };
   }
 
   async #publish(made: Bench, name: string, from: string): Promise<Image> {
@@ -224,6 +258,12 @@ export class ImageCatalogue {
   ): Promise<void> {
     const { tree, workshop, trash } = this.#o;
     await onStorage(`Cannot delete image "${name}"`, async () => {
+      if (await this.#iso(name)) {
+        const [user] = (await usersOf([isoPath(name)])).values();
+        if (user !== undefined) throw new VirtxError("disk_in_use", `it is in the drive of ${user}`);
+        if (!isDryRun) await tree.files.unlink(tree.at(nameBelowRoot(isoPath(name))));
+        return;
+      }
       const directory = await this.#require(name);
       if (!isDryRun) await tree.files.write(`${directory}/${DELETING}`, new Uint8Array(), PRIVATE_FILE);
       try {
@@ -312,6 +352,7 @@ export class ImageCatalogue {
   /** Returns the real path of its directory. */
   async #require(name: string): Promise<string> {
     if (await this.#exists(name)) return this.#o.tree.at(`${DIRECTORY}/${name}`);
+    if (await this.#iso(name)) throw new VirtxError("invalid", `it is an ISO image; use --cdrom ${name}`);
     throw new VirtxError("no_such_image", `there is no image "${name}"; virtx image list shows them`);
   }
 

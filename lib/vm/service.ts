@@ -309,6 +309,7 @@ export function createVmService(options: VmServiceOptions): VmService {
     { name: "active volumes", recover: () => guestVolumes.recover() },
     { name: "registry files", recover: () => registry.sweep() },
     { name: "journal files", recover: () => journal.sweep() },
+    { name: "expired uploads", recover: () => storage.images.uploads.sweep(), isOptional: true },
     { name: "unfinished files", recover: () => storage.workshop.sweep(), isOptional: true },
     { name: "changes", recover: () => settlement.settleAll() },
     { name: "secrets of changes", recover: async () => await secrets.sweep(new Set(await openChanges())) },

@@ -140,6 +140,9 @@ Deno.test("a dry run changes nothing, and is refused like its change", async (t)
     await passesOnce(`POST ${vm}/ova`, { path: "/vms/ds/small.ova" }, /that file exists/);
     await fails("POST /images", { name: "none", from: "/vms/ds/none.qcow2" }, /does not exist/);
     await passesOnce("POST /images", { name: "plain", from: "/vms/ds/small.qcow2" }, /duplicate/);
+    await fails("PUT /uploads/a?file=a&size=9&offset=1", null, /only 0 bytes/);
+    await passes("PUT /uploads/a?file=a&size=9");
+    await passes("DELETE /uploads/a");
     await passesOnce("DELETE /images/plain", null, /no_such_image/);
     await passes("PUT /defaults/presets/big", { flags: { cpus: ["4"] } });
     await passesOnce("DELETE /defaults/presets/big", null, /there is none/);

@@ -5,7 +5,7 @@ import { until } from "../../scripts/lab/until.ts";
 import { CliHost } from "../lab/support/cli_host.ts";
 import { LabCluster } from "../lab/support/lab_cluster.ts";
 import { TestLab } from "../lab/support/test_lab.ts";
-import { item, ovf, PROXMOX, PROXMOX_UUID, vma } from "../support/imports/samples.ts";
+import { emptyIso, item, ovf, PROXMOX, PROXMOX_UUID, vma } from "../support/imports/samples.ts";
 
 const IMAGES = "/var/lib/libvirt/images", UUID = "b1000000-0000-4000-8000-000000000036";
 const disk = (name: string, format: string, dev: string, bus: string): string =>
@@ -70,5 +70,21 @@ Deno.test("VMs move in from libvirt, VMware and Proxmox", async (t) => {
     assert.match(await sh(`virsh dumpxml ${PROXMOX_UUID}`), /bc:24:11:00:00:01/);
     await sh("qemu-img compare -U d.raw mail/disk0.qcow2");
     assert.match(await desk.must("virtx image add d /vms/ds/d.raw.xz"), /added \(raw, 1 MiB\)/);
+  });
+
+  await t.step("local files are uploaded, and an ISO is attached by name", async () => {
+    await sh(
+      "base64 -d > /vms/a.iso; head -c 70M /dev/urandom >> /vms/a.iso; mv in /vms",
+      emptyIso().toString("base64"),
+    );
+    assert.match(await desk.must("virtx image add setup /vms/a.iso"), /added \(iso/);
+    const command = `virtx vm import-ova /vms/in ${flags} --name up --cdrom setup`;
+    await desk.must(`${command} --dry-run`);
+    await sh("truncate -s 70000 .virtxd/uploads/*/os-s001.vmdk"); // as if it had been interrupted
+    await desk.must(`${command} --start`);
+    await sh(
+      "cmp /vms/a.iso .iso/setup.iso; qemu-img compare -U d.raw up/disk0.qcow2; rmdir .virtxd/uploads",
+    );
+    assert.match((await desk.sh("virtx image delete setup --yes")).stderr, /drive of VM "up"/);
   });
 });

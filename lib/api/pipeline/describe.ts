@@ -80,6 +80,10 @@ export function describeOperation<Query extends z.ZodObject, Body extends z.ZodT
       ...(path.includes("{name}") && { params: NameInPath }),
       ...(query && { query }),
       ...(Object.keys(headers).length > 0 && { headers: z.object(mapValues(headers, requestHeaderSchema)) }),
+      ...operation.hasBinaryBody &&
+        {
+          body: { content: { "application/octet-stream": { schema: { type: "string", format: "binary" } } } },
+        },
       ...(body && {
         body: {
           required: body.optional !== true,

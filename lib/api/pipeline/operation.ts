@@ -46,6 +46,8 @@ export interface Operation<Query extends z.ZodObject, Body extends z.ZodType> {
   /** Query parameters. Others are refused. */
   readonly query?: Query;
   readonly body?: JsonBody<Body>;
+  /** Instead of `body`: the handler streams it from the request. Such a request cannot be forwarded. */
+  readonly hasBinaryBody?: boolean;
   /** The fields of a filter that the prototype's client sends in the body. */
   readonly filter?: FilterFields;
   /** Request headers that it reads, for the documentation. */

@@ -41,6 +41,7 @@ export function serveOperation<Query extends z.ZodObject, Body extends z.ZodType
     request: exchange.request,
     exchange,
   };
+  if (operation.hasBinaryBody) return serveBinary(() => handler(input), exchange, issues);
   if (operation.method !== "get") return serveBody(operation, handler, input, issues, bodies);
   // The body of a GET has no meaning (RFC 9110 §9.3.1).
   if (issues.length > 0) throw invalidRequest(issues);
@@ -88,6 +89,20 @@ async function serveBody<Query extends z.ZodObject, Body extends z.ZodType>(
   const body = checkBody(operation.body, value, issues);
   if (issues.length > 0) throw invalidRequest(issues);
   return await handler({ ...input, body, bytes });
+}
+
+async function serveBinary(
+  answer: () => Response | Promise<Response>,
+  { connection }: Exchange,
+  issues: readonly FieldIssue[],
+): Promise<Response> {
+  try {
+    if (issues.length > 0) throw invalidRequest(issues);
+    return await answer();
+  } catch (error) {
+    connection.held?.hangUpSoon(); // the rest of the body would be taken for the next request
+    throw error;
+  }
 }
 
 function readBody(

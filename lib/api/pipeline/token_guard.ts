@@ -6,6 +6,8 @@ import { isHostFile } from "../../model/disk_ref.ts";
 import { parseBackupId } from "../../model/backup.ts";
 import { DiskDevice } from "../../model/enums.ts";
 import { VirtxError } from "../../model/error.ts";
+import { ISO_ROOT } from "../../model/image.ts";
+import { isBelow } from "../../model/paths.ts";
 import type { User } from "../../model/principal.ts";
 import {
   allDisks,
@@ -173,6 +175,7 @@ export class TokenGuard {
     const sizes = new Map<string, number>();
     for (const disk of disks.filter(({ path }) => path !== "")) {
       const { path } = disk;
+      if (isCd(disk) && isBelow(path, ISO_ROOT)) continue; // images are offered to all
       const owner = await this.#ask((data) => data.disk(path, host));
       if (owner && isInScope(owner, scope)) {
         sizes.set(path, owner.sizeMiB);

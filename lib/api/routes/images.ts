@@ -3,8 +3,9 @@ import { respondEmpty, respondJson } from "../../http/respond.ts";
 import { DRY_RUN, type Mode } from "../../model/dry_run.ts";
 import type { FieldIssue } from "../../model/error.ts";
 import { type Image, type ImageAddOptions, imageNameProblem, parseChecksum } from "../../model/image.ts";
-import { IMAGES_ROOT, isBelow, isOwn } from "../../model/paths.ts";
-import { Issues, pathProblem } from "../../model/rules.ts";
+import { isTransferPath } from "../../model/ova.ts";
+import { IMAGES_ROOT } from "../../model/paths.ts";
+import { Issues } from "../../model/rules.ts";
 import { ALWAYS_RESPONSIVE, type Responsive } from "../../posix/files.ts";
 import type { ImageCatalogue } from "../../storage/image_catalogue.ts";
 import { int64, text, timestamp } from "../../wire/fields.ts";
@@ -13,9 +14,10 @@ import type { Endpoints } from "../pipeline/endpoints.ts";
 import { onStorage } from "../pipeline/on_storage.ts";
 import type { Tracking } from "../pipeline/tracking.ts";
 import { VmdefSchema } from "../schema/vms.ts";
+import { addUploadOperations } from "./uploads.ts";
 
 /** What the API does with images. */
-export type ImageUseCases = Pick<ImageCatalogue, "list" | "add" | "checkAdd"> & {
+export type ImageUseCases = Pick<ImageCatalogue, "list" | "add" | "checkAdd" | "uploads"> & {
   delete(name: string, mode?: Mode): Promise<void>;
 };
 
@@ -25,6 +27,7 @@ export const ImageSchema = z.object({
   physical: int64("What it takes on the storage, MiB"),
   added: timestamp("When it was added"),
   origin: text("The URL or the path that it came from"),
+  iso: text("Only for an ISO image: its path, for a CD-ROM").optional(),
   source_format: text("The format that was detected; only in the answer of ImageAdd").optional(),
   vmdef: VmdefSchema.optional(),
 }).openapi("Image") satisfies z.ZodType<Image>;
@@ -33,7 +36,7 @@ const ImageAddOptionsSchema = z.strictObject({
   name: text("A name that no image has"),
   from: text(
     `An http or https URL, or a file below ${IMAGES_ROOT}: qcow2, raw, VMDK, VDI, VHD, VHDX, ` +
-      "or an OVA with one disk. It may be compressed",
+      "ISO, or an OVA with one disk. It may be compressed",
   ),
   checksum: text("The SHA-256 or SHA-512 of the file, in hexadecimal. A URL requires it").default(""),
 }).openapi("ImageAddOptions") satisfies z.ZodType<ImageAddOptions>;
@@ -49,6 +52,7 @@ export function addImageOperations(
 ): void {
   const { images, tracking, storage = ALWAYS_RESPONSIVE } = o;
   const failures = ["storage", "unavailable", "timeout"] as const;
+  addUploadOperations(endpoints, images.uploads);
 
   endpoints.add(
     {
@@ -126,8 +130,11 @@ function checkAddition({ name, from, checksum }: ImageAddOptions): readonly Fiel
     const rule = "must be the SHA-256 or SHA-512 of the download, in hexadecimal";
     issues.check(parseChecksum(checksum) !== undefined, "checksum", rule);
   } else {
-    const isFile = pathProblem(from) === undefined && isBelow(from, IMAGES_ROOT) && !isOwn(from);
-    issues.check(isFile, "from", `must be an http or https URL, or a file below ${IMAGES_ROOT}`);
+    issues.check(
+      isTransferPath(from),
+      "from",
+      `must be an http or https URL, or a file below ${IMAGES_ROOT}`,
+    );
     issues.check(!checksum || !!parseChecksum(checksum), "checksum", "must be a SHA-256 or SHA-512");
   }
   return issues.found;

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { respondEmpty, respondJson } from "../../http/respond.ts";
 import { isTransferPath, type OvaProposal } from "../../model/ova.ts";
+import { isOwn } from "../../model/paths.ts";
 import { ALWAYS_RESPONSIVE, type Responsive } from "../../posix/files.ts";
 import type { VmUseCases } from "../../vm/interfaces/use_cases.ts";
 import { hostWish, text, Uuid } from "../../wire/fields.ts";
@@ -15,7 +16,10 @@ import { answerCreation, checkNewVmdef } from "./vms.ts";
 
 const EXAMPLE = "/vms/ds/web1.ova";
 const OvaPath = text("An .ova file below /vms/ds")
-  .refine((path) => isTransferPath(path) && path.endsWith(".ova"), "must be an .ova file below /vms/ds");
+  .refine(
+    (path) => isTransferPath(path) && !isOwn(path) && path.endsWith(".ova"),
+    "must be an .ova file below /vms/ds",
+  );
 const SourcePath = text("Below /vms/ds: an OVA, an .ovf or .vmx file, or a Proxmox backup (.vma)")
   .refine(isTransferPath, "must be below /vms/ds");
 

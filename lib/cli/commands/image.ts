@@ -18,10 +18,14 @@ export const IMAGE_COMMANDS: readonly Command[] = [
       "It may be qcow2, raw, VMDK, VDI, VHD, VHDX, or an OVA with one disk, also compressed with gzip, " +
       "xz, zstd, bzip2 or lzop. The server fetches and checks it, and keeps " +
       "it on the shared storage, where no VM can change it. A file stays where it is. Every operator can " +
-      "then use the image: vm create --image.",
+      "then use the image: vm create --image, or --cdrom for an ISO.",
     arguments: [
       { name: "name", summary: "A name for it", kind: "word" },
-      { name: "from", summary: "An http or https URL, or a file below /vms/ds", kind: "file" },
+      {
+        name: "from",
+        summary: "An http or https URL, a file below /vms/ds, or a local file to upload",
+        kind: "file",
+      },
     ],
     flags: [
       {

@@ -67,7 +67,7 @@ const DEFINITION_FLAGS: readonly Flag[] = [
   {
     name: "cdrom",
     value: "<path>",
-    summary: "The .iso image in its CD-ROM drive, or none for an empty drive",
+    summary: "An ISO image or .iso file for its CD-ROM drive, or none to eject",
   },
   {
     name: "net",
@@ -408,13 +408,12 @@ export const VM_DEFINITION_COMMANDS: readonly Command[] = [
   {
     path: ["vm", "import-ova"],
     summary: "Import a VM from VMware, VirtualBox, Proxmox or an OVA",
-    description:
-      "Reads an OVA, an .ovf or .vmx file or its folder, or a Proxmox backup (.vma) on the shared storage. " +
+    description: "Reads an OVA, an .ovf or .vmx file or its folder, or a Proxmox backup (.vma). " +
       "Its disks are copied, flags override its settings, and whatever is not imported is listed.\n\n" +
       "The n-th --net connects the n-th NIC; --net from=NAME,bridge=br0 connects all NICs of that former " +
       "network. MAC addresses and the SMBIOS UUID are kept, unless you make a copy with --name or " +
       "--duplicate-name. Checksums are verified; signatures are not.",
-    arguments: [{ ...OVA, summary: "A file or folder below /vms/ds" }],
+    arguments: [{ ...OVA, summary: "A file or folder below /vms/ds, or a local one to upload" }],
     flags: [
       { name: "vm", value: "<id>", summary: "Which of several VMs in an OVF descriptor" },
       { name: "size", value: "<id>", summary: "Which of its deployment sizes" },

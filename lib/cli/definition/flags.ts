@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { DiskDevice, Firmware } from "../../model/enums.ts";
 import { VirtxError } from "../../model/error.ts";
-import { IMAGE_FIELD } from "../../model/image.ts";
+import { IMAGE_FIELD, imageNameProblem, isoPath } from "../../model/image.ts";
 import { MEMORY_MAX_MIB } from "../../model/limits.ts";
 import { normaliseCloudInit } from "../../model/normalise.ts";
 import { Issues } from "../../model/rules.ts";
@@ -42,7 +42,7 @@ export interface DefinitionFlags {
   readonly firmware?: string | undefined;
   /** `size=20GiB`, `path=/vms/ds/x.qcow2,bus=sata`, a path or a size alone. */
   readonly disk?: readonly string[] | undefined;
-  /** The medium of the first CD-ROM drive: a path, or `none`. */
+  /** The medium of the first CD-ROM drive: an ISO image, a path, or `none`. */
   readonly cdrom?: string | undefined;
   /** `bridge=br0,model=e1000`, `network=default`. */
   readonly net?: readonly string[] | undefined;
@@ -298,7 +298,11 @@ class FlagReader {
   #withMedium(disks: readonly NamedDisk[]): readonly NamedDisk[] {
     const { cdrom } = this.#flags;
     if (cdrom === undefined) return disks;
-    const path = cdrom === "none" ? "" : cdrom;
+    const path = cdrom === "none"
+      ? ""
+      : imageNameProblem(cdrom) || cdrom.endsWith(".iso")
+      ? cdrom
+      : isoPath(cdrom);
     const at = disks.findIndex(({ disk }) => disk.device === DiskDevice.cdrom);
     const drive = disks[at]?.disk ?? completeDisk({ path, device: DiskDevice.cdrom });
     const named = {

@@ -4,6 +4,7 @@ import { requestFor } from "../../client/routes.ts";
 import { looseFields } from "../../std/fields.ts";
 import { changeEach } from "../changes/bulk.ts";
 import { catalogueImages, chooseImage } from "../changes/catalogue.ts";
+import { withUpload } from "../changes/upload.ts";
 import type { Context } from "../core/command.ts";
 import type { ExitCode } from "../core/exit_code.ts";
 import type { Input } from "../core/input.ts";
@@ -17,17 +18,23 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
     ? chooseImage(await catalogueImages(cluster, input), from)
     : undefined;
   const source = offered?.url ?? (URL.canParse(from) ? from : resolve(from));
-  return await changeEach({ context, input, cluster, vms: [{ uuid: "", name }] }, (vm) => ({
-    vm,
-    title: `Adding ${name}`,
-    ...requestFor("POST /images", {
-      body: { name, from: source, checksum: input.string("checksum") ?? offered?.sha256 ?? "" },
-    }),
-    done: (result, warning) => {
-      const image = looseFields(result), format = image.text("source_format");
-      const found = format ? ` (${format}, ${formatSize(image.number("size") ?? 0)})` : "";
-      return `added${found}${warning && `; ${warning}`}`;
-    },
-    begun: "adding",
-  }));
+  return await withUpload(
+    context,
+    input,
+    source,
+    (source) =>
+      changeEach({ context, input, cluster, vms: [{ uuid: "", name }] }, (vm) => ({
+        vm,
+        title: `Adding ${name}`,
+        ...requestFor("POST /images", {
+          body: { name, from: source, checksum: input.string("checksum") ?? offered?.sha256 ?? "" },
+        }),
+        done: (result, warning) => {
+          const image = looseFields(result), format = image.text("source_format");
+          const found = format ? ` (${format}, ${formatSize(image.number("size") ?? 0)})` : "";
+          return `added${found}${warning && `; ${warning}`}`;
+        },
+        begun: "adding",
+      })),
+  );
 }

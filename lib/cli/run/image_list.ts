@@ -25,7 +25,7 @@ export async function run(context: Context): Promise<ExitCode> {
     name: ({ name }) => name,
     columns: [
       { heading: "NAME", text: ({ name }) => name, minWidth: 8 },
-      { heading: "KIND", text: ({ vmdef }) => vmdef ? "template" : "disk", spare: 3 },
+      { heading: "KIND", text: ({ vmdef, iso }) => iso ? "iso" : vmdef ? "template" : "disk", spare: 3 },
       { heading: "SIZE", text: ({ size }) => size === 0 ? "damaged" : amount(size), right: true },
       { heading: "ON STORAGE", text: ({ physical }) => amount(physical), right: true, spare: 2 },
       { heading: "ADDED", text: ({ added }) => instant(added), spare: 1 },

@@ -3,6 +3,7 @@ import { resolve } from "node:path/posix";
 import { VirtxError } from "../../model/error.ts";
 import { createVm, placed } from "../changes/creation.ts";
 import { definitionFlags } from "../changes/definition_input.ts";
+import { withUpload } from "../changes/upload.ts";
 import type { Context } from "../core/command.ts";
 import type { ExitCode } from "../core/exit_code.ts";
 import type { Input } from "../core/input.ts";
@@ -14,10 +15,19 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
   if (input.flag("keep-ids") && input.flag("new-ids")) {
     throw new VirtxError("invalid", "Give either --keep-ids or --new-ids");
   }
+  return await withUpload(
+    context,
+    input,
+    resolve(input.required("file")),
+    (path) => create(context, input, path),
+  );
+}
+
+async function create(context: Context, input: Input, path: string): Promise<ExitCode> {
   const cluster = await context.cluster();
-  const query = { path: resolve(input.required("file")), vm: input.string("vm"), size: input.string("size") };
+  const query = { path, vm: input.string("vm"), size: input.string("size") };
   const proposal = await cluster.call("GET /ova", { query });
-  const { path: ova = query.path, uuid, vmdef: { name } } = proposal;
+  const { path: ova = path, uuid, vmdef: { name } } = proposal;
   const flags = await definitionFlags(input, context);
   const isCopy = (flags.name ?? name) !== name || input.flag("duplicate-name") || input.flag("new-ids");
   const keepsIds = input.flag("keep-ids") || !isCopy;

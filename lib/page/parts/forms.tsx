@@ -32,6 +32,8 @@ export interface FieldProps {
   readonly type?: "text" | "number" | "password";
   /** Makes it a text area of this height. An input would drop line breaks. */
   readonly rows?: number;
+  /** The id of a datalist with suggestions. */
+  readonly list?: string;
   readonly placeholder?: string;
   readonly autofocus?: boolean;
 }

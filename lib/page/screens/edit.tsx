@@ -19,6 +19,7 @@ import { cluster } from "../live/store.ts";
 import { Card, Note } from "../parts/basics.tsx";
 import { CommandLine, vmWords } from "../parts/command_line.tsx";
 import { Field, Form } from "../parts/forms.tsx";
+import { IsoField } from "../parts/iso_field.tsx";
 import { Icon } from "../parts/icon.tsx";
 import { tell } from "../parts/overlays.tsx";
 import { capitalised } from "../parts/states.tsx";
@@ -297,7 +298,7 @@ function Fields(
         </button>
       </fieldset>
       <div class="whole">
-        <Field label="CD-ROM" placeholder="Empty, or the path of an ISO file" {...field("cdrom")} />
+        <IsoField label="CD-ROM" placeholder="Empty, an ISO image or a path" {...field("cdrom")} />
       </div>
       <fieldset class="whole">
         <legend>Network</legend>

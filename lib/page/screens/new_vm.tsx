@@ -18,6 +18,7 @@ import { cluster } from "../live/store.ts";
 import { Card, Empty, Heading, Note } from "../parts/basics.tsx";
 import { CommandLine } from "../parts/command_line.tsx";
 import { Check, Field, Form } from "../parts/forms.tsx";
+import { IsoField } from "../parts/iso_field.tsx";
 import { tell } from "../parts/overlays.tsx";
 import { capitalised } from "../parts/states.tsx";
 import { activityOf } from "../parts/vm_state.tsx";
@@ -68,7 +69,7 @@ export function NewVmScreen() {
       {cluster.may("operator")
         ? (
           <NewVmForm
-            images={images.value?.items.filter(({ size, vmdef }) => size > 0 && !vmdef) ?? []}
+            images={images.value?.items.filter(({ size, vmdef, iso }) => size > 0 && !vmdef && !iso) ?? []}
             isLoaded={images.isOutdated === false && !like.isOutdated}
             like={like.value?.def}
           />
@@ -177,10 +178,10 @@ function NewVmForm(
         </div>
         {values.system === FROM_CD && (
           <div class="whole">
-            <Field
+            <IsoField
               label="ISO file"
               placeholder="/vms/ds/debian.iso"
-              hint="Its path on the shared storage."
+              hint="An ISO image, or a path on the shared storage."
               {...field("cdrom")}
             />
           </div>

@@ -17,4 +17,6 @@ export interface MeasuredContent extends Content {
   readonly bytes: number;
   /** The space that it takes. */
   readonly physicalMiB: number;
+  /** Set if it is a CD rather than a disk. */
+  readonly isIso?: boolean;
 }

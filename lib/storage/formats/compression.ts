@@ -3,6 +3,7 @@
 import { Buffer } from "node:buffer";
 import { Confinement } from "../../posix/confinement.ts";
 import { installCommand } from "../../posix/distribution.ts";
+import { awaitedLater } from "../../std/background.ts";
 import { refuse } from "./slice.ts";
 
 export const DECOMPRESSORS = [
@@ -31,7 +32,7 @@ export async function* decompress(
   );
   const pipes = { stdin: "piped", stdout: "piped", stderr: "piped" } as const;
   const child = new Deno.Command(tool.program, { args: ["-dc"], cwd: "/", clearEnv: true, ...pipes }).spawn();
-  const stderr = new Response(child.stderr).text();
+  const stderr = awaitedLater(new Response(child.stderr).text());
   let fed: Promise<unknown> | undefined;
   try {
     using confinement = new Confinement();

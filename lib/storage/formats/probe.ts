@@ -34,6 +34,7 @@ export async function probeImage(image: Slice, probe: Probe = {}): Promise<Measu
   if (image.size === 0) refuse("it is empty");
   const kind = kindOf(await image.read(0, SECTOR));
   if (kind && !kind.format) refuse(`it is ${kind.what}`);
+  if (!kind && !probe.isDisk && await isIso(image)) return { ...rawContent(image), isIso: true };
   const format = kind?.format ?? "raw";
   // A fixed VHD is a raw disk with a footer.
   const isFixed = !kind && !image.name.endsWith(".raw") && await hasVhdFooter(image);
@@ -164,6 +165,15 @@ async function vhdx(image: Slice): Promise<number> {
   return bytes;
 }
 
+/** ISO 9660 or UDF. A hybrid ISO also boots as a disk, and is one if it is named so. */
+async function isIso(image: Slice): Promise<boolean> {
+  const volume = await image.read(32_768, 132), magic = volume.toString("latin1", 0, 6);
+  if (volume.length < 132 || !/^.(CD001|BEA01)/.test(magic)) return false;
+  if (/\.(raw|img)$/.test(image.name) && (await image.read(510, 2)).readUInt16BE() === 0x55aa) return false;
+  if (magic === "\x01CD001") image.requireSize(volume.readUInt32LE(80) * volume.readUInt16LE(128));
+  return true;
+}
+
 /** The signatures of a boot sector, XFS, LUKS, LVM and Btrfs, and their offsets. */
 const VOLUMES = [["\x55\xaa", 510], ["XFSB", 0], ["LUKS", 0], ["LABELONE", 512], [
   "_BHRfS_M",
@@ -174,10 +184,7 @@ async function raw(image: Slice, { isDisk }: Probe): Promise<number> {
   const start = await image.read(0, 130 * SECTOR), text = start.toString("latin1");
   const isExt = text.startsWith("\x53\xef", 1_080);
   if (!isExt && !VOLUMES.some(([magic, at]) => text.startsWith(magic, at))) {
-    if (text.startsWith("CD001", 32_769) && !isDisk) {
-      refuse("it is an ISO image; attach it with --cdrom PATH");
-    }
-    const [, claimed] = /(?<!-flat)\.(qcow2|vmdk|vdi|vhdx?)$/i.exec(image.name) ?? [];
+    const [, claimed] = /(?<!-flat)\.(qcow2|vmdk|vdi|vhdx?|iso)$/i.exec(image.name) ?? [];
     if (claimed) refuse(`it is named .${claimed}, but is not in that format, or is truncated`);
     if (!isDisk && !/(\.raw|\.img|-flat\.vmdk)$/i.test(image.name)) {
       refuse(

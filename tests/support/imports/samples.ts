@@ -115,3 +115,12 @@ export function vma(config: string, disks: Readonly<Record<string, Uint8Array>>)
   }
   return parts;
 }
+
+/** Only the primary volume descriptor of ISO 9660. */
+export function emptyIso(): Buffer {
+  const iso = Buffer.alloc(20 * 2_048);
+  iso.write("\x01CD001", 32_768);
+  iso.writeUInt32LE(20, 32_768 + 80);
+  iso.writeUInt16LE(2_048, 32_768 + 128);
+  return iso;
+}

@@ -189,7 +189,7 @@ Deno.test("a token for another host is good for no operation that shows or chang
           continue;
         }
         const id = ids[path.split("/")[1] as keyof typeof ids] ?? "none";
-        const example = requestBody?.content["application/json"].example;
+        const example = requestBody?.content["application/json"]?.example;
         const query = operationId === "HostDomains" ? "?name=small" : "";
         const request = new Request(`http://virt1${path.replace(/\{\w+\}/, id)}${query}`, {
           method: method.toUpperCase(),
@@ -243,7 +243,7 @@ Deno.test("a token for other VMs is good for no operation that changes one", asy
       if (role !== "operator") continue;
       count++;
       const id = path.startsWith("/operations/") ? created.headers.get("x-virtx-operation") : vm;
-      const example = requestBody?.content["application/json"].example;
+      const example = requestBody?.content["application/json"]?.example;
       const request = new Request(`http://virt1${path.replace(/\{\w+\}/, id)}`, {
         method: method.toUpperCase(),
         headers,

@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { DiskBus, DiskDevice, DiskManagement, DiskProvisioning } from "../../../../lib/model/enums.ts";
 import type { Disk, Vmdef } from "../../../../lib/model/vm.ts";
 import type { VmScope } from "../../../../lib/model/vm_scope.ts";
+import { emptyIso } from "../../../support/imports/samples.ts";
 import { SecuredDaemon } from "../../../support/secured_daemon.ts";
 import { disk, SMALL_VMDEF } from "../../../support/vmdef_examples.ts";
 
@@ -223,6 +224,14 @@ Deno.test("a scoped token reaches only data that it made, that its VMs had, or t
     await blue.does(...offered);
     await blue.does(...attaching());
     await blue.isRefused(...offered);
+  });
+
+  await t.step("ISO images are offered to all", async () => {
+    await Deno.writeFile(host.root.at("ds/setup.iso"), emptyIso());
+    const { iso } = await admin.does("POST /images", { name: "setup", from: "/vms/ds/setup.iso" });
+    await blue.does(...attaching(disk(iso, CD)));
+    await blue.does(...attaching());
+    await blue.isRefused("POST /vms", defined("blue2", disk("/vms/ds/.iso/../tools.iso", CD)), /path/, 400);
   });
 
   await t.step("a claim ends when the disk goes to another team, or is replaced", async () => {

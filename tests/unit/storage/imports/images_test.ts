@@ -1,6 +1,10 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
+import { Buffer } from "node:buffer";
+import { randomBytes } from "node:crypto";
+import { binaryBody } from "../../../../lib/http/body.ts";
 import { parseChecksum } from "../../../../lib/model/image.ts";
+import { emptyIso } from "../../../support/imports/samples.ts";
 import { Mounted } from "../../../support/mounted.ts";
 import { run } from "../../../support/run.ts";
 import { SharedStorage } from "../../../support/shared_storage.ts";
@@ -83,4 +87,41 @@ Deno.test("checksums are read as tools print them", () => {
   for (const form of ["sha512:#", "#0", "# a\n# b"]) {
     assert.ok(!parseChecksum(form.replaceAll("#", digest)), form);
   }
+});
+
+Deno.test("an ISO stays a CD, and is kept while a VM has it", async () => {
+  await using shared = await SharedStorage.create();
+  const { images } = shared.storage();
+  await Deno.writeFile(shared.at("/vms/ds/a.iso"), emptyIso());
+  await sh(shared, "head -c -2048 a.iso > cut.iso");
+  await assert.rejects(images.add(from("cut.iso")), /truncated/);
+  const { iso = "" } = await images.add(from("a.iso"));
+  await sh(shared, `cmp a.iso ${shared.at(iso)}`);
+  await assert.rejects(images.add(from("a.iso")), { code: "duplicate" });
+  await assert.rejects(images.content("a"), /--cdrom a/);
+  await assert.rejects(images.delete("a", () => Promise.resolve(new Map([[iso, "web"]]))), /drive of web/);
+  assert.deepEqual((await images.list()).map((image) => image.iso), [iso]);
+  await images.delete("a", () => Promise.resolve(new Map()));
+  assert.deepEqual(await images.list(), []);
+});
+
+Deno.test("an upload resumes without gaps, keeps to its size, and expires", async () => {
+  await using shared = await SharedStorage.create();
+  const { uploads } = shared.storage().images, data = new Uint8Array(randomBytes(13 << 20));
+  const put = (offset: number, end?: number, size = data.length, id = "u") => {
+    const request = new Request("http://localhost", { method: "PUT", body: data.subarray(offset, end) });
+    return uploads.write(id, { file: "a", offset, size }, binaryBody(request));
+  };
+  await put(0, 10);
+  await assert.rejects(put(11, 12), /only 10 bytes/);
+  await assert.rejects(put(10, 20, 15), /more than 15 bytes/);
+  await assert.rejects(put(10, 20, 2 ** 49), { code: "no_space" });
+  await assert.rejects(put(0, 1, 1, "../images"), { code: "invalid" });
+  await put(5);
+  await uploads.sweep();
+  const file = shared.at(`${(await uploads.get("u")).path}/a`);
+  assert.equal(Buffer.compare(await Deno.readFile(file), data), 0);
+  await Deno.utime(file, 1, 1);
+  await uploads.sweep();
+  assert.deepEqual((await uploads.get("u")).files, []);
 });

@@ -1,0 +1,127 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import { createHash } from "node:crypto";
+import { basename, dirname } from "node:path/posix";
+import type { Cluster } from "../../client/cluster.ts";
+import { VirtxError } from "../../model/error.ts";
+import { UPLOAD_DAYS } from "../../model/ova.ts";
+import { IMAGES_ROOT, isBelow } from "../../model/paths.ts";
+import { systemReason } from "../../posix/errno.ts";
+import type { Context } from "../core/command.ts";
+import { ExitCode } from "../core/exit_code.ts";
+import type { Input } from "../core/input.ts";
+import { isNoWait } from "./change.ts";
+import type { Task } from "./task.ts";
+import { Tracker } from "./tracker.ts";
+
+const PART_BYTES = 32 << 20, PART_TIMEOUT_MS = 3_600_000, MIB = 2 ** 20;
+/** What a VM's folder has beside logs and swap files. */
+const VM_FILES = /\.(ovf|vmx|mf|cert|vmdk|vdi|vhdx?|img|iso|flp|nvram|msg|json)(\.gz)?(\.\d{9})?$/i;
+
+interface LocalFile {
+  readonly path: string;
+  readonly size: number;
+  /** Differs for another file or version. */
+  readonly stamp: string;
+}
+
+/**
+ * Runs a command on a source that the server can read. A path outside /vms/ds is uploaded first.
+ * @param source a URL or an absolute path
+ */
+export async function withUpload(
+  context: Context,
+  input: Input,
+  source: string,
+  use: (source: string) => Promise<ExitCode>,
+): Promise<ExitCode> {
+  if (!source.startsWith("/") || isBelow(source, IMAGES_ROOT)) return await use(source);
+  const files = await filesAt(source), cluster = await context.cluster();
+  // The same files get the same name, so a repeated command resumes.
+  const name = nameFor(files), upload = await cluster.call("GET /uploads/{name}", { name });
+  {
+    await using tracker = await Tracker.start(context, cluster, files.map(({ path }) => path));
+    for (const file of files) {
+      const from = upload.files.find(({ name }) => name === basename(file.path))?.size ?? 0;
+      await tracker.track(
+        `Uploading ${basename(file.path)}`,
+        (task) => send(cluster, name, file, from, task),
+      );
+    }
+  }
+  let isDone = false;
+  try {
+    if (nameFor(await filesAt(source)) !== name) throw changed(source);
+    const code = await use(files[0]?.path === source ? `${upload.path}/${basename(source)}` : upload.path);
+    isDone = code === ExitCode.ok && !isNoWait(input) && !input.flag("dry-run");
+    return code;
+  } finally {
+    if (isDone) await cluster.call("DELETE /uploads/{name}", { name }).catch(() => {}); // it expires anyway
+    else if (!context.options.quiet) context.err.line(`The upload is kept for ${UPLOAD_DAYS} days.`);
+  }
+}
+
+async function send(
+  cluster: Cluster,
+  name: string,
+  local: LocalFile,
+  from: number,
+  task: Task,
+): Promise<void> {
+  const { size } = local, began = performance.now(), buffer = new Uint8Array(Math.min(size, PART_BYTES));
+  using file = await Deno.open(local.path).catch(unreadable(local.path));
+  await file.seek(from, Deno.SeekMode.Start);
+  // The first part is empty: a server that refuses a large body may hang up before its answer is read.
+  for (let at = from, length = 0;;) {
+    const query = { file: basename(local.path), size: `${size}`, offset: `${at}` };
+    const body = buffer.subarray(0, length);
+    await cluster.call("PUT /uploads/{name}", { name, query, body, timeoutMs: PART_TIMEOUT_MS });
+    if ((at += length) >= size) return;
+    const perMs = (at - from) / (performance.now() - began), timeleft = perMs && (size - at) / perMs;
+    task.progress = {
+      done: Math.floor(at / MIB),
+      total: Math.ceil(size / MIB),
+      rate: 1_000 * perMs / MIB,
+      timeleft,
+    };
+    length = await file.read(buffer).catch(unreadable(local.path)) ?? 0;
+    if (length === 0) throw changed(local.path);
+  }
+}
+
+/** A file, or the VM in a folder. Descriptors are untrusted, so they never choose what is uploaded. */
+async function filesAt(source: string): Promise<LocalFile[]> {
+  const stat = (path: string) => Deno.stat(path).catch(unreadable(path));
+  const { isDirectory, isFile } = await stat(source), paths = isFile ? [source] : [];
+  if (/\.(ovf|vmx)$/i.test(source) && isFile) {
+    throw new VirtxError("invalid", `To upload a VM with its disks, name its folder: ${dirname(source)}`);
+  }
+  if (isDirectory) {
+    const entries = await Array.fromAsync(Deno.readDir(source)).catch(unreadable(source));
+    for (const { name, isFile } of entries) {
+      if (isFile && VM_FILES.test(name)) paths.push(`${source}/${name}`);
+    }
+  }
+  if (!isFile && !paths.some((path) => /\.(ovf|vmx)$/i.test(path))) {
+    throw new VirtxError("invalid", `${source} is neither a file, nor a folder with an .ovf or .vmx file`);
+  }
+  return await Promise.all(
+    paths.sort().map(async (path) => {
+      const { size, ino, mtime, ctime } = await stat(path);
+      return { path, size, stamp: `${ino} ${mtime?.getTime()} ${ctime?.getTime()}` };
+    }),
+  );
+}
+
+function nameFor(files: readonly LocalFile[]): string {
+  return createHash("sha256").update(JSON.stringify(files)).digest("hex").slice(0, 32);
+}
+
+function changed(path: string): VirtxError {
+  return new VirtxError("conflict", `${path} has changed during the upload`);
+}
+
+function unreadable(path: string): (error: unknown) => never {
+  return (error) => {
+    throw new VirtxError("invalid", `Cannot read ${path}: ${systemReason(error)}`);
+  };
+}
