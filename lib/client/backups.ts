@@ -14,6 +14,18 @@ export function chooseBackup(backups: readonly Backup[], vm: Named, name: string
   throw new VirtxError("no_such_backup", `VM "${vm.name}" has ${which}; virtx backup list shows all`);
 }
 
+/** The same for a restore or download. @throws VirtxError conflict: it is damaged */
+export function chooseIntactBackup(backups: readonly Backup[], vm: Named, name: string | undefined): Backup {
+  const backup = chooseBackup(backups, vm, name);
+  if (backup.flaw === "") return backup;
+  const other = backups.findLast(({ flaw }) => flaw === "");
+  const hint = other ? `; the latest without known damage is ${other.name}` : "";
+  throw new VirtxError(
+    "conflict",
+    `Cannot use backup ${backup.name} of VM "${vm.name}": ${backup.flaw}${hint}`,
+  );
+}
+
 /** The data of a disk in a backup, in order. All that lies between the pieces is zero. */
 export async function* backupData(
   cluster: Cluster,

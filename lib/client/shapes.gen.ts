@@ -8,9 +8,10 @@ export const SHAPES: Readonly<Record<string, string | Readonly<Record<string, st
   AllowedDevices: { items: "string[]" },
   AuditEntry: { n: "number", time: "number", request: "string", who: "string?", from: "string?", operation: "string?", target: "string?", tracked: "string?", status: "number?", note: "string?", previous: "string" },
   AuditList: { host: "string", items: "AuditEntry[]", flaw: "string?" },
-  Backup: { vm: "string", name: "string", pool: "string", taken: "number", consistency: "Consistency", scheduled: "boolean", vmdef: "Vmdef", disks: "BackupDisk[]", flaw: "string" },
+  Backup: { vm: "string", name: "string", pool: "string", taken: "number", consistency: "Consistency", scheduled: "boolean", vmdef: "Vmdef", disks: "BackupDisk[]", flaw: "string", checksums: "boolean?", verified: "number?" },
   BackupDisk: { path: "string", bytes: "number", physical: "number", parent: "string", why: "string" },
   BackupList: { items: "Backup[]" },
+  BackupVerification: { verified: "string[]", unchecked: "string[]" },
   BrokenLease: { holder: "LeaseHost?" },
   CapacityPlan: { fits: "boolean", lost: "string[]", vms: "number", unplaced: "number", homeless: "CapacityPlanHomeles[]", load: "number", cases: "number", failing: "number", exhaustive: "boolean", unchecked: "string[]" },
   CapacityPlanHomeles: { uuid: "string", name: "string", memory: "number", reason: "string" },
@@ -277,7 +278,7 @@ export const ANSWERS: { readonly [Route in keyof api.Routes]?: string } = {
 
 export interface Shapes {
   AllowedDevices: api.AllowedDevices; AuditEntry: api.AuditEntry; AuditList: api.AuditList;
-  Backup: api.Backup; BackupDisk: api.BackupDisk; BackupList: api.BackupList; BrokenLease: api.BrokenLease;
+  Backup: api.Backup; BackupDisk: api.BackupDisk; BackupList: api.BackupList; BackupVerification: api.BackupVerification; BrokenLease: api.BrokenLease;
   CapacityPlan: api.CapacityPlan; CapacityPlanHomeles: api.CapacityPlanHomeles; ChapBinding: api.ChapBinding; ClusterCpu: api.ClusterCpu; ClusterCpuHost: api.ClusterCpuHost; ClusterObject: api.ClusterObject; ClusterObjectHost: api.ClusterObjectHost; Consistency: api.Consistency; Cpuarch: api.Cpuarch;
   Death: api.Death; Defaults: api.Defaults; DefaultsPreset: api.DefaultsPreset; DefinitionIssue: api.DefinitionIssue; DefinitionVerdict: api.DefinitionVerdict; DiskBus: api.DiskBus; DiskDevice: api.DiskDevice; DiskManagement: api.DiskManagement; DiskProvisioning: api.DiskProvisioning; DiskUsage: api.DiskUsage; DiskUsageList: api.DiskUsageList; Drain: api.Drain; DrainSettings: api.DrainSettings; DrainVm: api.DrainVm;
   EditStep: api.EditStep; EmptiedTrash: api.EmptiedTrash; EmptiedTrashLeftItem: api.EmptiedTrashLeftItem; ErrorCode: api.ErrorCode; Extent: api.Extent; Extents: api.Extents;

@@ -47,8 +47,8 @@ export function startWatchers(
       log,
     }),
   );
-  const track: Track = (vm, work) =>
-    parts.operations.run({ id: newIdOfHost(monitor.uuid), op: "VmBackup", vm, by: "schedule" }, work).done;
+  const track: Track = (op, vm, work) =>
+    parts.operations.run({ id: newIdOfHost(monitor.uuid), op, vm, by: "schedule" }, work).done;
   const comparing = {
     inventory,
     monitor,
@@ -76,6 +76,9 @@ export function startWatchers(
   every(15_000, "tell other hosts which disks are backing files", () => vms.cloneBases.tell());
   every(15_000, "look for unfinished work on disks", () => vms.disks.look());
   every(15_000, "make the scheduled backups", () => vms.disks.backUp(track));
+  every(60_000, "verify backups", () => vms.disks.verifyBackups(track));
+  const reportDamage = async () => await comparing.refusal() ?? await vms.disks.reportDamagedBackups(health);
+  every(15_000, "look for damaged backups", reportDamage);
   every(15_000, "compare the registry with libvirt", () => undefinedVms.look());
   every(15_000, "compare the registry with those of other hosts", () => doubleFiles.look());
   every(60_000, "look for the disks of all VMs", () => missingDisks.look());

@@ -7,10 +7,11 @@ import type { Vmdef } from "./vm.ts";
 export interface AllowedDevices { readonly items: readonly string[] }
 export interface AuditEntry { readonly n: number; readonly time: number; readonly request: string; readonly who?: string | undefined; readonly from?: string | undefined; readonly operation?: string | undefined; readonly target?: string | undefined; readonly tracked?: string | undefined; readonly status?: number | undefined; readonly note?: string | undefined; readonly previous: string }
 export interface AuditList { readonly host: string; readonly items: readonly AuditEntry[]; readonly flaw?: string | undefined }
-export interface Backup { readonly vm: string; readonly name: string; readonly pool: string; readonly taken: number; readonly consistency: Consistency; readonly scheduled: boolean; readonly vmdef: Vmdef; readonly disks: readonly BackupDisk[]; readonly flaw: string }
+export interface Backup { readonly vm: string; readonly name: string; readonly pool: string; readonly taken: number; readonly consistency: Consistency; readonly scheduled: boolean; readonly vmdef: Vmdef; readonly disks: readonly BackupDisk[]; readonly flaw: string; readonly checksums?: boolean | undefined; readonly verified?: number | undefined }
 export interface BackupDisk { readonly path: string; readonly bytes: number; readonly physical: number; readonly parent: string; readonly why: string }
 export interface BackupList { readonly items: readonly Backup[] }
 export interface BackupOptions { readonly pool?: string | undefined; readonly full?: boolean | undefined; readonly exclude?: readonly string[] | undefined; readonly deadline?: number | undefined }
+export interface BackupVerification { readonly verified: readonly string[]; readonly unchecked: readonly string[] }
 export interface BrokenLease { readonly holder?: LeaseHost | undefined }
 export interface CapacityPlan { readonly fits: boolean; readonly lost: readonly string[]; readonly vms: number; readonly unplaced: number; readonly homeless: readonly CapacityPlanHomeles[]; readonly load: number; readonly cases: number; readonly failing: number; readonly exhaustive: boolean; readonly unchecked: readonly string[] }
 export interface CapacityPlanHomeles { readonly uuid: string; readonly name: string; readonly memory: number; readonly reason: string }
@@ -350,6 +351,7 @@ export interface Routes {
   "GET /vms/{uuid}/backups": { uuid: string; answer: BackupList };
   "POST /vms/{uuid}/backups": { uuid: string; body?: BackupOptions; answer: unknown };
   "DELETE /vms/{uuid}/backups": { uuid: string; query: { name: string }; answer: unknown };
+  "POST /vms/{uuid}/backups/verify": { uuid: string; query?: { name?: string }; answer: unknown };
   "GET /vms/{uuid}/backups/extents": { uuid: string; query: { name: string; disk?: number | string; since?: string; offset?: number | string }; answer: Extents };
   "GET /vms/{uuid}/backups/data": { uuid: string; query: { name: string; disk?: number | string }; answer: unknown };
   "POST /vms/{uuid}/template": { uuid: string; body: TemplateOptions; answer: unknown };

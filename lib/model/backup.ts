@@ -26,8 +26,12 @@ export interface Backup {
   readonly scheduled: boolean;
   readonly vmdef: Vmdef;
   readonly disks: readonly BackupDisk[];
-  /** Why it cannot be restored. Empty if all its files are there. */
+  /** Why it cannot be restored. Empty if no damage is known. */
   readonly flaw: string;
+  /** Whether it and its bases have checksums. Older hosts omit this and `verified`. */
+  readonly checksums?: boolean | undefined;
+  /** When it was last verified, in UTC milliseconds. 0 if never. */
+  readonly verified?: number | undefined;
 }
 
 export interface BackupOptions {
@@ -40,6 +44,10 @@ export interface BackupOptions {
   /** How many seconds a migration waits for it. Then the backup is given up. */
   readonly deadline: number;
 }
+
+/** The warning at backup and restore. */
+export const TPM_NOT_BACKED_UP =
+  "backups omit TPM state, so a VM recreated from one needs the recovery key of disks that its TPM unlocks";
 
 export const BACKUP_DEADLINE_S = 60;
 
@@ -64,6 +72,8 @@ export const BACKUP_FIELDS = {
   /** How many are kept. */
   keep: "virtx.backup-keep",
   pool: "virtx.backup-pool",
+  /** How often each backup is verified, in the form of `every`. */
+  verify: "virtx.backup-verify",
 } as const;
 
 const DEFAULT_KEEP = 7;
@@ -77,20 +87,38 @@ export interface BackupRule {
 
 /** The schedule in the custom fields of a VM, if it has one. Values that are not valid count as missing. */
 export function backupRuleOf(custom: readonly CustomField[]): BackupRule | undefined {
-  const value = (name: string) =>
-    custom.find((field) => field.name === name && !backupRuleProblem(field))?.value;
-  const every = value(BACKUP_FIELDS.every) ?? "none";
-  if (every === "none") return undefined;
+  const value = (name: string) => validValue(custom, name);
+  const everyMs = intervalOf(custom, "every");
+  if (everyMs === undefined) return undefined;
   return {
-    everyMs: parseInt(every) * (UNIT_MS[every.slice(-1)] ?? 0),
+    everyMs,
     keep: Number(value(BACKUP_FIELDS.keep) ?? DEFAULT_KEEP),
     pool: value(BACKUP_FIELDS.pool) ?? SHARED_ROOT,
   };
 }
 
+/** The interval of scheduled backups or of their verification, in milliseconds. */
+export function intervalOf(custom: readonly CustomField[], field: "every" | "verify"): number | undefined {
+  const text = validValue(custom, BACKUP_FIELDS[field]) ?? "none";
+  return text === "none" ? undefined : parseInt(text) * (UNIT_MS[text.slice(-1)] ?? 0);
+}
+
+function validValue(custom: readonly CustomField[], name: string): string | undefined {
+  return custom.find((field) => field.name === name && !backupRuleProblem(field))?.value;
+}
+
+/** Each damaged file with the backups that depend on it. Empty if there is none. */
+export function describeDamage(backups: readonly Backup[]): string {
+  const byCause = Map.groupBy(backups.filter(({ flaw }) => flaw !== ""), ({ flaw }) => flaw);
+  return [...byCause].map(([flaw, lost]) =>
+    `${flaw}, so ${lost.map(({ name }) => name).join(", ")} cannot be restored`
+  ).join("; ");
+}
+
 /** What is wrong with the value of one of these fields, or undefined. */
 export function backupRuleProblem({ name, value }: CustomField): string | undefined {
-  if (name === BACKUP_FIELDS.every && !/^([1-9]\d{0,3}[mhd]|none)$/.test(value)) {
+  const isInterval = name === BACKUP_FIELDS.every || name === BACKUP_FIELDS.verify;
+  if (isInterval && !/^([1-9]\d{0,3}[mhd]|none)$/.test(value)) {
     return "must be minutes, hours or days, such as 24h; or none";
   }
   if (name === BACKUP_FIELDS.keep && !/^[1-9]\d{0,2}$/.test(value)) {

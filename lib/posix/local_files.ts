@@ -89,6 +89,18 @@ export class LocalFiles implements Files {
     return await readUpTo(file, bytes, bytes);
   }
 
+  async digests(path: string, offset: number, blockBytes: number, count: number): Promise<ArrayBuffer[]> {
+    await this.#revalidate(path);
+    using file = await Deno.open(path, { read: true });
+    await file.seek(offset, Deno.SeekMode.Start);
+    const digests: Promise<ArrayBuffer>[] = [];
+    // The thread pool hashes one block while the next is read.
+    while (digests.length < count) {
+      digests.push(crypto.subtle.digest("SHA-256", await readUpTo(file, blockBytes, blockBytes)));
+    }
+    return await Promise.all(digests);
+  }
+
   async names(directory: string): Promise<string[]> {
     await this.#revalidate(directory);
     const names: string[] = [];
@@ -313,7 +325,7 @@ async function readUpTo(
     if (count === null) break;
     length += count;
   }
-  return content.slice(0, length);
+  return length === content.length ? content : content.slice(0, length);
 }
 
 async function absentAs<T, A>(absent: A, attempt: Promise<T>): Promise<T | A> {

@@ -188,6 +188,10 @@ export class RemoteFiles implements Files, Responsive, Disposable {
     return this.#call("readStart", path, bytes, offset);
   }
 
+  digests(path: string, offset: number, blockBytes: number, count: number): Promise<ArrayBuffer[]> {
+    return this.#call("digests", path, offset, blockBytes, count);
+  }
+
   names(directory: string): Promise<string[]> {
     return this.#call("names", directory);
   }

@@ -1,52 +1,35 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import * as z from "zod";
+import { logFailure } from "../diagnostics/defect.ts";
+import type { Logger } from "../diagnostics/log.ts";
 import type { Extent } from "../model/api.gen.ts";
 import { type Backup, BACKUP_CHAIN_MAX, BACKUP_NAME } from "../model/backup.ts";
 import type { Mode } from "../model/dry_run.ts";
 import { VirtxError } from "../model/error.ts";
+import { normaliseVmdef } from "../model/normalise.ts";
 import { IMAGES_ROOT, OWN_DIRECTORY, SHARED_ROOT } from "../model/paths.ts";
-import { CONSISTENCIES } from "../model/snapshot.ts";
 import { isUuid } from "../model/uuid.ts";
 import { AtomicDirectory } from "../posix/atomic_directory.ts";
+import { errnoCode } from "../posix/errno.ts";
 import type { Tree } from "../posix/tree.ts";
-import { parseIfJson } from "../std/json.ts";
+import type { BackupAlerts } from "./backup_alerts.ts";
+import { decodeManifest, encodeManifest, type Manifest, placeholderManifest } from "./backup_manifest.ts";
+import { type Checksum, type Hashing, matchesChecksums, readChecked, writeChecksums } from "./checksums.ts";
 import { contentOf, type MeasuredContent } from "./content.ts";
 import { inspectImage, toMiB } from "./image.ts";
 import { makeForGuests } from "./image_files.ts";
 import { nameBelowRoot } from "./location.ts";
 import type { Pools } from "./pools.ts";
-import { Qcow2Reader } from "./qcow2_reader.ts";
+import { Qcow2Reader, type ReadRange } from "./qcow2_reader.ts";
 import type { QemuImg } from "./qemu_img.ts";
-import { storedVmdef } from "./stored_vmdef.ts";
+import { STORED_VARIABLES, storedVmdef } from "./stored_vmdef.ts";
 import { PRIVATE_FILE } from "./workshop.ts";
 
 const MANIFEST = "backup.json", MANIFEST_MAX_BYTES = 1 << 20;
 const SCRATCH = ".scratch";
-
-/** on-disk-format.md describes it. */
-const ManifestSchema = z.object({
-  format: z.literal(1),
-  /** Random. It tells this backup from another one with its name, and names its bitmaps in the VM's disks. */
-  id: z.string().refine(isUuid),
-  taken: z.int(),
-  consistency: z.enum(CONSISTENCIES),
-  scheduled: z.boolean(),
-  /** For a VM that was off: when its files had been written last. */
-  stamp: z.string().optional(),
-  vmdef: z.unknown(),
-  disks: z.array(z.object({
-    path: z.string(),
-    bytes: z.int().positive(),
-    /** The length of its file, and the space that it takes in MiB. */
-    length: z.int(),
-    physical: z.int(),
-    parent: z.object({ name: z.string().regex(BACKUP_NAME), id: z.string() }).optional(),
-    why: z.string(),
-    /** The file in which the bitmap of the changes after this backup begins. */
-    tracked: z.string().optional(),
-  })),
-});
-export type Manifest = z.infer<typeof ManifestSchema>;
+/** Markers that verification leaves: `<file>.damaged`, and the time of its last run. */
+const DAMAGED = ".damaged", VERIFIED = "verified";
+/** Errors that a damaged file causes. ZFS and Btrfs report corruption as EIO. */
+const DAMAGE_ERRNOS: readonly (string | undefined)[] = ["ENOENT", "EIO", "EFBIG", "EISDIR"];
 
 /** Where a backup is, or will be. */
 export interface BackupPlace {
@@ -58,14 +41,25 @@ export interface BackupPlace {
 /** A complete backup. */
 export interface StoredBackup extends BackupPlace {
   readonly manifest: Manifest;
+  /** The names of the files that are known to be damaged. */
+  readonly damaged: readonly string[];
+}
+
+/** A file of a backup, by name and by real path. */
+interface BackupFile {
+  readonly backup: StoredBackup;
+  readonly name: string;
+  readonly file: string;
 }
 
 /** Dependencies of {@link BackupStore}. */
 export interface BackupStoreOptions {
   /** /vms/ds */
   readonly tree: Tree;
-  readonly pools: Pick<Pools, "mounted" | "requireRight">;
+  readonly pools: Pick<Pools, "mounted" | "requireRight" | "isLocal">;
   readonly qemuImg: QemuImg;
+  readonly alerts: BackupAlerts;
+  readonly log: Logger;
 }
 
 /**
@@ -82,10 +76,10 @@ export class BackupStore {
   }
 
   /** The backups of one VM or of all, the oldest first. */
-  async list(vm?: string, pools = this.#pools): Promise<readonly StoredBackup[]> {
+  async list(vm?: string, pools?: readonly string[]): Promise<readonly StoredBackup[]> {
     const { tree } = this.#o;
     const found: StoredBackup[] = [];
-    for (const pool of pools) {
+    for (const pool of this.#pools.filter((pool) => pools?.includes(pool) ?? true)) {
       for (const one of vm === undefined ? (await tree.directories(rootIn(pool))).filter(isUuid) : [vm]) {
         for (const name of await tree.directories(`${rootIn(pool)}/${one}`)) {
           const backup = BACKUP_NAME.test(name) ? await this.read({ pool, vm: one, name }) : undefined;
@@ -98,18 +92,29 @@ export class BackupStore {
 
   /** Undefined if it is not complete, or of a later version. */
   async read(place: BackupPlace): Promise<StoredBackup | undefined> {
-    const content = await this.#directory(place).read(MANIFEST, MANIFEST_MAX_BYTES);
-    const manifest = content && ManifestSchema.safeParse(parseIfJson(content)).data;
-    return manifest && storedVmdef(manifest.vmdef) && { ...place, manifest };
+    const directory = this.#directory(place),
+      names = await directory.names().catch((error) => {
+        if (errnoCode(error) !== "ENOENT") throw error; // it is being deleted
+      });
+    if (!names) return undefined;
+    const content = await directory.read(MANIFEST, MANIFEST_MAX_BYTES).catch(ifDamaged(new Uint8Array()));
+    const manifest = content && decodeManifest(content);
+    if (manifest === "damaged") {
+      return { ...place, manifest: placeholderManifest(place.vm, timeOf(place.name)), damaged: [MANIFEST] };
+    }
+    const damaged = Object.keys(manifest?.checksums ?? {}).filter((name) => names.includes(name + DAMAGED));
+    return manifest && { ...place, manifest, damaged };
   }
 
   /** @throws VirtxError no_such_backup */
   async find(vm: string, name: string): Promise<StoredBackup> {
+    let failure: unknown;
     for (const pool of BACKUP_NAME.test(name) ? this.#pools : []) {
-      const backup = await this.read({ pool, vm, name });
+      const backup = await this.read({ pool, vm, name }).catch((error) => void (failure ??= error));
       if (backup !== undefined) return backup;
     }
-    throw new VirtxError("no_such_backup", `there is no backup ${name} of it; virtx backup list shows them`);
+    throw failure ??
+      new VirtxError("no_such_backup", `there is no backup ${name} of it; virtx backup list shows them`);
   }
 
   /** Backups as the API shows them. @param backups with all that they need */
@@ -119,20 +124,26 @@ export class BackupStore {
     const described: Backup[] = [];
     for (const backup of backups) {
       const { vm, name, pool, manifest: { taken, consistency, scheduled, vmdef, disks } } = backup;
-      let flaw = "";
+      let flaw = "", checksums = backup.manifest.checksums !== undefined;
       for (const { path } of disks) {
-        await this.chain(backup, path, (place) => known.get(directoryOf(place)), intact).catch((error) => {
-          if (!(error instanceof VirtxError) || error.kind !== "conflict") throw error;
+        try {
+          const chain = await this.chain(backup, path, (place) => known.get(directoryOf(place)), intact);
+          checksums &&= chain.every((link) => link.backup.manifest.checksums);
+        } catch (error) {
+          if (!isConflict(error)) throw error;
           flaw = error.message;
-        });
+        }
       }
-      const def = storedVmdef(vmdef);
+      const def = storedVmdef(
+        vmdef ?? backups.findLast((one) => one.vm === vm && one.manifest.vmdef)?.manifest.vmdef,
+      ) ?? normaliseVmdef({ name: vm });
+      const time = await this.#o.tree.files.read(this.file(backup, VERIFIED), 32).catch(ifDamaged(undefined));
+      const verified = Number(/^\d{1,13}$/.exec(new TextDecoder().decode(time))?.[0] ?? 0);
       const shown = disks.map(({ path, bytes, physical, parent, why }) => {
         return { path, bytes, physical, parent: parent?.name ?? "", why };
       });
-      if (def) {
-        described.push({ vm, name, pool, taken, consistency, scheduled, vmdef: def, disks: shown, flaw });
-      }
+      const state = { flaw, checksums, verified };
+      described.push({ vm, name, pool, taken, consistency, scheduled, vmdef: def, disks: shown, ...state });
     }
     return described;
   }
@@ -148,8 +159,10 @@ export class BackupStore {
     read: (place: BackupPlace) => StoredBackup | undefined | Promise<StoredBackup | undefined> = (place) =>
       this.read(place),
     intact = new Set<string>(),
-  ): Promise<readonly { readonly name: string; readonly file: string }[]> {
-    const chain: { name: string; file: string }[] = [];
+  ): Promise<readonly BackupFile[]> {
+    const chain: BackupFile[] = [];
+    requireUndamaged(backup, MANIFEST);
+    requireUndamaged(backup, STORED_VARIABLES);
     for (let at = backup; chain.length < BACKUP_CHAIN_MAX;) {
       const index = at.manifest.disks.findIndex((disk) => disk.path === path);
       const [disk, file] = [at.manifest.disks[index], this.file(at, diskFile(index))];
@@ -159,9 +172,11 @@ export class BackupStore {
         throw new VirtxError("conflict", `a file of backup ${at.name} is missing or damaged`);
       }
       intact.add(file);
-      chain.push({ name: at.name, file });
+      requireUndamaged(at, diskFile(index));
+      chain.push({ backup: at, name: diskFile(index), file });
       if (disk.parent === undefined) return chain;
       const parent = await read({ pool: at.pool, vm: at.vm, name: disk.parent.name });
+      if (parent) requireUndamaged(parent, MANIFEST);
       if (parent?.manifest.id !== disk.parent.id) {
         throw new VirtxError("conflict", `backup ${disk.parent.name} is gone`);
       }
@@ -173,13 +188,69 @@ export class BackupStore {
   /** A disk as it was at the time of a backup. Throws as {@link chain}. */
   async content(backup: StoredBackup, path: string): Promise<MeasuredContent> {
     const parts: MeasuredContent[] = [];
-    for (const { file } of await this.chain(backup, path)) {
+    const chain = await this.#chainToRead(backup, path);
+    for (const { file } of chain) {
       const { bytes, physicalMiB } = await inspectImage(this.#o.tree.files, file, "qcow2", () => true);
       parts.push({ file, format: "qcow2", bytes, physicalMiB });
     }
     const [top, ...bases] = parts as [MeasuredContent, ...MeasuredContent[]];
     const physicalMiB = Math.min(toMiB(top.bytes), parts.reduce((sum, part) => sum + part.physicalMiB, 0));
-    return { ...top, bases, physicalMiB };
+    const verify = async (signal?: AbortSignal) => {
+      const variables = this.#filesOf(backup).filter(({ name }) => name === STORED_VARIABLES);
+      for (const one of [...variables, ...chain]) {
+        if (!await this.#matches(one, { signal })) throw await this.#condemn(one);
+      }
+    };
+    return { ...top, bases, physicalMiB, verify };
+  }
+
+  /**
+   * Compares backups with their checksums, and records the result. A repaired file loses its marker.
+   * @param now UTC milliseconds
+   * @returns the backups with the damage that was found
+   */
+  async verify(
+    backups: readonly StoredBackup[],
+    now: number,
+    hashing: Hashing,
+  ): Promise<readonly StoredBackup[]> {
+    const { files } = this.#o.tree, results: StoredBackup[] = [];
+    for (const backup of backups) {
+      const damaged: string[] = backup.damaged.filter((name) => name === MANIFEST);
+      for (const one of this.#filesOf(backup)) {
+        if (!await this.#matches(one, hashing)) {
+          damaged.push(one.name);
+          await this.#condemn(one);
+        } else if (backup.damaged.includes(one.name)) await files.unlink(one.file + DAMAGED);
+      }
+      await this.#mark(backup, VERIFIED, String(now));
+      results.push({ ...backup, damaged });
+    }
+    return results;
+  }
+
+  /**
+   * Describes a VM's backups in a pool, and updates its alert.
+   * @param fresh results that a full or read-only pool may have failed to record
+   */
+  async review(vm: string, pool: string, fresh: readonly StoredBackup[] = []): Promise<readonly Backup[]> {
+    const { alerts, log } = this.#o;
+    if (!this.#pools.includes(pool)) return [];
+    const known = new Map(fresh.map((backup) => [directoryOf(backup), backup]));
+    const stored = await this.list(vm, [pool]);
+    const backups = await this.describe(stored.map((backup) => known.get(directoryOf(backup)) ?? backup));
+    await alerts.set(vm, pool, backups).catch((error) =>
+      logFailure(log, "warn", "cannot update the alert about damaged backups", error, { vm, pool })
+    );
+    return backups;
+  }
+
+  /** Updates the alert about a backup that an older host or an administrator has removed. */
+  async reviewIfGone(place: BackupPlace): Promise<void> {
+    const { vm, pool } = place;
+    // A local pool of another host may have the same path.
+    if (!this.#pools.includes(pool) || this.#o.pools.isLocal(`${IMAGES_ROOT}/${rootIn(pool)}`)) return;
+    if (await this.read(place) === undefined) await this.review(vm, pool);
   }
 
   /**
@@ -193,12 +264,12 @@ export class BackupStore {
     range: Extent,
     since?: string,
   ): Promise<readonly Extent[]> {
-    const chain = await this.chain(backup, path);
-    const count = since === undefined ? chain.length : chain.findIndex(({ name }) => name === since);
+    const chain = await this.#chainToRead(backup, path);
+    const count = since === undefined ? chain.length : chain.findIndex((link) => link.backup.name === since);
     if (count < 0) throw new VirtxError("conflict", `it does not build on backup ${since}; read all of it`);
     const all: Extent[] = [];
-    for (const { file } of chain.slice(0, count)) {
-      const reader = await Qcow2Reader.open(this.#o.tree.files, file);
+    for (const link of chain.slice(0, count)) {
+      const reader = await Qcow2Reader.open(this.#o.tree.files, link.file, this.#reader(link));
       for (const run of await reader.runs(range.offset, range.offset + range.length)) {
         if (since !== undefined || run.at !== undefined) all.push(run);
       }
@@ -213,8 +284,11 @@ export class BackupStore {
     { offset, length }: Extent,
   ): Promise<Uint8Array<ArrayBuffer>> {
     const bytes = new Uint8Array(length);
-    for (const { file } of (await this.chain(backup, path)).toReversed()) {
-      await (await Qcow2Reader.open(this.#o.tree.files, file)).readInto(bytes, offset);
+    for (const link of (await this.#chainToRead(backup, path)).toReversed()) {
+      await (await Qcow2Reader.open(this.#o.tree.files, link.file, this.#reader(link))).readInto(
+        bytes,
+        offset,
+      );
     }
     return bytes;
   }
@@ -230,7 +304,10 @@ export class BackupStore {
       throw new VirtxError("no_such_pool", `this host has no file pool at ${pool}`);
     }
     await pools.requireRight(`${IMAGES_ROOT}/${rootIn(pool)}`);
-    const names = await Promise.all(this.#pools.map((one) => tree.directories(`${rootIn(one)}/${vm}`)));
+    // Another pool that hangs must not prevent this backup.
+    const namesIn = (one: string) =>
+      tree.directories(`${rootIn(one)}/${vm}`).catch((error) => one === pool ? Promise.reject(error) : []);
+    const names = await Promise.all(this.#pools.map(namesIn));
     const time = names.flat().reduce((latest, name) => Math.max(latest, timeOf(name) + 1_000), now);
     return {
       pool,
@@ -281,6 +358,7 @@ export class BackupStore {
     { disks, ...manifest }: Omit<Manifest, "format" | "disks"> & {
       readonly disks: readonly Omit<Manifest["disks"][number], "length" | "physical">[];
     },
+    signal?: AbortSignal,
   ): Promise<StoredBackup> {
     const { files } = this.#o.tree;
     const measured: Manifest["disks"] = [];
@@ -290,22 +368,33 @@ export class BackupStore {
       const { physicalMiB } = await inspectImage(files, file, "qcow2", () => true);
       measured.push({ ...disk, length: (await files.lstat(file))?.size ?? 0, physical: physicalMiB });
     }
-    const backup = { ...place, manifest: { format: 1, ...manifest, disks: measured } } as const;
+    const checksums: Record<string, Checksum> = {};
+    for (const name of [...disks.map((_, index) => diskFile(index)), STORED_VARIABLES]) {
+      const file = this.file(place, name);
+      if (await files.lstat(file)) checksums[name] = await writeChecksums(files, file, { signal });
+    }
+    const backup: StoredBackup = {
+      ...place,
+      manifest: { format: 1, ...manifest, disks: measured, checksums },
+      damaged: [],
+    };
     for (const { path } of disks) await this.chain(backup, path); // a parent may have been deleted meanwhile
-    const text = new TextEncoder().encode(JSON.stringify(backup.manifest, undefined, 2) + "\n");
-    await this.#directory(place).write(MANIFEST, () => text, PRIVATE_FILE);
+    await this.#directory(place).write(MANIFEST, () => encodeManifest(backup.manifest), PRIVATE_FILE);
     return backup;
   }
 
   /** Deletes a backup for good. @throws VirtxError conflict: another one builds on it */
   async delete(backup: StoredBackup, { isDryRun }: Mode = {}): Promise<void> {
     const needs = ({ manifest }: StoredBackup) =>
-      manifest.disks.some(({ parent }) => parent?.id === backup.manifest.id);
+      manifest.disks.some(({ parent }) =>
+        backup.damaged.includes(MANIFEST) ? parent?.name === backup.name : parent?.id === backup.manifest.id
+      );
     const child = (await this.list(backup.vm, [backup.pool])).find(needs);
     if (child) throw new VirtxError("conflict", `backup ${child.name} builds on it; delete that first`);
     if (isDryRun) return;
     await this.#directory(backup).remove(MANIFEST);
     await this.discard(backup);
+    await this.review(backup.vm, backup.pool);
   }
 
   /** Removes a directory that has no manifest. May be repeated. */
@@ -324,6 +413,61 @@ export class BackupStore {
     return this.#o.tree.at(`${directoryOf(place)}/${name}`);
   }
 
+  /** {@link chain} with checked headers. Damage raises the alert. */
+  async #chainToRead(backup: StoredBackup, path: string): Promise<readonly BackupFile[]> {
+    const chain = await this.chain(backup, path).catch(async (error) => {
+      if (isConflict(error)) await this.review(backup.vm, backup.pool);
+      throw error;
+    });
+    for (const link of chain) await this.#reader(link)(1, 0);
+    return chain;
+  }
+
+  /** The files that have checksums. */
+  #filesOf(backup: StoredBackup): readonly BackupFile[] {
+    return Object.keys(backup.manifest.checksums ?? {}).map((name) => ({
+      backup,
+      name,
+      file: this.file(backup, name),
+    }));
+  }
+
+  async #matches({ backup, name, file }: BackupFile, hashing: Hashing): Promise<boolean> {
+    const checksum = backup.manifest.checksums?.[name];
+    return !checksum ||
+      await matchesChecksums(this.#o.tree.files, file, checksum, hashing).catch(ifDamaged(false));
+  }
+
+  #reader(one: BackupFile): ReadRange {
+    const { files } = this.#o.tree;
+    return async (bytes, offset) => {
+      if (!one.backup.manifest.checksums) return await files.readStart(one.file, bytes, offset);
+      const data = await readChecked(files, one.file, bytes, offset).catch(ifDamaged(undefined));
+      if (data === undefined) throw await this.#condemn(one);
+      return data;
+    };
+  }
+
+  /** Records that a file is damaged, and returns the error that says so. */
+  async #condemn({ backup, name }: BackupFile): Promise<VirtxError> {
+    // This throws if the whole pool fails, which says nothing about the file.
+    if (!await this.#directory(backup).read(MANIFEST, MANIFEST_MAX_BYTES)) {
+      return new VirtxError("conflict", `backup ${backup.name} is gone`);
+    }
+    this.#o.log.warn("a backup is damaged", { vm: backup.vm, backup: backup.name, file: name });
+    await this.#mark(backup, name + DAMAGED, "");
+    await this.review(backup.vm, backup.pool, [{ ...backup, damaged: [...backup.damaged, name] }]);
+    return damageOf(backup, name);
+  }
+
+  /** A failure is only logged: backups in a full or read-only pool can still be verified. */
+  async #mark(backup: StoredBackup, name: string, text: string): Promise<void> {
+    const { tree, log } = this.#o, file = this.file(backup, name);
+    await tree.files.write(file, new TextEncoder().encode(text), PRIVATE_FILE).catch((error) =>
+      logFailure(log, "warn", "cannot record the verification of a backup", error, { file })
+    );
+  }
+
   #directory(place: BackupPlace): AtomicDirectory {
     return new AtomicDirectory({ tree: this.#o.tree, directory: directoryOf(place) });
   }
@@ -331,6 +475,24 @@ export class BackupStore {
   get #pools(): readonly string[] {
     return [SHARED_ROOT, ...this.#o.pools.mounted().keys()];
   }
+}
+
+function damageOf(backup: BackupPlace, file: string): VirtxError {
+  const why = file === MANIFEST ? "is damaged" : "is damaged (checksum mismatch)";
+  return new VirtxError("conflict", `${file} of backup ${backup.name} ${why}`);
+}
+
+function requireUndamaged(backup: StoredBackup, file: string): void {
+  if (backup.damaged.includes(file)) throw damageOf(backup, file);
+}
+
+function isConflict(error: unknown): error is VirtxError {
+  return error instanceof VirtxError && error.kind === "conflict";
+}
+
+/** Turns the error of a damaged file into a value. A hung pool remains an error. */
+function ifDamaged<T>(value: T): (error: unknown) => T | Promise<T> {
+  return (error) => DAMAGE_ERRNOS.includes(errnoCode(error)) ? value : Promise.reject(error);
 }
 
 /** The directory with all backups of a pool, below /vms/ds. */

@@ -10,6 +10,9 @@ const OFFSET = 0x00ff_ffff_ffff_fe00n, ZERO = 1n, COMPRESSED = 1n << 62n;
 const EXTENDED_L2 = 16n;
 const ENTRY_BYTES = 8;
 
+/** Reads a part of the image file. */
+export type ReadRange = (bytes: number, offset: number) => Promise<Uint8Array>;
+
 /** Bytes of a disk that one file has. */
 export interface Run {
   /** On the disk. */
@@ -24,8 +27,7 @@ export interface Run {
  */
 export class Qcow2Reader {
   private constructor(
-    private readonly files: Files,
-    private readonly file: string,
+    private readonly read: ReadRange,
     private readonly clusterBytes: number,
     /** Where each L2 table is. 0 if there is none. */
     private readonly tables: readonly number[],
@@ -33,14 +35,18 @@ export class Qcow2Reader {
   ) {}
 
   /** @throws VirtxError invalid */
-  static async open(files: Files, file: string): Promise<Qcow2Reader> {
+  static async open(
+    files: Files,
+    file: string,
+    read: ReadRange = (bytes, offset) => files.readStart(file, bytes, offset),
+  ): Promise<Qcow2Reader> {
     await inspectImage(files, file, "qcow2", () => true);
-    const header = viewOf(await files.readStart(file, QCOW2_HEADER_BYTES));
+    const header = viewOf(await read(QCOW2_HEADER_BYTES, 0));
     if (header.getUint32(4) !== 3) throw unreadable();
-    const l1 = await readEntries(files, file, Number(header.getBigUint64(40)), header.getUint32(36));
+    const l1 = await readEntries(read, Number(header.getBigUint64(40)), header.getUint32(36));
     const tables = l1.map((entry) => Number(entry & OFFSET));
     const hasSubclusters = (header.getBigUint64(72) & EXTENDED_L2) !== 0n;
-    return new Qcow2Reader(files, file, 2 ** header.getUint32(20), tables, hasSubclusters);
+    return new Qcow2Reader(read, 2 ** header.getUint32(20), tables, hasSubclusters);
   }
 
   /** Whether everything is read from the backing file. */
@@ -57,7 +63,7 @@ export class Qcow2Reader {
     for (let table = Math.floor(start / span); table * span < end; table++) {
       const at = this.tables[table];
       if (!at) continue;
-      for (const [index, entry] of (await readEntries(this.files, this.file, at, perTable)).entries()) {
+      for (const [index, entry] of (await readEntries(this.read, at, perTable)).entries()) {
         const cluster = table * span + index * clusterBytes;
         const offset = Math.max(start, cluster), length = Math.min(end, cluster + clusterBytes) - offset;
         if (length <= 0 || entry === 0n) continue;
@@ -77,7 +83,7 @@ export class Qcow2Reader {
     for (const { offset, length, at } of await this.runs(start, start + bytes.length)) {
       bytes.fill(0, offset - start, offset - start + length);
       if (at === undefined) continue;
-      const data = await this.files.readStart(this.file, length, at);
+      const data = await this.read(length, at);
       // QEMU need not write the end of the last cluster.
       if (length - data.length >= this.clusterBytes) throw unreadable();
       bytes.set(data, offset - start);
@@ -94,13 +100,8 @@ function add(runs: Run[], run: Run): void {
   else runs.push(run);
 }
 
-async function readEntries(
-  files: Files,
-  file: string,
-  at: number,
-  count: number,
-): Promise<readonly bigint[]> {
-  const table = viewOf(await files.readStart(file, count * ENTRY_BYTES, at));
+async function readEntries(read: ReadRange, at: number, count: number): Promise<readonly bigint[]> {
+  const table = viewOf(await read(count * ENTRY_BYTES, at));
   if (table.byteLength < count * ENTRY_BYTES) throw unreadable();
   return Array.from({ length: count }, (_, index) => table.getBigUint64(index * ENTRY_BYTES));
 }

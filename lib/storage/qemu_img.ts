@@ -203,6 +203,7 @@ export class QemuImg {
   }
 
   async #run(job: Job, signal?: AbortSignal): Promise<void> {
+    if (job.content?.verify) await job.content.verify(signal);
     const stop = new AbortController();
     const queue = queueOf(job), places = this.#queues.get(queue) ?? new Semaphore(this.#concurrency);
     this.#queues.set(queue, places);

@@ -13,6 +13,7 @@ import { ArrivingDisks } from "./arriving_disks.ts";
 import { DiskContents } from "./disk_contents.ts";
 import { Disks } from "./disks.ts";
 import { BlockDevices } from "./drivers/lun/block_devices.ts";
+import { BackupAlerts } from "./backup_alerts.ts";
 import type { BackupStore } from "./backup_store.ts";
 import { FileDriver } from "./file_driver.ts";
 import { HostPaths } from "./host_paths.ts";
@@ -80,6 +81,7 @@ export class Storage {
   readonly files: FileDriver;
   readonly devices: BlockDevices;
   readonly seeds: Seeds;
+  readonly backupAlerts: BackupAlerts;
   readonly contents: DiskContents = new DiskContents(this);
   readonly variables: FirmwareVariables;
   readonly leases: Leases;
@@ -150,7 +152,10 @@ export class Storage {
     const { pools } = this;
     this.layers = new Layers({ ...tools, pools });
     this.arriving = new ArrivingDisks({ ...tools, pools, fault: (point) => fault(`arriving.${point}`) });
-    this.backups = once(async () => new (await import("./backup_store.ts")).BackupStore({ ...tools, pools }));
+    const alerts = this.backupAlerts = new BackupAlerts(this.#tree);
+    this.backups = once(async () =>
+      new (await import("./backup_store.ts")).BackupStore({ ...tools, pools, alerts, log: options.log })
+    );
     this.files = new FileDriver({
       ...tools,
       pools,

@@ -5,8 +5,9 @@ import type { DomainSummary } from "../domain_xml/mod.ts";
 import { readMark } from "../domain_xml/marks.ts";
 import { mayBeUnfinished } from "../domain_xml/snapshots.ts";
 import type { LocalDomain } from "../host/monitor.ts";
-import { backupRuleOf } from "../model/backup.ts";
+import { backupRuleOf, intervalOf } from "../model/backup.ts";
 import { errorMessage, VirtxError } from "../model/error.ts";
+import type { CustomField } from "../model/vm.ts";
 import type { Registry } from "../registry/registry.ts";
 import { inBackground } from "../std/background.ts";
 import { once } from "../std/once.ts";
@@ -86,14 +87,39 @@ export class DiskCare implements DiskUseCases {
 
   /** Makes the backups that are due. */
   async backUp(track: Track): Promise<void> {
-    const rules = new Map(
-      Array.from(this.#o.monitor.domains()).flatMap(({ uuid, summary }) => {
-        const rule = backupRuleOf(summary.custom);
-        return rule === undefined ? [] : [[uuid, rule] as const];
-      }),
-    );
+    const rules = this.#rules(backupRuleOf);
+    if (rules) await (await this.#schedule()).look(rules, track);
+  }
+
+  /** Verifies the backups that are due. */
+  async verifyBackups(track: Track): Promise<void> {
+    const rules = this.#rules((custom) => {
+      const everyMs = intervalOf(custom, "verify");
+      return everyMs === undefined ? undefined : { everyMs };
+    });
+    if (rules) await (await this.#schedule()).verify(rules, track);
+  }
+
+  /** Reports the damage that any host has found. */
+  async reportDamagedBackups(health: Health): Promise<void> {
+    const { storage } = this.#o;
+    const { alerts, more } = await storage.backupAlerts.read();
+    const reasons = alerts.map(({ reason }) => reason);
+    if (more > 0) reasons.push(`${more} more VMs have damaged backups; see virtx backup list`);
+    if (reasons.length === 0) health.clear("damaged backups");
+    else health.report("damaged backups", { reason: reasons.join("; "), blocking: false });
+    for (const alert of alerts) await (await storage.backups()).reviewIfGone(alert);
+  }
+
+  /** The rules of this host's VMs. Undefined if the schedule need not run. */
+  #rules<Rule>(ruleOf: (custom: readonly CustomField[]) => Rule | undefined): Map<string, Rule> | undefined {
+    const rules = new Map<string, Rule>();
+    for (const { uuid, summary } of this.#o.monitor.domains()) {
+      const rule = ruleOf(summary.custom);
+      if (rule !== undefined) rules.set(uuid, rule);
+    }
     this.#hasScheduled ||= rules.size > 0;
-    if (this.#hasScheduled && !this.#o.work.isClosing) await (await this.#schedule()).look(rules, track);
+    return this.#hasScheduled && !this.#o.work.isClosing ? rules : undefined;
   }
 
   async #finish({ uuid, xml }: LocalDomain): Promise<void> {

@@ -42,7 +42,9 @@ const BackupSchema = z.object({
       why: text("Why it is complete, or empty"),
     }).openapi("BackupDisk"),
   ),
-  flaw: text("Why it cannot be restored; empty if all its files are there"),
+  flaw: text("Why it cannot be restored; empty if no damage is known"),
+  checksums: flag("Whether it and its bases have checksums").optional(),
+  verified: timestamp("When it was last verified; 0 if never").optional(),
 }).openapi("Backup") satisfies z.ZodType<Backup>;
 
 const BackupListSchema = z.object({ items: z.array(BackupSchema) }).openapi("BackupList");
@@ -55,6 +57,11 @@ const BackupOptionsSchema = z.strictObject({
     BACKUP_DEADLINE_S,
   ),
 }).openapi("BackupOptions") satisfies z.ZodType<BackupOptions>;
+
+const VerificationSchema = z.object({
+  verified: z.array(text("A backup that matches its checksums")),
+  unchecked: z.array(text("A backup with files that lack checksums; only their lengths were compared")),
+}).openapi("BackupVerification");
 
 const ExtentsSchema = z.object({
   items: z.array(z.object({ offset: int64("Bytes"), length: int64("Bytes") }).openapi("Extent")),
@@ -118,6 +125,29 @@ export function addBackupOperations(
       run: async (uuid, control) => await (await disks.backups()).take(uuid, input.body, control),
       needsStorage: true,
       answer: (backup) => respondJson(201, backup),
+    }));
+
+  endpoints.add({
+    ...common,
+    id: "BackupVerify",
+    data: ({ query }) => ({ backup: query.name ?? "" }),
+    access: "operator",
+    method: "post",
+    path: "/vms/{uuid}/backups/verify",
+    summary: "Verify the backups of a VM",
+    description:
+      "Compares one backup and its bases, or all backups, with their checksums. Damage is recorded, and " +
+      "answered with 409.",
+    query: z.strictObject({ name: Name.optional() }),
+    answers: { 200: { description: "No damage was found", schema: VerificationSchema } },
+    tracked: true,
+    failures: [...common.failures, "cancelled"],
+    dryRun: async ({ uuid, query }) => (await disks.backups()).checkVerify(uuid, query.name),
+  }, (input) =>
+    tracking.answer(input, {
+      run: async (uuid, control) => await (await disks.backups()).verify(uuid, input.query.name, control),
+      needsStorage: true,
+      answer: (result) => respondJson(200, result),
     }));
 
   endpoints.add({

@@ -56,6 +56,17 @@ export const BACKUP_COMMANDS: readonly Command[] = [
     load: () => import("../run/backup_download.ts"),
   },
   {
+    path: ["backup", "verify"],
+    summary: "Compare backups with their checksums",
+    description:
+      "Fails if a backup is damaged, and names those that depend on it. vm update --backup-verify " +
+      "schedules it.\n\nCost: the backups and their bases are read once.",
+    arguments: [{ ...OF_VM, optional: true }, { ...LATEST, summary: "The backup name (default: all)" }],
+    flags: WAIT_FLAGS,
+    examples: [{ command: "virtx backup verify web2", summary: "All backups of one VM" }],
+    load: () => import("../run/backup_verify.ts"),
+  },
+  {
     path: ["backup", "delete"],
     summary: "Delete backups permanently",
     description: "The base of an incremental backup can only be deleted with it or after it.",

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { backupData, chooseBackup } from "../../client/backups.ts";
+import { backupData, chooseIntactBackup } from "../../client/backups.ts";
 import { backupsOf } from "../../client/directory.ts";
 import { UserFiles } from "../../posix/user_files.ts";
 import type { Context } from "../core/command.ts";
@@ -11,7 +11,7 @@ import { printDefinition } from "../definition/print.ts";
 export async function run(context: Context, input: Input): Promise<ExitCode> {
   const [cluster, directory] = [await context.cluster(), input.required("directory")];
   const { vm, backups } = await backupsOf(cluster, input.required("vm"));
-  const backup = chooseBackup(backups, vm, input.argument("backup"));
+  const backup = chooseIntactBackup(backups, vm, input.argument("backup"));
   const source = { backup: backup.name, vmname: vm.name, vmuuid: vm.uuid };
   using files = UserFiles.open();
   files.createDirectory(directory);

@@ -34,18 +34,23 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
       { heading: "POOL", text: ({ pool }) => pool, spare: 2 },
       { heading: "BY", text: ({ scheduled }) => scheduled ? "schedule" : "request", wide: true },
       { heading: "UUID OF VM", text: ({ vm }) => vm, wide: true },
+      { heading: "VERIFIED", text: ({ verified }) => verified ? instant(verified) : "never", wide: true },
     ],
     record: (backup) => ({
       ...backup,
       vmname: backup.vmdef.name,
       vmuuid: backup.vm,
       taken: instantOrNull(backup.taken),
+      checksums: backup.checksums ?? false,
+      verified: instantOrNull(backup.verified ?? 0),
       vmdef: definitionTree(backup.vmdef),
     }),
   }, backups);
-  for (const { vmdef, name, flaw } of tells ? backups : []) {
+  for (const { vmdef, name, flaw, checksums } of tells ? backups : []) {
     if (flaw !== "") {
       context.err.line(sanitize(`Backup ${name} of ${vmdef.name} cannot be restored: ${flaw}.`));
+    } else if (checksums === false) {
+      context.err.line(sanitize(`Backup ${name} of ${vmdef.name} has files without checksums.`));
     }
   }
   return ExitCode.ok;

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { chooseBackup } from "../../client/backups.ts";
+import { chooseIntactBackup } from "../../client/backups.ts";
 import { backupsOf } from "../../client/directory.ts";
 import { createVm, placed, requireNewName } from "../changes/creation.ts";
 import { changeEach } from "../changes/bulk.ts";
@@ -17,7 +17,7 @@ import { sanitize } from "../output/sanitize.ts";
 export async function run(context: Context, input: Input): Promise<ExitCode> {
   const cluster = await context.cluster();
   const { vm, exists, backups } = await backupsOf(cluster, input.required("vm"));
-  const backup = chooseBackup(backups, vm, input.argument("backup"));
+  const backup = chooseIntactBackup(backups, vm, input.argument("backup"));
   const [name, wanted] = [input.string("name"), input.string("pool")];
   const pool = wanted === undefined ? undefined : await pathOfPool(wanted, cluster, "--pool");
   if (name !== undefined || !exists) {

@@ -9,6 +9,8 @@ export interface Content {
   readonly part?: { readonly offset: number; readonly size: number } | undefined;
   /** The files below it, the nearest first. They are used instead of the one that a header names. */
   readonly bases?: readonly Content[] | undefined;
+  /** Throws if these files differ from their checksums. QemuImg calls it before it reads them. */
+  readonly verify?: (signal?: AbortSignal) => Promise<void>;
 }
 
 /** The same for a format that virtxd can measure. */

@@ -3,14 +3,17 @@ import * as z from "zod";
 import { isDefect, logFailure } from "../../diagnostics/defect.ts";
 import { storableDefinition } from "../../domain_xml/cloud_instance.ts";
 import { layersOver, writtenDisks } from "../../domain_xml/disk_files.ts";
+import { hasLocalTpm } from "../../domain_xml/left_behind.ts";
 import { markChange, readMark } from "../../domain_xml/marks.ts";
-import type { Extent } from "../../model/api.gen.ts";
+import type { BackupVerification, Extent } from "../../model/api.gen.ts";
 import {
   type BackedUpDisk,
   type Backup,
   BACKUP_CHAIN_MAX,
   BACKUP_NAME,
   type BackupOptions,
+  describeDamage,
+  TPM_NOT_BACKED_UP,
 } from "../../model/backup.ts";
 import { OFF } from "../../model/desired_state.ts";
 import { DRY_RUN, type Mode } from "../../model/dry_run.ts";
@@ -86,7 +89,7 @@ export class Backups implements BackupUseCases {
     };
     const { pool, name } = await work.awaited(runs.run(uuid, 1_000 * request.deadline, run));
     log.info("VM backed up", { vm: uuid, pool, name });
-    const made = (await store.describe(await store.list(uuid, [pool]))).find((one) => one.name === name);
+    const made = (await store.review(uuid, pool)).find((one) => one.name === name);
     if (made === undefined) {
       throw new VirtxError("conflict", `Cannot ${what}: the backup was deleted at once`);
     }
@@ -123,7 +126,9 @@ export class Backups implements BackupUseCases {
     const mark = Mark.safeParse(parseIfJson(text)).data;
     if (mark !== undefined) {
       const place = { vm: uuid, pool: mark.pool, name: mark.name };
-      const isComplete = (await store.list(uuid)).some(({ manifest }) => manifest.id === mark.id);
+      const isComplete = (await store.list(uuid, [mark.pool])).some(({ manifest }) =>
+        manifest.id === mark.id
+      );
       await endGuestBackup(this.#o, uuid, mark, isComplete);
       await store.discard(place);
     }
@@ -137,6 +142,56 @@ export class Backups implements BackupUseCases {
     runs.requireNone(vm, what);
     await onStorage(`Cannot ${what}`, async () => store.delete(await store.find(vm, name), mode));
     if (!mode.isDryRun) log.info("backup deleted", { vm, name });
+  }
+
+  async verify(vm: string, name?: string, control?: OperationControl): Promise<BackupVerification> {
+    const chosen = await this.checkVerify(vm, name);
+    const all = await onStorage(
+      `Cannot ${this.#o.vms.what(vm, "verify the backups of")}`,
+      () => this.scrub(vm, chosen, control),
+    );
+    const results = all.filter((one) =>
+      chosen.some(({ pool, name }) => pool === one.pool && name === one.name)
+    );
+    if (results.some(({ flaw }) => flaw !== "")) {
+      throw new VirtxError("conflict", `Verification failed: ${describeDamage(all)}`);
+    }
+    const names = (has: boolean) =>
+      results.filter(({ checksums }) => checksums === has).map(({ name }) => name);
+    return { verified: names(true), unchecked: names(false) };
+  }
+
+  async checkVerify(vm: string, name?: string): Promise<readonly BackupPlace[]> {
+    const { store, vms } = this.#o;
+    return await onStorage(`Cannot ${vms.what(vm, "verify the backups of")}`, async () => {
+      const chosen = name === undefined ? await store.list(vm) : [await store.find(vm, name)];
+      if (chosen.length === 0) throw new VirtxError("no_such_backup", "it has none");
+      return chosen;
+    });
+  }
+
+  /** Verifies backups and their bases, each file once. Returns all backups of the VM in their pools. */
+  async scrub(
+    vm: string,
+    chosen: readonly BackupPlace[],
+    control?: OperationControl,
+  ): Promise<readonly Backup[]> {
+    const { store, work, clock } = this.#o, results: Backup[] = [];
+    const signal = alsoAbortedBy(control?.signal, work.closing);
+    let done = 0, total = 0;
+    control?.follow(() => ({ done: toMiB(done), total: toMiB(total), rate: 0, timeleft: 0 }));
+    for (const [pool, places] of Map.groupBy(chosen, ({ pool }) => pool)) {
+      const names = new Set(places.map(({ name }) => name)), needed: StoredBackup[] = [];
+      for (const backup of (await store.list(vm, [pool])).toReversed()) {
+        if (!names.has(backup.name)) continue;
+        needed.unshift(backup);
+        for (const { parent } of backup.manifest.disks) if (parent) names.add(parent.name);
+        for (const { length } of Object.values(backup.manifest.checksums ?? {})) total += length;
+      }
+      const fresh = await store.verify(needed, clock(), { signal, onRead: (bytes) => done += bytes });
+      results.push(...await store.review(vm, pool, fresh));
+    }
+    return results;
   }
 
   async extents(disk: BackedUpDisk, offset: number, since?: string) {
@@ -210,13 +265,14 @@ export class Backups implements BackupUseCases {
     }, { signal });
     const taken = clock();
     warnOfLocalVariables(xml, control);
+    if (hasLocalTpm(xml)) control?.warn(TPM_NOT_BACKED_UP);
     return await onStorage(cannot, async () => {
       await fault?.("backup.begun");
       await begun.ended(signal).catch((error) => Promise.reject(signal.aborted ? signal.reason : error));
       await fault?.("backup.copied");
       const { disks, consistency } = begun, vmdef = storableDefinition(xml);
       const manifest = { id, taken, consistency, scheduled: request.scheduled ?? false, vmdef, disks };
-      const backup = await store.finish(place, { ...manifest, stamp: original?.stamp });
+      const backup = await store.finish(place, { ...manifest, stamp: original?.stamp }, signal);
       await fault?.("backup.finished");
       return backup;
     });

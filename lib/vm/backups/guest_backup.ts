@@ -7,7 +7,8 @@ import type { Hypervisor } from "../../libvirt/hypervisor.ts";
 import { layersOver } from "../../domain_xml/disk_files.ts";
 import { VirtxError } from "../../model/error.ts";
 import { delay } from "../../std/delay.ts";
-import type { BackupPlace, BackupStore, Manifest, StoredBackup } from "../../storage/backup_store.ts";
+import type { Manifest } from "../../storage/backup_manifest.ts";
+import type { BackupPlace, BackupStore, StoredBackup } from "../../storage/backup_store.ts";
 import { type FreezeOptions, whileFrozen } from "../guest/freezes.ts";
 import type { OperationControl } from "../operations/operation_handle.ts";
 

@@ -7,6 +7,7 @@ import type { ClusterPlatform } from "../../host/cluster_platform.ts";
 import type { HostMonitor } from "../../host/monitor.ts";
 import type { Hypervisor } from "../../libvirt/hypervisor.ts";
 import { ignoreNotFound } from "../../libvirt/ignore_not_found.ts";
+import { TPM_NOT_BACKED_UP } from "../../model/backup.ts";
 import { inheritedInstance } from "../../model/cloud_init_documents.ts";
 import type { Mode } from "../../model/dry_run.ts";
 import { Firmware } from "../../model/enums.ts";
@@ -101,6 +102,7 @@ export class Creations {
       const context = await platform.context(plan.def.firmware);
       const made = original?.plan(uuid, plan.def, context) ??
         await this.#inheriting(uuid, vmdef, buildDomainXml(uuid, plan.def, context));
+      if (vmdef.tpm && vmdef.osdisk.backup !== undefined) control?.warn(TPM_NOT_BACKED_UP);
       if (this.#o.wipesLuns) await this.#o.wipes.wipe(provisioningWipes(uuid, vmdef), control);
       if (plan.def.firmware === Firmware.uefi) await storage.variables.prepare();
       await changes.apply({

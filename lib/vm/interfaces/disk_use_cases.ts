@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import type { DiskUsage, Extent, SnapshotList } from "../../model/api.gen.ts";
+import type { BackupVerification, DiskUsage, Extent, SnapshotList } from "../../model/api.gen.ts";
 import type { BackedUpDisk, Backup, BackupOptions } from "../../model/backup.ts";
 import type { Mode } from "../../model/dry_run.ts";
 import type { Image } from "../../model/image.ts";
@@ -28,6 +28,10 @@ export interface BackupUseCases {
   /** The dry run of {@link take}. */
   checkTake(uuid: string, options: BackupOptions): Promise<void>;
   delete(vm: string, name: string, mode?: Mode): Promise<void>;
+  /** Verifies one backup with its bases, or all. @throws VirtxError conflict: one is damaged */
+  verify(vm: string, name?: string, control?: OperationControl): Promise<BackupVerification>;
+  /** The dry run of {@link verify}. */
+  checkVerify(vm: string, name?: string): Promise<unknown>;
   /** What has data from an offset on, or has changed since another backup. `next` is where to go on. */
   extents(
     disk: BackedUpDisk,

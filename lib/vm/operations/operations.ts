@@ -45,6 +45,7 @@ const CANCELLABLE: readonly string[] = [
   "VmImportOva",
   "VmExportOva",
   "VmBackup",
+  "BackupVerify",
   "VmTemplate",
   "VmSparsify",
   "SnapshotDelete",

@@ -22,7 +22,7 @@ const UNCHECKED: Readonly<Record<string, RegExp>> = {
   "a host": /^(VmCreate|VmMigrate|TrashRestore) host$/,
   "text for the guest": /^(VmBoot cloud_init\.value|VmGuest(Password|Keys) (user|password|keys))$/,
   "a part of the VM in the path":
-    /^(VmBoot snapshot|Snapshot\w+ (name|description|exclude)|VmBackup exclude|Backup(Data|Extents) (name|since))$/,
+    /^(VmBoot snapshot|Snapshot\w+ (name|description|exclude)|VmBackup exclude|Backup(Data|Extents|Verify) (name|since))$/,
   "a pool, in which each VM has its own directory": /^VmBackup pool$/,
   "an image, which an administrator has added for all": /^Vm(Create|Update) vmdef\.(osdisk|disks)\.image$/,
 };
