@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { Argument, Command } from "../core/command.ts";
-import { VM, WAIT_FLAGS, YES_FLAG } from "./common.ts";
+import { EXCLUDE_FLAG, VM, WAIT_FLAGS, YES_FLAG } from "./common.ts";
 
 const OF_VM: Argument = { ...VM, summary: "Name or UUID, even of a deleted VM" };
 const BACKUP: Argument = { name: "backup", summary: "The backup name, from backup list", kind: "word" };
@@ -34,6 +34,7 @@ export const BACKUP_COMMANDS: readonly Command[] = [
         kind: "host",
         summary: "The host of the new VM (default: the best one)",
       },
+      EXCLUDE_FLAG,
       { name: "start", summary: "Start the new VM" },
       { name: "dry-run", summary: "Validate the request without changing anything" },
       YES_FLAG,

@@ -15,14 +15,20 @@ import { completeDisk, directoryIn, newPath } from "./disks.ts";
  * @param name undefined for a VM that was deleted: it gets its name and its addresses back
  * @throws VirtxError invalid
  */
-export function restoredDefinition(backup: Backup, name: string | undefined, pool?: string): Vmdef {
+export function restoredDefinition(
+  backup: Backup,
+  name: string | undefined,
+  pool?: string,
+  exclude: readonly string[] = [],
+): Vmdef {
   const { vmdef } = backup;
   const known = allDisks(vmdef).filter((disk) =>
     !isWritten(disk) || backup.disks.some(({ path }) => path === disk.path)
   );
   // Other tools may have given the guest a disk that its definition lacks.
   const others = backup.disks.filter(({ path }) => known.every((disk) => disk.path !== path));
-  const disks = [...known, ...others.map(({ path }) => completeDisk({ path }))].map((disk) => {
+  const all = [...known, ...others.map(({ path }) => completeDisk({ path }))];
+  const disks = all.filter(({ path }) => !exclude.includes(path)).map((disk) => {
     const saved = backup.disks.find(({ path }) => path === disk.path);
     return saved === undefined ? disk : restored(disk, backup, saved);
   });
@@ -35,14 +41,19 @@ export function restoredDefinition(backup: Backup, name: string | undefined, poo
  * A VM with new files in the place of those of its disks that a backup has.
  * @throws VirtxError conflict: it lacks one, has several like it, or has it on a block device
  */
-export function withRestoredDisks(def: Vmdef, backup: Backup, pool?: string): Vmdef {
+export function withRestoredDisks(
+  def: Vmdef,
+  backup: Backup,
+  pool?: string,
+  exclude: readonly string[] = [],
+): Vmdef {
   const disks = [...allDisks(def)];
-  for (const saved of backup.disks) {
+  for (const saved of backup.disks.filter(({ path }) => !exclude.includes(path))) {
     const named = positionOf(saved, allDisks(def), backup);
     const disk = disks[named];
     if (disk === undefined || !isBelow(disk.path, IMAGES_ROOT)) {
       const why =
-        `it is not clear which of its files is disk ${saved.path}; restore the backup as a new VM (--name)`;
+        `it is not clear which of its files is disk ${saved.path}; restore the backup as a new VM (--name), or --exclude it`;
       throw new VirtxError("conflict", `Cannot restore VM "${def.name}" in place: ${why}`);
     }
     const directory = pool === undefined ? disk.path.replace(/\/[^/]*$/, "") : directoryIn(pool, def.name);

@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
-import { withRestoredDisks } from "../../../../lib/cli/definition/restore.ts";
+import { restoredDefinition, withRestoredDisks } from "../../../../lib/cli/definition/restore.ts";
+import type { Backup } from "../../../../lib/model/backup.ts";
+import { DiskDevice } from "../../../../lib/model/enums.ts";
 import { allDisks } from "../../../../lib/model/vm.ts";
 import { numberedUuid } from "../../../support/vm_info.ts";
 import { disk, SMALL_VMDEF } from "../../../support/vmdef_examples.ts";
@@ -9,16 +11,29 @@ function vmOf([first = "", ...others]: readonly string[]) {
   return { ...SMALL_VMDEF, osdisk: disk(first), disks: others.map((path) => disk(path)) };
 }
 
-/** For each disk of a VM: the position of the disk in the backup that replaces it. */
-function places(paths: readonly string[], saved: readonly string[]) {
-  const restored = withRestoredDisks(vmOf(paths), {
+function backupOf(saved: readonly string[]): Backup {
+  return {
     ...{ vm: numberedUuid(1), name: "20261226-153000", pool: "/vms", taken: 0, scheduled: false, flaw: "" },
     consistency: "off",
     vmdef: vmOf(saved),
     disks: saved.map((path) => ({ path, bytes: 1 << 20, physical: 1, parent: "", why: "" })),
-  });
+  };
+}
+
+/** For each disk of a VM: the position of the disk in the backup that replaces it. */
+function places(paths: readonly string[], saved: readonly string[], exclude?: readonly string[]) {
+  const restored = withRestoredDisks(vmOf(paths), backupOf(saved), undefined, exclude);
   return allDisks(restored).map(({ backup }) => backup?.split("/")[2]);
 }
+
+Deno.test("a restore leaves out excluded disks, and the others keep their data", () => {
+  const [a, b, iso] = ["/vms/ds/a.qcow2", "/vms/ds/b.qcow2", "/vms/ds/gone.iso"];
+  assert.deepEqual(places([a, b], [a, b], [a]), [undefined, "1"]);
+  assert.deepEqual(places([b], [a, b], [a]), ["1"]);
+  const vmdef = { ...vmOf([a]), disks: [disk(iso, { device: DiskDevice.cdrom }), disk(b)] };
+  const restored = restoredDefinition({ ...backupOf([a, b]), vmdef }, "copy", undefined, [a, iso]);
+  assert.deepEqual(allDisks(restored).map(({ backup }) => backup?.split("/")[2]), ["1"]);
+});
 
 Deno.test("a restore in place tells apart disks whose files have the same name", () => {
   const [fast, slow] = ["/vms/ds/fast/web/disk.qcow2", "/vms/ds/slow/web/disk.qcow2"];
