@@ -30,10 +30,8 @@ const REVIEWED: Readonly<Record<string, readonly [calls: number, why: string]>> 
   "recovery/preparation.ts": [3, "leases and HA records of a lost cluster"],
   "scheduler/drain/machine.ts": [1, "its own marker"],
   "storage/appliances.ts": [2, "files in its work directory"],
-  "storage/backup_store.ts": [
-    3,
-    "scratch files, damage markers, and a backup without a manifest: unfinished or deleted",
-  ],
+  "storage/backup_store.ts": [4, "scratch files, verification markers, and a backup without a manifest"],
+  "storage/checksums.ts": [1, "the list of checksums that it has just created"],
   "storage/creation.ts": [3, "the file that it has just created, proven by its inode"],
   "storage/firmware_variables.ts": [2, "both write to new names"],
   "storage/image_catalogue.ts": [8, "new files, and an unused image on request"],

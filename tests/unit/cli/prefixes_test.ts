@@ -15,7 +15,7 @@ import { SecuredDaemon } from "../../support/secured_daemon.ts";
 const HARMLESS: readonly string[] = [
   ...["vm create", "vm clone", "vm template", "vm backup", "vm sparsify", "vm export-ova", "vm dump"],
   ...["vm start", "vm resume", "vm migrate", "vm rescan", "vm guest set-time", "vm guest trim"],
-  ...["ha enable", "snapshot create", "trash restore", "plan", "storage check"],
+  ...["ha enable", "snapshot create", "trash restore", "backup verify", "plan", "storage check"],
   ...["storage iscsi discover", "storage iscsi login", "storage iscsi rescan"],
 ];
 
