@@ -29,6 +29,7 @@ Deno.test("backups of a running VM on storage that fails", async (t) => {
   await t.step("a hung pool is no damage, and does not stop backups to another", async () => {
     await vm.desk.must("mkdir /vms/far /vms/ds/far");
     await using pool = await FuseStorage.mount(lab.host(1), { from: "/vms/far", at: "/vms/ds/far" });
+    await using _second = await FuseStorage.mount(lab.host(2), { from: "/vms/far", at: "/vms/ds/far" });
     await vm.desk.must("virtx storage add /vms/ds/far");
     const [name] = /\d{8}-\d{6}/.exec(await vm.must("vm backup --pool /vms/ds/far")) ?? [];
     {
