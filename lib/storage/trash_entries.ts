@@ -5,7 +5,7 @@ import { AtomicDirectory } from "../posix/atomic_directory.ts";
 import { errnoCode, systemReason } from "../posix/errno.ts";
 import type { Files } from "../posix/files.ts";
 import type { Tree } from "../posix/tree.ts";
-import { isSameFile } from "./drivers/file_mark.ts";
+import { isSameOrCopy } from "./drivers/file_mark.ts";
 import { imageAt, ImageFiles } from "./image_files.ts";
 import { pathOf, splitName } from "./location.ts";
 import type { Pools } from "./pools.ts";
@@ -101,7 +101,7 @@ export class TrashEntries {
       const trashed = this.#tree.at(name);
       const facts = await this.#files.lstat(trashed);
       if (facts === undefined) continue;
-      const isForeign = !facts.isFile || !isSameFile(await this.#images.markAt(trashed), file.mark);
+      const isForeign = !facts.isFile || !isSameOrCopy(await this.#images.markAt(trashed), file.mark);
       const original = this.#tree.at(imageAt(file.path).name);
       located.push({ ...file, trashed, original, isForeign, bytes: facts.blocks * BLOCK_BYTES });
     }
@@ -182,7 +182,11 @@ export class TrashEntries {
   /** The time by the storage's own clock in UTC milliseconds, since the hosts' clocks may differ. */
   async now(): Promise<number> {
     await this.#tree.make(TRASH, DIRECTORY_MODE);
-    const probe = this.#tree.at(`${TRASH}/.now.${crypto.randomUUID()}.tmp`);
+    return await this.#timeIn(TRASH);
+  }
+
+  async #timeIn(directory: string): Promise<number> {
+    const probe = this.#tree.at(`${directory && `${directory}/`}.now.${crypto.randomUUID()}.tmp`);
     try {
       await this.#files.write(probe, new Uint8Array(1), INFO_MODE);
       const identity = await this.#files.identity(probe);
@@ -199,15 +203,17 @@ export class TrashEntries {
     return await this.#files.lstat(original) !== undefined && await this.#images.isOne(trashed, original);
   }
 
-  /** Checks that a pool's part of an entry can be created. A dry run only looks. */
+  /** Checks that a pool's part of an entry can be created. A dry run leaves nothing behind. */
   async requireWritable(pool: string, { isDryRun }: Mode): Promise<void> {
     const trash = pool === "" ? TRASH : `${pool}/${TRASH}`;
     if (await this.#images.poolOf(trash) !== pool) {
       throw new VirtxError("conflict", `"${pathOf(trash)}" is on another mount`);
     }
-    if (isDryRun) return;
-    if (pool === "") return void await this.now();
-    const probe = `${pool}/${entryName(crypto.randomUUID())}`;
+    if (!isDryRun) await this.#tree.make(trash, DIRECTORY_MODE);
+    const [missing] = await this.#tree.missing(trash);
+    const nearest = missing === undefined ? trash : splitName(missing).directory;
+    if (pool === "") return void await this.#timeIn(nearest);
+    const probe = `${nearest}/.${crypto.randomUUID()}`;
     await this.#tree.make(probe, DIRECTORY_MODE);
     await this.#files.rmdirIfEmpty(this.#tree.at(probe));
   }

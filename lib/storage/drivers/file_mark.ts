@@ -36,3 +36,14 @@ export function isSameFile(one: FileMark, two: FileMark): boolean {
   const isBirthTold = one.born !== undefined && two.born !== undefined;
   return isBirthTold ? one.born === two.born : one.modified === two.modified;
 }
+
+/**
+ * Whether `found` is the marked file, or its copy on storage that was moved or restored. A copy has a new
+ * inode, but keeps the size and the modification time, which tar and some file systems truncate.
+ */
+export function isSameOrCopy(found: FileMark, mark: FileMark): boolean {
+  const times = [0, 2, 3, 9].map((digits) =>
+    mark.modified.slice(0, mark.modified.length - digits) + "0".repeat(digits)
+  );
+  return isSameFile(found, mark) || (found.bytes === mark.bytes && times.includes(found.modified));
+}

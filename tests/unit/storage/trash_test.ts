@@ -12,6 +12,7 @@ import type { Storage } from "../../../lib/storage/storage.ts";
 import type { KnownVms } from "../../../lib/storage/trash.ts";
 import type { Removal } from "../../../lib/storage/trash_removal.ts";
 import { OperationHandle } from "../../../lib/vm/operations/operation_handle.ts";
+import { until } from "../../../scripts/lab/until.ts";
 import { runKilledAt } from "../../support/killed.ts";
 import { numberedUuid } from "../../support/vm_info.ts";
 import { Mounted } from "../../support/mounted.ts";
@@ -546,7 +547,9 @@ Deno.test("where a new disk would not fit, the oldest of what was deleted goes f
   // Not even an entry can be begun, so only a permanent deletion works.
   await run("sh", "-c", `head -c 40M /dev/zero > ${shared.at("/vms/ds/filler")} 2>/dev/null || true`);
   const removal = await decide(storage, [thick("fifth").path]);
-  await assert.rejects(storage.trash.requireTakes([thick("fifth").path], ""), { code: "no_space" });
+  for (const mode of [{}, { isDryRun: true }]) {
+    await assert.rejects(storage.trash.requireTakes([thick("fifth").path], "", mode), { code: "no_space" });
+  }
   await assert.rejects(storage.files.discard(removal), /No space left/);
   assert.ok(await storage.files.exists(thick("fifth").path));
   await storage.files.discard({ ...removal, now: true });
@@ -737,5 +740,36 @@ Deno.test("whatever error a move meets, the file stays, and the outcome promises
     assert.deepEqual((await storage.files.discard(await decide(storage, [OS, DATA]))).failures, failures);
     await storage.trash.restore(ID, (_, paths) => Promise.resolve(assert.deepEqual(paths, [DATA, OS])));
     for (const path of [OS, DATA]) assert.equal(await content(shared, path), `${path} old`);
+  }
+});
+
+Deno.test("the trash of copied storage is recognised, and expires", async () => {
+  for (const copy of ["cp -a old/. trash", "tar -cC old . | tar -xC trash"]) {
+    await using shared = await SharedStorage.create();
+    await make(shared, "old", OS);
+    const storage = shared.storage({ trashMs: 1 });
+    await storage.files.discard(await decide(storage, [OS]));
+    await run("sh", "-ec", `cd "$0"; mv trash old; mkdir trash; ${copy}`, shared.at("/vms/ds/.virtxd"));
+    assert.deepEqual((await storage.trash.list())[0]?.files, [{ path: OS, state: "kept" }]);
+    await until("the entry to expire", async () => {
+      await storage.trash.tidy();
+      return (await trashed(shared)).length === 0 || undefined;
+    }, 60_000);
+  }
+});
+
+Deno.test("a dry run finds a trash that cannot take the files, and leaves nothing behind", async () => {
+  for (const pool of ["/vms/ds", "/vms/ds/web"]) {
+    for (const fault of ['mount -o remount,ro "$0"', 'mkdir "$0/.virtxd"; touch "$0/.virtxd/trash"']) {
+      await using shared = await SharedStorage.create();
+      await Deno.mkdir(shared.at(pool), { recursive: true });
+      await using _mount = await Mounted.tmpfs(shared.at(pool), "1m");
+      await make(shared, "old", OS);
+      const { trash } = shared.storage(), before = await run("find", shared.root);
+      await trash.requireTakes([OS], "", { isDryRun: true });
+      assert.equal(await run("find", shared.root), before);
+      await run("sh", "-ec", fault, shared.at(pool));
+      await assert.rejects(trash.requireTakes([OS], "", { isDryRun: true }), /the trash cannot take/, fault);
+    }
   }
 });
