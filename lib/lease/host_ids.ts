@@ -26,7 +26,7 @@ export class HostIds {
   async hosts(): Promise<ReadonlyMap<number, string>> {
     const hosts = new Map<number, string>();
     for (const host of (await this.#tree.directories("xml")).filter(isUuid)) {
-      const id = await this.#stored(host);
+      const id = await this.stored(host);
       if (id !== undefined) hosts.set(id, host);
     }
     return hosts;
@@ -38,7 +38,7 @@ export class HostIds {
    * @throws VirtxError unavailable: all ids are taken
    */
   async claim(host: string, joined?: number): Promise<number> {
-    const stored = await this.#stored(host);
+    const stored = await this.stored(host);
     const id = joined ?? stored;
     const isOwn = id !== undefined && await this.#take(id, host);
     const claimed = joined ?? (isOwn ? id : await this.#takeFree(host));
@@ -71,7 +71,8 @@ export class HostIds {
     return await this.#text(name) === host;
   }
 
-  async #stored(host: string): Promise<number | undefined> {
+  /** The id that a host has stored, if any. */
+  async stored(host: string): Promise<number | undefined> {
     const id = Number(await this.#text(`xml/${host}/lockid`));
     return Number.isInteger(id) && id >= 1 && id <= HOST_ID_MAX ? id : undefined;
   }

@@ -358,6 +358,11 @@ export class Leases implements Disposable {
     return isDryRun ? holder : await this.underLease([key], () => Promise.resolve(holder));
   }
 
+  /** The id of a host in the lockspace, if it has claimed one. */
+  async idOf(host: string): Promise<number | undefined> {
+    return await this.#ids.stored(host);
+  }
+
   /** The hosts by their ids, as they were at most {@link IDS_MS} ago. */
   async #recentIds(): Promise<ReadonlyMap<number, string>> {
     if (this.#knownIds === undefined || performance.now() - this.#knownIds.at > IDS_MS) {

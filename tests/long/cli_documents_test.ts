@@ -45,6 +45,7 @@ for (const format of DOCUMENT_FORMATS) {
       await host.exec(bash("mkdir -p /vms/export /vms/ds/fast; mount --bind /vms/export /vms/ds/fast"));
       await eventually(`virtx host get ${host.name} -o json | grep '"lockid": [1-9]'`, host);
     }
+    await eventually(`virtx host get virt2 -o json | grep '"lockid": [1-9]'`, one);
     await installServingGuest(one, "/vms/ds/web1.qcow2");
     await one.exec(bash(PREPARATION), { timeoutMs: PATIENCE_MS });
     await eventually("virtx vm guest set-time web1");

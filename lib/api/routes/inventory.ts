@@ -2,6 +2,8 @@
 import type { HostEntry, VmEntry } from "../../cluster/inventory/inventory.ts";
 import { type HostQuery, searchHosts, searchVms, type VmQuery } from "../../cluster/inventory/search.ts";
 import type { Clock } from "../../std/clock.ts";
+import { settlesWithin } from "../../std/timeout.ts";
+import type { LeaseUseCases } from "./leases.ts";
 import { unknownHost, unknownVm } from "../../model/error_texts.ts";
 import { visibleHosts } from "../../model/principal.ts";
 import type { Endpoints } from "../pipeline/endpoints.ts";
@@ -21,6 +23,9 @@ const PAGES =
   "`next` of a page as `cursor`. The filter can also be in the body, where the openSUSE/virtx client " +
   "sends it.";
 
+/** Storage that hangs must not hold up the answer. */
+const LOCKID_MS = 1_000;
+
 const NOT_MODIFIED: Answer = { description: "The list has not changed since If-None-Match" };
 const LIST_HEADERS = { ETag: "For If-None-Match", Link: "The next page, if there is one (RFC 8288)" };
 
@@ -34,6 +39,8 @@ export function addInventoryOperations(
     readonly unsure: Unsure;
     /** Free space on the shared storage in MiB, or undefined if unknown. */
     readonly storageMiB?: (() => Promise<number | undefined>) | undefined;
+    readonly hostUuid: string;
+    readonly leases?: Pick<LeaseUseCases, "idOf">;
     readonly clock: Clock;
   },
 ): void {
@@ -141,8 +148,12 @@ export function addInventoryOperations(
     if (host === undefined) {
       throw unknownHost(`get host ${uuid}`);
     }
+    // Gossip does not carry the id, which a host may get after the others have copied its state.
+    const isUntold = host.lockid === 0 && (inventory.host(o.hostUuid)?.lockid ?? 0) > 0;
+    const stored = isUntold && o.leases?.idOf(uuid).catch(() => undefined);
     return respondJson(200, {
       ...host,
+      lockid: stored && await settlesWithin(LOCKID_MS, stored) && await stored || host.lockid,
       conditions: host.conditions ?? [],
       seen: inventory.seen(uuid) ?? 0,
       ...memberOf(uuid),

@@ -18,7 +18,7 @@ import {
 /** What the operations below need of the leases. */
 export type LeaseUseCases = Pick<
   Leases,
-  "mode" | "member" | "objection" | "hosts" | "keys" | "list" | "break"
+  "mode" | "member" | "objection" | "hosts" | "keys" | "list" | "break" | "idOf"
 >;
 
 /** Operations on the leases of VMs and disks. */
