@@ -212,7 +212,7 @@ function validateNets(issues: Issues, { nets, vlanid }: Vmdef): void {
     issues.check(
       net.mac === "" || MAC.test(net.mac),
       `nets[${position}].mac`,
-      "must be empty or a unicast MAC address in lower case, such as 52:54:00:12:34:56",
+      "must be empty or a unicast MAC address, written like 52:54:00:12:34:56",
     );
     validateNetSettings(issues, `nets[${position}]`, net, vlanid);
   }

@@ -35,7 +35,7 @@ export async function readPublicKeys(path: string): Promise<readonly string[]> {
   if (text.includes("PRIVATE KEY")) {
     throw new VirtxError("invalid", `${JSON.stringify(path)} is a private key; the public one ends in .pub`);
   }
-  const keys = text.split("\n").map((line) => line.trim()).filter((line) => !/^(#|$)/.test(line));
+  const keys = text.split(/[\r\n]/).map((line) => line.trim()).filter((line) => !/^(#|$)/.test(line));
   if (keys.length === 0) throw new VirtxError("invalid", `${JSON.stringify(path)} contains no SSH key`);
   return keys;
 }

@@ -128,9 +128,9 @@ interface Kind<T> {
 
 const DISKS: Kind<Disk> = {
   same: [(a, b) => a.path === b.path],
-  label: ({ path }) => path,
+  label: ({ path }) => path || "(empty drive)",
   words: ({ size, device, bus, man, prov, iops, bandwidth, discard, serial, image, source, ...others }) => ({
-    "size": size === 0 ? "size of the image" : formatSize(size),
+    ...(others.path !== "" && { "size": size === 0 ? "size of the image" : formatSize(size) }),
     "device": wordOf(DiskDevice, device),
     "bus": wordOf(DiskBus, bus),
     "management": wordOf(DiskManagement, man),

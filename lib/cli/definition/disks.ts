@@ -54,7 +54,7 @@ export function readDisk(field: Field): DiskDraft {
   const path = table?.get("path")?.text();
   const size = table?.get("size")?.size(0, DISK_MAX_MIB);
   const device = table?.get("device")?.word(DiskDevice);
-  const bus = table?.get("bus")?.word(DiskBus);
+  const bus = table?.get("bus")?.value === "virtio" ? DiskBus.virtioBlk : table?.get("bus")?.word(DiskBus);
   const man = table?.get("management")?.word(DiskManagement);
   const prov = table?.get("provisioning")?.word(DiskProvisioning);
   const iops = readLimit(table?.get("iops"), (limit) => limit.count());

@@ -1,4 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import { plainSource } from "./syntax.ts";
+
 /** The languages that definitions are written in. */
 export const FORMATS = ["json", "yaml", "toml"] as const;
 export type Format = (typeof FORMATS)[number];
@@ -8,7 +10,7 @@ export function formatOf(path: string, text: string): Format {
   const extension = /\.(json|ya?ml|toml)$/i.exec(path)?.[1]?.toLowerCase();
   if (extension === "json" || extension === "toml") return extension;
   if (extension !== undefined) return "yaml";
-  const first = /^(?:\uFEFF)?(?:\s|#.*$)*(.*)/m.exec(text)?.[1] ?? "";
+  const first = /^(?:\s|#.*$)*(.*)/m.exec(plainSource(text))?.[1] ?? "";
   if (first.startsWith("{")) return "json";
   return /^(\[|[\w"'.-]+[ \t]*=)/.test(first) ? "toml" : "yaml";
 }

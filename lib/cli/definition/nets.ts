@@ -32,7 +32,7 @@ const NET_KEYS = {
  */
 export function readNet(field: Field, sparse: boolean, known: readonly Net[]): { net: Net; naming: Naming } {
   const table = field.table(NET_KEYS, "a table such as {bridge: br0} or {network: default}");
-  const mac = table?.get("mac")?.text()?.toLowerCase() ?? "";
+  const mac = macOf(table?.get("mac")?.text() ?? "").toLowerCase();
   const model = table?.get("model")?.word(NetModel);
   const type = table?.get("type")?.word(NetType);
   const given = (["bridge", "network", "name"] as const).filter((key) => table?.get(key) !== undefined);
@@ -75,3 +75,10 @@ export function readNet(field: Field, sparse: boolean, known: readonly Net[]): {
 
 /** The type that each key implies. */
 const TYPES = { bridge: NetType.bridge, network: NetType.network, name: NetType.network } as const;
+
+/** Converts the spellings of Windows, VirtualBox and Cisco to that of the API. Other text is kept. */
+export function macOf(text: string): string {
+  const mac = text.trim().toLowerCase();
+  const isMac = /^([\da-f]{12}|[\da-f]{2}(-[\da-f]{2}){5}|[\da-f]{4}([.-][\da-f]{4}){2})$/.test(mac);
+  return isMac ? mac.replace(/[.-]/g, "").replace(/..(?!$)/g, "$&:") : text;
+}

@@ -1,8 +1,9 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import { VirtxError } from "../../model/error.ts";
 import type { Vmdef } from "../../model/vm.ts";
 import type { Format } from "./format.ts";
 import { invalidDefinition, readDefinition, type ReadOptions } from "./read.ts";
-import { MAX_LENGTH, type ParseText, SyntaxMistake, WHOLE } from "./syntax.ts";
+import { MAX_LENGTH, type ParseText, pasteIssues, plainSource, SyntaxMistake, WHOLE } from "./syntax.ts";
 
 /**
  * Reads a definition, in the format for people or in the API's. The parser is loaded when it is needed.
@@ -16,15 +17,19 @@ export async function parseDefinition(
   where: string,
   options: ReadOptions = {},
 ): Promise<Vmdef> {
-  const parse = await parserOf(format);
+  const parse = await parserOf(format), source = plainSource(text);
   try {
     if (text.length > MAX_LENGTH) {
       throw new SyntaxMistake(WHOLE, `must have at most ${MAX_LENGTH} characters`);
     }
-    return readDefinition(parse(text.replace(/^\uFEFF/, "")), where, options);
+    return readDefinition(parse(source), where, options);
   } catch (error) {
-    if (!(error instanceof SyntaxMistake)) throw error;
-    throw invalidDefinition(where, [{ field: error.place, message: error.message }]);
+    const issues = error instanceof SyntaxMistake
+      ? [{ field: error.place, message: error.message }]
+      : error instanceof VirtxError
+      ? error.issues
+      : [];
+    throw issues.length === 0 ? error : invalidDefinition(where, [...pasteIssues(source), ...issues]);
   }
 }
 

@@ -1,4 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import type { FieldIssue } from "../../model/error.ts";
+
 /** The longest definition, in UTF-16 units. */
 export const MAX_LENGTH = 1024 * 1024;
 
@@ -32,4 +34,27 @@ export function placeOf(line: number, column: number): string {
 export function placeAt(text: string, offset: number): string {
   const before = text.slice(0, offset).split("\n");
   return placeOf(before.length, (before.at(-1)?.length ?? 0) + 1);
+}
+
+/** Drops a byte order mark and a Markdown fence around the text, and unifies line ends. Lines keep their numbers. */
+export function plainSource(text: string): string {
+  const lines = text.replace(/^\uFEFF/, "").split(/\r\n?|\n/), hasText = (line: string) => /\S/.test(line);
+  const [first, last] = [lines.findIndex(hasText), lines.findLastIndex(hasText)];
+  const [, fence] = /^(`{3,}|~{3,}) ?\w*\s*$/.exec(lines[first] ?? "") ?? [];
+  return (fence && lines[last]?.trim() === fence ? lines.with(first, "").with(last, "") : lines).join("\n");
+}
+
+const PASTED: readonly (readonly [RegExp, string])[] = [
+  [/[\u00A0\u2007\u202F]/, "has a no-break space; use a plain space"],
+  [/[\u200B\u2060\uFEFF]/, "has an invisible character; delete it"],
+  [/[\u2018\u201C\u201D]/, "has a typographic quote; use a plain one"],
+  [/^```/m, "has a Markdown fence; delete it and the text around the block"],
+];
+
+/** Traces of copy and paste that may be why a text was refused. They are never replaced: values may have them. */
+export function pasteIssues(source: string): readonly FieldIssue[] {
+  return PASTED.flatMap(([pattern, message]) => {
+    const offset = source.search(pattern);
+    return offset < 0 ? [] : [{ field: placeAt(source, offset), message }];
+  });
 }

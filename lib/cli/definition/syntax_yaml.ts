@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { LineCounter, parseDocument, type YAMLError } from "yaml";
-import { placeOf, SyntaxMistake, WHOLE } from "./syntax.ts";
+import { isScalar, LineCounter, parseDocument, visit, type YAMLError } from "yaml";
+import { placeAt, placeOf, SyntaxMistake, WHOLE } from "./syntax.ts";
 
 /** The most nodes that all aliases together can stand for. It prevents "billion laughs" attacks. */
 const MAX_ALIASED = 100;
@@ -15,7 +15,7 @@ export function parseYaml(text: string): unknown {
     version: "1.2",
     schema: "core",
     merge: false,
-    uniqueKeys: true,
+    uniqueKeys: false, // the library's check takes quadratic time
     stringKeys: true,
     prettyErrors: false,
     logLevel: "error",
@@ -27,6 +27,18 @@ export function parseYaml(text: string): unknown {
     const { line, col } = lines.linePos(mistake.pos[0]);
     throw new SyntaxMistake(placeOf(Math.max(1, line), Math.max(1, col)), inWords(mistake));
   }
+  visit(document, {
+    Map(_, { items }) {
+      const seen = new Set<unknown>();
+      for (const { key } of items) {
+        if (!isScalar(key)) continue;
+        if (seen.has(key.value)) {
+          throw new SyntaxMistake(placeAt(text, key.range?.[0] ?? 0), "the key is given twice");
+        }
+        seen.add(key.value);
+      }
+    },
+  });
   try {
     return document.toJS({ maxAliasCount: MAX_ALIASED });
   } catch (error) {
@@ -38,8 +50,6 @@ export function parseYaml(text: string): unknown {
 /** The library's message, or a better one if it is written for programmers. */
 function inWords({ code, message }: Pick<YAMLError, "code" | "message">): string {
   switch (code) {
-    case "DUPLICATE_KEY":
-      return "the key is given twice";
     case "NON_STRING_KEY":
       return "a key must be text";
     case "MULTIPLE_DOCS":

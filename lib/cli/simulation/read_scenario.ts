@@ -17,7 +17,7 @@ import { LABEL, LABEL_RULE, NO_RULES } from "../../model/placement_rules.ts";
 import { Issues } from "../../model/rules.ts";
 import { didYouMean } from "../../model/suggest.ts";
 import { Field } from "../definition/field.ts";
-import { MAX_LENGTH, SyntaxMistake, WHOLE } from "../definition/syntax.ts";
+import { MAX_LENGTH, pasteIssues, plainSource, SyntaxMistake, WHOLE } from "../definition/syntax.ts";
 import { parseYaml } from "../definition/syntax_yaml.ts";
 import { parseDuration } from "../output/units.ts";
 
@@ -62,14 +62,14 @@ export function readScenario(text: string, where: string): Scenario {
     if (text.length > MAX_LENGTH) {
       throw new SyntaxMistake(WHOLE, `must have at most ${MAX_LENGTH} characters`);
     }
-    scenario = scenarioIn(new Field(issues, "", parseYaml(text)));
+    scenario = scenarioIn(new Field(issues, "", parseYaml(plainSource(text))));
   } catch (error) {
     if (!(error instanceof SyntaxMistake)) throw error;
     issues.add(error.place, error.message);
   }
   if (scenario !== undefined && issues.found.length === 0) return scenario;
   const message = `Cannot use ${where} as a scenario (virtx simulate --example prints one)`;
-  throw new VirtxError("invalid", message, { issues: issues.found });
+  throw new VirtxError("invalid", message, { issues: [...pasteIssues(plainSource(text)), ...issues.found] });
 }
 
 function scenarioIn(field: Field): Scenario | undefined {
