@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { Cluster } from "../../client/cluster.ts";
+import { ifAnswered } from "../../client/optional.ts";
 import { type ApiRequest, requestFor } from "../../client/routes.ts";
 import { VirtxError } from "../../model/error.ts";
 import { newNameProblem } from "../../model/validate.ts";
@@ -7,6 +8,7 @@ import type { VmCreateOptions, Vmdef } from "../../model/vm.ts";
 import type { Context } from "../core/command.ts";
 import { ExitCode } from "../core/exit_code.ts";
 import type { Input } from "../core/input.ts";
+import { withFreeNumbers } from "../definition/free_paths.ts";
 import { printDefinition } from "../definition/print.ts";
 import { isForPeople } from "../output/format.ts";
 import { carryOut, type ChangeOptions, isNoWait } from "./change.ts";
@@ -37,16 +39,26 @@ export async function placed(
 /**
  * Creates a VM as --dry-run, --start and --no-wait say, and prints the outcome.
  * @param o.chosen the name of its host, if the user has not named it
+ * @param o.typed see {@link withFreeNumbers}
  */
 export async function createVm(
-  body: VmCreateOptions,
-  { context, cluster, input, chosen }: {
+  wanted: VmCreateOptions,
+  { context, cluster, input, chosen, typed = input.strings("disk") }: {
+    readonly typed?: readonly string[];
     readonly context: Context;
     readonly cluster: Cluster;
     readonly input: Input;
     readonly chosen?: string | undefined;
   },
 ): Promise<ExitCode> {
+  const vmdef = await withFreeNumbers(wanted.vmdef, typed, async (vmdef) => {
+    // The listing fails on a host of the prototype, which would ignore dry_run. The create reports errors.
+    const verdict = cluster.vms({ name: vmdef.name }).then(() =>
+      cluster.verdictOn(creating({ ...wanted, vmdef }, input))
+    );
+    return (await ifAnswered(verdict))?.obstacles ?? [];
+  });
+  const body = { ...wanted, vmdef };
   if (input.flag("dry-run")) return await tryOut(context, cluster, body, input);
   await using tracker = await Tracker.start(context, cluster, [body.vmdef.name]);
   const options = { context, cluster, tracker, noWait: isNoWait(input) };

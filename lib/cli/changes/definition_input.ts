@@ -10,6 +10,7 @@ import { unlessEmpty } from "../definition/cloud_init.ts";
 import type { DefinitionFlags } from "../definition/flags.ts";
 import { formatOf } from "../definition/format.ts";
 import { HARDWARE_FLAGS, type HardwareFlags } from "../definition/hardware.ts";
+import { macOf } from "../definition/nets.ts";
 import { parseDefinition } from "../definition/parse.ts";
 import type { ReadOptions } from "../definition/read.ts";
 import { durationOf } from "../output/units.ts";
@@ -38,19 +39,20 @@ async function cloudInitFlags(input: Input): Promise<CloudInit | undefined> {
   const list = (flag: string) =>
     input.flag(flag) ? input.strings(flag).filter((one) => one !== "none") : undefined;
   const text = (flag: string) => list(flag) && (list(flag)?.at(-1) ?? "");
-  const [files, addresses, gateways] = ["ssh-key", "address", "gateway"].map(list);
+  const words = (flag: string) => list(flag)?.flatMap((one) => one.trim().split(/\s*,\s*|\s+/));
+  const files = list("ssh-key"), [addresses, gateways] = ["address", "gateway"].map(words);
   if (gateways && gateways.length > 2) {
     throw new VirtxError("invalid", "--gateway can be given once for IPv4 and once for IPv6");
   }
   return unlessEmpty(given({
     user: text("user"),
     ssh_keys: files && (await Promise.all(files.map(readPublicKeys))).flat(),
-    packages: list("package"),
+    packages: words("package"),
     address: addresses && (addresses[0] ?? ""),
     extra_addresses: addresses?.slice(1),
     gateway: gateways && (gateways[0] ?? ""),
     extra_gateway: gateways && (gateways[1] ?? ""),
-    dns: list("dns"),
+    dns: words("dns"),
   }));
 }
 
@@ -77,6 +79,7 @@ function hardwareFlags(input: Input): HardwareFlags | undefined {
 }
 
 function plainFlags(input: Input): DefinitionFlags {
+  const fields = startFields(input), names = fields.map((text) => text.replace(/=.*/s, ""));
   return {
     name: input.string("name"),
     cpus: input.string("cpus"),
@@ -101,9 +104,12 @@ function plainFlags(input: Input): DefinitionFlags {
     networkBoot: input.string("network-boot"),
     hardware: hardwareFlags(input),
     image: input.string("image"),
-    custom: [...input.strings("custom"), ...startFields(input)],
+    custom: [...input.strings("custom"), ...fields],
+    customFlags: names.length > 0
+      ? new Map(names.map((name) => [name, name.replace("virtx.", "--")]))
+      : undefined,
     removeDisk: input.strings("remove-disk"),
-    removeNet: input.strings("remove-net"),
+    removeNet: input.strings("remove-net").map(macOf),
     removeCustom: input.strings("remove-custom"),
   };
 }
@@ -114,14 +120,10 @@ export function hasAny(flags: DefinitionFlags): boolean {
 }
 
 /**
- * Reads the definition from the file that --file or the argument names. Returns undefined if there is none.
+ * Reads the file that --file or the argument names, if any. It can then be parsed several times, although
+ * standard input can only be read once.
  * @throws VirtxError invalid, with everything that is wrong
  */
-export async function definitionFile(input: Input, options: ReadOptions = {}): Promise<Vmdef | undefined> {
-  return await (await definitionReader(input))?.(options);
-}
-
-/** The same for a file that is parsed several times: standard input can only be read once. */
 export async function definitionReader(
   input: Input,
 ): Promise<((options: ReadOptions) => Promise<Vmdef>) | undefined> {

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { Cluster } from "../../client/cluster.ts";
+import { notesIn } from "../../client/operations.ts";
 import { ifAnswered } from "../../client/optional.ts";
 import type { Named } from "../../client/resolve.ts";
 import { type ApiRequest, type QueryOf, requestFor } from "../../client/routes.ts";
@@ -14,6 +15,7 @@ import { ExitCode } from "../core/exit_code.ts";
 import type { Input } from "../core/input.ts";
 import { diffDefinitions } from "../definition/diff.ts";
 import { takenPaths } from "../definition/free_paths.ts";
+import { instant, instantOrNull } from "../output/human.ts";
 import { sanitize } from "../output/sanitize.ts";
 import { issueText } from "../views/import_list.ts";
 import { type Change, warningOf } from "./change.ts";
@@ -47,10 +49,21 @@ export function updating(
     ifMatch: read.tag,
     // An immediate answer has all warnings in its result, an operation only some.
     done: (result, warning) =>
-      `changed${warningOf(result)}${warningOf(result).includes(warning) ? "" : `; ${warning}`}`,
-    details: () => ({ changes: diffDefinitions(read.def, def) }),
+      `changed${trashOf(result, "the removed disks are in the trash")}${warningOf(result)}${
+        warningOf(result).includes(warning) ? "" : `; ${warning}`
+      }`,
+    details: (result) => ({
+      changes: diffDefinitions(read.def, def),
+      trashuntil: instantOrNull(notesIn(result).trashUntil ?? 0),
+    }),
     begun: "changing",
   };
+}
+
+/** Says until when deleted disks are kept, if the result of the change has that. */
+export function trashOf(result: unknown, what: string): string {
+  const until = notesIn(result).trashUntil;
+  return until === undefined ? "" : `; ${what} until ${instant(until)}`;
 }
 
 /** Builds the definition for an update so that its new disks get paths that are free on the storage. */

@@ -6,7 +6,15 @@ import { MEMORY_MAX_MIB } from "../../model/limits.ts";
 import { normaliseCloudInit } from "../../model/normalise.ts";
 import { Issues } from "../../model/rules.ts";
 import { didYouMean } from "../../model/suggest.ts";
-import { allDisks, type CloudInit, type CustomField, type Net, vcpus, type Vmdef } from "../../model/vm.ts";
+import {
+  allDisks,
+  type CloudInit,
+  type CustomField,
+  isProvisioned,
+  type Net,
+  vcpus,
+  type Vmdef,
+} from "../../model/vm.ts";
 import { given } from "../../std/given.ts";
 import { readChoices } from "./choices.ts";
 import { unlessEmpty } from "./cloud_init.ts";
@@ -66,6 +74,8 @@ export interface DefinitionFlags {
   readonly imageSizes?: ReadonlyMap<string, number> | undefined;
   /** `owner=web team`. */
   readonly custom?: readonly string[] | undefined;
+  /** The flags that stand for some of those, by the name of the field. */
+  readonly customFlags?: ReadonlyMap<string, string> | undefined;
   /** Paths that new disks cannot have, besides those of the VM. */
   readonly taken?: ReadonlySet<string> | undefined;
   /** Paths of disks to remove. */
@@ -279,9 +289,7 @@ class FlagReader {
   #drafts(): readonly DiskDraft[] {
     const { disk, image, imageSizes = new Map<string, number>() } = this.#flags;
     const fields = this.#fields("--disk", disk, diskPairs);
-    const drafts = (fields.length === 0 && image !== undefined ? [this.#field("--image", {})] : fields).map(
-      readDisk,
-    );
+    const drafts = (fields.length === 0 && image !== undefined ? [this.#imageDisk()] : fields).map(readDisk);
     return drafts.map((draft, at) => {
       const name = draft.given.image ?? (at === 0 ? image : undefined);
       if (name === undefined) return draft;
@@ -292,6 +300,15 @@ class FlagReader {
       }
       return { ...draft, given: { size: size ?? 0, ...draft.given, image: name } };
     });
+  }
+
+  /** The disk that --image means without --disk: the OS disk of the file, or else a new one. */
+  #imageDisk(): Field {
+    const disk = this.#base?.osdisk;
+    if (disk?.device !== DiskDevice.disk) return this.#field("--image", {});
+    const why = `needs a new disk with a size, which ${disk.path} is not`;
+    this.#issues.check(isProvisioned(disk) && disk.source === undefined, "--image", why);
+    return this.#field("--image", { path: disk.path, size: `${disk.size}MiB` });
   }
 
   /** Puts the medium into the first drive. A VM without a drive gets one. */
@@ -347,7 +364,7 @@ class FlagReader {
       else values.set(text.slice(0, equals), text.slice(equals + 1));
     }
     return [...values].map(([name, value], index) => {
-      this.#names.add(`custom[${index}]`, () => `--custom ${name}`);
+      this.#names.add(`custom[${index}]`, () => this.#flags.customFlags?.get(name) ?? `--custom ${name}`);
       return { name, value };
     });
   }

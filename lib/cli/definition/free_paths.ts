@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { FieldIssue } from "../../model/error.ts";
-import { allDisks, namedDisks, ownsStorage, type Vmdef } from "../../model/vm.ts";
+import { allDisks, isProvisioned, namedDisks, ownsStorage, type Vmdef } from "../../model/vm.ts";
 
 const ATTEMPTS_MAX = 32;
 
@@ -11,11 +11,11 @@ const ATTEMPTS_MAX = 32;
  * @param check returns the obstacles of a dry run
  */
 export async function takenPaths(
-  old: Vmdef,
+  old: Vmdef | undefined,
   define: (taken: ReadonlySet<string>) => Vmdef | Promise<Vmdef>,
   check: (def: Vmdef) => Promise<readonly Pick<FieldIssue, "field">[]>,
 ): Promise<ReadonlySet<string>> {
-  const own = allDisks(old).map(({ path }) => path);
+  const own = old ? allDisks(old).map(({ path }) => path) : [];
   const taken = new Set(own);
   for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt++) {
     const def = await define(taken);
@@ -26,4 +26,34 @@ export async function takenPaths(
     for (const [, { path }] of refused) taken.add(path);
   }
   return new Set(own); // the name is not the problem, and the update will say what is
+}
+
+/**
+ * Renumbers the disks of a new VM whose generated paths are in use, for example by a VM that was renamed.
+ * @param typed what the user wrote about disks. Paths in it are kept
+ */
+export async function withFreeNumbers(
+  def: Vmdef,
+  typed: readonly string[],
+  check: Parameters<typeof takenPaths>[2],
+): Promise<Vmdef> {
+  const number = /(?<=[/.]disk)\d{1,4}(?=(\.qcow2|\.raw)?$)/;
+  const generated = allDisks(def).filter((disk) =>
+    isProvisioned(disk) && number.test(disk.path) && !typed.some((text) => text.includes(disk.path))
+  );
+  const define = (taken: ReadonlySet<string>): Vmdef => {
+    const used = new Set([
+      ...taken,
+      ...allDisks(def).filter((disk) => !generated.includes(disk)).map(({ path }) => path),
+    ]);
+    const [osdisk = def.osdisk, ...disks] = allDisks(def).map((disk) => {
+      if (!generated.includes(disk)) return disk;
+      let { path } = disk;
+      for (let next = 0; used.has(path); next++) path = disk.path.replace(number, String(next));
+      used.add(path);
+      return { ...disk, path };
+    });
+    return { ...def, osdisk, disks };
+  };
+  return generated.length === 0 ? def : define(await takenPaths(undefined, define, check));
 }

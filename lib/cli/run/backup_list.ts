@@ -21,11 +21,14 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
     context.err.line("No backups. virtx vm backup makes one.");
     return ExitCode.ok;
   }
+  // A backup has the name that its VM had then.
+  const names = new Map((await cluster.vmList()).items.map(({ uuid, name }) => [uuid, name]));
+  const vmName = ({ vm, vmdef }: Pick<Backup, "vm" | "vmdef">) => names.get(vm) ?? vmdef.name;
   const size = ({ disks }: Backup) => amount(disks.reduce((sum, { physical }) => sum + physical, 0));
   await context.printer.list({
     name: ({ name }) => name,
     columns: [
-      { heading: "VM", text: ({ vmdef }) => vmdef.name, minWidth: 8 },
+      { heading: "VM", text: vmName, minWidth: 8 },
       { heading: "BACKUP", text: ({ name }) => name },
       { heading: "TAKEN", text: ({ taken }) => instant(taken), spare: 4 },
       { heading: "KIND", text: kindOf, style: ({ flaw }) => flaw === "" ? undefined : "red" },
@@ -38,7 +41,7 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
     ],
     record: (backup) => ({
       ...backup,
-      vmname: backup.vmdef.name,
+      vmname: vmName(backup),
       vmuuid: backup.vm,
       taken: instantOrNull(backup.taken),
       checksums: backup.checksums ?? false,
@@ -46,11 +49,11 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
       vmdef: definitionTree(backup.vmdef),
     }),
   }, backups);
-  for (const { vmdef, name, flaw, checksums } of tells ? backups : []) {
+  for (const { name, flaw, checksums, ...backup } of tells ? backups : []) {
     if (flaw !== "") {
-      context.err.line(sanitize(`Backup ${name} of ${vmdef.name} cannot be restored: ${flaw}.`));
+      context.err.line(sanitize(`Backup ${name} of ${vmName(backup)} cannot be restored: ${flaw}.`));
     } else if (checksums === false) {
-      context.err.line(sanitize(`Backup ${name} of ${vmdef.name} has files without checksums.`));
+      context.err.line(sanitize(`Backup ${name} of ${vmName(backup)} has files without checksums.`));
     }
   }
   return ExitCode.ok;

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { presetFlags } from "../../client/defaults.ts";
 import { VirtxError } from "../../model/error.ts";
-import type { Vmdef } from "../../model/vm.ts";
+import { allDisks, type Vmdef } from "../../model/vm.ts";
 import { createVm, placed, requireNewName } from "../changes/creation.ts";
-import { definitionFile, definitionFlags, hasAny } from "../changes/definition_input.ts";
+import { definitionFlags, definitionReader, hasAny } from "../changes/definition_input.ts";
 import type { Context } from "../core/command.ts";
 import type { ExitCode } from "../core/exit_code.ts";
 import type { Input } from "../core/input.ts";
@@ -34,7 +34,8 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
     const what = "with empty disks, MAC addresses and a generation id of its own";
     if (!context.options.quiet) context.err.line(`${name} is made like ${from}, ${what}.`);
   };
-  const file = await fromTemplate(context, input) ?? await definitionFile(input, { name, copied });
+  const template = await fromTemplate(context, input), read = await definitionReader(input);
+  const file = template ?? await read?.({ name, copied });
   const preset = input.string("preset");
   if (preset !== undefined && file !== undefined) {
     throw new VirtxError("invalid", "Describe the VM by one of a file, --template and --preset");
@@ -49,5 +50,8 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
   requireNewName(vmdef.name);
   const cluster = await context.cluster();
   const { host, chosen } = await placed(vmdef, cluster, input);
-  return await createVm({ vmdef, host }, { context, cluster, input, chosen });
+  // Only the paths that the file spells out survive being taken.
+  const written = await read?.({ name, taken: allDisks(vmdef).map(({ path }) => path) });
+  const typed = [...flags.disk ?? [], ...(written ? allDisks(written) : []).map(({ path }) => path)];
+  return await createVm({ vmdef, host }, { context, cluster, input, chosen, typed });
 }

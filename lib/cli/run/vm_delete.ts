@@ -1,21 +1,24 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { Cluster } from "../../client/cluster.ts";
 import { notesIn } from "../../client/operations.ts";
-import { poolsIfKnown } from "../../client/pools.ts";
-import { requestFor } from "../../client/routes.ts";
+import { ifAnswered } from "../../client/optional.ts";
+import { type BodyOf, requestFor } from "../../client/routes.ts";
 import type { VmItem } from "../../client/vms.ts";
+import { warningIn } from "../../http/warning.ts";
 import { VirtxError } from "../../model/error.ts";
-import { allDisks, ownsStorage } from "../../model/vm.ts";
+import { allDisks, type Disk, isWritten, ownsStorage } from "../../model/vm.ts";
 import { isVolume } from "../../model/volume.ts";
 import { isWipedWithVm } from "../../model/wipe.ts";
+import { forEachConcurrently } from "../../std/concurrently.ts";
 import { changeEach } from "../changes/bulk.ts";
 import { warningOf } from "../changes/change.ts";
 import { confirm } from "../changes/prompt.ts";
 import { selectVms } from "../changes/select.ts";
+import { trashOf } from "../changes/update.ts";
 import type { Context } from "../core/command.ts";
 import { ExitCode } from "../core/exit_code.ts";
 import type { Input } from "../core/input.ts";
-import { counted, instant, instantOrNull, nameList, span } from "../output/human.ts";
+import { counted, instantOrNull, nameList, span } from "../output/human.ts";
 import { sanitize } from "../output/sanitize.ts";
 import { sizeOf } from "../output/units.ts";
 import { vmListView } from "../views/vm_list.ts";
@@ -23,6 +26,7 @@ import { vmListView } from "../views/vm_list.ts";
 const HOUR_MS = 3_600_000;
 /** The most VMs whose disks are listed. */
 const SHOWN = 5;
+const READS_AT_ONCE = 8;
 
 /** `vm delete`. */
 export async function run(context: Context, input: Input): Promise<ExitCode> {
@@ -40,15 +44,23 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
   }
   const { cluster, vms, directory: { hostName } } = await selectVms(context, input);
   if (vms.length === 0) return ExitCode.ok;
-  if (input.flag("dry-run")) {
-    await context.printer.list(vmListView({ hostName, now: context.now() }), vms);
-    return ExitCode.ok;
-  }
   const now = input.flag("now");
+  const fates = deletestorage || input.flag("dry-run")
+    ? await fatesOf(cluster, vms, input)
+    : new Map<string, Fate>();
+  if (input.flag("dry-run")) {
+    const view = vmListView({ hostName, now: context.now() });
+    const record = (vm: VmItem) => ({ ...view.record(vm), ...fates.get(vm.uuid) });
+    await context.printer.list({ ...view, record }, vms);
+    return await tryOut(context, vms, fates, { deletestorage, wipe, wiperate, ...now && { now } });
+  }
   const yes = input.flag("yes");
   const hosts = deletestorage && (now || !yes) ? [...new Set(vms.map(({ host }) => host))] : [];
   const hours = await hoursOf(cluster, hosts);
-  const hasVolumes = deletestorage && !yes && await showDisks(context, cluster, vms, wipe !== undefined);
+  if (deletestorage && !yes) showDisks(context, vms, fates);
+  // The trash does not keep volumes, and a VM that could not be read may have some.
+  const hasVolumes = deletestorage &&
+    vms.some(({ uuid }) => fates.get(uuid)?.deleteddisks.some(isVolume) ?? true);
   const keptHours = now ? 0 : Math.min(...hours.values());
   const question = `Delete ${nameList(vms)}${deletestorage ? disksOf(vms, keptHours) : ""}${
     hasVolumes && keptHours > 0 ? ", except for volumes" : ""
@@ -62,37 +74,85 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
       // Earlier versions refuse this field. They have no trash, so the disks are removed at once anyway.
       body: { deletestorage, wipe, wiperate, ...(now && (hours.get(vm.host) ?? 0) > 0 && { now }) },
     }),
-    done: (result) => `deleted${trashOf(result)}${warningOf(result)}`,
+    done: (result) =>
+      `deleted${trashOf(result, "its disks can be restored")}${keptOf(fates.get(vm.uuid))}${
+        warningOf(result)
+      }`,
     details: (result) => ({
+      ...fates.has(vm.uuid) && { keptdisks: fates.get(vm.uuid)?.keptdisks },
       trashuntil: instantOrNull(notesIn(result).trashUntil ?? 0),
     }),
     begun: "deleting",
   }));
 }
 
-/**
- * Lists the disks that will be deleted. Returns whether volumes are among them, which the trash does not
- * keep.
- */
-async function showDisks(
-  { err }: Context,
+/** The paths of the disks that go with a VM, and of the writable ones that stay. */
+interface Fate {
+  readonly deleteddisks: readonly string[];
+  readonly keptdisks: readonly string[];
+}
+
+/** By UUID. A VM that cannot be read is left out: its deletion reports why. */
+async function fatesOf(
   cluster: Cluster,
   vms: readonly VmItem[],
-  wipes: boolean,
-): Promise<boolean> {
-  let hasVolumes = false;
+  input: Input,
+): Promise<ReadonlyMap<string, Fate>> {
+  const fates = new Map<string, Fate>();
+  const goes = (disk: Disk) =>
+    input.flag("storage") &&
+    ((ownsStorage(disk) && !disk.readonly) || (input.flag("wipe") && isWipedWithVm(disk)));
+  await forEachConcurrently(READS_AT_ONCE, vms, async ({ uuid }) => {
+    const vm = await ifAnswered(cluster.vm(uuid));
+    if (vm === undefined) return;
+    fates.set(uuid, {
+      deleteddisks: allDisks(vm.def).filter(goes).map(({ path }) => path),
+      keptdisks: allDisks(vm.def).filter((disk) => isWritten(disk) && !goes(disk)).map(({ path }) => path),
+    });
+  });
+  return fates;
+}
+
+/** Lists the disks of a dry run, and asks the hosts whether they could delete them. */
+async function tryOut(
+  context: Context,
+  vms: readonly VmItem[],
+  fates: ReadonlyMap<string, Fate>,
+  body: BodyOf<"DELETE /vms/{uuid}">,
+): Promise<ExitCode> {
+  const cluster = await context.cluster();
+  let code: ExitCode = ExitCode.ok;
+  for (const { uuid, name } of vms) {
+    const say = (text: string) => context.err.line(sanitize(`${name}: ${text}`));
+    const fate = context.options.quiet ? undefined : fates.get(uuid);
+    for (const path of fate?.deleteddisks ?? []) say(`would delete ${path}`);
+    for (const path of fate?.keptdisks ?? []) say(`would keep ${path}`);
+    if (!body?.deletestorage) continue;
+    try {
+      // A host of the prototype has no tags. It would ignore dry_run and delete the VM.
+      if (!(await cluster.vm(uuid)).tag) continue;
+      const { method, path } = requestFor("DELETE /vms/{uuid}", { uuid });
+      const warning = warningIn((await cluster.server.request(method, `${path}?dry_run=true`, body)).headers);
+      if (warning !== "") say(warning);
+    } catch (error) {
+      if (!(error instanceof VirtxError)) throw error;
+      say(`would be refused: ${error.message}`);
+      code = ExitCode.refused;
+    }
+  }
+  return code;
+}
+
+/** Lists the disks that will be deleted. */
+function showDisks({ err }: Context, vms: readonly VmItem[], fates: ReadonlyMap<string, Fate>): void {
   for (const { uuid } of vms.slice(0, SHOWN)) {
-    const { def } = await cluster.vm(uuid);
-    const disks = allDisks(def).filter((disk) =>
-      (ownsStorage(disk) && !disk.readonly) || (wipes && isWipedWithVm(disk))
-    );
-    for (const { path } of disks) err.line(`  ${sanitize(path)}`);
-    hasVolumes ||= disks.some(({ path }) => isVolume(path));
+    for (const path of fates.get(uuid)?.deleteddisks ?? []) err.line(`  ${sanitize(path)}`);
   }
   if (vms.length > SHOWN) err.line(`  and those of ${counted(vms.length - SHOWN, "other VM")}`);
-  if (hasVolumes || vms.length <= SHOWN) return hasVolumes;
-  const users = (await poolsIfKnown(cluster)).flatMap(({ kind, vms }) => kind === "lvm" ? vms : []);
-  return vms.some(({ uuid }) => users.includes(uuid));
+}
+
+function keptOf(fate: Fate | undefined): string {
+  return fate?.keptdisks.length ? `; unmanaged disks and LUNs are kept: ${fate.keptdisks.join(", ")}` : "";
 }
 
 /** Continues the question with the disks, and for how long they can be restored. */
@@ -113,10 +173,4 @@ async function hoursOf(cluster: Cluster, hosts: readonly string[]): Promise<Read
     }
   }));
   return hours;
-}
-
-/** Says until when the disks can be restored, if the result of the deletion has that. */
-function trashOf(result: unknown): string {
-  const until = notesIn(result).trashUntil;
-  return until === undefined ? "" : `; its disks can be restored until ${instant(until)}`;
 }

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { findVm } from "../../client/directory.ts";
+import { DiskManagement } from "../../model/enums.ts";
+import { allDisks, isWritten, type Vmdef } from "../../model/vm.ts";
 import { carryOut, isNoWait } from "../changes/change.ts";
 import { Tracker } from "../changes/tracker.ts";
 import { dryRun, reportUnchanged, showDifferences, showOtherChanges, updating } from "../changes/update.ts";
@@ -7,6 +9,7 @@ import { requestedUpdate } from "../changes/update_input.ts";
 import type { Context } from "../core/command.ts";
 import { ExitCode } from "../core/exit_code.ts";
 import type { Input } from "../core/input.ts";
+import { sanitize } from "../output/sanitize.ts";
 
 /** `vm update`. */
 export async function run(context: Context, input: Input): Promise<ExitCode> {
@@ -20,6 +23,18 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
     reportUnchanged(context, vm, input);
     return ExitCode.ok;
   }
+  const only = (one: Vmdef, other: Vmdef) =>
+    allDisks(one).filter((disk) => isWritten(disk) && disk.man === DiskManagement.unmanaged).map(({ path }) =>
+      path
+    )
+      .filter((path) => allDisks(other).every((disk) => disk.path !== path));
+  const notes = [
+    ...only(after, def).map((path) =>
+      `${path} is unmanaged, so --storage will keep it; management=managed changes that.`
+    ),
+    ...input.flag("storage") ? only(def, after).map((path) => `${path} is kept: it is unmanaged.`) : [],
+  ];
+  for (const note of context.options.quiet ? [] : notes) context.err.line(sanitize(note));
   const change = updating(vm, read, after, input);
   if (input.flag("dry-run")) return await dryRun(context, cluster, change);
   if (!await confirmRemovals()) return ExitCode.refused;

@@ -10,7 +10,11 @@ export interface DefinitionObstacle extends FieldIssue {
 export function requireNone(obstacles: readonly DefinitionObstacle[], verb: string): void {
   const [first, ...others] = obstacles;
   if (first === undefined) return;
-  const why = others.length === 0 ? first.message : `for ${obstacles.length} reasons`;
+  // Some messages continue the name of their field.
+  const subject = /^(must|is|cannot be) /.test(first.message)
+    ? `${first.field.replace(/^vmdef\./, "")} `
+    : "";
+  const why = others.length === 0 ? subject + first.message : `for ${obstacles.length} reasons`;
   const issues = obstacles.map(({ field, message }) => ({ field, message }));
   const separator = others.length === 0 ? ": " : " ";
   throw new VirtxError(first.code, `Cannot ${verb}${separator}${why}`, { issues });
