@@ -72,7 +72,7 @@ Deno.test("a team does a day's work with a scoped token, and reaches nothing of 
   await step("its own disk can be attached again, and counts for the quota", async () => {
     await team.does("vm update shop --disk /vms/ds/data.qcow2,size=50MiB");
     await team.does("vm update shop --remove-disk /vms/ds/data.qcow2");
-    await team.does("vm update shop --disk /vms/ds/data.qcow2");
+    await team.does("vm update shop --disk /vms/ds/data.qcow2,management=managed");
     await team.isRefused("vm update shop --disk size=50MiB", /would have 250/);
   });
 

@@ -12,7 +12,7 @@ const ROLE_OF_HOSTS: Role = "viewer";
  * @throws VirtxError unauthenticated, with the same message for all invalid credentials; role_required
  */
 export function authorize(
-  { id, access }: { readonly id: string; readonly access: Access },
+  { access }: { readonly id: string; readonly access: Access },
   { principal, fromHost, connection }: Pick<Exchange, keyof Sender | "connection">,
 ): void {
   if (access === "public") return;
@@ -25,7 +25,7 @@ export function authorize(
   if (access === "peer") {
     // A host that forwards a request asks on behalf of a user, who may not do what hosts do.
     const isForUser = connection.principal?.kind === "host" && principal.kind === "user";
-    if (!fromHost || isForUser) throw new VirtxError("denied", `${id} is only for the hosts of the cluster`);
+    if (!fromHost || isForUser) throw new VirtxError("denied", "This is only for the hosts of the cluster");
     return;
   }
   const role = roleOf(principal);

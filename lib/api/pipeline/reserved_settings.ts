@@ -6,11 +6,10 @@ import type { Vmdef } from "../../model/vm.ts";
 
 /**
  * Checks that a request with a scoped token leaves the {@link RESERVED_FIELDS} as they are.
- * @param id of the operation
  * @param before the VM that is changed or cloned. Undefined for a new one
  * @throws VirtxError denied
  */
-export function requireReservedKept(id: string, request: Vmdef, before: Vmdef | undefined): void {
+export function requireReservedKept(request: Vmdef, before: Vmdef | undefined): void {
   const changed = RESERVED_FIELDS.filter((field) =>
     request[field] !== undefined &&
     !isDeepStrictEqual(request[field], before?.[field] ?? NEUTRAL_HARDWARE[field])
@@ -19,5 +18,5 @@ export function requireReservedKept(id: string, request: Vmdef, before: Vmdef | 
   const why = `a token for certain VMs cannot change ${
     changed.join(" or ")
   }, because that concerns other VMs`;
-  throw new VirtxError("denied", `${id} is not allowed: ${why}`);
+  throw new VirtxError("denied", `This is not allowed: ${why}`);
 }

@@ -35,12 +35,6 @@ export interface TokenGuardOptions extends KnownObjects {
   readonly storage?: Responsive | undefined;
 }
 
-/** Who asks for which operation. */
-interface Asker {
-  readonly id: string;
-  readonly scope: VmScope;
-}
-
 /**
  * The one place that confines scoped tokens: to their VMs and quotas, and to data that they create, that
  * their VMs had, or that an administrator offers. An operation for operators that names none of these is
@@ -56,6 +50,10 @@ export class TokenGuard {
       vms: () => options.inventory.vms(),
       definitionOf: options.definitionOf,
       sizeMiB: async (path) => await this.#ask((data) => data.sizeMiB(path)) ?? 0,
+      ownedDisks: async (scope) =>
+        await this.#ask((data) =>
+          data.disks((owner) => isInScope(options.inventory.vm(owner.vm) ?? owner, scope))
+        ) ?? [],
     });
   }
 
@@ -65,15 +63,15 @@ export class TokenGuard {
     input: Input<Query, Body>,
     handler: OperationHandler<Query, Body>,
   ): Response | Promise<Response> {
-    const { id, access } = operation, user = input.exchange.principal;
+    const { access } = operation, user = input.exchange.principal;
     if (user?.kind !== "user" || user.scope === undefined || access === "public") return handler(input);
     const { scope } = user;
     if (scope.hosts && !isVisible(operation, input, scope.hosts, this.#o)) {
-      throw outOfScope(id, scope, this.#o);
+      throw outOfScope(scope, this.#o);
     }
     if (access === "viewer") return handler(input);
     const labelled = withScopeField(operation, input, scope);
-    return this.#check(operation, labelled, user, { id, scope }).then(async (defined) => {
+    return this.#check(operation, labelled, user, scope).then(async (defined) => {
       const response = await this.#limits.answer(operation, labelled, handler, defined);
       const isKept = labelled !== input && input.uuid !== "" && response.ok &&
         !response.headers.has("warning");
@@ -87,35 +85,35 @@ export class TokenGuard {
     { path, isOwn, data }: Operation<Query, Body>,
     input: Input<Query, Body>,
     user: User,
-    asker: Asker,
+    scope: VmScope,
   ): Promise<DefinedVm | undefined> {
     const { inventory, hostUuid, definitionOf } = this.#o;
     const { uuid, body } = input;
     if (isOwn) {
       if (await isOwn(input, user)) return undefined;
-      throw outOfScope(asker.id, asker.scope, this.#o);
+      throw outOfScope(scope, this.#o);
     }
     const { host, clone_of } = Object(body) as Partial<VmCreateOptions>;
     const named = data?.(input);
-    if (named && "trash" in named) return await this.#checkTrash(asker, named.trash, host || hostUuid);
-    if (named) return void await this.#checkBackup(asker, uuid, named.backup);
+    if (named && "trash" in named) return await this.#checkTrash(scope, named.trash, host || hostUuid);
+    if (named) return void await this.#checkBackup(scope, uuid, named.backup);
 
-    const vm = path.startsWith("/vms/{uuid}") ? this.#own(asker, inventory.vm(uuid)) : undefined;
+    const vm = path.startsWith("/vms/{uuid}") ? this.#own(scope, inventory.vm(uuid)) : undefined;
     const def = definitionIn(body);
-    this.#own(asker, def ?? vm);
+    this.#own(scope, def ?? vm);
     if (def === undefined) return undefined;
-    const from = clone_of ? this.#own(asker, inventory.vm(clone_of)) : vm;
+    const from = clone_of ? this.#own(scope, inventory.vm(clone_of)) : vm;
     const before = from && await definitionOf(from);
-    requireReservedKept(asker.id, def, before);
+    requireReservedKept(def, before);
     const had = before ? allDisks(before) : [];
-    const readable = [...had, ...await this.#checkCopies(asker, def, had)];
+    const readable = [...had, ...await this.#checkCopies(scope, def, had)];
     const attached = allDisks(def).filter((disk) => {
       const kept = vm && had.find(({ path }) => path === disk.path);
       if (kept) return isWritten(disk) && !isWritten(kept);
       // Storage refuses to create a disk where one exists.
       return !isProvisioned(disk) && (isWritten(disk) || !readable.some(({ path }) => path === disk.path));
     });
-    return { uuid, def, sizes: await this.#checkDisks(asker, attached, host || from?.host || hostUuid) };
+    return { uuid, def, sizes: await this.#checkDisks(scope, attached, host || from?.host || hostUuid) };
   }
 
   /**
@@ -123,22 +121,22 @@ export class TokenGuard {
    * @param had the disks of the VM that is changed or cloned
    * @returns the CDs and shared disks that come with the backups and templates
    */
-  async #checkCopies(asker: Asker, def: Vmdef, had: readonly Disk[]): Promise<readonly Disk[]> {
+  async #checkCopies(scope: VmScope, def: Vmdef, had: readonly Disk[]): Promise<readonly Disk[]> {
     const included: Disk[] = [];
     for (const { path, source, backup, image } of allDisks(def)) {
       // A repeated request names a source that its copy has replaced by now.
       if (source !== undefined && !had.some((disk) => disk.path === source || disk.path === path)) {
-        throw new VirtxError("denied", `${asker.id} is not allowed: "${source}" is not a disk of this VM`);
+        throw new VirtxError("denied", `This is not allowed: "${source}" is not a disk of this VM`);
       }
       if (isHostFile(source)) { // its size is unknown here, so no quota could hold
         throw new VirtxError(
           "denied",
-          `${asker.id} is not allowed: a scoped token cannot move "${source}" to a pool`,
+          `This is not allowed: a scoped token cannot move "${source}" to a pool`,
         );
       }
       if (backup !== undefined) {
         const { vm = "", name = "" } = parseBackupId(backup) ?? {};
-        const recorded = await this.#checkBackup(asker, vm, name);
+        const recorded = await this.#checkBackup(scope, vm, name);
         if (recorded) included.push(...allDisks(recorded).filter(isCd));
       }
       const template = image && await this.#ask((data) => data.template(image));
@@ -148,27 +146,27 @@ export class TokenGuard {
   }
 
   /** A backup belongs to its VM, and after that to the definition in it, which is returned. */
-  async #checkBackup(asker: Asker, vm: string, name: string): Promise<Vmdef | undefined> {
+  async #checkBackup(scope: VmScope, vm: string, name: string): Promise<Vmdef | undefined> {
     const recorded = await this.#ask((data) => data.backup(vm, name));
     // A backup records no host.
-    this.#own(asker, this.#o.inventory.vm(vm) ?? (asker.scope.hosts ? undefined : recorded));
+    this.#own(scope, this.#o.inventory.vm(vm) ?? (scope.hosts ? undefined : recorded));
     return recorded;
   }
 
-  async #checkTrash(asker: Asker, id: string, host: string): Promise<DefinedVm | undefined> {
+  async #checkTrash(scope: VmScope, id: string, host: string): Promise<DefinedVm | undefined> {
     const entry = await this.#ask((data) => data.trashed(id));
     const vm = entry && this.#o.inventory.vm(entry.vm);
-    this.#own(asker, vm ?? entry?.owner);
+    this.#own(scope, vm ?? entry?.owner);
     if (entry?.def === undefined) return undefined;
     // Disks that were not deleted with the VM may belong to others by now.
     const kept = allDisks(entry.def).filter((disk) => !isCd(disk) && !entry.sizes.has(disk.path));
-    const sizes = new Map([...entry.sizes, ...await this.#checkDisks(asker, kept, host)]);
+    const sizes = new Map([...entry.sizes, ...await this.#checkDisks(scope, kept, host)]);
     return { uuid: entry.vm, def: entry.def, sizes, isRestored: true };
   }
 
   /** Checks existing disks that a VM on `host` gets. Returns their recorded sizes in MiB. */
   async #checkDisks(
-    { id, scope }: Asker,
+    scope: VmScope,
     disks: readonly Disk[],
     host: string,
   ): Promise<ReadonlyMap<string, number>> {
@@ -186,14 +184,14 @@ export class TokenGuard {
       const why = isWritten(disk)
         ? "was not detached from one of your token's VMs; an administrator can attach it for you"
         : "is not offered to scoped tokens; an administrator can offer it with virtx storage offer";
-      throw new VirtxError("denied", `${id} is not allowed: "${path}" ${why}`);
+      throw new VirtxError("denied", `This is not allowed: "${path}" ${why}`);
     }
     return sizes;
   }
 
-  #own<Vm extends Scoped>({ id, scope }: Asker, vm: Vm | undefined): Vm {
+  #own<Vm extends Scoped>(scope: VmScope, vm: Vm | undefined): Vm {
     if (vm !== undefined && isInScope(vm, scope)) return vm;
-    throw outOfScope(id, scope, this.#o);
+    throw outOfScope(scope, this.#o);
   }
 
   async #ask<T>(question: (data: StoredData) => Promise<T>): Promise<T | undefined> {

@@ -5,7 +5,15 @@ import type { VmEntry } from "../../cluster/inventory/inventory.ts";
 import { backupRuleOf } from "../../model/backup.ts";
 import { DiskManagement } from "../../model/enums.ts";
 import { isNotFound, VirtxError } from "../../model/error.ts";
-import { allDisks, type Disk, isWritten, vcpus, type Vmdef, type VmUpdateOptions } from "../../model/vm.ts";
+import {
+  allDisks,
+  type Disk,
+  isWritten,
+  ownsStorage,
+  vcpus,
+  type Vmdef,
+  type VmUpdateOptions,
+} from "../../model/vm.ts";
 import { isInScope, LIMITED, type VmAmounts, type VmScope } from "../../model/vm_scope.ts";
 import { forEachConcurrently } from "../../std/concurrently.ts";
 import { KeyedMutex } from "../../std/mutex.ts";
@@ -25,6 +33,10 @@ export interface TokenLimitsOptions {
   readonly definitionOf: (vm: VmEntry) => Promise<Vmdef>;
   /** The virtual size of a disk, or 0 if this host does not find it. */
   readonly sizeMiB: (path: string) => Promise<number>;
+  /** The disks that VMs of the scope have left behind. Some may be attached again. */
+  readonly ownedDisks: (
+    scope: VmScope,
+  ) => Promise<readonly { readonly path: string; readonly sizeMiB: number }[]>;
 }
 
 /** A VM as a request would leave it. */
@@ -72,7 +84,7 @@ export class TokenLimits {
    * @throws VirtxError limit_exceeded; what reading definitions throws
    */
   answer<Query extends z.ZodObject, Body extends z.ZodType>(
-    { id, starts = false, takesSpace = false }: Operation<Query, Body>,
+    { starts = false, takesSpace = false }: Operation<Query, Body>,
     input: Input<Query, Body>,
     handler: OperationHandler<Query, Body>,
     defined: DefinedVm | undefined,
@@ -80,14 +92,21 @@ export class TokenLimits {
     const { uuid, body, exchange: { principal: user } } = input;
     if (user?.kind !== "user" || user.scope?.limits === undefined) return handler(input);
     const { name, scope } = user;
-    if (takesSpace && scope.limits?.disk !== undefined) throw uncounted(id, "this");
-    if (starts) return this.#require(id, scope, { user: name, uuid }).then(() => handler(input));
+    if (takesSpace && scope.limits?.disk !== undefined) throw uncounted("this");
+    if (starts) return this.#require(scope, { user: name, uuid }).then(() => handler(input));
     if (defined === undefined) return handler(input);
     return this.#turns.run(name, async () => {
       const { uuid, def, sizes, isRestored = false } = defined;
-      const isLive = (body as Partial<VmUpdateOptions>).apply !== undefined;
+      const { apply, deletestorage = false } = body as Partial<VmUpdateOptions>, isLive = apply !== undefined;
       const definition = scope.limits?.disk === undefined ? def : await this.#measured(def, sizes);
-      const after = await this.#require(id, scope, { user: name, uuid, definition, isLive, isRestored });
+      const after = await this.#require(scope, {
+        user: name,
+        uuid,
+        definition,
+        isLive,
+        isRestored,
+        deletestorage,
+      });
       const change = { user: name, uuid, name: definition.name, after };
       this.#open.add(change);
       return change;
@@ -106,9 +125,9 @@ export class TokenLimits {
    * @returns what the VM is to have
    */
   async #require(
-    id: string,
     scope: VmScope,
-    { user, uuid, definition, isLive = false, isRestored = false }: {
+    { user, uuid, definition, isLive = false, isRestored = false, deletestorage = false }: {
+      readonly deletestorage?: boolean;
       readonly isRestored?: boolean;
       /** Whether the VM may have a guest while it is changed. */
       readonly isLive?: boolean;
@@ -135,7 +154,7 @@ export class TokenLimits {
     const rule = definition && !isRestored ? backupRuleOf(definition.custom) : undefined;
     const ruleBefore = changed && backupRuleOf(definitions.get(changed)?.custom ?? []);
     if (limits.disk !== undefined && rule !== undefined && !isDeepStrictEqual(rule, ruleBefore)) {
-      throw uncounted(id, "scheduled backups");
+      throw uncounted("scheduled backups");
     }
     const before = changed ? has(changed) : NOTHING;
     const after = definition ? amountsOf(definition, changed && definitions.get(changed)) : before;
@@ -148,7 +167,7 @@ export class TokenLimits {
       const why = `your token has a limit of ${
         LIMITED[kept]
       }, so a VM only gets less while it is off, and without "apply"`;
-      throw new VirtxError("limit_exceeded", `${id} is not allowed: ${why}`);
+      throw new VirtxError("limit_exceeded", `This is not allowed: ${why}`);
     }
     const others = new Map(vms.map((vm) => [vm.uuid, has(vm)]));
     for (const open of underWay) {
@@ -157,15 +176,26 @@ export class TokenLimits {
       others.set(vm, largest(open.after, others.get(vm) ?? NOTHING));
     }
     others.delete(uuid);
+    // Detached disks keep their space, but never prevent a start.
+    const owned = definition && limits.disk !== undefined ? await this.#o.ownedDisks(scope) : [];
+    const detached = detachedMiB(
+      owned,
+      definitions.values(),
+      changed && definitions.get(changed),
+      definition,
+      deletestorage,
+    );
     for (const what of AMOUNTS) {
+      const [left, leftBefore] = what === "disk" ? [detached.after, detached.before] : [0, 0];
       const limit = limits[what] ?? Infinity;
       const used = others.values().reduce((sum, amounts) => sum + amounts[what], 0);
-      const addsNothing = definition !== undefined && after[what] <= before[what];
-      if (used + after[what] <= limit || addsNothing) continue;
+      const addsNothing = definition !== undefined && after[what] + left <= before[what] + leftBefore;
+      if (used + left + after[what] <= limit || addsNothing) continue;
       const unit = LIMITED[what];
       const why = `your token is for at most ${limit} ${unit}; its other VMs have ${used}, and this one ` +
-        `${definition ? "would have" : "has"} ${after[what]}`;
-      throw new VirtxError("limit_exceeded", `${id} is not allowed: ${why}`);
+        `${definition ? "would have" : "has"} ${after[what]}` +
+        (left > 0 ? `; detached disks have ${left}` : "");
+      throw new VirtxError("limit_exceeded", `This is not allowed: ${why}`);
     }
     return after;
   }
@@ -209,9 +239,30 @@ export class TokenLimits {
   }
 }
 
-function uncounted(id: string, what: string): VirtxError {
+/** The size of a token's detached disks before and after one of its VMs changes from `old` to `next`. */
+function detachedMiB(
+  owned: Awaited<ReturnType<TokenLimitsOptions["ownedDisks"]>>,
+  vms: Iterable<Vmdef>,
+  old: Vmdef | undefined,
+  next: Vmdef | undefined,
+  deletestorage: boolean,
+): { readonly before: number; readonly after: number } {
+  if (next === undefined) return { before: 0, after: 0 };
+  const counted = (def: Vmdef) => allDisks(def).filter(isCounted);
+  const sizes = new Map(owned.map(({ path, sizeMiB }) => [path, sizeMiB]));
+  const total = () => sizes.values().reduce((sum, size) => sum + size, 0);
+  for (const { path } of [...vms].flatMap(counted)) sizes.delete(path);
+  const before = total();
+  for (const disk of old ? counted(old) : []) {
+    if (!(deletestorage && ownsStorage(disk))) sizes.set(disk.path, disk.size);
+  }
+  for (const { path } of counted(next)) sizes.delete(path);
+  return { before, after: total() };
+}
+
+function uncounted(what: string): VirtxError {
   const why = `your token has a limit of disk space, and ${what} would not count for it`;
-  return new VirtxError("limit_exceeded", `${id} is not allowed: ${why}`);
+  return new VirtxError("limit_exceeded", `This is not allowed: ${why}`);
 }
 
 function largest(one: Amounts, two: Amounts): Amounts {

@@ -19,9 +19,9 @@ export interface KnownObjects {
 }
 
 /** The refusal of an operation on something that a token is not for. */
-export function outOfScope(id: string, scope: VmScope, { inventory }: KnownObjects): VirtxError {
+export function outOfScope(scope: VmScope, { inventory }: KnownObjects): VirtxError {
   const limits = scopeText(scope, (host) => inventory.host(host)?.def.name);
-  return new VirtxError("denied", `${id} is not allowed here: your token is for the VMs with ${limits}`);
+  return new VirtxError("denied", `This is not allowed here: your token is for the VMs with ${limits}`);
 }
 
 /**

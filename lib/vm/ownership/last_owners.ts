@@ -2,15 +2,17 @@
 import { logFailure, unlessDefect } from "../../diagnostics/defect.ts";
 import type { Logger } from "../../diagnostics/log.ts";
 import { parseSummary } from "../../domain_xml/summary.ts";
-import { diskPathProblem, diskRef } from "../../model/disk_ref.ts";
+import { diskPathProblem, diskRef, needsLease, supports } from "../../model/disk_ref.ts";
 import { deviceKey, imageKey } from "../../model/lease_key.ts";
 import type { LastOwner, LastOwnerRecords } from "../../registry/ownership.ts";
+import { forEachConcurrently } from "../../std/concurrently.ts";
 import { settlesWithin } from "../../std/timeout.ts";
 import type { DiskIdentity } from "../../storage/drivers/driver.ts";
 import type { Storage } from "../../storage/storage.ts";
 
 /** A pool that hangs must not keep a VM from losing a disk there. */
 const IDENTIFY_MS = 10_000;
+const READS_AT_ONCE = 16;
 
 /** Dependencies of {@link LastOwners}. */
 export interface LastOwnersOptions {
@@ -26,6 +28,8 @@ export interface LastOwnersOptions {
  */
 export class LastOwners {
   readonly #o: LastOwnersOptions;
+  /** The records by key and generation, as {@link owned} last saw them. */
+  #seen: ReadonlyMap<string, LastOwner | undefined> = new Map();
 
   constructor(options: LastOwnersOptions) {
     this.#o = options;
@@ -72,6 +76,24 @@ export class LastOwners {
     // Each host may have another disk at this path, and only that host can look at it.
     const isThere = host === hostUuid ? isSame : owner.path === path && diskRef(path).isCommon;
     return owner.host === host && isThere ? owner : undefined;
+  }
+
+  /** The matching records of files and volumes that this host still finds. A VM may have them again. */
+  async owned(matches: (owner: LastOwner) => boolean): Promise<readonly LastOwner[]> {
+    const { records, hostUuid, log } = this.#o;
+    const seen = new Map<string, LastOwner | undefined>(), found: LastOwner[] = [];
+    await forEachConcurrently(READS_AT_ONCE, await records.keys(), async (key) => {
+      const version = `${key}/${await records.glance(key)}`;
+      // One damaged record or absent pool must not block all tokens.
+      await (async () => {
+        const owner = this.#seen.has(version) ? this.#seen.get(version) : (await records.read(key))?.value;
+        seen.set(version, owner);
+        if (!owner || !matches(owner) || (needsLease(owner.path) && !supports(owner.path, "destroy"))) return;
+        if (await this.find(owner.path, hostUuid)) found.push(owner);
+      })().catch(unlessDefect(log, "cannot read the last owner of a disk", { key }));
+    });
+    this.#seen = seen;
+    return found;
   }
 
   async #each(paths: readonly string[], task: (path: string, key: string) => Promise<void>): Promise<void> {

@@ -48,6 +48,11 @@ export class StoredData {
     return this.#o.lastOwners.find(path, host);
   }
 
+  /** See {@link LastOwners.owned}. */
+  disks(matches: (owner: LastOwner) => boolean): Promise<readonly LastOwner[]> {
+    return this.#o.lastOwners.owned(matches);
+  }
+
   /** The virtual size of a disk in MiB, or 0 if this host has no such disk. */
   async sizeMiB(path: string): Promise<number> {
     try {

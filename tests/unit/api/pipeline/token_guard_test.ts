@@ -91,6 +91,7 @@ function userOf(url: string, client: Deno.HttpClient, token: string) {
       const { status, text } = await send(line, body);
       assert.equal(status, expected, `${line} ${JSON.stringify(body)}: ${text}`);
       assert.match(text, why);
+      assert.doesNotMatch(text, /[a-z][A-Z]\w+ is (not allowed|only for)/, "names an operation id");
     },
   };
 }
@@ -261,11 +262,27 @@ Deno.test("a scoped token reaches only data that it made, that its VMs had, or t
     const green = await team("green", scope);
     assert.deepEqual(await green.does("GET /whoami"), { name: "green", role: "operator", scope });
     const vm = await green.does("POST /vms", defined("green", disk(file("a"), NEW)));
-    await green.does(`PUT /vms/${vm}`, defined("green", disk(file("b"), NEW)));
+    const swapped = defined("green", disk(file("b"), NEW)), overQuota = /detached disks have 8/;
+    await green.isRefused(`PUT /vms/${vm}`, swapped, overQuota);
+    await green.does(`PUT /vms/${vm}?dry_run=true`, { ...swapped, deletestorage: true });
+    await green.does(`PUT /vms/${vm}`, defined("green"));
+    await green.isRefused("POST /vms", defined("green2"), overQuota);
+    await green.does(`PUT /vms/${vm}`, defined("green", disk(file("a"))));
+    await green.does(
+      `PUT /vms/${vm}?dry_run=true`,
+      defined("green", disk(file("a")), disk(file("b"), { ...NEW, size: 4 })),
+    );
+    await admin.does(`PUT /vms/${vm}`, { vmdef: { ...swapped.vmdef, custom: [scope.custom] } });
+    await green.does(`PUT /vms/${vm}`, swapped);
     assert.deepEqual((await green.does(`GET /vms/${vm}`)).def.custom, [scope.custom]);
     for (const how of [{}, { size: 1 }, { man: DiskManagement.managed }]) {
-      const both = defined("green", disk(file("a"), how), disk(file("b"), how));
-      await green.isRefused(`PUT /vms/${vm}`, both, /would have 24/);
+      const both = defined(
+        "green",
+        disk(file("a"), how),
+        disk(file("b"), how),
+        disk(file("c"), { ...NEW, size: 1 }),
+      );
+      await green.isRefused(`PUT /vms/${vm}`, both, /would have 25/);
     }
     await green.does(`DELETE /vms/${vm}`, { deletestorage: true });
     await green.does("POST /vms", { vmdef: { ...SMALL_VMDEF, osdisk: disk(file("a")) } });
