@@ -2,6 +2,7 @@
 import { useLayoutEffect, useState } from "preact/hooks";
 import { diffDefinitions } from "../../cli/definition/diff.ts";
 import type { DefinitionFlags } from "../../cli/definition/flags.ts";
+import { withFreeNumbers } from "../../cli/definition/free_paths.ts";
 import { similarDefinition, unrepeatableDevices } from "../../cli/definition/similar.ts";
 import { amount } from "../../cli/output/human.ts";
 import { formatSize } from "../../cli/output/units.ts";
@@ -113,11 +114,11 @@ function NewVmForm(
     setSent({ isBusy: true });
     const form = place.value;
     try {
-      const { verdict } = advice.value && !advice.isOutdated
+      const { verdict, vmdef: advised } = advice.value && !advice.isOutdated
         ? advice.value
         : await advise(vmdef, values.host);
       const { vm: uuid, warning } = await carryOut("POST /vms", {
-        body: { vmdef, host: verdict.host },
+        body: { vmdef: advised, host: verdict.host },
         begun: ({ vm }) => {
           cluster.otherNames.set(vm, vmdef.name);
           setSent({ vm, isBusy: true });
@@ -330,6 +331,9 @@ async function advise(vmdef: Vmdef, chosen: string, signal = new AbortController
     .catch(() => ({ items: [] }));
   const host = chosen ||
     (ranking[0]?.host ?? cluster.hostsByName.find(({ uuid }) => cluster.answers(uuid))?.uuid);
-  const verdict = await ask("POST /vms?dry_run=true", { body: { vmdef, host }, signal });
-  return { ranking, verdict };
+  const check = (vmdef: Vmdef) => ask("POST /vms?dry_run=true", { body: { vmdef, host }, signal });
+  const verdict = await check(vmdef);
+  if (verdict.fits) return { ranking, verdict, vmdef };
+  const free = await withFreeNumbers(vmdef, [], async (def) => (await check(def)).obstacles);
+  return { ranking, verdict: await check(free), vmdef: free };
 }
