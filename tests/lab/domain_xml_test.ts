@@ -48,7 +48,7 @@ async function makeExisting(host: LabHost, disks: readonly Disk[]): Promise<void
 
 Deno.test("every enum value goes through the real libvirt and comes back the same", async (t) => {
   await using device = await LoopDevice.create(SIZE_MIB);
-  await using lab = await TestLab.up({ hosts: 1, certified: false }); // not yet tried with certificates
+  await using lab = await TestLab.up({ hosts: 1 });
   const host = lab.host();
   await using daemon = await LabDaemon.start(host, { args: ["--block-devices", device.path] });
   for (const { what, def } of ENUM_VMDEFS) {

@@ -86,7 +86,7 @@ async function powerOff(daemon: LabDaemon, uuid: string, force = 2): Promise<voi
 
 Deno.test("guests that hang cost others nothing, are told at /readyz, and powered off as fast as libvirt can", async (t) => {
   const step = dependentSteps(t);
-  await using lab = await TestLab.up({ hosts: 1, certified: false }); // not yet tried with certificates
+  await using lab = await TestLab.up({ hosts: 1 });
   const host = lab.host();
   const [healthy = "", ...others] = await runningGuests(host, 13);
   await using daemon = await LabDaemon.start(host, { args: ["--sample-interval", "2s"] });
@@ -195,7 +195,7 @@ Deno.test("guests that hang cost others nothing, are told at /readyz, and powere
 });
 
 Deno.test("clients who take a VM's console from each other, over and over, do libvirtd no harm", async () => {
-  await using lab = await TestLab.up({ hosts: 1, certified: false }); // not yet tried with certificates
+  await using lab = await TestLab.up({ hosts: 1 });
   const host = lab.host();
   const [vm = ""] = await runningGuests(host, 1);
   await using daemon = await LabDaemon.start(host);
@@ -205,7 +205,7 @@ Deno.test("clients who take a VM's console from each other, over and over, do li
     while (openings < OPENINGS) {
       openings++;
       const { signal } = new AbortController();
-      const line = await dial({ endpoints: [daemon.url], uuid: vm, force: true, headers: {}, signal });
+      const line = await dial({ endpoints: [daemon.endpoint], uuid: vm, force: true, headers: {}, signal });
       line.close();
       await line.ended;
     }
@@ -221,7 +221,7 @@ Deno.test("clients who take a VM's console from each other, over and over, do li
 });
 
 Deno.test("libvirtd that stands still is noticed, answered for in bounded time, and used again when it goes on", async () => {
-  await using lab = await TestLab.up({ hosts: 1, certified: false }); // not yet tried with certificates
+  await using lab = await TestLab.up({ hosts: 1 });
   const host = lab.host();
   const [vm = ""] = await runningGuests(host, 1);
   await using daemon = await LabDaemon.start(host, { args: ["--sample-interval", "2s"] });
@@ -288,7 +288,7 @@ async function keepBusy(host: LabHost, vm: string): Promise<{ readonly ended: Pr
 }
 
 Deno.test("a VM that another tool keeps busy is told as that, soon; it is powered off all the same", async () => {
-  await using lab = await TestLab.up({ hosts: 1, certified: false }); // not yet tried with certificates
+  await using lab = await TestLab.up({ hosts: 1 });
   const host = lab.host();
   const [vm = "", other = ""] = await runningGuests(host, 2);
   await using daemon = await LabDaemon.start(host);

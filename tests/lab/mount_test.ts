@@ -74,7 +74,7 @@ async function below(host: LabHost, path: string): Promise<string> {
 }
 
 Deno.test("nothing is written below /vms while the storage is not mounted, and its VMs continue when it is back", async () => {
-  await using lab = await TestLab.up({ hosts: 1, certified: false }); // not yet tried with certificates
+  await using lab = await TestLab.up({ hosts: 1 });
   const host = lab.host();
   // The lab's own /vms is what lies below; over it comes the storage.
   await host.exec(["mkdir", "-p", "/srv/one/ds", "/srv/two/ds", "/vms/ds"]);
@@ -139,7 +139,7 @@ Deno.test("nothing is written below /vms while the storage is not mounted, and i
 });
 
 Deno.test("an unmount in the middle of changes leaves none of them below, and the change is settled later", async () => {
-  await using lab = await TestLab.up({ hosts: 1, certified: false }); // not yet tried with certificates
+  await using lab = await TestLab.up({ hosts: 1, certified: false }); // has not passed with them yet
   const host = lab.host();
   await host.exec(["mkdir", "-p", "/srv/one/ds", "/vms/ds"]);
   await host.exec(["mount", "--bind", "/srv/one", "/vms"]);
@@ -165,7 +165,7 @@ Deno.test("an unmount in the middle of changes leaves none of them below, and th
 });
 
 Deno.test("storage by way of a server that dies is told, and is good again when it is mounted again", async () => {
-  await using lab = await TestLab.up({ hosts: 1, certified: false }); // not yet tried with certificates
+  await using lab = await TestLab.up({ hosts: 1 });
   const host = lab.host();
   const storage = await FuseStorage.mount(host);
   await using daemon = await LabDaemon.start(host, ALONE);
@@ -181,7 +181,7 @@ Deno.test("storage by way of a server that dies is told, and is good again when 
 });
 
 Deno.test("two hosts with different storage of the same age say so, and nothing migrates between them", async () => {
-  await using lab = await TestLab.up({ hosts: 2, certified: false }); // not yet tried with certificates
+  await using lab = await TestLab.up({ hosts: 2 });
   const [one, two] = [lab.host(1), lab.host(2)];
   for (const host of [one, two]) {
     await host.exec(["mkdir", "-p", "/srv/own/ds"]);
@@ -202,7 +202,7 @@ Deno.test("two hosts with different storage of the same age say so, and nothing 
 });
 
 Deno.test("a file system that one host alone has below /vms/ds is told when a VM goes without it", async () => {
-  await using lab = await TestLab.up({ hosts: 2, certified: false }); // not yet tried with certificates
+  await using lab = await TestLab.up({ hosts: 2 });
   const [one, two] = [lab.host(1), lab.host(2)];
   const path = "/vms/ds/fast/web.qcow2";
   await one.exec(["mkdir", "-p", "/srv/fast", "/vms/ds/fast"]);
@@ -232,7 +232,7 @@ Deno.test("a file system that one host alone has below /vms/ds is told when a VM
 });
 
 Deno.test("a host that has mounted another file system below /vms/ds than the others uses nothing on it", async () => {
-  await using lab = await TestLab.up({ hosts: 2, certified: false }); // not yet tried with certificates
+  await using lab = await TestLab.up({ hosts: 2 });
   for (const host of [lab.host(1), lab.host(2)]) {
     await host.exec(["mkdir", "-p", "/srv/fast", "/vms/ds/fast"]);
     await host.exec(["bindfs", "/srv/fast", "/vms/ds/fast"]);
@@ -253,7 +253,7 @@ Deno.test("a host that has mounted another file system below /vms/ds than the ot
 });
 
 Deno.test("a host whose mount has failed does not begin another storage for a cluster that has one", async () => {
-  await using lab = await TestLab.up({ hosts: 2, certified: false }); // not yet tried with certificates
+  await using lab = await TestLab.up({ hosts: 2 });
   const [one, two] = [lab.host(1), lab.host(2)];
   await two.exec(["mkdir", "-p", "/srv/empty/ds"]);
   await two.exec(["mount", "--bind", "/srv/empty", "/vms"]);
@@ -272,13 +272,15 @@ Deno.test("a host whose mount has failed does not begin another storage for a cl
 });
 
 Deno.test("hosts that start at the same instant begin new storage once, also in the place of another one", async () => {
-  await using lab = await TestLab.up({ hosts: 2, certified: false }); // not yet tried with certificates
+  await using lab = await TestLab.up({ hosts: 2 });
   const hosts = [lab.host(1), lab.host(2)];
   const ids = new Set<string>();
   for (let round = 1; round <= NEW_STORAGES; round++) {
     // Of the storage before, the agents of both still tell.
     await lab.host(1).exec(["bash", "-c", "rm -rf /vms/.virtxd /vms/xml /vms/ds && mkdir /vms/ds"]);
-    for (const host of hosts) await host.exec(["rm", "-rf", "/var/lib/virtxd"]);
+    for (const host of hosts) {
+      await host.exec(["bash", "-O", "extglob", "-c", "rm -rf /var/lib/virtxd/!(pki)"]);
+    }
     await using daemons = new AsyncDisposableStack();
     const started = await Promise.all(hosts.map((host) => LabDaemon.launch(host)));
     for (const daemon of started) daemons.use(daemon);
