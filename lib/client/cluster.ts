@@ -165,13 +165,13 @@ export class Cluster {
   }
 
   /** Asks whether a host would accept a request that creates or updates a VM. Changes nothing. */
-  async verdictOn({ method, path, body }: ApiRequest): Promise<DefinitionVerdict> {
-    const reply = await this.server.request(
-      method,
-      `${path}${path.includes("?") ? "&" : "?"}dry_run=true`,
-      body,
-    );
-    return readAs("DefinitionVerdict", reply.body);
+  async verdictOn(request: ApiRequest): Promise<DefinitionVerdict> {
+    return readAs("DefinitionVerdict", (await this.dryRun(request)).body);
+  }
+
+  /** Sends a change as a dry run. */
+  async dryRun({ method, path, body }: ApiRequest): Promise<Reply> {
+    return await this.server.request(method, `${path}${path.includes("?") ? "&" : "?"}dry_run=true`, body);
   }
 
   /**

@@ -52,7 +52,7 @@ export async function createVm(
   },
 ): Promise<ExitCode> {
   const vmdef = await withFreeNumbers(wanted.vmdef, typed, async (vmdef) => {
-    // The listing fails on a host of the prototype, which would ignore dry_run. The create reports errors.
+    // The listing detects the prototype, as in tryOut. The create itself reports errors.
     const verdict = cluster.vms({ name: vmdef.name }).then(() =>
       cluster.verdictOn(creating({ ...wanted, vmdef }, input))
     );

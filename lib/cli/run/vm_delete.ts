@@ -131,8 +131,8 @@ async function tryOut(
     try {
       // A host of the prototype has no tags. It would ignore dry_run and delete the VM.
       if (!(await cluster.vm(uuid)).tag) continue;
-      const { method, path } = requestFor("DELETE /vms/{uuid}", { uuid });
-      const warning = warningIn((await cluster.server.request(method, `${path}?dry_run=true`, body)).headers);
+      const { headers } = await cluster.dryRun(requestFor("DELETE /vms/{uuid}", { uuid, body }));
+      const warning = warningIn(headers);
       if (warning !== "") say(warning);
     } catch (error) {
       if (!(error instanceof VirtxError)) throw error;
