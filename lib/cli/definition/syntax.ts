@@ -36,7 +36,7 @@ export function placeAt(text: string, offset: number): string {
   return placeOf(before.length, (before.at(-1)?.length ?? 0) + 1);
 }
 
-/** Drops a byte order mark and a Markdown fence around the text, and unifies line ends. Lines keep their numbers. */
+/** Drops a byte order mark and an outer Markdown fence, and unifies line ends. Line numbers stay. */
 export function plainSource(text: string): string {
   const lines = text.replace(/^\uFEFF/, "").split(/\r\n?|\n/), hasText = (line: string) => /\S/.test(line);
   const [first, last] = [lines.findIndex(hasText), lines.findLastIndex(hasText)];
@@ -51,7 +51,7 @@ const PASTED: readonly (readonly [RegExp, string])[] = [
   [/^```/m, "has a Markdown fence; delete it and the text around the block"],
 ];
 
-/** Traces of copy and paste that may be why a text was refused. They are never replaced: values may have them. */
+/** Traces of copy and paste that may explain a refusal. They are not replaced: values may have them. */
 export function pasteIssues(source: string): readonly FieldIssue[] {
   return PASTED.flatMap(([pattern, message]) => {
     const offset = source.search(pattern);
