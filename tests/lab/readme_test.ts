@@ -6,6 +6,7 @@ import { until, within } from "../../scripts/lab/until.ts";
 import { ROOT } from "../../scripts/paths.ts";
 import { shellBlocks } from "../support/manual.ts";
 import { TestLab } from "./support/test_lab.ts";
+import { checkScene } from "../support/cli_documents.ts";
 
 /** How long it may take from new hosts, whose packages are installed, to the first live migration. */
 const SETUP_MS = 5 * 60_000;
@@ -104,7 +105,8 @@ Deno.test("hosts that are to work with the prototype are set up as the manual sa
   await useCluster(first, anywhere);
 
   // Without the prototype the cluster can be secured, while its guest runs.
-  const secure = () => first.run(["virtx", "cluster", "secure", "--yes"], { timeoutMs: 300_000 });
+  const secure = (...flags: string[]) =>
+    first.run(["virtx", "cluster", "secure", "--yes", ...flags], { timeoutMs: 300_000 });
   const { code, stderr } = await first.run(["virtxd", "init"], { timeoutMs: 60_000 });
   assert.equal(code, 69);
   assert.match(stderr, /--insecure.*\n.*virtx cluster secure/);
@@ -131,8 +133,9 @@ Deno.test("hosts that are to work with the prototype are set up as the manual sa
   });
 
   await t.step("all change together, and the guest goes on", async () => {
-    const { code, stdout, stderr } = await secure();
+    const { code, stdout, stderr } = await secure("-o", "json");
     assert.equal(code, 0, stdout + stderr);
+    checkScene("cluster secure", stdout);
     for (const host of hosts) await isComplete(host);
     const open = await Promise.all(hosts.map((host) => host.exec(["ss", "-ltnH", "sport", "=", ":16509"])));
     assert.deepEqual(open, ["", "", ""]);

@@ -7,6 +7,7 @@ import { CliHost } from "../lab/support/cli_host.ts";
 import type { LabCluster } from "../lab/support/lab_cluster.ts";
 import { MigrationCluster, Traveller } from "../lab/support/migration_cluster.ts";
 import { dependentSteps } from "../support/dependent_steps.ts";
+import { checkScene } from "../support/cli_documents.ts";
 
 const PATIENCE_MS = 1_800_000;
 const SMALL = "--cpu-model maximum --memory 16MiB -q";
@@ -169,7 +170,7 @@ Deno.test("guests that cannot migrate live are shut down, hosts reboot in turn, 
       ]);
     }
     const before = await whereabouts(desk);
-    const command = desk.sh("virtx cluster reboot --shutdown --yes", PATIENCE_MS);
+    const command = desk.sh("virtx cluster reboot --shutdown --yes -o json", PATIENCE_MS);
     for (const n of [2, 1]) {
       await until(`virt${n} to ask for its reboot`, async () => {
         return (await cluster.host(n).run(["cat", "/run/asked"])).stdout === "reboot\n" || undefined;
@@ -179,6 +180,7 @@ Deno.test("guests that cannot migrate live are shut down, hosts reboot in turn, 
       await cluster.host(n).crash();
       await cluster.boot(n);
     }
+    checkScene("cluster reboot", (await command).stdout);
     await until(
       "virt1 to resume",
       async () => (await reportOf(cluster))?.phase === "resumed" || undefined,

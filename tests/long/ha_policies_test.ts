@@ -13,6 +13,7 @@ import { dependentSteps } from "../support/dependent_steps.ts";
 import { disk, SMALL_VMDEF } from "../support/vmdef_examples.ts";
 import { cutOff, restarts, runsOn } from "./support/ha_cases.ts";
 import { HaLab } from "./support/ha_lab.ts";
+import { checkScene } from "../support/cli_documents.ts";
 
 Deno.test("guests that hang, hosts that are isolated, and VMs with UEFI variables on their host", async (t) => {
   await using ha = await HaLab.up({ hosts: 2, writers: [1] });
@@ -62,7 +63,7 @@ Deno.test("guests that hang, hosts that are isolated, and VMs with UEFI variable
       await ha.explained(() =>
         restarts(ha, async () => {
           // This guest ignores its power button.
-          assert.match(await two.must("virtx ha evict virt1 --grace 5s -y"), /db1 +it is shut down/);
+          checkScene("ha evict", await two.must("virtx ha evict virt1 --grace 5s -y -o json"));
         })
       );
       assert.deepEqual(await ha.runsOn(uuid), [2]);

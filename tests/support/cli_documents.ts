@@ -203,6 +203,22 @@ login virt1 --fingerprint $(cat fingerprint) < token => 0.role=admin
 cluster recertify => 0.fingerprint
 `);
 
+/** The checks of commands that need a special scene, and the file below tests/ that has it and runs them. */
+export const SCENE_CASES = {
+  "cluster secure": { file: "lab/readme_test.ts", checks: "0.result=secured" },
+  "cluster reboot": { file: "long/drain_test.ts", checks: "0.name" },
+  "ha evict": { file: "long/ha_policies_test.ts", checks: "0.name=db1 0.refusal=" },
+  "storage delete": { file: "long/support/volume_steps.ts", checks: "0.name=/dev/virtxd.san/rest" },
+  "storage iscsi login": { file: "long/support/lun_steps.ts", checks: "length=2 0.state=completed" },
+  "storage iscsi rescan": { file: "long/support/lun_steps.ts", checks: "length=2 0.state=completed" },
+  "storage iscsi logout": { file: "long/support/volume_steps.ts", checks: "0.name=virt1 0.state=completed" },
+} as const;
+
+/** Checks what one of the {@link SCENE_CASES} has printed with `-o json`. */
+export function checkScene(command: keyof typeof SCENE_CASES, stdout: string): void {
+  checkDocument({ code: 0, stdout, stderr: "" }, "json", SCENE_CASES[command].checks);
+}
+
 /**
  * Parses the output as exactly one document, checks it, and returns it.
  * @param checks `0.uuid` must have a value, and `0.name=web` this one. `exit=5` expects a failure

@@ -13,6 +13,7 @@ import {
   SMALL_VM,
   TARGET,
 } from "./kernel_hosts.ts";
+import { checkScene } from "../../support/cli_documents.ts";
 
 const FENCED = `/dev/disk/by-id/wwn-0x${FENCED_LUN.name}`;
 
@@ -26,10 +27,10 @@ export const LUN_STEPS: Readonly<Record<string, (hosts: KernelHosts) => Promise<
   async "all hosts log in to a target, and find a new LUN by a rescan"(hosts) {
     const { one, two } = hosts;
     await hosts.addLun(POOL_LUN);
-    await one.virtx(`storage iscsi login ${PORTAL} ${TARGET}`);
+    checkScene("storage iscsi login", await one.virtx(`storage iscsi login ${PORTAL} ${TARGET} -o json`));
     await two.shows("storage list", new RegExp(`wwn-0x${POOL_LUN.name} .*virt1, virt2`));
     await hosts.addLun(FENCED_LUN);
-    await two.virtx("storage iscsi rescan");
+    checkScene("storage iscsi rescan", await two.virtx("storage iscsi rescan -o json"));
     await one.shows("storage list", new RegExp(`wwn-0x${FENCED_LUN.name} .*virt1, virt2`));
   },
 

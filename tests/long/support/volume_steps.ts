@@ -16,6 +16,7 @@ import {
 import { delay } from "../../../lib/std/delay.ts";
 import { lunLeaseKey } from "../../../lib/model/lease_key.ts";
 import { lunId, poolId } from "../../../lib/model/pool.ts";
+import { checkScene } from "../../support/cli_documents.ts";
 
 const MIB = 2 ** 20;
 /** The metadata comes first on the LUN, and its copy last. */
@@ -112,7 +113,7 @@ export const VOLUME_STEPS: Readonly<Record<string, (hosts: KernelHosts) => Promi
     await markAsRaid(`${directory}/lun${POOL_LUN.number}`, FIRST_VOLUME_AT + CAPACITY * MIB);
     assert.equal(await contentOf(two, LUN_PATH), "LVM2_member");
     await two.tells(/pool san is full/);
-    await two.virtx("storage delete san/rest --yes");
+    checkScene("storage delete", await two.virtx("storage delete san/rest --yes -o json"));
     await two.tells(IN_ORDER);
   },
 
@@ -291,7 +292,10 @@ export const VOLUME_STEPS: Readonly<Record<string, (hosts: KernelHosts) => Promi
   },
 
   async "the host logs out of the target"({ one }) {
-    await one.virtx(`storage iscsi logout ${PORTAL} ${TARGET} --host virt1`);
+    checkScene(
+      "storage iscsi logout",
+      await one.virtx(`storage iscsi logout ${PORTAL} ${TARGET} --host virt1 -o json`),
+    );
     assert.doesNotMatch(await one.virtx("storage list"), /wwn-0x/);
   },
 };

@@ -13,6 +13,7 @@ import {
   fieldAt,
   LAB_CASES,
   LOST_HOST_CASES,
+  SCENE_CASES,
 } from "../../support/cli_documents.ts";
 import { commandNamed, replaced, runInProcess } from "../../support/cli_in_process.ts";
 import { OidcIssuer } from "../../support/oidc_issuer.ts";
@@ -23,13 +24,6 @@ const EXCEPTIONS: Readonly<Record<string, string>> = {
   "vm ssh": "the output is the guest's",
   "vm watch": "a stream; see below",
   "event tail": "a stream; see below",
-  "cluster secure": "needs an insecure cluster under systemd",
-  "ha evict": "needs an isolated host",
-  "cluster reboot": "needs hosts that reboot",
-  "storage delete": "needs LVM, and so hosts with their own kernels",
-  "storage iscsi login": "needs the kernel's initiator",
-  "storage iscsi rescan": "needs the kernel's initiator",
-  "storage iscsi logout": "needs the kernel's initiator",
 };
 
 /** An image catalogue: the index and the products in one. */
@@ -45,6 +39,10 @@ const STREAMS = {
 
 Deno.test("every command and every dry run has a case", () => {
   const lines = [...DRIVER_CASES, ...LAB_CASES, ...LOST_HOST_CASES].map(({ line }) => `${line} `);
+  for (const [command, { file }] of Object.entries(SCENE_CASES)) {
+    const source = Deno.readTextFileSync(new URL(`../../${file}`, import.meta.url));
+    if (new RegExp(`checkScene\\(\\s*"${command}"`).test(source)) lines.push(`${command} `);
+  }
   const lacking = CATALOGUE.all.filter(({ path, flags }) => {
     const own = lines.filter((line) => line.startsWith(`${path.join(" ")} `));
     const dry = own.filter((line) => line.includes("--dry-run"));
