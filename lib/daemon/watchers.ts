@@ -66,7 +66,13 @@ export function startWatchers(
   const undefinedVms = held.use(new UndefinedVms({ ...comparing, clock }));
   const missingDisks = new MissingDisks({ ...comparing, storage });
   const unrecorded = vms.owners.unrecorded.bind(vms.owners);
-  const unrecordedDisks = new UnrecordedDisks({ ...comparing, storage, unrecorded, record: vms.recordDisks });
+  const unrecordedDisks = new UnrecordedDisks({
+    ...comparing,
+    storage,
+    unrecorded,
+    index: vms.index,
+    record: vms.recordDisks,
+  });
   const tidyLogs = () => new SerialLogs().tidy((uuid) => monitor.domain(uuid) !== undefined, clock());
 
   const every = (ms: number, what: string, task: () => unknown) =>
@@ -74,6 +80,7 @@ export function startWatchers(
   every(5_000, "look for VMs that two hosts define", () => doubleDefinitions.look());
   every(SIGN_MS, "show other hosts by the storage that this one lives", () => vms.lunGuests.tell());
   every(15_000, "tell other hosts which disks are backing files", () => vms.cloneBases.tell());
+  every(15_000, "update the index of the registry", () => vms.index.publish());
   every(15_000, "look for unfinished work on disks", () => vms.disks.look());
   every(15_000, "make the scheduled backups", () => vms.disks.backUp(track));
   every(60_000, "verify backups", () => vms.disks.verifyBackups(track));

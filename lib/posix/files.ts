@@ -55,6 +55,11 @@ export interface Files {
    */
   lstatDown(paths: readonly string[]): Promise<(FileFacts | undefined)[]>;
   /**
+   * For each file or directory, "<inode> <size> <mtime> <ctime>", or "-" if it is missing. Empty for anything
+   * else, such as a symbolic link.
+   */
+  stamps(paths: readonly string[]): Promise<string[]>;
+  /**
    * The whole content of a regular file. Fails with EFBIG if it has more than `limitBytes`. Undefined if
    * there is no file.
    */
@@ -173,6 +178,7 @@ export type CallKind = "read" | "write" | "bulk" | "program";
 export const CALL_KINDS: Readonly<Record<FileCall, CallKind>> = {
   lstat: "read",
   lstatDown: "read",
+  stamps: "read",
   read: "read",
   readStart: "read",
   digests: "read",

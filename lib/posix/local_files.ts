@@ -63,6 +63,22 @@ export class LocalFiles implements Files {
     return found;
   }
 
+  async stamps(paths: readonly string[]): Promise<string[]> {
+    const stamps: string[] = [], isCached = this.#libc.hasNfsClient?.();
+    let directory: string | undefined;
+    for (const path of paths) {
+      if (isCached) {
+        await (parentOf(path) === directory ? this.#libc.revalidate?.(path) : this.#revalidate(path));
+      }
+      directory = parentOf(path);
+      const info = await absentAs(undefined, Deno.lstat(path));
+      if (info === undefined) stamps.push("-");
+      else if (!(info.isFile || info.isDirectory) || !Number.isSafeInteger(info.ino)) stamps.push("");
+      else stamps.push(`${info.ino} ${info.size} ${info.mtime?.getTime()} ${info.ctime?.getTime()}`);
+    }
+    return stamps;
+  }
+
   async read(path: string, limitBytes: number): Promise<Uint8Array<ArrayBuffer> | undefined> {
     const info = await this.lstat(path);
     if (!info) return undefined;

@@ -180,6 +180,15 @@ export class RemoteFiles implements Files, Responsive, Disposable {
     return this.#call("lstatDown", paths);
   }
 
+  async stamps(paths: readonly string[]): Promise<string[]> {
+    const stamps: string[] = [];
+    // A long request would look like storage that hangs.
+    for (let at = 0; at < paths.length; at += 50) {
+      stamps.push(...await this.#call("stamps", paths.slice(at, at + 50)));
+    }
+    return stamps;
+  }
+
   read(path: string, limitBytes: number): Promise<Uint8Array<ArrayBuffer> | undefined> {
     return this.#call("read", path, limitBytes);
   }

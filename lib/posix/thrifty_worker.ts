@@ -11,6 +11,7 @@ import { LocalFiles } from "./local_files.ts";
 const LOOKS: ReadonlySet<FileCall> = new Set([
   "lstat",
   "lstatDown",
+  "stamps",
   "read",
   "names",
   "directories",

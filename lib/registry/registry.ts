@@ -33,6 +33,7 @@ export interface OwnDefinition {
 const XML_LIMIT_BYTES = 4 << 20;
 
 const SUFFIX = ".xml";
+const INDEXES = ".virtxd/index";
 
 /** The text around the signature at the end of a file. libvirt and other tools read it as a comment. */
 const SIGNATURE = { begin: "<!-- virtx-signature ", end: " -->\n" } as const;
@@ -106,8 +107,7 @@ export class Registry {
     await this.#files.write(fileName(uuid), () => {
       this.#supersede(uuid, write);
       if (write.isTrusted) signature = seal?.sign(uuid, write.xml);
-      const end = signature === undefined ? "" : SIGNATURE.begin + signature + SIGNATURE.end;
-      return new TextEncoder().encode(write.xml + end);
+      return withSignature(write.xml, signature);
     });
     if (signature !== undefined) seal?.written(uuid, signature);
   }
@@ -207,8 +207,38 @@ export class Registry {
       for (const name of await tree.directories(directory)) {
         await tree.files.rmdirIfEmpty(tree.at(`${directory}/${name}`));
       }
-      await tree.files.rmdirIfEmpty(tree.at(directory));
+      if (await tree.files.rmdirIfEmpty(tree.at(directory))) await this.#indexes.remove(hostUuid);
     });
+  }
+
+  /** The stamps (see Files) of the directory, and then of the files of these VMs. */
+  async stamps(vms: readonly string[] = []): Promise<readonly string[]> {
+    const { tree, hostUuid } = this.#o;
+    const directory = tree.at(this.#directoryOf(hostUuid));
+    const paths = [directory, ...vms.map((vm) => `${directory}/${fileName(vm)}`)];
+    return await onStorage("Cannot list the registry", () => tree.files.stamps(paths));
+  }
+
+  /** Signs and stores the host's index, see DefinitionIndex. */
+  async writeIndex(text: string): Promise<void> {
+    const { hostUuid, seal } = this.#o;
+    const content = withSignature(text, seal?.sign(`index/${hostUuid}`, text));
+    await onStorage("Cannot write the registry's index", () => this.#indexes.write(hostUuid, () => content));
+  }
+
+  /** Undefined if there is none, or if the host has not signed it. An old one does no harm. */
+  async readIndex(): Promise<string | undefined> {
+    const { tree, hostUuid, seal } = this.#o;
+    const content = await tree.files.read(tree.at(`${INDEXES}/${hostUuid}`), XML_LIMIT_BYTES);
+    if (content === undefined) return undefined;
+    const { xml: text, signature } = withoutSignature(new TextDecoder().decode(content));
+    return !seal || seal.judge(`index/${hostUuid}`, text, signature, 0)?.signer === hostUuid
+      ? text
+      : undefined;
+  }
+
+  get #indexes(): AtomicDirectory {
+    return new AtomicDirectory({ tree: this.#o.tree, directory: INDEXES });
   }
 
   /** Returns the hosts that have a directory for definitions. */
@@ -223,12 +253,13 @@ export class Registry {
    * Yields the definitions of all other hosts, so that the caller can search them for disks and ids. Those
    * that disappear in the meantime are left out. One file that is damaged does not keep the others from being
    * read.
+   * @param picked the VMs to read, by host. Of other hosts, all are read
    */
-  async *ofOthers(): AsyncGenerator<RecordedDefinition> {
+  async *ofOthers(picked?: ReadonlyMap<string, readonly string[]>): AsyncGenerator<RecordedDefinition> {
     const { tree, hostUuid } = this.#o;
     for (const host of (await this.hosts()).filter((host) => host !== hostUuid)) {
       const registry = this.of(host);
-      const vms = await registry.list();
+      const vms = picked?.get(host) ?? await registry.list();
       for (let at = 0; at < vms.length; at += READS) {
         const read = vms.slice(at, at + READS).map(async (vm) => ({ vm, xml: await registry.skim(vm) }));
         for (const { vm, xml } of await Promise.all(read)) {
@@ -315,6 +346,10 @@ export class Registry {
       return await this.#files.sweep();
     });
   }
+}
+
+function withSignature(text: string, signature: string | undefined): Uint8Array<ArrayBuffer> {
+  return new TextEncoder().encode(signature ? text + SIGNATURE.begin + signature + SIGNATURE.end : text);
 }
 
 function withoutSignature(content: string): Stored {

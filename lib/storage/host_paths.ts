@@ -179,6 +179,36 @@ export class HostPaths {
     });
   }
 
+  /** The inode numbers of the files behind disks, as in {@link stamps}. */
+  async inodes(paths: readonly string[]): Promise<readonly string[]> {
+    const ways = paths.flatMap((path) => [path, ...this.devices.overlapping(path)]).flatMap((at) =>
+      this.#waysOf(at)
+    );
+    const files = await onStorage(
+      "Cannot compare the files of disks",
+      () => Promise.all(ways.map((way) => this.#fileAt(way))),
+    );
+    return files.flatMap((file) => file?.split(" ")[1] ?? []);
+  }
+
+  /**
+   * See Files.stamps. Those of a file system that fails are empty.
+   * @param near leaves out shared file systems that have none of these, like {@link sameFiles}
+   */
+  async stamps(paths: readonly string[], near?: readonly string[]): Promise<ReadonlyMap<string, string>> {
+    const stamps = new Map<string, string>();
+    if (paths.length === 0) return stamps;
+    const mounts = mountsIn(this.libc.readKernelFile(MOUNTS_FILE));
+    const systems = near &&
+      [this.tree.root, ...near.map((path) => this.#at(path))].map((path) => mountOf(path, mounts)?.device);
+    for (const [mount, files] of Map.groupBy(paths, (path) => mountOf(this.#at(path), mounts))) {
+      if (systems && mount && isForSeveralHosts(mount) && !systems.includes(mount.device)) continue;
+      const found = await this.tree.files.stamps(files.map((path) => this.#at(path))).catch(() => []);
+      files.forEach((path, at) => stamps.set(path, found[at] ?? ""));
+    }
+    return stamps;
+  }
+
   /**
    * The path below /vms/ds by which other hosts know a file that has another path on this host, by links,
    * mounts or a loop device. Undefined if it is not there. Other shared file systems are not asked, since

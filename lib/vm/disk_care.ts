@@ -16,10 +16,12 @@ import type { Track } from "./backups/schedule.ts";
 import { thaw } from "./guest/freezes.ts";
 import type { DiskUseCases } from "./interfaces/disk_use_cases.ts";
 import type { SnapshotsOptions } from "./snapshots/snapshots.ts";
+import type { DefinitionIndex } from "./ownership/definition_index.ts";
 
 /** Dependencies of {@link DiskCare}. */
 export type DiskCareOptions = SnapshotsOptions & Omit<BackupsOptions, "store"> & {
   readonly registry: Registry;
+  readonly index: Pick<DefinitionIndex, "search">;
   readonly health?: Health | undefined;
 };
 

@@ -68,6 +68,7 @@ import { OperationLog } from "./operations/operation_log.ts";
 import { DiskClaims } from "./ownership/claims.ts";
 import { DiskOwners } from "./ownership/disk_owners.ts";
 import { CloneBases } from "./ownership/clone_bases.ts";
+import { DefinitionIndex } from "./ownership/definition_index.ts";
 import { DiskUsers } from "./ownership/disk_users.ts";
 import { KnownDevices } from "./ownership/known_devices.ts";
 import { UndefinedDisks } from "./ownership/undefined_disks.ts";
@@ -129,6 +130,7 @@ export interface VmService extends VmUseCases, MigrationTargetUseCases, AsyncDis
   readonly disks: DiskCare;
   readonly owners: Pick<DiskOwners, "users" | "unrecorded">;
   readonly cloneBases: Pick<CloneBases, "tell">;
+  readonly index: DefinitionIndex;
   readonly lunGuests: Pick<LunGuests, "tell">;
   readonly guests: Pick<Guests, "recover">;
   readonly migrations: Pick<Migrations, "departures" | "isUnderWay" | "info">;
@@ -182,12 +184,13 @@ export function createVmService(options: VmServiceOptions): VmService {
   const here = new LocalDisks(options);
   const localDisks = new DiskUsers({ ...options, sources: [here] });
   const clones = new LinkedClones(options);
+  const index = new DefinitionIndex({ ...options, clones });
   const diskUsers = new DiskUsers({
     ...options,
     sources: [
       here,
       new UndefinedDisks(options),
-      ...[registry, registry.live].map((registry) => new RegisteredDisks({ ...options, ...names, registry })),
+      new RegisteredDisks({ ...options, ...names, index }),
     ],
     clones,
   });
@@ -210,7 +213,7 @@ export function createVmService(options: VmServiceOptions): VmService {
   const ofLuns = { ...options, ...names, host: monitor.uuid };
   const lunHosts = new LunHosts(ofLuns);
   const fences = new LunFences({ ...ofLuns, leases: options.storage.leases });
-  const wipes = new LunWipes({ ...ofLuns, owners, fences });
+  const wipes = new LunWipes({ ...ofLuns, owners, fences, index });
   const luns = new LunService({ ...ofLuns, fences, lunHosts, wipes, work });
   const desired = new DesiredStates({ ...options, vms });
   const volumePools = new VolumePoolService({ ...options, owners, wipes, work });
@@ -234,6 +237,7 @@ export function createVmService(options: VmServiceOptions): VmService {
     holders,
     lunGuests,
     cloneBases,
+    index,
     guestLeases: new GuestLeases({ ...options, vms, work }),
     pending: new PendingChanges(options),
     locks,
@@ -329,6 +333,7 @@ export function createVmService(options: VmServiceOptions): VmService {
     disks,
     owners,
     cloneBases,
+    index,
     lunGuests,
     guests,
     migrations,

@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /** What cloud-init settings will do in the guest, where that is not what a user would expect. */
-import type { Inventory } from "../../cluster/inventory/inventory.ts";
 import { showDomain } from "../../domain_xml/show.ts";
 import type { HostMonitor } from "../../host/monitor.ts";
 import { addressBits, gatewaysOf, isOutsideSubnets, staticAddresses } from "../../model/cloud_init.ts";
@@ -8,18 +7,14 @@ import { NetType } from "../../model/enums.ts";
 import type { FieldIssue } from "../../model/error.ts";
 import { withKeptSettings } from "../../model/settings.ts";
 import type { Vmdef } from "../../model/vm.ts";
-import type { Registry } from "../../registry/registry.ts";
+import type { DefinitionIndex } from "../ownership/definition_index.ts";
 
 /** The field of all these warnings. */
 export const CLOUD_INIT_FIELD = "vmdef.cloud_init";
 
-/** In a larger cluster, a warning is not worth reading the definitions of all other hosts. */
-const SEARCHED_VMS_MAX = 500;
-
 interface Sources {
   readonly monitor: Pick<HostMonitor, "domains">;
-  readonly inventory: Pick<Inventory, "vms">;
-  readonly registry: Pick<Registry, "ofOthers">;
+  readonly index: Pick<DefinitionIndex, "search">;
 }
 
 /** @param old undefined for a new VM */
@@ -57,7 +52,7 @@ function* effectsOfChange(def: Vmdef, old: Vmdef): Generator<string> {
 }
 
 async function addressConflicts(
-  { monitor, inventory, registry }: Sources,
+  { monitor, index }: Sources,
   vm: string,
   def: Vmdef,
   old: Vmdef | undefined,
@@ -75,10 +70,10 @@ async function addressConflicts(
     }
   };
   for (const { uuid, xml } of monitor.domains()) compare(uuid, xml);
-  const isSmall = Iterator.from(inventory.vms()).drop(SEARCHED_VMS_MAX).next().done;
   // A libvirt network usually ends at its host.
-  if (isSmall && def.nets[0]?.nettype === NetType.bridge) {
-    for await (const { vm: other, xml } of registry.ofOthers()) compare(other, xml);
+  if (def.nets[0]?.nettype === NetType.bridge) {
+    const ids = staticAddresses(def.cloud_init).map((cidr) => `${addressBits(cidr)}`);
+    for await (const { vm: other, xml } of index.search({ ids })) compare(other, xml);
   }
   return [...conflicts.values()];
 }

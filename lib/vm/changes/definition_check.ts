@@ -16,7 +16,7 @@ import { chipsetOf, XAPIC_VCPUS_MAX } from "../../model/machine_type.ts";
 import { fieldOfNeed, needsIn } from "../../model/needs.ts";
 import { didYouMean } from "../../model/suggest.ts";
 import { allDisks, type DefinitionVerdict, namedDisks, vcpus, type Vmdef } from "../../model/vm.ts";
-import type { Registry } from "../../registry/registry.ts";
+import type { DefinitionIndex } from "../ownership/definition_index.ts";
 import type { DiskPool } from "../../storage/drivers/driver.ts";
 import { namesOverlap } from "../../storage/drivers/lun/block_devices.ts";
 import type { Storage } from "../../storage/storage.ts";
@@ -35,7 +35,7 @@ export interface DefinitionCheckerOptions {
   readonly monitor: Pick<HostMonitor, "uuid" | "context" | "domain" | "hasBridge" | "domains">;
   readonly equipment: Pick<Equipment, "lacks">;
   readonly inventory: Pick<Inventory, "host" | "vm" | "vms">;
-  readonly registry: Pick<Registry, "ofOthers">;
+  readonly index: Pick<DefinitionIndex, "search">;
   readonly storage: Pick<Storage, "disks" | "contents" | "files" | "paths">;
   readonly diskUsers: Pick<DiskUsers, "find">;
   readonly owners: Pick<DiskOwners, "recorded">;
@@ -154,8 +154,8 @@ export class DefinitionChecker {
     def: Vmdef,
     old: Vmdef | undefined,
   ): Promise<readonly DefinitionObstacle[]> {
-    const { registry, inventory } = this.#o;
-    const taken = await idsElsewhere(registry, { vm, def, old });
+    const { index, inventory } = this.#o;
+    const taken = await idsElsewhere(index, { vm, def, old });
     return taken.map(({ vm: other, host, field, rule }) => {
       const [name, at] = [inventory.vm(other)?.name ?? other, inventory.host(host)?.def.name ?? host];
       return { code: "conflict", field, message: `VM "${name}" on host "${at}" ${rule}` };

@@ -6,7 +6,7 @@ import { diskRef } from "../../model/disk_ref.ts";
 import { type Image, imageNameIn } from "../../model/image.ts";
 import { isSnapshotFile } from "../../model/snapshot.ts";
 import { onStorage } from "../../posix/storage_error.ts";
-import type { Registry } from "../../registry/registry.ts";
+import type { DefinitionIndex } from "../ownership/definition_index.ts";
 import type { TemplateUseCases } from "../interfaces/disk_use_cases.ts";
 import type { OperationControl } from "../operations/operation_handle.ts";
 import { warnOfLocalVariables } from "../../domain_xml/variables.ts";
@@ -15,7 +15,7 @@ import { Original, type OriginalOptions } from "./clones.ts";
 
 /** A template is an image that has all disks of a VM, its definition and its UEFI variables. */
 export class Templates implements TemplateUseCases {
-  constructor(private readonly o: OriginalOptions & { readonly registry: Pick<Registry, "ofOthers"> }) {}
+  constructor(private readonly o: OriginalOptions & { readonly index: Pick<DefinitionIndex, "search"> }) {}
 
   async make(uuid: string, name: string, control?: OperationControl): Promise<Image> {
     const { storage, vms } = this.o;
@@ -47,11 +47,14 @@ export class Templates implements TemplateUseCases {
   }
 
   async dependents(image: string): Promise<readonly { readonly uuid: string; readonly name: string }[]> {
-    const { storage, monitor, registry } = this.o;
+    const { storage, monitor, index } = this.o;
     return await onStorage(`Cannot determine which VMs need image "${image}"`, async () => {
       await storage.images.content(image);
       const definitions = new Map(Array.from(monitor.domains(), ({ uuid, xml = "" }) => [uuid, xml]));
-      for await (const { vm, xml } of registry.ofOthers()) if (!definitions.has(vm)) definitions.set(vm, xml);
+      const wanted = { isDisk: (path: string) => imageNameIn(path) === image, bases: true };
+      for await (const { vm, xml } of index.search(wanted)) {
+        if (!definitions.has(vm)) definitions.set(vm, xml);
+      }
       const found: { uuid: string; name: string }[] = [];
       for (const [uuid, xml] of definitions) {
         const { name = uuid, disks = [] } = ifReadable(() => usedDisks(xml)) ?? {};

@@ -10,8 +10,9 @@ import { lunId } from "../../model/pool.ts";
 import type { WipeMode, WipeOptions } from "../../model/wipe.ts";
 import type { OpenDevice } from "../../posix/open_device.ts";
 import { onStorage } from "../../posix/storage_error.ts";
+import { diskRef } from "../../model/disk_ref.ts";
 import type { RecordedWipe } from "../../registry/lun_record.ts";
-import type { Registry } from "../../registry/registry.ts";
+import type { DefinitionIndex } from "../ownership/definition_index.ts";
 import type { FaultHook } from "../../std/fault.ts";
 import { isSameDevice, namesOverlap, worldWideName } from "../../storage/drivers/lun/block_devices.ts";
 import type { Storage } from "../../storage/storage.ts";
@@ -30,7 +31,7 @@ export interface LunWipesOptions extends WipeRecords {
   /** This host's UUID. */
   readonly host: string;
   readonly storage: Pick<Storage, "devices" | "leases">;
-  readonly registry: Pick<Registry, "ofOthers">;
+  readonly index: Pick<DefinitionIndex, "search">;
   readonly owners: Pick<DiskOwners, "takeForWipe" | "users">;
   readonly fences: Pick<LunFences, "join">;
   readonly hostName: (uuid: string) => string;
@@ -210,11 +211,13 @@ export class LunWipes implements Disposable {
 
   /** @throws VirtxError disk_in_use: a VM other than `except` has the LUN, or a part of it */
   async requireUnused(path: string, name: string, except: string): Promise<void> {
-    const { owners, registry, hostName } = this.#o;
+    const { owners, index, hostName } = this.#o;
     const user = (await owners.users([path], except, "any")).get(path);
     if (user !== undefined) throw new VirtxError("disk_in_use", `it belongs to ${user}`);
     // A LUN that guests share has no record, and other hosts may have it by other paths.
-    for await (const { host, vm, xml } of registry.ofOthers()) {
+    for await (
+      const { host, vm, xml } of index.search({ isDisk: (path) => diskRef(path).identity === "wwn" })
+    ) {
       if (vm === except) continue;
       for (const known of ifReadable(() => knownDevicesOf(xml)) ?? []) {
         const isSame = namesOverlap(name, worldWideName(known.identity) ?? "");

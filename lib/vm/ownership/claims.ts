@@ -6,7 +6,7 @@ import type { HostMonitor } from "../../host/monitor.ts";
 import { needsLease } from "../../model/disk_ref.ts";
 import type { FieldIssue } from "../../model/error.ts";
 import { allDisks, namedDisks, type Vmdef } from "../../model/vm.ts";
-import type { Registry } from "../../registry/registry.ts";
+import type { DefinitionIndex } from "./definition_index.ts";
 import { sharingHint } from "./disk_users.ts";
 import { isExclusive } from "./registered_disks.ts";
 
@@ -87,19 +87,18 @@ export interface TakenId {
 }
 
 /**
- * The MAC addresses and generation ids that a VM is to get and that VMs of other hosts have. This reads all
- * definitions on the shared storage. So it is only done for ids that are given: those that libvirt generates
- * are new, and the VM may keep those that it has.
+ * The MAC addresses and generation ids that a VM is to get and that VMs of other hosts have. Only given ids
+ * are searched: those that libvirt generates are new, and the VM may keep those that it has.
  * @param old the VM's present definition
  */
 export async function idsElsewhere(
-  registry: Pick<Registry, "ofOthers">,
+  index: Pick<DefinitionIndex, "search">,
   { vm, def, old }: { readonly vm: string; readonly def: Vmdef; readonly old: Vmdef | undefined },
 ): Promise<readonly TakenId[]> {
   const wanted = exclusives(def, old).filter(({ what }) => what !== "disk");
   const taken: TakenId[] = [];
   if (wanted.length === 0) return taken;
-  for await (const { host, vm: other, xml } of registry.ofOthers()) {
+  for await (const { host, vm: other, xml } of index.search({ ids: wanted.map(({ value }) => value) })) {
     if (other === vm) continue;
     const text = xml.toLowerCase();
     for (const id of wanted) {

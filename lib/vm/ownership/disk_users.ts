@@ -28,9 +28,10 @@ export interface DiskHolders {
   /**
    * The disks of all VMs except one.
    * @param wanted the disks that matter: if it is not known what a VM has, it may have these
+   * @param bases whether the caller will look for the wanted disks among backing files, too
    * @throws VirtxError if that cannot be found out
    */
-  held(wanted: readonly string[], except: string): Promise<readonly HeldDisk[]>;
+  held(wanted: readonly string[], except: string, bases?: boolean): Promise<readonly HeldDisk[]>;
 }
 
 /**
@@ -55,7 +56,7 @@ export interface DiskUsersOptions {
  * symbolic links, hard links and directories that are mounted twice, which virtxd refuses for its own VMs.
  * One VM may also have a whole LUN, and another one a part of it.
  *
- * This reads all definitions, and looks at all disks in them. So it is only done before an existing disk is
+ * This checks the files of all VMs, see DefinitionIndex. So it is only done before an existing disk is
  * given to a VM or deleted. It does not decide between two hosts that want one disk at the same instant; see
  * DiskOwners.
  */
@@ -92,7 +93,7 @@ export class DiskUsers {
       ...{ read: new Map(), base: new Map(), perhaps: new Map() },
     };
     if (paths.length === 0) return found;
-    const held = (await Promise.all(sources.map((source) => source.held(paths, except)))).flat();
+    const held = (await Promise.all(sources.map((source) => source.held(paths, except, bases)))).flat();
     if (bases && clones !== undefined) {
       const layered = held.filter(({ isRaw }) => !isRaw);
       const images = new Map(layered.toReversed().map(({ path, user }) => [path, user]));

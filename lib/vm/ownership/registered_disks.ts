@@ -5,7 +5,7 @@ import { type DiskUse, heldDisks, mayName, writableDisks } from "../../domain_xm
 import { diskRef, needsLease } from "../../model/disk_ref.ts";
 import type { Hypervisor } from "../../libvirt/hypervisor.ts";
 import { type Disk, isWritten } from "../../model/vm.ts";
-import type { Registry } from "../../registry/registry.ts";
+import type { DefinitionIndex } from "./definition_index.ts";
 import type { Storage } from "../../storage/storage.ts";
 import { DiskPaths } from "./disk_paths.ts";
 import { type DiskHolders, disksIn, type HeldDisk } from "./disk_users.ts";
@@ -13,7 +13,7 @@ import { type DiskHolders, disksIn, type HeldDisk } from "./disk_users.ts";
 /** Dependencies of {@link RegisteredDisks}. */
 export interface RegisteredDisksOptions {
   readonly hypervisor: Pick<Hypervisor, "poolDirectory">;
-  readonly registry: Pick<Registry, "ofOthers">;
+  readonly index: Pick<DefinitionIndex, "search">;
   readonly storage: Pick<Storage, "paths">;
   /** The name of a host, for messages. */
   readonly hostName: (uuid: string) => string;
@@ -31,8 +31,8 @@ export class RegisteredDisks implements DiskHolders {
     this.#o = options;
   }
 
-  async held(wanted: readonly string[], except: string): Promise<readonly HeldDisk[]> {
-    const { hypervisor, registry, storage, hostName } = this.#o;
+  async held(wanted: readonly string[], except: string, bases?: boolean): Promise<readonly HeldDisk[]> {
+    const { hypervisor, index, storage, hostName } = this.#o;
     const diskPaths = new DiskPaths(hypervisor);
     const shared = new Set<string>();
     for (const path of wanted) {
@@ -41,7 +41,7 @@ export class RegisteredDisks implements DiskHolders {
       if (diskRef(path).medium === "block" || await storage.paths.leadsToSharedMount(path)) shared.add(path);
     }
     const held: HeldDisk[] = [];
-    for await (const { host, vm, xml, file } of registry.ofOthers()) {
+    for await (const { host, vm, xml, file } of index.search({ disks: wanted, bases, live: true })) {
       if (vm === except) continue;
       const { name = vm, disks } = disksIn(xml, wanted);
       const user = `VM "${name}" (${vm}) of host ${hostName(host)}, by ${file}`;

@@ -7,7 +7,7 @@ import type { DomainSummary } from "../../domain_xml/summary.ts";
 import { heldDisks } from "../../domain_xml/writable_disks.ts";
 import type { HostMonitor, LocalDomain } from "../../host/monitor.ts";
 import { Runstate } from "../../model/enums.ts";
-import type { Registry } from "../../registry/registry.ts";
+import type { DefinitionIndex } from "./definition_index.ts";
 import { forEachConcurrently } from "../../std/concurrently.ts";
 import type { Storage } from "../../storage/storage.ts";
 import { sharingHint } from "./disk_users.ts";
@@ -23,7 +23,7 @@ const NAMED_MAX = 5;
 /** Dependencies of {@link UnrecordedDisks}. */
 export interface UnrecordedDisksOptions {
   readonly monitor: Pick<HostMonitor, "domains">;
-  readonly registry: Pick<Registry, "ofOthers">;
+  readonly index: Pick<DefinitionIndex, "search">;
   readonly storage: Pick<Storage, "refusal">;
   /** The disks that are not recorded as the VM's. */
   readonly unrecorded: (vm: string, paths: readonly string[]) => Promise<readonly string[]>;
@@ -99,7 +99,7 @@ export class UnrecordedDisks {
 
   /** The VMs of all hosts that need these disks for themselves, by their definitions. */
   async #users(paths: ReadonlySet<string>): Promise<ReadonlyMap<string, readonly User[]>> {
-    const { monitor, registry, hostName } = this.#o;
+    const { monitor, index, hostName } = this.#o;
     const users = new Map<string, User[]>();
     if (paths.size === 0) return users;
     const add = (vm: string, xml: string, name: string) => {
@@ -111,7 +111,7 @@ export class UnrecordedDisks {
     for (const { uuid, summary, xml } of monitor.domains()) {
       if (xml !== undefined) add(uuid, xml, `VM "${summary.name}" (${uuid}) of this host`);
     }
-    for await (const { host, vm, xml, file } of registry.ofOthers()) {
+    for await (const { host, vm, xml, file } of index.search({ isDisk: (path) => paths.has(path) })) {
       add(vm, xml, `VM ${vm} of host ${hostName(host)}, by ${file}`);
     }
     return users;

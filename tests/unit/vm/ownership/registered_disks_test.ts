@@ -6,6 +6,7 @@ import type { Vmdef } from "../../../../lib/model/vm.ts";
 import { Registry } from "../../../../lib/registry/registry.ts";
 import { DiskUsers } from "../../../../lib/vm/ownership/disk_users.ts";
 import { RegisteredDisks } from "../../../../lib/vm/ownership/registered_disks.ts";
+import { indexOf } from "../../../support/absent_hosts.ts";
 import { DEVICES, fakeDevices } from "../../../support/fake_devices.ts";
 import { diskAt, SharedStorage } from "../../../support/shared_storage.ts";
 import { testDomainXml } from "../../../support/test_driver.ts";
@@ -213,7 +214,14 @@ Deno.test("a file to which a link of this host leads on shared storage may be an
   await new Registry({ tree: shared.tree, hostUuid: OTHER_HOST }).write(theirs, xml);
   const registry = new Registry({ tree: shared.tree, hostUuid: numberedUuid(1) });
   const storage = shared.storage();
-  const sources = [new RegisteredDisks({ hypervisor, registry, storage, hostName: () => "virt2" })];
+  const sources = [
+    new RegisteredDisks({
+      hypervisor,
+      index: indexOf(registry, storage, numberedUuid(1)),
+      storage,
+      hostName: () => "virt2",
+    }),
+  ];
   const users = await new DiskUsers({ sources, storage }).users([path], numberedUuid(5));
   assert.match(users.get(path) ?? "", /^VM "debian"/);
 });
@@ -224,7 +232,14 @@ Deno.test("a LUN is not free if a VM of another host has a partition of it, nor 
   const [lun = "", boot = "", rest = ""] = Object.keys(DEVICES);
   const registry = new Registry({ tree: shared.tree, hostUuid: numberedUuid(1) });
   const storage = shared.storage();
-  const sources = [new RegisteredDisks({ hypervisor, registry, storage, hostName: () => "virt2" })];
+  const sources = [
+    new RegisteredDisks({
+      hypervisor,
+      index: indexOf(registry, storage, numberedUuid(1)),
+      storage,
+      hostName: () => "virt2",
+    }),
+  ];
   const disks = new DiskUsers({ sources, storage });
   const theirs = new Registry({ tree: shared.tree, hostUuid: OTHER_HOST });
   const vm = numberedUuid(5);

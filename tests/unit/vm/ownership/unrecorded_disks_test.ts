@@ -25,12 +25,12 @@ async function define(host: VmHost, vm: string, path: string): Promise<void> {
 }
 
 /** Also tells which VMs got records, in that order. */
-function watch({ vms, shared, registry, host: { monitor } }: VmHost) {
+function watch({ vms, shared, host: { monitor } }: VmHost) {
   const health = new Health();
   const order: string[] = [];
   const disks = new UnrecordedDisks({
     monitor,
-    registry,
+    index: vms.index,
     storage: shared.storage(),
     unrecorded: (vm, paths) => vms.owners.unrecorded(vm, paths),
     record: (vm, paths) => {

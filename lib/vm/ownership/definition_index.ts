@@ -1,0 +1,244 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import * as z from "zod";
+import type { Inventory } from "../../cluster/inventory/inventory.ts";
+import { ifReadable } from "../../domain_xml/if_readable.ts";
+import { showDomain } from "../../domain_xml/show.ts";
+import { usedDisks } from "../../domain_xml/writable_disks.ts";
+import type { HostMonitor } from "../../host/monitor.ts";
+import { addressBits, staticAddresses } from "../../model/cloud_init.ts";
+import { diskRef, needsLease } from "../../model/disk_ref.ts";
+import { HostState, Runstate } from "../../model/enums.ts";
+import { VirtxError } from "../../model/error.ts";
+import { isUuid } from "../../model/uuid.ts";
+import type { RecordedDefinition, Registry } from "../../registry/registry.ts";
+import { forEachConcurrently } from "../../std/concurrently.ts";
+import { isSameData } from "../../std/json.ts";
+import type { Storage } from "../../storage/storage.ts";
+import type { LinkedClones } from "./linked_clones.ts";
+
+/** How many hosts are searched at a time. */
+const READS = 8;
+/** MAC addresses and generation IDs. */
+const IDS = /(?:[\da-f]{2}:){5}[\da-f]{2}|(?<=<genid>\s*)[\da-f-]+/g;
+
+const Entry = z.object({
+  /** Of the definition's file. */
+  stamp: z.string().min(1),
+  ids: z.array(z.string()),
+  /** Disks and backing files in file pools. The header of an `open` one is fixed while the guest runs. */
+  files: z.array(
+    z.object({ path: z.string(), stamp: z.string().min(1), kind: z.enum(["raw", "open", "closed"]) }),
+  ),
+  /** All other disks. */
+  others: z.array(z.string()),
+  /** The gossiped timestamp of the running guest, or 0. */
+  run: z.number(),
+});
+type Entry = z.infer<typeof Entry>;
+const Listing = z.object({ stamp: z.string().min(1), vms: z.array(z.string().refine(isUuid)) });
+type Listing = z.infer<typeof Listing>;
+const Index = z.object({
+  version: z.literal(1),
+  defined: Listing.optional(),
+  live: Listing.optional(),
+  entries: z.record(z.string().refine(isUuid), Entry),
+});
+type Index = z.infer<typeof Index>;
+
+/** What a search looks for. */
+export interface Wanted {
+  /** MAC addresses and generation IDs in lower case, and the `addressBits` of static addresses. */
+  readonly ids?: readonly string[];
+  /** Disks, by any path that leads to them. */
+  readonly disks?: readonly string[];
+  /** Disks, by their paths alone. */
+  readonly isDisk?: (path: string) => boolean;
+  /** Whether backing files count. */
+  readonly bases?: boolean | undefined;
+  /** Also yields all of Registry.live. */
+  readonly live?: boolean;
+}
+
+/** Dependencies of {@link DefinitionIndex}. */
+export interface DefinitionIndexOptions {
+  readonly registry: Registry;
+  readonly monitor: Pick<HostMonitor, "uuid" | "guestDisks">;
+  readonly inventory: Pick<Inventory, "vm">;
+  readonly storage: Pick<Storage, "paths" | "refusal">;
+  readonly clones: Pick<LinkedClones, "bases">;
+}
+
+/**
+ * Searches the definitions of other hosts without opening them all. Each host publishes an index of its VMs'
+ * IDs, disks and backing files. An entry only rules a VM out while the files it was made from have the same
+ * stamps. So a stale or missing index costs time, but hides nothing, whoever has changed the files.
+ */
+export class DefinitionIndex {
+  readonly #cache = new Map<string, Index | undefined>();
+  #draft: Index | undefined;
+  #published: Index = { version: 1, entries: {} };
+
+  constructor(private readonly o: DefinitionIndexOptions) {}
+
+  /** Yields the definitions of other hosts that may have what is wanted. The caller checks them. */
+  async *search(wanted: Wanted): AsyncGenerator<RecordedDefinition> {
+    const { registry, monitor, storage } = this.o;
+    const [defined, live] = [new Map<string, string[]>(), new Map<string, string[]>()];
+    let inodes: Promise<readonly string[]> | undefined;
+    await forEachConcurrently(READS, await registry.hosts(), async (host) => {
+      const index = host === monitor.uuid ? undefined : await this.#read(host);
+      if (index === undefined) return;
+      const theirs = registry.of(host);
+      const unrelated = await this.#unrelated(
+        index,
+        wanted,
+        await (inodes ??= storage.paths.inodes(wanted.disks ?? [])),
+      );
+      const skipped = await this.#current(host, unrelated, wanted);
+      defined.set(host, (await listing(theirs, index.defined)).vms.filter((vm) => !skipped.has(vm)));
+      if (wanted.live) live.set(host, (await listing(theirs.live, index.live)).vms);
+    });
+    yield* registry.ofOthers(defined);
+    if (wanted.live) yield* registry.live.ofOthers(live);
+  }
+
+  /**
+   * Updates this host's index. It only gets what two calls in a row have found: a file that changes twice
+   * within a tick of the storage's clock keeps its stamp.
+   */
+  async publish(): Promise<void> {
+    const { registry, monitor, storage } = this.o;
+    this.#cache.clear();
+    if (await storage.refusal({ atGlance: true }) !== undefined) return;
+    const [before, published] = [this.#draft, this.#published];
+    const defined = await listing(registry, published.defined),
+      live = await listing(registry.live, published.live);
+    const current = await this.#current(monitor.uuid, Object.entries(published.entries), { bases: true });
+    const entries: Index["entries"] = {};
+    for (const vm of defined.vms) {
+      const entry = current.get(vm) ?? await this.#describe(vm).catch((error) => {
+        if (!(error instanceof VirtxError)) throw error; // searches read this VM, and report the error
+      });
+      if (entry) entries[vm] = entry;
+    }
+    this.#draft = { version: 1, defined, live, entries };
+    const index: Index = {
+      version: 1,
+      ...isSameData(defined, before?.defined) && { defined },
+      ...isSameData(live, before?.live) && { live },
+      entries: Object.fromEntries(
+        Object.entries(entries).filter(([vm, entry]) => isSameData(entry, before?.entries[vm])),
+      ),
+    };
+    this.#published = index;
+    if (Object.keys(index.entries).length === 0) return;
+    // Comparing with the file repairs one that is damaged, or signed under a former CA.
+    const text = JSON.stringify(index);
+    if (text !== await registry.readIndex().catch(() => undefined)) await registry.writeIndex(text);
+  }
+
+  async #read(host: string): Promise<Index | undefined> {
+    const index = this.#cache.get(host) ?? await this.o.registry.of(host).readIndex()
+      .then((text) => text ? Index.parse(JSON.parse(text)) : undefined)
+      .catch(() => undefined); // then the host is scanned
+    this.#cache.set(host, index);
+    return index;
+  }
+
+  /** The entries that have nothing of what is wanted. */
+  async #unrelated(
+    index: Index,
+    { ids = [], disks = [], isDisk }: Wanted,
+    inodes: readonly string[],
+  ): Promise<[string, Entry][]> {
+    const entries = Object.entries(index.entries);
+    const devices = entries.flatMap(([, { others }]) => others.filter((path) => diskRef(path).isCommon));
+    const same = devices.length === 0 ? [] : await this.o.storage.paths.sameFiles(disks, devices);
+    const paths = new Set([...disks, ...same.map(({ other }) => other)]);
+    const matches = (path: string) => paths.has(path) || isDisk?.(path);
+    // Which LUN such a disk is may only be known after a login.
+    const mayMatch = (path: string) => diskRef(path).access === "login" && disks.some(needsLease);
+    return entries.filter(([, entry]) =>
+      !entry.ids.some((id) => ids.includes(id)) &&
+      !entry.files.some(({ path, stamp }) => matches(path) || inodes.includes(inodeOf(stamp))) &&
+      !entry.others.some((path) => matches(path) || mayMatch(path))
+    );
+  }
+
+  /** The entries that are still true, as far as a search depends on them. */
+  async #current(
+    host: string,
+    entries: readonly [string, Entry][],
+    { disks, bases }: Wanted,
+  ): Promise<Map<string, Entry>> {
+    const { registry, storage: { paths } } = this.o;
+    const [, ...stamps] = await registry.of(host).stamps(entries.map(([vm]) => vm));
+    const files = disks || bases ? entries.flatMap(([, { files }]) => files) : [];
+    const { headers = [], names = [] } = Object.groupBy(
+      files,
+      ({ kind }) => bases && kind !== "raw" ? "headers" : "names",
+    );
+    const now = new Map([
+      ...await paths.stamps([...new Set(headers.map(({ path }) => path))]),
+      ...await paths.stamps([...new Set(names.map(({ path }) => path))], disks),
+    ]);
+    return new Map(
+      entries.filter(([vm, { stamp, files, run }], at) =>
+        stamp === stamps[at] && files.every(({ path, stamp, kind }) => {
+          const found = now.get(path) ?? stamp;
+          const isFixed = kind === "raw" || kind === "open" && run === this.#runOf(vm, host);
+          return isFixed || !bases ? inodeOf(found) === inodeOf(stamp) : found === stamp;
+        })
+      ),
+    );
+  }
+
+  /** Undefined if only a search can tell what the VM has, as with libvirt's pools and symbolic links. */
+  async #describe(vm: string): Promise<Entry | undefined> {
+    const { registry, monitor, storage, clones } = this.o;
+    const run = this.#runOf(vm, monitor.uuid), open = run ? monitor.guestDisks(vm) : undefined;
+    const [, stamp] = await registry.stamps([vm]);
+    const xml = await registry.skim(vm) ?? "";
+    const disks = ifReadable(() => usedDisks(xml))?.disks;
+    if (!stamp || !disks || disks.some(({ source }) => typeof source !== "string")) return undefined;
+    const isFile = (path: string) => diskRef(path).inFilePool;
+    const sources = disks.map(({ source }) => String(source));
+    const images = sources.filter((path, at) => isFile(path) && !disks[at]?.isRaw);
+    const { bases, unread } = await clones.bases(new Map(images.map((path) => [path, ""])));
+    if (unread.size > 0 || !bases.keys().every(isFile)) return undefined;
+    const stamps = await storage.paths.stamps([...sources.filter(isFile), ...bases.keys()]);
+    if (stamps.values().some((stamp) => stamp === "")) return undefined;
+    const files = Array.from(stamps, ([path, stamp]): Entry["files"][number] => {
+      const kind = bases.has(path)
+        ? "closed"
+        : !images.includes(path)
+        ? "raw"
+        : open?.includes(path)
+        ? "open"
+        : "closed";
+      return { path, kind, stamp: kind === "closed" ? stamp : inodeOf(stamp) };
+    });
+    const addresses = xml.includes("data-cloud-init")
+      ? staticAddresses(showDomain(vm, xml).def.cloud_init)
+      : [];
+    const ids = [...xml.toLowerCase().match(IDS) ?? [], ...addresses.map((cidr) => `${addressBits(cidr)}`)];
+    return { stamp, ids, files, others: sources.filter((path) => !isFile(path)), run };
+  }
+
+  #runOf(uuid: string, host: string): number {
+    const vm = this.o.inventory.vm(uuid);
+    return vm?.host === host && vm.cstate === HostState.active && vm.lastrunstate === Runstate.running
+      ? vm.ts
+      : 0;
+  }
+}
+
+/** Lists a registry, unless its directory is unchanged. */
+async function listing(registry: Registry, known: Listing | undefined): Promise<Listing> {
+  const [stamp = ""] = await registry.stamps();
+  return stamp === known?.stamp ? known : { stamp, vms: await registry.list() };
+}
+
+function inodeOf(stamp: string): string {
+  return stamp.split(" ", 1)[0] ?? "";
+}

@@ -1,0 +1,63 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+/** Hosts that exist only on the shared storage, to make a cluster large. */
+import { silentLogger } from "../../lib/diagnostics/log.ts";
+import type { Libc } from "../../lib/posix/libc.ts";
+import { LocalFiles } from "../../lib/posix/local_files.ts";
+import { Tree } from "../../lib/posix/tree.ts";
+import type { RecordSeal } from "../../lib/registry/record_seal.ts";
+import { Registry } from "../../lib/registry/registry.ts";
+import { Storage } from "../../lib/storage/storage.ts";
+import { DefinitionIndex, type DefinitionIndexOptions } from "../../lib/vm/ownership/definition_index.ts";
+import { LinkedClones } from "../../lib/vm/ownership/linked_clones.ts";
+import { run } from "./run.ts";
+import { testDomainXml } from "./test_driver.ts";
+
+/** The index of a host whose VMs are off. */
+export function indexOf(
+  registry: Registry,
+  { paths }: Storage,
+  uuid: string,
+  more: Partial<DefinitionIndexOptions> = {},
+): DefinitionIndex {
+  const storage = { paths, refusal: () => Promise.resolve(undefined) };
+  return new DefinitionIndex({
+    registry,
+    storage,
+    monitor: { uuid, guestDisks: () => [] },
+    inventory: { vm: () => undefined },
+    clones: new LinkedClones({ storage, log: silentLogger }),
+    ...more,
+  });
+}
+
+/** Skips fsync, which would take minutes for 10,000 VMs. */
+class UnsyncedFiles extends LocalFiles {
+  override write(path: string, content: Uint8Array): Promise<void> {
+    return Deno.writeFile(path, content);
+  }
+
+  override async syncDirectory(): Promise<void> {}
+}
+
+/** Adds VMs with a qcow2 image each to a host, and publishes its index. */
+export async function addAbsentVms(
+  { root, libc }: { readonly root: string; readonly libc: Libc },
+  hostUuid: string,
+  count: number,
+  seal?: RecordSeal,
+): Promise<void> {
+  const tree = new Tree(root, new UnsyncedFiles(libc)), registry = new Registry({ tree, hostUuid, seal });
+  const model = `${root}/ds/${hostUuid}.qcow2`;
+  await run("qemu-img", "create", "-q", "-f", "qcow2", "-o", "cluster_size=512", model, "1M");
+  const image = await Deno.readFile(model);
+  await Deno.remove(model);
+  for (let n = 0; n < count; n++) {
+    const uuid = crypto.randomUUID(), name = `absent-${uuid}`;
+    Deno.writeFileSync(`${root}/ds/${name}.qcow2`, image);
+    await registry.write(uuid, testDomainXml({ uuid, name }));
+  }
+  const storage = new Storage({ libc, tree, hostUuid, blockDevices: [], log: silentLogger });
+  const index = indexOf(registry, storage, hostUuid);
+  await index.publish();
+  await index.publish();
+}
