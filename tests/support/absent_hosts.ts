@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /** Hosts that exist only on the shared storage, to make a cluster large. */
 import { silentLogger } from "../../lib/diagnostics/log.ts";
-import type { Libc } from "../../lib/posix/libc.ts";
+import type { Authority } from "../../lib/pki/authority.ts";
+import { Libc } from "../../lib/posix/libc.ts";
 import { LocalFiles } from "../../lib/posix/local_files.ts";
 import { Tree } from "../../lib/posix/tree.ts";
 import type { RecordSeal } from "../../lib/registry/record_seal.ts";
@@ -9,6 +10,7 @@ import { Registry } from "../../lib/registry/registry.ts";
 import { Storage } from "../../lib/storage/storage.ts";
 import { DefinitionIndex, type DefinitionIndexOptions } from "../../lib/vm/ownership/definition_index.ts";
 import { LinkedClones } from "../../lib/vm/ownership/linked_clones.ts";
+import { SealedHosts } from "../unit/registry/support/sealed_hosts.ts";
 import { run } from "./run.ts";
 import { testDomainXml } from "./test_driver.ts";
 
@@ -40,7 +42,7 @@ class UnsyncedFiles extends LocalFiles {
 }
 
 /** Adds VMs with a qcow2 image each to a host, and publishes its index. */
-export async function addAbsentVms(
+async function addVms(
   { root, libc }: { readonly root: string; readonly libc: Libc },
   hostUuid: string,
   count: number,
@@ -52,7 +54,7 @@ export async function addAbsentVms(
   const image = await Deno.readFile(model);
   await Deno.remove(model);
   for (let n = 0; n < count; n++) {
-    const uuid = crypto.randomUUID(), name = `absent-${uuid}`;
+    const uuid = crypto.randomUUID(), name = `${hostUuid}-${n}`;
     Deno.writeFileSync(`${root}/ds/${name}.qcow2`, image);
     await registry.write(uuid, testDomainXml({ uuid, name }));
   }
@@ -60,4 +62,22 @@ export async function addAbsentVms(
   const index = indexOf(registry, storage, hostUuid);
   await index.publish();
   await index.publish();
+}
+
+/** Adds a host for each number of VMs, and returns their UUIDs. With a CA, their records are signed. */
+export async function addAbsentHosts(
+  root: string,
+  sizes: readonly number[],
+  authority?: Authority,
+): Promise<string[]> {
+  using libc = Libc.open();
+  await using sealed = authority && await SealedHosts.create(authority);
+  const uuids: string[] = [];
+  for (const size of sizes) {
+    const uuid = crypto.randomUUID();
+    await using host = await sealed?.start(uuid);
+    await addVms({ root, libc }, uuid, size, host?.seal);
+    uuids.push(uuid);
+  }
+  return uuids;
 }

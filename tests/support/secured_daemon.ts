@@ -15,6 +15,10 @@ export interface SecuredDaemonOptions {
   readonly executable?: string;
   /** Added to the command line. */
   readonly args?: readonly string[];
+  /** A command that runs the daemon. */
+  readonly under?: readonly string[];
+  /** Fills the storage before the start. */
+  readonly prepare?: (root: string, authority: Authority) => Promise<void>;
 }
 
 /** The real daemon as the first host of a secured cluster, which it has the authority of. */
@@ -29,19 +33,22 @@ export class SecuredDaemon implements AsyncDisposable {
     readonly socket: string,
   ) {}
 
-  static async start({ executable, args = [] }: SecuredDaemonOptions = {}): Promise<SecuredDaemon> {
+  static async start(
+    { executable, args = [], under = [], prepare }: SecuredDaemonOptions = {},
+  ): Promise<SecuredDaemon> {
     await using held = new AsyncDisposableStack();
     const root = held.use(await daemonStorage({ forExecutable: executable !== undefined }));
     const authority = await foundAuthority(CLUSTER, Date.now());
     const { credentials } = await securedHost({ authority, host: await uuidOfThisHost() });
     await new CredentialStore(root.at("pki")).write(credentials);
     await new AuthorityFile(root.at("pki")).write(authority);
+    await prepare?.(root.path, authority);
     const socket = root.at("run/virtxd.sock");
     const daemon = held.use(
       DaemonProcess.spawn(
         root,
         ["--socket", socket, "--host-port", String(freePort()), ...args],
-        [],
+        under,
         executable,
       ),
     );

@@ -27,3 +27,15 @@ export async function changesBelow(
   }
   return calls;
 }
+
+/** A prefix for a command line that logs its opens and fsyncs. The command keeps its process ID. */
+export function tracingOpens(log: string): string[] {
+  return ["strace", "-D", "-f", "--seccomp-bpf", "-qq", "-y", "-e", "trace=openat,fsync", "-o", log];
+}
+
+/** The lines that such a log gains during some work. */
+export async function tracedDuring(log: string, work: () => Promise<unknown>): Promise<string[]> {
+  const { size } = await Deno.stat(log);
+  await work();
+  return new TextDecoder().decode((await Deno.readFile(log)).subarray(size)).split("\n");
+}

@@ -19,8 +19,8 @@ export interface SealedHost extends AsyncDisposable {
 export class SealedHosts implements AsyncDisposable {
   private constructor(readonly dir: TempDir, readonly authority: Authority) {}
 
-  static async create(): Promise<SealedHosts> {
-    return new SealedHosts(await TempDir.create(), await foundAuthority(CLUSTER, Date.now()));
+  static async create(authority?: Authority): Promise<SealedHosts> {
+    return new SealedHosts(await TempDir.create(), authority ?? await foundAuthority(CLUSTER, Date.now()));
   }
 
   async start(
