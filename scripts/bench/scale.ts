@@ -1,0 +1,88 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import { delay } from "../../lib/std/delay.ts";
+import { KernelHosts } from "../../tests/long/support/kernel_hosts.ts";
+import { NFS_HOSTS, startOnNfs } from "../../tests/long/support/nfs_hosts.ts";
+import { addAbsentHosts } from "../../tests/support/absent_hosts.ts";
+import { runInProcess } from "../../tests/support/cli_in_process.ts";
+import { SecuredDaemon } from "../../tests/support/secured_daemon.ts";
+import { TempDir } from "../../tests/support/temp_dir.ts";
+import { tracedDuring, tracingOpens } from "../../tests/support/traced.ts";
+import { atMost, type Bench, type BenchRow } from "./row.ts";
+
+const CREATE = "vm create --memory 64MiB --cpu-model maximum --name";
+const COMMANDS: Readonly<Record<string, string>> = {
+  "create": `${CREATE} a --disk /vms/ds/a.qcow2,size=1MiB`,
+  "snapshot": "snapshot create a s",
+  "start with a snapshot": "vm start a",
+  "kill": "vm kill a --yes",
+  "snapshot delete": "snapshot delete a s --yes",
+  "delete": "vm delete a --yes",
+  "create with an existing disk": `${CREATE} b --disk path=/vms/ds/a.qcow2`,
+  "create with a given MAC": `${CREATE} c --disk size=1MiB --net bridge=br0,mac=52:54:00:00:00:01`,
+  "delete with its disks": "vm delete c --storage --yes",
+};
+/** By then a host has published its backing files, and dropped its cache of indexes. */
+const ROUND_MS = 16_000;
+const NFS_VMS = 30;
+
+/**
+ * Single-VM operations beside 100 hosts with 100 signed definitions each, on libvirt's test driver. With
+ * BENCH_NFS=1, on two emulated hosts with the kernel's NFS instead.
+ */
+const bench: Bench = async () => {
+  if (Deno.env.has("BENCH_NFS")) return await onNfs();
+  await using dir = await TempDir.create();
+  const log = dir.at("strace");
+  await using host = await SecuredDaemon.start({
+    under: tracingOpens(log),
+    prepare: async (root, authority) => void await addAbsentHosts(root, Array(100).fill(100), authority),
+  });
+  const env = { VIRTX_API_SERVER: `unix:${host.socket}`, HOME: dir.path };
+  const cpuSeconds = () => {
+    const fields = Deno.readTextFileSync(`/proc/${host.daemon.pid}/stat`).split(") ")[1]?.split(" ") ?? [];
+    return (Number(fields[11]) + Number(fields[12])) / 100;
+  };
+  const rows: BenchRow[] = [];
+  for (const [what, line] of Object.entries(COMMANDS)) {
+    if (what.includes("with")) await delay(ROUND_MS);
+    const before = cpuSeconds();
+    const calls = await tracedDuring(log, async () => {
+      const { code, stderr } = await runInProcess(line.replace(" --cpu-model maximum", ""), { env });
+      if (code !== 0) throw new Error(`${line}: ${stderr}`);
+    });
+    const count = (call: string) =>
+      calls.filter((one) => one.includes(call) && one.includes(host.root.path)).length;
+    const name = `10,000 VMs: ${what}`;
+    rows.push(
+      atMost(`${name}, opens`, count("openat("), "opens", 300),
+      atMost(`${name}, CPU`, cpuSeconds() - before, "s", 1),
+      { name: `${name}, fsyncs`, value: count("fsync("), unit: "fsyncs" },
+    );
+  }
+  return rows;
+};
+export default bench;
+
+async function onNfs(): Promise<BenchRow[]> {
+  await using hosts = await KernelHosts.boot(NFS_HOSTS);
+  await startOnNfs(hosts);
+  const { one, two } = hosts;
+  for (let n = 0; n < NFS_VMS; n++) {
+    await two.virtx(`${CREATE} other${n} --disk size=1MiB --host ${two.name}`);
+  }
+  await delay(2 * ROUND_MS * NFS_HOSTS.clockSlowdown);
+  const requests = async (kind: string) =>
+    Number(await one.guest.must(`awk '$1 ~ /^${kind}/ { n += $2 } END { print n }' /proc/self/mountstats`));
+  const rows: BenchRow[] = [];
+  for (const [what, line] of Object.entries(COMMANDS)) {
+    const name = `NFS, ${NFS_VMS} VMs: ${what}`,
+      opens = await requests("OPEN"),
+      stats = await requests("GETATTR");
+    await one.virtx(line.startsWith(CREATE) ? `${line} --host ${one.name}` : line);
+    rows.push(
+      atMost(`${name}, OPEN`, await requests("OPEN") - opens, "requests", 300),
+      { name: `${name}, GETATTR`, value: await requests("GETATTR") - stats, unit: "requests" },
+    );
+  }
+  return rows;
+}
