@@ -302,12 +302,10 @@ class FlagReader {
     });
   }
 
-  /** The disk that --image means without --disk: the OS disk of the file, or else a new one. */
+  /** The disk that --image means without --disk: the OS disk of the file if that is new, or another one. */
   #imageDisk(): Field {
     const disk = this.#base?.osdisk;
-    if (disk?.device !== DiskDevice.disk) return this.#field("--image", {});
-    const why = `needs a new disk with a size, which ${disk.path} is not`;
-    this.#issues.check(isProvisioned(disk) && disk.source === undefined, "--image", why);
+    if (!disk || !isProvisioned(disk) || disk.source !== undefined) return this.#field("--image", {});
     return this.#field("--image", { path: disk.path, size: `${disk.size}MiB` });
   }
 
