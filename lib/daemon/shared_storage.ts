@@ -17,7 +17,7 @@ import { VOLUME_POOLS, volumePoolRecords } from "../registry/volume_pool_record.
 import { inBackground } from "../std/background.ts";
 import { StorageMount } from "../storage/mount.ts";
 import { PoolWatch } from "../storage/pool_watch.ts";
-import { Storage } from "../storage/storage.ts";
+import { Storage } from "../storage/host/storage.ts";
 import { type RememberedStorage, StorageMemory } from "../storage/storage_memory.ts";
 import { HostIdentity } from "../vm/ownership/host_identity.ts";
 import type { OtherHosts } from "./cluster.ts";

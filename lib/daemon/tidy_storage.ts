@@ -2,7 +2,7 @@
 import { logFailure } from "../diagnostics/defect.ts";
 import type { Logger } from "../diagnostics/log.ts";
 import { Job } from "../std/regularly.ts";
-import type { Storage } from "../storage/storage.ts";
+import type { Storage } from "../storage/host/storage.ts";
 import type { DeletedVms } from "../vm/changes/deleted_vms.ts";
 
 /** How often unfinished work in the trash is continued. The first time is at once. */

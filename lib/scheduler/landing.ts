@@ -11,7 +11,7 @@ import { Placement } from "../placement/placement.ts";
 import type { Responsive } from "../posix/files.ts";
 import type { HostSettingsRecords } from "../registry/host_settings.ts";
 import { methodsOf } from "../std/methods_of.ts";
-import type { Storage } from "../storage/storage.ts";
+import type { Storage } from "../storage/host/storage.ts";
 import type { TrashUseCases, VmUseCases } from "../vm/interfaces/use_cases.ts";
 
 /** Dependencies of {@link Landing}. */

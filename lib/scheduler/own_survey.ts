@@ -17,7 +17,7 @@ import { TOLD_TEXT_MAX } from "../model/limits.ts";
 import { needsIn } from "../model/needs.ts";
 import type { PoolView } from "../model/pool.ts";
 import { allDisks, vcpus, type Vmdef } from "../model/vm.ts";
-import type { Storage } from "../storage/storage.ts";
+import type { Storage } from "../storage/host/storage.ts";
 import type { Survey, SurveyQuestion, VmNeeds } from "../wire/surveys.ts";
 
 /** Dependencies of {@link OwnSurvey}. */

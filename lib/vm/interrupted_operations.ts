@@ -7,7 +7,7 @@ import type { HostMonitor, LocalDomain } from "../host/monitor.ts";
 import type { Hypervisor } from "../libvirt/hypervisor.ts";
 import { inBackground } from "../std/background.ts";
 import type { KeyedMutex } from "../std/mutex.ts";
-import type { Storage } from "../storage/storage.ts";
+import type { Storage } from "../storage/host/storage.ts";
 import { Seed } from "./guest/seed.ts";
 import type { RegistrySync } from "./ownership/registry_sync.ts";
 import type { VmWork } from "./changes/work.ts";

@@ -7,7 +7,7 @@ import type { HostMonitor, LocalDomain } from "../host/monitor.ts";
 import { supports } from "../model/disk_ref.ts";
 import { isBelow } from "../model/paths.ts";
 import type { PoolView } from "../model/pool.ts";
-import type { Storage } from "../storage/storage.ts";
+import type { Storage } from "../storage/host/storage.ts";
 import type { IscsiDiscovery, PoolUseCases, UsedLun, UsedPool } from "./interfaces/use_cases.ts";
 import { IscsiLuns } from "./iscsi_luns.ts";
 

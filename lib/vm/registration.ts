@@ -11,7 +11,7 @@ import { VirtxError } from "../model/error.ts";
 import { unknownVm } from "../model/error_texts.ts";
 import type { VmRecords } from "../registry/ownership.ts";
 import type { RecordedDefinition, Registry } from "../registry/registry.ts";
-import type { Storage } from "../storage/storage.ts";
+import type { Storage } from "../storage/host/storage.ts";
 import type { Attachments } from "./attach/attachments.ts";
 import type { SharedDefinitions } from "./changes/shared_definitions.ts";
 import type { LocalVms } from "./local/local_vms.ts";

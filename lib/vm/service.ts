@@ -23,7 +23,7 @@ import type { Clock } from "../std/clock.ts";
 import type { FaultHook } from "../std/fault.ts";
 import { methodsOf } from "../std/methods_of.ts";
 import { KeyedMutex } from "../std/mutex.ts";
-import type { Storage } from "../storage/storage.ts";
+import type { Storage } from "../storage/host/storage.ts";
 import { Attachments } from "./attach/attachments.ts";
 import { Changes } from "./changes/changes.ts";
 import { Creations } from "./changes/creations.ts";

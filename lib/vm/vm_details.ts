@@ -9,7 +9,7 @@ import type { Hypervisor } from "../libvirt/hypervisor.ts";
 import { VirtxError } from "../model/error.ts";
 import { allDisks, type Disk, type Vm, type Vmdef } from "../model/vm.ts";
 import { settlesWithin } from "../std/timeout.ts";
-import type { Storage } from "../storage/storage.ts";
+import type { Storage } from "../storage/host/storage.ts";
 import { ruleFor } from "./guest/io_pause_rule.ts";
 import type { PendingChanges } from "./local/pending_changes.ts";
 import type { GuestLeases } from "./leases/guest_leases.ts";

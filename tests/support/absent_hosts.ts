@@ -7,7 +7,7 @@ import { LocalFiles } from "../../lib/posix/local_files.ts";
 import { Tree } from "../../lib/posix/tree.ts";
 import type { RecordSeal } from "../../lib/registry/record_seal.ts";
 import { Registry } from "../../lib/registry/registry.ts";
-import { Storage } from "../../lib/storage/storage.ts";
+import { Storage } from "../../lib/storage/host/storage.ts";
 import { DefinitionIndex, type DefinitionIndexOptions } from "../../lib/vm/ownership/definition_index.ts";
 import { LinkedClones } from "../../lib/vm/ownership/linked_clones.ts";
 import { SealedHosts } from "../unit/registry/support/sealed_hosts.ts";

@@ -5,7 +5,7 @@ import { OWN_DIRECTORY } from "../../lib/model/paths.ts";
 import type { Disk } from "../../lib/model/vm.ts";
 import { Libc } from "../../lib/posix/libc.ts";
 import type { Tree } from "../../lib/posix/tree.ts";
-import { Storage, type StorageOptions } from "../../lib/storage/storage.ts";
+import { Storage, type StorageOptions } from "../../lib/storage/host/storage.ts";
 import { localTree } from "./local_tree.ts";
 import { TempDir } from "./temp_dir.ts";
 

@@ -9,7 +9,7 @@ import type { FileMark } from "../../lib/storage/drivers/file_mark.ts";
 import { type LogicalVolume, Lvm } from "../../lib/storage/drivers/lvm/lvm.ts";
 import { VolumeMappings } from "../../lib/storage/drivers/lvm/volume_mappings.ts";
 import { NO_VOLUME_POOLS } from "../../lib/storage/drivers/lvm/volume_pool_records.ts";
-import { Storage } from "../../lib/storage/storage.ts";
+import { Storage } from "../../lib/storage/host/storage.ts";
 import { deviceWorker } from "./device_worker.ts";
 import { localTree } from "./local_tree.ts";
 import { numberedUuid } from "./vm_info.ts";

@@ -19,7 +19,7 @@ import { SecretDefinitions } from "../../lib/registry/secret_definitions.ts";
 import type { RecordSeal } from "../../lib/registry/record_seal.ts";
 import { Registry } from "../../lib/registry/registry.ts";
 import { SignsOfLife } from "../../lib/registry/signs_of_life.ts";
-import type { Storage, StorageOptions } from "../../lib/storage/storage.ts";
+import type { Storage, StorageOptions } from "../../lib/storage/host/storage.ts";
 import type { MigrationPeers } from "../../lib/vm/interfaces/migration_peers.ts";
 import { createVmService, type VmService } from "../../lib/vm/service.ts";
 import { MonitoredHost } from "./monitored_host.ts";

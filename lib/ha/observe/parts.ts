@@ -11,7 +11,7 @@ import type { HaRecords } from "../../registry/ha_records.ts";
 import type { HostSettingsRecords } from "../../registry/host_settings.ts";
 import type { Registry } from "../../registry/registry.ts";
 import type { Clock } from "../../std/clock.ts";
-import type { Storage } from "../../storage/storage.ts";
+import type { Storage } from "../../storage/host/storage.ts";
 import type { Restarts } from "../../vm/restarts.ts";
 import type { Operations } from "../../vm/operations/operations.ts";
 import type { HaSettings } from "../decide/types.ts";

@@ -11,7 +11,7 @@ import { variablesPath } from "../../model/paths.ts";
 import type { MigrationVerdict } from "../../model/vm.ts";
 import { onStorage } from "../../posix/storage_error.ts";
 import type { RecordedDefinition } from "../../registry/registry.ts";
-import type { Storage } from "../../storage/storage.ts";
+import type { Storage } from "../../storage/host/storage.ts";
 import type { TargetCheck } from "../../wire/migrations.ts";
 import { requireKnownLayers } from "../changes/layered_disks.ts";
 import type { GuestLeases } from "../leases/guest_leases.ts";

@@ -6,7 +6,7 @@ import { QEMU_PREFIX } from "../../iscsi/initiator_name.ts";
 import type { Hypervisor } from "../../libvirt/hypervisor.ts";
 import { VirtxError } from "../../model/error.ts";
 import { parseIscsi } from "../../model/iscsi.ts";
-import type { Storage } from "../../storage/storage.ts";
+import type { Storage } from "../../storage/host/storage.ts";
 
 /** Dependencies of {@link IscsiLogins}. */
 export interface IscsiLoginsOptions {

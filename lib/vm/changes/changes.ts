@@ -12,7 +12,7 @@ import type { Clock } from "../../std/clock.ts";
 import { forEachConcurrently } from "../../std/concurrently.ts";
 import type { FaultHook } from "../../std/fault.ts";
 import type { FileMark } from "../../storage/drivers/file_mark.ts";
-import type { Storage } from "../../storage/storage.ts";
+import type { Storage } from "../../storage/host/storage.ts";
 import { type OperationControl, unlessCancelled } from "../operations/operation_handle.ts";
 import type { DiskOwners } from "../ownership/disk_owners.ts";
 import type { LastOwners } from "../ownership/last_owners.ts";

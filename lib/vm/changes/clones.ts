@@ -13,7 +13,7 @@ import { type FieldIssue, VirtxError } from "../../model/error.ts";
 import { allDisks, type Vmdef } from "../../model/vm.ts";
 import { onStorage } from "../../posix/storage_error.ts";
 import type { MeasuredContent } from "../../storage/content.ts";
-import type { Storage } from "../../storage/storage.ts";
+import type { Storage } from "../../storage/host/storage.ts";
 import type { LocalVms } from "../local/local_vms.ts";
 import { readable } from "../local/readable.ts";
 import type { DiskOwners } from "../ownership/disk_owners.ts";

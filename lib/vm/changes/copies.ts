@@ -9,7 +9,7 @@ import { allDisks, namedDisks, type Vmdef } from "../../model/vm.ts";
 import { onStorage } from "../../posix/storage_error.ts";
 import type { NewDisk } from "../../storage/drivers/driver.ts";
 import { toMiB } from "../../storage/image.ts";
-import type { Storage } from "../../storage/storage.ts";
+import type { Storage } from "../../storage/host/storage.ts";
 import type { DefinitionObstacle } from "./obstacles.ts";
 
 /** The paths of the disks that a request copies. */

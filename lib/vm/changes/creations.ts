@@ -27,7 +27,7 @@ import {
 import { onStorage } from "../../posix/storage_error.ts";
 import type { Registry } from "../../registry/registry.ts";
 import type { Clock } from "../../std/clock.ts";
-import type { Storage } from "../../storage/storage.ts";
+import type { Storage } from "../../storage/host/storage.ts";
 import type { LocalVms } from "../local/local_vms.ts";
 import type { LunWipes } from "../luns/lun_wipes.ts";
 import { provisioningWipes } from "../luns/vm_wipes.ts";

@@ -19,7 +19,7 @@ import { allDisks, type DefinitionVerdict, namedDisks, vcpus, type Vmdef } from 
 import type { DefinitionIndex } from "../ownership/definition_index.ts";
 import type { DiskPool } from "../../storage/drivers/driver.ts";
 import { namesOverlap } from "../../storage/drivers/lun/block_devices.ts";
-import type { Storage } from "../../storage/storage.ts";
+import type { Storage } from "../../storage/host/storage.ts";
 import { idsElsewhere } from "../ownership/claims.ts";
 import { belongsTo, type DiskOwners } from "../ownership/disk_owners.ts";
 import type { DiskUsers } from "../ownership/disk_users.ts";

@@ -6,7 +6,7 @@ import type { Hypervisor } from "../../libvirt/hypervisor.ts";
 import { supports } from "../../model/disk_ref.ts";
 import { VirtxError } from "../../model/error.ts";
 import { allDisks, type Disk, ownsStorage, type Vmdef } from "../../model/vm.ts";
-import type { Storage } from "../../storage/storage.ts";
+import type { Storage } from "../../storage/host/storage.ts";
 
 /** A disk that is to grow, with its new size. */
 export interface Growth extends Disk {

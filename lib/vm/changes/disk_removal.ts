@@ -6,7 +6,7 @@ import { supports } from "../../model/disk_ref.ts";
 import { errorMessage } from "../../model/error.ts";
 import { vmLeaseKey } from "../../model/lease_key.ts";
 import type { Change } from "../../registry/change.ts";
-import type { Storage } from "../../storage/storage.ts";
+import type { Storage } from "../../storage/host/storage.ts";
 import type { ChangeOutcome } from "../interfaces/use_cases.ts";
 import { endDiskLeases, endUnusedLeases } from "../leases/ended_leases.ts";
 import { nameIn, unleased } from "./change_plan.ts";

@@ -16,7 +16,7 @@ import {
 } from "../../model/vm.ts";
 import type { CreatedDisk, NewDisk } from "../../storage/drivers/driver.ts";
 import { toMiB } from "../../storage/image.ts";
-import type { Storage } from "../../storage/storage.ts";
+import type { Storage } from "../../storage/host/storage.ts";
 import { canGrow } from "./disk_growth.ts";
 import type { DefinitionObstacle } from "./obstacles.ts";
 import type { OperationProgress } from "../operations/operation_handle.ts";

@@ -18,7 +18,7 @@ import type { Hypervisor } from "../../libvirt/hypervisor.ts";
 import { VirtxError } from "../../model/error.ts";
 import { chipsetOf, machineVersion, resolveMachine } from "../../model/machine_type.ts";
 import { variablesPath } from "../../model/paths.ts";
-import type { Storage } from "../../storage/storage.ts";
+import type { Storage } from "../../storage/host/storage.ts";
 import type { Variables } from "./variables.ts";
 
 /** What the steps work with. */

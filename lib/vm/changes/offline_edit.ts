@@ -5,7 +5,7 @@ import type { Hypervisor } from "../../libvirt/hypervisor.ts";
 import { DRY_RUN } from "../../model/dry_run.ts";
 import type { Vmdef } from "../../model/vm.ts";
 import { onStorage } from "../../posix/storage_error.ts";
-import type { Storage } from "../../storage/storage.ts";
+import type { Storage } from "../../storage/host/storage.ts";
 import type { ChangeOutcome } from "../interfaces/use_cases.ts";
 import type { DiskOwners } from "../ownership/disk_owners.ts";
 import { sourcesOf, watchSources } from "./copies.ts";

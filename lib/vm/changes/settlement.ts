@@ -4,7 +4,7 @@ import type { Logger } from "../../diagnostics/log.ts";
 import { VirtxError } from "../../model/error.ts";
 import type { KeyedMutex } from "../../std/mutex.ts";
 import { Job } from "../../std/regularly.ts";
-import type { Storage } from "../../storage/storage.ts";
+import type { Storage } from "../../storage/host/storage.ts";
 import type { LocalVms } from "../local/local_vms.ts";
 import type { Changes } from "./changes.ts";
 

@@ -6,7 +6,7 @@ import type { HostMonitor } from "../../host/monitor.ts";
 import { Firmware } from "../../model/enums.ts";
 import { VirtxError } from "../../model/error.ts";
 import type { Verdict } from "../../registry/record_seal.ts";
-import type { Storage } from "../../storage/storage.ts";
+import type { Storage } from "../../storage/host/storage.ts";
 
 /** Dependencies of {@link SharedDefinitions}. */
 export interface SharedDefinitionsOptions {

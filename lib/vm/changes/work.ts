@@ -4,7 +4,7 @@ import type { HostMonitor } from "../../host/monitor.ts";
 import type { Hypervisor } from "../../libvirt/hypervisor.ts";
 import { VirtxError } from "../../model/error.ts";
 import { Pending } from "../../std/pending.ts";
-import type { Storage } from "../../storage/storage.ts";
+import type { Storage } from "../../storage/host/storage.ts";
 import type { Settlement } from "./settlement.ts";
 import type { LocalVms } from "../local/local_vms.ts";
 import type { TurnOptions, VmTurns } from "../local/turns.ts";

@@ -16,7 +16,7 @@ import { unlessMissing } from "../../posix/unless_missing.ts";
 import type { VmRecords } from "../../registry/ownership.ts";
 import { inBackground } from "../../std/background.ts";
 import type { Timers } from "../../std/timers.ts";
-import type { Storage } from "../../storage/storage.ts";
+import type { Storage } from "../../storage/host/storage.ts";
 
 /** How often to look whether the host is ready. It is also the first pause after a failed start. */
 const LOOK_MS = 2_000;

@@ -9,7 +9,7 @@ import type { HaRecords, StoredHaRecord } from "../../registry/ha_records.ts";
 import type { VmRecords } from "../../registry/ownership.ts";
 import type { Clock } from "../../std/clock.ts";
 import { settlesWithin } from "../../std/timeout.ts";
-import type { Storage } from "../../storage/storage.ts";
+import type { Storage } from "../../storage/host/storage.ts";
 import type { LocalVms } from "../local/local_vms.ts";
 
 /** How long a stop waits for its record. A guest can be ended while the storage hangs. */

@@ -26,7 +26,7 @@ import { allDisks, type VmBootOptions, type VmShutdownOptions } from "../../mode
 import { onStorage } from "../../posix/storage_error.ts";
 import type { VmRecords } from "../../registry/ownership.ts";
 import type { Clock } from "../../std/clock.ts";
-import type { Storage } from "../../storage/storage.ts";
+import type { Storage } from "../../storage/host/storage.ts";
 import type { BackupRuns } from "../local/backup_runs.ts";
 import type { Settlement } from "../changes/settlement.ts";
 import type { DesiredStates } from "./desired_states.ts";

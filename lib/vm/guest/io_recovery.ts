@@ -10,7 +10,7 @@ import type { PoolView } from "../../model/pool.ts";
 import { inBackground } from "../../std/background.ts";
 import type { Timers } from "../../std/timers.ts";
 import type { Disks } from "../../storage/disks.ts";
-import type { Storage } from "../../storage/storage.ts";
+import type { Storage } from "../../storage/host/storage.ts";
 import { ruleFor } from "./io_pause_rule.ts";
 
 /** How often the storage of a paused guest is looked at. It is also the first pause between attempts. */

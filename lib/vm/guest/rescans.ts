@@ -5,7 +5,7 @@ import type { Mode } from "../../model/dry_run.ts";
 import { Runstate } from "../../model/enums.ts";
 import { VirtxError } from "../../model/error.ts";
 import { toMiB } from "../../storage/image.ts";
-import type { Storage } from "../../storage/storage.ts";
+import type { Storage } from "../../storage/host/storage.ts";
 import type { VmWork } from "../changes/work.ts";
 import type { RescannedDisk } from "../interfaces/use_cases.ts";
 import type { LocalVms } from "../local/local_vms.ts";

@@ -7,7 +7,7 @@ import { showDomain } from "../../domain_xml/show.ts";
 import { seedPath } from "../../model/paths.ts";
 import type { VmBootOptions } from "../../model/vm.ts";
 import { isSameData } from "../../std/json.ts";
-import type { Storage } from "../../storage/storage.ts";
+import type { Storage } from "../../storage/host/storage.ts";
 import type { OperationControl } from "../operations/operation_handle.ts";
 import { planSeed } from "./seed_plan.ts";
 

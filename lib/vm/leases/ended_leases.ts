@@ -6,7 +6,7 @@ import { errorMessage } from "../../model/error.ts";
 import { leaseKey, lostLeases, vmLeaseKey } from "../../model/lease_key.ts";
 import type { Vmdef } from "../../model/vm.ts";
 import { onStorage } from "../../posix/storage_error.ts";
-import type { Storage } from "../../storage/storage.ts";
+import type { Storage } from "../../storage/host/storage.ts";
 
 /** The leases that end with a change of a VM, or with its deletion. */
 

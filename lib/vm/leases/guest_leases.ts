@@ -12,7 +12,7 @@ import { vmLeaseKey } from "../../model/lease_key.ts";
 import { onStorage } from "../../posix/storage_error.ts";
 import type { FaultHook } from "../../std/fault.ts";
 import { settlesWithin } from "../../std/timeout.ts";
-import type { Storage } from "../../storage/storage.ts";
+import type { Storage } from "../../storage/host/storage.ts";
 import type { LocalVms } from "../local/local_vms.ts";
 import { type OperationControl, unlessCancelled } from "../operations/operation_handle.ts";
 import { endUnusedLeases } from "./ended_leases.ts";

@@ -4,7 +4,7 @@ import { isGuarded } from "../../domain_xml/leases.ts";
 import { mayHold } from "../../model/lease.ts";
 import { vmLeaseKey } from "../../model/lease_key.ts";
 import { onStorage } from "../../posix/storage_error.ts";
-import type { Storage } from "../../storage/storage.ts";
+import type { Storage } from "../../storage/host/storage.ts";
 
 /**
  * Holds the lease of a VM while this host takes it over, whatever the administrator believes. A holder that

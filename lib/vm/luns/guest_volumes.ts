@@ -7,7 +7,7 @@ import { onStorage } from "../../posix/storage_error.ts";
 import { inBackground } from "../../std/background.ts";
 import type { FaultHook } from "../../std/fault.ts";
 import { regularly } from "../../std/regularly.ts";
-import type { Storage } from "../../storage/storage.ts";
+import type { Storage } from "../../storage/host/storage.ts";
 import { disksOf } from "../ownership/registered_disks.ts";
 
 /** By then the QEMU of a guest that migrates here has opened its disks, or will not come. */

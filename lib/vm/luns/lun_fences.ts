@@ -12,7 +12,7 @@ import { allDisks } from "../../model/vm.ts";
 import { changeLun, type LunRecords } from "../../registry/lun_record.ts";
 import { clear, register, reservationKey, seize } from "../../storage/drivers/lun/reservations.ts";
 import type { HostPaths } from "../../storage/host_paths.ts";
-import type { Storage } from "../../storage/storage.ts";
+import type { Storage } from "../../storage/host/storage.ts";
 import { sharedDevices, writtenDevices } from "../ownership/registered_disks.ts";
 
 /** Dependencies of {@link LunFences}. */

@@ -6,7 +6,7 @@ import { VirtxError } from "../../model/error.ts";
 import { lunLeaseKey } from "../../model/lease_key.ts";
 import { lunId } from "../../model/pool.ts";
 import { changeLun, type LunRecord, type LunRecords } from "../../registry/lun_record.ts";
-import type { Storage } from "../../storage/storage.ts";
+import type { Storage } from "../../storage/host/storage.ts";
 import { planLeases } from "../leases/lease_plan.ts";
 import { disksOf } from "../ownership/registered_disks.ts";
 

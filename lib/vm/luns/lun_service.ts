@@ -12,7 +12,7 @@ import type { LunRecord, LunRecords } from "../../registry/lun_record.ts";
 import type { Registry } from "../../registry/registry.ts";
 import { SingleFlight } from "../../std/single_flight.ts";
 import { settlesWithin } from "../../std/timeout.ts";
-import type { Storage } from "../../storage/storage.ts";
+import type { Storage } from "../../storage/host/storage.ts";
 import type { LunState, LunUseCases, UsedLun } from "../interfaces/use_cases.ts";
 import type { OperationControl } from "../operations/operation_handle.ts";
 import type { LunFences } from "./lun_fences.ts";

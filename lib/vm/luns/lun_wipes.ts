@@ -15,7 +15,7 @@ import type { RecordedWipe } from "../../registry/lun_record.ts";
 import type { DefinitionIndex } from "../ownership/definition_index.ts";
 import type { FaultHook } from "../../std/fault.ts";
 import { isSameDevice, namesOverlap, worldWideName } from "../../storage/drivers/lun/block_devices.ts";
-import type { Storage } from "../../storage/storage.ts";
+import type { Storage } from "../../storage/host/storage.ts";
 import { isDivided, wipeDevice } from "../../storage/drivers/lun/wipe.ts";
 import type { OperationControl } from "../operations/operation_handle.ts";
 import type { DiskOwners } from "../ownership/disk_owners.ts";

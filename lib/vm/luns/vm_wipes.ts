@@ -6,7 +6,7 @@ import { VirtxError } from "../../model/error.ts";
 import { allDisks, type Vmdef } from "../../model/vm.ts";
 import { isWipedWithVm, type WipeMode } from "../../model/wipe.ts";
 import { namesOverlap, worldWideName } from "../../storage/drivers/lun/block_devices.ts";
-import type { Storage } from "../../storage/storage.ts";
+import type { Storage } from "../../storage/host/storage.ts";
 import type { WipeRequest } from "./lun_wipes.ts";
 
 /** A VM as it is before a change. */

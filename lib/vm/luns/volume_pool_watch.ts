@@ -7,7 +7,7 @@ import { errorMessage, isAway } from "../../model/error.ts";
 import { isFull, POOL_LOOK_MS, POOL_SILENT_MS, type PoolWarning } from "../../model/pool.ts";
 import { toMiB } from "../../storage/image.ts";
 import type { GroupReport } from "../../storage/drivers/lvm/lvm.ts";
-import type { Storage } from "../../storage/storage.ts";
+import type { Storage } from "../../storage/host/storage.ts";
 import type { VolumePoolRecord } from "../../storage/drivers/lvm/volume_pool_records.ts";
 import type { VolumePoolView } from "../interfaces/volume_pools.ts";
 

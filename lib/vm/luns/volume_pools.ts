@@ -11,7 +11,7 @@ import { type DiskRecords, poolOwner } from "../../registry/ownership.ts";
 import type { FaultHook } from "../../std/fault.ts";
 import { listed } from "../../std/listed.ts";
 import type { Lvm } from "../../storage/drivers/lvm/lvm.ts";
-import type { Storage } from "../../storage/storage.ts";
+import type { Storage } from "../../storage/host/storage.ts";
 import type { VolumePoolRecord } from "../../storage/drivers/lvm/volume_pool_records.ts";
 import type { DiskOwners } from "../ownership/disk_owners.ts";
 import type { LunWipes } from "./lun_wipes.ts";

@@ -9,7 +9,7 @@ import { allDisks, type LocalDisk, type Vmdef } from "../../model/vm.ts";
 import { onStorage } from "../../posix/storage_error.ts";
 import type { DiskCopies, MigrationRecord } from "../../registry/migration_record.ts";
 import { toMiB } from "../../storage/image.ts";
-import type { Storage } from "../../storage/storage.ts";
+import type { Storage } from "../../storage/host/storage.ts";
 
 /** The files in local pools that a VM writes to. */
 export function localDisksIn(storage: Pick<Storage, "pools">, xml: string): readonly string[] {

@@ -12,7 +12,7 @@ import type { MigrationVerdict } from "../../model/vm.ts";
 import type { HostSettingsRecords } from "../../registry/host_settings.ts";
 import { isUnicastAddress } from "../../std/address.ts";
 import { isSameDevice, worldWideName } from "../../storage/drivers/lun/block_devices.ts";
-import type { Storage } from "../../storage/storage.ts";
+import type { Storage } from "../../storage/host/storage.ts";
 import type { DiskOwners } from "../ownership/disk_owners.ts";
 import type { DiskUsers } from "../ownership/disk_users.ts";
 import { type AskedLibvirt, checkLibvirt } from "./libvirt_check.ts";

@@ -10,7 +10,7 @@ import { virtxdAway } from "../../model/host_condition.ts";
 import type { LocalDisk, MigrationObstacle, MigrationVerdict, VmMigrateOptions } from "../../model/vm.ts";
 import { needText } from "../../model/needs.ts";
 import { compareVerdicts, overload } from "../../placement/ranking.ts";
-import type { Storage } from "../../storage/storage.ts";
+import type { Storage } from "../../storage/host/storage.ts";
 import type { TargetCheck } from "../../wire/migrations.ts";
 import type { ObstacleCode } from "./migration_obstacles.ts";
 import type { MigrationPeers } from "../interfaces/migration_peers.ts";

@@ -19,7 +19,7 @@ import { isKeptNet } from "../../model/kept.ts";
 import { seedPath } from "../../model/paths.ts";
 import { COPIES_NEED, isAboutQemu } from "../../model/needs.ts";
 import { allDisks, type LocalDisk, vcpus } from "../../model/vm.ts";
-import type { Storage } from "../../storage/storage.ts";
+import type { Storage } from "../../storage/host/storage.ts";
 import { Seed } from "../guest/seed.ts";
 import { localVariables } from "../../domain_xml/variables.ts";
 import type { TargetCheck } from "../../wire/migrations.ts";

@@ -12,7 +12,7 @@ import type { Registry } from "../../registry/registry.ts";
 import type { Clock } from "../../std/clock.ts";
 import type { FaultHook } from "../../std/fault.ts";
 import { isDiskFull } from "../../storage/disk_full.ts";
-import type { Storage } from "../../storage/storage.ts";
+import type { Storage } from "../../storage/host/storage.ts";
 import type { DomainStatus } from "../../wire/migrations.ts";
 import type { Variables } from "../changes/variables.ts";
 import type { DesiredStates } from "../guest/desired_states.ts";

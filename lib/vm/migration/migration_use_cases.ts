@@ -16,7 +16,7 @@ import {
   type VmMigrateOptions,
 } from "../../model/vm.ts";
 import type { Clock } from "../../std/clock.ts";
-import type { Storage } from "../../storage/storage.ts";
+import type { Storage } from "../../storage/host/storage.ts";
 import type { Attachments } from "../attach/attachments.ts";
 import type { Variables } from "../changes/variables.ts";
 import type { IscsiLogins } from "../attach/iscsi_logins.ts";

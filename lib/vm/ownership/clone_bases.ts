@@ -11,7 +11,7 @@ import { errorMessage, VirtxError } from "../../model/error.ts";
 import { isSnapshotFile } from "../../model/snapshot.ts";
 import type { BaseRecords } from "../../registry/base_record.ts";
 import type { Registry } from "../../registry/registry.ts";
-import type { Storage } from "../../storage/storage.ts";
+import type { Storage } from "../../storage/host/storage.ts";
 import { DiskPaths } from "./disk_paths.ts";
 import type { DiskUsers } from "./disk_users.ts";
 import { baseOfClone, type LinkedClones } from "./linked_clones.ts";

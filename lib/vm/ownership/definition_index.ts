@@ -13,7 +13,7 @@ import { isUuid } from "../../model/uuid.ts";
 import type { RecordedDefinition, Registry } from "../../registry/registry.ts";
 import { forEachConcurrently } from "../../std/concurrently.ts";
 import { isSameData } from "../../std/json.ts";
-import type { Storage } from "../../storage/storage.ts";
+import type { Storage } from "../../storage/host/storage.ts";
 import type { LinkedClones } from "./linked_clones.ts";
 
 /** How many hosts are searched at a time. */

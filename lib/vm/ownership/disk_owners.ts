@@ -11,7 +11,7 @@ import type { Journal } from "../../registry/journal.ts";
 import type { LunRecords } from "../../registry/lun_record.ts";
 import { type DiskRecord, type DiskRecords, owningPool } from "../../registry/ownership.ts";
 import type { Registry } from "../../registry/registry.ts";
-import type { Storage } from "../../storage/storage.ts";
+import type { Storage } from "../../storage/host/storage.ts";
 import type { DiskClaims } from "./claims.ts";
 import { type DiskUsers, type FoundUsers, sharingHint } from "./disk_users.ts";
 import { disksOf, mayHold, sharedDevices } from "./registered_disks.ts";

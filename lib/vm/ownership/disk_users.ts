@@ -4,7 +4,7 @@ import { textOfDisk } from "../../domain_xml/iscsi.ts";
 import { COUNTS_AS, type DiskUse, type UsedDisk, usedDisks } from "../../domain_xml/writable_disks.ts";
 import { needsLease } from "../../model/disk_ref.ts";
 import type { HostPaths } from "../../storage/host_paths.ts";
-import type { Storage } from "../../storage/storage.ts";
+import type { Storage } from "../../storage/host/storage.ts";
 import type { LinkedClones } from "./linked_clones.ts";
 
 /** A disk that a VM has, by a path of this host. */

@@ -9,7 +9,7 @@ import { diskRef } from "../../model/disk_ref.ts";
 import type { Mode } from "../../model/dry_run.ts";
 import { VirtxError } from "../../model/error.ts";
 import { isSameDevice, worldWideName } from "../../storage/drivers/lun/block_devices.ts";
-import type { Storage } from "../../storage/storage.ts";
+import type { Storage } from "../../storage/host/storage.ts";
 import { writtenDevices } from "./registered_disks.ts";
 
 /** Dependencies of {@link KnownDevices}. */

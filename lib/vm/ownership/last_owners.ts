@@ -8,7 +8,7 @@ import type { LastOwner, LastOwnerRecords } from "../../registry/ownership.ts";
 import { forEachConcurrently } from "../../std/concurrently.ts";
 import { settlesWithin } from "../../std/timeout.ts";
 import type { DiskIdentity } from "../../storage/drivers/driver.ts";
-import type { Storage } from "../../storage/storage.ts";
+import type { Storage } from "../../storage/host/storage.ts";
 
 /** A pool that hangs must not keep a VM from losing a disk there. */
 const IDENTIFY_MS = 10_000;

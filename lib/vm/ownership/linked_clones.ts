@@ -5,7 +5,7 @@ import { diskRef } from "../../model/disk_ref.ts";
 import { VirtxError } from "../../model/error.ts";
 import { forEachConcurrently } from "../../std/concurrently.ts";
 import type { BackingFile } from "../../storage/host_paths.ts";
-import type { Storage } from "../../storage/storage.ts";
+import type { Storage } from "../../storage/host/storage.ts";
 
 /** How many images are looked at at a time. */
 const READS = 8;

@@ -10,7 +10,7 @@ import { seedPath } from "../../model/paths.ts";
 import type { Registry } from "../../registry/registry.ts";
 import { inBackground } from "../../std/background.ts";
 import { Coalescer } from "../../std/coalescer.ts";
-import type { Storage } from "../../storage/storage.ts";
+import type { Storage } from "../../storage/host/storage.ts";
 import { commonNames } from "./common_names.ts";
 import type { DiskOwners } from "./disk_owners.ts";
 import { disksOf } from "./registered_disks.ts";

@@ -5,7 +5,7 @@ import { needsLease } from "../../model/disk_ref.ts";
 import { Runstate } from "../../model/enums.ts";
 import { VirtxError } from "../../model/error.ts";
 import type { SignsOfLife } from "../../registry/signs_of_life.ts";
-import type { Storage } from "../../storage/storage.ts";
+import type { Storage } from "../../storage/host/storage.ts";
 import type { MigrationPeers } from "../interfaces/migration_peers.ts";
 import { writtenDevices } from "./registered_disks.ts";
 

@@ -9,7 +9,7 @@ import { diskRef } from "../../model/disk_ref.ts";
 import { VirtxError } from "../../model/error.ts";
 import { IMAGES_ROOT } from "../../model/paths.ts";
 import { ownsStorage } from "../../model/vm.ts";
-import type { Storage } from "../../storage/storage.ts";
+import type { Storage } from "../../storage/host/storage.ts";
 
 /** The condition's name in {@link Health}. */
 const CAUSE = "missing disks";

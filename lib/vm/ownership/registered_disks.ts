@@ -6,7 +6,7 @@ import { diskRef, needsLease } from "../../model/disk_ref.ts";
 import type { Hypervisor } from "../../libvirt/hypervisor.ts";
 import { type Disk, isWritten } from "../../model/vm.ts";
 import type { DefinitionIndex } from "./definition_index.ts";
-import type { Storage } from "../../storage/storage.ts";
+import type { Storage } from "../../storage/host/storage.ts";
 import { DiskPaths } from "./disk_paths.ts";
 import { type DiskHolders, disksIn, type HeldDisk } from "./disk_users.ts";
 

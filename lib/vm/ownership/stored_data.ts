@@ -11,7 +11,7 @@ import type { ClusterObjects } from "../../registry/cluster_objects.ts";
 import { CLUSTER_DEFAULTS } from "../../registry/defaults.ts";
 import type { LastOwner } from "../../registry/ownership.ts";
 import { measureImage, toMiB } from "../../storage/image.ts";
-import type { Storage } from "../../storage/storage.ts";
+import type { Storage } from "../../storage/host/storage.ts";
 import { storedVmdef } from "../../storage/stored_vmdef.ts";
 import type { LastOwners } from "./last_owners.ts";
 

@@ -9,7 +9,7 @@ import type { HostMonitor, LocalDomain } from "../../host/monitor.ts";
 import { Runstate } from "../../model/enums.ts";
 import type { DefinitionIndex } from "./definition_index.ts";
 import { forEachConcurrently } from "../../std/concurrently.ts";
-import type { Storage } from "../../storage/storage.ts";
+import type { Storage } from "../../storage/host/storage.ts";
 import { sharingHint } from "./disk_users.ts";
 import { disksOf, mayHold } from "./registered_disks.ts";
 

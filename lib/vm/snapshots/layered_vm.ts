@@ -12,7 +12,7 @@ import { isSound, type SnapshotTree } from "../../model/snapshot_tree.ts";
 import { onStorage } from "../../posix/storage_error.ts";
 import type { Registry } from "../../registry/registry.ts";
 import type { FaultHook } from "../../std/fault.ts";
-import type { Storage } from "../../storage/storage.ts";
+import type { Storage } from "../../storage/host/storage.ts";
 import { requireKnownLayers } from "../changes/layered_disks.ts";
 import type { DesiredStates } from "../guest/desired_states.ts";
 import type { LocalVms } from "../local/local_vms.ts";

@@ -79,7 +79,7 @@ export const BROKEN_RULES: readonly BrokenRule[] = [
     name: "nobody looks which storage it is",
     replacements: [
       {
-        file: "lib/storage/storage.ts",
+        file: "lib/storage/host/storage.ts",
         find: "return this.#tree.files.refusal() ?? await this.#mount.check(depth);",
         put: "return this.#tree.files.refusal() ?? await Promise.resolve(depth && undefined);",
       },

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { silentLogger } from "../../../lib/diagnostics/log.ts";
 import { Libc } from "../../../lib/posix/libc.ts";
-import { Storage } from "../../../lib/storage/storage.ts";
+import { Storage } from "../../../lib/storage/host/storage.ts";
 import { localTree } from "../../support/local_tree.ts";
 import { diskAt } from "../../support/shared_storage.ts";
 import { numberedUuid } from "../../support/vm_info.ts";

@@ -4,7 +4,7 @@ import { DiskProvisioning } from "../../../lib/model/enums.ts";
 import { VirtxError } from "../../../lib/model/error.ts";
 import { PosixError } from "../../../lib/posix/errno.ts";
 import { settlesWithin } from "../../../lib/std/timeout.ts";
-import type { Storage } from "../../../lib/storage/storage.ts";
+import type { Storage } from "../../../lib/storage/host/storage.ts";
 import { until } from "../../../scripts/lab/until.ts";
 import { HOSTILE_PATHS } from "../../support/hostile/hostile_paths.ts";
 import { localTree } from "../../support/local_tree.ts";

@@ -2,7 +2,7 @@
 /** Takes files away as a journalled change would (see trash_test.ts), to be killed on the way. */
 import { silentLogger } from "../../../lib/diagnostics/log.ts";
 import { Libc } from "../../../lib/posix/libc.ts";
-import { Storage } from "../../../lib/storage/storage.ts";
+import { Storage } from "../../../lib/storage/host/storage.ts";
 import type { Removal } from "../../../lib/storage/trash_removal.ts";
 import { killAtPoint } from "../../support/killed.ts";
 import { localTree } from "../../support/local_tree.ts";

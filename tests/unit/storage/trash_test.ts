@@ -8,7 +8,7 @@ import { Health } from "../../../lib/diagnostics/health.ts";
 import type { Libc } from "../../../lib/posix/libc.ts";
 import { LocalFiles } from "../../../lib/posix/local_files.ts";
 import { Tree } from "../../../lib/posix/tree.ts";
-import type { Storage } from "../../../lib/storage/storage.ts";
+import type { Storage } from "../../../lib/storage/host/storage.ts";
 import type { KnownVms } from "../../../lib/storage/trash.ts";
 import type { Removal } from "../../../lib/storage/trash_removal.ts";
 import { OperationHandle } from "../../../lib/vm/operations/operation_handle.ts";

@@ -1,16 +1,16 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { VirtxError } from "../model/error.ts";
-import type { LocalDisk } from "../model/vm.ts";
-import { onStorage } from "../posix/storage_error.ts";
-import type { Tree } from "../posix/tree.ts";
-import type { FaultHook } from "../std/fault.ts";
+import { VirtxError } from "../../../model/error.ts";
+import type { LocalDisk } from "../../../model/vm.ts";
+import { onStorage } from "../../../posix/storage_error.ts";
+import type { Tree } from "../../../posix/tree.ts";
+import type { FaultHook } from "../../../std/fault.ts";
 import { Creation, tempPathOf } from "./creation.ts";
-import type { CreatedDisk } from "./drivers/driver.ts";
-import { ImageFiles } from "./image_files.ts";
-import { locateImage, nameBelowRoot, splitName } from "./location.ts";
-import type { PoolRoom } from "./pool_room.ts";
-import type { Pools } from "./pools.ts";
-import type { QemuImg } from "./qemu_img.ts";
+import type { CreatedDisk } from "../driver.ts";
+import { ImageFiles } from "../../image_files.ts";
+import { locateImage, nameBelowRoot, splitName } from "../../location.ts";
+import type { PoolRoom } from "../../pool_room.ts";
+import type { Pools } from "../../pools.ts";
+import type { QemuImg } from "../../qemu_img.ts";
 
 /** In the second name of a copy, before the UUID of its VM. */
 const TAG = "arriving-";

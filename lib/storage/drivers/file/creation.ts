@@ -1,11 +1,11 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { VirtxError } from "../model/error.ts";
-import type { FaultHook } from "../std/fault.ts";
-import { errnoCode } from "../posix/errno.ts";
-import { type Files, parentOf } from "../posix/files.ts";
-import type { Tree } from "../posix/tree.ts";
-import type { CreatedDisk } from "./drivers/driver.ts";
-import { locateImage, nameBelowRoot, pathOf, splitName } from "./location.ts";
+import { VirtxError } from "../../../model/error.ts";
+import type { FaultHook } from "../../../std/fault.ts";
+import { errnoCode } from "../../../posix/errno.ts";
+import { type Files, parentOf } from "../../../posix/files.ts";
+import type { Tree } from "../../../posix/tree.ts";
+import type { CreatedDisk } from "../driver.ts";
+import { locateImage, nameBelowRoot, pathOf, splitName } from "../../location.ts";
 
 /** The allowed characters of a tag, which makes temporary names unique among all changes of all hosts. */
 const TAG = /^[0-9a-zA-Z.-]{1,80}$/;

@@ -1,18 +1,18 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import type { Logger } from "../diagnostics/log.ts";
-import type { Mode } from "../model/dry_run.ts";
-import { DiskProvisioning } from "../model/enums.ts";
-import { VirtxError } from "../model/error.ts";
-import { CATALOGUE_ROOT, imagePart, isImageFile } from "../model/image.ts";
-import { inOva, isImportedCd } from "../model/ova.ts";
-import { IMAGES_ROOT, isBelow, SEEDS_ROOT } from "../model/paths.ts";
-import type { Disk } from "../model/vm.ts";
-import { onStorage } from "../posix/storage_error.ts";
-import type { Tree } from "../posix/tree.ts";
-import type { FaultHook } from "../std/fault.ts";
+import type { Logger } from "../../../diagnostics/log.ts";
+import type { Mode } from "../../../model/dry_run.ts";
+import { DiskProvisioning } from "../../../model/enums.ts";
+import { VirtxError } from "../../../model/error.ts";
+import { CATALOGUE_ROOT, imagePart, isImageFile } from "../../../model/image.ts";
+import { inOva, isImportedCd } from "../../../model/ova.ts";
+import { IMAGES_ROOT, isBelow, SEEDS_ROOT } from "../../../model/paths.ts";
+import type { Disk } from "../../../model/vm.ts";
+import { onStorage } from "../../../posix/storage_error.ts";
+import type { Tree } from "../../../posix/tree.ts";
+import type { FaultHook } from "../../../std/fault.ts";
 import type { ArrivingDisks } from "./arriving_disks.ts";
 import { Creation } from "./creation.ts";
-import { type MeasuredContent, rawMismatch } from "./content.ts";
+import { type MeasuredContent, rawMismatch } from "../../content.ts";
 import type {
   CreatedDisk,
   DiskCreator,
@@ -22,17 +22,17 @@ import type {
   DiskSizes,
   NewDisk,
   StorageDriver,
-} from "./drivers/driver.ts";
-import type { FileMark } from "./drivers/file_mark.ts";
-import { inspectImage, measureImage, toMiB } from "./image.ts";
-import { imageAt, type ImageFiles } from "./image_files.ts";
-import type { Layers } from "./layers.ts";
-import { type ImageFormat, locateDisk, locateImage, nameBelowRoot, splitName } from "./location.ts";
-import type { PoolRoom } from "./pool_room.ts";
-import type { Pools } from "./pools.ts";
-import type { NewImage, QemuImg } from "./qemu_img.ts";
-import type { Trash } from "./trash.ts";
-import type { Removal, RemovalOutcome } from "./trash_removal.ts";
+} from "../driver.ts";
+import type { FileMark } from "../file_mark.ts";
+import { inspectImage, measureImage, toMiB } from "../../image.ts";
+import { imageAt, type ImageFiles } from "../../image_files.ts";
+import type { Layers } from "../../layers.ts";
+import { type ImageFormat, locateDisk, locateImage, nameBelowRoot, splitName } from "../../location.ts";
+import type { PoolRoom } from "../../pool_room.ts";
+import type { Pools } from "../../pools.ts";
+import type { NewImage, QemuImg } from "../../qemu_img.ts";
+import type { Trash } from "../../trash.ts";
+import type { Removal, RemovalOutcome } from "../../trash_removal.ts";
 
 /** The largest size whose MiB fit into an int32. */
 const MAX_SIZE_MIB = 0x7fff_ffff;

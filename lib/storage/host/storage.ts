@@ -1,38 +1,38 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { VirtxError } from "../model/error.ts";
-import { type Clock, systemClock } from "../std/clock.ts";
-import { type FaultHook, noFault } from "../std/fault.ts";
-import type { Health } from "../diagnostics/health.ts";
-import type { Logger } from "../diagnostics/log.ts";
-import { Leases } from "../lease/leases.ts";
-import { once } from "../std/once.ts";
-import type { Libc } from "../posix/libc.ts";
-import { Tree } from "../posix/tree.ts";
-import { Appliances } from "./appliances.ts";
-import { ArrivingDisks } from "./arriving_disks.ts";
-import { DiskContents } from "./disk_contents.ts";
-import { Disks } from "./disks.ts";
-import { BlockDevices } from "./drivers/lun/block_devices.ts";
-import { BackupAlerts } from "./backup_alerts.ts";
-import type { BackupStore } from "./backup_store.ts";
-import { FileDriver } from "./file_driver.ts";
-import { HostPaths } from "./host_paths.ts";
-import { Layers } from "./layers.ts";
-import type { CheckDepth } from "./drivers/driver.ts";
-import { FirmwareVariables } from "./firmware_variables.ts";
-import { ImageCatalogue } from "./image_catalogue.ts";
-import { ImageFiles } from "./image_files.ts";
-import { ImageReach } from "./image_reach.ts";
-import { IscsiDisks, type IscsiDisksOptions } from "./drivers/iscsi/iscsi_disks.ts";
-import { ALWAYS_MOUNTED, type Mounted } from "./mount.ts";
-import { QemuImg } from "./qemu_img.ts";
-import { PoolRoom } from "./pool_room.ts";
-import { Pools } from "./pools.ts";
-import { Seeds } from "./seeds.ts";
-import { Trash } from "./trash.ts";
-import { NO_VOLUME_POOLS, type VolumePoolRecords } from "./drivers/lvm/volume_pool_records.ts";
-import type { Volumes } from "./drivers/lvm/volumes.ts";
-import { Workshop } from "./workshop.ts";
+import { VirtxError } from "../../model/error.ts";
+import { type Clock, systemClock } from "../../std/clock.ts";
+import { type FaultHook, noFault } from "../../std/fault.ts";
+import type { Health } from "../../diagnostics/health.ts";
+import type { Logger } from "../../diagnostics/log.ts";
+import { Leases } from "../../lease/leases.ts";
+import { once } from "../../std/once.ts";
+import type { Libc } from "../../posix/libc.ts";
+import { Tree } from "../../posix/tree.ts";
+import { Appliances } from "../appliances.ts";
+import { ArrivingDisks } from "../drivers/file/arriving_disks.ts";
+import { DiskContents } from "../disk_contents.ts";
+import { Disks } from "../disks.ts";
+import { BlockDevices } from "../drivers/lun/block_devices.ts";
+import { BackupAlerts } from "../backup_alerts.ts";
+import type { BackupStore } from "../backup_store.ts";
+import { FileDriver } from "../drivers/file/file_driver.ts";
+import { HostPaths } from "../host_paths.ts";
+import { Layers } from "../layers.ts";
+import type { CheckDepth } from "../drivers/driver.ts";
+import { FirmwareVariables } from "../firmware_variables.ts";
+import { ImageCatalogue } from "../image_catalogue.ts";
+import { ImageFiles } from "../image_files.ts";
+import { ImageReach } from "../image_reach.ts";
+import { IscsiDisks, type IscsiDisksOptions } from "../drivers/iscsi/iscsi_disks.ts";
+import { ALWAYS_MOUNTED, type Mounted } from "../mount.ts";
+import { QemuImg } from "../qemu_img.ts";
+import { PoolRoom } from "../pool_room.ts";
+import { Pools } from "../pools.ts";
+import { Seeds } from "../seeds.ts";
+import { Trash } from "../trash.ts";
+import { NO_VOLUME_POOLS, type VolumePoolRecords } from "../drivers/lvm/volume_pool_records.ts";
+import type { Volumes } from "../drivers/lvm/volumes.ts";
+import { Workshop } from "../workshop.ts";
 
 export interface StorageOptions {
   readonly libc: Libc;
@@ -154,7 +154,7 @@ export class Storage {
     this.arriving = new ArrivingDisks({ ...tools, pools, fault: (point) => fault(`arriving.${point}`) });
     const alerts = this.backupAlerts = new BackupAlerts(this.#tree);
     this.backups = once(async () =>
-      new (await import("./backup_store.ts")).BackupStore({ ...tools, pools, alerts, log: options.log })
+      new (await import("../backup_store.ts")).BackupStore({ ...tools, pools, alerts, log: options.log })
     );
     this.files = new FileDriver({
       ...tools,
@@ -178,7 +178,7 @@ export class Storage {
       fault,
     };
     this.volumes = once(() =>
-      import("./drivers/lvm/volumes.ts").then(({ Volumes }) => new Volumes(ofVolumes))
+      import("../drivers/lvm/volumes.ts").then(({ Volumes }) => new Volumes(ofVolumes))
     );
     const drivers = {
       file: () => this.files,
