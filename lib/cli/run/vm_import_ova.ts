@@ -15,6 +15,9 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
   if (input.flag("keep-ids") && input.flag("new-ids")) {
     throw new VirtxError("invalid", "Give either --keep-ids or --new-ids");
   }
+  // A mistyped host must not cost a whole upload.
+  const host = input.string("host");
+  if (host !== undefined) await (await context.cluster()).findHost(host);
   return await withUpload(
     context,
     input,

@@ -16,7 +16,7 @@ const HARMLESS: readonly string[] = [
   ...["vm create", "vm clone", "vm template", "vm backup", "vm sparsify", "vm export-ova", "vm dump"],
   ...["vm start", "vm resume", "vm migrate", "vm rescan", "vm guest set-time", "vm guest trim"],
   ...["ha enable", "snapshot create", "trash restore", "backup verify", "plan", "storage check"],
-  ...["storage iscsi discover", "storage iscsi login", "storage iscsi rescan"],
+  ...["storage iscsi discover", "storage iscsi login", "storage iscsi rescan", "vm import-ova"],
 ];
 
 /** Commands that request no change here even with full names. All others must, or the test proves nothing. */
@@ -43,8 +43,8 @@ const PASSIVE: readonly string[] = [
     "audit",
   ],
   "placement explain",
-  // These need a guest, an OVA, a fence device, a LUN or a lease.
-  ...["vm console", "vm screen", "vm screenshot", "vm ssh", "vm import-ova", "host fence test"],
+  // These need a guest, a fence device, a LUN or a lease.
+  ...["vm console", "vm screen", "vm screenshot", "vm ssh", "host fence test"],
   ...["storage fence", "storage wipe", "lease break"],
 ];
 
