@@ -15,7 +15,7 @@
  *     deno task test long --resume   the same without the files that have passed on exactly this source.
  *                                    On two processors all of them take about five hours
  *     deno task test debians         `deno task test` on a new Debian 12 and 13, as root and as a user
- *     deno task test stock           our .deb on emulated Debian 12 and 13 hosts with AppArmor, NFS and leases
+ *     deno task test stock           our .deb on emulated Debian 12 and 13 with AppArmor, NFS and leases
  *     deno task test campaign        ten minutes of random requests, other tools and failures, and the tests
  *                                    of its checker
  *     … --seed 5                     repeats the random choices of the run with that seed
