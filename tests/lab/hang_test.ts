@@ -301,7 +301,7 @@ Deno.test("a VM that another tool keeps busy is told as that, soon; it is powere
 });
 
 Deno.test("virtxd starts while another tool waits for guests that hang, shows them, and learns the rest when they go on", async () => {
-  await using lab = await TestLab.up({ hosts: 1, certified: false }); // not yet tried with certificates
+  await using lab = await TestLab.up({ hosts: 1 });
   const host = lab.host();
   const [other = "", ...hung] = await runningGuests(host, 5);
   const held = await Promise.all(hung.map((vm) => keepBusy(host, vm)));

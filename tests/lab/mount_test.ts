@@ -139,7 +139,7 @@ Deno.test("nothing is written below /vms while the storage is not mounted, and i
 });
 
 Deno.test("an unmount in the middle of changes leaves none of them below, and the change is settled later", async () => {
-  await using lab = await TestLab.up({ hosts: 1, certified: false }); // has not passed with them yet
+  await using lab = await TestLab.up({ hosts: 1 });
   const host = lab.host();
   await host.exec(["mkdir", "-p", "/srv/one/ds", "/vms/ds"]);
   await host.exec(["mount", "--bind", "/srv/one", "/vms"]);
