@@ -62,8 +62,11 @@ export const BACKUP_COMMANDS: readonly Command[] = [
     description:
       "Fails if a backup is damaged, and names those that depend on it. vm update --backup-verify " +
       "schedules it.\n\nCost: the backups and their bases are read once.",
-    arguments: [{ ...OF_VM, optional: true }, { ...LATEST, summary: "The backup name (default: all)" }],
-    flags: WAIT_FLAGS,
+    arguments: [{ ...OF_VM, optional: true }],
+    flags: [
+      { name: "backup", value: "<name>", summary: "Only this backup of the VM, and its bases" },
+      ...WAIT_FLAGS,
+    ],
     examples: [{ command: "virtx backup verify web2", summary: "All backups of one VM" }],
     load: () => import("../run/backup_verify.ts"),
   },

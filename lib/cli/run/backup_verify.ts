@@ -3,6 +3,7 @@ import { chooseBackup } from "../../client/backups.ts";
 import { backupsOf } from "../../client/directory.ts";
 import { readAs } from "../../client/read.ts";
 import { requestFor } from "../../client/routes.ts";
+import { VirtxError } from "../../model/error.ts";
 import { changeEach } from "../changes/bulk.ts";
 import type { Context } from "../core/command.ts";
 import type { ExitCode } from "../core/exit_code.ts";
@@ -11,7 +12,8 @@ import { counted } from "../output/human.ts";
 
 /** `backup verify`. */
 export async function run(context: Context, input: Input): Promise<ExitCode> {
-  const [cluster, ref, name] = [await context.cluster(), input.argument("vm"), input.argument("backup")];
+  const [cluster, ref, name] = [await context.cluster(), input.argument("vm"), input.string("backup")];
+  if (name !== undefined && ref === undefined) throw new VirtxError("invalid", "--backup needs a VM");
   const one = ref === undefined ? undefined : await backupsOf(cluster, ref);
   if (one) chooseBackup(one.backups, one.vm, name);
   const owners = one
