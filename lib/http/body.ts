@@ -110,7 +110,11 @@ export class BodyReader {
  * is requested.
  * @throws VirtxError invalid: it stalls or breaks off
  */
-export async function* binaryBody({ body }: Request): AsyncGenerator<Uint8Array<ArrayBuffer>> {
+export async function* binaryBody({ body, headers }: Request): AsyncGenerator<Uint8Array<ArrayBuffer>> {
+  // Some generated clients would send the bytes as a quoted string.
+  if (JSON_CONTENT.test(headers.get("content-type") ?? "")) {
+    throw new VirtxError("invalid", "send it as application/octet-stream, not as JSON");
+  }
   const reader = body?.getReader();
   let piece = new Uint8Array(PIECE_BYTES), spare = new Uint8Array(PIECE_BYTES), length = 0;
   while (reader) {

@@ -6,7 +6,7 @@ import type { Answer, Operation, RequestHeader } from "./operation.ts";
 import { statusOf, titleOf } from "../../wire/failure_kinds.ts";
 import { IDEMPOTENCY_KEY_PATTERN } from "../../http/preferences.ts";
 import { PROBLEM_JSON } from "../../http/problem.ts";
-import { JSON_TYPE } from "../../http/respond.ts";
+import { BYTES_TYPE, JSON_TYPE } from "../../http/respond.ts";
 import { mapValues } from "../../std/map_values.ts";
 import { text, Uuid } from "../../wire/fields.ts";
 import { TrackedOperationSchema } from "../../wire/operations.ts";
@@ -80,10 +80,9 @@ export function describeOperation<Query extends z.ZodObject, Body extends z.ZodT
       ...(path.includes("{name}") && { params: NameInPath }),
       ...(query && { query }),
       ...(Object.keys(headers).length > 0 && { headers: z.object(mapValues(headers, requestHeaderSchema)) }),
+      // OpenAPI 3.1's spelling. With format: binary, openapi-generator's Rust client does not compile.
       ...operation.hasBinaryBody &&
-        {
-          body: { content: { "application/octet-stream": { schema: { type: "string", format: "binary" } } } },
-        },
+        { body: { content: { [BYTES_TYPE]: { schema: { type: "string", contentMediaType: BYTES_TYPE } } } } },
       ...(body && {
         body: {
           required: body.optional !== true,
