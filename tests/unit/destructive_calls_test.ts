@@ -24,6 +24,7 @@ const REVIEWED: Readonly<Record<string, readonly [calls: number, why: string]>> 
   "cli/run/vm_edit.ts": [1, "its own temporary file"],
   "host/pause_times.ts": [2, "its own record"],
   "host/serial_logs.ts": [3, "log rotation"],
+  "libvirt/apparmor.ts": [1, "a profile that libvirt generates"],
   "libvirt/hypervisor.ts": [1, "the binding"],
   "libvirt/remote.ts": [1, "the binding"],
   "recovery/foreign_definitions.ts": [1, "its own record"],
