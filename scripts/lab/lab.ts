@@ -73,9 +73,11 @@ export class Lab {
     if ((options.secure || options.bare) && !await exists(EXECUTABLE)) {
       throw new Error(`There is no ${EXECUTABLE}: deno task build makes it`);
     }
-    if (options.real) await realImage(progress);
     using _lock = await lockLab(name);
     const lab = new Lab(await plan(options));
+    if (options.real) {
+      await Promise.all(lab.hosts.map((_, at) => realImage(at, lab.record.sanlock ?? false, progress)));
+    }
     const lan = await progress.step(
       `Lab ${lab.record.name}: network ${lab.record.subnet}.0/24`,
       () => lab.#network(),

@@ -15,7 +15,13 @@ const PATIENCE_MS = 30 * 60_000;
 
 /** Kernel parameters that save time on an emulated processor, see guest/disk.ts. */
 const PARAMETERS = "console=ttyS0 quiet mitigations=off no_timer_check cryptomgr.notests nokaslr " +
-  "clearcpuid=erms,fsrm";
+  "norandmaps init_on_alloc=0";
+
+/**
+ * Enough for Deno. With "max", Debian 13's kernel has locked up on QEMU 7.2. There is no nested KVM, because
+ * a UEFI guest under it crashes that QEMU.
+ */
+const CPU = "qemu64,+ssse3,+sse4.1,+sse4.2,+popcnt,+aes,+pclmulqdq,+rdtscp,-svm";
 
 /**
  * The host's clock counts instructions: each takes 2 ns. So nothing on the host times out on a busy machine.
@@ -41,6 +47,16 @@ const SSH = [
   "UserKnownHostsFile=/dev/null",
 ];
 
+/** A logind session for each command would take seconds. */
+const NO_SESSIONS = "sed -i '/pam_systemd\\|pam_motd/d' /etc/pam.d/common-session /etc/pam.d/sshd";
+
+/** With the lease time that the manual recommends. */
+const SERVE_NFS = `[ ! -d /srv/vms ] || exit 0
+  mkdir -p /srv/vms/ds /etc/nfs.conf.d
+  echo '/srv/vms *(rw,sync,no_root_squash,no_subtree_check)' >/etc/exports
+  printf '[nfsd]\\nlease-time=20\\ngrace-time=20\\n' >/etc/nfs.conf.d/lease.conf
+  systemctl restart nfs-server`;
+
 /**
  * A host that is a virtual machine with Debian's own kernel and systemd, for tests that need more than
  * namespaces. The processor is emulated (TCG). Programs are run by SSH. QEMU runs in the host's realm, and
@@ -53,34 +69,39 @@ export class RealHost extends LabHost {
   override async up(lan: Realm): Promise<void> {
     if (!await this.ready() || !await isConnected(lan, this.name)) {
       const realm = await this.restart([]);
-      await this.#start(lan, realm, await realImage(silentProgress));
+      const index = this.lab.hosts.findIndex(({ name }) => name === this.name);
+      await this.#start(lan, realm, await realImage(index, this.lab.sanlock ?? false, silentProgress));
       await markReady(this.directory, realm);
     }
     await until(`${this.name} to boot`, async () => {
-      const { stdout } = await this.run(["systemctl", "is-system-running"]);
+      const { stdout } = await this.run(["systemctl", "is-system-running", "--wait"]);
       return /^(running|degraded)$/m.test(stdout) || undefined;
     }, PATIENCE_MS);
-    await this.exec(["loginctl", "enable-linger"]); // else each command starts a systemd for root
-    await this.exec(["tee", "/etc/hosts"], { stdin: hostsFile(this.lab) });
+    await this.exec(["sh", "-ec", `cat >/etc/hosts; ${NO_SESSIONS}`], { stdin: hostsFile(this.lab) });
     await this.#shareStorage();
     if (this.lab.bare) await installVirtxd(this);
   }
 
-  /** The first host serves /vms to the others by NFS. */
+  /** The first host is the NFS server. Every host mounts /vms from it, with the manual's options. */
   async #shareStorage(): Promise<void> {
     const [first, ...others] = this.lab.hosts;
     if (first === undefined || others.length === 0) return;
-    if (first.name === this.name) {
-      await this.exec(["mkdir", "-p", "/vms/ds"]);
-      await this.exec(["tee", "/etc/exports"], { stdin: "/vms *(rw,no_root_squash,no_subtree_check)\n" });
-      await this.exec(["systemctl", "enable", "--quiet", "--now", "nfs-server"]);
-      await this.exec(["exportfs", "-r"]);
-    } else if ((await this.run(["mountpoint", "--quiet", "/vms"])).code !== 0) {
-      // It is tried again until the first host has booted.
-      await this.exec(["tee", "/etc/fstab"], { stdin: `${first.name}:/vms /vms nfs4 retry=20 0 0\n` });
-      await this.exec(["mkdir", "-p", "/vms"]);
-      await this.exec(["mount", "/vms"]);
-    }
+    // The mount is retried until the first host has booted.
+    const mount = `mkdir -p /vms
+      echo '${first.name}:/srv/vms /vms nfs vers=4.2,hard,_netdev 0 0' >/etc/fstab
+      mountpoint --quiet /vms || mount /vms`;
+    if (first.name === this.name) await this.exec(["sh", "-ec", SERVE_NFS]);
+    await until(
+      `${this.name} to mount /vms`,
+      async () => (await this.run(["sh", "-ec", mount])).code === 0 || undefined,
+      PATIENCE_MS,
+      5_000,
+    );
+  }
+
+  /** The command that forwards a unix socket of the machine to one of the host, until it is killed. */
+  forwarding(local: string, remote: string): readonly string[] {
+    return ["ssh", "-N", "-L", `${local}:${remote}`, ...this.#access(), `root@${this.address}`];
   }
 
   override async command(argv: readonly string[]): Promise<string[]> {
@@ -134,7 +155,8 @@ export class RealHost extends LabHost {
       await Deno.copyFile(image.key, `${this.directory}/key`);
     }
     const { name, address, uuid, machineId } = this.record;
-    const network = `net.ifnames=0 bridge=br0:eth0 ip=${address}:::255.255.255.0::br0:none`;
+    // systemd strips the quotes. They hide ip= from Debian 13's initramfs, which would wait 180 s for br0.
+    const network = `net.ifnames=0 bridge=br0:eth0 "ip=${address}:::255.255.255.0::br0:none"`;
     const identity = `systemd.hostname=${name} systemd.machine_id=${machineId}`;
     const qemu = [
       "qemu-system-x86_64",
@@ -143,7 +165,7 @@ export class RealHost extends LabHost {
       "-nodefaults",
       ...["-display", "none", "-serial", `file:${this.directory}/console.log`],
       ...["-name", name, "-uuid", uuid],
-      ...["-machine", "q35,accel=tcg", "-cpu", "max", "-smp", "1", "-m", "1536"],
+      ...["-machine", "q35,accel=tcg", "-cpu", CPU, "-smp", "1", "-m", "2560"],
       ...["-kernel", image.kernel, "-initrd", image.initramfs],
       ...["-append", `root=/dev/vda rw ${network} ${identity} ${PARAMETERS}`],
       ...["-drive", `file=${disk},if=virtio,cache=unsafe`],

@@ -5,8 +5,8 @@ import { cached, hashOf } from "../guest/image_cache.ts";
 import { ROOT } from "../paths.ts";
 import type { Progress } from "../progress.ts";
 
-/** The release of Debian that real hosts run. */
-const SUITE = "bookworm";
+/** Real hosts alternate between Debian 12 and 13. */
+const SUITES = ["bookworm", "trixie"] as const;
 /**
  * Packages that hosts need and a minimal Debian lacks, although an ordinary one has them, and the NFS server.
  */
@@ -28,28 +28,31 @@ export interface RealImage {
   readonly key: string;
 }
 
-/** The line of the manual that installs the packages for a host. */
-export async function installLine(): Promise<string> {
-  const line = /^apt-get install libvirt.*$/m.exec(await Deno.readTextFile(`${ROOT}/lib/docs/install.md`))
-    ?.[0];
-  if (line === undefined) throw new Error("install.md does not say what to install on a host");
-  return line;
+/** The manual's `apt-get install` line that begins with this package. */
+export async function installLine(first: string = "libvirt", page: string = "install.md"): Promise<string> {
+  const lines = (await Deno.readTextFile(`${ROOT}/lib/docs/${page}`)).split("\n");
+  const line = lines.find((line) => line.startsWith(`apt-get install ${first}`));
+  if (line === undefined) throw new Error(`${page} does not say how to install ${first}`);
+  return line.replace(/ +#.*/, "");
 }
 
 /**
- * Returns the image of real hosts: a Debian on which the manual's packages were installed. It is made once,
+ * Returns the image of a real host: a Debian on which the manual's packages were installed. It is made once,
  * and kept under a name that changes with what it is made of.
+ * @param index of the host in its lab
  */
-export async function realImage(progress: Progress): Promise<RealImage> {
-  const install = await installLine();
+export async function realImage(index: number, hasSanlock: boolean, progress: Progress): Promise<RealImage> {
+  const suite = SUITES[index % SUITES.length] ?? SUITES[0];
+  const leases = hasSanlock ? (await installLine("sanlock", "storage/leases.md")).split(" ").slice(2) : [];
+  const install = [await installLine(), ...leases].join(" ");
   const sources = await Promise.all([FRESH_ROOT, REAL_ROOT].map((path) => Deno.readTextFile(path)));
-  const name = `real-${await hashOf([SUITE, ...PACKAGES, DISK_SIZE, install, ...sources])}`;
+  const name = `real-${await hashOf([...PACKAGES, DISK_SIZE, install, ...sources])}`;
   const directory = await cached(
-    `${ROOT}/.lab/cache`,
+    `${ROOT}/.lab/cache/${suite}`, // a lock each, so that both build at once
     name,
     (work) =>
-      progress.step(`Image of real hosts: Debian ${SUITE} with libvirt, QEMU and Serf`, async () => {
-        await build(install, work);
+      progress.step(`Image of real hosts: Debian ${suite} with libvirt, QEMU and Serf`, async () => {
+        await build(suite, install, work);
         return `${work}/image`;
       }),
   );
@@ -65,7 +68,7 @@ function imageIn(directory: string): RealImage {
   };
 }
 
-async function build(install: string, work: string): Promise<void> {
+async function build(suite: string, install: string, work: string): Promise<void> {
   const image = `${work}/image`;
   const { disk, kernel, initramfs, key } = imageIn(image);
   await Deno.mkdir(image);
@@ -73,7 +76,7 @@ async function build(install: string, work: string): Promise<void> {
   const script = [await Deno.readTextFile(REAL_ROOT), "sh", install, await Deno.readTextFile(`${key}.pub`)];
   const options = ["--keep", "--packages", PACKAGES.join(" ")];
   // However this process ends, the script ends with it, and so do all processes that the script has started.
-  const make = ["setpriv", "--pdeathsig", "KILL", FRESH_ROOT, ...options, SUITE, "sh", "-c", ...script];
+  const make = ["setpriv", "--pdeathsig", "KILL", FRESH_ROOT, ...options, suite, "sh", "-c", ...script];
   const said = await must(make, { env: { TMPDIR: work }, timeoutMs: TIMEOUT_MS });
   const root = /^ +Kept: (.*)$/m.exec(said)?.[1];
   if (root === undefined) throw new Error(`${FRESH_ROOT} does not say where the new root is`);

@@ -16,7 +16,7 @@ chmod 755 /usr/sbin/policy-rc.d
 
 # The host's disk is all that the kernel has to find by itself.
 mkdir -p /etc/initramfs-tools/conf.d
-echo MODULES=list >/etc/initramfs-tools/conf.d/modules
+printf 'MODULES=list\nCOMPRESSLEVEL=1\n' >/etc/initramfs-tools/conf.d/modules
 printf 'virtio_pci\nvirtio_blk\n' >/etc/initramfs-tools/modules
 
 echo 'APT::Get::Assume-Yes "true";' >/etc/apt/apt.conf.d/assume-yes
@@ -30,6 +30,10 @@ systemctl enable systemd-networkd systemd-network-generator
 rm -f /etc/hostname
 mkdir -p -m 700 /root/.ssh
 echo "$key" >/root/.ssh/authorized_keys
+
+# Housekeeping would keep the emulated CPU busy, and apt's would try to reach the internet.
+systemctl mask apt-daily.timer apt-daily-upgrade.timer dpkg-db-backup.timer e2scrub_reap.service fstrim.timer
+touch /etc/.updated /var/.updated
 
 apt-get clean
 rm -rf /var/lib/apt/lists/* /usr/sbin/policy-rc.d

@@ -1,0 +1,47 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import assert from "node:assert/strict";
+import { awaitedLater } from "../../lib/std/background.ts";
+import { TestLab } from "../lab/support/test_lab.ts";
+import { TempDir } from "../support/temp_dir.ts";
+import { CASES, failOver } from "./support/cases.ts";
+import { assertStock, formCluster, installPackage, packageIn } from "./support/setup.ts";
+import { StockHost } from "./support/stock_host.ts";
+
+Deno.test("stock Debian 12 and 13 hosts with AppArmor, NFS and leases", async (t) => {
+  await using dir = await TempDir.create();
+  const deb = awaitedLater(packageIn(dir.path));
+  // init and join issue the certificates.
+  await using lab = await TestLab.up({ hosts: 2, real: true, sanlock: true, certified: false });
+  await using one = await StockHost.connect(lab.host(1));
+  await using two = await StockHost.connect(lab.host(2));
+  const onBoth = (
+    name: string,
+    run: (host: StockHost, other: StockHost) => Promise<void>,
+  ): Promise<boolean> =>
+    t.step(name, async () => {
+      const results = await Promise.allSettled([run(one, two), run(two, one)]);
+      const failures = results.flatMap((result, at) =>
+        result.status === "rejected" ? [`virt${at + 1}: ${Deno.inspect(result.reason)}`] : []
+      );
+      assert.ok(failures.length === 0, failures.join("\n"));
+    });
+
+  if (!await onBoth("apt installs the package", async (host) => await installPackage(host, await deb))) {
+    return;
+  }
+  if (!await t.step("init and join form a cluster", () => formCluster(one, two))) return;
+  await onBoth(
+    "libvirt keeps Debian's settings, virtxd uses the packaged unit, and doctor finds nothing",
+    (host) => assertStock(host, host === one ? 12 : 13),
+  );
+  // The hosts take the cases in turn, and work at the same time.
+  const runs: Promise<void>[] = [];
+  for (const [at, run] of Object.values(CASES).entries()) {
+    const start = (): Promise<void> => at % 2 === 0 ? run(two, one) : run(one, two);
+    runs.push(awaitedLater(runs[at - 2]?.then(start, start) ?? start()));
+  }
+  for (const [at, name] of Object.keys(CASES).entries()) {
+    await t.step(`Debian ${at % 2 === 0 ? 13 : 12}: ${name}`, () => runs[at]);
+  }
+  await t.step("HA restarts a guest of Debian 13 on Debian 12", () => failOver(two, one));
+});

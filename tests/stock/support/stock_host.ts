@@ -1,0 +1,50 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import assert from "node:assert/strict";
+import { run } from "../../../scripts/command.ts";
+import { EXECUTABLE } from "../../../scripts/executable.ts";
+import { exists } from "../../../scripts/files.ts";
+import type { LabHost } from "../../../scripts/lab/host.ts";
+import { RealHost } from "../../../scripts/lab/real_host.ts";
+import { until } from "../../../scripts/lab/until.ts";
+import { print } from "../../../scripts/progress.ts";
+import { BackgroundProgram } from "../../long/support/background_program.ts";
+import { Desk } from "../../long/support/desk.ts";
+
+/** The executable may only connect to sockets below this. */
+const SOCKETS = "/run/virtxd";
+
+/** A shell on an emulated host, and a CLI for it that runs outside the emulator, where it is much faster. */
+export class StockHost extends Desk implements AsyncDisposable {
+  private constructor(host: LabHost, readonly scratch: string, private readonly tunnel: AsyncDisposable) {
+    super(host);
+  }
+
+  static async connect(host: LabHost): Promise<StockHost> {
+    assert.ok(host instanceof RealHost);
+    await Deno.mkdir(SOCKETS, { recursive: true });
+    const scratch = await Deno.makeTempDir({ dir: SOCKETS, prefix: "stock-" });
+    await Deno.symlink(EXECUTABLE, `${scratch}/virtx`);
+    const tunnel = new BackgroundProgram(host.forwarding(`${scratch}/api`, `${SOCKETS}/virtxd.sock`));
+    await until("the SSH tunnel", async () => await exists(`${scratch}/api`) || undefined, host.patienceMs);
+    return new StockHost(host, scratch, tunnel);
+  }
+
+  /** Runs a command that must succeed and leave no work for later. Returns its standard output. */
+  async virtx(line: string): Promise<string> {
+    const { code, stdout, stderr } = await run([`${this.scratch}/virtx`, ...line.split(" ")], {
+      cwd: this.scratch,
+      env: { VIRTX_API_SERVER: `unix:${this.scratch}/api` },
+      timeoutMs: this.host.patienceMs,
+    });
+    const said = `${this.host.name}: virtx ${line}\n${stdout}${stderr}`;
+    print(code === 0 ? `${this.host.name}: virtx ${line}\n` : said); // steps take minutes
+    assert.equal(code, 0, said);
+    assert.doesNotMatch(stderr, /denied|(merged|removed) later/, said);
+    return stdout.trim();
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    await this.tunnel[Symbol.asyncDispose]();
+    await Deno.remove(this.scratch, { recursive: true });
+  }
+}

@@ -1,0 +1,78 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import assert from "node:assert/strict";
+import type { StockHost } from "./stock_host.ts";
+
+const BLOCK = 65_536;
+
+/** A firmware-only VM. Its QEMU writes numbered blocks to the first disk, as a guest would. */
+export class StockVm {
+  #blocks = 0;
+
+  private constructor(public on: StockHost, readonly name: string, readonly uuid: string) {}
+
+  static async create(on: StockHost, prefix: string, flags: string = ""): Promise<StockVm> {
+    const name = `${prefix}-${on.host.name}`;
+    const hardware = `--memory 64MiB --cpu-model qemu64 --disk size=64MiB,bus=virtio-blk ${flags}`.trim();
+    await on.virtx(`vm create --name ${name} --host ${on.host.name} ${hardware}`);
+    return new StockVm(on, name, await on.virtx(`vm get ${name} -o template={uuid}`));
+  }
+
+  /** Runs a command in which `@` stands for the VM's name. */
+  virtx(line: string): Promise<string> {
+    return this.on.virtx(line.replaceAll("@", this.name));
+  }
+
+  /** Writes the next block. */
+  async write(): Promise<void> {
+    const io = "qemu-io -d /machine/peripheral/$disk/virtio-backend";
+    const commands = [`write -P ${this.#blocks + 1} ${this.#blocks * BLOCK} ${BLOCK}`, "flush"]
+      .map((command) => `qemu-monitor-command ${this.uuid} --hmp '${io} \\"${command}\\"'`);
+    const said = await this.on.must(`
+      disk=$(grep -zm1 virtio-blk "/proc/$(</run/libvirt/qemu/${this.uuid}.pid)/cmdline" |
+        grep -aoP '"id":"\\K[^"]+')
+      virsh "${commands.join(";")}"`);
+    assert.equal(said, "");
+    this.#blocks++;
+  }
+
+  /** Reverts to a snapshot that was taken one write ago. */
+  async revert(snapshot: string): Promise<void> {
+    await this.virtx(`snapshot revert @ ${snapshot} --yes`);
+    this.#blocks--;
+  }
+
+  /** Checks the disk's content, the number of overlays, and that QEMU is confined. */
+  async check(overlays: number): Promise<void> {
+    const reads = Array.from(
+      { length: this.#blocks + 1 },
+      (_, at) => `-c 'read -q -P ${at < this.#blocks ? at + 1 : 0} ${at * BLOCK} ${BLOCK}'`,
+    );
+    const said = await this.on.must(`
+      top=$(virsh domblklist ${this.uuid} | awk '$1 == "vda" { print $2 }')
+      qemu-io -r -U -t none ${reads.join(" ")} "$top" >&2
+      find /vms/ds/${this.name} -name '*.layer-*.qcow2' | wc -l
+      ps -o user:20=,label:80= -p "$(</run/libvirt/qemu/${this.uuid}.pid)"`);
+    assert.deepEqual(said.split(/\s+/), [`${overlays}`, "libvirt-qemu", `libvirt-${this.uuid}`, "(enforce)"]);
+  }
+
+  /** Makes a backup, and checks its kind and content. */
+  async backUp(kind: "full" | "incremental"): Promise<void> {
+    await this.virtx("vm backup @");
+    const backups: { disks: { parent: string }[] }[] = JSON.parse(await this.virtx("backup list @ -o json"));
+    assert.equal(backups.at(-1)?.disks[0]?.parent ? "incremental" : "full", kind);
+    const directory = `${this.on.scratch}/${crypto.randomUUID()}`;
+    await this.virtx(`backup download @ ${directory}`);
+    const image = await Deno.readFile(`${directory}/disk0.raw`);
+    for (let at = 0; at < this.#blocks; at++) assert.equal(image[at * BLOCK], at + 1);
+  }
+
+  /** The file rules of its AppArmor profile. */
+  profile(): Promise<string> {
+    return this.on.must(`cat /etc/apparmor.d/libvirt/libvirt-${this.uuid}.files`);
+  }
+
+  /** Even an idle guest costs an emulated host much of its CPU. */
+  async [Symbol.asyncDispose](): Promise<void> {
+    await this.virtx("vm kill @ --yes");
+  }
+}
