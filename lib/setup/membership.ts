@@ -11,7 +11,7 @@ import { servingDaemon, tcpSocket, writeLibvirtFiles } from "./libvirt_setup.ts"
 import { awaitListener, SERF_RPC } from "./listening.ts";
 import { SERF_FILES, serfSettings } from "./serf_settings.ts";
 import { SERF_UNIT_PATH } from "./serf_unit.ts";
-import { isOurUnit, UNIT_PATH } from "./service_unit.ts";
+import { isOurUnit, PACKAGED_UNIT_PATH, UNIT_PATH } from "./service_unit.ts";
 import type { SetupTools } from "./setup_tools.ts";
 import type { Systemd } from "./systemd.ts";
 
@@ -126,6 +126,12 @@ async function removeOwnUnit(tools: SetupTools): Promise<boolean> {
   if (!isOurUnit(await readIfAny(UNIT_PATH) ?? "")) return false;
   await requireRestart(tools);
   await tools.files.remove(UNIT_PATH);
+  // systemctl enable would leave this link dangling.
+  const link = "/etc/systemd/system/multi-user.target.wants/virtxd.service";
+  if (await Deno.readLink(link).catch(() => undefined) === UNIT_PATH) {
+    await tools.files.remove(link);
+    await tools.files.link(PACKAGED_UNIT_PATH, link);
+  }
   tools.report.step("removed", UNIT_PATH, "the package has virtxd's service");
   return true;
 }
