@@ -28,16 +28,18 @@ Deno.test("backups of a running VM on storage that fails", async (t) => {
 
   await t.step("a hung pool is no damage, and does not stop backups to another", async () => {
     await vm.desk.must("mkdir /vms/far /vms/ds/far");
-    await using pool = await FuseStorage.mount(lab.host(1), { from: "/vms/far", at: "/vms/ds/far" });
-    await using _second = await FuseStorage.mount(lab.host(2), { from: "/vms/far", at: "/vms/ds/far" });
+    // bindfs hides other hosts' locks, so it would fail the check of a new pool.
+    for (const n of [1, 2]) await lab.host(n).exec(["mount", "--bind", "/vms/far", "/vms/ds/far"]);
     await vm.desk.must("virtx storage add /vms/ds/far");
+    await lab.host(1).exec(["umount", "--lazy", "/vms/ds/far"]);
+    await using pool = await FuseStorage.mount(lab.host(1), { from: "/vms/far", at: "/vms/ds/far" });
     const [name] = /\d{8}-\d{6}/.exec(await vm.must("vm backup --pool /vms/ds/far")) ?? [];
     {
       using _hung = pool.hang();
-      assert.match(await refusal(`backup verify ${name}`), /has not answered/);
+      assert.match(await refusal(`backup verify --backup ${name}`), /has not answered/);
       await vm.must("vm backup");
     }
-    await vm.desk.shows(vm.line(`backup verify ${name}`), /1 backup verified/);
+    await vm.desk.shows(vm.line(`backup verify --backup ${name}`), /1 backup verified/);
   });
 
   await t.step("backups with unreadable manifests are listed and deleted", async () => {

@@ -44,7 +44,9 @@ Deno.test("a dry run changes nothing, and is refused like its change", async (t)
   /** Host 2 is asked, so most requests are forwarded. */
   async function send(request: string, body: unknown) {
     const [method = "", path = ""] = request.split(" ");
-    const headers = { "content-type": "application/json" };
+    const headers = {
+      "content-type": request.startsWith("PUT /uploads/") ? "application/octet-stream" : "application/json",
+    };
     const response = await cluster.daemon(2).fetch(path, {
       method,
       headers,
@@ -59,7 +61,10 @@ Deno.test("a dry run changes nothing, and is refused like its change", async (t)
   /** Returns why the dry run is refused, if it is. */
   async function dry(request: string, body?: unknown): Promise<string | undefined> {
     asked.add(request.replace(/\?.*/, ""));
-    const before = await state();
+    // The previous request's entry in the operation log reaches the registry in the background.
+    let before: string[] = [];
+    const isStill = async () => before.join() === (before = await state()).join() || undefined;
+    await until("the hosts to settle", isStill, 60_000, 300);
     const { status, refusal } = await send(
       `${request}${request.includes("?") ? "&" : "?"}dry_run=true`,
       body,
