@@ -103,6 +103,8 @@ export async function openStorage(
       log,
     }),
   );
+  // Writes are unrestricted until the first check, and would land below a missing mount.
+  if (remembered) await mount.check();
   const recovery = held.use(new Recovery(mount, health, log));
   const leases = held.use(openLeases(context, host, tree, mount));
   await step(`can root read and write ${directories.state}?`, () => leases.start());
