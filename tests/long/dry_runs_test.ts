@@ -128,6 +128,7 @@ Deno.test("a dry run changes nothing, and is refused like its change", async (t)
     await fails(`POST ${vm}/snapshots/forget`, null, /still has their overlays/);
     await fails(`POST ${vm}/backups`, { pool: "/vms/ds/none" }, /no_such_pool/);
     const first = await passes(`POST ${vm}/backups`), second = await passes(`POST ${vm}/backups`);
+    await passes(`POST ${vm}/backups/verify`);
     await fails(`DELETE ${vm}/backups?name=${first.answer.name}`, null, /builds on it/);
     await passesOnce(`DELETE ${vm}/backups?name=${second.answer.name}`, null, /no_such_backup/);
     await fails(`DELETE /operations/${first.operation}`, null, /operation_ended/);
