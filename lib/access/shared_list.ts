@@ -210,7 +210,7 @@ export class SharedList implements AsyncDisposable {
       const flaw = text === undefined ? "it is missing" : await this.#acceptIfValid(text);
       if (flaw !== undefined) {
         const reason = `${this.#directory.path} is not the latest list (${number}): ${flaw}`;
-        if (health.report(CAUSE, { reason, blocking: false })) {
+        if (health.report(CAUSE, { code: "access_list_tampered", subject: "cluster", reason })) {
           log.error("somebody has tried to change the access list", { reason });
         }
         // Only a removed host can have missed a new authority. It must not bring back an earlier list.
@@ -302,7 +302,7 @@ export class SharedList implements AsyncDisposable {
     const seconds = Math.round((clock() - this.#readAt) / 1_000);
     const reason =
       `the access list was read ${seconds} s ago, and tokens that were revoked since are still accepted: ${why}`;
-    if (health.report(CAUSE, { reason, blocking: false })) {
+    if (health.report(CAUSE, { code: "access_list_stale", subject: "cluster", reason })) {
       log.warn("cannot read the access list", { reason: why });
     }
   }

@@ -61,7 +61,7 @@ export class GossipKeys {
     } catch (error) {
       logFailure(log, "warn", "cannot replace the key of Serf", error);
       const reason = `hosts that were removed still know the key of Serf: ${errorMessage(error)}`;
-      health.report(CAUSE, { reason, blocking: false });
+      health.report(CAUSE, { code: "gossip_key_stale", subject: "cluster", reason });
       return false;
     }
   }

@@ -135,7 +135,7 @@ function portForPeers({ config: { listen }, health, log }: StartContext): number
     log.warn(reason, {
       hint: "--listen an address of this host; or, for a host on its own, --serf-rpc none",
     });
-    health.report("not reachable", { reason, blocking: false });
+    health.report("not reachable", { code: "host_port_blocked", reason });
   }
   return (open ?? listen[0])?.port ?? 0;
 }

@@ -39,7 +39,7 @@ export class Defects {
       this.#since ||= new Date(now).toISOString();
       const errors = this.#count === 1 ? "1 unexpected error" : `${this.#count} unexpected errors`;
       const reason = `${errors} since ${this.#since}: restart virtxd, and report them with its log`;
-      this.#health.report("defects", { reason, blocking: false });
+      this.#health.report("defects", { code: "internal_error", reason });
     }
     return this.#isNews(`${message}\n${error instanceof Error ? error.stack : error}`, now);
   }

@@ -11,7 +11,9 @@ export function readiness(
   { conditions }: Health,
 ): Readiness {
   const reasons = conditions.filter(({ blocking }) => blocking).map(({ reason }) => reason);
-  const degraded = conditions.filter(({ blocking }) => !blocking).map(({ reason }) => reason);
+  const degraded = conditions.filter(({ blocking, severity }) => !blocking && severity !== "info").map((
+    { reason },
+  ) => reason);
   const elsewhere = conditions.filter((condition) => condition.elsewhere).map(({ reason }) => reason);
   if (hypervisor.stuck) reasons.push("libvirt answers no call that changes a VM");
   if (!hypervisor.connected) reasons.push("libvirt is unreachable");

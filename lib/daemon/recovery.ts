@@ -53,7 +53,12 @@ export class Recovery implements Mounted, Disposable {
       this.#done = true;
       return;
     }
-    this.#health.report(CAUSE, { reason: REASON, blocking: true });
+    this.#health.report(CAUSE, {
+      code: "storage_unavailable",
+      subject: "pool:/vms",
+      reason: REASON,
+      blocking: true,
+    });
     this.#retries = new Job(async () => {
       if (this.#done) return;
       await settle();

@@ -100,7 +100,7 @@ export class Complaints implements Disposable {
   #report(cause: string, { complaint, count, before }: Entry): void {
     const hint = complaint.hint === undefined ? "" : `: ${complaint.hint}`;
     const reason = `${describe(complaint)} (${Math.max(count, before)} in the last minute)${hint}`;
-    this.#health.report(cause, { reason, blocking: false });
+    this.#health.report(cause, { code: "peer_data_invalid", subject: "cluster", reason });
   }
 }
 

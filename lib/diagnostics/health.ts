@@ -1,21 +1,31 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import { PROBLEM_CODES, type ProblemCode, type Severity, type Subject } from "../model/problem_codes.ts";
 import { type Clock, systemClock } from "../std/clock.ts";
 
 /** A lasting fault of this daemon or of something that it depends on. */
-export interface Condition {
+export interface Fault {
+  readonly code: ProblemCode;
+  /** Defaults to this host. Faults with the same code and subject are one problem, whoever reports them. */
+  readonly subject?: Subject;
+  /** These override the defaults of the code. */
+  readonly severity?: Severity;
+  readonly remedy?: string;
   /** In words, with the names of what is affected: `storage /vms has not answered for 12 s`. */
   readonly reason: string;
-  /** Whether a whole kind of work is impossible because of it. If false, only some of it is, or none yet. */
-  readonly blocking: boolean;
+  /** Whether a whole kind of work is impossible because of it, so that /readyz fails. */
+  readonly blocking?: boolean;
   /** Whether it is a fault of another host. The list of hosts shows these as well. */
   readonly elsewhere?: boolean;
-  /** UTC milliseconds. */
-  readonly since: number;
+  /** UTC milliseconds. Defaults to the time of the first report. */
+  readonly since?: number;
 }
+
+/** A fault with its defaults filled in. */
+export type Condition = Fault & Required<Pick<Fault, "severity" | "remedy" | "blocking" | "since">>;
 
 /**
  * The current faults, by cause. The code that notices a lasting fault reports it here and clears it when it
- * is over. /readyz shows the faults to people and to monitoring.
+ * is over. They appear in /readyz and in the cluster's problem list.
  */
 export class Health {
   readonly #conditions = new Map<string, Condition>();
@@ -30,9 +40,11 @@ export class Health {
    * @param cause identifies the fault for {@link clear}: `defects`, `storage`, `domain 7d0e…`
    * @returns whether the fault is new, and thus worth a line in the log
    */
-  report(cause: string, fault: Omit<Condition, "since">): boolean {
+  report(cause: string, fault: Fault): boolean {
     const known = this.#conditions.get(cause);
-    this.#conditions.set(cause, { ...fault, since: known?.since ?? this.#clock() });
+    const [severity, remedy] = PROBLEM_CODES[fault.code];
+    const since = known?.code === fault.code ? known.since : this.#clock();
+    this.#conditions.set(cause, { severity, remedy, blocking: false, since, ...fault });
     return known === undefined;
   }
 

@@ -4,7 +4,7 @@ import { regularly } from "../std/regularly.ts";
 import { SingleFlight } from "../std/single_flight.ts";
 import { settlesWithin } from "../std/timeout.ts";
 import { unlessDefect } from "./defect.ts";
-import type { Health } from "./health.ts";
+import type { Fault, Health } from "./health.ts";
 import type { Logger } from "./log.ts";
 
 const WAIT_MS = 1_500;
@@ -22,6 +22,8 @@ export interface Reconciled<Spec, Status> {
   /** The status before the first answer, and when an answer takes longer than `silentMs`. */
   readonly silent: Status;
   readonly problem: (spec: Spec, status: Status) => string | undefined;
+  /** How the problem is listed. */
+  readonly listedAs: (spec: Spec, status: Status) => Omit<Fault, "reason">;
   /** Polls only while an object is known, and learns of the first one when its status is asked for. */
   readonly isLazy?: boolean;
   readonly times: { readonly lookMs: number; readonly silentMs: number };
@@ -104,7 +106,7 @@ export class Reconciler<Spec extends { readonly name: string }, Status> implemen
       if (this.#entries.get(id) !== entry) return; // it was deleted
       const reason = problem(entry.spec, entry.status);
       if (reason === undefined) health?.clear(id);
-      else if (health?.report(id, { reason, blocking: false })) {
+      else if (health?.report(id, { ...this.#o.listedAs(entry.spec, entry.status), reason })) {
         log.warn(`${called} needs attention`, { reason });
       }
     };

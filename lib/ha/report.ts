@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import type { Fault } from "../diagnostics/health.ts";
 import {
   DEFAULT_OWNER_POLICY,
   type HaEvent,
@@ -177,16 +178,27 @@ export class Report {
     const { self, health } = this.#o;
     const { freeze, vms } = this.#status;
     const causes = new Set<string>();
-    const report = (cause: string, reason: string) => {
+    const report = (cause: string, fault: Fault) => {
       causes.add(cause);
-      health.report(cause, { reason, blocking: false });
+      health.report(cause, fault);
     };
-    if (freeze && vms.length > 0) report("HA freeze", "high availability is frozen; virtx ha thaw ends that");
+    if (freeze && vms.length > 0) {
+      report("HA freeze", {
+        code: "ha_frozen",
+        subject: "cluster",
+        reason: "high availability is frozen; virtx ha thaw ends that",
+      });
+    }
     for (const { uuid, name, state, why, host } of vms) {
       // The host of a VM that is blocked may be dead, so all hosts report that.
       const isWanted = state === "blocked" || host === self;
       if (ALARMING.includes(state) && isWanted) {
-        report(`HA of VM ${uuid}`, `VM "${name}" is ${state}: ${why}`);
+        const code = state === "blocked" ? "ha_blocked" : "ha_unprotected";
+        report(`HA of VM ${uuid}`, {
+          code,
+          subject: `vm:${uuid}`,
+          reason: `VM "${name}" is ${state}: ${why}`,
+        });
       }
     }
     for (const cause of this.#causes) if (!causes.has(cause)) health.clear(cause);

@@ -40,6 +40,6 @@ export class FlawedDefinitions {
     if (all.length === 0) return void this.#health.clear(CAUSE);
     const more = all.length > NAMED_MAX ? `; and those of ${all.length - NAMED_MAX} more VMs` : "";
     const reason = `definitions cannot be read: ${all.slice(0, NAMED_MAX).join("; ")}${more}`;
-    this.#health.report(CAUSE, { reason, blocking: false });
+    this.#health.report(CAUSE, { code: "definition_unreadable", reason });
   }
 }

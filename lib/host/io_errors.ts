@@ -139,6 +139,6 @@ export class IoErrors {
     if (all.length === 0) return void health.clear(CAUSE);
     const which = `${all.length === 1 ? "VM" : "VMs"} ${listed(all)}`;
     const reason = `${which} paused by an I/O error: see to the storage`;
-    health.report(CAUSE, { reason, blocking: false });
+    health.report(CAUSE, { code: "vm_io_error", reason });
   }
 }

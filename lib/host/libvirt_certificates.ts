@@ -88,7 +88,7 @@ export class LibvirtCertificates {
     } catch (error) {
       if (isDefect(error)) throw error;
       const reason = `${what}: ${errorMessage(error)}`;
-      if (health.report(cause, { reason, blocking: false })) log.warn(reason);
+      if (health.report(cause, { code: "libvirt_certificates", reason })) log.warn(reason);
       return false;
     }
     health.clear(cause);

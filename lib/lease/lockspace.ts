@@ -207,7 +207,7 @@ export class Lockspace implements Disposable {
     const isNew = fault !== this.#fault;
     this.#fault = fault;
     if (fault === undefined) return void health.clear(CAUSE);
-    health.report(CAUSE, { reason: `no guest can start under leases: ${fault}`, blocking: false });
+    health.report(CAUSE, { code: "leases_unavailable", reason: `no guest can start under leases: ${fault}` });
     if (isNew) log[level]("leases cannot be used now", { reason: fault });
   }
 }

@@ -116,7 +116,11 @@ export class DomainCalls {
   #report(uuid: string): void {
     const { health, log, nameOf } = this.#o;
     const reason = `libvirt does not answer about ${nameOf(uuid)}`;
-    const isNew = health?.report(`domain ${uuid}`, { reason, blocking: false });
+    const isNew = health?.report(`domain ${uuid}`, {
+      code: "vm_unresponsive",
+      subject: `vm:${uuid}`,
+      reason,
+    });
     if (isNew) log.warn("libvirt does not answer about a VM; does its QEMU hang?", { vm: uuid });
   }
 

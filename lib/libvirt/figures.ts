@@ -77,7 +77,9 @@ export class Figures {
       const silent = error instanceof VirtxError && error.kind === "timeout" && lane === "queries" &&
         this.#stops === stops;
       const reason = "libvirt does not answer requests for the state of its domains";
-      if (silent && health?.report("libvirt", { reason, blocking: true })) log.error(reason);
+      if (silent && health?.report("libvirt", { code: "libvirt_unavailable", reason, blocking: true })) {
+        log.error(reason);
+      }
       throw error;
     }
   }

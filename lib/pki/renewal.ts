@@ -68,7 +68,7 @@ export class Renewal {
       } catch (error) {
         logFailure(log, "warn", "cannot renew the certificates of this host", error, { because });
         const fault = faultOf(credentials.current, clock(), errorMessage(error));
-        if (fault) health.report(CAUSE, fault);
+        if (fault) health.report(CAUSE, { code: "certificate_expiring", ...fault });
         return false;
       }
       log.info("renewed the certificates of this host", { because });

@@ -489,7 +489,14 @@ export class RemoteFiles implements Files, Responsive, Disposable {
       for (const listener of this.#listeners) listener();
       return;
     }
-    if (health.report(cause, { reason: reason.replaceAll('"', ""), blocking: true })) {
+    if (
+      health.report(cause, {
+        code: "storage_unavailable",
+        subject: "pool:/vms",
+        reason: reason.replaceAll('"', ""),
+        blocking: true,
+      })
+    ) {
       log.error("storage does not answer", { storage: root, reason });
     }
     this.#hungFor ??= 0;
@@ -517,7 +524,7 @@ export class RemoteFiles implements Files, Responsive, Disposable {
     const reason = `storage ${root} has not finished a call (${slowest.call}) for ${
       seconds(slowest.openMs)
     } s, while others are answered`;
-    if (health.report(cause, { reason, blocking: false })) {
+    if (health.report(cause, { code: "pool_slow", subject: "pool:/vms", reason })) {
       log.warn("storage leaves a call unanswered", { storage: root, call: slowest.call });
     }
   }

@@ -157,7 +157,11 @@ export class ClusterObjects<Spec> {
    */
   async refresh(): Promise<void> {
     await this.all((key, error) => {
-      this.#store.health?.report(this.#path(key), { reason: error.message, blocking: false });
+      this.#store.health?.report(this.#path(key), {
+        code: "object_rejected",
+        subject: `object:${this.#path(key)}`,
+        reason: error.message,
+      });
       this.#found.delete(key);
       return this.kind.absent;
     });
@@ -190,7 +194,11 @@ export class ClusterObjects<Spec> {
     }
     const name = (stored?.value && this.kind.naming?.nameOf(stored.value)) ?? key;
     const flaw = `${this.kind.name}/${name} ${verdict?.flaw ?? "was signed by a removed host"}`;
-    health?.report(this.#path(key), { reason: `${flaw}; review it, and set it again`, blocking: false });
+    health?.report(this.#path(key), {
+      code: "object_rejected",
+      subject: `object:${this.kind.name}/${name}`,
+      reason: `${flaw}; review it, and set it again`,
+    });
     this.#found.delete(key);
     return { spec: this.#cachedSpec(key), stored, flaw };
   }

@@ -199,8 +199,9 @@ export class RecordDirectory<T> {
     if (first === undefined) return void health?.clear(cause);
     const more = others.length > 0 ? ` and ${others.length} more beside it` : "";
     health?.report(cause, {
+      code: "record_unreadable",
+      subject: `object:${directory}`,
       reason: describe(`${tree.at(`${directory}/${first}`)}${more}`),
-      blocking: false,
     });
   }
 

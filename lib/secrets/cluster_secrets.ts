@@ -128,7 +128,7 @@ export class ClusterSecrets implements AsyncDisposable {
     // The first attempt after a start comes before Serf has told of other hosts.
     if (this.#isClosed || failures === 1) return;
     const reason = `this host cannot start VMs that need the cluster's secrets: ${errorMessage(error)}`;
-    if (this.#o.health.report(CAUSE, { reason, blocking: false })) {
+    if (this.#o.health.report(CAUSE, { code: "secrets_unavailable", reason })) {
       logFailure(this.#o.log, "warn", "this host cannot decrypt the cluster's secrets", error);
     }
   }

@@ -314,7 +314,14 @@ export class StorageMount implements Mounted, Disposable {
     this.#refusal = refusal;
     this.#fault = fault;
     restrictWrites(refusal);
-    if (health.report(CAUSE, { reason: `${reason}; running VMs continue`, blocking: true })) {
+    if (
+      health.report(CAUSE, {
+        code: "storage_unavailable",
+        subject: "pool:/vms",
+        reason: `${reason}; running VMs continue`,
+        blocking: true,
+      })
+    ) {
       log.error("the storage cannot be used, changing nothing on it", { storage: root, reason });
     }
     return refusal;
@@ -341,7 +348,7 @@ export class StorageMount implements Mounted, Disposable {
     } catch (error) {
       this.#isKept = false;
       const reason = `which storage this host uses cannot be kept in ${memory.path}: ${errorMessage(error)}`;
-      if (health.report(memory.path, { reason, blocking: false })) {
+      if (health.report(memory.path, { code: "state_unwritable", reason })) {
         logFailure(log, "warn", "cannot remember the storage", error);
       }
     }

@@ -276,8 +276,13 @@ export class PoolWatch implements Disposable {
       ? `${path} does not answer`
       : "";
     const cause = `pool ${path}`;
+    const code = fault
+      ? "pool_unavailable"
+      : pool.figures && isFull(pool.figures)
+      ? "pool_full"
+      : "pool_slow";
     if (reason === "") health.clear(cause);
-    else if (health.report(cause, { reason, blocking: false })) {
+    else if (health.report(cause, { code, subject: `pool:${path}`, reason })) {
       log.warn("a pool needs attention", { reason });
     }
   }
@@ -287,7 +292,7 @@ export class PoolWatch implements Disposable {
     const { health, log } = this.#o;
     for (const flaw of found) {
       this.#flaws.add(flaw);
-      if (health.report(flaw, { reason: flaw, blocking: false })) {
+      if (health.report(flaw, { code: "mount_unsafe", reason: flaw })) {
         log.warn("storage is mounted in a way that harms VMs; virtxd doctor shows what to type", { flaw });
       }
     }

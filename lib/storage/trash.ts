@@ -399,7 +399,11 @@ export class Trash {
     this.#reported.add(id);
     const reason = `the trash has a file that nobody deleted, from ${paths.join(", ")}; ` +
       `"virtx trash restore ${id}" puts it back once its path is free, "virtx trash empty --force ${id}" removes it`;
-    this.#o.health?.report(causeOf(id), { reason, blocking: false });
+    this.#o.health?.report(causeOf(id), {
+      code: "trash_foreign_file",
+      subject: `object:trash/${id}`,
+      reason,
+    });
   }
 
   #clear(id: string): void {

@@ -109,7 +109,11 @@ export class DiskCare implements DiskUseCases {
     const reasons = alerts.map(({ reason }) => reason);
     if (more > 0) reasons.push(`${more} more VMs have damaged backups; see virtx backup list`);
     if (reasons.length === 0) health.clear("damaged backups");
-    else health.report("damaged backups", { reason: reasons.join("; "), blocking: false });
+    else {health.report("damaged backups", {
+        code: "backup_damaged",
+        subject: "cluster",
+        reason: reasons.join("; "),
+      });}
     for (const alert of alerts) await (await storage.backups()).reviewIfGone(alert);
   }
 
@@ -145,7 +149,13 @@ export class DiskCare implements DiskUseCases {
       if (isDefect(error)) throw error;
       if (error instanceof VirtxError && PASSING.includes(error.code)) return;
       this.#failed.set(uuid, performance.now());
-      if (health?.report(`disks ${uuid}`, { reason: errorMessage(error), blocking: false }) ?? true) {
+      if (
+        health?.report(`disks ${uuid}`, {
+          code: "disk_work_stuck",
+          subject: `vm:${uuid}`,
+          reason: errorMessage(error),
+        }) ?? true
+      ) {
         logFailure(log, "warn", "cannot finish the work on the disks of a VM yet", error, { vm: uuid });
       }
     } finally {

@@ -453,7 +453,7 @@ export class ConnectionKeeper implements Disposable {
       const { total, perClient } = this.limits;
       const bounds = `there may be ${total}, and ${perClient} of one address`;
       const reason = `too many connections (${bounds}): ${this.#closed} were closed`;
-      if (this.#health.report("connections", { reason, blocking: false })) {
+      if (this.#health.report("connections", { code: "connections_exhausted", reason })) {
         this.#log.warn("too many connections: some are closed", { total, perClient });
       }
     } else if (this.#closed > 0 && this.#now - this.#crowdedMs > CALM_MS) {

@@ -181,7 +181,11 @@ export class SupervisedListener {
     const { signal } = this.#closing;
     const cause = `listener ${name}`;
     log.error("listener failed, and is opened again", { listener: name, reason });
-    health.report(cause, { reason: `nobody can connect to ${name}: ${reason}`, blocking });
+    health.report(cause, {
+      code: "listener_failed",
+      reason: `nobody can connect to ${name}: ${reason}`,
+      blocking,
+    });
     makeRoom();
     const old = this.#current;
     if (!old.sharesAddress) this.#leave(old.server);
@@ -196,7 +200,11 @@ export class SupervisedListener {
         if (errnoCode(error) === undefined) {
           logFailure(log, "debug", "listener cannot be opened again", error, { listener: name });
         }
-        health.report(cause, { reason: `nobody can connect to ${name}: ${why}`, blocking });
+        health.report(cause, {
+          code: "listener_failed",
+          reason: `nobody can connect to ${name}: ${why}`,
+          blocking,
+        });
         makeRoom();
       }
     }

@@ -134,7 +134,7 @@ export class Auditing implements Disposable {
       reason = errorMessage(error);
     }
     this.#unwritten++;
-    if (health.report(cause, { reason, blocking: required })) {
+    if (health.report(cause, { code: "audit_log_failing", reason, blocking: required })) {
       log.error("cannot write the audit log", { reason });
     }
     return reason;

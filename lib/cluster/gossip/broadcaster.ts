@@ -40,7 +40,7 @@ export class Broadcaster {
   reportFailure(error: string): void {
     const { health, log } = this.#o;
     const reason = `cannot tell the other hosts what has changed here: ${error}`;
-    if (health.report(MUTE, { reason, blocking: true })) {
+    if (health.report(MUTE, { code: "gossip_failing", reason, blocking: true })) {
       log.error("cannot broadcast to the other hosts", { error });
     }
   }

@@ -49,7 +49,7 @@ export class ClockComparison {
       const seconds = Math.ceil(Math.abs(ms) / 1_000);
       const reason = `the clock of ${host} is ${seconds} s ${ms > 0 ? "ahead of" : "behind"} this host's: ` +
         "type timedatectl set-ntp true on both";
-      if (health.report(causeOf(uuid), { reason, blocking: false })) {
+      if (health.report(causeOf(uuid), { code: "clock_skew", subject: "cluster", reason })) {
         log.warn("the clock of another host differs", { host, aheadMs: ms });
       }
     } else if (Math.max(-least, most) > CLOCK_DIFFERENCE_MS) return;

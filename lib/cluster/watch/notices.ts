@@ -50,7 +50,7 @@ export class Notices {
     if (told.length === 0) return void health.clear(OTHERS);
     const more = told.length > NAMED_MAX ? `; so are ${told.length - NAMED_MAX} more` : "";
     const reason = told.sort().slice(0, NAMED_MAX).join(". ") + more;
-    health.report(OTHERS, { reason, blocking: false, elsewhere: true });
+    health.report(OTHERS, { code: "host_unreachable", reason, elsewhere: true });
   }
 
   /** Reports the hosts that this one does not answer. */
@@ -59,7 +59,7 @@ export class Notices {
     if (hosts.length === 0) return void health.clear(ACCUSED);
     const names = hosts.map(nameOf).sort().slice(0, NAMED_MAX).join(", ");
     const reason = `virtxd on this host does not answer ${names}: can they reach its port?`;
-    health.report(ACCUSED, { reason, blocking: false });
+    health.report(ACCUSED, { code: "host_port_blocked", reason });
   }
 
   /** Reports the machines that are kept out of the cluster because each has the UUID of another one. */
@@ -70,7 +70,9 @@ export class Notices {
     const reason =
       `kept out of the cluster, because another machine has the same host UUID: ${names.join(", ")}. ` +
       "The log of virtxd there says how to give each one of its own";
-    if (health.report(TWINS, { reason, blocking: false })) log.warn("a machine is kept out", { reason });
+    if (health.report(TWINS, { code: "host_duplicate", subject: "cluster", reason })) {
+      log.warn("a machine is kept out", { reason });
+    }
   }
 
   /** Reports whether this host's Serf agent is away. */
@@ -78,7 +80,7 @@ export class Notices {
     const { health } = this.#o;
     if (!isAway) return void health.clear(SERF);
     const reason = "Serf's agent on this host is unreachable: other hosts are shown as they were";
-    health.report(SERF, { reason, blocking: false });
+    health.report(SERF, { code: "serf_unavailable", reason });
   }
 }
 

@@ -25,7 +25,7 @@ export class StorageComparison {
       const reason =
         `hosts ${here.host} and ${host} have different storage at /vms (${here.id} and ${id}): ` +
         "on one of them another one is mounted, or none";
-      if (this.#health.report(causeOf(host), { reason, blocking: false })) {
+      if (this.#health.report(causeOf(host), { code: "storage_mismatch", subject: "cluster", reason })) {
         this.#log.error("another host has different storage", { host, id, here: here.id });
       }
     }

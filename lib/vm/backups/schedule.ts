@@ -85,8 +85,9 @@ export class BackupSchedule {
         if (isDefect(error)) throw error;
         this.#quiet[kind].set(vm, { rule: text, until: clock() + Math.min(RETRY_MS, rule.everyMs) });
         health?.report(`${kind} ${vm}`, {
+          code: "backup_failed",
+          subject: `vm:${vm}`,
           reason: `a scheduled ${kind} has failed: ${errorMessage(error)}`,
-          blocking: false,
         });
         logFailure(log, "warn", `a scheduled ${kind} has failed`, error, { vm });
       }

@@ -40,6 +40,10 @@ export class VolumePoolWatch extends Reconciler<VolumePoolRecord, Status> {
         !isStart && await storage.refusal({ atGlance: true })
           ? storage.volumePools.cached()
           : await storage.volumePools.all(),
+      listedAs: ({ name }, { fault }) => ({
+        subject: `pool:${name}`,
+        ...fault ? { code: "pool_unavailable" } : { code: "pool_full", severity: "warning" },
+      }),
       identity: ({ name, lun }) => `pool ${name} on ${lun}`,
       reconcile: (record) => measure(options, record),
       silent: { fault: SILENT, warnings: [] },

@@ -51,7 +51,7 @@ export class DoubleDefinitions {
       const reason =
         `VM "${name}" (${uuid}) is defined on hosts ${hosts.join(" and ")}; on the one that is not to ` +
         `have it, virsh undefine --keep-nvram --keep-tpm ${uuid}`;
-      if (health.report(causeOf(uuid), { reason, blocking: false })) {
+      if (health.report(causeOf(uuid), { code: "vm_defined_twice", subject: `vm:${uuid}`, reason })) {
         log.error("a VM is defined on two hosts", { vm: uuid, reason });
       }
     }

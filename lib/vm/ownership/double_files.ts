@@ -84,7 +84,7 @@ export class DoubleFiles {
       `VM "${inventory.vm(vm)?.name ?? vm}" (${vm}) is registered on hosts ${here} and ${there}; ` +
       `if it is sure that it does not run on ${there}, and it is to stay on ${here}, ` +
       `rm ${registry.of(host).fileOf(vm)}`;
-    if (health.report(causeOf(host, vm), { reason, blocking: false })) {
+    if (health.report(causeOf(host, vm), { code: "vm_defined_twice", subject: `vm:${vm}`, reason })) {
       log.error("a VM has two files in the registry", { vm, reason });
     }
   }

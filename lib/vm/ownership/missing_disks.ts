@@ -68,7 +68,7 @@ export class MissingDisks {
     const reason =
       `disks do not exist on host ${hostName(monitor.uuid)}: ${vms.slice(0, NAMED_MAX).join("; ")}${more}; ` +
       `compare with other hosts what is mounted below ${IMAGES_ROOT}`;
-    if (health.report(CAUSE, { reason, blocking: false })) log.error("VMs lack disks", { reason });
+    if (health.report(CAUSE, { code: "disk_missing", reason })) log.error("VMs lack disks", { reason });
   }
 
   /** The managed disks in a definition that have no file. */

@@ -94,7 +94,7 @@ export class UndefinedVms implements Disposable {
         hostName(monitor.uuid)
       }, whose libvirt does not have it; ` +
       `virtx vm register ${vm} defines it again, and then virtx vm delete ${vm} can delete it`;
-    if (health.report(causeOf(vm), { reason, blocking: false })) {
+    if (health.report(causeOf(vm), { code: "vm_undefined", subject: `vm:${vm}`, reason })) {
       log.error("only the registry has a VM", { vm, reason });
     }
   }

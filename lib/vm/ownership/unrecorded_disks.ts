@@ -127,7 +127,9 @@ export class UnrecordedDisks {
     const reason = `disks belong to several VMs, which destroy them if they run at the same time: ${
       contested.slice(0, NAMED_MAX).join("; ")
     }${more}`;
-    if (health.report(CAUSE, { reason, blocking: false })) log.error("VMs have the same disks", { reason });
+    if (health.report(CAUSE, { code: "disk_shared", reason })) {
+      log.error("VMs have the same disks", { reason });
+    }
   }
 }
 

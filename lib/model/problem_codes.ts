@@ -1,0 +1,58 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+
+/** Worst first. `info` is advice: it affects neither /readyz nor any exit code. */
+export const SEVERITIES = ["critical", "warning", "info"] as const;
+export type Severity = typeof SEVERITIES[number];
+
+const DOCTOR = "Run virtxd doctor on the host";
+
+/** The default severity and remedy of each problem, in alphabetical order. Never rename a released code. */
+export const PROBLEM_CODES = {
+  access_list_stale: ["warning", "Restore the host's access to /vms"],
+  access_list_tampered: ["critical", "Find out who wrote to /vms, or whether it was restored from a backup"],
+  audit_log_failing: ["warning", "Free space in /var/lib/virtxd on the host"],
+  backup_damaged: ["critical", "Make a new backup, then delete the damaged one; see virtx backup list"],
+  backup_failed: ["warning", "Fix the cause; the schedule retries automatically"],
+  certificate_expiring: ["critical", "Make sure that the host can reach a host with the CA"],
+  clock_skew: ["warning", "Run timedatectl set-ntp true on the hosts"],
+  connections_exhausted: ["warning", "Find the client with ss -tn on the host"],
+  definition_unreadable: ["warning", "Correct the definition with virsh edit"],
+  disk_missing: ["critical", "Mount the pool on the host, or restore the disk"],
+  disk_shared: ["critical", "Remove the disk from all VMs but one"],
+  disk_work_stuck: ["warning", "Fix the cause; virtxd retries automatically"],
+  gossip_failing: ["critical", "Check the host's Serf agent"],
+  gossip_key_stale: ["warning", "Start or remove the hosts that are down, then run virtx cluster rekey"],
+  ha_blocked: ["critical", "See virtx ha status for what the restart is waiting for"],
+  ha_frozen: ["warning", "Run virtx ha thaw"],
+  ha_unprotected: ["warning", "See virtx ha status"],
+  host_duplicate: ["warning", "Give the copied machine its own host UUID; its virtxd log says how"],
+  host_port_blocked: ["warning", "Check the host's firewall and its listen setting"],
+  host_unreachable: ["critical", "Check its power, network and virtxd; if it is gone, run virtx host remove"],
+  internal_error: ["warning", "Restart virtxd, and report the error with its log"],
+  leases_unavailable: ["critical", "Check sanlock and /vms on the host"],
+  libvirt_certificates: ["warning", DOCTOR],
+  libvirt_unavailable: ["critical", "Restart libvirtd on the host; guests keep running"],
+  listener_failed: ["critical", "Check the host's addresses, and whether another program uses the port"],
+  mount_unsafe: ["warning", "Remount with the options that virtxd doctor shows"],
+  object_rejected: ["warning", "Review the setting, and set it again"],
+  peer_data_invalid: ["warning", "Compare the hosts' versions, and see the log of virtxd"],
+  pool_full: ["critical", "Free space, for example with virtx trash empty --all, or grow the pool"],
+  pool_slow: ["warning", "Check the load on the storage server and its network"],
+  pool_unavailable: ["critical", "Check the storage server and the mount; see virtx storage get"],
+  record_unreadable: ["warning", "Upgrade the host if a later version wrote the file; otherwise inspect it"],
+  secrets_unavailable: ["warning", "Make sure that the host can reach a host with the CA"],
+  serf_unavailable: ["critical", "Start the host's Serf agent"],
+  state_unwritable: ["warning", "Free space in /var/lib/virtxd on the host"],
+  storage_mismatch: ["critical", "Mount the same storage at /vms on all hosts"],
+  storage_unavailable: ["critical", "Check the storage server, and the mount at /vms"],
+  trash_foreign_file: ["warning", "Restore or remove the entry; see virtx trash list"],
+  vm_defined_twice: ["critical", "Remove the definition from the host that should not have the VM"],
+  vm_io_error: ["critical", "Repair the storage or free space on it; see virtx vm get"],
+  vm_undefined: ["warning", "Run virtx vm register"],
+  vm_unresponsive: ["warning", "Check the VM's storage; virtx vm kill ends a hung guest"],
+} as const satisfies Record<string, readonly [Severity, string]>;
+
+export type ProblemCode = keyof typeof PROBLEM_CODES;
+
+/** What a problem is about. VMs and hosts are given by UUID, and shown by name. */
+export type Subject = "cluster" | `${"host" | "vm" | "pool" | "object"}:${string}`;
