@@ -50,7 +50,7 @@ export async function ensurePackages(progress: Progress, more: readonly string[]
 export async function ensureOnly(progress: Progress, names: readonly string[]): Promise<void> {
   const missing = await missingPackages(names);
   try {
-    if (await exists(UNFINISHED)) {
+    if (await exists(UNFINISHED) && !await installerRuns()) {
       await progress.step("Finish an installation of Debian packages that was cut off", () => install([]));
     }
     if (missing.length === 0) return;
@@ -65,6 +65,13 @@ export async function ensureOnly(progress: Progress, names: readonly string[]): 
         `apt-get install --no-install-recommends ${missing.join(" ")}\n`,
     );
   }
+}
+
+/** Whether another process is installing packages. A lab that needs none of them does not wait for it. */
+async function installerRuns(): Promise<boolean> {
+  const pid = await Deno.readTextFile("/run/virtxd-packages.pid").catch(() => "0");
+  const command = await Deno.readTextFile(`/proc/${pid.trim()}/cmdline`).catch(() => "");
+  return command.includes("packages/install.sh");
 }
 
 /**

@@ -16,6 +16,7 @@ mark="# Of virtxd's package installer"
 
 exec 9>/run/lock/virtxd-packages # one at a time
 flock 9
+echo $$ >/run/virtxd-packages.pid # tells a running installation from one that was cut off
 
 apt_install() {
   apt-get --yes --quiet --option=DPkg::Lock::Timeout=120 --option=Acquire::Retries=3 \
