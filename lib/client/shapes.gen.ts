@@ -8,7 +8,7 @@ export const SHAPES: Readonly<Record<string, string | Readonly<Record<string, st
   AllowedDevices: { items: "string[]" },
   AuditEntry: { n: "number", time: "number", request: "string", who: "string?", from: "string?", operation: "string?", target: "string?", tracked: "string?", status: "number?", note: "string?", previous: "string" },
   AuditList: { host: "string", items: "AuditEntry[]", flaw: "string?" },
-  Backup: { vm: "string", name: "string", pool: "string", taken: "number", consistency: "Consistency", scheduled: "boolean", vmdef: "Vmdef", disks: "BackupDisk[]", flaw: "string", checksums: "boolean?", verified: "number?" },
+  Backup: { vm: "string", name: "string", pool: "string", taken: "number", consistency: "Consistency", scheduled: "boolean", vmdef: "Vmdef", disks: "BackupDisk[]", flaw: "string", checksums: "boolean?", verified: "number?", includes: "string[]?" },
   BackupDisk: { path: "string", bytes: "number", physical: "number", parent: "string", why: "string" },
   BackupList: { items: "Backup[]" },
   BackupVerification: { verified: "string[]", unchecked: "string[]" },

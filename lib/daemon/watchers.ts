@@ -77,6 +77,7 @@ export function startWatchers(
 
   const every = (ms: number, what: string, task: () => unknown) =>
     held.use(regularly(ms, task, (error) => logPeriodicFailure(log, `cannot ${what}`, error)));
+  every(1_000, "mirror TPM state", () => vms.tpmMirror.look());
   every(5_000, "look for VMs that two hosts define", () => doubleDefinitions.look());
   every(SIGN_MS, "show other hosts by the storage that this one lives", () => vms.lunGuests.tell());
   every(15_000, "tell other hosts which disks are backing files", () => vms.cloneBases.tell());

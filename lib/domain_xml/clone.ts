@@ -13,7 +13,12 @@ import { isSeed } from "./seed.ts";
  * @param xml without passwords
  */
 export function cloneXml(xml: string, uuid: string): string {
-  const document = XmlDocument.parse(withFreshIds(xml, uuid, variablesPath(uuid)), "domain");
+  return withoutPast(withFreshIds(xml, uuid, variablesPath(uuid)), uuid, true);
+}
+
+/** Removes the leases and records of a VM from its definition. */
+export function withoutPast(xml: string, uuid: string, isClone = false): string {
+  const document = XmlDocument.parse(xml, "domain");
   const { root } = document;
   const [metadata, devices] = [root.child("metadata"), root.child("devices")];
   for (const entry of metadata?.children ?? []) {
@@ -22,7 +27,7 @@ export function cloneXml(xml: string, uuid: string): string {
   for (const device of devices?.children ?? []) {
     if (device.name === "lease" || isSeed(device)) devices?.remove(device);
     // A host has only one tap device of a name, and only one TPM with a state.
-    if (device.name === "interface") device.remove(device.child("target"));
+    if (isClone && device.name === "interface") device.remove(device.child("target"));
     if (device.name === "tpm") device.child("backend")?.remove(device.child("backend")?.child("source"));
   }
   // libvirt refuses SMBIOS data with another UUID than that of the domain.

@@ -148,10 +148,12 @@ function hostInterfaces(devices: XmlElement | undefined): readonly string[] {
     .map((source) => attribute(source, "dev") ?? "");
 }
 
-/** The memory of a TPM only moves with a running guest. */
+/** TPM state at a custom path only moves with a running guest. */
 function localState(devices: XmlElement | undefined): readonly string[] {
-  return children(devices, "tpm").filter((tpm) => attribute(child(tpm, "backend"), "type") === "emulator")
-    .map(() => "a TPM, whose memory libvirt keeps on this host; start the VM and migrate it live");
+  return children(devices, "tpm").filter((tpm) =>
+    attribute(child(tpm, "backend"), "type") === "emulator" && descend(tpm, "backend", "source")
+  )
+    .map(() => "a TPM whose state is at a custom path; start the VM and migrate it live");
 }
 
 /**

@@ -8,6 +8,7 @@ import {
   VARIABLES_ROOT,
 } from "../model/paths.ts";
 import { pathProblem } from "../model/rules.ts";
+import { XmlDocument, type XmlNode } from "./document.ts";
 import { attribute, children, trimmedText, type XmlElement } from "./element.ts";
 import { isKeptOwner } from "./image_owners.ts";
 import { isMisplacedSecret } from "./iscsi.ts";
@@ -36,6 +37,19 @@ export function reachesOut(xml: string, reach: Reach): readonly string[] {
   const domain = readXml(xml, "domain");
   return domain.children.filter(({ name }) => !TEXTS.includes(name))
     .flatMap((element) => [...reachesOf(element, [domain], reach)]);
+}
+
+/** Removes the devices and sections that {@link reachesOut} finds, except `<os>`. Check the result again. */
+export function withinReach(xml: string, reach: Reach): string {
+  const document = XmlDocument.parse(xml, "domain"), { root } = document;
+  const prune = (parent: XmlNode, ancestors: readonly XmlElement[]): void => {
+    for (const node of parent.children.filter(({ name }) => name !== "os" && !TEXTS.includes(name))) {
+      if (node.name === "devices") prune(node, [...ancestors, node]);
+      else if (!reachesOf(node, ancestors, reach).next().done) parent.remove(node);
+    }
+  };
+  prune(root, [root]);
+  return document.print();
 }
 
 /** Elements with text that libvirt only stores. */

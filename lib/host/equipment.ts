@@ -6,7 +6,7 @@ import type { Hypervisor } from "../libvirt/hypervisor.ts";
 import { cpusIn } from "../model/cpu_list.ts";
 import { Firmware } from "../model/enums.ts";
 import { VirtxError } from "../model/error.ts";
-import { COPIES_NEED, needText, parseNeed, SNAPSHOTS_NEED } from "../model/needs.ts";
+import { COPIES_NEED, needText, parseNeed, SNAPSHOTS_NEED, TPM_NEED } from "../model/needs.ts";
 import type { Libc } from "../posix/libc.ts";
 import { once } from "../std/once.ts";
 import { fastAioModes } from "./aio_modes.ts";
@@ -129,7 +129,7 @@ export class Equipment {
         return void await this.secret(value);
       case "format":
       case undefined:
-        if (need === SNAPSHOTS_NEED || need === COPIES_NEED) return undefined;
+        if ([SNAPSHOTS_NEED, COPIES_NEED, TPM_NEED].includes(need)) return undefined;
         return "the version of virtxd on this host does not know that";
     }
   }

@@ -32,6 +32,8 @@ export interface Backup {
   readonly checksums?: boolean | undefined;
   /** When it was last verified, in UTC milliseconds. 0 if never. */
   readonly verified?: number | undefined;
+  /** Which of {@link STATE_FILES} it has. Older hosts omit this, and cannot give a VM its UUID back. */
+  readonly includes?: readonly string[] | undefined;
 }
 
 export interface BackupOptions {
@@ -45,9 +47,12 @@ export interface BackupOptions {
   readonly deadline: number;
 }
 
-/** The warning at backup and restore. */
-export const TPM_NOT_BACKED_UP =
-  "backups omit TPM state, so a VM recreated from one needs the recovery key of disks that its TPM unlocks";
+/** The files of a backup beside its disks. */
+export const BACKUP_XML = "domain.xml";
+export const BACKUP_TPM = { "2.0": "tpm2.permall", "1.2": "tpm12.permall" } as const;
+export const CONFIG_FILES = [BACKUP_XML, "variables.fd"] as const;
+export const TPM_FILES = [BACKUP_TPM["2.0"], BACKUP_TPM["1.2"]] as const;
+export const STATE_FILES: readonly string[] = [...CONFIG_FILES, ...TPM_FILES];
 
 export const BACKUP_DEADLINE_S = 60;
 
@@ -63,6 +68,11 @@ export interface BackedUpDisk {
 export function parseBackupId(id: string): BackedUpDisk | undefined {
   const [, vm = "", name = "", disk] = /^([^/]+)\/([^/]+)\/(\d{1,2})$/.exec(id) ?? [];
   return isUuid(vm) && BACKUP_NAME.test(name) ? { vm, name, disk: Number(disk) } : undefined;
+}
+
+/** The first disk that a request restores. A new VM gets the hardware and firmware state of its backup. */
+export function restoredFrom({ osdisk, disks }: Vmdef): BackedUpDisk | undefined {
+  return parseBackupId([osdisk, ...disks].find(({ backup }) => backup)?.backup ?? "");
 }
 
 /** The custom fields by which a VM is backed up regularly. */

@@ -34,6 +34,9 @@ export const SNAPSHOTS_NEED = "format:snapshots";
 /** An earlier version would not create the files for a migration with local disks. */
 export const COPIES_NEED = "format:local disks";
 
+/** An earlier version would give a VM an empty TPM after a cold migration. */
+export const TPM_NEED = "format:TPM state";
+
 /** The needs of a definition. */
 export function needsIn(def: Vmdef): readonly string[] {
   return [

@@ -97,6 +97,21 @@ export function filesOfDisk(tree: SnapshotTree, disk: string): readonly string[]
   return own === undefined ? [] : filesOf({ disks: { [disk]: own }, snapshots: ownSnapshots });
 }
 
+/** The tree without some disks. Their snapshots stay for the other disks, but without their memory. */
+export function withoutDisks(tree: SnapshotTree, gone: readonly string[]): SnapshotTree {
+  const others = <T>(byDisk: Readonly<Record<string, T>>): Record<string, T> =>
+    Object.fromEntries(Object.entries(byDisk).filter(([disk]) => !gone.includes(disk)));
+  const left = tree.snapshots.filter(({ layers }) => Object.keys(others(layers)).length > 0);
+  const ifLeft = (id?: string): string | undefined => left.find((one) => one.id === id)?.id;
+  const snapshots = left.map((one): SnapshotRecord => ({
+    ...one,
+    parent: ifLeft(one.parent),
+    layers: others(one.layers),
+    consistency: one.consistency === "memory" ? "crash" : one.consistency,
+  }));
+  return { ...tree, disks: others(tree.disks), snapshots, current: ifLeft(tree.current) };
+}
+
 export function topOf(tree: SnapshotTree, disk: string): Layer {
   return { disk, id: (tree.disks[disk] ?? PLAIN).top };
 }

@@ -258,7 +258,7 @@ export interface VmCreateOptions {
   readonly clone_of?: string | undefined;
   /** The path of an OVA. Disks may have its files as `source`. Only the request for an import has it. */
   readonly ova?: string | undefined;
-  /** With `ova`: the UUID that the VM keeps. */
+  /** The UUID that an imported or restored VM keeps. */
   readonly uuid?: string | undefined;
 }
 

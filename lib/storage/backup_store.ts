@@ -2,7 +2,7 @@
 import { logFailure } from "../diagnostics/defect.ts";
 import type { Logger } from "../diagnostics/log.ts";
 import type { Extent } from "../model/api.gen.ts";
-import { type Backup, BACKUP_CHAIN_MAX, BACKUP_NAME } from "../model/backup.ts";
+import { type Backup, BACKUP_CHAIN_MAX, BACKUP_NAME, STATE_FILES } from "../model/backup.ts";
 import type { Mode } from "../model/dry_run.ts";
 import { VirtxError } from "../model/error.ts";
 import { normaliseVmdef } from "../model/normalise.ts";
@@ -21,10 +21,12 @@ import { nameBelowRoot } from "./location.ts";
 import type { Pools } from "./pools.ts";
 import { Qcow2Reader, type ReadRange } from "./qcow2_reader.ts";
 import type { QemuImg } from "./qemu_img.ts";
-import { STORED_VARIABLES, storedVmdef } from "./stored_vmdef.ts";
+import { storedVmdef } from "./stored_vmdef.ts";
 import { PRIVATE_FILE } from "./workshop.ts";
 
 const MANIFEST = "backup.json", MANIFEST_MAX_BYTES = 1 << 20;
+/** Twice the largest UEFI variables. */
+const STATE_MAX_BYTES = 128 << 20;
 const SCRATCH = ".scratch";
 /** Markers that verification leaves: `<file>.damaged`, and the time of its last run. */
 const DAMAGED = ".damaged", VERIFIED = "verified";
@@ -142,7 +144,8 @@ export class BackupStore {
       const shown = disks.map(({ path, bytes, physical, parent, why }) => {
         return { path, bytes, physical, parent: parent?.name ?? "", why };
       });
-      const state = { flaw, checksums, verified };
+      const includes = STATE_FILES.filter((name) => backup.manifest.checksums?.[name]);
+      const state = { flaw, checksums, verified, includes };
       described.push({ vm, name, pool, taken, consistency, scheduled, vmdef: def, disks: shown, ...state });
     }
     return described;
@@ -161,8 +164,7 @@ export class BackupStore {
     intact = new Set<string>(),
   ): Promise<readonly BackupFile[]> {
     const chain: BackupFile[] = [];
-    requireUndamaged(backup, MANIFEST);
-    requireUndamaged(backup, STORED_VARIABLES);
+    for (const name of [MANIFEST, ...STATE_FILES]) requireUndamaged(backup, name);
     for (let at = backup; chain.length < BACKUP_CHAIN_MAX;) {
       const index = at.manifest.disks.findIndex((disk) => disk.path === path);
       const [disk, file] = [at.manifest.disks[index], this.file(at, diskFile(index))];
@@ -196,12 +198,25 @@ export class BackupStore {
     const [top, ...bases] = parts as [MeasuredContent, ...MeasuredContent[]];
     const physicalMiB = Math.min(toMiB(top.bytes), parts.reduce((sum, part) => sum + part.physicalMiB, 0));
     const verify = async (signal?: AbortSignal) => {
-      const variables = this.#filesOf(backup).filter(({ name }) => name === STORED_VARIABLES);
-      for (const one of [...variables, ...chain]) {
+      const state = this.#filesOf(backup).filter(({ name }) => STATE_FILES.includes(name));
+      for (const one of [...state, ...chain]) {
         if (!await this.#matches(one, { signal })) throw await this.#condemn(one);
       }
     };
     return { ...top, bases, physicalMiB, verify };
+  }
+
+  /** Reads one of {@link STATE_FILES}, if the backup has it. @throws VirtxError conflict: it is damaged */
+  async readState(backup: StoredBackup, name: string): Promise<Uint8Array<ArrayBuffer> | undefined> {
+    const one = { backup, name, file: this.file(backup, name) };
+    if (backup.manifest.checksums?.[name] === undefined) return undefined;
+    if (!await this.#matches(one, {})) throw await this.#condemn(one);
+    return await this.#o.tree.files.read(one.file, STATE_MAX_BYTES);
+  }
+
+  /** Adds one of {@link STATE_FILES} to an unfinished backup. */
+  async writeState(place: BackupPlace, name: string, content: Uint8Array<ArrayBuffer>): Promise<void> {
+    await this.#o.tree.files.write(this.file(place, name), content, PRIVATE_FILE);
   }
 
   /**
@@ -369,7 +384,7 @@ export class BackupStore {
       measured.push({ ...disk, length: (await files.lstat(file))?.size ?? 0, physical: physicalMiB });
     }
     const checksums: Record<string, Checksum> = {};
-    for (const name of [...disks.map((_, index) => diskFile(index)), STORED_VARIABLES]) {
+    for (const name of [...disks.map((_, index) => diskFile(index)), ...STATE_FILES]) {
       const file = this.file(place, name);
       if (await files.lstat(file)) checksums[name] = await writeChecksums(files, file, { signal });
     }

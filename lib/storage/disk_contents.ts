@@ -9,7 +9,7 @@ import type { MeasuredContent } from "./content.ts";
 import type { NewDisk } from "./drivers/driver.ts";
 import type { ImageCatalogue } from "./image_catalogue.ts";
 import type { Layers } from "./layers.ts";
-import { STORED_VARIABLES, type StoredVm, storedVm } from "./stored_vmdef.ts";
+import type { StoredVm } from "./stored_vmdef.ts";
 
 interface ContentSources {
   readonly images: ImageCatalogue;
@@ -50,20 +50,10 @@ export class DiskContents {
     });
   }
 
-  /**
-   * The VM from whose template or backup a new disk is made, and the real path of its UEFI variables. That
-   * file need not exist. Undefined if the disk is made in another way.
-   */
-  async storedVm(
-    { image, backup }: Disk,
-  ): Promise<StoredVm | undefined> {
-    return await onStorage("Cannot read the template or backup", async () => {
-      if (backup === undefined) {
-        return image === undefined ? undefined : await this.from.images.template(image);
-      }
-      const found = await this.#backup(backup);
-      return storedVm(found.manifest.vmdef, (await this.from.backups()).file(found, STORED_VARIABLES));
-    });
+  /** The template from which a new disk is made, if any. The file of its UEFI variables need not exist. */
+  async storedVm({ image }: Disk): Promise<StoredVm | undefined> {
+    if (image === undefined) return undefined;
+    return await onStorage("Cannot read the template", () => this.from.images.template(image));
   }
 
   async #backup(id: string): Promise<StoredBackup> {

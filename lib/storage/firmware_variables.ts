@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { VirtxError } from "../model/error.ts";
 import type { FaultHook } from "../std/fault.ts";
-import { isBelow, LOCAL_VARIABLES_ROOT, VARIABLES_ROOT, variablesPath } from "../model/paths.ts";
+import { IMAGES_ROOT, isBelow, LOCAL_VARIABLES_ROOT, VARIABLES_ROOT, variablesPath } from "../model/paths.ts";
 import { AtomicDirectory } from "../posix/atomic_directory.ts";
 import type { Files } from "../posix/files.ts";
 import { LocalFiles } from "../posix/local_files.ts";
@@ -93,6 +93,16 @@ export class FirmwareVariables {
   /** Whether the VM has variables on the shared storage. It gets them at its first start. */
   async exist(vm: string): Promise<boolean> {
     return await this.#tree.files.lstat(this.#tree.at(nameBelowRoot(variablesPath(vm)))) !== undefined;
+  }
+
+  /** The variables in a file of this host or of the storage. Undefined if there are none that can be copied. */
+  async read(path: string): Promise<Uint8Array<ArrayBuffer> | undefined> {
+    const content = isBelow(path, IMAGES_ROOT)
+      ? await this.#tree.files.read(this.#tree.at(nameBelowRoot(path)), LIMIT_BYTES)
+      : await this.objection(path)
+      ? undefined
+      : await this.#local.read(path, LIMIT_BYTES);
+    return content && isVariables(content.subarray(0, HEAD_BYTES)) ? content : undefined;
   }
 
   /** Writes the VM's variables to a new file with this real path, if it has any on the shared storage. */

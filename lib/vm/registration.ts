@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { logFailure } from "../diagnostics/defect.ts";
 import type { Logger } from "../diagnostics/log.ts";
-import { leftBehind } from "../domain_xml/left_behind.ts";
+import { leftBehind, tpmOf } from "../domain_xml/left_behind.ts";
 import { lockedScreensWarning } from "../domain_xml/secrets.ts";
 import type { HostMonitor } from "../host/monitor.ts";
 import type { Hypervisor } from "../libvirt/hypervisor.ts";
@@ -26,7 +26,7 @@ import type { VmHolders } from "./ownership/vm_holders.ts";
 export interface RegistrationOptions {
   readonly hypervisor: Hypervisor;
   readonly monitor: HostMonitor;
-  readonly storage: Pick<Storage, "arriving">;
+  readonly storage: Pick<Storage, "arriving" | "tpm">;
   readonly registry: Registry;
   readonly vmRecords: VmRecords;
   readonly vms: LocalVms;
@@ -58,14 +58,18 @@ export class Registration {
       const xml = await hypervisor.definition(uuid).catch(ignoreNotFound);
       if (xml !== undefined) {
         await this.#requireNoLunGuest(uuid, xml, []);
+        const wasElsewhere = !await holders.holds(uuid);
         await holders.insist(uuid, "register");
+        if (wasElsewhere && !await hypervisor.isActive(uuid)) {
+          await this.#o.storage.tpm.fetch(tpmOf(uuid, xml), "arriving");
+        }
         await this.#acceptCopies(uuid, xml, control);
         await registry.write(uuid, xml);
         log.info("registry refreshed from libvirt", { vm: uuid });
         return "refreshed";
       }
       const chosen = await this.#takeOver(uuid);
-      const warnings = chosen.host === monitor.uuid ? [] : [...leftBehind(chosen.xml)];
+      const warnings = [...await this.#leftBehind(chosen)];
       await vms.refresh(uuid);
       if (chosen.host !== monitor.uuid) await this.#moveHere(chosen);
       const locked = lockedScreensWarning(uuid, chosen.xml);
@@ -81,7 +85,7 @@ export class Registration {
 
   /** The dry run of {@link register}. Returns a warning of what would stay on another host. */
   async check(uuid: string): Promise<string | undefined> {
-    const { hypervisor, monitor, work, holders } = this.#o;
+    const { hypervisor, work, holders } = this.#o;
     return await work.onStorage(uuid, "register", async () => {
       const xml = await hypervisor.definition(uuid).catch(ignoreNotFound);
       if (xml !== undefined) {
@@ -90,8 +94,13 @@ export class Registration {
         return undefined;
       }
       const chosen = await this.#takeOver(uuid, DRY_RUN);
-      return chosen.host !== monitor.uuid && leftBehind(chosen.xml).join("; ") || undefined;
+      return (await this.#leftBehind(chosen)).join("; ") || undefined;
     }, DRY_RUN);
+  }
+
+  async #leftBehind({ host, vm, xml }: RecordedDefinition): Promise<readonly string[]> {
+    const { monitor, storage } = this.#o;
+    return host === monitor.uuid ? [] : leftBehind(xml, await storage.tpm.isMirroredBy(host, tpmOf(vm, xml)));
   }
 
   /** Defines a VM that only the registry has. Returns the definition that was chosen. */

@@ -34,6 +34,7 @@ import { Settlement } from "./changes/settlement.ts";
 import { SharedDefinitions } from "./changes/shared_definitions.ts";
 import { Updates } from "./changes/updates.ts";
 import { Variables } from "./changes/variables.ts";
+import { TpmMirror } from "./guest/tpm_mirror.ts";
 import { BackupRuns } from "./local/backup_runs.ts";
 import { DiskCare } from "./disk_care.ts";
 import { GuestAddresses } from "./guest/addresses.ts";
@@ -128,6 +129,7 @@ export interface VmService extends VmUseCases, MigrationTargetUseCases, AsyncDis
   readonly volumePools: VolumePoolService;
   readonly restarts: Restarts;
   readonly disks: DiskCare;
+  readonly tpmMirror: TpmMirror;
   readonly owners: Pick<DiskOwners, "users" | "unrecorded">;
   readonly cloneBases: Pick<CloneBases, "tell">;
   readonly index: DefinitionIndex;
@@ -137,7 +139,7 @@ export interface VmService extends VmUseCases, MigrationTargetUseCases, AsyncDis
   readonly coldTargets: MigrationUseCases["coldTargets"];
   readonly forTrash: Pick<
     DeletedVmsOptions,
-    "settle" | "users" | "owners" | "damages" | "define" | "openChanges"
+    "settle" | "users" | "owners" | "damages" | "define" | "openChanges" | "tpm"
   >;
   /**
    * Settles what an earlier virtxd left half done. Call it once the monitor has started, before the first
@@ -331,6 +333,7 @@ export function createVmService(options: VmServiceOptions): VmService {
     volumePools,
     restarts,
     disks,
+    tpmMirror: new TpmMirror(parts),
     owners,
     cloneBases,
     index,
@@ -340,6 +343,7 @@ export function createVmService(options: VmServiceOptions): VmService {
     forTrash: {
       owners,
       openChanges,
+      tpm: storage.tpm,
       users: (paths, except = "") => owners.users(paths, except, "any"),
       damages: clones.damages.bind(clones),
       define: creations.redefine.bind(creations),

@@ -93,7 +93,7 @@ export class TokenGuard {
       if (await isOwn(input, user)) return undefined;
       throw outOfScope(scope, this.#o);
     }
-    const { host, clone_of } = Object(body) as Partial<VmCreateOptions>;
+    const { host, clone_of, uuid: revived } = Object(body) as Partial<VmCreateOptions>;
     const named = data?.(input);
     if (named && "trash" in named) return await this.#checkTrash(scope, named.trash, host || hostUuid);
     if (named) return void await this.#checkBackup(scope, uuid, named.backup);
@@ -102,6 +102,9 @@ export class TokenGuard {
     const def = definitionIn(body);
     this.#own(scope, def ?? vm);
     if (def === undefined) return undefined;
+    // All backups and trash of a UUID belong to whoever has that VM, and it may have changed hands.
+    const owners = revived === undefined ? [] : await this.#ask((data) => data.lastSeen(revived));
+    for (const owner of owners ?? []) this.#own(scope, owner);
     const from = clone_of ? this.#own(scope, inventory.vm(clone_of)) : vm;
     const before = from && await definitionOf(from);
     requireReservedKept(def, before);

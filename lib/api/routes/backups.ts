@@ -1,7 +1,14 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { Inventory } from "../../cluster/inventory/inventory.ts";
 import { BYTES_TYPE, respond, respondEmpty, respondJson } from "../../http/respond.ts";
-import { type Backup, BACKUP_DEADLINE_S, BACKUP_NAME, type BackupOptions } from "../../model/backup.ts";
+import {
+  type Backup,
+  BACKUP_DEADLINE_S,
+  BACKUP_NAME,
+  type BackupOptions,
+  CONFIG_FILES,
+  TPM_FILES,
+} from "../../model/backup.ts";
 import { DRY_RUN } from "../../model/dry_run.ts";
 import { VirtxError } from "../../model/error.ts";
 import { EXTRA_DISKS_MAX } from "../../model/limits.ts";
@@ -45,6 +52,7 @@ const BackupSchema = z.object({
   flaw: text("Why it cannot be restored; empty if no damage is known"),
   checksums: flag("Whether it and its bases have checksums").optional(),
   verified: timestamp("When it was last verified; 0 if never").optional(),
+  includes: z.array(text("A file beside the disks, for BackupConfig or BackupTpm")).optional(),
 }).openapi("Backup") satisfies z.ZodType<Backup>;
 
 const BackupListSchema = z.object({ items: z.array(BackupSchema) }).openapi("BackupList");
@@ -189,6 +197,43 @@ export function addBackupOperations(
         await use("read a backup", (backups) => backups.extents({ vm, name, disk }, offset, since)),
       ),
   );
+
+  const stateRoutes = [
+    ["BackupConfig", "config", "operator", "the domain XML or UEFI variables", CONFIG_FILES],
+    // It holds the keys of encrypted disks.
+    ["BackupTpm", "tpm", "admin", "the TPM state", TPM_FILES],
+  ] as const;
+  for (const [id, part, access, what, files] of stateRoutes) {
+    endpoints.add(
+      {
+        ...common,
+        id,
+        ...access === "operator" &&
+          { data: ({ query }: { query: { name: string } }) => ({ backup: query.name }) },
+        access,
+        method: "get",
+        path: `/vms/{uuid}/backups/${part}`,
+        summary: `Read ${what} in a backup of a VM`,
+        query: z.strictObject({
+          name: Name,
+          file: z.enum(files).openapi({ description: "One of the backup's includes" }),
+        }),
+        answers: {
+          200: {
+            description: "The file",
+            type: BYTES_TYPE,
+            schema: z.string().openapi({ format: "binary" }),
+          },
+        },
+      },
+      async ({ uuid, query: { name, file } }) =>
+        respond(
+          200,
+          await use("read a backup", (backups) => backups.readState(uuid, name, file)),
+          BYTES_TYPE,
+        ),
+    );
+  }
 
   endpoints.add({
     ...common,

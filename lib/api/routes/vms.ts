@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type * as z from "zod";
+import { restoredFrom } from "../../model/backup.ts";
 import type { FieldIssue } from "../../model/error.ts";
 import { newNameProblem, validateVmdef } from "../../model/validate.ts";
 import type { VmCreateOptions, Vmdef } from "../../model/vm.ts";
@@ -93,7 +94,12 @@ export function addVmOperations(
     query: DefinitionQuerySchema,
     body: {
       schema: VmCreateOptionsSchema,
-      rules: checkNewVmdef,
+      rules: (body) => [
+        ...checkNewVmdef(body),
+        ...body.uuid === undefined || body.uuid === restoredFrom(body.vmdef)?.vm
+          ? []
+          : [{ field: "uuid", message: "must be that of the VM whose backup is restored" }],
+      ],
       example: VM_CREATE_EXAMPLE,
     },
     answers: {
@@ -113,7 +119,7 @@ export function addVmOperations(
     tracked: true,
     timeoutClass: "storage",
     failures: ["not_found", "cancelled", "duplicate", "conflict", "refused", "storage"],
-  }, (input) => answerCreation({ vms, tracking }, input));
+  }, (input) => answerCreation({ vms, tracking }, { ...input, uuid: input.body.uuid ?? "" }));
 
   endpoints.add({
     id: "VmGet",

@@ -201,7 +201,7 @@ export const VmdefSchema = z.strictObject({
   description: text(`Free text; empty: none. ${KEPT}`).optional().openapi({
     maxLength: DESCRIPTION_MAX,
   }),
-  tpm: flag(`An emulated TPM 2.0. Its state is on the VM's host, and only moves live. ${KEPT}`).optional(),
+  tpm: flag(`An emulated TPM 2.0. ${KEPT}`).optional(),
   secure_boot: flag(`With uefi: only signed systems boot. It cannot be changed later. ${KEPT}`).optional(),
   network_boot: z.enum(model.NETWORK_BOOTS).optional().openapi({
     description: `PXE boot from the first NIC, before or after the disks. ${KEPT}`,
@@ -332,6 +332,10 @@ export const VmCreateOptionsSchema = z.strictObject({
     description:
       "A VM that is off. The new one is made on its host, with its hardware and its UEFI variables. " +
       "Disks whose source is one of its disks get their content",
+  }),
+  uuid: Uuid.optional().openapi({
+    description:
+      "For a VM that no longer exists and is restored from its backup: its UUID, which it gets back",
   }),
 }).openapi("VmCreateOptions") satisfies z.ZodType<model.VmCreateOptions>;
 

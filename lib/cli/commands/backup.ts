@@ -21,7 +21,7 @@ export const BACKUP_COMMANDS: readonly Command[] = [
     summary: "Restore a backup as a new VM, or in place",
     description:
       "With --name, it becomes another VM with its own MAC addresses. A VM that was deleted comes back with " +
-      "its name and addresses. Otherwise the VM must be off, and have no snapshots. It keeps its definition " +
+      "its UUID, addresses and backups. Otherwise the VM must be off, and have no snapshots. It keeps its definition " +
       "and gets new disk files, and the old ones go to the trash.\n\n" +
       "Cost: all data is copied. Blocks: in place, the VM cannot start meanwhile.",
     arguments: [OF_VM, LATEST],
@@ -35,6 +35,19 @@ export const BACKUP_COMMANDS: readonly Command[] = [
         summary: "The host of the new VM (default: the best one)",
       },
       EXCLUDE_FLAG,
+      { name: "disk", value: "<disk>", repeat: true, summary: "Restore only this disk: path or file name" },
+      {
+        name: "net",
+        value: "<net>",
+        repeat: true,
+        summary: "Connect a NIC of the new VM elsewhere: bridge=br1, by position or with from=br0",
+      },
+      {
+        name: "remove-net",
+        value: "<net>",
+        repeat: true,
+        summary: "Leave out a NIC: MAC address, bridge or network",
+      },
       { name: "start", summary: "Start the new VM" },
       { name: "dry-run", summary: "Validate the request without changing anything" },
       YES_FLAG,
@@ -50,8 +63,8 @@ export const BACKUP_COMMANDS: readonly Command[] = [
     path: ["backup", "download"],
     summary: "Download a backup to this machine",
     description:
-      "The new directory gets the definition as vm.yaml, and a sparse raw image of each disk. Only the parts " +
-      "with data are sent.",
+      "The new directory gets the definition as vm.yaml and domain.xml, a sparse raw image of each disk, " +
+      "the UEFI variables and, for administrators, the TPM state. Only the parts with data are sent.",
     arguments: [OF_VM, { name: "directory", summary: "It must not exist", kind: "file" }, LATEST],
     examples: [{ command: "virtx backup download web2 web2-backup", summary: "The latest one" }],
     load: () => import("../run/backup_download.ts"),

@@ -27,7 +27,7 @@ export const TRASH_COMMANDS: readonly Command[] = [
     summary: "Restore deleted VMs and disks",
     description:
       "All disks of an entry return to their paths. If one of the paths is taken, nothing changes. A " +
-      "deleted VM is defined again, unless a VM with its UUID exists. TPM state and host-local UEFI " +
+      "deleted VM is defined again, unless a VM with its UUID exists. Host-local UEFI " +
       "variables are only on the VM's last host.",
     arguments: [ENTRIES],
     flags: [

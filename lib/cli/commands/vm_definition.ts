@@ -83,7 +83,7 @@ const DEFINITION_FLAGS: readonly Flag[] = [
     choices: ["first", "last", "none"],
     summary: "PXE boot from its first NIC: first, last (after its disks), or none",
   },
-  { name: "tpm", summary: "Give it a TPM 2.0; it can then only migrate live" },
+  { name: "tpm", summary: "Give it a TPM 2.0" },
   { name: "genid", value: "<id>", summary: "Generation id: auto, none, or a UUID" },
   {
     name: "on-io-error",
@@ -497,8 +497,8 @@ export const VM_DEFINITION_COMMANDS: readonly Command[] = [
       "This is for VMs of earlier versions and of other tools. From their next start they have a balloon, " +
       "a guest agent channel, a tablet, an RNG, and spare PCI slots. Their VNC console has no port any " +
       "more; see vm screen. Their UEFI variables move from their host to the shared storage, so that " +
-      "high availability can restart them elsewhere; for that a VM must be off. The state of a TPM stays " +
-      "on its host. All steps take effect, or none.",
+      "high availability can restart them elsewhere; for that a VM must be off. " +
+      "All steps take effect, or none.",
     arguments: [VMS],
     flags: [DRY_RUN, SELECTOR_FLAG, ...WAIT_FLAGS],
     examples: [

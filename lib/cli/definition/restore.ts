@@ -5,10 +5,11 @@ import type { Backup } from "../../model/backup.ts";
 import { DiskDevice, DiskManagement, DiskProvisioning } from "../../model/enums.ts";
 import { VirtxError } from "../../model/error.ts";
 import { type Image, IMAGE_FIELD } from "../../model/image.ts";
-import { IMAGES_ROOT, isBelow } from "../../model/paths.ts";
-import { allDisks, type Disk, isWritten, type Vmdef } from "../../model/vm.ts";
+import { IMAGES_ROOT, isBelow, SHARED_ROOT } from "../../model/paths.ts";
+import { allDisks, type Disk, isWritten, type Net, type Vmdef } from "../../model/vm.ts";
 import { shared, withOwnIdentity } from "./copy.ts";
 import { completeDisk, directoryIn, newPath } from "./disks.ts";
+import { definitionFromFlags } from "./flags.ts";
 
 /**
  * A new VM with the disks of a backup. Those that the backup lacks are left out.
@@ -39,32 +40,86 @@ export function restoredDefinition(
 
 /**
  * A VM with new files in the place of those of its disks that a backup has.
- * @throws VirtxError conflict: it lacks one, has several like it, or has it on a block device
+ * A disk that was removed from it is attached again.
+ * @param wanted disks to attach even if the VM has others that may be the same under a new name
+ * @throws VirtxError conflict: it is not clear which disk is meant, or that is on a block device
  */
 export function withRestoredDisks(
   def: Vmdef,
   backup: Backup,
   pool?: string,
   exclude: readonly string[] = [],
+  wanted: readonly string[] = [],
 ): Vmdef {
-  const disks = [...allDisks(def)];
+  const disks = [...allDisks(def)], then = allDisks(backup.vmdef);
+  const places = then.map((disk) => positionOf(disk, disks, backup));
+  const hasOthers = disks.some((disk, at) => isWritten(disk) && !places.includes(at));
   for (const saved of backup.disks.filter(({ path }) => !exclude.includes(path))) {
     const named = positionOf(saved, allDisks(def), backup);
-    const disk = disks[named];
-    if (disk === undefined || !isBelow(disk.path, IMAGES_ROOT)) {
+    const isAdded = named < 0 && (!hasOthers || wanted.includes(saved.path));
+    const disk = isAdded
+      ? then.find(({ path }) => path === saved.path) ?? completeDisk({ path: saved.path })
+      : disks[named];
+    const isFile = isBelow(disk?.path ?? "", IMAGES_ROOT);
+    if (disk === undefined || !isFile && !isAdded) {
       const why =
-        `it is not clear which of its files is disk ${saved.path}; restore the backup as a new VM (--name), or --exclude it`;
+        `it is not clear which of its files is disk ${saved.path}; restore the backup as a new VM ` +
+        `(--name), ${named < 0 ? "add it as another disk (--disk), " : ""}or --exclude it`;
       throw new VirtxError("conflict", `Cannot restore VM "${def.name}" in place: ${why}`);
     }
-    const directory = pool === undefined ? disk.path.replace(/\/[^/]*$/, "") : directoryIn(pool, def.name);
+    const directory = pool === undefined && isFile
+      ? disk.path.replace(/\/[^/]*$/, "")
+      : directoryIn(pool ?? SHARED_ROOT, def.name);
     const suffix = `restored-${crypto.randomUUID().slice(0, 4)}.${
       disk.path.endsWith(".raw") ? "raw" : "qcow2"
     }`;
     const path = `${directory}/${stemOf(disk.path)}.${suffix}`;
-    disks[named] = { ...restored(disk, backup, saved), path, source: disk.path };
+    const copy = { ...restored(disk, backup, saved), path };
+    if (isAdded) disks.push(copy);
+    else disks[named] = { ...copy, source: disk.path };
+  }
+  // A system disk that comes back boots first again.
+  const system = disks.findIndex((disk) => disk.backup?.endsWith("/0") && !disk.source);
+  if (system > 0 && backup.disks[0]?.path === then[0]?.path && !hasOthers) {
+    disks.unshift(...disks.splice(system, 1));
   }
   const [osdisk = def.osdisk, ...others] = disks;
   return { ...def, genid: def.genid && "auto", osdisk, disks: others };
+}
+
+/** Ejects or detaches the CDs and shared disks with these paths. */
+export function withoutMedia(def: Vmdef, paths: readonly string[]): Vmdef {
+  const [osdisk = def.osdisk, ...disks] = allDisks(def).flatMap((disk): Disk[] => {
+    if (!paths.includes(disk.path)) return [disk];
+    const empty = { path: "", man: DiskManagement.unmanaged, prov: DiskProvisioning.none, size: 0 };
+    return disk.device === DiskDevice.cdrom ? [{ ...disk, ...empty }] : [];
+  });
+  return { ...def, osdisk, disks };
+}
+
+/**
+ * Applies each --net to the NICs that it stands for, by `from=` or else by position, as an import does.
+ * @param def a new VM with the MAC addresses of the backup
+ */
+export function reconnectedNets(
+  def: Vmdef,
+  flags: readonly string[],
+  removeNet: readonly string[],
+): readonly Net[] {
+  const fromOf = (flag: string): string | undefined => /(?:^|,)from=([^,]*)/.exec(flag)?.[1];
+  const unnamed = def.nets.filter(({ name, mac }) =>
+    ![...flags.map(fromOf), ...removeNet].some((one) => one === name || one === mac)
+  );
+  const net = flags.flatMap((flag) => {
+    if (/(^|,)mac=/.test(flag)) return [flag];
+    const from = fromOf(flag), rest = flag.split(",").filter((pair) => !pair.startsWith("from="));
+    const nics = from === undefined ? unnamed.splice(0, 1) : def.nets.filter(({ name }) => name === from);
+    if (nics.length > 0) return nics.map(({ mac }) => [...rest, `mac=${mac}`].join());
+    if (from === undefined) return [flag];
+    const names = JSON.stringify([...new Set(def.nets.map(({ name }) => name))]);
+    throw new VirtxError("invalid", `--net from must be one of ${names}`);
+  });
+  return net.length + removeNet.length === 0 ? def.nets : definitionFromFlags({ net, removeNet }, def).nets;
 }
 
 /** A new VM from a template. @throws VirtxError invalid: the image is none */
@@ -95,7 +150,7 @@ export function withLinkedDisks(def: Vmdef): Vmdef {
  * Which of a VM's disks is the one in a backup. -1 unless that is certain. A restore has given the file
  * another name since, and a move another directory.
  */
-function positionOf(saved: BackupDisk, disks: readonly Disk[], { vmdef }: Backup): number {
+function positionOf(saved: Pick<BackupDisk, "path">, disks: readonly Disk[], { vmdef }: Backup): number {
   const keys = [
     (path: string) => path,
     (path: string) => path.replace(/\.restored-[0-9a-f]{4}(?=\.[^.]+$)/, ""),

@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { backupData, chooseIntactBackup } from "../../client/backups.ts";
 import { backupsOf } from "../../client/directory.ts";
+import { STATE_FILES, TPM_FILES } from "../../model/backup.ts";
+import { VirtxError } from "../../model/error.ts";
 import { UserFiles } from "../../posix/user_files.ts";
 import type { Context } from "../core/command.ts";
 import { ExitCode } from "../core/exit_code.ts";
@@ -25,5 +27,16 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
   }
   files.create(`${directory}/vm.yaml`, await printDefinition(backup.vmdef, "yaml"));
   context.printer.done({ name: `${directory}/vm.yaml`, disk: null, ...source });
+  for (const file of STATE_FILES.filter((file) => backup.includes?.includes(file))) {
+    const part = TPM_FILES.some((name) => name === file) ? "tpm" : "config";
+    const path = `/vms/${backup.vm}/backups/${part}?${new URLSearchParams({ name: backup.name, file })}`;
+    try {
+      files.create(`${directory}/${file}`, await cluster.server.follow(path, (response) => response.bytes()));
+      context.printer.done({ name: `${directory}/${file}`, disk: null, ...source });
+    } catch (error) {
+      if (part !== "tpm" || !(error instanceof VirtxError) || error.kind !== "denied") throw error;
+      context.err.line("The TPM state is left out: only administrators can download it.");
+    }
+  }
   return ExitCode.ok;
 }

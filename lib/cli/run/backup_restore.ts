@@ -1,7 +1,13 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { chooseIntactBackup } from "../../client/backups.ts";
+import type { Cluster } from "../../client/cluster.ts";
 import { backupsOf } from "../../client/directory.ts";
+import { ifAnswered } from "../../client/optional.ts";
+import { requestFor } from "../../client/routes.ts";
+import type { Backup } from "../../model/backup.ts";
 import { VirtxError } from "../../model/error.ts";
+import { isKeptDisk, isKeptNet } from "../../model/kept.ts";
+import { allDisks, namedDisks, type VmCreateOptions, type Vmdef } from "../../model/vm.ts";
 import { createVm, placed, requireNewName } from "../changes/creation.ts";
 import { changeEach } from "../changes/bulk.ts";
 import { warningOf } from "../changes/change.ts";
@@ -12,7 +18,12 @@ import { dryRun, updating } from "../changes/update.ts";
 import type { Context } from "../core/command.ts";
 import { ExitCode } from "../core/exit_code.ts";
 import type { Input } from "../core/input.ts";
-import { restoredDefinition, withRestoredDisks } from "../definition/restore.ts";
+import {
+  reconnectedNets,
+  restoredDefinition,
+  withoutMedia,
+  withRestoredDisks,
+} from "../definition/restore.ts";
 import { sanitize } from "../output/sanitize.ts";
 
 /** `backup restore`. */
@@ -21,23 +32,34 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
   const { vm, exists, backups } = await backupsOf(cluster, input.required("vm"));
   const backup = chooseIntactBackup(backups, vm, input.argument("backup"));
   const saved = backup.disks.map(({ path }) => path);
-  const exclude = input.strings("exclude").map((disk) =>
-    saved.includes(disk) ? disk : namedDisk(backup.vmdef, disk).path
+  const [only = [], exclude = []] = ["disk", "exclude"].map((flag) =>
+    input.strings(flag).map((disk) => saved.includes(disk) ? disk : namedDisk(backup.vmdef, disk).path)
   );
+  const unsaved = only.find((path) => !saved.includes(path));
+  if (unsaved !== undefined) {
+    throw new VirtxError("invalid", `Backup ${backup.name} has no data of disk ${unsaved}`);
+  }
+  if (only.length > 0) exclude.push(...saved.filter((path) => !only.includes(path)));
   if (saved.every((path) => exclude.includes(path))) {
     throw new VirtxError("invalid", "--exclude leaves no disk to restore");
   }
   const [name, wanted] = [input.string("name"), input.string("pool")];
   const pool = wanted === undefined ? undefined : await pathOfPool(wanted, cluster, "--pool");
   if (name !== undefined || !exists) {
-    const vmdef = restoredDefinition(backup, name, pool, exclude);
-    requireNewName(vmdef.name);
-    const { host, chosen } = await placed(vmdef, cluster, input);
-    return await createVm({ vmdef, host }, { context, cluster, input, chosen });
+    const warn = (text: string): void => context.err.line(sanitize(`warning: ${text}`));
+    const def = portable(restoredDefinition(backup, name, pool, exclude), backup, input, warn);
+    requireNewName(def.name);
+    const { host, chosen } = await placed(def, cluster, input);
+    const vmdef = await withUsableMedia({ vmdef: def, host }, cluster, warn);
+    const identity = name === undefined && backup.includes ? { uuid: vm.uuid } : {};
+    return await createVm({ vmdef, host, ...identity }, { context, cluster, input, chosen, typed: [] });
+  }
+  if (input.strings("net").length + input.strings("remove-net").length > 0) {
+    throw new VirtxError("invalid", "A restore in place keeps the VM's NICs; use --name, or virtx vm update");
   }
   const read = await cluster.vm(vm.uuid);
   const change = {
-    ...updating(vm, read, withRestoredDisks(read.def, backup, pool, exclude), input, true),
+    ...updating(vm, read, withRestoredDisks(read.def, backup, pool, exclude, only), input, true),
     title: `Restoring ${vm.name}`,
     done: (result: unknown) => `has the disks of backup ${backup.name}${warningOf(result)}`,
     details: () => ({ backup: backup.name }),
@@ -47,4 +69,40 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
   const question = sanitize(`Replace the disks of ${vm.name} by those of backup ${backup.name}?`);
   if (!await confirm(context, question, input.flag("yes"))) return ExitCode.refused;
   return await changeEach({ context, input, cluster, vms: [vm] }, () => change);
+}
+
+/** Connects the NICs as the flags say, and leaves out what only virsh can give a VM. */
+function portable(def: Vmdef, { vmdef }: Backup, input: Input, warn: (text: string) => void): Vmdef {
+  const local = allDisks(def).filter(isKeptDisk).map(({ path }) => path), rest = withoutMedia(def, local);
+  const all = reconnectedNets(
+    { ...rest, nets: vmdef.nets },
+    input.strings("net"),
+    input.strings("remove-net"),
+  );
+  for (const path of local) warn(`${path} is left out: it is in no pool`);
+  for (const { name } of all.filter(isKeptNet)) {
+    warn(`the NIC on ${name} is left out; --net connects it elsewhere`);
+  }
+  const taken = input.string("name") === undefined ? [] : vmdef.nets.map(({ mac }) => mac);
+  const nets = all.filter((net) => !isKeptNet(net)).map((net) =>
+    taken.includes(net.mac) ? { ...net, mac: "" } : net
+  );
+  return { ...rest, nets };
+}
+
+/** Leaves out the CDs and shared disks that the host cannot attach. A backup has only their paths. */
+async function withUsableMedia(
+  body: VmCreateOptions,
+  cluster: Cluster,
+  warn: (text: string) => void,
+): Promise<Vmdef> {
+  const media = namedDisks(body.vmdef).filter(([, { path, backup }]) => path !== "" && !backup);
+  if (media.length === 0) return body.vmdef;
+  const verdict = await ifAnswered(cluster.verdictOn(requestFor("POST /vms", { body })));
+  const missing = media.filter(([name, { path }]) => {
+    const obstacle = verdict?.obstacles.find(({ field }) => field === `${name}.path`);
+    if (obstacle) warn(`${path} is left out: ${obstacle.message}`);
+    return obstacle;
+  });
+  return withoutMedia(body.vmdef, missing.map(([, { path }]) => path));
 }

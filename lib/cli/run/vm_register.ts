@@ -54,7 +54,7 @@ function riskQuestion(vm: VmItem, host: string, { hostName }: Directory): string
   const name = sanitize(vm.name);
   if (vm.cstate !== HostState.active && host !== vm.host) {
     return `Host ${sanitize(hostName(vm.host))} is unreachable, and nobody can tell whether ${name} runs ` +
-      "there still. If it has a TPM, or UEFI variables on that host, they stay there. If it runs twice, " +
+      "there still. If it has UEFI variables on that host, they stay there. If it runs twice, " +
       "its disks are destroyed. Are you sure that it does not run there?";
   }
   if (vm.runstate !== Runstate.migrating) return undefined;

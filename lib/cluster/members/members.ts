@@ -23,7 +23,7 @@ export const TAGS = {
    * access.
    */
   signer: "signer",
-  /** Set on hosts whose version restarts VMs with high availability. */
+  /** Set on hosts whose version restarts VMs with high availability. From 2 on, with their TPM state. */
   ha: "ha",
   /** The id of its storage. It shows whether two hosts have different ones. */
   storage: "storage",
@@ -234,7 +234,7 @@ export function ownTags(
     [TAGS.protocol]: String(CLUSTER_PROTOCOL),
     [TAGS.api]: String(apiPort),
     [TAGS.version]: version,
-    [TAGS.ha]: "1",
+    [TAGS.ha]: "2",
     ...(hostPort !== undefined && { [TAGS.hosts]: String(hostPort), [TAGS.signs]: "1" }),
     ...(isSigner && { [TAGS.signer]: "1" }),
     ...(storage !== undefined && { [TAGS.storage]: storage }),
@@ -273,6 +273,7 @@ function peerOf(uuid: string, { name, address, tags }: Member): Peer {
     ...(tags.has(TAGS.signs) && { signs: true }),
     ...(tags.has(TAGS.signer) && { isSigner: true }),
     ...(tags.has(TAGS.ha) && { restarts: true }),
+    ...(tags.get(TAGS.ha) === "1" && { dropsTpm: true }),
     prototype: !tags.has(TAGS.protocol),
     ...(tags.get(TAGS.api) === "0" && { closed: true }),
     ...(storage !== undefined && isUuid(storage) && { storage }),
@@ -292,7 +293,7 @@ function sameHost(a: HostMember | undefined, b: HostMember | undefined): boolean
   return a.cstate === b.cstate && a.peer.name === b.peer.name && a.peer.address === b.peer.address &&
     a.peer.port === b.peer.port && a.peer.hostPort === b.peer.hostPort &&
     a.peer.signs === b.peer.signs && a.peer.isSigner === b.peer.isSigner &&
-    a.peer.prototype === b.peer.prototype &&
+    a.peer.prototype === b.peer.prototype && a.peer.dropsTpm === b.peer.dropsTpm &&
     a.peer.earlier === b.peer.earlier && a.peer.restarts === b.peer.restarts &&
     a.peer.storage === b.peer.storage && a.peer.version === b.peer.version && a.peer.closed === b.peer.closed;
 }

@@ -44,6 +44,8 @@ export interface Peer {
   readonly earlier?: boolean | undefined;
   /** Whether its version restarts VMs with high availability. */
   readonly restarts?: boolean | undefined;
+  /** Whether it would restart them with an empty TPM. */
+  readonly dropsTpm?: boolean | undefined;
   /** Whether it listens on no address that others can reach. */
   readonly closed?: boolean | undefined;
   /** The id of its storage. Hosts of earlier versions do not send it. */

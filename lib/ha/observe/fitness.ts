@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { hasLocalTpm } from "../../domain_xml/left_behind.ts";
+import { hasPinnedTpm, tpmVersion } from "../../domain_xml/left_behind.ts";
 import { needsInXml, platformNeedsInXml } from "../../domain_xml/needs.ts";
 import { parsePlatform } from "../../domain_xml/platform.ts";
 import { showDomain } from "../../domain_xml/show.ts";
@@ -51,7 +51,14 @@ export async function unfitness(
     const command = `virtx vm modernize ${vmName(parts, uuid)}`;
     reasons.push(`its UEFI variables are on ${here} only (stop it, and move them by ${command})`);
   }
-  if (hasLocalTpm(xml)) reasons.push(`the state of its TPM is on ${here} only (give --class home)`);
+  if (hasPinnedTpm(xml)) reasons.push(`the state of its TPM is on ${here} only (give --class home)`);
+  const outdated = tpmVersion(xml) &&
+    Iterator.from(parts.inventory.hosts()).find(({ uuid }) => parts.cluster.member(uuid)?.peer.dropsTpm);
+  if (outdated) {
+    reasons.push(
+      `host ${outdated.def.name} would restart it with an empty TPM (upgrade it, or give --class home)`,
+    );
+  }
   for (const what of parsePlatform(xml).bound) reasons.push(`it has ${what} (give --class home)`);
   return reasons;
 }

@@ -29,6 +29,7 @@ import { QemuImg } from "../qemu_img.ts";
 import { PoolRoom } from "../pool_room.ts";
 import { Pools } from "../pools.ts";
 import { Seeds } from "../seeds.ts";
+import { TpmStates } from "../tpm_states.ts";
 import { Trash } from "../trash.ts";
 import { NO_VOLUME_POOLS, type VolumePoolRecords } from "../drivers/lvm/volume_pool_records.ts";
 import type { Volumes } from "../drivers/lvm/volumes.ts";
@@ -50,6 +51,8 @@ export interface StorageOptions {
   readonly volumePools?: VolumePoolRecords | undefined;
   /** Starts a Worker that runs serveDevice. Without it, no LUN can be wiped. */
   readonly deviceWorker?: (() => Worker) | undefined;
+  /** Where libvirt keeps TPM state. Default: /var/lib/libvirt/swtpm. */
+  readonly tpmRoot?: string | undefined;
   /** The qemu-img program. Default: "qemu-img". */
   readonly qemuImg?: string | undefined;
   /** Asks iSCSI targets. See {@link IscsiDisksOptions}. */
@@ -84,6 +87,7 @@ export class Storage {
   readonly backupAlerts: BackupAlerts;
   readonly contents: DiskContents = new DiskContents(this);
   readonly variables: FirmwareVariables;
+  readonly tpm: TpmStates;
   readonly leases: Leases;
   /** The file systems that are mounted below /vms/ds. */
   readonly pools: Pools;
@@ -122,6 +126,7 @@ export class Storage {
     const images = new ImageFiles(this.#tree);
     this.reach = new ImageReach(this.#tree, (path) => this.devices.allows(path));
     this.variables = new FirmwareVariables(this.#tree, (point) => fault(`variables.${point}`));
+    this.tpm = new TpmStates(tree, options.hostUuid, options.tpmRoot);
     this.trash = new Trash({
       tree: this.#tree,
       pools: this.pools,

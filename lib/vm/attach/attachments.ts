@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { isGuarded } from "../../domain_xml/leases.ts";
+import { tpmOf } from "../../domain_xml/left_behind.ts";
 import { heldDisks } from "../../domain_xml/writable_disks.ts";
 import type { DefinedDomain } from "../../host/local_domains.ts";
 import { isPausedByIoError } from "../../host/runstate.ts";
@@ -40,7 +41,7 @@ export interface AttachmentsOptions extends ImageLocksOptions {
   readonly hypervisor: Hypervisor;
   readonly storage: Pick<
     Storage,
-    "arriving" | "layers" | "leases" | "paths" | "pools" | "reach" | "variables"
+    "arriving" | "layers" | "leases" | "paths" | "pools" | "reach" | "tpm" | "variables"
   >;
   readonly desired: { requireCurrent(vm: string): Promise<void> };
   readonly owners: DiskOwners;
@@ -103,6 +104,7 @@ export class Attachments {
       { hold: (rest) => new ImageLocks(o).around(uuid, rest, how.control) },
       { check: async () => chains = await requireContainedFiles({ hypervisor, reach }, domain, cannot) },
       { check: ({ isDryRun }) => isDryRun && this.#requirePresent(uuid, chains, cannot) },
+      { acquire: () => o.storage.tpm.fetch(tpmOf(uuid, xml), "missing") },
       { acquire: how.lastCheck },
       { acquire: () => o.fences.seize(xml, what) },
       { hold: (rest) => o.guestVolumes.around(domain, what, rest) },
@@ -162,6 +164,7 @@ export class Attachments {
       ...this.#sameDevices(domain, "migrate"),
       { acquire: () => owners.requireOwn(domain, "migrate", { running: isLive }) },
       { acquire: async () => isLive || await guestLeases.requireIdle(domain, vms.what(uuid, "migrate")) },
+      { acquire: async () => isLive || await this.#o.storage.tpm.publish(tpmOf(uuid, domain.xml)) },
     ], mode);
   }
 
@@ -181,6 +184,9 @@ export class Attachments {
         verdict = { ...verdict, fits: false, obstacles };
       },
     });
+    if (request.tpm && request.follows && verdict.fits) {
+      await o.storage.tpm.fetch({ vm: request.vm, version: request.tpm }, "arriving");
+    }
     // A host that was fenced off and still has the VM does not fit, so it stays fenced off.
     await attach([
       step("away", () => o.iscsiLogins.provide(paths)),
@@ -223,6 +229,10 @@ export class Attachments {
         // A refusal must leave the VM its own records, so this comes first, and only new ones are released.
         { check: () => this.#requireUnused(uuid, disks) },
         { acquire: () => o.owners.take(uuid, disks, taking, { keepsOwn: true }) },
+        {
+          acquire: () =>
+            o.storage.tpm.fetch(tpmOf(uuid, xml), from === o.storage.tpm.host ? "missing" : "arriving"),
+        },
         { acquire: async () => await define(await o.iscsiLogins.forThisHost(xml)) },
       ], mode));
   }

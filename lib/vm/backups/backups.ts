@@ -3,7 +3,6 @@ import * as z from "zod";
 import { isDefect, logFailure } from "../../diagnostics/defect.ts";
 import { storableDefinition } from "../../domain_xml/cloud_instance.ts";
 import { layersOver, writtenDisks } from "../../domain_xml/disk_files.ts";
-import { hasLocalTpm } from "../../domain_xml/left_behind.ts";
 import { markChange, readMark } from "../../domain_xml/marks.ts";
 import type { BackupVerification, Extent } from "../../model/api.gen.ts";
 import {
@@ -11,9 +10,9 @@ import {
   type Backup,
   BACKUP_CHAIN_MAX,
   BACKUP_NAME,
+  BACKUP_XML,
   type BackupOptions,
   describeDamage,
-  TPM_NOT_BACKED_UP,
 } from "../../model/backup.ts";
 import { OFF } from "../../model/desired_state.ts";
 import { DRY_RUN, type Mode } from "../../model/dry_run.ts";
@@ -27,15 +26,14 @@ import { parseIfJson } from "../../std/json.ts";
 import type { KeyedMutex } from "../../std/mutex.ts";
 import type { BackupPlace, BackupStore, StoredBackup } from "../../storage/backup_store.ts";
 import { toMiB } from "../../storage/image.ts";
-import { STORED_VARIABLES } from "../../storage/stored_vmdef.ts";
 import { Original, type OriginalOptions } from "../changes/clones.ts";
 import type { FreezeOptions } from "../guest/freezes.ts";
 import type { BackupUseCases } from "../interfaces/disk_use_cases.ts";
 import type { OperationControl } from "../operations/operation_handle.ts";
-import { warnOfLocalVariables } from "../../domain_xml/variables.ts";
 import type { BackupRuns } from "../local/backup_runs.ts";
 import { beginGuestBackup, endGuestBackup, type PlannedBackupDisk } from "./guest_backup.ts";
 import { alsoAbortedBy } from "../../std/notices.ts";
+import { saveMachineState } from "./machine_state.ts";
 
 /** Dependencies of {@link Backups}. Fault points: `backup.` and `marked`, `begun`, `copied`, `finished`. */
 export type BackupsOptions = OriginalOptions & FreezeOptions & {
@@ -210,8 +208,18 @@ export class Backups implements BackupUseCases {
     });
   }
 
+  async readState(vm: string, name: string, file: string): Promise<Uint8Array<ArrayBuffer>> {
+    const { store, vms } = this.#o;
+    return await onStorage(`Cannot ${vms.what(vm, `read backup ${name} of`)}`, async () => {
+      const content = await store.readState(await store.find(vm, name), file);
+      if (content === undefined) throw new VirtxError("not_found", `it has no ${file}`);
+      return content;
+    });
+  }
+
   /** Whether a VM is off, and nothing has written to its disks since a backup. */
   async isUnchangedSince({ vm, manifest }: StoredBackup): Promise<boolean> {
+    if (manifest.checksums?.[BACKUP_XML] === undefined) return false; // it lacks the TPM state, too
     if (manifest.stamp === undefined || await this.#o.hypervisor.isActive(vm)) return false;
     return (await Original.read(this.#o, vm, "back up")).stamp === manifest.stamp;
   }
@@ -258,14 +266,13 @@ export class Backups implements BackupUseCases {
         const begun = original
           ? await this.#beginOffline(original, place, paths)
           : await beginGuestBackup(this.#o, plan, control);
-        await storage.variables.keep(uuid, store.file(place, STORED_VARIABLES));
         // A guest has a CPU of its host in the place of host-model.
-        return { place, begun, xml: await hypervisor.definition(uuid) };
+        const definition = await hypervisor.definition(uuid);
+        await saveMachineState(storage, place, definition, original === undefined, control);
+        return { place, begun, xml: definition };
       });
     }, { signal });
     const taken = clock();
-    warnOfLocalVariables(xml, control);
-    if (hasLocalTpm(xml)) control?.warn(TPM_NOT_BACKED_UP);
     return await onStorage(cannot, async () => {
       await fault?.("backup.begun");
       await begun.ended(signal).catch((error) => Promise.reject(signal.aborted ? signal.reason : error));

@@ -2,12 +2,13 @@
 import type { Logger } from "../../diagnostics/log.ts";
 import { buildDomainXml } from "../../domain_xml/build.ts";
 import { withCloudInstance } from "../../domain_xml/cloud_instance.ts";
+import { tpmOf } from "../../domain_xml/left_behind.ts";
 import { parseDomainXml } from "../../domain_xml/parse.ts";
 import type { ClusterPlatform } from "../../host/cluster_platform.ts";
 import type { HostMonitor } from "../../host/monitor.ts";
 import type { Hypervisor } from "../../libvirt/hypervisor.ts";
 import { ignoreNotFound } from "../../libvirt/ignore_not_found.ts";
-import { TPM_NOT_BACKED_UP } from "../../model/backup.ts";
+import { restoredFrom } from "../../model/backup.ts";
 import { inheritedInstance } from "../../model/cloud_init_documents.ts";
 import type { Mode } from "../../model/dry_run.ts";
 import { Firmware } from "../../model/enums.ts";
@@ -18,6 +19,7 @@ import {
   type DefinitionPermissions,
   type DefinitionVerdict,
   type ImportVerdict,
+  isWritten,
   namedDisks,
   ownsStorage,
   type VmCreateOptions,
@@ -28,6 +30,7 @@ import { onStorage } from "../../posix/storage_error.ts";
 import type { Registry } from "../../registry/registry.ts";
 import type { Clock } from "../../std/clock.ts";
 import type { Storage } from "../../storage/host/storage.ts";
+import type { RestorePlan } from "../backups/restoring.ts";
 import type { LocalVms } from "../local/local_vms.ts";
 import type { LunWipes } from "../luns/lun_wipes.ts";
 import { provisioningWipes } from "../luns/vm_wipes.ts";
@@ -89,7 +92,7 @@ export class Creations {
     this.#requireHere(verb, host);
     return await work.onStorage(uuid, verb, async () => {
       const started = clock();
-      await this.#requireUnused(kept, verb);
+      await this.#requireUnused(kept, verb, ova);
       const original = await this.#original({ vmdef, clone_of, ova }, verb);
       vmdef = await platform.resolve(vmdef, undefined, control);
       using claim = claims.take(uuid, vmdef);
@@ -98,11 +101,12 @@ export class Creations {
       const { plan } = checked;
       await using staged = ova === undefined ? undefined : await (await import("./staged_import.ts"))
         .stageImport(storage.appliances, ova, plan.provision, control);
-      await this.#requireUnused(kept, verb); // staging can take hours
+      await this.#requireUnused(kept, verb, ova); // staging can take hours
       const context = await platform.context(plan.def.firmware);
-      const made = original?.plan(uuid, plan.def, context) ??
+      const restore = await this.#restore(uuid, plan.def);
+      const made = original?.plan(uuid, plan.def, context) ?? restore ??
         await this.#inheriting(uuid, vmdef, buildDomainXml(uuid, plan.def, context));
-      if (vmdef.tpm && vmdef.osdisk.backup !== undefined) control?.warn(TPM_NOT_BACKED_UP);
+      for (const warning of restore?.warnings ?? []) control?.warn(warning);
       if (this.#o.wipesLuns) await this.#o.wipes.wipe(provisioningWipes(uuid, vmdef), control);
       if (plan.def.firmware === Firmware.uefi) await storage.variables.prepare();
       await changes.apply({
@@ -142,19 +146,32 @@ export class Creations {
     this.#requireHere(verb, host);
     const uuid = crypto.randomUUID();
     return await this.#o.work.onStorage(uuid, verb, async () => {
-      await this.#requireUnused(kept, verb);
+      await this.#requireUnused(kept, verb, ova);
       const original = await this.#original({ vmdef, clone_of, ova }, verb, true);
       vmdef = await this.#o.platform.resolve(vmdef);
       const claim = { issues: this.#o.claims.issues(uuid, vmdef) };
       const checked = await this.#check(uuid, vmdef, claim, duplicateName);
       if (checked.obstacles.length === 0) original?.plan(uuid, checked.plan.def);
       const warnings = [...checked.warnings, ...original?.warnings(uuid) ?? []];
+      const restore = checked.obstacles.length === 0
+        ? await this.#restore(uuid, checked.plan.def)
+        : undefined;
+      for (const message of restore?.warnings ?? []) warnings.push({ field: "vmdef", message });
       return this.#o.checker.verdict({ ...checked, warnings });
     });
   }
 
+  /** Undefined unless a disk comes from a backup. */
+  async #restore(uuid: string, def: Vmdef): Promise<RestorePlan | undefined> {
+    const from = restoredFrom(def);
+    // A VM that only gets a data disk from a backup is not that machine.
+    if (from === undefined || isWritten(def.osdisk) && !def.osdisk.backup) return undefined;
+    const context = await this.#o.platform.context(def.firmware);
+    return await (await import("../backups/restoring.ts")).planRestore(this.#o, from, { uuid, def, context });
+  }
+
   /**
-   * Gives a VM the cloud-init instance and the UEFI variables of its template or backup. Many systems only
+   * Gives a VM the cloud-init instance and the UEFI variables of its template. Many systems only
    * boot by those variables.
    */
   async #inheriting(
@@ -179,10 +196,11 @@ export class Creations {
     };
   }
 
-  /** An imported file chooses this UUID, so it must not inherit what another VM has left under it. */
-  async #requireUnused(uuid: string | undefined, verb: string): Promise<void> {
+  /** Unlike a restored VM, an imported one must not inherit what a deleted VM has left under its UUID. */
+  async #requireUnused(uuid: string | undefined, verb: string, ova: string | undefined): Promise<void> {
     if (uuid === undefined) return;
     const { imports, storage } = this.#o;
+    if (ova === undefined) return requireNone(await imports.clashes(uuid, undefined, "--name"), verb);
     requireNone(await imports.clashes(uuid), verb);
     await onStorage(`Cannot ${verb}`, async () => {
       const hasRemains = (await storage.trash.list()).some(({ info }) => info?.vm === uuid) ||
@@ -283,6 +301,7 @@ export class Creations {
         return `VM "${def.name}" is not defined again: ${refusal}`;
       }
       await owners.reclaim(uuid, back.map(([, { path }]) => path));
+      await this.#o.storage.tpm.fetch(tpmOf(uuid, xml), "arriving");
       await this.#define(uuid, { xml, secretXml, def, definition, named }, verb);
       await vms.refresh(uuid);
       log.info("VM defined again", { vm: uuid, name: def.name });

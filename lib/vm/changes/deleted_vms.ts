@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { withoutLeases } from "../../domain_xml/leases.ts";
-import { hasLocalTpm, TPM_LEFT_BEHIND } from "../../domain_xml/left_behind.ts";
+import { hasLocalTpm, TPM_LEFT_BEHIND, tpmOf } from "../../domain_xml/left_behind.ts";
 import { lockedScreensWarning, withholdSecrets } from "../../domain_xml/secrets.ts";
 import { parseDomainXml } from "../../domain_xml/parse.ts";
 import type { Inventory } from "../../cluster/inventory/inventory.ts";
@@ -13,6 +13,7 @@ import { variablesPath } from "../../model/paths.ts";
 import { isSnapshotFile } from "../../model/snapshot.ts";
 import type { Registry } from "../../registry/registry.ts";
 import type { SecretDefinitions } from "../../registry/secret_definitions.ts";
+import type { TpmStates } from "../../storage/tpm_states.ts";
 import type { Trash } from "../../storage/trash.ts";
 import type { TrashInfo } from "../../storage/trash_info.ts";
 import type { TrashUseCases } from "../interfaces/use_cases.ts";
@@ -26,6 +27,7 @@ const HOUR_MS = 3_600_000;
 export interface DeletedVmsOptions {
   readonly hostUuid: string;
   readonly trash: Trash;
+  readonly tpm: Pick<TpmStates, "isMirroredBy">;
   readonly inventory: Inventory;
   readonly registry: Registry;
   /** Definitions with passwords of VMs that this host deleted, by entry. */
@@ -112,6 +114,8 @@ export class DeletedVms implements TrashUseCases {
       }
       const secretXml = await this.#secretOf(id, info.xml);
       const others = await users(free, info.vm);
+      const lacksTpm = info.host !== this.#o.hostUuid && hasLocalTpm(info.xml) &&
+        !await this.#o.tpm.isMirroredBy(info.host, tpmOf(info.vm, info.xml));
       const secret = secretXml && withoutLeases(secretXml);
       const refusal = await define(info.vm, withoutLeases(info.xml), secret, free);
       if (refusal === undefined) {
@@ -132,7 +136,7 @@ export class DeletedVms implements TrashUseCases {
         const instead = areHere ? "those that this host has kept, if any" : "new ones";
         warnings.push(`the trash does not have its UEFI variables: the firmware starts with ${instead}`);
       }
-      if (info.host !== this.#o.hostUuid && hasLocalTpm(info.xml)) warnings.push(TPM_LEFT_BEHIND);
+      if (lacksTpm) warnings.push(TPM_LEFT_BEHIND);
     }, prepare);
     const files = await restoring.catch(async (error) => {
       // If the records stay, they expire soon.

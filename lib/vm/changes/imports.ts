@@ -196,12 +196,16 @@ export class Imports {
    * Identifiers and resources that must be unique and that other VMs have. MAC addresses, generation ids and
    * disks are checked as in any new definition.
    */
-  async clashes(uuid: string, xml?: string): Promise<readonly DefinitionObstacle[]> {
+  async clashes(
+    uuid: string,
+    xml?: string,
+    flag = "--new-ids (newids)",
+  ): Promise<readonly DefinitionObstacle[]> {
     const { inventory, registry, hypervisor } = this.#o;
     const name = xml === undefined ? uuid : domainIds(xml).name;
     const found: DefinitionObstacle[] = [];
     const clash = (field: string, message: string) =>
-      found.push({ code: "conflict", field, message: `${message}; --new-ids (newids) gives it another` });
+      found.push({ code: "conflict", field, message: `${message}; ${flag} gives it another` });
     const [domains, [recorded]] = await Promise.all([hypervisor.domains(), registry.everywhere(uuid)]);
     const host = inventory.vm(uuid)?.host ?? recorded?.host;
     if (host !== undefined || domains.some((domain) => domain.uuid === uuid)) {

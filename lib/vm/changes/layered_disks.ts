@@ -7,21 +7,44 @@ import { DiskDevice } from "../../model/enums.ts";
 import { VirtxError } from "../../model/error.ts";
 import { filesOf } from "../../model/snapshot_tree.ts";
 import { allDisks, type Disk, ownsStorage, type Vmdef } from "../../model/vm.ts";
+import type { HostPaths } from "../../storage/host_paths.ts";
 import type { Layers } from "../../storage/layers.ts";
 import { disksOf } from "../ownership/registered_disks.ts";
 import type { PlannedDisk } from "./disks.ts";
 import type { DefinitionObstacle } from "./obstacles.ts";
 
 /** Without its layers, the file of a disk has old data. So it can neither leave its VM nor be replaced. */
-export function layerObstacles(xml: string, old: Vmdef, def: Vmdef): readonly DefinitionObstacle[] {
+export function layerObstacles(
+  xml: string,
+  old: Vmdef,
+  def: Vmdef,
+  abandoned: readonly string[] = [],
+): readonly DefinitionObstacle[] {
   const stays = ({ path }: Disk) =>
     allDisks(def).some((one) => one.path === path && one.device === DiskDevice.disk && !one.readonly);
-  return layeredDisks(xml, old).filter((disk) => !stays(disk)).map(({ path }) => ({
+  return layeredDisks(xml, old).filter((disk) => !stays(disk) && !abandoned.includes(disk.path)).map((
+    { path },
+  ) => ({
     code: "conflict",
     field: "vmdef.disks",
     message:
       `disk "${path}" has snapshots, so it cannot be moved, replaced, shared or removed; delete them first`,
   }));
+}
+
+/** The disks whose snapshots a restore gives up. It does so if a file is lost, since they cannot be merged. */
+export async function abandonedDisks(
+  paths: Pick<HostPaths, "modifiedAt">,
+  xml: string,
+  def: Vmdef,
+): Promise<readonly string[]> {
+  const restored = allDisks(def).flatMap(({ backup, source }) =>
+    backup && source && layersOver(xml, source).length > 0 ? [source] : []
+  );
+  for (const file of restored.flatMap((disk) => [...layersOver(xml, disk), disk])) {
+    if (await paths.modifiedAt(file) === undefined) return restored;
+  }
+  return [];
 }
 
 /**

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { XmlDocument } from "../../domain_xml/document.ts";
-import { hasLocalTpm } from "../../domain_xml/left_behind.ts";
+import { hasPinnedTpm } from "../../domain_xml/left_behind.ts";
 import { machineInXml, withMachine } from "../../domain_xml/machine.ts";
 import { parseDomainXml } from "../../domain_xml/parse.ts";
 import { hasListeningScreen, withClosedScreens } from "../../domain_xml/screens.ts";
@@ -76,7 +76,7 @@ export async function stepsFor(parts: StepParts, vm: string, xml: string): Promi
 
 /** What stays on the VM's host, whatever steps are taken. */
 export function leftAsItIs(xml: string): readonly string[] {
-  return hasLocalTpm(xml)
+  return hasPinnedTpm(xml)
     ? ["the state of its TPM stays on its host, so high availability can only restart it there"]
     : [];
 }

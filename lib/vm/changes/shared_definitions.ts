@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { parseSummary } from "../../domain_xml/summary.ts";
-import { reachesOut } from "../../domain_xml/trust.ts";
+import { type Reach, reachesOut } from "../../domain_xml/trust.ts";
 import { UnreadableXml } from "../../domain_xml/unreadable_xml.ts";
 import type { HostMonitor } from "../../host/monitor.ts";
 import { Firmware } from "../../model/enums.ts";
@@ -69,10 +69,15 @@ export class SharedDefinitions {
    * @throws UnreadableXml
    */
   reachesOut(xml: string): readonly string[] {
+    return reachesOut(xml, this.reach);
+  }
+
+  /** What guests may use on this host. */
+  get reach(): Reach {
     const { monitor, storage } = this.#o;
     const emulators = Object.values(Firmware).flatMap((firmware) =>
       monitor.context(firmware).capabilities?.emulator ?? []
     );
-    return reachesOut(xml, { emulators, allowsDevice: (path) => storage.paths.allowsDevice(path) });
+    return { emulators, allowsDevice: (path) => storage.paths.allowsDevice(path) };
   }
 }

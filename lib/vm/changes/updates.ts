@@ -1,20 +1,24 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { logFailure } from "../../diagnostics/defect.ts";
 import { editDomainXml } from "../../domain_xml/edit.ts";
+import { tpmOf } from "../../domain_xml/left_behind.ts";
 import { parseDomainXml } from "../../domain_xml/parse.ts";
 import { withholdSecrets } from "../../domain_xml/secrets.ts";
 import { showDomain } from "../../domain_xml/show.ts";
+import { readTree, withTree } from "../../domain_xml/snapshots.ts";
 import { variablesFile } from "../../domain_xml/variables.ts";
 import type { ClusterPlatform } from "../../host/cluster_platform.ts";
 import { readDefinition } from "../../host/definition.ts";
 import type { DefinedDomain, HostMonitor } from "../../host/monitor.ts";
 import type { Modernization } from "../../model/api.gen.ts";
+import { restoredFrom } from "../../model/backup.ts";
 import { OFF } from "../../model/desired_state.ts";
 import { DRY_RUN, type Mode } from "../../model/dry_run.ts";
 import { Runstate } from "../../model/enums.ts";
 import { errorMessage, isInvalid, VirtxError } from "../../model/error.ts";
 import type { ApplyMode } from "../../model/live_edit.ts";
 import { variablesPath } from "../../model/paths.ts";
+import { filesOfDisk, withoutDisks } from "../../model/snapshot_tree.ts";
 import {
   allDisks,
   type DefinitionPermissions,
@@ -51,7 +55,7 @@ import { type Precondition, requireTag } from "../local/definition_tag.ts";
 import { sourceObstacles, sourcesOf, withHostFiles } from "./copies.ts";
 import { unwiped } from "./disks.ts";
 import { type DefinitionChange, GuestEdit, type GuestEditOptions } from "./guest_edit.ts";
-import { layerObstacles, snapshotFiles, withSourceLayers } from "./layered_disks.ts";
+import { abandonedDisks, layerObstacles, snapshotFiles, withSourceLayers } from "./layered_disks.ts";
 import { LiveMove } from "./live_move.ts";
 import { leftAsItIs, stepsFor } from "./modernization.ts";
 import { requireNone } from "./obstacles.ts";
@@ -173,8 +177,14 @@ export class Updates {
       }
       const loss = { vm: uuid, old, def: plan.def, removed: [...remove.keys()], hasGuest };
       const context = await platform.context(plan.def.firmware);
+      const abandoned = await abandonedDisks(this.#o.storage.paths, xml, vmdef);
+      const layers = abandoned.filter((disk) => remove.has(disk)).flatMap((disk) =>
+        filesOfDisk(readTree(xml), disk)
+      );
+      const pruned = (before: string) =>
+        abandoned.length === 0 ? before : withTree(before, withoutDisks(readTree(before), abandoned));
       const edited = (before: string) =>
-        withNewDevices(this.#o.storage, editDomainXml(before, plan.def, context), before);
+        withNewDevices(this.#o.storage, editDomainXml(pruned(before), plan.def, context), before);
       const outcome = await this.#carryOut(edit, control, {
         plan: {
           op: "update",
@@ -183,7 +193,7 @@ export class Updates {
           newXml: edited(xml),
           ...(secretXml !== undefined && { secret: { oldXml: secretXml, newXml: edited(secretXml) } }),
           provision: withSourceLayers(plan.provision, xml),
-          remove,
+          remove: new Map([...remove, ...await this.#marked(layers)]),
           hasGuest,
           confirm: async () =>
             requireNone(await checker.taken(uuid, vmdef, old, plan), `change VM "${old.name}"`),
@@ -191,6 +201,14 @@ export class Updates {
         holdLeases: () => holdEndingLeases(this.#o.storage, loss),
         apply: (change) => changes.apply(change, control),
       });
+      if (!hasGuest && restoredFrom(vmdef)) {
+        await (await import("../backups/restoring.ts")).finishInPlace(
+          this.#o.storage,
+          uuid,
+          vmdef,
+          edited(xml),
+        );
+      }
       for (const { field, message } of checked.warnings) {
         if (field === CLOUD_INIT_FIELD) control?.warn(message);
       }
@@ -198,7 +216,8 @@ export class Updates {
       const kept = new Set(allDisks(vmdef).map(({ path }) => path));
       const dropped = allDisks(old).filter(({ path }) => !kept.has(path));
       const misnamed = checked.misnamed.map(({ message }) => message);
-      return [...misnamed, keptDisks, deletestorage ? unwiped(dropped) : undefined].reduce(
+      const lost = abandoned.map((disk) => `the snapshots of disk "${disk}" are given up`);
+      return [...misnamed, ...lost, keptDisks, deletestorage ? unwiped(dropped) : undefined].reduce(
         withWarning,
         outcome,
       );
@@ -215,7 +234,8 @@ export class Updates {
   ): Promise<VmEdit> {
     const { hypervisor } = this.#o;
     const verb = `change VM "${old.name}"`, hasCopies = sourcesOf(def).length > 0;
-    requireNone([...sourceObstacles(def, domain), ...layerObstacles(domain.xml, old, def)], verb);
+    const abandoned = await abandonedDisks(this.#o.storage.paths, domain.xml, def);
+    requireNone([...sourceObstacles(def, domain), ...layerObstacles(domain.xml, old, def, abandoned)], verb);
     const paths = (def: Vmdef) => allDisks(def).map(({ path }) => path).join();
     if (paths(def) !== paths(old)) this.#o.requireNoBackup(domain.uuid, verb);
     if (allDisks(def).some(({ backup, source }) => backup && source) && !OFF.includes(domain.runstate)) {
@@ -355,6 +375,11 @@ export class Updates {
         await using _leases = await holdEndingLeases(this.#o.storage, loss);
         outcome = withWarning(await changes.apply(plan), kept);
         await vms.refresh(uuid);
+        if (now && !plan.keepsFirmware) {
+          await this.#o.storage.tpm.forget(tpmOf(uuid, domain.xml)).catch((error) =>
+            logFailure(log, "warn", "cannot remove the TPM state of a deleted VM", error, { vm: uuid })
+          );
+        }
         log.info("VM deleted", { vm: uuid, name: def.name, storage: deletestorage, ms: clock() - started });
       };
       try {

@@ -32,6 +32,8 @@ export interface BackupUseCases {
   verify(vm: string, name?: string, control?: OperationControl): Promise<BackupVerification>;
   /** The dry run of {@link verify}. */
   checkVerify(vm: string, name?: string): Promise<unknown>;
+  /** The domain XML, UEFI variables or TPM state in a backup, by file name. */
+  readState(vm: string, name: string, file: string): Promise<Uint8Array<ArrayBuffer>>;
   /** What has data from an offset on, or has changed since another backup. `next` is where to go on. */
   extents(
     disk: BackedUpDisk,

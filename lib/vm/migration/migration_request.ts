@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { cpuModelXml, readCpuModel } from "../../domain_xml/cpu_model.ts";
 import { isGuarded } from "../../domain_xml/leases.ts";
+import { tpmVersion } from "../../domain_xml/left_behind.ts";
 import {
   parseDomainCapabilities,
   parseDomainXml,
@@ -17,7 +18,7 @@ import { VirtxError } from "../../model/error.ts";
 import { countedMiB } from "../../model/hardware.ts";
 import { isKeptNet } from "../../model/kept.ts";
 import { seedPath } from "../../model/paths.ts";
-import { COPIES_NEED, isAboutQemu } from "../../model/needs.ts";
+import { COPIES_NEED, isAboutQemu, TPM_NEED } from "../../model/needs.ts";
 import { allDisks, type LocalDisk, vcpus } from "../../model/vm.ts";
 import type { Storage } from "../../storage/host/storage.ts";
 import { Seed } from "../guest/seed.ts";
@@ -83,7 +84,9 @@ export async function describeForTarget(
   ]);
   // A guest lists all features of its CPU, and those are compared anyway.
   const ofGuest = live ? needsInXml(xml).filter((need) => !need.startsWith("feature:")) : [];
+  const tpm = live ? undefined : tpmVersion(xml);
   const needs = [
+    ...tpm ? [TPM_NEED] : [],
     ...new Set([...copied.length > 0 ? [COPIES_NEED] : [], ...ofGuest, ...needsInXml(definition)]),
   ];
   const described = platformNeedsInXml(xml);
@@ -108,11 +111,12 @@ export async function describeForTarget(
       objects: platform.objects,
       nets: nets.filter((net) => !isKeptNet(net)).map(({ name, nettype }) => ({ name, nettype })),
       ...(isGuarded(xml) && { leases: true }),
+      ...(tpm && { tpm }),
       ...(needs.length > 0 && { needs }),
       platform: platformNeedsInXml(definition).filter((need) =>
         !isAboutQemu(need) || !described.includes(need)
       ),
-      storage: paths.some((path) => diskRef(path).inFilePool) ? storage.id : undefined,
+      storage: tpm || paths.some((path) => diskRef(path).inFilePool) ? storage.id : undefined,
     },
     bound: [
       ...platform.bound,

@@ -75,6 +75,22 @@ export class StoredData {
     return found && storedVmdef(found.manifest.vmdef);
   }
 
+  /** A deleted VM as its latest backup and the trash have recorded it. */
+  async lastSeen(vm: string): Promise<readonly Scoped[]> {
+    const { storage } = this.#o;
+    const backups = await onStorage(
+      "Cannot list the backups",
+      async () => (await storage.backups()).list(vm),
+    );
+    const seen: (Scoped | undefined)[] = [
+      storedVmdef(backups.findLast(({ manifest }) => manifest.vmdef)?.manifest.vmdef),
+    ];
+    for (const { id, info } of await storage.trash.list()) {
+      if (info?.vm === vm) seen.push((await this.trashed(id))?.owner);
+    }
+    return seen.filter((one) => one !== undefined);
+  }
+
   /** The definition in a template, or undefined for any other image. */
   async template(image: string): Promise<Vmdef | undefined> {
     const read = () => this.#o.storage.images.template(image);

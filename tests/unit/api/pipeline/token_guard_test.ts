@@ -22,7 +22,7 @@ const UNCHECKED: Readonly<Record<string, RegExp>> = {
   "a host": /^(VmCreate|VmMigrate|TrashRestore) host$/,
   "text for the guest": /^(VmBoot cloud_init\.value|VmGuest(Password|Keys) (user|password|keys))$/,
   "a part of the VM in the path":
-    /^(VmBoot snapshot|Snapshot\w+ (name|description|exclude)|VmBackup exclude|Backup(Data|Extents|Verify) (name|since))$/,
+    /^(VmBoot snapshot|Snapshot\w+ (name|description|exclude)|VmBackup exclude|Backup(Config|Data|Extents|Verify) (name|since))$/,
   "a pool, in which each VM has its own directory": /^VmBackup pool$/,
   "an image, which an administrator has added for all": /^Vm(Create|Update) vmdef\.(osdisk|disks)\.image$/,
 };
@@ -148,7 +148,9 @@ Deno.test("a scoped token reaches only data that it made, that its VMs had, or t
       }
       for (const uuid of access === "operator" ? [live, gone, entry] : [own]) {
         const name = backups.get(uuid) ?? "20260101-000000";
-        const search = query.some((one) => one.name === "name") ? `?name=${name}` : "";
+        const search = query.some((one) => one.name === "name")
+          ? `?name=${name}${line.endsWith("/backups/config") ? "&file=domain.xml" : ""}`
+          : "";
         await blue.isRefused(
           line.replace(/\{\w+\}/, uuid) + search,
           json?.example,
@@ -177,6 +179,13 @@ Deno.test("a scoped token reaches only data that it made, that its VMs had, or t
     const changed = (more: Partial<Vmdef>) => ({ vmdef: { ...defined("blue2").vmdef, ...more } });
     const probes = new Map<string, readonly unknown[]>([
       ["clone_of", [live, gone].map((clone_of) => ({ ...changed({}), clone_of }))],
+      [
+        "uuid",
+        [...backups.keys()].map((uuid, at) => ({
+          ...changed({ osdisk: ofDisks.backup?.[at] ?? assert.fail() }),
+          uuid,
+        })),
+      ],
       ["vmdef.mappings", [changed({ mappings: ["share"] })]],
       ["vmdef.cloud_init_secret", [changed({ cloud_init_secret: "red" })]],
     ]);
@@ -200,6 +209,17 @@ Deno.test("a scoped token reaches only data that it made, that its VMs had, or t
     for (const path of ["/dev/\0", "/vms/ds/x/../kept.qcow2", "iscsi://", "kept"]) {
       await blue.isRefused(...attaching(disk(path)));
     }
+  });
+
+  await t.step("an old backup does not give a former owner the VM's UUID", async () => {
+    const uuid = await red.does("POST /vms", defined("red-old", disk(file("old"), NEW)));
+    const { name } = await red.does(`POST /vms/${uuid}/backups`);
+    await admin.does(`PUT /vms/${uuid}`, defined("other", disk(file("old"))));
+    await admin.does(`POST /vms/${uuid}/backups`);
+    await admin.does(`DELETE /vms/${uuid}`);
+    const body = defined("red-old", disk(file("back"), { ...NEW, backup: `${uuid}/${name}/0` }));
+    await red.isRefused("POST /vms", { ...body, uuid });
+    await red.does("POST /vms?dry_run=true", body);
   });
 
   await t.step("the owner gets all of that back", async () => {

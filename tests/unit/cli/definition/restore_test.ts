@@ -43,6 +43,8 @@ Deno.test("a restore in place tells apart disks whose files have the same name",
   assert.deepEqual(places([again(fast), again(slow)], [slow]), [undefined, "0"]);
   assert.deepEqual(places(["/vms/ds/a.qcow2", "/vms/ds/a.raw"], ["/vms/ds/a.raw"]), [undefined, "0"]);
   assert.deepEqual(places([fast], [slow]), ["0"], "it has moved");
-  assert.throws(() => places([fast], [fast, slow]), /as a new VM/);
+  assert.deepEqual(places([fast], [fast, slow]), ["0", "1"], "it was removed");
+  assert.deepEqual(places([slow], [fast, slow]), ["0", "1"], "the system disk was removed");
+  assert.throws(() => places(["/vms/ds/renamed.qcow2"], [fast]), /--disk/);
   assert.throws(() => places([fast, slow], ["/vms/ds/disk.qcow2"]), /as a new VM/);
 });

@@ -56,7 +56,7 @@ Deno.test("a preview changes nothing, and afterwards a VM is up to date, also wh
     { name: "uefi_variables", what: `move its UEFI variables from ${LOCAL} to ${shared}` },
   ]);
   assert.deepEqual(preview.obstacles, []);
-  assert.match(preview.warnings.join(), /TPM stays on its host/);
+  assert.deepEqual(preview.warnings, []);
   assert.deepEqual(await vm.state(), [LOCAL, LOCAL, 0]);
   assert.deepEqual(await vm.modernize(), preview);
   assert.deepEqual(await vm.state(), [shared, shared, 0]);

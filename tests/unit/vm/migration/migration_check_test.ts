@@ -451,7 +451,11 @@ const TIED: readonly (readonly [where: "bound" | "unmovable" | "local", device: 
     /^a directory .*migrate it cold/,
   ],
   ["bound", "<tpm model='tpm-tis'><backend type='passthrough'/></tpm>", /^this host's TPM/],
-  ["local", "<tpm model='tpm-tis'><backend type='emulator' version='2.0'/></tpm>", /TPM.*migrate it live/],
+  [
+    "local",
+    "<tpm model='tpm-tis'><backend type='emulator' version='2.0'><source path='/t'/></backend></tpm>",
+    /TPM.*migrate it live/,
+  ],
   [
     "unmovable",
     "<disk type='file'><target dev='vdz'/><mirror type='file' job='copy'/></disk>",

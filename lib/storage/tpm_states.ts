@@ -1,0 +1,150 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import { Buffer } from "node:buffer";
+import type { Tpm } from "../domain_xml/left_behind.ts";
+import { AtomicDirectory } from "../posix/atomic_directory.ts";
+import { parentOf } from "../posix/files.ts";
+import { LocalFiles } from "../posix/local_files.ts";
+import { onStorage } from "../posix/storage_error.ts";
+import type { Tree } from "../posix/tree.ts";
+import { KeyedMutex } from "../std/mutex.ts";
+import { PRIVATE_FILE } from "./workshop.ts";
+
+const LOCAL_ROOT = "/var/lib/libvirt/swtpm", SHARED_DIRECTORY = ".virtxd/tpm";
+const LOCAL_FILES = { "2.0": "tpm2/tpm2-00.permall", "1.2": "tpm1.2/tpm-00.permall" } as const;
+/** A full TPM has under 200 KiB. */
+const STATE_MAX_BYTES = 4 << 20;
+
+/** A copy on shared storage. */
+interface Copy {
+  readonly name: string;
+  readonly epoch: number;
+  readonly host: string;
+}
+
+/**
+ * The state of emulated TPMs. swtpm keeps it on the VM's host, which mirrors it to shared storage for the
+ * next host. Each new host writes under a higher epoch, so a late write of a fenced host replaces nothing.
+ * The methods do nothing for a VM without a TPM.
+ */
+export class TpmStates {
+  readonly #local = new LocalFiles();
+  readonly #turns = new KeyedMutex();
+
+  /** @param tree /vms */
+  constructor(
+    private readonly tree: Tree,
+    readonly host: string,
+    private readonly root: string = LOCAL_ROOT,
+  ) {}
+
+  /** swtpm's file. It is replaced atomically at each change. */
+  path({ vm, version }: Tpm): string {
+    return `${this.root}/${vm}/${LOCAL_FILES[version]}`;
+  }
+
+  /** The state that the VM would start with here. Undefined if it has never run. */
+  async read(tpm: Tpm | undefined): Promise<Uint8Array<ArrayBuffer> | undefined> {
+    if (tpm === undefined) return undefined;
+    const local = await this.#local.read(this.path(tpm), STATE_MAX_BYTES);
+    return local?.length ? local : await this.#readCopy(tpm, (await this.#copies(tpm))[0]);
+  }
+
+  /**
+   * Mirrors the local state.
+   * @param isOwn asked once the epoch is chosen, so that it cannot exceed that of a later host
+   * @returns false if the VM is another host's
+   */
+  async publish(tpm: Tpm | undefined, isOwn?: () => Promise<boolean>): Promise<boolean> {
+    return await this.#withFile(tpm, async (tpm, path) => {
+      const state = await this.#local.read(path, STATE_MAX_BYTES);
+      if (!state?.length) return true;
+      const [last, ...older] = await this.#copies(tpm), isMine = last?.host === this.host;
+      if (isOwn && !await isOwn()) return false;
+      if (isMine && isSame(state, await this.#readCopy(tpm, last))) return true;
+      const name = isMine ? last.name : `${(last?.epoch ?? 0) + 1}_${this.host}_${tpm.version}`;
+      await this.#directory(tpm).write(name, () => state, PRIVATE_FILE);
+      if (!isMine) { for (const { name } of older) await this.#directory(tpm).remove(name); }
+      return true;
+    }) ?? true;
+  }
+
+  /**
+   * Takes the mirrored state for a VM that has no guest here.
+   * @param when `arriving`: the VM was elsewhere, so local state is left from an earlier stay
+   */
+  async fetch(tpm: Tpm | undefined, when: "arriving" | "missing"): Promise<void> {
+    await this.#withFile(tpm, async (tpm, path) => {
+      // swtpm does not sync, so a power failure can leave an empty file.
+      const exists = Boolean((await this.#local.lstat(path))?.size);
+      if (exists && when === "missing") return;
+      const [last] = await this.#copies(tpm);
+      const state = exists && last?.host === this.host ? undefined : await this.#readCopy(tpm, last);
+      if (state) await this.#write(path, state);
+    });
+  }
+
+  /** Gives a VM that is off the state from a backup. */
+  async install(tpm: Tpm | undefined, state: Uint8Array<ArrayBuffer>): Promise<void> {
+    await this.#withFile(tpm, (_, path) => this.#write(path, state));
+  }
+
+  /** Whether the VM's previous host has mirrored the state. Hosts of version 0.2.0 make none. */
+  async isMirroredBy(host: string, tpm: Tpm | undefined): Promise<boolean> {
+    const copies = await this.#withFile(tpm, (tpm) => this.#copies(tpm));
+    return copies?.some((copy, at) => copy.host === host && (at === 0 || copies[0]?.host === this.host)) ??
+      false;
+  }
+
+  /** Removes the copies of a VM that is deleted permanently. libvirt removes the local state. */
+  async forget(tpm: Tpm | undefined): Promise<void> {
+    await this.#withFile(tpm, async (tpm) => {
+      for (const { name } of await this.#copies(tpm)) await this.#directory(tpm).remove(name);
+      await this.tree.files.rmdirIfEmpty(this.tree.at(`${SHARED_DIRECTORY}/${tpm.vm}`));
+    });
+  }
+
+  async #withFile<T>(
+    tpm: Tpm | undefined,
+    task: (tpm: Tpm, path: string) => Promise<T>,
+  ): Promise<T | undefined> {
+    if (tpm === undefined) return undefined;
+    const path = this.path(tpm);
+    return await onStorage(
+      `Cannot copy the TPM state of VM ${tpm.vm}`,
+      () => this.#turns.run(tpm.vm, () => task(tpm, path)),
+    );
+  }
+
+  /** Keeps the old state, which may hold the only key of a disk. libvirt sets the owner at the start. */
+  async #write(path: string, state: Uint8Array<ArrayBuffer>): Promise<void> {
+    const files = this.#local, directory = parentOf(path), old = await files.read(path, STATE_MAX_BYTES);
+    if (isSame(state, old)) return;
+    for (const one of [this.root, parentOf(directory), directory]) {
+      if (await files.mkdir(one, 0o711)) await files.setAccess(one, 0o711, undefined); // despite the umask
+    }
+    if (old) await files.write(`${directory}.replaced-${crypto.randomUUID().slice(0, 8)}`, old, PRIVATE_FILE);
+    await files.write(`${directory}.new`, state, PRIVATE_FILE);
+    await files.rename(`${directory}.new`, path);
+    await files.syncDirectory(directory);
+  }
+
+  /** The latest first. */
+  async #copies(tpm: Tpm): Promise<readonly Copy[]> {
+    return (await this.#directory(tpm).names()).flatMap((name) => {
+      const [, epoch, host, version] = /^(\d{1,15})_([^_]+)_(.+)$/.exec(name) ?? [];
+      return host && version === tpm.version ? [{ name, epoch: Number(epoch), host }] : [];
+    }).sort((a, b) => b.epoch - a.epoch);
+  }
+
+  async #readCopy(tpm: Tpm, copy: Copy | undefined): Promise<Uint8Array<ArrayBuffer> | undefined> {
+    return copy && await this.#directory(tpm).read(copy.name, STATE_MAX_BYTES);
+  }
+
+  #directory(tpm: Tpm): AtomicDirectory {
+    return new AtomicDirectory({ tree: this.tree, directory: `${SHARED_DIRECTORY}/${tpm.vm}` });
+  }
+}
+
+function isSame(state: Uint8Array, other: Uint8Array | undefined): boolean {
+  return other !== undefined && Buffer.compare(state, other) === 0;
+}

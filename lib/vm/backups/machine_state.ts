@@ -1,0 +1,57 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+/** Copies what a VM has beside its disks into a backup, and back. */
+import { tpmOf } from "../../domain_xml/left_behind.ts";
+import { parseDomainXml } from "../../domain_xml/parse.ts";
+import { parsePlatform } from "../../domain_xml/platform.ts";
+import { variablesFile } from "../../domain_xml/variables.ts";
+import { BACKUP_TPM, BACKUP_XML } from "../../model/backup.ts";
+import { variablesPath } from "../../model/paths.ts";
+import { onStorage } from "../../posix/storage_error.ts";
+import type { BackupPlace, StoredBackup } from "../../storage/backup_store.ts";
+import type { Storage } from "../../storage/host/storage.ts";
+import { STORED_VARIABLES, storedVmdef } from "../../storage/stored_vmdef.ts";
+import type { OperationControl } from "../operations/operation_handle.ts";
+
+type Parts = Pick<Storage, "backups" | "variables" | "tpm">;
+
+/** @param xml the definition, without passwords */
+export async function saveMachineState(
+  storage: Parts,
+  place: BackupPlace,
+  xml: string,
+  isRunning: boolean,
+  control?: OperationControl,
+): Promise<void> {
+  const store = await storage.backups(), file = variablesFile(xml), tpm = tpmOf(place.vm, xml);
+  await store.writeState(place, BACKUP_XML, new TextEncoder().encode(xml));
+  // A VM that has never run has neither variables nor TPM state.
+  const variables = file && await storage.variables.read(file);
+  if (variables) await store.writeState(place, STORED_VARIABLES, variables);
+  else if (file && (isRunning || file !== variablesPath(place.vm))) {
+    control?.warn(`the backup has no UEFI variables: ${file} is missing or cannot be copied`);
+  }
+  const state = await storage.tpm.read(tpm);
+  if (tpm && state) await store.writeState(place, BACKUP_TPM[tpm.version], state);
+  else if (tpm ? isRunning : parsePlatform(xml).local.length > 0) {
+    control?.warn("the backup has no TPM state: there is none in /var/lib/libvirt/swtpm");
+  }
+}
+
+/** Gives a VM that is off the UEFI variables and TPM state of a backup whose checksums were compared. */
+export async function restoreMachineState(
+  storage: Parts,
+  backup: StoredBackup,
+  { uuid, xml }: { readonly uuid: string; readonly xml: string },
+): Promise<void> {
+  await onStorage(`Cannot restore the UEFI variables and TPM state of backup ${backup.name}`, async () => {
+    const store = await storage.backups(), tpm = tpmOf(uuid, xml);
+    // Each firmware has its own kind of variables.
+    const isSameFirmware =
+      !storedVmdef(backup.manifest.vmdef)?.secure_boot === !parseDomainXml(xml).def.secure_boot;
+    if (isSameFirmware && variablesFile(xml) === variablesPath(uuid)) {
+      await storage.variables.restore(uuid, store.file(backup, STORED_VARIABLES));
+    }
+    const state = tpm && await store.readState(backup, BACKUP_TPM[tpm.version]);
+    if (state) await storage.tpm.install(tpm, state);
+  });
+}

@@ -1,0 +1,59 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import { isDefect } from "../../diagnostics/defect.ts";
+import type { Health } from "../../diagnostics/health.ts";
+import { type Tpm, tpmOf } from "../../domain_xml/left_behind.ts";
+import type { DomainSummary } from "../../domain_xml/mod.ts";
+import type { HostMonitor } from "../../host/monitor.ts";
+import { OFF } from "../../model/desired_state.ts";
+import { errorMessage } from "../../model/error.ts";
+import { LocalFiles } from "../../posix/local_files.ts";
+import type { VmRecords } from "../../registry/ownership.ts";
+import type { KeyedMutex } from "../../std/mutex.ts";
+import type { Storage } from "../../storage/host/storage.ts";
+
+/** Dependencies of {@link TpmMirror}. */
+export interface TpmMirrorOptions {
+  readonly monitor: Pick<HostMonitor, "uuid" | "domains">;
+  readonly storage: Pick<Storage, "tpm" | "refusal">;
+  readonly vmRecords: Pick<VmRecords, "read">;
+  readonly locks: Pick<KeyedMutex, "isLocked">;
+  readonly health?: Health | undefined;
+}
+
+/** Copies the TPM state of this host's VMs to shared storage whenever it has changed. */
+export class TpmMirror {
+  readonly #files = new LocalFiles();
+  /** The TPM of each definition, and the stamp of its file when it was last copied. */
+  readonly #known = new WeakMap<DomainSummary, { readonly tpm: Tpm | undefined; stamp?: string }>();
+
+  constructor(private readonly o: TpmMirrorOptions) {}
+
+  async look(): Promise<void> {
+    const { monitor, storage, vmRecords, locks, health } = this.o;
+    let failure: unknown;
+    for (const domain of [...monitor.domains()]) {
+      const { uuid, summary } = domain;
+      if (this.#known.has(summary) && this.#known.get(summary)?.tpm === undefined) continue;
+      const { xml, arriving, runstate } = domain;
+      if (xml === undefined || arriving) continue;
+      const known = this.#known.get(summary) ?? { tpm: tpmOf(uuid, xml) };
+      this.#known.set(summary, known);
+      if (known.tpm === undefined) continue;
+      // An operation on a VM that is off may be about to replace or delete its state.
+      const isOwn = async (): Promise<boolean> =>
+        (await vmRecords.read(uuid))?.value?.host === monitor.uuid &&
+        !(OFF.includes(runstate) && locks.isLocked(uuid));
+      try {
+        const [stamp = ""] = await this.#files.stamps([storage.tpm.path(known.tpm)]);
+        if (stamp === known.stamp || await storage.refusal({ atGlance: true })) continue;
+        if (await storage.tpm.publish(known.tpm, isOwn)) known.stamp = stamp;
+      } catch (error) {
+        if (isDefect(error)) throw error;
+        failure ??= error;
+      }
+    }
+    if (failure === undefined) return void health?.clear("tpm");
+    const reason = `a failover would lose recent TPM changes: ${errorMessage(failure)}`;
+    health?.report("tpm", { code: "tpm_not_mirrored", reason });
+  }
+}

@@ -1,0 +1,55 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import assert from "node:assert/strict";
+import { CliHost } from "../lab/support/cli_host.ts";
+import { ServingGuest } from "../lab/support/serving_guest.ts";
+import { dependentSteps } from "../support/dependent_steps.ts";
+import { readTpm, writeTpm } from "./support/guest_tpm.ts";
+import { HaLab } from "./support/ha_lab.ts";
+import { fenceAll } from "./support/lab_bmc.ts";
+
+Deno.test("a guest finds the contents of its TPM", async (t) => {
+  const step = dependentSteps(t);
+  await using ha = await HaLab.up({ hosts: 2, writers: [] });
+  await using held = new AsyncDisposableStack();
+  await fenceAll(held, ha);
+  const [one, two] = [await CliHost.set(ha.cluster, 1), await CliHost.set(ha.cluster, 2)];
+  await using guest = await ServingGuest.start(one, "--tpm");
+  const finds = async (cli: CliHost, text: string) => {
+    await guest.follow(cli.host);
+    assert.equal(await readTpm(guest), text);
+  };
+  await writeTpm(guest, "backup");
+  assert.doesNotMatch(await one.must("virtx vm backup web1 2>&1"), /TPM/);
+
+  await step("after a cold migration, also if virsh starts it", async () => {
+    await writeTpm(guest, "cold");
+    await one.must("virtx vm kill web1 --yes && virtx vm migrate web1 --host virt2");
+    await two.must(`virsh start ${guest.uuid}`);
+    await finds(two, "cold");
+  });
+
+  await step("after it was deleted and restored on another host", async () => {
+    const hardware = `virsh dumpxml --inactive ${guest.uuid} | grep -E '<(uuid|mac|type|address)'`;
+    const before = await two.must(hardware);
+    await two.must("virtx vm kill web1 --yes && virtx vm delete web1 --storage --now --yes");
+    assert.doesNotMatch(
+      await two.must("virtx backup restore web1 --host virt1 --start 2>&1"),
+      /not restored|TPM/,
+    );
+    await finds(one, "backup");
+    assert.equal(await one.must(hardware), before);
+    await one.must("virtx backup download web1 out && test -s out/tpm2.permall -a -s out/domain.xml");
+  });
+
+  await step("after a live migration and a failover", () =>
+    ha.explained(async () => {
+      await ha.protect(guest.uuid);
+      await one.must("virtx vm migrate web1 --host virt2");
+      await finds(two, "backup");
+      await writeTpm(guest, "failover");
+      await two.shows(`grep -lr failover /vms/.virtxd/tpm/${guest.uuid}/*`, /_2\.0/);
+      await ha.host(2).crash();
+      await one.shows(`virsh domstate ${guest.uuid}`, /running/);
+      await finds(one, "failover");
+    }));
+});
