@@ -30,6 +30,9 @@ import type { LocalHost } from "./local_host.ts";
 import type { SharedStorage } from "./shared_storage.ts";
 import type { StartContext } from "./start_context.ts";
 import { step } from "./start_failure.ts";
+import { END_OPERATION } from "../model/guest_end.ts";
+import { newIdOfHost } from "../model/host_id.ts";
+import { EndLog } from "../vm/guest/end_log.ts";
 
 /** The use cases, and the records on which they are based. */
 export interface VmManagement {
@@ -41,6 +44,7 @@ export interface VmManagement {
   readonly deleted: DeletedVms;
   readonly lastOwners: LastOwners;
   readonly autostart: Autostart;
+  readonly ends: EndLog;
   readonly registry: Registry;
   readonly hostSettings: HostSettingsRecords;
   readonly haRecords: HaRecords;
@@ -62,11 +66,13 @@ export async function openVms(
   const { hostUuid, hypervisor, monitor, inventory, cluster, peers } = parts;
   const { files, tree, mount, identity, recovery, storage, seals, objects: { hostSettings } } = parts;
   const due = `${directories.run}/${hostUuid}.autostart`;
+  let hasBooted = false;
   const operations = held.use(
     await step(`can ${directories.run} be written?`, async () => {
       const path = `${directories.run}/${hostUuid}.operations`;
       // Every version makes that file, so without it this is the first virtxd since the host has booted.
-      if (await unlessMissing(Deno.stat(path)) === undefined) await Deno.writeTextFile(due, "");
+      hasBooted = await unlessMissing(Deno.stat(path)) === undefined;
+      if (hasBooted) await Deno.writeTextFile(due, "");
       return await Operations.open({ host: hostUuid, clock, log }, path);
     }),
   );
@@ -87,8 +93,27 @@ export async function openVms(
     secretFor: async (name) => await parts.secrets.stored?.forCloudInit(name),
   });
   const platform = new ClusterPlatform({ ...parts, records: platformRecords(tree), clock });
+  const unasked = (op: string, vm: string) => ({ id: newIdOfHost(hostUuid), op, vm, by: "virtxd" });
+  const ends = held.use(
+    new EndLog({
+      file: directories.stateFile(hostUuid, "guests.json"),
+      hasBooted,
+      monitor,
+      hypervisor,
+      leases: storage.leases,
+      announce: (vm, end) =>
+        operations.run(unasked(END_OPERATION, vm), (control) => {
+          control.warn(end.why);
+          return Promise.resolve(end);
+        }),
+      clock,
+      log,
+    }),
+  );
+  await ends.start();
   const vms = held.use(
     createVmService({
+      ends,
       equipment,
       platform,
       hypervisor,
@@ -164,6 +189,12 @@ export async function openVms(
       vmRecords: holders,
       isProtected: (vm) => haRecords.isProtected(vm),
       boot: (vm) => vms.boot(vm, { cloud_init: [] }),
+      ends,
+      restart: (vm, lastCheck) =>
+        operations.run(
+          unasked("VmBoot", vm),
+          (control) => vms.guests.boot(vm, { cloud_init: [] }, { control, lastCheck }),
+        ).done,
       timers: systemTimers,
       log,
     }),
@@ -177,6 +208,7 @@ export async function openVms(
     deleted,
     lastOwners,
     autostart,
+    ends,
     registry,
     hostSettings,
     haRecords,

@@ -21,6 +21,7 @@ import type { SharedStorage } from "./shared_storage.ts";
 import type { StartContext } from "./start_context.ts";
 import { keepStorageTidy } from "./tidy_storage.ts";
 import type { VmManagement } from "./vm_management.ts";
+import { watchLease } from "../vm/leases/lease_watch.ts";
 
 /** Starts what runs periodically beside the requests: it reports faults, tidies up, and frees memory. */
 export function startWatchers(
@@ -78,6 +79,9 @@ export function startWatchers(
   const every = (ms: number, what: string, task: () => unknown) =>
     held.use(regularly(ms, task, (error) => logPeriodicFailure(log, `cannot ${what}`, error)));
   every(1_000, "mirror TPM state", () => vms.tpmMirror.look());
+  const isStorageAway = () => parts.files.refusal() !== undefined;
+  const leaseWatch = { ...parts, leases: storage.leases, isStorageAway, health, log };
+  every(2_000, "watch the host's lease", () => watchLease(leaseWatch));
   every(5_000, "look for VMs that two hosts define", () => doubleDefinitions.look());
   every(SIGN_MS, "show other hosts by the storage that this one lives", () => vms.lunGuests.tell());
   every(15_000, "tell other hosts which disks are backing files", () => vms.cloneBases.tell());

@@ -6,7 +6,7 @@ import { DEFAULT_OWNER_POLICY, type HaPolicyChange, type OwnerPolicy } from "../
 import { firstRecord } from "../model/ha_record.ts";
 import { onStorage } from "../posix/storage_error.ts";
 import type { StoredHaRecord } from "../registry/ha_records.ts";
-import { planLeases } from "../vm/leases/lease_plan.ts";
+import { declinesLeases, planLeases } from "../vm/leases/lease_plan.ts";
 import { unfitness } from "./observe/fitness.ts";
 import { type HaParts, hostName, tooOld, vmName } from "./observe/parts.ts";
 
@@ -80,7 +80,8 @@ async function objections(
   if (planLeases(uuid, xml, storage).keys.length === 0) {
     reasons.push("it gets no lease, because none of its disks is on shared storage");
   } else if (!isOff && ["lost", "records"].includes(await restarts.guardOf(uuid) ?? "")) {
-    reasons.push("its guest runs without a lease (stop it and start it again)");
+    const first = declinesLeases(uuid, xml) ? "set --lease yes, " : "";
+    reasons.push(`its guest runs without a lease (${first}stop it and start it again)`);
   }
   if ((await hypervisor.kept(uuid)).autostart) {
     reasons.push(`libvirt would start it with its host, too (virsh autostart --disable ${uuid})`);

@@ -112,6 +112,7 @@ export class HostMonitor implements AsyncDisposable {
   /** Whether libvirt may have managed saves that are not known. */
   #savesUnread = false;
   readonly #listeners = new Set<() => void>();
+  readonly #eventListeners = new Set<(event: DomainEvent) => void>();
   readonly #ioErrors: IoErrors;
   readonly #ends = new GuestEnds();
   readonly #sampler = new Job(() => this.#poll(), {
@@ -231,6 +232,12 @@ export class HostMonitor implements AsyncDisposable {
   onSample(listener: () => void): Disposable {
     this.#listeners.add(listener);
     return { [Symbol.dispose]: () => this.#listeners.delete(listener) };
+  }
+
+  /** Calls the listener with each event of a domain, until disposed. */
+  onEvent(listener: (event: DomainEvent) => void): Disposable {
+    this.#eventListeners.add(listener);
+    return { [Symbol.dispose]: () => this.#eventListeners.delete(listener) };
   }
 
   /** All domains of this host. Does not ask libvirt. */
@@ -366,6 +373,7 @@ export class HostMonitor implements AsyncDisposable {
       default: {
         using _turn = await this.#turns.lock();
         this.#handleDomain(event);
+        for (const listener of this.#eventListeners) listener(event);
       }
     }
   }

@@ -32,6 +32,12 @@ export interface LeaseEngine {
   join(path: string, id: number, ioTimeoutS: number): Promise<void>;
   /** The hosts that have not left, or with an id that host alone. Asks no storage. */
   hosts(id?: number): Promise<readonly EngineHost[]>;
+  /**
+   * How many seconds ago this host renewed its lease. Asks no storage.
+   * @param unlessWithinS saves the work if even the renewal before the last is at most this old
+   * @returns undefined in that case, and outside the lockspace
+   */
+  renewalAgeS(id: number, unlessWithinS: number): Promise<number | undefined>;
   /** The leases of the hosts with ids in this range, as the storage has them now. */
   hostLeases(lockspace: string, firstId: number, lastId: number): Promise<readonly HostLease[]>;
   /**

@@ -96,6 +96,11 @@ export class Leases implements Disposable {
     return this.#lockspace?.isOutside ?? false;
   }
 
+  /** See {@link Lockspace.secondsLeft}. */
+  async secondsLeft(isStorageAway?: boolean): Promise<number | undefined> {
+    return await this.#lockspace?.secondsLeft(isStorageAway);
+  }
+
   /** See {@link Lockspace.start}. */
   async start(): Promise<void> {
     await this.#lockspace?.start();

@@ -3,7 +3,7 @@ import { isDefect, logFailure } from "../diagnostics/defect.ts";
 import type { Health } from "../diagnostics/health.ts";
 import type { Logger } from "../diagnostics/log.ts";
 import { errorMessage, VirtxError } from "../model/error.ts";
-import type { LeaseMode, LeaseTiming } from "../model/lease.ts";
+import { failingAfterS, type LeaseMode, type LeaseTiming } from "../model/lease.ts";
 import { readIfAny } from "../posix/read_if_any.ts";
 import { unlessMissing } from "../posix/unless_missing.ts";
 import { inBackground } from "../std/background.ts";
@@ -14,6 +14,7 @@ import type { LeaseEngine } from "./engine.ts";
 import type { HostIds } from "./host_ids.ts";
 import { DEFAULT_FIRE_TIMEOUT_S, type HostSetup } from "./host_setup.ts";
 import type { LockDirectory } from "./lock_directory.ts";
+import { missedAfterMs } from "./renewals.ts";
 
 /** How often to look whether this host is still in the lockspace, and to try again if it is not. */
 const LOOK_MS = 5_000;
@@ -119,6 +120,22 @@ export class Lockspace implements Disposable {
   /** Brings {@link member} and {@link fault} up to date, and joins if need be. That can take minutes. */
   look(): Promise<void> {
     return this.#looks.run();
+  }
+
+  /**
+   * In how many seconds sanlock kills this host's leased guests. 0 if the lease has expired or sanlock is
+   * gone. Undefined while renewals are on time.
+   * @param isStorageAway counts down before the next renewal is late
+   */
+  async secondsLeft(isStorageAway = false): Promise<number | undefined> {
+    if (!await this.isUsed()) return undefined;
+    const engine = this.#engine ??= await this.#o.engine(), member = this.#member;
+    if ((await engine.place().catch(() => undefined))?.phase !== "joined") return 0;
+    if (member === undefined) return undefined;
+    const periodS = 2 * member.timing.ioTimeoutS, lateS = missedAfterMs(member.timing) / 1_000;
+    const ageS = await engine.renewalAgeS(member.id, isStorageAway ? -1 : periodS + lateS);
+    if (ageS === undefined || (ageS <= lateS && !isStorageAway)) return undefined;
+    return Math.max(0, failingAfterS(member.timing) - ageS);
   }
 
   async #look(): Promise<void> {

@@ -2,7 +2,7 @@
 import type { HostLease } from "../model/lease.ts";
 
 /** After how many milliseconds a host has missed a renewal. sanlock renews every 2 × io_timeout. */
-export function missedAfterMs({ ioTimeoutS }: HostLease): number {
+export function missedAfterMs({ ioTimeoutS }: Pick<HostLease, "ioTimeoutS">): number {
   return 1_000 * (2 * ioTimeoutS + Math.max(ioTimeoutS, 3));
 }
 

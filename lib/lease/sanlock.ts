@@ -18,9 +18,14 @@ import {
   lockspaceStruct,
   placeIn,
   resourceStruct,
+  stampIn,
 } from "./sanlock_structs.ts";
+import { runTool, type Tool } from "../posix/run_tool.ts";
 
 const LIBRARY = "libsanlock_client.so.1";
+const CLIENT: Tool = { path: "/usr/sbin/sanlock", from: "sanlock", timeoutMs: 5_000, answers: true };
+const LAST_RENEWAL = new RegExp(`^s ${LOCKSPACE}:[^]*?renewal_last_success=(\\d+)`, "m");
+const CLOCK_MONOTONIC = 1;
 
 /** Each of these waits for the daemon, so none runs on the main thread. All return 0 or more for success. */
 function blocking<const P extends readonly Deno.NativeType[]>(...parameters: P) {
@@ -59,6 +64,7 @@ const SYMBOLS = {
 const LIBC = {
   free: { parameters: ["pointer"], result: "void" },
   close: { parameters: ["i32"], result: "i32" },
+  clock_gettime: { parameters: ["i32", "buffer"], result: "i32" },
 } as const satisfies Deno.ForeignLibraryInterface;
 
 /** SANLK_ACQUIRE_OWNER_NOWAIT: do not wait for the death of a holder. SANLK_REL_ALL. */
@@ -133,12 +139,29 @@ export class Sanlock implements LeaseEngine {
   }
 
   async hosts(id = 0): Promise<readonly EngineHost[]> {
+    return (await this.#hosts(id)).map(hostIn);
+  }
+
+  /** The library only knows what the last renewal read before it wrote. The exact time takes the client. */
+  async renewalAgeS(id: number, unlessWithinS: number): Promise<number | undefined> {
+    const [own] = await this.#hosts(id), timespec = new BigInt64Array(2);
+    const ageOf = (stamp: number): number => {
+      this.#libc.clock_gettime(CLOCK_MONOTONIC, timespec);
+      return Number(timespec[0]) - stamp;
+    };
+    if (own !== undefined && ageOf(stampIn(own)) <= unlessWithinS) return undefined;
+    const { stdout } = await runTool(CLIENT, ["client", "status", "-D"]);
+    const stamp = Number(LAST_RENEWAL.exec(stdout)?.[1]);
+    return stamp > 0 ? ageOf(stamp) : undefined;
+  }
+
+  async #hosts(id: number): Promise<readonly DataView[]> {
     const ask = (at: BigUint64Array<ArrayBuffer>, count: Int32Array<ArrayBuffer>) =>
       this.#library.sanlock_get_hosts(cString(LOCKSPACE), BigInt(id), at, count, 0);
     const { result, items } = await this.#questions.run(QUESTION_MS, () => this.#array(HOST_BYTES, ask));
     if (result === EAGAIN) return []; // it has joined, and not read the others yet
     this.#require(result, "list the hosts");
-    return items.map(hostIn);
+    return items;
   }
 
   async hostLeases(lockspace: string, firstId: number, lastId: number): Promise<readonly HostLease[]> {

@@ -9,7 +9,7 @@ const NAME_BYTES = 48, PATH_BYTES = 1024;
 const DISK_BYTES = PATH_BYTES + 16;
 const SPACE = { idAt: 48, flagsAt: 56, diskAt: 64 } as const;
 const RESOURCE = { nameAt: 48, flagsAt: 120, disksAt: 124, diskAt: 128 } as const;
-const HOST = { generationAt: 8, flagsAt: 28 } as const;
+const HOST = { generationAt: 8, stampAt: 16, flagsAt: 28 } as const;
 
 /** The sizes of struct sanlk_lockspace and struct sanlk_host. */
 export const LOCKSPACE_BYTES = SPACE.diskAt + DISK_BYTES, HOST_BYTES = 32;
@@ -60,6 +60,11 @@ export function hostIn(view: DataView): EngineHost {
     generation: Number(view.getBigUint64(HOST.generationAt, true)),
     state: STATES[view.getUint32(HOST.flagsAt, true) & 0xf] ?? "unknown",
   };
+}
+
+/** The timestamp in a struct sanlk_host: seconds on that host's CLOCK_MONOTONIC. */
+export function stampIn(view: DataView): number {
+  return Number(view.getBigUint64(HOST.stampAt, true));
 }
 
 function put(bytes: Uint8Array, at: number, limit: number, text: string): void {

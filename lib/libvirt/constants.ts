@@ -54,7 +54,7 @@ export const ShutoffReason = {
 } as const;
 
 /** virDomainEventStoppedDetailType */
-export const StoppedDetail = { shutdown: 0, destroyed: 1, crashed: 2, saved: 4 } as const;
+export const StoppedDetail = { shutdown: 0, destroyed: 1, crashed: 2, saved: 4, failed: 5 } as const;
 
 /**
  * virDomainControlState: while a job waits for QEMU the state is `occupied`, or `job` if that is part of a

@@ -69,6 +69,10 @@ export class ForcedEnds {
     throw new VirtxError("unavailable", `Cannot destroy ${nameOf(uuid)} yet: ${why}`);
   }
 
+  has(uuid: string): boolean {
+    return this.#ended.has(uuid);
+  }
+
   /** Call this when a domain has started. */
   forget(uuid: string): void {
     this.#ended.delete(uuid);

@@ -468,6 +468,11 @@ export class Hypervisor implements AsyncDisposable {
     this.events.push({ kind: "ended", uuid, at: this.#clock() });
   }
 
+  /** Whether {@link destroy} has bypassed libvirt since the domain started. libvirt takes that for a crash. */
+  wasKilled(uuid: string): boolean {
+    return this.#ends.has(uuid);
+  }
+
   /** What to do if libvirt keeps the domain without a process, see {@link describePhantom}. */
   async phantom(uuid: string): Promise<string | undefined> {
     const domain = (await this.domains()).find((known) => known.uuid === uuid);

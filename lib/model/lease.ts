@@ -10,6 +10,9 @@ export const HOST_ID_MAX = 2000;
 /** How many leases libvirt can give one guest: SANLK_MAX_RESOURCES. */
 export const GUEST_LEASES_MAX = 8;
 
+/** The custom field by which a VM does without leases: `no`. Older hosts ignore it, which is safe. */
+export const LEASE_FIELD = "virtx.lease";
+
 /** The values of the setting `leases`. */
 export const LEASE_MODES = ["auto", "required", "off"] as const;
 export type LeaseMode = (typeof LEASE_MODES)[number];

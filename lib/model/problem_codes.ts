@@ -29,6 +29,7 @@ export const PROBLEM_CODES = {
   host_port_blocked: ["warning", "Check the host's firewall and its listen setting"],
   host_unreachable: ["critical", "Check its power, network and virtxd; if it is gone, run virtx host remove"],
   internal_error: ["warning", "Restart virtxd, and report the error with its log"],
+  lease_expiring: ["critical", "Restore the host's access to /vms now, or shut the guests down"],
   leases_unavailable: ["critical", "Check sanlock and /vms on the host"],
   libvirt_certificates: ["warning", DOCTOR],
   libvirt_unavailable: ["critical", "Restart libvirtd on the host; guests keep running"],
@@ -49,6 +50,7 @@ export const PROBLEM_CODES = {
   trash_foreign_file: ["warning", "Restore or remove the entry; see virtx trash list"],
   vm_defined_twice: ["critical", "Remove the definition from the host that should not have the VM"],
   vm_io_error: ["critical", "Repair the storage or free space on it; see virtx vm get"],
+  vm_lease_lost: ["critical", "Restore the storage, and they restart; virtx vm stop keeps a VM off"],
   vm_undefined: ["warning", "Run virtx vm register"],
   vm_unresponsive: ["warning", "Check the VM's storage; virtx vm kill ends a hung guest"],
 } as const satisfies Record<string, readonly [Severity, string]>;

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { CustomField } from "./vm.ts";
+import { LEASE_FIELD } from "./lease.ts";
 
 /** The custom fields that say when a VM starts. As custom fields, they move with it through all versions. */
 export const START_FIELDS = {
@@ -32,9 +33,11 @@ export function startRuleOf(custom: readonly CustomField[]): StartRule {
   };
 }
 
-/** What is wrong with the value of one of these fields, or undefined. */
+/** What is wrong with the value of one of these fields or of LEASE_FIELD, or undefined. */
 export function startRuleProblem({ name, value }: CustomField): string | undefined {
-  if (name === START_FIELDS.autostart) return ["yes", "no"].includes(value) ? undefined : "must be yes or no";
+  if (name === START_FIELDS.autostart || name === LEASE_FIELD) {
+    return ["yes", "no"].includes(value) ? undefined : "must be yes or no";
+  }
   if (!Object.hasOwn(MOST, name)) return undefined;
   const isValid = /^\d{1,4}$/.test(value) && Number(value) <= (MOST[name] ?? 0);
   return isValid ? undefined : `must be a whole number from 0 to ${MOST[name]}`;

@@ -19,6 +19,7 @@ import type { IoErrorPolicy } from "./io_error_policy.ts";
 import type { ApplyMode, EditStep, PendingChange } from "./live_edit.ts";
 import type { Operation } from "./operation.ts";
 import type { WipeMode } from "./wipe.ts";
+import type { GuestEnd } from "./guest_end.ts";
 
 /**
  * The shapes of a VM, named as in JSON (protocol.md §1). Sizes are in MiB, timestamps in UTC milliseconds. An
@@ -226,6 +227,7 @@ export interface Vm {
   readonly guard?: Guard | undefined;
   /** What its next start changes. Undefined if it has no guest, or if libvirt does not tell now. */
   readonly pending?: readonly PendingChange[] | undefined;
+  readonly lastend?: GuestEnd | undefined;
   readonly runinfo: Vmruninfo;
   readonly stats: Vmstats;
   readonly ts: number;

@@ -24,6 +24,7 @@ import type { IscsiDisks } from "./drivers/iscsi/iscsi_disks.ts";
 import type { BlockDevices } from "./drivers/lun/block_devices.ts";
 import { listLuns, lunAt, type LunView } from "./drivers/lun/luns.ts";
 import { backingName, hasRawBase, QCOW2_START_BYTES } from "./formats/qcow2.ts";
+import { mountFlaws } from "./mount_flaws.ts";
 
 /** How many files are looked at at a time. */
 const LOOKS = 8;
@@ -81,6 +82,24 @@ export class HostPaths {
   lockLease(path: string): number | undefined {
     const mount = mountOf(path, this.libc.readKernelFile(MOUNTS_FILE));
     return mount && nfsLeaseSeconds(mount.path, this.libc.findKernelFile(MOUNT_STATS_FILE) ?? "");
+  }
+
+  /** Why QEMU's lock on a file might not keep out a second writer. It does not wait for the file system. */
+  lockFlaw(path: string): string | undefined {
+    const mount = mountOf(this.#at(path), this.libc.readKernelFile(MOUNTS_FILE));
+    if (mount === undefined) return undefined;
+    if (
+      isNfs(mount) &&
+      this.libc.findKernelFile("/sys/module/nfs/parameters/recover_lost_locks")?.trim() === "Y"
+    ) {
+      return "with nfs.recover_lost_locks, a guest goes on writing after it has lost its locks";
+    }
+    return mountFlaws(mount)[0];
+  }
+
+  /** Whether a program on any host has locked a file. */
+  async isLocked(path: string): Promise<boolean> {
+    return await this.tree.files.isLocked(this.#at(path)) === true;
   }
 
   /**

@@ -88,6 +88,7 @@ import { VmTurns } from "./local/turns.ts";
 import type { LunUseCases, MigrationTargetUseCases, VmUseCases } from "./interfaces/use_cases.ts";
 import { VmDetails } from "./vm_details.ts";
 import { VmWork } from "./changes/work.ts";
+import type { EndLog } from "./guest/end_log.ts";
 
 /** Dependencies of {@link VmService}. `fault` is called at each named step of a change. */
 export interface VmServiceOptions {
@@ -109,6 +110,7 @@ export interface VmServiceOptions {
   readonly baseRecords: BaseRecords;
   readonly lunRecords: LunRecords;
   readonly haRecords?: HaRecords | undefined;
+  readonly ends?: EndLog | undefined;
   /** Whether the `prov` of a new LUN is honoured. */
   readonly wipesLuns?: boolean | undefined;
   readonly signs: SignsOfLife;
@@ -134,7 +136,7 @@ export interface VmService extends VmUseCases, MigrationTargetUseCases, AsyncDis
   readonly cloneBases: Pick<CloneBases, "tell">;
   readonly index: DefinitionIndex;
   readonly lunGuests: Pick<LunGuests, "tell">;
-  readonly guests: Pick<Guests, "recover">;
+  readonly guests: Pick<Guests, "recover" | "boot">;
   readonly migrations: Pick<Migrations, "departures" | "isUnderWay" | "info">;
   readonly coldTargets: MigrationUseCases["coldTargets"];
   readonly forTrash: Pick<

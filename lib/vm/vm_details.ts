@@ -16,6 +16,7 @@ import type { GuestLeases } from "./leases/guest_leases.ts";
 import type { LocalVms } from "./local/local_vms.ts";
 import type { RegisteredVms } from "./ownership/registered_vms.ts";
 import { machineInXml } from "../domain_xml/machine.ts";
+import type { EndLog } from "./guest/end_log.ts";
 
 /** Dependencies of {@link VmDetails}. */
 export interface VmDetailsOptions {
@@ -26,6 +27,7 @@ export interface VmDetailsOptions {
   readonly guestLeases: Pick<GuestLeases, "guardOf">;
   readonly pending: Pick<PendingChanges, "of">;
   readonly registeredVms: RegisteredVms;
+  readonly ends?: Pick<EndLog, "of"> | undefined;
   readonly log: Logger;
 }
 
@@ -50,7 +52,7 @@ export class VmDetails {
     const flaw = domain.xml === undefined ? this.#whyUntold(uuid) : domain.flaw;
     const name = domain.xml === undefined ? undefined : libvirtName(domain.xml);
     const machine = machineInXml(domain.xml);
-    const pause = monitor.ioPauses.get(uuid);
+    const pause = monitor.ioPauses.get(uuid), lastend = this.#o.ends?.of(uuid);
     const [guard, pending, sized] = await Promise.all([
       this.#o.guestLeases.guardOf(domain),
       this.#o.pending.of(domain),
@@ -65,6 +67,7 @@ export class VmDetails {
       ...(monitor.hasManagedSave(uuid) && { managedsave: true }),
       ...(guard && { guard }),
       ...(pending && { pending }),
+      ...(lastend && { lastend }),
       runinfo: {
         runstate: domain.runstate,
         host: monitor.uuid,

@@ -49,6 +49,7 @@ import {
   Uuid,
 } from "../../wire/fields.ts";
 import { HARDWARE } from "./hardware.ts";
+import { END_CAUSES } from "../../model/guest_end.ts";
 
 /**
  * VMs as JSON (protocol.md §1). Fields that a request leaves out get the zero value, as in the prototype,
@@ -269,6 +270,15 @@ const PendingChange = z.object({
 const ManagedSave = flag("Set if it is off with a managed save image, from which its next start resumes")
   .optional();
 
+const GuestEnd = z.object({
+  cause: text(`${Object.keys(END_CAUSES).join(", ")}; later versions may add more`),
+  why: text("The cause, in words"),
+  at: timestamp("When it ended or, if virtxd was down, when that was noticed"),
+  restarts: flag("Whether the VM is waiting to be restarted"),
+}).openapi("GuestEnd", {
+  description: "How the VM's previous guest on this host ended, if nobody asked for it",
+});
+
 export const VmSchema = z.object({
   uuid: Uuid,
   def: VmdefSchema,
@@ -288,6 +298,7 @@ export const VmSchema = z.object({
     description:
       "What the next start changes, because the guest differs from the definition. Missing if there is no guest, or if that is not known now",
   }),
+  lastend: GuestEnd.optional(),
   runinfo: VmruninfoSchema,
   stats: Vmstats,
   ts: timestamp("When this was measured"),

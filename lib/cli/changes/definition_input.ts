@@ -16,6 +16,7 @@ import type { ReadOptions } from "../definition/read.ts";
 import { durationOf } from "../output/units.ts";
 import { withPoolPaths } from "./disk_pools.ts";
 import { readPublicKeys, readText } from "./text_input.ts";
+import { LEASE_FIELD } from "../../model/lease.ts";
 
 /**
  * The flags that describe a definition. The cluster is only asked if they name a pool or an image.
@@ -60,6 +61,7 @@ async function cloudInitFlags(input: Input): Promise<CloudInit | undefined> {
 function startFields(input: Input): readonly string[] {
   const delayMs = durationOf(input.string("start-delay"), "--start-delay");
   const fields = given({
+    [LEASE_FIELD]: input.string("lease"),
     [START_FIELDS.autostart]: input.string("autostart"),
     [BACKUP_FIELDS.every]: input.string("backup-every"),
     [BACKUP_FIELDS.keep]: input.string("backup-keep"),

@@ -107,6 +107,12 @@ const DEFINITION_FLAGS: readonly Flag[] = [
   { name: "description", value: "<text>", summary: "A free-text description" },
   { name: "custom", value: "<name=value>", repeat: true, summary: "A custom field" },
   {
+    name: "lease",
+    value: "<yes|no>",
+    choices: ["yes", "no"],
+    summary: "no: from its next start, rely on QEMU's file locks, so an outage of /vms does not kill it",
+  },
+  {
     name: "autostart",
     value: "<yes|no>",
     choices: ["yes", "no"],

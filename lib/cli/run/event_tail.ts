@@ -16,6 +16,7 @@ import { haStateRecord, nextText } from "../views/ha_status.ts";
 import { hostListView } from "../views/host_list.ts";
 import { operationRecord } from "../views/operation_list.ts";
 import { vmListView } from "../views/vm_list.ts";
+import { END_OPERATION } from "../../model/guest_end.ts";
 
 /** Ends the command after the last event that was asked for. */
 class CountReached extends Error {}
@@ -105,7 +106,8 @@ function describe(event: ServerEvent, content: EventContent, directory: Director
     return sanitize(`ha: ${content.of} ${told.name} is ${told.state}${details && `: ${details}`}`);
   }
   if (content.kind === "operation") {
-    const { op, vm, state, error, id } = content.operation;
+    const { op, vm, state, error, warning, id } = content.operation;
+    if (op === END_OPERATION && warning) return sanitize(`vm ${vmName(vm)} ended: ${warning}`);
     const why = error === undefined ? "" : `: ${sanitize(error.message)}`;
     return `${sanitize(operationWord(op))} of ${sanitize(vmName(vm))} ${state}${why} (${id})`;
   }

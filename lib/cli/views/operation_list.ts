@@ -10,6 +10,7 @@ import type { Style } from "../output/colours.ts";
 import { age, elapsed, instantOrNull } from "../output/human.ts";
 import type { View } from "../output/printer.ts";
 import { sanitize } from "../output/sanitize.ts";
+import { END_OPERATION } from "../../model/guest_end.ts";
 
 /** Prints operations, and on standard error the hosts whose operations are missing. */
 export async function printOperations(
@@ -49,7 +50,12 @@ function operationListView(directory: Directory, context: Context): View<Operati
       { heading: "AGO", text: ({ started }) => age(started, now), right: true, spare: 3 },
       { heading: "TOOK", text: (operation) => tookText(operation, now), right: true, spare: 5 },
       { heading: "BY", text: ({ by }) => by, minWidth: 5, spare: 6 },
-      { heading: "WHY", text: ({ error }) => error?.message ?? "-", minWidth: 12, wraps: true },
+      {
+        heading: "WHY",
+        text: ({ op, error, warning }) => error?.message ?? (op === END_OPERATION ? warning : "-"),
+        minWidth: 12,
+        wraps: true,
+      },
     ],
     record: (operation) => operationRecord(operation, directory),
   };

@@ -23,7 +23,7 @@ import { cachingWords, netSettingWords } from "../definition/diff.ts";
 import { hardwareWords } from "../definition/hardware.ts";
 import { definitionTree } from "../definition/print.ts";
 import { type DetailSection, INDENT, renderDetails } from "../output/details.ts";
-import { age, amount, elapsed, frequency, instantOrNull, percent, rate } from "../output/human.ts";
+import { age, amount, elapsed, frequency, instant, instantOrNull, percent, rate } from "../output/human.ts";
 import type { Printer } from "../output/printer.ts";
 import type { Column } from "../output/table.ts";
 import { formatSize } from "../output/units.ts";
@@ -80,6 +80,12 @@ export async function vmText(
         ...vm.managedsave ? [["Managed save", "yes; the next start resumes from it"] as const] : [],
         ...vm.why === "" ? [] : [["Why", `${vm.why}, for ${age(vm.since, now)}`, "red"] as const],
         ...vm.next === "" ? [] : [["Next", NEXT_WORDS.get(vm.next) ?? vm.next] as const],
+        ...vm.lastend
+          ? [["Last ended", `${instant(vm.lastend.at)}: ${vm.lastend.why}`, "yellow"] as const]
+          : [],
+        ...vm.lastend?.restarts
+          ? [["Next", "it restarts when its storage is back; virtx vm stop prevents that"] as const]
+          : [],
         ...vm.flaw === "" ? [] : [["Definition", `only a part of it: ${vm.flaw}`, "red"] as const],
         ["Host", o.hostName(vm.host)],
         ...o.addresses?.length ? [["Addresses", o.addresses.join(", ")] as const] : [],
@@ -178,6 +184,7 @@ export function vmRecord(
     why: vm.why || null,
     since: instantOrNull(vm.since),
     next: vm.next || null,
+    lastend: vm.lastend ? { ...vm.lastend, at: instantOrNull(vm.lastend.at) } : null,
     host: hostName(vm.host),
     hostuuid: vm.host,
     guard: vm.guard || null,

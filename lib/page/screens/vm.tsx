@@ -112,7 +112,7 @@ function VmOperations({ uuid }: { readonly uuid: string }) {
 }
 
 function Overview({ row, vm }: { readonly row: VmRow; readonly vm: Vm }) {
-  const { uuid, def, pending = [], runinfo, flaw } = vm;
+  const { uuid, def, pending = [], runinfo, flaw, lastend } = vm;
   const cpus = def.cpudef.online ?? vcpus(def.cpudef);
   const hasGuest = !OFF.includes(row.runstate) && row.runstate !== Runstate.none;
   const isRunning = row.runstate === Runstate.running;
@@ -125,6 +125,9 @@ function Overview({ row, vm }: { readonly row: VmRow; readonly vm: Vm }) {
     <>
       {flaw && <Note tone="bad">{flaw}</Note>}
       {runinfo.why && <Note tone="bad">It is paused: {runinfo.why}</Note>}
+      {lastend && !isRunning && (
+        <Note tone="warn">Last ended {new Date(lastend.at).toLocaleString()}: {lastend.why}</Note>
+      )}
       {pending.length > 0 && (
         <Note tone="warn">
           These changes wait for its next start: {pending.map(({ what }) => what).join("; ")}.

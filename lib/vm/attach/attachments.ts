@@ -16,7 +16,7 @@ import type { Storage } from "../../storage/host/storage.ts";
 import type { TargetCheck } from "../../wire/migrations.ts";
 import { requireKnownLayers } from "../changes/layered_disks.ts";
 import type { GuestLeases } from "../leases/guest_leases.ts";
-import { holdForTakeOver } from "../leases/take_over.ts";
+import { holdForTakeOver, requireUnlocked } from "../leases/take_over.ts";
 import type { GuestVolumes } from "../luns/guest_volumes.ts";
 import type { LunFences } from "../luns/lun_fences.ts";
 import type { LunHosts } from "../luns/lun_hosts.ts";
@@ -225,6 +225,7 @@ export class Attachments {
     await onStorage(`Cannot ${what}`, () =>
       attach([
         { check: ({ isDryRun }) => isDryRun && o.storage.leases.requireFree([vmLeaseKey(uuid)]), hold },
+        { check: () => requireUnlocked(o.storage, uuid, xml) },
         { check: () => this.#requireFinished(uuid, disks) },
         // A refusal must leave the VM its own records, so this comes first, and only new ones are released.
         { check: () => this.#requireUnused(uuid, disks) },

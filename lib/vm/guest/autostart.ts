@@ -17,6 +17,8 @@ import type { VmRecords } from "../../registry/ownership.ts";
 import { inBackground } from "../../std/background.ts";
 import type { Timers } from "../../std/timers.ts";
 import type { Storage } from "../../storage/host/storage.ts";
+import type { EndLog } from "./end_log.ts";
+import { SingleFlight } from "../../std/single_flight.ts";
 
 /** How often to look whether the host is ready. It is also the first pause after a failed start. */
 const LOOK_MS = 2_000;
@@ -36,7 +38,7 @@ const FINAL: readonly ErrorCode[] = [
 export interface AutostartOptions {
   /** A local file that exists from the first start of virtxd after a boot until the VMs are started. */
   readonly due: string;
-  readonly monitor: Pick<HostMonitor, "uuid" | "domains">;
+  readonly monitor: Pick<HostMonitor, "uuid" | "domain" | "domains">;
   readonly hypervisor: Pick<Hypervisor, "state" | "kept">;
   readonly storage: Pick<Storage, "refusal"> & { readonly leases: Pick<Leases, "areUsed" | "member"> };
   readonly vmRecords: Pick<VmRecords, "read">;
@@ -44,19 +46,33 @@ export interface AutostartOptions {
   readonly isProtected?: (vm: string) => Promise<boolean>;
   /** Starts a VM as a request would. */
   readonly boot: (vm: string) => Promise<void>;
+  readonly ends: Pick<EndLog, "of" | "cancelRestart">;
+  /** Starts a VM that lost its lease, unless `lastCheck` throws. */
+  readonly restart: (vm: string, lastCheck: () => Promise<void>) => Promise<void>;
   readonly timers: Timers;
   readonly log: Logger;
+}
+
+/** A VM that waits for its start. */
+interface Turn {
+  readonly rule: StartRule;
+  /** Whether it lost its lease. */
+  readonly isRestart?: boolean;
+  attempts: number;
+  notBefore: number;
 }
 
 /**
  * Starts VMs once per boot of the host: those whose {@link StartRule} says so, and those that libvirt cannot
  * start. libvirt's autostart and libvirt-guests run before virtxd has joined the lockspace, and before it has
- * given libvirt the secrets of iSCSI disks. Nothing runs any more when each of these VMs is dealt with.
+ * given libvirt the secrets of iSCSI disks. It also restarts guests that lost their lease. Nothing runs while
+ * no VM waits.
  */
 export class Autostart implements Disposable {
   readonly #o: AutostartOptions;
-  /** The VMs that are not dealt with yet, in their order: how often a start has failed, and when to try. */
-  readonly #waiting = new Map<string, { readonly rule: StartRule; attempts: number; notBefore: number }>();
+  /** The VMs that are not dealt with yet. */
+  readonly #waiting = new Map<string, Turn>();
+  readonly #starts = new SingleFlight(() => this.#startAll());
   #timer: Disposable | undefined;
   #isDisposed = false;
 
@@ -73,28 +89,44 @@ export class Autostart implements Disposable {
     );
   }
 
+  /** Starts these VMs once the storage and the lockspace are back. May be repeated. */
+  restart(vms: readonly string[]): void {
+    const { monitor, log } = this.#o;
+    for (const vm of vms.filter((vm) => !this.#waiting.get(vm)?.isRestart)) {
+      const rule = startRuleOf(monitor.domain(vm)?.summary.custom ?? []);
+      this.#waiting.set(vm, { rule, isRestart: true, attempts: 0, notBefore: 0 });
+    }
+    if (vms.length === 0 || this.#starts.running) return;
+    inBackground(
+      this.#starts.run().catch((error) => logFailure(log, "warn", "cannot restart VMs yet", error)),
+    );
+  }
+
   [Symbol.dispose](): void {
     this.#isDisposed = true;
     this.#timer?.[Symbol.dispose]();
   }
 
   async #begin(): Promise<void> {
-    const { due, monitor, timers } = this.#o;
+    const { due, monitor } = this.#o;
     if (await unlessMissing(Deno.stat(due)) === undefined) return;
     const off = [...monitor.domains()].filter(({ runstate }) => runstate === Runstate.poweroff);
-    for (
-      const { uuid, xml = "", summary } of inStartOrder(off, (vm) => startRuleOf(vm.summary.custom)).flat()
-    ) {
+    for (const { uuid, xml = "", summary } of off) {
       const rule = startRuleOf(summary.custom);
       const needsVirtxd = isGuarded(xml) || ifReadable(() => iscsiDisks(xml))?.some(({ isOwn }) => isOwn);
       if (needsVirtxd || rule.autostart) this.#waiting.set(uuid, { rule, attempts: 0, notBefore: 0 });
     }
+    await this.#starts.run();
+    if (!this.#isDisposed) await unlessMissing(Deno.remove(due));
+  }
+
+  async #startAll(): Promise<void> {
+    const { timers } = this.#o;
     while (this.#waiting.size > 0) {
       if (this.#isDisposed) return;
       await new Promise<void>((resolve) => this.#timer = timers.after(LOOK_MS, resolve));
       if (await this.#isReady()) await this.#startWaiting();
     }
-    await unlessMissing(Deno.remove(due));
   }
 
   /** A start would wait for the lockspace, too, but would keep others from the VM meanwhile. */
@@ -105,18 +137,24 @@ export class Autostart implements Disposable {
   }
 
   async #startWaiting(): Promise<void> {
-    const { timers, log } = this.#o;
-    for (const [vm, turn] of this.#waiting) {
+    const { ends, timers, log } = this.#o;
+    for (const [vm, turn] of inStartOrder(this.#waiting, ([, { rule }]) => rule).flat()) {
       if (this.#isDisposed || timers.now() < turn.notBefore) continue;
       try {
-        if (await this.#startIfWanted(vm, turn.rule)) this.#holdBackAfter(turn.rule);
+        const isStarted =
+          await (turn.isRestart ? this.#restartIfWanted(vm) : this.#startIfWanted(vm, turn.rule));
+        if (isStarted) this.#holdBackAfter(turn.rule);
       } catch (error) {
-        const isFinal = error instanceof VirtxError && FINAL.includes(error.code);
-        const isRetried = !isFinal && ++turn.attempts < ATTEMPTS;
-        logFailure(log, "warn", `cannot start a VM with its host${isRetried ? " yet" : ""}`, error, { vm });
+        // Right after a join, sanlock may still show the lease as held by this host's previous generation.
+        const isFinal = error instanceof VirtxError && FINAL.includes(error.code) &&
+          !(turn.isRestart && error.code === "lease_held");
+        const isRetried = !isFinal && (++turn.attempts < ATTEMPTS || turn.isRestart);
+        const what = turn.isRestart ? "restart a VM that lost its lease" : "start a VM with its host";
+        logFailure(log, "warn", `cannot ${what}${isRetried ? " yet" : ""}`, error, { vm });
         turn.notBefore = timers.now() + Math.min(LOOK_MS * 2 ** turn.attempts, RETRY_MAX_MS);
         if (isRetried) continue;
       }
+      if (turn.isRestart) await ends.cancelRestart(vm);
       this.#waiting.delete(vm);
     }
   }
@@ -131,19 +169,41 @@ export class Autostart implements Disposable {
 
   /** Returns whether it was started. */
   async #startIfWanted(vm: string, rule: StartRule): Promise<boolean> {
-    const { monitor, hypervisor, vmRecords, isProtected, boot, log } = this.#o;
+    const { hypervisor, isProtected, boot, log } = this.#o;
     const { state, reason } = await hypervisor.state(vm);
     if (state !== DomainState.shutoff) return false;
     // Any other reason means that the VM has run since the boot, and that somebody has stopped it.
     const isWanted = reason === ShutoffReason.failed ||
       (reason === ShutoffReason.unknown && (rule.autostart || (await hypervisor.kept(vm)).autostart));
     if (!isWanted || await isProtected?.(vm)) return false;
-    // A request may take back a VM that another host has had or deleted. Nobody has asked for that here.
-    if ((await vmRecords.read(vm))?.value?.host !== monitor.uuid) {
-      throw new VirtxError("vm_on_other_host", "the shared storage does not name this host for it any more");
-    }
+    await this.#requireOwn(vm);
     await boot(vm);
     log.info("VM started with its host", { vm });
     return true;
+  }
+
+  async #restartIfWanted(vm: string): Promise<boolean> {
+    const { hypervisor, ends, isProtected, restart, log } = this.#o;
+    if (!ends.of(vm)?.restarts || await isProtected?.(vm)) return false;
+    const { state, reason } = await hypervisor.state(vm);
+    if (state === DomainState.shutoff && reason === ShutoffReason.destroyed) return false;
+    await this.#requireOwn(vm);
+    await restart(
+      vm,
+      () =>
+        ends.of(vm)?.restarts
+          ? Promise.resolve()
+          : Promise.reject(new VirtxError("cancelled", "it was stopped meanwhile")),
+    );
+    log.info("VM restarted after it lost its lease", { vm });
+    return true;
+  }
+
+  /** A request may take back a VM that another host has had or deleted. Nobody has asked for that here. */
+  async #requireOwn(vm: string): Promise<void> {
+    const { monitor, vmRecords } = this.#o;
+    if ((await vmRecords.read(vm))?.value?.host !== monitor.uuid) {
+      throw new VirtxError("vm_on_other_host", "the shared storage does not name this host for it any more");
+    }
   }
 }

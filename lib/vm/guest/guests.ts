@@ -35,6 +35,7 @@ import type { OperationLog } from "../operations/operation_log.ts";
 import type { RegistrySync } from "../ownership/registry_sync.ts";
 import type { VmHolders } from "../ownership/vm_holders.ts";
 import type { VmWork } from "../changes/work.ts";
+import type { EndLog } from "./end_log.ts";
 
 /** Dependencies of {@link Guests}. */
 export interface GuestsOptions {
@@ -52,6 +53,7 @@ export interface GuestsOptions {
   readonly operationLog: OperationLog;
   readonly registrySync: RegistrySync;
   readonly powerOffs: PowerOffs;
+  readonly ends?: Pick<EndLog, "of" | "expecting" | "cancelRestart"> | undefined;
   readonly inventory: Inventory;
   readonly runs: Pick<BackupRuns, "giveWay">;
   /** See Snapshots.continuing. */
@@ -99,6 +101,16 @@ export class Guests {
    * SIGKILL if needed
    */
   async shutdown(uuid: string, { force }: VmShutdownOptions, mode: Mode = {}): Promise<void> {
+    const { ends, vms } = this.#o;
+    if (ends?.of(uuid)?.restarts) {
+      if (!mode.isDryRun) await ends.cancelRestart(uuid);
+      if (OFF.includes(vms.find(uuid, "stop").runstate)) return;
+    }
+    const stop = () => this.#stop(uuid, force, mode);
+    await (ends && !mode.isDryRun ? ends.expecting(uuid, force === 0 ? "stop" : "kill", stop) : stop());
+  }
+
+  async #stop(uuid: string, force: number, mode: Mode): Promise<void> {
     if (force !== 0) return await this.#powerOff(uuid, force === 1, mode);
     const ask = async () => void (mode.isDryRun || await askToShutDown(this.#o, uuid));
     await this.#operate("VmShutdown", uuid, "stop", [Runstate.running], ask, mode);
@@ -151,7 +163,8 @@ export class Guests {
     if (rule === "kill") {
       await check(await vms.require(uuid, "kill", [Runstate.paused]));
       const why = "its guest was ended after an error of its storage";
-      return await this.#o.desired.replaceGuest(uuid, why, () => this.#powerOff(uuid, false));
+      const { desired, ends } = this.#o, kill = () => this.#powerOff(uuid, false);
+      return await desired.replaceGuest(uuid, why, () => ends?.expecting(uuid, "io_error", kill) ?? kill());
     }
     await this.#operate("VmResume", uuid, "resume", [Runstate.paused], async (domain) => {
       await check(domain);

@@ -16,7 +16,8 @@ import type { Storage } from "../../storage/host/storage.ts";
 import type { LocalVms } from "../local/local_vms.ts";
 import { type OperationControl, unlessCancelled } from "../operations/operation_handle.ts";
 import { endUnusedLeases } from "./ended_leases.ts";
-import { planLeases } from "./lease_plan.ts";
+import { declinesLeases, planLeases, whyLocksFail } from "./lease_plan.ts";
+import type { HaRecords } from "../../registry/ha_records.ts";
 
 /** What libvirt says if sanlock refuses a lease, and if the host is not in the lockspace. */
 const REFUSED = /Failed to acquire lock/, OUTSIDE = /no space left on device/i;
@@ -32,6 +33,7 @@ export interface GuestLeasesOptions {
   >;
   readonly storage: Pick<Storage, "leases" | "paths">;
   readonly vms: Pick<LocalVms, "what" | "refresh">;
+  readonly haRecords?: Pick<HaRecords, "isProtected"> | undefined;
   /** See VmWork. */
   readonly work: { requireOpen(what: string): void; requireStorage(what: string): Promise<void> };
   readonly log: Logger;
@@ -155,7 +157,8 @@ export class GuestLeases {
     const present = leasesIn(before);
     const isOff = leases.mode === "off";
     const wanted = planLeases(uuid, before, storage);
-    const plan = isOff ? { keys: [], unleased: [] } : wanted;
+    const isUnleased = isOff || (wanted.keys.length > 0 && await this.#doesWithout(uuid, before, control));
+    const plan = isUnleased ? { keys: [], unleased: [] } : wanted;
     // libvirt restores a saved memory with the leases that the guest had then.
     const kept = plan.keys.join() === present.keys.join() ? undefined : await hypervisor.kept(uuid);
     const keys = kept?.managedSave ? present.keys : plan.keys;
@@ -178,6 +181,19 @@ export class GuestLeases {
       log.warn(warning, { vm: uuid });
     }
     return isOff ? [] : keys;
+  }
+
+  /** Whether a VM declines leases, and is safe without them. If it is not, it gets them, with a warning. */
+  async #doesWithout(uuid: string, xml: string, control?: OperationControl): Promise<boolean> {
+    const { haRecords, storage, log } = this.#o;
+    if (!declinesLeases(uuid, xml)) return false;
+    const reason = await haRecords?.isProtected(uuid)
+      ? "it has high availability"
+      : whyLocksFail(xml, storage.paths);
+    if (reason === undefined) return true;
+    control?.warn(`it gets a lease despite --lease no: ${reason}`);
+    log.warn("a VM cannot do without its lease", { vm: uuid, reason });
+    return false;
   }
 
   async #define(uuid: string, before: string, keys: readonly string[]): Promise<void> {

@@ -3,11 +3,12 @@ import { leasesIn } from "../../domain_xml/leases.ts";
 import { showDomain } from "../../domain_xml/show.ts";
 import { diskRef } from "../../model/disk_ref.ts";
 import { DiskManagement } from "../../model/enums.ts";
-import { GUEST_LEASES_MAX } from "../../model/lease.ts";
+import { GUEST_LEASES_MAX, LEASE_FIELD } from "../../model/lease.ts";
 import { isLeaseKey, leaseKey, lunLeaseKey, vmLeaseKey } from "../../model/lease_key.ts";
 import { allDisks } from "../../model/vm.ts";
 import type { HostPaths } from "../../storage/host_paths.ts";
 import { disksOf } from "../ownership/registered_disks.ts";
+import { usedDisks } from "../../domain_xml/writable_disks.ts";
 
 /** The leases with which a guest is to start. */
 export interface LeasePlan {
@@ -61,4 +62,26 @@ export function planLeases(
     keys: [vmLeaseKey(uuid), ...taken],
     unleased: [...luns].flatMap(([key, path]) => taken.includes(key) ? [] : [path]),
   };
+}
+
+/** Whether a VM is set to do without leases. */
+export function declinesLeases(uuid: string, xml: string): boolean {
+  return xml.includes(LEASE_FIELD) &&
+    showDomain(uuid, xml).def.custom.some(({ name, value }) => name === LEASE_FIELD && value === "no");
+}
+
+/** Why QEMU's file locks alone would not keep a VM from running twice. Undefined if they would. */
+export function whyLocksFail(xml: string, paths: Pick<HostPaths, "lockFlaw">): string | undefined {
+  if (/<disk [^>]*type=.(?!file)\w|<memory model=.(?:nvdimm|virtio-pmem)/.test(xml)) {
+    return "it has a disk that is not an image file";
+  }
+  const written = usedDisks(xml).disks.filter(({ use }) => use !== "any");
+  for (const { source, use } of written) {
+    if (typeof source !== "string" || !diskRef(source).inFilePool) {
+      return "it has a disk outside the file pools";
+    }
+    const flaw = use === "write" ? `"${source}" is shareable` : paths.lockFlaw(source);
+    if (flaw !== undefined) return flaw;
+  }
+  return written.length === 0 ? "it has no writable disk for QEMU to lock" : undefined;
 }

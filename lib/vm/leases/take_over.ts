@@ -5,6 +5,10 @@ import { mayHold } from "../../model/lease.ts";
 import { vmLeaseKey } from "../../model/lease_key.ts";
 import { onStorage } from "../../posix/storage_error.ts";
 import type { Storage } from "../../storage/host/storage.ts";
+import { disksOf } from "../ownership/registered_disks.ts";
+import { diskRef } from "../../model/disk_ref.ts";
+import { VirtxError } from "../../model/error.ts";
+import { declinesLeases } from "./lease_plan.ts";
 
 /**
  * Holds the lease of a VM while this host takes it over, whatever the administrator believes. A holder that
@@ -30,4 +34,24 @@ export async function holdForTakeOver(
     }
     return held;
   });
+}
+
+/**
+ * Refuses to take over a VM without leases while its guest holds its file locks. Those would refuse a start,
+ * but not the deletion or replacement of its disks.
+ * @throws VirtxError disk_in_use
+ */
+export async function requireUnlocked(
+  { paths }: Pick<Storage, "paths">,
+  vm: string,
+  xml: string,
+): Promise<void> {
+  if (isGuarded(xml) || !declinesLeases(vm, xml)) return;
+  for (const path of (disksOf(xml) ?? [])) {
+    if (!diskRef(path).inFilePool || !await paths.isLocked(path)) continue;
+    throw new VirtxError(
+      "disk_in_use",
+      `it may be running: "${path}" is locked; power its host off, and wait for the storage to free the lock`,
+    );
+  }
 }

@@ -23,6 +23,8 @@ interface Case {
   readonly isProtected?: boolean;
   /** What each start fails with. */
   readonly failure?: VirtxError;
+  /** Whether it lost its lease, and no longer waits after so many attempts. */
+  readonly restarts?: number;
   /** Its custom fields. */
   readonly fields?: Readonly<Record<string, string>>;
 }
@@ -59,9 +61,14 @@ async function startTimes(cases: readonly Case[]): Promise<readonly (readonly nu
     const xml = withLeases(`<domain><uuid>${uuid}</uuid></domain>`, hasLeases ? [uuid] : []);
     return { uuid, xml, summary: { custom }, runstate: Runstate.poweroff };
   });
+  const lost = new Set([...vms.keys()].filter((vm) => of(vm).restarts !== undefined));
+  function boot(vm: string): void {
+    if (leases.member) of(vm).starts.push(now);
+    if (of(vm).failure) throw of(vm).failure;
+  }
   using autostart = new Autostart({
     due,
-    monitor: { uuid: HERE, domains: () => domains },
+    monitor: { uuid: HERE, domains: () => domains, domain: (vm: string) => domains.find(({ uuid }) => uuid === vm) },
     hypervisor: {
       state: (vm: string) => ({ state: DomainState.shutoff, reason: of(vm).reason ?? ShutoffReason.failed }),
       kept: of,
@@ -69,14 +76,20 @@ async function startTimes(cases: readonly Case[]): Promise<readonly (readonly nu
     storage: { leases, refusal: () => undefined },
     vmRecords: { read: (vm: string) => ({ value: { host: of(vm).host ?? HERE } }) },
     isProtected: (vm: string) => of(vm).isProtected,
-    boot(vm: string) {
-      if (leases.member) of(vm).starts.push(now);
-      if (of(vm).failure) throw of(vm).failure;
+    boot,
+    restart: boot,
+    ends: {
+      of: (vm: string) => ({ restarts: of(vm).starts.length < (of(vm).restarts ?? 0) }),
+      cancelRestart: (vm: string) => lost.delete(vm),
     },
     timers,
     log: silentLogger,
   } as unknown as AutostartOptions);
-  autostart.start();
+  if (lost.size > 0) {
+    autostart.restart([...lost]);
+    await eventually("all restarts to be dealt with", () => lost.size === 0);
+    await Deno.remove(due);
+  } else autostart.start();
   await eventually("all VMs to be dealt with", async () => await unlessMissing(Deno.stat(due)) === undefined);
   return Array.from(vms.values(), ({ starts }) => starts);
 }
@@ -109,4 +122,13 @@ Deno.test("VMs start with their host in their order, each after the delays of th
 Deno.test("such a start is repeated while its storage is away, but not while another host runs the VM", async () => {
   const failures = [new VirtxError("storage_unavailable", ""), new VirtxError("lease_held", "")];
   assert.deepEqual(await starts(failures.map((failure) => ({ failure }))), [18, 1]);
+});
+
+Deno.test("a VM that lost its lease restarts in its order, unless somebody else has decided about it", async () => {
+  const lost = { restarts: 30, reason: ShutoffReason.crashed };
+  const others = [{ restarts: 0 }, { isProtected: true }, { host: numberedUuid(101) }, { reason: ShutoffReason.destroyed }];
+  assert.deepEqual(await starts([lost, ...others.map((other) => ({ ...lost, ...other }))]), [1, 0, 0, 0, 0]);
+  assert.deepEqual(await starts([{ ...lost, failure: new VirtxError("lease_held", "") }]), [30]);
+  const fields = { "virtx.start-order": "1", "virtx.start-delay": "30" };
+  assert.deepEqual(await startTimes([lost, { ...lost, fields }]), [[52_000], [22_000]]);
 });

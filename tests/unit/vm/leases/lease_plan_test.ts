@@ -2,8 +2,9 @@
 import assert from "node:assert/strict";
 import { isGuarded, leasesIn, withLeases, withoutLeases } from "../../../../lib/domain_xml/leases.ts";
 import { isLeaseKey, leaseKey, lunLeaseKey } from "../../../../lib/model/lease_key.ts";
-import { planLeases } from "../../../../lib/vm/leases/lease_plan.ts";
+import { planLeases, whyLocksFail } from "../../../../lib/vm/leases/lease_plan.ts";
 import { numberedUuid } from "../../../support/vm_info.ts";
+import { HostPaths } from "../../../../lib/storage/host_paths.ts";
 
 const VM = numberedUuid(1);
 const WWN = "6001405000000000000000000000000";
@@ -66,4 +67,23 @@ Deno.test("only the VM's own lease, at its place in the cluster's lockspace, gua
   assert.ok(!isGuarded(xml.replace(`/vms/lock/${VM}/`, "/vms/lock/elsewhere/")));
   assert.ok(!isGuarded(xml.replaceAll("__VIRTX__DISKS__", "other")));
   assert.ok(!isGuarded("<domain><lease>"));
+});
+
+Deno.test("only a VM whose written disks QEMU locks across hosts can do without leases", () => {
+  const why = (devices: string, options = "vers=4.2,hard", recovers = "N"): string => {
+    const libc = {
+      readKernelFile: () => `30 1 0:53 / /vms rw - nfs4 nas:/vms rw,${options}\n`,
+      findKernelFile: () => `${recovers}\n`,
+    };
+    const parts = [libc, { root: "/vms/ds" }] as unknown as ConstructorParameters<typeof HostPaths>;
+    return whyLocksFail(domain(devices), new HostPaths(...parts)) ?? "";
+  };
+  const file = disk("/vms/ds/a.raw"), cd = disk("/srv/a.iso", { more: "<readonly/>" });
+  assert.equal(why(file + cd), "");
+  assert.match(why(cd), /no writable disk/);
+  assert.match(why(file + disk("/dev/mapper/lun1")), /outside the file pools/);
+  assert.match(why(file + "<disk type='network'><source protocol='rbd' name='a/b'/></disk>"), /not an image/);
+  assert.match(why(file + disk("/vms/ds/b.raw", { more: "<shareable/>" })), /shareable/);
+  for (const option of ["nolock", "local_lock=all", "vers=3"]) assert.match(why(file, option), new RegExp(option));
+  assert.match(why(file, undefined, "Y"), /recover_lost_locks/);
 });

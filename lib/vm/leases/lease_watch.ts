@@ -1,0 +1,52 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import type { Health } from "../../diagnostics/health.ts";
+import type { Logger } from "../../diagnostics/log.ts";
+import { isGuarded } from "../../domain_xml/leases.ts";
+import { isActive } from "../../host/local_domains.ts";
+import type { HostMonitor } from "../../host/monitor.ts";
+import type { Leases } from "../../lease/leases.ts";
+import { Runstate } from "../../model/enums.ts";
+import { listed } from "../../std/listed.ts";
+import type { Autostart } from "../guest/autostart.ts";
+import type { EndLog } from "../guest/end_log.ts";
+
+/** Dependencies of {@link watchLease}. */
+export interface LeaseWatchOptions {
+  readonly monitor: Pick<HostMonitor, "domain" | "domains">;
+  readonly leases: Pick<Leases, "secondsLeft">;
+  readonly isStorageAway: () => boolean;
+  readonly ends: Pick<EndLog, "expire" | "awaitingRestart">;
+  readonly autostart: Pick<Autostart, "restart">;
+  readonly health: Health;
+  readonly log: Logger;
+}
+
+/** One look at this host's lease: counts down to its expiry, and has the guests that it cost restarted. */
+export async function watchLease(o: LeaseWatchOptions): Promise<void> {
+  const { monitor, leases, ends, autostart, health, log } = o;
+  const named = (vms: readonly string[]): string =>
+    `${vms.length === 1 ? "VM" : "VMs"} ${
+      listed(vms.map((vm) => `"${monitor.domain(vm)?.summary.name ?? vm}"`))
+    }`;
+
+  const waiting = ends.awaitingRestart;
+  autostart.restart(waiting);
+  if (waiting.length === 0) health.clear("lost leases");
+  else {
+    const reason = `the host's lease expired, which ended ${named(waiting)}`;
+    health.report("lost leases", { code: "vm_lease_lost", reason });
+  }
+
+  const left = await leases.secondsLeft(o.isStorageAway());
+  // A paused guest holds no lease.
+  const guests = left === undefined ? [] : [...monitor.domains()]
+    .filter((domain) => isActive(domain) && domain.runstate !== Runstate.paused && isGuarded(domain.xml))
+    .map(({ uuid }) => uuid);
+  if (!left || guests.length === 0) health.clear("lease expiry");
+  else {
+    const reason = `sanlock kills ${named(guests)} in ${left} s unless it can renew the host's lease on /vms`;
+    const isNew = health.report("lease expiry", { code: "lease_expiring", reason });
+    if (isNew) log.warn("the host's lease is expiring", { reason });
+  }
+  await ends.expire(new Set(left === 0 ? guests : []));
+}
