@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import type { BackupList } from "../model/api.gen.ts";
 import type { Backup } from "../model/backup.ts";
 import { HostState } from "../model/enums.ts";
-import { isNotFound, VirtxError } from "../model/error.ts";
+import { isHung, isInvalid, isNotFound, VirtxError } from "../model/error.ts";
 import type { Cluster } from "./cluster.ts";
 import { type HostItem, hostNames } from "./hosts.ts";
 import { exactMatch, type Named } from "./resolve.ts";
@@ -109,21 +110,52 @@ export async function findVm(
 }
 
 /**
+ * Lists the backups of one VM or of all.
+ * @param suffices whether a list without the hung pools will do. Otherwise these are an error
+ */
+export async function listBackups(
+  cluster: Cluster,
+  uuid?: string,
+  suffices?: (part: BackupList) => boolean,
+): Promise<readonly Backup[]> {
+  const list = (query: { readonly partial?: "true" }) =>
+    uuid === undefined
+      ? cluster.call("GET /backups", { query })
+      : cluster.call("GET /vms/{uuid}/backups", { uuid, query });
+  const { items } = await list({}).catch(async (error) => {
+    if (!suffices || !isHung(error)) throw error;
+    // Older hosts refuse the parameter.
+    const part = await list({ partial: "true" }).catch((again) =>
+      Promise.reject(isInvalid(again) ? error : again)
+    );
+    if (!suffices(part)) throw error;
+    return part;
+  });
+  return items;
+}
+
+/** Accepts a partial list that has the named backups. "The latest" or "all" might be in a hung pool. */
+export function having(...names: readonly (string | undefined)[]): (part: BackupList) => boolean {
+  return ({ items }) => names.length > 0 && names.every((name) => items.some((one) => one.name === name));
+}
+
+/**
  * Finds a VM, also a deleted or renamed one by the name in its backups, and lists its backups.
  * @throws VirtxError not_found, ambiguous_name
  */
 export async function backupsOf(
   cluster: Cluster,
   ref: string,
+  suffices?: (part: BackupList) => boolean,
 ): Promise<{ readonly vm: Named; readonly exists: boolean; readonly backups: readonly Backup[] }> {
   const directory = await directoryOf(cluster);
   const exact = await directory.exactVm(ref);
   if (exact) {
-    const { items } = await cluster.call("GET /vms/{uuid}/backups", { uuid: exact.uuid });
+    const items = await listBackups(cluster, exact.uuid, suffices);
     return { vm: exact, exists: true, backups: items };
   }
   directory.requireComplete(ref);
-  const { items: all } = await cluster.call("GET /backups");
+  const all = await listBackups(cluster, undefined, suffices);
   const owners = [...new Map(all.map(({ vm, vmdef }) => [vm, { uuid: vm, name: vmdef.name }])).values()];
   const elsewhere = async () =>
     (await deletedNames(cluster, directory.vms)).includes(ref) ? "it was deleted" : undefined;

@@ -10,7 +10,7 @@ export const SHAPES: Readonly<Record<string, string | Readonly<Record<string, st
   AuditList: { host: "string", items: "AuditEntry[]", flaw: "string?" },
   Backup: { vm: "string", name: "string", pool: "string", taken: "number", consistency: "Consistency", scheduled: "boolean", vmdef: "Vmdef", disks: "BackupDisk[]", flaw: "string", checksums: "boolean?", verified: "number?", includes: "string[]?" },
   BackupDisk: { path: "string", bytes: "number", physical: "number", parent: "string", why: "string" },
-  BackupList: { items: "Backup[]" },
+  BackupList: { items: "Backup[]", missing: "string[]?" },
   BackupVerification: { verified: "string[]", unchecked: "string[]" },
   BrokenLease: { holder: "LeaseHost?" },
   CapacityPlan: { fits: "boolean", lost: "string[]", vms: "number", unplaced: "number", homeless: "CapacityPlanHomeles[]", load: "number", cases: "number", failing: "number", exhaustive: "boolean", unchecked: "string[]" },
@@ -47,6 +47,7 @@ export const SHAPES: Readonly<Record<string, string | Readonly<Record<string, st
   FenceTest: { power: "string" },
   GuestAddresses: { items: "GuestAddressesItem[]" },
   GuestAddressesItem: { uuid: "string", addresses: "string[]" },
+  GuestEnd: { cause: "string", why: "string", at: "number", restarts: "boolean" },
   GuestFileSystem: { mountpoint: "string", type: "string", total: "number", used: "number" },
   GuestInfo: { noagent: "string?", hostname: "string", os: "string", kernel: "string", users: "string[]", filesystems: "GuestFileSystem[]", interfaces: "GuestInterface[]", source: "string" },
   GuestInterface: { name: "string", mac: "string", addresses: "string[]" },
@@ -172,7 +173,7 @@ export const SHAPES: Readonly<Record<string, string | Readonly<Record<string, st
   Upload: { path: "string", files: "UploadedFile[]" },
   UploadedFile: { name: "string", size: "number" },
   Usage: { cpu: "number", memory: "number", read: "number", written: "number", received: "number", sent: "number" },
-  Vm: { uuid: "string", def: "Vmdef", machine: "string?", libvirtname: "string?", managedsave: "boolean?", flaw: "string?", guard: "string?", pending: "PendingChange[]?", runinfo: "Vmruninfo", stats: "Vmstats", ts: "number" },
+  Vm: { uuid: "string", def: "Vmdef", machine: "string?", libvirtname: "string?", managedsave: "boolean?", flaw: "string?", guard: "string?", pending: "PendingChange[]?", lastend: "GuestEnd?", runinfo: "Vmruninfo", stats: "Vmstats", ts: "number" },
   VmList: { items: "VmListItem[]", next: "string?" },
   VmListFields: { name: "string", host: "string", runstate: "Runstate", vlanid: "number", custom: "VmListFieldsCustom", ts: "number", lastrunstate: "Runstate", cstate: "HostState", seen: "number", vcpus: "number", memory: "number?", managedsave: "boolean?", customs: "VmListFieldsCustom[]?", addresses: "string[]?", otherhosts: "string[]?" },
   VmListFieldsCustom: { name: "string", value: "string" },
@@ -283,7 +284,7 @@ export interface Shapes {
   Death: api.Death; Defaults: api.Defaults; DefaultsPreset: api.DefaultsPreset; DefinitionIssue: api.DefinitionIssue; DefinitionVerdict: api.DefinitionVerdict; DiskBus: api.DiskBus; DiskDevice: api.DiskDevice; DiskManagement: api.DiskManagement; DiskProvisioning: api.DiskProvisioning; DiskUsage: api.DiskUsage; DiskUsageList: api.DiskUsageList; Drain: api.Drain; DrainSettings: api.DrainSettings; DrainVm: api.DrainVm;
   EditStep: api.EditStep; EmptiedTrash: api.EmptiedTrash; EmptiedTrashLeftItem: api.EmptiedTrashLeftItem; ErrorCode: api.ErrorCode; Extent: api.Extent; Extents: api.Extents;
   FenceDeviceList: api.FenceDeviceList; FenceDeviceListItem: api.FenceDeviceListItem; FenceTest: api.FenceTest;
-  GuestAddresses: api.GuestAddresses; GuestAddressesItem: api.GuestAddressesItem; GuestFileSystem: api.GuestFileSystem; GuestInfo: api.GuestInfo; GuestInterface: api.GuestInterface;
+  GuestAddresses: api.GuestAddresses; GuestAddressesItem: api.GuestAddressesItem; GuestEnd: api.GuestEnd; GuestFileSystem: api.GuestFileSystem; GuestInfo: api.GuestInfo; GuestInterface: api.GuestInterface;
   HaEviction: api.HaEviction; HaEvictionItem: api.HaEvictionItem; HaFreeze: api.HaFreeze; HaHost: api.HaHost; HaPolicy: api.HaPolicy; HaStatus: api.HaStatus; HaVm: api.HaVm; HaVmRestarted: api.HaVmRestarted; Health: api.Health; Host: api.Host; HostCondition: api.HostCondition; HostCpudef: api.HostCpudef; HostDrainAnswer: api.HostDrainAnswer; HostDrainAnswerVm: api.HostDrainAnswerVm; HostFigures: api.HostFigures; HostList: api.HostList; HostListFields: api.HostListFields; HostListItem: api.HostListItem; HostResources: api.HostResources; HostSettingsList: api.HostSettingsList; HostSettingsListItem: api.HostSettingsListItem; HostSettingsListItemMaintenance: api.HostSettingsListItemMaintenance; HostSettingsObjectListAnswer: api.HostSettingsObjectListAnswer; HostSettingsObjectListAnswerItem: api.HostSettingsObjectListAnswerItem; HostState: api.HostState; Hostdef: api.Hostdef; HostdefSysinfo: api.HostdefSysinfo; Hostresource: api.Hostresource;
   Image: api.Image; ImageDependents: api.ImageDependents; ImageDependentsItem: api.ImageDependentsItem; ImageList: api.ImageList; ImportVerdict: api.ImportVerdict; ImportedCd: api.ImportedCd; ImportedNic: api.ImportedNic; Invitation: api.Invitation; IscsiDiscovery: api.IscsiDiscovery; IscsiDiscoveryClosedItem: api.IscsiDiscoveryClosedItem; IscsiDiscoveryItem: api.IscsiDiscoveryItem; IscsiDiscoveryMissingItem: api.IscsiDiscoveryMissingItem; IssuedToken: api.IssuedToken;
   JoinAnswer: api.JoinAnswer; JoinAnswerQemu: api.JoinAnswerQemu;

@@ -21,7 +21,7 @@ import type { SharedStorage } from "./shared_storage.ts";
 import type { StartContext } from "./start_context.ts";
 import { keepStorageTidy } from "./tidy_storage.ts";
 import type { VmManagement } from "./vm_management.ts";
-import { watchLease } from "../vm/leases/lease_watch.ts";
+import { watchLease } from "../vm/guest/lease_watch.ts";
 
 /** Starts what runs periodically beside the requests: it reports faults, tidies up, and frees memory. */
 export function startWatchers(

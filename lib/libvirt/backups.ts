@@ -2,7 +2,7 @@
 import { checkpointXml } from "../domain_xml/backups.ts";
 import { VirtxError } from "../model/error.ts";
 import type { Domain } from "./domain.ts";
-import { cString, optionalCString } from "./memory.ts";
+import { cString, optionalCString, takeString } from "./memory.ts";
 import type { Scheduler } from "./scheduler.ts";
 
 /** VIR_DOMAIN_BACKUP_BEGIN_REUSE_EXTERNAL */
@@ -11,6 +11,8 @@ const REUSE = 1 << 0;
 const REDEFINE = 1 << 0, VALIDATE = 1 << 2;
 /** VIR_DOMAIN_CHECKPOINT_DELETE_METADATA_ONLY */
 const METADATA_ONLY = 1 << 1;
+/** virDomainCheckpointXMLFlags */
+const NO_DOMAIN = 1 << 1, SIZE = 1 << 2;
 
 /**
  * The calls for backups of running guests. The bitmaps of a checkpoint are in the images, and move with them.
@@ -54,6 +56,22 @@ export class GuestBackups {
     });
   }
 
+  /** How many bytes of a disk have changed since a checkpoint. Undefined if libvirt cannot tell. */
+  changedBytes(uuid: string, name: string, disk: string): Promise<number | undefined> {
+    return this.#scheduler.change("measure a checkpoint of", uuid, async (domain) => {
+      let size: string | undefined;
+      const measure = async (found: Deno.PointerObject): Promise<void> => {
+        const xml = await domain.object((libvirt) =>
+          libvirt.virDomainCheckpointGetXMLDesc(found, NO_DOMAIN | SIZE)
+        );
+        size = / size='(\d+)'/.exec(takeString(domain.libvirt, xml))?.[1];
+      };
+      await unlessRefused(redefine(domain, name, disk, 0).then(() => withCheckpoint(domain, name, measure)));
+      await forget(domain, name);
+      return size === undefined ? undefined : Number(size);
+    });
+  }
+
   /** Removes what is left of a checkpoint: libvirt's record, and its bitmaps in these disks. */
   async drop(uuid: string, name: string, disks: readonly string[]): Promise<void> {
     await this.#scheduler.change("remove a checkpoint of", uuid, async (domain) => {
@@ -77,10 +95,22 @@ async function redefine(domain: Domain, name: string, disk: string, flags: numbe
 
 /** virDomainCheckpointDelete */
 async function remove(domain: Domain, name: string, flags: number): Promise<void> {
+  await withCheckpoint(
+    domain,
+    name,
+    (found) => domain.call((libvirt) => libvirt.virDomainCheckpointDelete(found, flags)),
+  );
+}
+
+async function withCheckpoint(
+  domain: Domain,
+  name: string,
+  task: (found: Deno.PointerObject) => Promise<unknown>,
+): Promise<void> {
   const text = cString(name);
   const found = await domain.object((libvirt, d) => libvirt.virDomainCheckpointLookupByName(d, text, 0));
   try {
-    await domain.call((libvirt) => libvirt.virDomainCheckpointDelete(found, flags));
+    await task(found);
   } finally {
     domain.libvirt.virDomainCheckpointFree(found);
   }

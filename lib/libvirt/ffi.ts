@@ -289,6 +289,8 @@ const SYMBOLS = {
   },
   // int virDomainCheckpointDelete(virDomainCheckpointPtr checkpoint, unsigned int flags);
   virDomainCheckpointDelete: { parameters: ["pointer", "u32"], result: "i32", nonblocking: true },
+  // char *virDomainCheckpointGetXMLDesc(virDomainCheckpointPtr checkpoint, unsigned int flags);
+  virDomainCheckpointGetXMLDesc: { parameters: ["pointer", "u32"], result: "pointer", nonblocking: true },
   // int virDomainCheckpointFree(virDomainCheckpointPtr checkpoint);
   virDomainCheckpointFree: { parameters: ["pointer"], result: "i32" },
   // int virDomainFSFreeze(virDomainPtr dom, const char **mountpoints, unsigned int count, unsigned int

@@ -9,7 +9,7 @@ export interface AuditEntry { readonly n: number; readonly time: number; readonl
 export interface AuditList { readonly host: string; readonly items: readonly AuditEntry[]; readonly flaw?: string | undefined }
 export interface Backup { readonly vm: string; readonly name: string; readonly pool: string; readonly taken: number; readonly consistency: Consistency; readonly scheduled: boolean; readonly vmdef: Vmdef; readonly disks: readonly BackupDisk[]; readonly flaw: string; readonly checksums?: boolean | undefined; readonly verified?: number | undefined; readonly includes?: readonly string[] | undefined }
 export interface BackupDisk { readonly path: string; readonly bytes: number; readonly physical: number; readonly parent: string; readonly why: string }
-export interface BackupList { readonly items: readonly Backup[] }
+export interface BackupList { readonly items: readonly Backup[]; readonly missing?: readonly string[] | undefined }
 export interface BackupOptions { readonly pool?: string | undefined; readonly full?: boolean | undefined; readonly exclude?: readonly string[] | undefined; readonly deadline?: number | undefined }
 export interface BackupVerification { readonly verified: readonly string[]; readonly unchecked: readonly string[] }
 export interface BrokenLease { readonly holder?: LeaseHost | undefined }
@@ -53,6 +53,7 @@ export interface FenceDeviceOptions { readonly address: string; readonly user: s
 export interface FenceTest { readonly power: "on" | "off" | "changing" }
 export interface GuestAddresses { readonly items: readonly GuestAddressesItem[] }
 export interface GuestAddressesItem { readonly uuid: string; readonly addresses: readonly string[] }
+export interface GuestEnd { readonly cause: string; readonly why: string; readonly at: number; readonly restarts: boolean }
 export interface GuestFileSystem { readonly mountpoint: string; readonly type: string; readonly total: number; readonly used: number }
 export interface GuestInfo { readonly noagent?: string | undefined; readonly hostname: string; readonly os: string; readonly kernel: string; readonly users: readonly string[]; readonly filesystems: readonly GuestFileSystem[]; readonly interfaces: readonly GuestInterface[]; readonly source: "agent" | "arp" | "dhcp" | "none" }
 export interface GuestInterface { readonly name: string; readonly mac: string; readonly addresses: readonly string[] }
@@ -208,7 +209,7 @@ export interface TrashedVm { readonly id: string; readonly vm: string; readonly 
 export interface Upload { readonly path: string; readonly files: readonly UploadedFile[] }
 export interface UploadedFile { readonly name: string; readonly size: number }
 export interface Usage { readonly cpu: number; readonly memory: number; readonly read: number; readonly written: number; readonly received: number; readonly sent: number }
-export interface Vm { readonly uuid: string; readonly def: Vmdef; readonly machine?: string | undefined; readonly libvirtname?: string | undefined; readonly managedsave?: boolean | undefined; readonly flaw?: string | undefined; readonly guard?: "lease" | "records" | "lost" | undefined; readonly pending?: readonly PendingChange[] | undefined; readonly runinfo: Vmruninfo; readonly stats: Vmstats; readonly ts: number }
+export interface Vm { readonly uuid: string; readonly def: Vmdef; readonly machine?: string | undefined; readonly libvirtname?: string | undefined; readonly managedsave?: boolean | undefined; readonly flaw?: string | undefined; readonly guard?: "lease" | "records" | "lost" | undefined; readonly pending?: readonly PendingChange[] | undefined; readonly lastend?: GuestEnd | undefined; readonly runinfo: Vmruninfo; readonly stats: Vmstats; readonly ts: number }
 export interface VmBootOptions { readonly cloud_init?: readonly VmBootOptionsCloudInitItem[] | undefined; readonly once?: "cdrom" | "network" | undefined; readonly snapshot?: string | undefined }
 export interface VmBootOptionsCloudInitItem { readonly name: "ci-userdata" | "ci-metadata" | "ci-networkconfig"; readonly value: string }
 export interface VmCreateOptions { readonly vmdef: Vmdef; readonly host?: string | undefined; readonly clone_of?: string | undefined; readonly uuid?: string | undefined }
@@ -347,8 +348,8 @@ export interface Routes {
   "DELETE /vms/{uuid}/snapshots": { uuid: string; query: { name: string }; answer: unknown };
   "POST /vms/{uuid}/snapshots/revert": { uuid: string; body: SnapshotName; answer: unknown };
   "POST /vms/{uuid}/snapshots/forget": { uuid: string; answer: unknown };
-  "GET /backups": { answer: BackupList };
-  "GET /vms/{uuid}/backups": { uuid: string; answer: BackupList };
+  "GET /backups": { query?: { partial?: boolean }; answer: BackupList };
+  "GET /vms/{uuid}/backups": { uuid: string; query?: { partial?: boolean }; answer: BackupList };
   "POST /vms/{uuid}/backups": { uuid: string; body?: BackupOptions; answer: unknown };
   "DELETE /vms/{uuid}/backups": { uuid: string; query: { name: string }; answer: unknown };
   "POST /vms/{uuid}/backups/verify": { uuid: string; query?: { name?: string }; answer: unknown };

@@ -87,6 +87,11 @@ export function isAway(error: unknown): boolean {
   return error instanceof VirtxError && ["unavailable", "unreachable", "timeout"].includes(error.kind);
 }
 
+/** Whether the shared storage or a pool does not answer. */
+export function isHung(error: unknown): boolean {
+  return error instanceof VirtxError && error.code === "storage_unavailable";
+}
+
 /** The message of anything that was thrown. */
 export function errorMessage(error: unknown): string {
   return error instanceof Error ? error.message : String(error);

@@ -4,9 +4,9 @@ import type { Logger } from "../diagnostics/log.ts";
 import type { Extent } from "../model/api.gen.ts";
 import { type Backup, BACKUP_CHAIN_MAX, BACKUP_NAME, STATE_FILES } from "../model/backup.ts";
 import type { Mode } from "../model/dry_run.ts";
-import { VirtxError } from "../model/error.ts";
+import { isHung, VirtxError } from "../model/error.ts";
 import { normaliseVmdef } from "../model/normalise.ts";
-import { IMAGES_ROOT, OWN_DIRECTORY, SHARED_ROOT } from "../model/paths.ts";
+import { IMAGES_ROOT, isBelow, OWN_DIRECTORY, SHARED_ROOT } from "../model/paths.ts";
 import { isUuid } from "../model/uuid.ts";
 import { AtomicDirectory } from "../posix/atomic_directory.ts";
 import { errnoCode } from "../posix/errno.ts";
@@ -90,6 +90,22 @@ export class BackupStore {
       }
     }
     return found.sort((a, b) => a.name.localeCompare(b.name));
+  }
+
+  /** Sorts the pools by whether they answer. */
+  async probe(
+    pools: readonly string[] = this.#pools,
+  ): Promise<{ readonly answering: string[]; readonly hung: string[] }> {
+    const { tree } = this.#o;
+    const hangs = await Promise.all(
+      pools.map((pool) =>
+        tree.files.fileSystem(pool === SHARED_ROOT ? tree.root : tree.at(nameBelowRoot(pool))).then(
+          () => false,
+          isHung,
+        )
+      ),
+    );
+    return { answering: pools.filter((_, at) => !hangs[at]), hung: pools.filter((_, at) => hangs[at]) };
   }
 
   /** Undefined if it is not complete, or of a later version. */
@@ -367,6 +383,45 @@ export class BackupStore {
     await files.unlink(image + SCRATCH);
   }
 
+  /** The pool of a disk. /vms for one that is in no other. */
+  poolOf(disk: string): string {
+    return this.#pools.findLast((pool) => isBelow(disk, pool)) ?? SHARED_ROOT;
+  }
+
+  /** Creates a temporary image in another pool than the backup's, and returns its real path. */
+  async createStage(
+    pool: string,
+    vm: string,
+    index: number,
+    bytes: number,
+    isCoarse: boolean,
+  ): Promise<string> {
+    const { tree, qemuImg } = this.#o, file = tree.at(stageOf(pool, vm, index));
+    await makeForGuests(tree, rootIn(pool));
+    await tree.files.unlink(file);
+    await tree.files.create(file, PRIVATE_FILE);
+    await (isCoarse
+      ? qemuImg.createCoarse(file, bytes)
+      : qemuImg.createOverlay(file, undefined, bytes, false));
+    return file;
+  }
+
+  /** Copies it into the backup's image. An increment keeps its zeros, which hide data of its parent. */
+  async unstage(stage: string, image: string, isIncrement: boolean, signal: AbortSignal): Promise<void> {
+    const content = await contentOf(this.#o.tree.files, stage, "qcow2");
+    if (!isIncrement) return await this.fill(image, content, signal);
+    await this.#o.qemuImg.commit({ ...content, bases: [{ file: image, format: "qcow2" }] }, signal);
+  }
+
+  /** @param pools for each disk, where it may be staged */
+  async discardStages(vm: string, pools: readonly string[]): Promise<void> {
+    const { tree } = this.#o;
+    for (const [index, pool] of pools.entries()) {
+      if (!this.#pools.includes(pool) || (await tree.missing(rootIn(pool))).length > 0) continue;
+      await tree.files.unlink(tree.at(stageOf(pool, vm, index)));
+    }
+  }
+
   /** Makes a backup complete. It is on stable storage when this resolves. */
   async finish(
     place: BackupPlace,
@@ -513,6 +568,10 @@ function ifDamaged<T>(value: T): (error: unknown) => T | Promise<T> {
 /** The directory with all backups of a pool, below /vms/ds. */
 function rootIn(pool: string): string {
   return `${pool === SHARED_ROOT ? "" : `${nameBelowRoot(pool)}/`}${OWN_DIRECTORY}/backups`;
+}
+
+function stageOf(pool: string, vm: string, index: number): string {
+  return `${rootIn(pool)}/${vm}-${index}.stage`;
 }
 
 function directoryOf({ pool, vm, name }: BackupPlace): string {

@@ -25,6 +25,7 @@ import type { BlockDevices } from "./drivers/lun/block_devices.ts";
 import { listLuns, lunAt, type LunView } from "./drivers/lun/luns.ts";
 import { backingName, hasRawBase, QCOW2_START_BYTES } from "./formats/qcow2.ts";
 import { mountFlaws } from "./mount_flaws.ts";
+import { isHung } from "../model/error.ts";
 
 /** How many files are looked at at a time. */
 const LOOKS = 8;
@@ -190,7 +191,10 @@ export class HostPaths {
         for (const way of this.#waysOf(other)) {
           const mount = mountOf(this.#at(way), mounts);
           if (mount && isForSeveralHosts(mount) && !systems.has(mount.device)) continue;
-          for (const path of files.get(await this.#fileAt(way) ?? "") ?? []) found.add(path);
+          const file = await this.#fileAt(way).catch((error) => {
+            if (!isHung(error) || systems.has(mount?.device)) throw error;
+          });
+          for (const path of files.get(file ?? "") ?? []) found.add(path);
         }
         for (const path of found) same.push({ path, other });
       });
@@ -211,7 +215,7 @@ export class HostPaths {
   }
 
   /**
-   * See Files.stamps. Those of a file system that fails are empty.
+   * See Files.stamps. Those of a file system that fails are empty, and those of one that hangs are left out.
    * @param near leaves out shared file systems that have none of these, like {@link sameFiles}
    */
   async stamps(paths: readonly string[], near?: readonly string[]): Promise<ReadonlyMap<string, string>> {
@@ -222,8 +226,10 @@ export class HostPaths {
       [this.tree.root, ...near.map((path) => this.#at(path))].map((path) => mountOf(path, mounts)?.device);
     for (const [mount, files] of Map.groupBy(paths, (path) => mountOf(this.#at(path), mounts))) {
       if (systems && mount && isForSeveralHosts(mount) && !systems.includes(mount.device)) continue;
-      const found = await this.tree.files.stamps(files.map((path) => this.#at(path))).catch(() => []);
-      files.forEach((path, at) => stamps.set(path, found[at] ?? ""));
+      const found = await this.tree.files.stamps(files.map((path) => this.#at(path))).catch((error) =>
+        isHung(error) ? undefined : []
+      );
+      if (found) files.forEach((path, at) => stamps.set(path, found[at] ?? ""));
     }
     return stamps;
   }

@@ -196,7 +196,7 @@ export function createVmService(options: VmServiceOptions): VmService {
       new UndefinedDisks(options),
       new RegisteredDisks({ ...options, ...names, index }),
     ],
-    clones,
+    clones: { bases: (images) => clones.bases(images, (image) => index.recallBases(image)) },
   });
   const owners = new DiskOwners({ ...options, ...names, records: diskRecords, claims, diskUsers });
   const holders = new VmHolders({ ...options, ...names, records: vmRecords });

@@ -28,7 +28,8 @@ Deno.test("QEMU's locks on real NFSv4, when a host is cut off for longer than th
     const write = async (): Promise<string> => {
       const at = count++;
       await a.must(`echo 'write -P 1 0 4k' >/run/${name}`);
-      const outcome = async () => (await Deno.readTextFile(`${a.share}/${name}`)).match(/wrote|write failed/g)?.[at];
+      const outcome = async () =>
+        (await Deno.readTextFile(`${a.share}/${name}`)).match(/wrote|write failed/g)?.[at];
       return await until(`a write to ${name}`, outcome, PATIENCE_MS, 1_000);
     };
     assert.equal(await write(), "wrote");
@@ -38,7 +39,12 @@ Deno.test("QEMU's locks on real NFSv4, when a host is cut off for longer than th
   const takeOver = async (name: string): Promise<void> => {
     await a.must("ip route add blackhole 10.0.2.2/32");
     await delay(2_000 * LEASE_S);
-    await until("the lock to expire", async () => (await writeOnB(name)).code === 0 || undefined, PATIENCE_MS, 5_000);
+    await until(
+      "the lock to expire",
+      async () => (await writeOnB(name)).code === 0 || undefined,
+      PATIENCE_MS,
+      5_000,
+    );
     await a.must("ip route del blackhole 10.0.2.2/32");
   };
   const [taken, untouched] = [await open("taken"), await open("untouched")];

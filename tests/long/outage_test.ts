@@ -27,7 +27,12 @@ Deno.test("an outage of /vms costs the least it can", async (t) => {
 
   const create = async (name: string) => {
     const written = await WriterDisk.install(`${labDirectory(lab.name)}/vms/ds/${name}.raw`);
-    const vmdef = { ...SMALL_VMDEF, name, memory: { total: 64, hp: false }, osdisk: disk(`/vms/ds/${name}.raw`) };
+    const vmdef = {
+      ...SMALL_VMDEF,
+      name,
+      memory: { total: 64, hp: false },
+      osdisk: disk(`/vms/ds/${name}.raw`),
+    };
     const uuid = await cluster.daemon(1).json<string>("POST", "/vms", { vmdef, host: cluster.uuid(1) });
     const get = () => cluster.daemon(1).json<Vm>("GET", `/vms/${uuid}`);
     const start = async (): Promise<void> => {
@@ -36,10 +41,15 @@ Deno.test("an outage of /vms costs the least it can", async (t) => {
       await written.writtenSince(before);
     };
     const ended = (cause: string) =>
-      until(`${name} to end by ${cause}`, async () => {
-        const { lastend } = await get();
-        return lastend?.cause === cause ? lastend : undefined;
-      }, 120_000, 1_000);
+      until(
+        `${name} to end by ${cause}`,
+        async () => {
+          const { lastend } = await get();
+          return lastend?.cause === cause ? lastend : undefined;
+        },
+        120_000,
+        1_000,
+      );
     return { uuid, written, get, start, ended, pid: `$(cat /run/libvirt/qemu/${uuid}.pid)` };
   };
   const leased = await create("leased"), unwanted = await create("unwanted"), free = await create("free");
@@ -50,23 +60,26 @@ Deno.test("an outage of /vms costs the least it can", async (t) => {
         throw new Error(cluster.daemon(1).process.output.slice(-4_000), { cause });
       }));
 
-  await step("a killed QEMU is in vm get, the logs and another host's events; a requested end is not", async () => {
-    const events = there.sh("timeout 100 virtx event tail --type operation | { grep -m1 ended: >seen; }");
-    await leased.start();
-    await here.must(`kill -KILL ${leased.pid}`);
-    assert.equal((await leased.ended("crashed")).restarts, false);
-    assert.match(await there.must("virtx vm get leased"), /Last ended +\d{4}-.*QEMU crashed/);
-    assert.match(await there.must("virtx vm log leased"), /end .*QEMU crashed/);
-    assert.match(cluster.daemon(1).process.output, /a guest has ended.*crashed/);
-    await leased.start();
-    await here.must(`kill -TERM ${leased.pid}`);
-    await leased.ended("signal");
-    await leased.start();
-    await end(cluster, 1, leased.uuid);
-    await until("no cause", async () => (await leased.get()).lastend === undefined || undefined, 30_000);
-    await events;
-    assert.match(await there.must("cat seen"), /vm leased ended: /);
-  });
+  await step(
+    "a killed QEMU is in vm get, the logs and another host's events; a requested end is not",
+    async () => {
+      const events = there.sh("timeout 100 virtx event tail --type operation | { grep -m1 ended: >seen; }");
+      await leased.start();
+      await here.must(`kill -KILL ${leased.pid}`);
+      assert.equal((await leased.ended("crashed")).restarts, false);
+      assert.match(await there.must("virtx vm get leased"), /Last ended +\d{4}-.*QEMU crashed/);
+      assert.match(await there.must("virtx vm log leased"), /end .*QEMU crashed/);
+      assert.match(cluster.daemon(1).process.output, /a guest has ended.*crashed/);
+      await leased.start();
+      await here.must(`kill -TERM ${leased.pid}`);
+      await leased.ended("signal");
+      await leased.start();
+      await end(cluster, 1, leased.uuid);
+      await until("no cause", async () => (await leased.get()).lastend === undefined || undefined, 30_000);
+      await events;
+      assert.match(await there.must("cat seen"), /vm leased ended: /);
+    },
+  );
 
   await step("--lease no drops the lease at the next start, unless the VM has HA", async () => {
     const enable = "virtx ha enable free --class home --accept-no-watchdog";
@@ -83,7 +96,11 @@ Deno.test("an outage of /vms costs the least it can", async (t) => {
 
   await leased.start();
   await unwanted.start();
-  const before = await Promise.all([leased.written.marker(), unwanted.written.marker(), free.written.marker()]);
+  const before = await Promise.all([
+    leased.written.marker(),
+    unwanted.written.marker(),
+    free.written.marker(),
+  ]);
   {
     using _hung = storage.hang();
     const began = Date.now();
@@ -93,7 +110,8 @@ Deno.test("an outage of /vms costs the least it can", async (t) => {
       const due = Date.now() + 1_000 * Number(left);
       assert.deepEqual(names.match(/leased|unwanted|free/g)?.sort(), ["leased", "unwanted"]);
       const status = here.sh("virtx cluster status 2>&1");
-      const hasActed = async () => /check_our_lease failed/.test(await here.must("cat /var/log/sanlock.log")) || undefined;
+      const hasActed = async () =>
+        /check_our_lease failed/.test(await here.must("cat /var/log/sanlock.log")) || undefined;
       await until("sanlock to act", hasActed, 60_000, 500);
       print(`The countdown began at ${left} s, and was off by ${Date.now() - due} ms\n`);
       assert.ok(Math.abs(Date.now() - due) < 8_000, "it must not be off by a renewal");
@@ -119,7 +137,11 @@ Deno.test("an outage of /vms costs the least it can", async (t) => {
     assert.deepEqual(await heldLeases(lab.host(1)), [leased.uuid]);
     const { starts, sequence } = await free.written.marker();
     assert.equal(starts, before[2].starts);
-    await until("a write", async () => (await free.written.marker()).sequence > sequence || undefined, 60_000);
+    await until(
+      "a write",
+      async () => (await free.written.marker()).sequence > sequence || undefined,
+      60_000,
+    );
   });
 
   await step("a guest also restarts if virtxd was down for the whole outage", async () => {

@@ -32,8 +32,8 @@ const REVIEWED: Readonly<Record<string, readonly [calls: number, why: string]>> 
   "scheduler/drain/machine.ts": [1, "its own marker"],
   "storage/appliances.ts": [2, "files in its work directory"],
   "storage/backup_store.ts": [
-    5,
-    "new and scratch files, verification markers, and a backup without a manifest",
+    7,
+    "new, staged and scratch files, verification markers, and a backup without a manifest",
   ],
   "storage/checksums.ts": [1, "the list of checksums that it has just created"],
   "storage/drivers/file/creation.ts": [3, "the file that it has just created, proven by its inode"],

@@ -55,7 +55,10 @@ const BackupSchema = z.object({
   includes: z.array(text("A file beside the disks, for BackupConfig or BackupTpm")).optional(),
 }).openapi("Backup") satisfies z.ZodType<Backup>;
 
-const BackupListSchema = z.object({ items: z.array(BackupSchema) }).openapi("BackupList");
+const BackupListSchema = z.object({
+  items: z.array(BackupSchema),
+  missing: z.array(text("A hung pool that `partial` has left out")).optional(),
+}).openapi("BackupList");
 
 const BackupOptionsSchema = z.strictObject({
   pool: text("The path of a file pool").default(SHARED_ROOT),
@@ -88,9 +91,14 @@ export function addBackupOperations(
   } as const;
   const use = <T>(what: string, task: (backups: BackupUseCases) => Promise<T>) =>
     endpoints.onStorage(what, async () => await task(await disks.backups()));
-  const list = async (user: Principal | undefined, vm?: string) => {
-    const found = await use("list backups", (all) => all.list(vm));
+  const list = async (user: Principal | undefined, partial: string | undefined, vm?: string) => {
+    const { items: found, missing } = await use(
+      "list backups",
+      async (all) =>
+        partial === "true" ? await all.listPartly(vm) : { items: await all.list(vm), missing: undefined },
+    );
     return respondJson(200, {
+      missing,
       items: found.filter(({ vm }) => maySee(user, o.inventory.vm(vm)?.host ?? "")),
     });
   };
@@ -98,16 +106,21 @@ export function addBackupOperations(
     ...common,
     access: "viewer",
     method: "get",
+    query: z.strictObject({
+      partial: z.enum(["true", "false"]).optional().openapi({
+        description: "true: skip hung pools instead of failing",
+      }),
+    }),
     answers: { 200: { description: "The oldest first", schema: BackupListSchema } },
   } as const;
 
   endpoints.add(
     { ...listing, id: "BackupList", path: "/backups", summary: "List all backups", isFiltered: true },
-    ({ exchange }) => list(exchange.principal),
+    ({ exchange, query }) => list(exchange.principal, query.partial),
   );
   endpoints.add(
     { ...listing, id: "VmBackupList", path: "/vms/{uuid}/backups", summary: "List the backups of a VM" },
-    ({ uuid, exchange }) => list(exchange.principal, uuid),
+    ({ uuid, exchange, query }) => list(exchange.principal, query.partial, uuid),
   );
 
   endpoints.add({

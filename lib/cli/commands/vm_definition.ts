@@ -291,7 +291,7 @@ export const VM_DEFINITION_COMMANDS: readonly Command[] = [
       "restores them.\n\n" +
       "Cost: backups of a running guest's qcow2 files are incremental, based on the last one in the " +
       "pool. Otherwise a full backup is made, and the reason is shown. The guest writes more slowly " +
-      "meanwhile, and waits if the pool hangs.\n\n" +
+      "meanwhile. A backup to another pool is staged in the disk's own.\n\n" +
       "Blocks: snapshots and changes of disks meanwhile. A migration or a drain waits until the " +
       "deadline, and then ends the backup. A stop, or the start of a VM that was off, ends it at once.",
     arguments: [VMS],

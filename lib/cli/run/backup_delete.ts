@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { chooseBackup } from "../../client/backups.ts";
-import { backupsOf } from "../../client/directory.ts";
+import { backupsOf, having } from "../../client/directory.ts";
 import { VirtxError } from "../../model/error.ts";
 import { confirm } from "../changes/prompt.ts";
 import type { Context } from "../core/command.ts";
@@ -14,7 +14,7 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
   const names = input.words("backup");
   if (input.flag("all") === names.length > 0) throw new VirtxError("invalid", "Name backups, or use --all");
   const cluster = await context.cluster();
-  const { vm, backups } = await backupsOf(cluster, input.required("vm"));
+  const { vm, backups } = await backupsOf(cluster, input.required("vm"), having(...names));
   for (const name of names) chooseBackup(backups, vm, name);
   const chosen = backups.filter(({ name }) => input.flag("all") || names.includes(name));
   if (chosen.length === 0 && !context.options.quiet) context.err.line(sanitize(`${vm.name} has no backups.`));

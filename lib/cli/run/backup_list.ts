@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { backupsOf } from "../../client/directory.ts";
+import { backupsOf, listBackups } from "../../client/directory.ts";
+import type { BackupList } from "../../model/api.gen.ts";
 import type { Backup } from "../../model/backup.ts";
 import type { Context } from "../core/command.ts";
 import { ExitCode } from "../core/exit_code.ts";
@@ -13,9 +14,15 @@ import { CONSISTENCY_WORDS } from "../views/consistency.ts";
 /** `backup list`. */
 export async function run(context: Context, input: Input): Promise<ExitCode> {
   const [cluster, vm] = [await context.cluster(), input.argument("vm")];
+  const warn = ({ missing = [] }: BackupList): boolean => {
+    for (const pool of missing) {
+      context.err.line(sanitize(`Pool ${pool} does not answer; its backups are left out.`));
+    }
+    return true;
+  };
   const backups = vm === undefined
-    ? (await cluster.call("GET /backups")).items
-    : (await backupsOf(cluster, vm)).backups;
+    ? await listBackups(cluster, undefined, warn)
+    : (await backupsOf(cluster, vm, warn)).backups;
   const tells = isForPeople(context.options.format) && !context.options.quiet;
   if (backups.length === 0 && tells) {
     context.err.line("No backups. virtx vm backup makes one.");

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { chooseIntactBackup } from "../../client/backups.ts";
 import type { Cluster } from "../../client/cluster.ts";
-import { backupsOf } from "../../client/directory.ts";
+import { backupsOf, having } from "../../client/directory.ts";
 import { ifAnswered } from "../../client/optional.ts";
 import { requestFor } from "../../client/routes.ts";
 import type { Backup } from "../../model/backup.ts";
@@ -29,7 +29,11 @@ import { sanitize } from "../output/sanitize.ts";
 /** `backup restore`. */
 export async function run(context: Context, input: Input): Promise<ExitCode> {
   const cluster = await context.cluster();
-  const { vm, exists, backups } = await backupsOf(cluster, input.required("vm"));
+  const { vm, exists, backups } = await backupsOf(
+    cluster,
+    input.required("vm"),
+    having(input.argument("backup")),
+  );
   const backup = chooseIntactBackup(backups, vm, input.argument("backup"));
   const saved = backup.disks.map(({ path }) => path);
   const [only = [], exclude = []] = ["disk", "exclude"].map((flag) =>

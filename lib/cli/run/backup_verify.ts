@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { chooseBackup } from "../../client/backups.ts";
-import { backupsOf } from "../../client/directory.ts";
+import { backupsOf, having } from "../../client/directory.ts";
 import { readAs } from "../../client/read.ts";
 import { requestFor } from "../../client/routes.ts";
 import { VirtxError } from "../../model/error.ts";
@@ -14,7 +14,7 @@ import { counted } from "../output/human.ts";
 export async function run(context: Context, input: Input): Promise<ExitCode> {
   const [cluster, ref, name] = [await context.cluster(), input.argument("vm"), input.string("backup")];
   if (name !== undefined && ref === undefined) throw new VirtxError("invalid", "--backup needs a VM");
-  const one = ref === undefined ? undefined : await backupsOf(cluster, ref);
+  const one = ref === undefined ? undefined : await backupsOf(cluster, ref, having(name));
   if (one) chooseBackup(one.backups, one.vm, name);
   const owners = one
     ? [one.vm]

@@ -17,7 +17,7 @@ import {
 import { OFF } from "../../model/desired_state.ts";
 import { DRY_RUN, type Mode } from "../../model/dry_run.ts";
 import { Runstate } from "../../model/enums.ts";
-import { VirtxError } from "../../model/error.ts";
+import { isHung, VirtxError } from "../../model/error.ts";
 import { IMAGES_ROOT, SHARED_ROOT } from "../../model/paths.ts";
 import { isUuid } from "../../model/uuid.ts";
 import { onStorage } from "../../posix/storage_error.ts";
@@ -34,6 +34,7 @@ import type { BackupRuns } from "../local/backup_runs.ts";
 import { beginGuestBackup, endGuestBackup, type PlannedBackupDisk } from "./guest_backup.ts";
 import { alsoAbortedBy } from "../../std/notices.ts";
 import { saveMachineState } from "./machine_state.ts";
+import { unlessPoolHangs } from "./staging.ts";
 
 /** Dependencies of {@link Backups}. Fault points: `backup.` and `marked`, `begun`, `copied`, `finished`. */
 export type BackupsOptions = OriginalOptions & FreezeOptions & {
@@ -53,6 +54,10 @@ const Mark = z.object({
   name: z.string().regex(BACKUP_NAME),
   id: z.string().refine(isUuid),
   previous: z.string().refine(isUuid).optional(),
+  /** The pool of each disk, where it may be staged. */
+  stages: z.array(z.string()).default([]),
+  /** Earlier backups that failed in pools which still hang. */
+  abandoned: z.array(z.object({ pool: z.string(), name: z.string().regex(BACKUP_NAME) })).default([]),
 });
 
 /** How much of a disk one list of extents covers. */
@@ -69,6 +74,14 @@ export class Backups implements BackupUseCases {
   async list(vm?: string): Promise<readonly Backup[]> {
     const { store } = this.#o;
     return await onStorage("Cannot list the backups", async () => store.describe(await store.list(vm)));
+  }
+
+  async listPartly(vm?: string): ReturnType<BackupUseCases["listPartly"]> {
+    const { store } = this.#o;
+    return await onStorage("Cannot list the backups", async () => {
+      const { answering, hung } = await store.probe();
+      return { items: await store.describe(await store.list(vm, answering)), missing: hung };
+    });
   }
 
   async take(uuid: string, request: Request, control?: OperationControl): Promise<Backup> {
@@ -113,8 +126,11 @@ export class Backups implements BackupUseCases {
     }, DRY_RUN);
   }
 
-  /** Ends what the mark of a backup stands for, and removes it. Needs the VM's lock. May be repeated. */
-  async close(uuid: string): Promise<void> {
+  /**
+   * Ends what the mark of a backup stands for, and removes it. Needs the VM's lock. May be repeated.
+   * @param abandoned collects what is left in hung pools, for the next mark. Without it, they are an error
+   */
+  async close(uuid: string, abandoned?: Pick<BackupPlace, "pool" | "name">[]): Promise<void> {
     const { hypervisor, store, vms } = this.#o;
     const text = readMark(
       await hypervisor.definitionWithSecrets(uuid).catch(() => vms.find(uuid, "get").xml),
@@ -123,12 +139,18 @@ export class Backups implements BackupUseCases {
     if (text === undefined) return;
     const mark = Mark.safeParse(parseIfJson(text)).data;
     if (mark !== undefined) {
-      const place = { vm: uuid, pool: mark.pool, name: mark.name };
-      const isComplete = (await store.list(uuid, [mark.pool])).some(({ manifest }) =>
-        manifest.id === mark.id
-      );
+      // If the pool hangs, the worst outcome of a wrong guess is that the next backup is full.
+      const { answering } = await store.probe([mark.pool]);
+      const isComplete = (await store.list(uuid, answering)).some(({ manifest }) => manifest.id === mark.id);
       await endGuestBackup(this.#o, uuid, mark, isComplete);
-      await store.discard(place);
+      await store.discardStages(uuid, mark.stages);
+      for (const { pool, name } of [mark, ...mark.abandoned]) {
+        await store.discard({ vm: uuid, pool, name }).catch((error) => {
+          if (!abandoned || !isHung(error)) throw error;
+          abandoned.push({ pool, name });
+        });
+      }
+      if (abandoned?.length) return;
     }
     await hypervisor.setMetadata(uuid, markChange("backup", undefined));
     await vms.refresh(uuid);
@@ -250,17 +272,26 @@ export class Backups implements BackupUseCases {
       await vms.require(uuid, verb, original ? OFF : [Runstate.running]);
       await holders.require(uuid, verb);
       return await onStorage(cannot, async () => {
-        await this.close(uuid);
+        const abandoned: Pick<BackupPlace, "pool" | "name">[] = [];
+        await this.close(uuid, abandoned);
         const xml = original?.xml ?? await hypervisor.liveXml(uuid);
         const paths = chosenDisks(xml, request.exclude);
         const place = await store.plan(uuid, request.pool, clock());
         const previous = (await store.list(uuid, [place.pool])).at(-1);
-        const mark = { pool: place.pool, name: place.name, id, previous: previous?.manifest.id };
+        const stages = original ? [] : paths.map((path) => store.poolOf(path));
+        const mark = {
+          pool: place.pool,
+          name: place.name,
+          id,
+          stages,
+          abandoned,
+          previous: previous?.manifest.id,
+        };
         await hypervisor.setMetadata(uuid, markChange("backup", JSON.stringify(mark)));
         await vms.refresh(uuid);
         await fault?.("backup.marked");
         const chainMax = request.full ? 1 : Math.min(request.chainMax ?? Infinity, BACKUP_CHAIN_MAX);
-        const requireRoom = (mib: number) => this.#requireRoom(place, mib);
+        const requireRoom = (mib: number, pool = place.pool) => this.#requireRoom({ ...place, pool }, mib);
         const dataMiB = (disk: PlannedBackupDisk) => this.#dataMiB(xml, disk);
         const plan = { place, id, live: xml, paths, previous, chainMax, requireRoom, dataMiB };
         const begun = original
@@ -273,7 +304,7 @@ export class Backups implements BackupUseCases {
       });
     }, { signal });
     const taken = clock();
-    return await onStorage(cannot, async () => {
+    const complete = async (signal: AbortSignal): Promise<StoredBackup> => {
       await fault?.("backup.begun");
       await begun.ended(signal).catch((error) => Promise.reject(signal.aborted ? signal.reason : error));
       await fault?.("backup.copied");
@@ -282,7 +313,8 @@ export class Backups implements BackupUseCases {
       const backup = await store.finish(place, { ...manifest, stamp: original?.stamp }, signal);
       await fault?.("backup.finished");
       return backup;
-    });
+    };
+    return await onStorage(cannot, () => unlessPoolHangs(store, place.pool, signal, complete));
   }
 
   #requireRoom({ pool }: BackupPlace, mib: number): Promise<void> {

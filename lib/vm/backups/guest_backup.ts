@@ -11,6 +11,7 @@ import type { Manifest } from "../../storage/backup_manifest.ts";
 import type { BackupPlace, BackupStore, StoredBackup } from "../../storage/backup_store.ts";
 import { type FreezeOptions, whileFrozen } from "../guest/freezes.ts";
 import type { OperationControl } from "../operations/operation_handle.ts";
+import { type Stage, stagingPools } from "./staging.ts";
 
 /** How often libvirt is asked whether the copy is ready: soon at first, because most are small. */
 const FIRST_LOOK_MS = 20, LOOK_MS = 250;
@@ -38,8 +39,8 @@ export interface GuestBackupPlan {
   readonly previous: StoredBackup | undefined;
   /** The most backups in a chain. 1 asks for a full backup. */
   readonly chainMax: number;
-  /** @throws VirtxError no_space */
-  readonly requireRoom: (mib: number) => Promise<void>;
+  /** By default in the backup's pool. @throws VirtxError no_space */
+  readonly requireRoom: (mib: number, pool?: string) => Promise<void>;
   readonly dataMiB: (disk: PlannedBackupDisk) => Promise<number>;
 }
 
@@ -66,8 +67,23 @@ export async function beginGuestBackup(o: Options, plan: GuestBackupPlan, contro
     copied.push({ ...disk, file, since: parent && checkpointOf(parent.id) });
   }
   const sparse = await sparseDisks(plan, disks), scratched: string[] = [];
+  const stages = await stagesOf(o, plan, disks, sparse), staged: (readonly [string, CopiedDisk])[] = [];
+  const staging = await stagingPools(stages, plan.requireRoom, (text) => control?.warn(text));
   for (const [index, disk] of copied.entries()) {
     const { bytes } = sparse.find(({ path }) => path === disk.path) ?? {};
+    const pool = store.poolOf(disk.path);
+    if (staging.has(pool)) {
+      const file = await store.createStage(
+        pool,
+        place.vm,
+        index,
+        disks[index]?.bytes ?? 0,
+        bytes !== undefined,
+      );
+      copied[index] = { ...disk, file };
+      staged.push([file, disk]);
+      continue;
+    }
     if (bytes === undefined) continue;
     copied[index] = { ...disk, file: await store.createScratch(disk.file, bytes) };
     scratched.push(disk.file);
@@ -78,10 +94,13 @@ export async function beginGuestBackup(o: Options, plan: GuestBackupPlan, contro
   const pid = hypervisor.qemuPid(place.vm, libvirtName(live));
   const consistency = await whileFrozen(o, place.vm, begin, control);
   const ended = async (signal: AbortSignal) => {
-    await jobEnded(hypervisor, place.vm, signal, control);
+    await jobEnded(hypervisor, place.vm, signal, control, staging.requireReserve);
     const job = await hypervisor.migrations.completed(place.vm);
     const isSameGuest = hypervisor.qemuPid(place.vm, libvirtName(live)) === pid;
     if (isSameGuest && job?.operation === JobOperation.backup && job.type === JobType.completed) {
+      for (const [stage, { file, since }] of staged) {
+        await store.unstage(stage, file, since !== undefined, signal);
+      }
       for (const file of scratched) await store.compact(file, signal);
       return;
     }
@@ -135,6 +154,26 @@ async function sparseDisks(
   return [];
 }
 
+/** What staging would take for the disks outside the backup's pool. */
+async function stagesOf(
+  { hypervisor, store }: Options,
+  { place, live, dataMiB }: GuestBackupPlan,
+  disks: readonly PlannedBackupDisk[],
+  sparse: readonly PlannedBackupDisk[],
+): Promise<readonly Stage[]> {
+  const stages: Stage[] = [];
+  for (const { path, target } of guestDisks(live)) {
+    const disk = disks.find((one) => one.path === path), pool = store.poolOf(path);
+    if (disk === undefined || pool === place.pool) continue;
+    const changed = disk.parent &&
+      await hypervisor.backups.changedBytes(place.vm, checkpointOf(disk.parent.id), target);
+    const mib = changed === undefined ? await dataMiB(disk) : changed / 2 ** 20;
+    // The tables of qcow2 take up to 128 MiB for each TiB.
+    stages.push({ pool, mib: sparse.includes(disk) ? SCRATCH_GROWTH * mib : mib + disk.bytes / 2 ** 33 });
+  }
+  return stages;
+}
+
 /** The file on which the copy of a disk builds, or why it has to be complete. */
 async function baseOf(
   { hypervisor, store }: Options,
@@ -169,6 +208,7 @@ async function jobEnded(
   uuid: string,
   signal: AbortSignal,
   control?: OperationControl,
+  check?: () => Promise<void>,
 ) {
   for (let ms = FIRST_LOOK_MS;; ms = Math.min(2 * ms, LOOK_MS)) {
     const job = await hypervisor.job(uuid).catch(async (error) => {
@@ -184,6 +224,7 @@ async function jobEnded(
         ? signal.reason
         : new VirtxError("timeout", "its job does not end");
     }
+    await check?.();
     await delay(ms);
   }
 }

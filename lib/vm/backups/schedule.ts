@@ -55,7 +55,7 @@ export class BackupSchedule {
   async verify(rules: ReadonlyMap<string, Pick<BackupRule, "everyMs">>, track: Track): Promise<void> {
     const { backups, store, clock } = this.#o;
     await this.#runDue("verification", rules, async (vm, { everyMs }) => {
-      const all = await store.describe(await store.list(vm)), now = clock();
+      const all = await store.describe(await store.list(vm, (await store.probe()).answering)), now = clock();
       const times = all.map(({ verified, taken }) => verified || taken);
       if (times.every((time) => Math.abs(now - time) < everyMs)) return Math.min(now, ...times) + everyMs;
       // All at once, so that shared bases are read once per interval.

@@ -24,6 +24,10 @@ export interface SnapshotUseCases {
 export interface BackupUseCases {
   /** Those of one VM, or of all, also of VMs that are deleted. The oldest first. */
   list(vm?: string): Promise<readonly Backup[]>;
+  /** The same without the pools that hang, which are `missing`. */
+  listPartly(
+    vm?: string,
+  ): Promise<{ readonly items: readonly Backup[]; readonly missing: readonly string[] }>;
   take(uuid: string, options: BackupOptions, control?: OperationControl): Promise<Backup>;
   /** The dry run of {@link take}. */
   checkTake(uuid: string, options: BackupOptions): Promise<void>;

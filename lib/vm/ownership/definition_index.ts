@@ -72,6 +72,7 @@ export interface DefinitionIndexOptions {
  * Searches the definitions of other hosts without opening them all. Each host publishes an index of its VMs'
  * IDs, disks and backing files. An entry only rules a VM out while the files it was made from have the same
  * stamps. So a stale or missing index costs time, but hides nothing, whoever has changed the files.
+ * Files in a hung pool count as unchanged.
  */
 export class DefinitionIndex {
   readonly #cache = new Map<string, Index | undefined>();
@@ -135,6 +136,14 @@ export class DefinitionIndex {
     // Comparing with the file repairs one that is damaged, or signed under a former CA.
     const text = JSON.stringify(index);
     if (text !== await registry.readIndex().catch(() => undefined)) await registry.writeIndex(text);
+  }
+
+  /** The possible backing files of a local VM's image, as indexed before its pool hung. Undefined if unknown. */
+  async recallBases(image: string): Promise<readonly string[] | undefined> {
+    const entries = Object.entries(this.#published.entries)
+      .filter(([, { files }]) => files.some(({ path, kind }) => path === image && kind !== "raw"));
+    const [entry] = (await this.#current(this.o.monitor.uuid, entries, { bases: true })).values();
+    return entry?.files.flatMap(({ path, kind }) => kind === "closed" && path !== image ? [path] : []);
   }
 
   async #read(host: string): Promise<Index | undefined> {
@@ -206,8 +215,8 @@ export class DefinitionIndex {
     const images = sources.filter((path, at) => isFile(path) && !disks[at]?.isRaw);
     const { bases, unread } = await clones.bases(new Map(images.map((path) => [path, ""])));
     if (unread.size > 0 || !bases.keys().every(isFile)) return undefined;
-    const stamps = await storage.paths.stamps([...sources.filter(isFile), ...bases.keys()]);
-    if (stamps.values().some((stamp) => stamp === "")) return undefined;
+    const paths = [...sources.filter(isFile), ...bases.keys()], stamps = await storage.paths.stamps(paths);
+    if (paths.some((path) => !stamps.get(path))) return undefined;
     const files = Array.from(stamps, ([path, stamp]): Entry["files"][number] => {
       const kind = bases.has(path)
         ? "closed"

@@ -2,7 +2,7 @@
 import { logFailure } from "../../diagnostics/defect.ts";
 import type { Logger } from "../../diagnostics/log.ts";
 import { diskRef } from "../../model/disk_ref.ts";
-import { VirtxError } from "../../model/error.ts";
+import { isHung, VirtxError } from "../../model/error.ts";
 import { forEachConcurrently } from "../../std/concurrently.ts";
 import type { BackingFile } from "../../storage/host_paths.ts";
 import type { Storage } from "../../storage/host/storage.ts";
@@ -38,9 +38,13 @@ export class LinkedClones {
   /**
    * The backing files of images, and the backing files of those.
    * @param images each image with a description of its VM
+   * @param recall tells them for an image in a hung pool, if it can
    * @throws VirtxError if the storage does not answer
    */
-  async bases(images: ReadonlyMap<string, string>): Promise<FoundBases> {
+  async bases(
+    images: ReadonlyMap<string, string>,
+    recall?: (image: string) => Promise<readonly string[] | undefined>,
+  ): Promise<FoundBases> {
     const bases = new Map<string, string>();
     const unread = new Map<string, VirtxError>();
     await forEachConcurrently(READS, images, async ([image, user]) => {
@@ -51,6 +55,9 @@ export class LinkedClones {
           base = base.isRaw ? undefined : await this.#baseOf(base.path);
         }
       } catch (error) {
+        const known = isHung(error) ? await recall?.(image) : undefined;
+        for (const path of known ?? []) bases.set(path, `${user}, as the backing file of "${image}"`);
+        if (known) return;
         if (!(error instanceof VirtxError) || error.kind !== "storage") throw error;
         unread.set(image, error);
       }

@@ -6,7 +6,7 @@ import { parseAllDisks } from "../../domain_xml/parse.ts";
 import type { DomainSummary } from "../../domain_xml/summary.ts";
 import type { DefinedDomain, HostMonitor } from "../../host/monitor.ts";
 import { diskRef } from "../../model/disk_ref.ts";
-import { VirtxError } from "../../model/error.ts";
+import { isHung, VirtxError } from "../../model/error.ts";
 import { IMAGES_ROOT } from "../../model/paths.ts";
 import { ownsStorage } from "../../model/vm.ts";
 import type { Storage } from "../../storage/host/storage.ts";
@@ -85,6 +85,7 @@ export class MissingDisks {
       return await this.#o.storage.files.exists(path);
     } catch (error) {
       // If one disk cannot be checked, the others still have to be.
+      if (isHung(error)) return true;
       if (error instanceof VirtxError && ["invalid", "storage"].includes(error.kind)) return true;
       throw error;
     }

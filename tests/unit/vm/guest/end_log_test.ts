@@ -4,12 +4,17 @@ import { Health } from "../../../../lib/diagnostics/health.ts";
 import { silentLogger } from "../../../../lib/diagnostics/log.ts";
 import { withLeases } from "../../../../lib/domain_xml/leases.ts";
 import { GuestEnds } from "../../../../lib/host/guest_ends.ts";
-import { DomainState, LifecycleEvent, ShutoffReason, StoppedDetail } from "../../../../lib/libvirt/constants.ts";
+import {
+  DomainState,
+  LifecycleEvent,
+  ShutoffReason,
+  StoppedDetail,
+} from "../../../../lib/libvirt/constants.ts";
 import { Runstate } from "../../../../lib/model/enums.ts";
 import { VirtxError } from "../../../../lib/model/error.ts";
 import { delay } from "../../../../lib/std/delay.ts";
 import { EndLog, type EndLogOptions } from "../../../../lib/vm/guest/end_log.ts";
-import { type LeaseWatchOptions, watchLease } from "../../../../lib/vm/leases/lease_watch.ts";
+import { type LeaseWatchOptions, watchLease } from "../../../../lib/vm/guest/lease_watch.ts";
 import { TempDir } from "../../../support/temp_dir.ts";
 import { numberedUuid } from "../../../support/vm_info.ts";
 
@@ -41,7 +46,10 @@ class Scene {
     },
     hypervisor: {
       state: () =>
-        Promise.resolve({ state: this.#reason === undefined ? DomainState.running : DomainState.shutoff, reason: this.#reason }),
+        Promise.resolve({
+          state: this.#reason === undefined ? DomainState.running : DomainState.shutoff,
+          reason: this.#reason,
+        }),
       qemuPid: () => this.pid,
       wasKilled: () => false,
     },
@@ -71,7 +79,12 @@ class Scene {
 
   async lease(left: number | undefined): Promise<void> {
     this.left = left;
-    const more = { ends: this.ends, health: this.health, isStorageAway: () => true, autostart: { restart() {} } };
+    const more = {
+      ends: this.ends,
+      health: this.health,
+      isStorageAway: () => true,
+      autostart: { restart() {} },
+    };
     await watchLease({ ...this.#parts, ...more } as unknown as LeaseWatchOptions);
   }
 
@@ -82,7 +95,8 @@ class Scene {
 
 const stopped = (detail: number) => (s: Scene) => s.event(LifecycleEvent.stopped, detail);
 const asked = (by: "stop" | "kill" | "io_error", failure?: "conflict" | "timeout") => (s: Scene) =>
-  s.ends.expecting(VM, by, () => failure ? Promise.reject(new VirtxError(failure, "")) : Promise.resolve()).catch(() => {});
+  s.ends.expecting(VM, by, () => failure ? Promise.reject(new VirtxError(failure, "")) : Promise.resolve())
+    .catch(() => {});
 const STEPS: Readonly<Record<string, (scene: Scene) => unknown>> = {
   crash: stopped(StoppedDetail.failed),
   exit: stopped(StoppedDetail.shutdown),

@@ -84,6 +84,8 @@ Deno.test("only a VM whose written disks QEMU locks across hosts can do without 
   assert.match(why(file + disk("/dev/mapper/lun1")), /outside the file pools/);
   assert.match(why(file + "<disk type='network'><source protocol='rbd' name='a/b'/></disk>"), /not an image/);
   assert.match(why(file + disk("/vms/ds/b.raw", { more: "<shareable/>" })), /shareable/);
-  for (const option of ["nolock", "local_lock=all", "vers=3"]) assert.match(why(file, option), new RegExp(option));
+  for (const option of ["nolock", "local_lock=all", "vers=3"]) {
+    assert.match(why(file, option), new RegExp(option));
+  }
   assert.match(why(file, undefined, "Y"), /recover_lost_locks/);
 });

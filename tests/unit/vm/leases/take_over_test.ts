@@ -13,7 +13,8 @@ Deno.test("a VM without a lease is not taken over while a QEMU has its image loc
   await host.vms.create({ vmdef: { ...SMALL_VMDEF, osdisk, custom }, host: "" }, vm);
   await host.host.hypervisor.undefine(vm, { keepVariables: true, keepTpm: true });
   {
-    await using _qemu = new Deno.Command("qemu-io", { args: ["-c", "sleep 600000", host.shared.at(path)] }).spawn();
+    await using _qemu = new Deno.Command("qemu-io", { args: ["-c", "sleep 600000", host.shared.at(path)] })
+      .spawn();
     await eventually("the lock", () => host.storage.paths.isLocked(path));
     await assert.rejects(host.vms.check.register(vm), /may be running.* is locked/);
     await assert.rejects(host.vms.register(vm), /may be running.* is locked/);

@@ -7,8 +7,8 @@ import type { HostMonitor } from "../../host/monitor.ts";
 import type { Leases } from "../../lease/leases.ts";
 import { Runstate } from "../../model/enums.ts";
 import { listed } from "../../std/listed.ts";
-import type { Autostart } from "../guest/autostart.ts";
-import type { EndLog } from "../guest/end_log.ts";
+import type { Autostart } from "./autostart.ts";
+import type { EndLog } from "./end_log.ts";
 
 /** Dependencies of {@link watchLease}. */
 export interface LeaseWatchOptions {
