@@ -81,6 +81,8 @@ import { addLeaseOperations, type LeaseUseCases } from "./routes/leases.ts";
 import { addFencingOperations, type FencingUseCases } from "./routes/fencing.ts";
 import { addImageOperations, type ImageUseCases } from "./routes/images.ts";
 import { addOvaOperations } from "./routes/ova.ts";
+import { addBackupJobOperations } from "./routes/backup_jobs.ts";
+import { addBackupTargetOperations, type OffsiteUseCases } from "./routes/backup_targets.ts";
 import { addBackupOperations } from "./routes/backups.ts";
 import { addSnapshotOperations } from "./routes/snapshots.ts";
 import { addTemplateOperations } from "./routes/templates.ts";
@@ -112,6 +114,8 @@ export interface ApiOptions extends ServiceOptions {
   readonly images?: ImageUseCases;
   /** Snapshots, backups and templates. */
   readonly disks?: DiskUseCases;
+  /** Without it, there are no backup jobs and targets. */
+  readonly backups?: OffsiteUseCases;
   /** Without it, data that has no VM is closed to scoped tokens. */
   readonly data?: StoredData;
   /** Without it, deleted VMs cannot be restored. */
@@ -305,6 +309,15 @@ export function createApp(o: ApiOptions): Api {
   addOidcOperations(endpoints, { access: o.access, signer });
   const catchUp = async () => await o.access?.refresh();
   addSecretOperations(endpoints, { secrets: o.secrets, signer, catchUp });
+  if (o.backups) {
+    // Jobs came with the version that keeps TPM state in a failover.
+    const runsJobs = (host: string): boolean => {
+      const peer = cluster?.member(host)?.peer;
+      return !peer || (!!peer.restarts && !peer.dropsTpm);
+    };
+    addBackupJobOperations(endpoints, { ...o.backups, inventory, runsJobs, clock: o.clock });
+    addBackupTargetOperations(endpoints, { ...o.backups, tracking, signer, catchUp });
+  }
   if (o.fencing) addFencingOperations(endpoints, { fencing: o.fencing, signer, catchUp });
   if (cluster) addClusterOperations(endpoints, cluster);
   if (o.admission) addJoinOperations(endpoints, o.admission, o.gossipKeys);

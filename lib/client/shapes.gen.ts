@@ -8,9 +8,25 @@ export const SHAPES: Readonly<Record<string, string | Readonly<Record<string, st
   AllowedDevices: { items: "string[]" },
   AuditEntry: { n: "number", time: "number", request: "string", who: "string?", from: "string?", operation: "string?", target: "string?", tracked: "string?", status: "number?", note: "string?", previous: "string" },
   AuditList: { host: "string", items: "AuditEntry[]", flaw: "string?" },
-  Backup: { vm: "string", name: "string", pool: "string", taken: "number", consistency: "Consistency", scheduled: "boolean", vmdef: "Vmdef", disks: "BackupDisk[]", flaw: "string", checksums: "boolean?", verified: "number?", includes: "string[]?" },
+  Backup: { vm: "string", name: "string", pool: "string", taken: "number", consistency: "Consistency", scheduled: "boolean", job: "string?", vmdef: "Vmdef", disks: "BackupDisk[]", flaw: "string", checksums: "boolean?", verified: "number?", includes: "string[]?" },
   BackupDisk: { path: "string", bytes: "number", physical: "number", parent: "string", why: "string" },
+  BackupJob: { selector: "BackupJobSelector", exclude: "string[]", schedule: "string", timezone: "string", pool: "string", keep: "BackupJobKeep", bandwidth: "number", parallel: "number", maxhosts: "number", target: "string", enabled: "boolean", name: "string", since: "number", requested: "number", vms: "number", next: "number" },
+  BackupJobKeep: { last: "number?", daily: "number?", weekly: "number?", monthly: "number?", yearly: "number?" },
+  BackupJobList: { items: "BackupJob[]", uncovered: "BackupJobListUncoveredItem[]" },
+  BackupJobListUncoveredItem: { uuid: "string", name: "string" },
+  BackupJobObjectListAnswer: { items: "BackupJobObjectListAnswerItem[]" },
+  BackupJobObjectListAnswerItem: { name: "string", spec: "unknown{}" },
+  BackupJobSelector: { name: "string?", host: "string?", runstate: "Runstate?", lastrunstate: "Runstate?", vlanid: "number?", custom: "BackupJobSelectorCustom?" },
+  BackupJobSelectorCustom: { name: "string", value: "string" },
   BackupList: { items: "Backup[]", missing: "string[]?" },
+  BackupTarget: { keep: "BackupTargetKeep", timezone: "string", bandwidth: "number", appendonly: "boolean", verifydays: "number", name: "string", url: "string", id: "string", checked: "number", problem: "string" },
+  BackupTargetAdded: { created: "boolean" },
+  BackupTargetChecked: { removed: "number" },
+  BackupTargetKeep: { last: "number?", daily: "number?", weekly: "number?", monthly: "number?", yearly: "number?" },
+  BackupTargetList: { items: "BackupTarget[]" },
+  BackupTargetObjectListAnswer: { items: "BackupTargetObjectListAnswerItem[]" },
+  BackupTargetObjectListAnswerItem: { name: "string", spec: "unknown{}" },
+  BackupTransfer: { snapshot: "string", bytes: "number" },
   BackupVerification: { verified: "string[]", unchecked: "string[]" },
   BrokenLease: { holder: "LeaseHost?" },
   CapacityPlan: { fits: "boolean", lost: "string[]", vms: "number", unplaced: "number", homeless: "CapacityPlanHomeles[]", load: "number", cases: "number", failing: "number", exhaustive: "boolean", unchecked: "string[]" },
@@ -115,6 +131,8 @@ export const SHAPES: Readonly<Record<string, string | Readonly<Record<string, st
   NetType: "number",
   Network: { name: "string", nettype: "NetType" },
   NetworkList: { items: "Network[]" },
+  OffsiteBackup: { vm: "string", vmname: "string", name: "string", taken: "number", job: "string", size: "number", snapshot: "string" },
+  OffsiteBackupList: { items: "OffsiteBackup[]" },
   Oidc: { issuer: "string", keys: "string", client: "string", claim: "string", roles: "OidcRoles" },
   OidcClient: { issuer: "string", client: "string" },
   OidcRoles: { viewer: "string[]", operator: "string[]", admin: "string[]" },
@@ -227,6 +245,10 @@ export const ANSWERS: { readonly [Route in keyof api.Routes]?: string } = {
   "GET /defaults": "Defaults",
   "GET /objects/volume-pools": "VolumePoolObjectListAnswer",
   "GET /objects/volume-pools/{name}": "ClusterObject",
+  "GET /objects/backup-jobs": "BackupJobObjectListAnswer",
+  "GET /objects/backup-jobs/{name}": "ClusterObject",
+  "GET /objects/backup-targets": "BackupTargetObjectListAnswer",
+  "GET /objects/backup-targets/{name}": "ClusterObject",
   "GET /objects/host-settings": "HostSettingsObjectListAnswer",
   "GET /objects/host-settings/{name}": "ClusterObject",
   "GET /vms/{uuid}/samples": "Samples",
@@ -267,6 +289,10 @@ export const ANSWERS: { readonly [Route in keyof api.Routes]?: string } = {
   "GET /oidc/client": "OidcClient",
   "GET /oidc": "Oidc",
   "GET /secrets": "SecretList",
+  "GET /backup-jobs": "BackupJobList",
+  "GET /backup-targets": "BackupTargetList",
+  "PUT /backup-targets/{name}": "BackupTargetAdded",
+  "GET /backup-targets/{name}/backups": "OffsiteBackupList",
   "POST /hosts/{uuid}/confirm-dead": "Death",
   "GET /fence-devices": "FenceDeviceList",
   "POST /hosts/{uuid}/fence-device/test": "FenceTest",
@@ -279,7 +305,7 @@ export const ANSWERS: { readonly [Route in keyof api.Routes]?: string } = {
 
 export interface Shapes {
   AllowedDevices: api.AllowedDevices; AuditEntry: api.AuditEntry; AuditList: api.AuditList;
-  Backup: api.Backup; BackupDisk: api.BackupDisk; BackupList: api.BackupList; BackupVerification: api.BackupVerification; BrokenLease: api.BrokenLease;
+  Backup: api.Backup; BackupDisk: api.BackupDisk; BackupJob: api.BackupJob; BackupJobKeep: api.BackupJobKeep; BackupJobList: api.BackupJobList; BackupJobListUncoveredItem: api.BackupJobListUncoveredItem; BackupJobObjectListAnswer: api.BackupJobObjectListAnswer; BackupJobObjectListAnswerItem: api.BackupJobObjectListAnswerItem; BackupJobSelector: api.BackupJobSelector; BackupJobSelectorCustom: api.BackupJobSelectorCustom; BackupList: api.BackupList; BackupTarget: api.BackupTarget; BackupTargetAdded: api.BackupTargetAdded; BackupTargetChecked: api.BackupTargetChecked; BackupTargetKeep: api.BackupTargetKeep; BackupTargetList: api.BackupTargetList; BackupTargetObjectListAnswer: api.BackupTargetObjectListAnswer; BackupTargetObjectListAnswerItem: api.BackupTargetObjectListAnswerItem; BackupTransfer: api.BackupTransfer; BackupVerification: api.BackupVerification; BrokenLease: api.BrokenLease;
   CapacityPlan: api.CapacityPlan; CapacityPlanHomeles: api.CapacityPlanHomeles; ChapBinding: api.ChapBinding; ClusterCpu: api.ClusterCpu; ClusterCpuHost: api.ClusterCpuHost; ClusterObject: api.ClusterObject; ClusterObjectHost: api.ClusterObjectHost; Consistency: api.Consistency; Cpuarch: api.Cpuarch;
   Death: api.Death; Defaults: api.Defaults; DefaultsPreset: api.DefaultsPreset; DefinitionIssue: api.DefinitionIssue; DefinitionVerdict: api.DefinitionVerdict; DiskBus: api.DiskBus; DiskDevice: api.DiskDevice; DiskManagement: api.DiskManagement; DiskProvisioning: api.DiskProvisioning; DiskUsage: api.DiskUsage; DiskUsageList: api.DiskUsageList; Drain: api.Drain; DrainSettings: api.DrainSettings; DrainVm: api.DrainVm;
   EditStep: api.EditStep; EmptiedTrash: api.EmptiedTrash; EmptiedTrashLeftItem: api.EmptiedTrashLeftItem; ErrorCode: api.ErrorCode; Extent: api.Extent; Extents: api.Extents;
@@ -291,7 +317,7 @@ export interface Shapes {
   Lease: api.Lease; LeaseHost: api.LeaseHost; LeaseKeys: api.LeaseKeys; LeaseList: api.LeaseList; LeaseListTiming: api.LeaseListTiming; LibvirtDomains: api.LibvirtDomains; LibvirtDomainsItem: api.LibvirtDomainsItem; LogLevelOption: api.LogLevelOption;
   MappingList: api.MappingList; MappingListItem: api.MappingListItem; MigrationInfo: api.MigrationInfo; MigrationInfoProgress: api.MigrationInfoProgress; MigrationState: api.MigrationState; MigrationVerdict: api.MigrationVerdict; MigrationVerdictObstacle: api.MigrationVerdictObstacle; Modernization: api.Modernization; ModernizationStep: api.ModernizationStep;
   NetModel: api.NetModel; NetType: api.NetType; Network: api.Network; NetworkList: api.NetworkList;
-  Oidc: api.Oidc; OidcClient: api.OidcClient; OidcRoles: api.OidcRoles; OpenApiAnswer: api.OpenApiAnswer; Operation: api.Operation; OperationList: api.OperationList; OperationListMissingItem: api.OperationListMissingItem; OperationProgress: api.OperationProgress; OvaProposal: api.OvaProposal;
+  OffsiteBackup: api.OffsiteBackup; OffsiteBackupList: api.OffsiteBackupList; Oidc: api.Oidc; OidcClient: api.OidcClient; OidcRoles: api.OidcRoles; OpenApiAnswer: api.OpenApiAnswer; Operation: api.Operation; OperationList: api.OperationList; OperationListMissingItem: api.OperationListMissingItem; OperationProgress: api.OperationProgress; OvaProposal: api.OvaProposal;
   PendingChange: api.PendingChange; Pool: api.Pool; PoolAnswer: api.PoolAnswer; PoolAnswerMissingItem: api.PoolAnswerMissingItem; PoolAnswerVolume: api.PoolAnswerVolume; PoolAnswerWipe: api.PoolAnswerWipe; PoolCheck: api.PoolCheck; PoolList: api.PoolList; PoolListMissingItem: api.PoolListMissingItem; PoolListPausedItem: api.PoolListPausedItem; PoolOnHost: api.PoolOnHost; PoolVerdict: api.PoolVerdict; PoolVolume: api.PoolVolume; PoolWarning: api.PoolWarning; PoolWipe: api.PoolWipe; Problem: api.Problem; ProblemError: api.ProblemError; ProblemLibvirt: api.ProblemLibvirt; PrometheusTarget: api.PrometheusTarget; PrometheusTargetLabels: api.PrometheusTargetLabels;
   Ranking: api.Ranking; Ready: api.Ready; Rebalancing: api.Rebalancing; RebalancingMove: api.RebalancingMove; Recertification: api.Recertification; Rescan: api.Rescan; RescanItem: api.RescanItem; RestoredVm: api.RestoredVm; Role: api.Role; Runstate: api.Runstate;
   Samples: api.Samples; SecretList: api.SecretList; SecretListItem: api.SecretListItem; SecureCheck: api.SecureCheck; Snapshot: api.Snapshot; SnapshotList: api.SnapshotList; Sparsified: api.Sparsified;

@@ -8,6 +8,7 @@ import { MOUNTS_FILE, mountsParser } from "../posix/mounts.ts";
 import { RemoteFiles } from "../posix/remote_files.ts";
 import { LookingFiles, ThriftyWorker } from "../posix/thrifty_worker.ts";
 import { Tree } from "../posix/tree.ts";
+import { BACKUP_JOBS, BACKUP_TARGETS, type BackupObjects } from "../registry/backup_objects.ts";
 import { ClusterObjects } from "../registry/cluster_objects.ts";
 import { DEFAULTS } from "../registry/defaults.ts";
 import { HOST_SETTINGS, type HostSettingsRecords } from "../registry/host_settings.ts";
@@ -44,7 +45,7 @@ export interface SharedStorage {
   readonly poolWatch: PoolWatch;
   readonly seals: RecordSeals | undefined;
   /** Every kind of cluster object. */
-  readonly objects: {
+  readonly objects: BackupObjects & {
     readonly volumePools: ClusterObjects<typeof VOLUME_POOLS.absent>;
     readonly hostSettings: HostSettingsRecords;
     readonly defaults: ClusterObjects<Defaults>;
@@ -112,6 +113,8 @@ export async function openStorage(
   const cache = held.use(await ObjectCache.open(directories.stateFile(hostUuid, "objects.json"), log));
   const store = { tree, seal: seals?.objects, cache, health };
   const objects = {
+    backupJobs: new ClusterObjects(BACKUP_JOBS, store),
+    backupTargets: new ClusterObjects(BACKUP_TARGETS, store),
     volumePools: new ClusterObjects(VOLUME_POOLS, store),
     hostSettings: new ClusterObjects(HOST_SETTINGS, store),
     defaults: new ClusterObjects(DEFAULTS, store),

@@ -16,6 +16,7 @@ import { platformRecords } from "../registry/platform_record.ts";
 import { Registry } from "../registry/registry.ts";
 import { SecretDefinitions } from "../registry/secret_definitions.ts";
 import { SignsOfLife } from "../registry/signs_of_life.ts";
+import { WorkSlots } from "../registry/work_slots.ts";
 import { systemTimers } from "../std/timers.ts";
 import { DeletedVms } from "../vm/changes/deleted_vms.ts";
 import { Autostart } from "../vm/guest/autostart.ts";
@@ -132,6 +133,16 @@ export async function openVms(
       baseRecords: bases,
       lunRecords: lunRecords(tree),
       haRecords,
+      backupServices: {
+        ...parts.objects,
+        slots: new WorkSlots(tree, hostUuid),
+        secrets: parts.secrets,
+        restic: {
+          libc: parts.libc,
+          cache: directories.stateFile(hostUuid, "restic"),
+          scratch: `${directories.run}/${hostUuid}.restic`,
+        },
+      },
       wipesLuns: context.config.wipeLuns,
       signs: new SignsOfLife(tree),
       migrations: new MigrationRecords({ tree, hostUuid, log, seal: seals?.journal, health, fault }),

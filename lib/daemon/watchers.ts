@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { logPeriodicFailure } from "../diagnostics/defect.ts";
 import { newIdOfHost } from "../model/host_id.ts";
+import { inBackground } from "../std/background.ts";
 import { regularly } from "../std/regularly.ts";
 import type { Track } from "../vm/backups/schedule.ts";
 import { IdleDisks } from "../host/idle_disks.ts";
@@ -87,7 +88,11 @@ export function startWatchers(
   every(15_000, "tell other hosts which disks are backing files", () => vms.cloneBases.tell());
   every(15_000, "update the index of the registry", () => vms.index.publish());
   every(15_000, "look for unfinished work on disks", () => vms.disks.look());
-  every(15_000, "make the scheduled backups", () => vms.disks.backUp(track));
+  // Not awaited, so that a long backup or upload does not delay other jobs.
+  const backUp = () =>
+    vms.disks.backUp(track).catch((error) => logPeriodicFailure(log, "cannot run a backup job", error));
+  every(15_000, "make the scheduled backups", () => inBackground(backUp()));
+  every(60_000, "maintain the backup targets", () => vms.disks.maintainTargets(track));
   every(60_000, "verify backups", () => vms.disks.verifyBackups(track));
   const reportDamage = async () => await comparing.refusal() ?? await vms.disks.reportDamagedBackups(health);
   every(15_000, "look for damaged backups", reportDamage);

@@ -112,6 +112,20 @@ groups:
         annotations:
           summary: "The restart of a VM takes too long"
           description: "Run virtx ha status."
+      - alert: VirtxdBackupOverdue
+        expr: time() - virtxd_backup_due_timestamp_seconds > 6 * 3600
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: "The backup of VM {{ $labels.name }} is six hours late"
+          description: "Run virtx cluster status. virtx vm get shows its last good backup."
+      - alert: VirtxdBackupNotOffsite
+        expr: virtxd_backup_offsite_behind == 1
+        for: 24h
+        labels: { severity: warning }
+        annotations:
+          summary: "The off-site copy of VM {{ $labels.name }} has been behind for a day"
+          description: "Run virtx cluster status, and virtx operation list."
       - alert: VirtxdHaVmUnprotected
         expr: max by (job) (virtxd_ha_vms{state="unprotected"}) > 0
         for: 10m

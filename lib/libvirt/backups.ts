@@ -7,6 +7,8 @@ import type { Scheduler } from "./scheduler.ts";
 
 /** VIR_DOMAIN_BACKUP_BEGIN_REUSE_EXTERNAL */
 const REUSE = 1 << 0;
+/** VIR_DOMAIN_BLOCK_JOB_SPEED_BANDWIDTH_BYTES */
+const IN_BYTES = 1 << 0;
 /** virDomainCheckpointCreateFlags */
 const REDEFINE = 1 << 0, VALIDATE = 1 << 2;
 /** VIR_DOMAIN_CHECKPOINT_DELETE_METADATA_ONLY */
@@ -45,6 +47,19 @@ export class GuestBackups {
       await forget(domain, name);
       if (since) await forget(domain, since.name);
     });
+  }
+
+  /** virDomainBlockJobSetSpeed. Returns false if the disk is not being copied any more. */
+  limit(uuid: string, disk: string, bytesPerSecond: number): Promise<boolean> {
+    const name = cString(disk), speed = BigInt(Math.ceil(bytesPerSecond));
+    return this.#scheduler.change(
+      "limit the backup of",
+      uuid,
+      (domain) =>
+        unlessRefused(
+          domain.call((libvirt, d) => libvirt.virDomainBlockJobSetSpeed(d, name, speed, IN_BYTES)),
+        ),
+    );
   }
 
   /** Whether a disk has recorded all its changes since a checkpoint. */
@@ -122,7 +137,7 @@ function forget(domain: Domain, name: string): Promise<boolean> {
 }
 
 /** Returns whether libvirt has done it. */
-async function unlessRefused(call: Promise<void>): Promise<boolean> {
+async function unlessRefused(call: Promise<unknown>): Promise<boolean> {
   return await call.then(() => true, (error) => {
     if (error instanceof VirtxError && error.kind === "refused") return false;
     throw error;

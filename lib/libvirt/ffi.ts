@@ -236,6 +236,13 @@ const SYMBOLS = {
     result: "i32",
     nonblocking: true,
   },
+  // int virDomainBlockJobSetSpeed(virDomainPtr dom, const char *disk, unsigned long bandwidth,
+  //     unsigned int flags);
+  virDomainBlockJobSetSpeed: {
+    parameters: ["pointer", "buffer", "u64", "u32"],
+    result: "i32",
+    nonblocking: true,
+  },
   // int virDomainBlockJobAbort(virDomainPtr dom, const char *disk, unsigned int flags);
   virDomainBlockJobAbort: { parameters: ["pointer", "buffer", "u32"], result: "i32", nonblocking: true },
   // int virDomainBlockCommit(virDomainPtr dom, const char *disk, const char *base, const char *top,

@@ -7,10 +7,37 @@ import type { Vmdef } from "./vm.ts";
 export interface AllowedDevices { readonly items: readonly string[] }
 export interface AuditEntry { readonly n: number; readonly time: number; readonly request: string; readonly who?: string | undefined; readonly from?: string | undefined; readonly operation?: string | undefined; readonly target?: string | undefined; readonly tracked?: string | undefined; readonly status?: number | undefined; readonly note?: string | undefined; readonly previous: string }
 export interface AuditList { readonly host: string; readonly items: readonly AuditEntry[]; readonly flaw?: string | undefined }
-export interface Backup { readonly vm: string; readonly name: string; readonly pool: string; readonly taken: number; readonly consistency: Consistency; readonly scheduled: boolean; readonly vmdef: Vmdef; readonly disks: readonly BackupDisk[]; readonly flaw: string; readonly checksums?: boolean | undefined; readonly verified?: number | undefined; readonly includes?: readonly string[] | undefined }
+export interface Backup { readonly vm: string; readonly name: string; readonly pool: string; readonly taken: number; readonly consistency: Consistency; readonly scheduled: boolean; readonly job?: string | undefined; readonly vmdef: Vmdef; readonly disks: readonly BackupDisk[]; readonly flaw: string; readonly checksums?: boolean | undefined; readonly verified?: number | undefined; readonly includes?: readonly string[] | undefined }
 export interface BackupDisk { readonly path: string; readonly bytes: number; readonly physical: number; readonly parent: string; readonly why: string }
+export interface BackupFetchOptions { readonly target: string; readonly name: string; readonly pool?: string | undefined }
+export interface BackupJob { readonly selector: BackupJobSelector; readonly exclude: readonly string[]; readonly schedule: string; readonly timezone: string; readonly pool: string; readonly keep: BackupJobKeep; readonly bandwidth: number; readonly parallel: number; readonly maxhosts: number; readonly target: string; readonly enabled: boolean; readonly name: string; readonly since: number; readonly requested: number; readonly vms: number; readonly next: number }
+export interface BackupJobKeep { readonly last?: number | undefined; readonly daily?: number | undefined; readonly weekly?: number | undefined; readonly monthly?: number | undefined; readonly yearly?: number | undefined }
+export interface BackupJobList { readonly items: readonly BackupJob[]; readonly uncovered: readonly BackupJobListUncoveredItem[] }
+export interface BackupJobListUncoveredItem { readonly uuid: string; readonly name: string }
+export interface BackupJobObjectListAnswer { readonly items: readonly BackupJobObjectListAnswerItem[] }
+export interface BackupJobObjectListAnswerItem { readonly name: string; readonly spec: Readonly<Record<string, unknown>> }
+export interface BackupJobOptions { readonly selector?: BackupJobOptionsSelector | undefined; readonly exclude?: readonly string[] | undefined; readonly schedule?: string | undefined; readonly timezone?: string | undefined; readonly pool?: string | undefined; readonly keep?: BackupJobOptionsKeep | undefined; readonly bandwidth?: number | undefined; readonly parallel?: number | undefined; readonly maxhosts?: number | undefined; readonly target?: string | undefined; readonly enabled?: boolean | undefined }
+export interface BackupJobOptionsKeep { readonly last?: number | undefined; readonly daily?: number | undefined; readonly weekly?: number | undefined; readonly monthly?: number | undefined; readonly yearly?: number | undefined }
+export interface BackupJobOptionsSelector { readonly name?: string | undefined; readonly host?: string | undefined; readonly runstate?: Runstate | undefined; readonly lastrunstate?: Runstate | undefined; readonly vlanid?: number | undefined; readonly custom?: BackupJobOptionsSelectorCustom | undefined }
+export interface BackupJobOptionsSelectorCustom { readonly name: string; readonly value: string }
+export interface BackupJobSelector { readonly name?: string | undefined; readonly host?: string | undefined; readonly runstate?: Runstate | undefined; readonly lastrunstate?: Runstate | undefined; readonly vlanid?: number | undefined; readonly custom?: BackupJobSelectorCustom | undefined }
+export interface BackupJobSelectorCustom { readonly name: string; readonly value: string }
 export interface BackupList { readonly items: readonly Backup[]; readonly missing?: readonly string[] | undefined }
 export interface BackupOptions { readonly pool?: string | undefined; readonly full?: boolean | undefined; readonly exclude?: readonly string[] | undefined; readonly deadline?: number | undefined }
+export interface BackupTarget { readonly keep: BackupTargetKeep; readonly timezone: string; readonly bandwidth: number; readonly appendonly: boolean; readonly verifydays: number; readonly name: string; readonly url: string; readonly id: string; readonly checked: number; readonly problem: string }
+export interface BackupTargetAdded { readonly created: boolean }
+export interface BackupTargetCheckOptions { readonly all?: boolean | undefined; readonly prune?: boolean | undefined }
+export interface BackupTargetChecked { readonly removed: number }
+export interface BackupTargetKeep { readonly last?: number | undefined; readonly daily?: number | undefined; readonly weekly?: number | undefined; readonly monthly?: number | undefined; readonly yearly?: number | undefined }
+export interface BackupTargetList { readonly items: readonly BackupTarget[] }
+export interface BackupTargetObjectListAnswer { readonly items: readonly BackupTargetObjectListAnswerItem[] }
+export interface BackupTargetObjectListAnswerItem { readonly name: string; readonly spec: Readonly<Record<string, unknown>> }
+export interface BackupTargetOptions { readonly login: BackupTargetOptionsLogin; readonly settings?: BackupTargetSettings | undefined }
+export interface BackupTargetOptionsLogin { readonly url: string; readonly password: string; readonly user?: string | undefined; readonly key?: string | undefined; readonly trust?: string | undefined; readonly region?: string | undefined }
+export interface BackupTargetSettings { readonly keep?: BackupTargetSettingsKeep | undefined; readonly timezone?: string | undefined; readonly bandwidth?: number | undefined; readonly appendonly?: boolean | undefined; readonly verifydays?: number | undefined }
+export interface BackupTargetSettingsKeep { readonly last?: number | undefined; readonly daily?: number | undefined; readonly weekly?: number | undefined; readonly monthly?: number | undefined; readonly yearly?: number | undefined }
+export interface BackupTransfer { readonly snapshot: string; readonly bytes: number }
+export interface BackupUploadOptions { readonly target: string; readonly name: string }
 export interface BackupVerification { readonly verified: readonly string[]; readonly unchecked: readonly string[] }
 export interface BrokenLease { readonly holder?: LeaseHost | undefined }
 export interface CapacityPlan { readonly fits: boolean; readonly lost: readonly string[]; readonly vms: number; readonly unplaced: number; readonly homeless: readonly CapacityPlanHomeles[]; readonly load: number; readonly cases: number; readonly failing: number; readonly exhaustive: boolean; readonly unchecked: readonly string[] }
@@ -135,6 +162,8 @@ export type NetModel = 0 | 1 | 2;
 export type NetType = 0 | 1;
 export interface Network { readonly name: string; readonly nettype: NetType }
 export interface NetworkList { readonly items: readonly Network[] }
+export interface OffsiteBackup { readonly vm: string; readonly vmname: string; readonly name: string; readonly taken: number; readonly job: string; readonly size: number; readonly snapshot: string }
+export interface OffsiteBackupList { readonly items: readonly OffsiteBackup[] }
 export interface Oidc { readonly issuer: string; readonly keys: string; readonly client: string; readonly claim: string; readonly roles: OidcRoles }
 export interface OidcClient { readonly issuer: string; readonly client: string }
 export interface OidcRoles { readonly viewer: readonly string[]; readonly operator: readonly string[]; readonly admin: readonly string[] }
@@ -307,6 +336,10 @@ export interface Routes {
   "DELETE /defaults/offers/{name}": { name: string; answer: unknown };
   "GET /objects/volume-pools": { answer: VolumePoolObjectListAnswer };
   "GET /objects/volume-pools/{name}": { name: string; answer: ClusterObject };
+  "GET /objects/backup-jobs": { answer: BackupJobObjectListAnswer };
+  "GET /objects/backup-jobs/{name}": { name: string; answer: ClusterObject };
+  "GET /objects/backup-targets": { answer: BackupTargetObjectListAnswer };
+  "GET /objects/backup-targets/{name}": { name: string; answer: ClusterObject };
   "GET /objects/host-settings": { answer: HostSettingsObjectListAnswer };
   "GET /objects/host-settings/{name}": { name: string; answer: ClusterObject };
   "POST /vms/{uuid}/dump": { uuid: string; answer: unknown };
@@ -389,6 +422,19 @@ export interface Routes {
   "PUT /secrets/{name}": { name: string; body: SecretSetOptions; answer: unknown };
   "DELETE /secrets/{name}": { name: string; query?: { force?: boolean }; answer: unknown };
   "PUT /secrets/{name}/cloud-init": { name: string; body: CloudInitSecret; answer: unknown };
+  "GET /backup-jobs": { answer: BackupJobList };
+  "PUT /backup-jobs/{name}": { name: string; body: BackupJobOptions; answer: unknown };
+  "DELETE /backup-jobs/{name}": { name: string; answer: unknown };
+  "POST /backup-jobs/{name}/run": { name: string; answer: unknown };
+  "GET /backup-targets": { answer: BackupTargetList };
+  "PUT /backup-targets/{name}": { name: string; body: BackupTargetOptions; answer: BackupTargetAdded };
+  "DELETE /backup-targets/{name}": { name: string; answer: unknown };
+  "PUT /backup-targets/{name}/settings": { name: string; body: BackupTargetSettings; answer: unknown };
+  "POST /backup-targets/{name}/check": { name: string; body?: BackupTargetCheckOptions; answer: unknown };
+  "GET /backup-targets/{name}/backups": { name: string; answer: OffsiteBackupList };
+  "DELETE /backup-targets/{name}/backups": { name: string; query: { vm: string; backup: string }; answer: unknown };
+  "POST /vms/{uuid}/backups/upload": { uuid: string; body: BackupUploadOptions; answer: unknown };
+  "POST /vms/{uuid}/backups/fetch": { uuid: string; body: BackupFetchOptions; answer: unknown };
   "POST /hosts/{uuid}/confirm-dead": { uuid: string; answer: Death };
   "GET /fence-devices": { answer: FenceDeviceList };
   "PUT /hosts/{uuid}/fence-device": { uuid: string; body: FenceDeviceOptions; answer: unknown };

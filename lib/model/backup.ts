@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { BackupDisk } from "./api.gen.ts";
 import { IMAGES_ROOT, isBelow, SHARED_ROOT } from "./paths.ts";
+import { type Keep, retained } from "./retention.ts";
 import { pathProblem } from "./rules.ts";
 import type { Consistency } from "./snapshot.ts";
 import { isUuid } from "./uuid.ts";
@@ -22,8 +23,9 @@ export interface Backup {
   /** UTC milliseconds. */
   readonly taken: number;
   readonly consistency: Consistency;
-  /** Whether the VM's schedule has made it, and deletes it again. */
+  /** Whether a job or the VM's schedule has made it, and deletes it again. */
   readonly scheduled: boolean;
+  readonly job?: string | undefined;
   readonly vmdef: Vmdef;
   readonly disks: readonly BackupDisk[];
   /** Why it cannot be restored. Empty if no damage is known. */
@@ -86,7 +88,7 @@ export const BACKUP_FIELDS = {
   verify: "virtx.backup-verify",
 } as const;
 
-const DEFAULT_KEEP = 7;
+export const DEFAULT_KEEP = 7;
 const UNIT_MS: Readonly<Record<string, number>> = { m: 60_000, h: 3_600_000, d: 86_400_000 };
 
 export interface BackupRule {
@@ -139,17 +141,21 @@ export function backupRuleProblem({ name, value }: CustomField): string | undefi
 }
 
 /**
- * The scheduled backups that are neither among the latest ones nor needed by a backup that stays. Each comes
- * before those that it needs.
+ * The backups of a job, or of the VM's own schedule, that are neither retained nor needed by a backup that
+ * stays. Each comes before those that it needs.
  * @param backups those of one VM in one pool, the oldest first
  */
-export function expiredBackups<B extends Pick<Backup, "name" | "scheduled" | "disks" | "flaw">>(
+export function expiredBackups<
+  B extends Pick<Backup, "name" | "scheduled" | "disks" | "flaw" | "taken" | "job">,
+>(
   backups: readonly B[],
-  keep: number,
+  rule: { readonly keep: Keep; readonly job?: string | undefined; readonly timezone?: string | undefined },
+  spared: readonly string[] = [],
 ): readonly B[] {
+  const isOwn = ({ scheduled, job }: B): boolean => scheduled && job === rule.job;
   const kept = new Set([
-    ...backups.filter(({ scheduled, flaw }) => scheduled && flaw === "").slice(-keep),
-    ...backups.filter(({ scheduled }) => !scheduled),
+    ...retained(backups.filter((one) => isOwn(one) && one.flaw === ""), rule.keep, rule.timezone),
+    ...backups.filter((one) => !isOwn(one) || spared.includes(one.name)),
   ]);
   // Without a sound backup, the damaged ones are all there is.
   if (backups.every(({ flaw }) => flaw !== "")) return [];

@@ -42,3 +42,6 @@ export function secretFor<T extends SecretInfo>(secrets: readonly T[], peer: Cha
   const boundTo = (to: ChapPeer) => secrets.find(({ chap }) => chap && peerText(chap) === peerText(to));
   return boundTo(peer) ?? boundTo({ portal: peer.portal });
 }
+
+/** How the secret of a backup target is named. No user's secret has a colon. */
+export const TARGET_SECRET = "backup-target:";

@@ -36,26 +36,11 @@ export interface ToolEnd {
  * @throws VirtxError conflict: it is not installed; timeout
  */
 export async function runTool(
-  { path, from, timeoutMs, answers = false, env }: Tool,
+  tool: Tool,
   args: readonly string[],
   onLate?: (ended: Promise<unknown>) => void,
 ): Promise<ToolEnd> {
-  let child: Deno.ChildProcess;
-  try {
-    child = new Deno.Command(path, {
-      args: [...args],
-      cwd: "/",
-      clearEnv: true,
-      env: { LC_ALL: "C", PATH: "/usr/sbin:/usr/bin", ...env },
-      stdin: "null",
-      stdout: answers ? "piped" : "null",
-      stderr: "piped",
-    }).spawn();
-  } catch (error) {
-    // The runtime permits only programs that were there when it started.
-    if (!(error instanceof Deno.errors.NotFound || error instanceof Deno.errors.NotCapable)) throw error;
-    throw new VirtxError("conflict", `there is no ${path}; ${installCommand([from])}`);
-  }
+  const { path, timeoutMs, answers } = tool, child = spawnTool(tool, args);
   const ended = awaitedLater(child.output());
   if (!await settlesWithin(timeoutMs, ended)) {
     try {
@@ -74,4 +59,26 @@ export async function runTool(
     stdout: answers ? decoder.decode(output.stdout) : "",
     stderr: decoder.decode(output.stderr).trim().replaceAll(/\s*\n\s*/g, "; "),
   };
+}
+
+/** Starts a tool whose output and end the caller follows. @throws VirtxError conflict: it is not installed */
+export function spawnTool(
+  { path, from, answers, env }: Omit<Tool, "timeoutMs">,
+  args: readonly string[],
+): Deno.ChildProcess {
+  try {
+    return new Deno.Command(path, {
+      args: [...args],
+      cwd: "/",
+      clearEnv: true,
+      env: { LC_ALL: "C", PATH: "/usr/sbin:/usr/bin", ...env },
+      stdin: "null",
+      stdout: answers ? "piped" : "null",
+      stderr: "piped",
+    }).spawn();
+  } catch (error) {
+    // The runtime permits only programs that were there when it started.
+    if (!(error instanceof Deno.errors.NotFound || error instanceof Deno.errors.NotCapable)) throw error;
+    throw new VirtxError("conflict", `there is no ${path}; ${installCommand([from])}`);
+  }
 }

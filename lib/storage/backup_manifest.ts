@@ -15,6 +15,8 @@ const ManifestSchema = z.object({
   taken: z.int(),
   consistency: z.enum(CONSISTENCIES),
   scheduled: z.boolean(),
+  /** The job that made it. Then `scheduled` is false. */
+  job: z.string().optional(),
   /** For a VM that was off: when its files had been written last. */
   stamp: z.string().optional(),
   vmdef: z.unknown(),

@@ -24,12 +24,14 @@ import type { QemuImg } from "./qemu_img.ts";
 import { storedVmdef } from "./stored_vmdef.ts";
 import { PRIVATE_FILE } from "./workshop.ts";
 
-const MANIFEST = "backup.json", MANIFEST_MAX_BYTES = 1 << 20;
+export const MANIFEST = "backup.json", MANIFEST_MAX_BYTES = 1 << 20;
 /** Twice the largest UEFI variables. */
 const STATE_MAX_BYTES = 128 << 20;
 const SCRATCH = ".scratch";
 /** Markers that verification leaves: `<file>.damaged`, and the time of its last run. */
-const DAMAGED = ".damaged", VERIFIED = "verified";
+export const DAMAGED = ".damaged", VERIFIED = "verified";
+/** `offsite.<repository ID>` marks a backup that an off-site target has. */
+export const UPLOADED = "offsite.";
 /** Errors that a damaged file causes. ZFS and Btrfs report corruption as EIO. */
 const DAMAGE_ERRNOS: readonly (string | undefined)[] = ["ENOENT", "EIO", "EFBIG", "EISDIR"];
 
@@ -45,6 +47,8 @@ export interface StoredBackup extends BackupPlace {
   readonly manifest: Manifest;
   /** The names of the files that are known to be damaged. */
   readonly damaged: readonly string[];
+  /** The IDs of the repositories to which it was uploaded. */
+  readonly uploaded?: readonly string[];
 }
 
 /** A file of a backup, by name and by real path. */
@@ -121,7 +125,8 @@ export class BackupStore {
       return { ...place, manifest: placeholderManifest(place.vm, timeOf(place.name)), damaged: [MANIFEST] };
     }
     const damaged = Object.keys(manifest?.checksums ?? {}).filter((name) => names.includes(name + DAMAGED));
-    return manifest && { ...place, manifest, damaged };
+    const uploaded = names.flatMap((name) => name.startsWith(UPLOADED) ? name.slice(UPLOADED.length) : []);
+    return manifest && { ...place, manifest, damaged, uploaded };
   }
 
   /** @throws VirtxError no_such_backup */
@@ -141,7 +146,8 @@ export class BackupStore {
     const intact = new Set<string>();
     const described: Backup[] = [];
     for (const backup of backups) {
-      const { vm, name, pool, manifest: { taken, consistency, scheduled, vmdef, disks } } = backup;
+      const { vm, name, pool, manifest: { taken, consistency, job, vmdef, disks } } = backup;
+      const scheduled = backup.manifest.scheduled || job !== undefined;
       let flaw = "", checksums = backup.manifest.checksums !== undefined;
       for (const { path } of disks) {
         try {
@@ -161,7 +167,7 @@ export class BackupStore {
         return { path, bytes, physical, parent: parent?.name ?? "", why };
       });
       const includes = STATE_FILES.filter((name) => backup.manifest.checksums?.[name]);
-      const state = { flaw, checksums, verified, includes };
+      const state = { flaw, checksums, verified, includes, job };
       described.push({ vm, name, pool, taken, consistency, scheduled, vmdef: def, disks: shown, ...state });
     }
     return described;
@@ -361,10 +367,15 @@ export class BackupStore {
   }
 
   /** Copies a disk that no guest has open into its image. */
-  async fill(file: string, content: MeasuredContent, signal: AbortSignal): Promise<void> {
+  async fill(
+    file: string,
+    content: MeasuredContent,
+    signal: AbortSignal,
+    bandwidthMiB?: number,
+  ): Promise<void> {
     await this.#o.qemuImg.fill(
       content,
-      { path: file, format: "qcow2", maxMiB: toMiB(content.bytes) },
+      { path: file, format: "qcow2", maxMiB: toMiB(content.bytes), bandwidthMiB },
       signal,
     );
   }
@@ -377,9 +388,9 @@ export class BackupStore {
   }
 
   /** Moves the data of that temporary image into `image`, without the holes. */
-  async compact(image: string, signal: AbortSignal): Promise<void> {
+  async compact(image: string, signal: AbortSignal, bandwidthMiB?: number): Promise<void> {
     const { files } = this.#o.tree;
-    await this.fill(image, await contentOf(files, image + SCRATCH, "qcow2"), signal);
+    await this.fill(image, await contentOf(files, image + SCRATCH, "qcow2"), signal, bandwidthMiB);
     await files.unlink(image + SCRATCH);
   }
 
@@ -407,10 +418,20 @@ export class BackupStore {
   }
 
   /** Copies it into the backup's image. An increment keeps its zeros, which hide data of its parent. */
-  async unstage(stage: string, image: string, isIncrement: boolean, signal: AbortSignal): Promise<void> {
+  async unstage(
+    stage: string,
+    image: string,
+    isIncrement: boolean,
+    signal: AbortSignal,
+    bandwidthMiB?: number,
+  ): Promise<void> {
     const content = await contentOf(this.#o.tree.files, stage, "qcow2");
-    if (!isIncrement) return await this.fill(image, content, signal);
-    await this.#o.qemuImg.commit({ ...content, bases: [{ file: image, format: "qcow2" }] }, signal);
+    if (!isIncrement) return await this.fill(image, content, signal, bandwidthMiB);
+    await this.#o.qemuImg.commit(
+      { ...content, bases: [{ file: image, format: "qcow2" }] },
+      signal,
+      bandwidthMiB,
+    );
   }
 
   /** @param pools for each disk, where it may be staged */
@@ -420,6 +441,24 @@ export class BackupStore {
       if (!this.#pools.includes(pool) || (await tree.missing(rootIn(pool))).length > 0) continue;
       await tree.files.unlink(tree.at(stageOf(pool, vm, index)));
     }
+  }
+
+  /** Rewrites a full image in the order of the disk. QEMU's own order varies, which defeats deduplication. */
+  async reorder(
+    place: BackupPlace,
+    index: number,
+    bytes: number,
+    signal: AbortSignal,
+    bandwidthMiB?: number,
+  ): Promise<void> {
+    const image = this.file(place, diskFile(index));
+    await this.#o.tree.files.rename(image, image + SCRATCH);
+    await this.compact(await this.createImage(place, index, bytes), signal, bandwidthMiB);
+  }
+
+  /** /vms/ds */
+  get tree(): Tree {
+    return this.#o.tree;
   }
 
   /** Makes a backup complete. It is on stable storage when this resolves. */
@@ -566,7 +605,7 @@ function ifDamaged<T>(value: T): (error: unknown) => T | Promise<T> {
 }
 
 /** The directory with all backups of a pool, below /vms/ds. */
-function rootIn(pool: string): string {
+export function rootIn(pool: string): string {
   return `${pool === SHARED_ROOT ? "" : `${nameBelowRoot(pool)}/`}${OWN_DIRECTORY}/backups`;
 }
 
@@ -574,7 +613,7 @@ function stageOf(pool: string, vm: string, index: number): string {
   return `${rootIn(pool)}/${vm}-${index}.stage`;
 }
 
-function directoryOf({ pool, vm, name }: BackupPlace): string {
+export function directoryOf({ pool, vm, name }: BackupPlace): string {
   return `${rootIn(pool)}/${vm}/${name}`;
 }
 

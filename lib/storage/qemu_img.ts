@@ -145,11 +145,11 @@ export class QemuImg {
    */
   async fill(
     content: Content,
-    target: Target & { isOffloaded?: boolean },
+    target: Target & { isOffloaded?: boolean; bandwidthMiB?: number | undefined },
     signal?: AbortSignal,
   ): Promise<void> {
     const { path, format, maxMiB, isOffloaded } = target;
-    const how = ["-n", "--target-is-zero", ...isOffloaded ? ["-C"] : []];
+    const how = ["-n", "--target-is-zero", ...isOffloaded ? ["-C"] : [], ...limitedTo(target.bandwidthMiB)];
     const args = ["convert", ...how, "-O", format, opened(content), THE_FILE];
     await this.#run({ path, args, maxMiB, content }, signal);
   }
@@ -189,8 +189,8 @@ export class QemuImg {
   }
 
   /** Writes an image into its first base, and leaves it as it is. Throws as {@link fill}. */
-  async commit(content: Content, signal?: AbortSignal): Promise<void> {
-    const args = ["commit", "-q", "-d", "-t", "writeback", opened(content)];
+  async commit(content: Content, signal?: AbortSignal, bandwidthMiB?: number): Promise<void> {
+    const args = ["commit", "-q", "-d", "-t", "writeback", ...limitedTo(bandwidthMiB), opened(content)];
     await this.#run({ path: content.file, args, content, maxMiB: DISK_MAX_MIB }, signal);
   }
 
@@ -302,6 +302,10 @@ export class QemuImg {
 function queueOf({ content, thick }: Job): Queue {
   if (content === undefined) return thick ? "disk allocations" : "image changes";
   return (content.physicalMiB ?? Infinity) <= SMALL_COPY_MIB ? "small disk copies" : "disk copies";
+}
+
+function limitedTo(bandwidthMiB: number | undefined): readonly string[] {
+  return bandwidthMiB ? ["-r", `${bandwidthMiB}M`] : [];
 }
 
 function preallocation({ thick }: NewImage): string {

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import type { Inventory } from "../cluster/inventory/inventory.ts";
 import { isDefect, logFailure } from "../diagnostics/defect.ts";
 import type { Health } from "../diagnostics/health.ts";
 import type { DomainSummary } from "../domain_xml/mod.ts";
@@ -12,7 +13,9 @@ import type { Registry } from "../registry/registry.ts";
 import { inBackground } from "../std/background.ts";
 import { once } from "../std/once.ts";
 import type { BackupsOptions } from "./backups/backups.ts";
-import type { Track } from "./backups/schedule.ts";
+import { type BackupPlan, type PlanStatus, type Track, vmsOfJob } from "./backups/plans.ts";
+import type { BackupSchedule } from "./backups/schedule.ts";
+import type { BackupServices } from "./backups/targets.ts";
 import { thaw } from "./guest/freezes.ts";
 import type { DiskUseCases } from "./interfaces/disk_use_cases.ts";
 import type { SnapshotsOptions } from "./snapshots/snapshots.ts";
@@ -21,6 +24,8 @@ import type { DefinitionIndex } from "./ownership/definition_index.ts";
 /** Dependencies of {@link DiskCare}. */
 export type DiskCareOptions = SnapshotsOptions & Omit<BackupsOptions, "store"> & {
   readonly registry: Registry;
+  readonly inventory: Inventory;
+  readonly backupServices: BackupServices;
   readonly index: Pick<DefinitionIndex, "search">;
   readonly health?: Health | undefined;
 };
@@ -42,6 +47,8 @@ export class DiskCare implements DiskUseCases {
   /** When the work on a VM has failed last, on the monotonic clock. */
   readonly #failed = new Map<string, number>();
   #hasScheduled = false;
+  #hadTargets = false;
+  #planner: BackupSchedule | undefined;
 
   constructor(options: DiskCareOptions) {
     this.#o = options;
@@ -53,9 +60,19 @@ export class DiskCare implements DiskUseCases {
   readonly backups = once(async () =>
     new (await import("./backups/backups.ts")).Backups({ ...this.#o, store: await this.#o.storage.backups() })
   );
+  readonly offsite = once(async () => {
+    const store = await this.#o.storage.backups();
+    return new (await import("./backups/offsite.ts")).Offsite({ ...this.#o, store });
+  });
   readonly #schedule = once(async () => {
     const [backups, store] = [await this.backups(), await this.#o.storage.backups()];
-    return new (await import("./backups/schedule.ts")).BackupSchedule({ ...this.#o, backups, store });
+    return new (await import("./backups/schedule.ts")).BackupSchedule({
+      ...this.#o,
+      backups,
+      store,
+      slots: this.#o.backupServices.slots,
+      offsite: this.offsite,
+    });
   });
 
   /** See Snapshots.settle. */
@@ -89,8 +106,25 @@ export class DiskCare implements DiskUseCases {
 
   /** Makes the backups that are due. */
   async backUp(track: Track): Promise<void> {
-    const rules = this.#rules(backupRuleOf);
-    if (rules) await (await this.#schedule()).look(rules, track);
+    const { backupServices, inventory, monitor, work } = this.#o, jobs = backupServices.backupJobs.cached;
+    const plans: BackupPlan[] = Array.from(this.#rules(backupRuleOf) ?? [], ([vm, rule]) => ({ vm, rule }));
+    for (const rule of jobs.values()) {
+      plans.push(...vmsOfJob(inventory, rule, monitor.uuid).map(({ uuid }) => ({ vm: uuid, rule })));
+    }
+    if (plans.length + jobs.size > 0) this.#planner ??= await this.#schedule();
+    if (!work.isClosing) await this.#planner?.look(plans, track);
+  }
+
+  /** The state of this host's scheduled backups. */
+  get backupPlans(): Iterable<PlanStatus> {
+    return this.#planner?.status ?? [];
+  }
+
+  /** Checks and prunes the off-site targets that are due. */
+  async maintainTargets(track: Track): Promise<void> {
+    const { backupServices, work } = this.#o;
+    this.#hadTargets ||= backupServices.backupTargets.cached.size > 0;
+    if (this.#hadTargets && !work.isClosing) await work.awaited((await this.offsite()).targets.look(track));
   }
 
   /** Verifies the backups that are due. */

@@ -36,6 +36,7 @@ import { Updates } from "./changes/updates.ts";
 import { Variables } from "./changes/variables.ts";
 import { TpmMirror } from "./guest/tpm_mirror.ts";
 import { BackupRuns } from "./local/backup_runs.ts";
+import type { BackupServices } from "./backups/targets.ts";
 import { DiskCare } from "./disk_care.ts";
 import { GuestAddresses } from "./guest/addresses.ts";
 import { Agents } from "./guest/agents.ts";
@@ -103,6 +104,7 @@ export interface VmServiceOptions {
   readonly secrets: SecretDefinitions;
   readonly trashSecrets: SecretDefinitions;
   readonly diskRecords: DiskRecords;
+  readonly backupServices: BackupServices;
   readonly lastOwners?: LastOwners | undefined;
   readonly vmRecords: VmRecords;
   readonly hostRecords: Pick<HostRecords, "read">;

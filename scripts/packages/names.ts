@@ -27,6 +27,7 @@ const LAB_PACKAGES = [
   "qemu-block-extra", // with libiscsi
   "qemu-system-x86",
   "qemu-utils",
+  "restic",
   "sanlock",
   "seabios",
   "serf",

@@ -27,6 +27,7 @@ const PREPARATIONS: Readonly<Record<string, readonly string[]>> = {
   "vm template": ["virtx vm kill -y web2"],
   "snapshot create": ["virtx vm start web2"],
   "backup restore": ["virtx vm backup web2"],
+  "backup job run": ["virtx backup job set nightly --selector name=nothing"], // a backup would block others
   "vm import-ova": ["virtx vm delete -y -s web6"],
   "vm dump": ["virtx vm start web1"],
   "vm reset": ["virtx vm start web1"],
@@ -102,6 +103,10 @@ const ELSEWHERE: ReadonlySet<string> = new Set([
   "secret set", // secrets_test.ts
   "secret list",
   "secret delete",
+  // unit/cli/documents_test.ts
+  ...["add", "set", "upload", "backups", "fetch", "check", "forget", "remove"].map((verb) =>
+    `backup target ${verb}`
+  ),
   "vm rescan",
   "vm ssh", // this and the next four: guest_agent_test.ts
   "vm guest password",

@@ -19,7 +19,7 @@ import { disk, SMALL_VMDEF } from "../support/vmdef_examples.ts";
 const STATE = `
 find /vms /var/lib/virtxd /etc/libvirt/qemu -type f \\
   -not -path '/vms/lock/*' -not -path '*/audit/*' -not -path '*/alive/*' -not -path '*/ha/hosts/*' \\
-  -not -path '*/bases/*' -not -path '*/index/*' -not -name 'seen-*' -not -name '*.tmp' | sort | xargs -r cksum 2> /dev/null | sed '\\, /vms/xml/,s/^[0-9]*//'
+  -not -path '*/restic/*' -not -path '*/work-slots/*' -not -name objects.json -not -path '*/bases/*' -not -path '*/index/*' -not -name 'seen-*' -not -name '*.tmp' | sort | xargs -r cksum 2> /dev/null | sed '\\, /vms/xml/,s/^[0-9]*//'
 virsh list --all`;
 
 /** Dry runs with an answer of their own have their own tests. */
@@ -219,6 +219,20 @@ Deno.test("a dry run changes nothing, and is refused like its change", async (t)
     await until("both hosts to read the secrets", isRead, 120_000);
     await fails("PUT /secrets/other", secret, /set that one/);
     await passes("PUT /secrets/seed/cloud-init", { value: "#cloud-config\n" });
+    const far = "/backup-targets/far", job = "/backup-jobs/night", login = { url: "/vms/far", password: "p" };
+    await passes(`PUT ${far}`, { login });
+    await fails(`PUT ${far}`, { login: { ...login, password: "typo" } }, /password is wrong/);
+    await passes(`PUT ${far}/settings`, { keep: { last: 1 } });
+    const [{ vm, name }] = (await (await cluster.daemon(2).fetch("/backups")).json()).items;
+    await passes(`POST /vms/${vm}/backups/upload`, { target: "far", name });
+    await passes(`POST /vms/${vm}/backups/fetch`, { target: "far", name });
+    await passesOnce(`DELETE ${far}/backups?vm=${vm}&backup=${name}`, null, /no_such_backup/);
+    await passes(`POST ${far}/check`, { prune: true });
+    await passes(`PUT ${job}`, { selector: { name: "nothing" }, schedule: "2:30", target: "far" });
+    await passes(`POST ${job}/run`);
+    await fails(`DELETE ${far}`, null, /uses it/);
+    await passesOnce(`DELETE ${job}`, null, /no backup job/);
+    await passesOnce(`DELETE ${far}`, null, /no backup target/);
     await passesOnce("DELETE /secrets/san", null, /there is none/);
     await passes("POST /cluster/invitations");
   });

@@ -12,6 +12,8 @@ import type { SecuringUseCases } from "../../lib/api/routes/securing.ts";
 import type { Auditing } from "../../lib/api/pipeline/auditing.ts";
 import type { Admission } from "../../lib/cluster/admission.ts";
 import type { HaUseCases } from "../../lib/ha/use_cases.ts";
+import type { OffsiteUseCases } from "../../lib/api/routes/backup_targets.ts";
+import { BACKUP_JOBS, BACKUP_TARGETS } from "../../lib/registry/backup_objects.ts";
 import { HOST_SETTINGS } from "../../lib/registry/host_settings.ts";
 import { VOLUME_POOLS } from "../../lib/registry/volume_pool_record.ts";
 import type { ConsoleUseCases } from "../../lib/vm/guest/consoles.ts";
@@ -40,6 +42,7 @@ export const ALL_PARTS = {
   trash: {} as TrashUseCases,
   images: {} as ImageUseCases,
   disks: {} as DiskUseCases,
+  backups: {} as OffsiteUseCases,
   pools: {} as PoolUseCases,
   iscsiSessions: {} as IscsiSessionUseCases,
   luns: {} as LunUseCases,
@@ -49,6 +52,8 @@ export const ALL_PARTS = {
   defaults: {} as DefaultsUseCases,
   objects: [
     { id: "VolumePoolObject", objects: { kind: VOLUME_POOLS } },
+    { id: "BackupJobObject", objects: { kind: BACKUP_JOBS } },
+    { id: "BackupTargetObject", objects: { kind: BACKUP_TARGETS } },
     { id: "HostSettingsObject", objects: { kind: HOST_SETTINGS } },
   ] as unknown as ServedKind[],
   dump: () => Promise.reject(new Error("no guest is dumped")),

@@ -61,6 +61,21 @@ backup verify web => 0.verified.length=2 0.unchecked.length=0
 backup restore web $backup --dry-run => 0.dryrun=true
 backup restore web $backup --yes => 0.backup
 backup download web $dir/download => 0.disk 1.name
+backup target add far $dir/far --password-file $dir/password => 0.created=true
+backup target set far --keep-daily 3 --bandwidth 50MiB/s => 0.name=far
+backup target list => 0.keep.daily=3 0.bandwidth=50 0.checked=null
+backup target upload far web => 0.snapshot 0.bytes
+backup target backups far => 0.vmname=web 0.taken
+backup target fetch far --all => 0.bytes=0
+backup target forget far web --all --yes => length=1
+backup target check far => 0.removed=0
+backup job set night --selector custom.env=prod,state=off --schedule 2:30 --target far => 0.vms=0 0.next
+backup job set night --keep-weekly 4 --timezone Europe/Berlin => 0.name=night
+backup job list => 0.keep.last=7 0.keep.weekly=4 0.selector.custom.value=prod 0.target=far
+backup job uncovered => 0.uuid
+backup job run night => 0.name=night
+backup job delete night => 0.name=night
+backup target remove far --yes => 0.name=far
 backup delete web --all --yes => length=2 0.name
 backup delete web --all --yes => length=0
 snapshot create web a => 0.snapshot=a

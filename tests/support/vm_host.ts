@@ -2,6 +2,7 @@
 import { ClusterObjects } from "../../lib/registry/cluster_objects.ts";
 import { systemClock } from "../../lib/std/clock.ts";
 import type { FaultHook } from "../../lib/std/fault.ts";
+import type { Health } from "../../lib/diagnostics/health.ts";
 import { type Logger, silentLogger } from "../../lib/diagnostics/log.ts";
 import { ClusterPlatform } from "../../lib/host/cluster_platform.ts";
 import { platformRecords } from "../../lib/registry/platform_record.ts";
@@ -22,6 +23,8 @@ import { SignsOfLife } from "../../lib/registry/signs_of_life.ts";
 import type { Storage, StorageOptions } from "../../lib/storage/host/storage.ts";
 import type { MigrationPeers } from "../../lib/vm/interfaces/migration_peers.ts";
 import { createVmService, type VmService } from "../../lib/vm/service.ts";
+import type { BackupServices } from "../../lib/vm/backups/targets.ts";
+import { backupServices } from "./backup_services.ts";
 import { MonitoredHost } from "./monitored_host.ts";
 import { SharedStorage } from "./shared_storage.ts";
 import { TempDir } from "./temp_dir.ts";
@@ -59,6 +62,7 @@ export class VmHost implements AsyncDisposable {
     readonly vmRecords: VmRecords,
     readonly migrations: MigrationRecords,
     readonly equipment: Equipment,
+    readonly backupServices: BackupServices,
     readonly vms: VmService,
     readonly startVms: () => VmService,
     readonly resources: AsyncDisposableStack,
@@ -72,6 +76,8 @@ export class VmHost implements AsyncDisposable {
     more: {
       readonly storage?: Partial<StorageOptions>;
       readonly wipesLuns?: boolean;
+      readonly health?: Health;
+      readonly clock?: () => number;
       readonly haRecords?: (shared: SharedStorage) => HaRecords;
     } = {},
   ): Promise<VmHost> {
@@ -99,6 +105,7 @@ export class VmHost implements AsyncDisposable {
       records: platformRecords(shared.tree),
       clock: Date.now,
     });
+    const forBackups = backupServices(shared, monitor.uuid);
     const startVms = () =>
       createVmService({
         equipment,
@@ -112,6 +119,7 @@ export class VmHost implements AsyncDisposable {
         secrets,
         trashSecrets,
         diskRecords: records,
+        backupServices: forBackups,
         vmRecords: holders,
         hostRecords: hostRecords(shared.tree),
         hostSettings: new ClusterObjects(HOST_SETTINGS, { tree: shared.tree }),
@@ -121,8 +129,9 @@ export class VmHost implements AsyncDisposable {
         haRecords: more.haRecords?.(shared),
         migrations,
         peers,
+        health: more.health,
         wipesLuns: more.wipesLuns,
-        clock: systemClock,
+        clock: more.clock ?? systemClock,
         log,
         fault,
       });
@@ -139,6 +148,7 @@ export class VmHost implements AsyncDisposable {
       holders,
       migrations,
       equipment,
+      forBackups,
       vms,
       startVms,
       resources.move(),

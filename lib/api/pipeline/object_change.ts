@@ -12,15 +12,18 @@ import type { Input, Operation } from "./operation.ts";
  */
 export function addObjectChange<Spec, Body extends z.ZodType>(
   endpoints: Endpoints,
-  { objects, nameIn, ...operation }: Omit<Operation<z.ZodObject, Body>, "access" | "answers"> & {
+  { objects, nameIn, check, ...operation }: Omit<Operation<z.ZodObject, Body>, "access" | "answers"> & {
     readonly objects: ClusterObjects<Spec>;
     readonly nameIn: (input: Input<z.ZodObject, Body>) => string;
+    /** Refuses a request for reasons outside the object. */
+    readonly check?: (input: Input<z.ZodObject, Body>) => Promise<void>;
   },
   edit: (now: Spec, input: Input<z.ZodObject, Body>) => Spec,
 ): void {
-  const change = (input: Input<z.ZodObject, Body>, isDryRun: boolean) => {
+  const change = async (input: Input<z.ZodObject, Body>, isDryRun: boolean) => {
     const precondition = readIfMatch(input.request.headers);
-    return objects.change(nameIn(input), (now) => edit(now, input), { isDryRun, precondition });
+    await check?.(input);
+    return await objects.change(nameIn(input), (now) => edit(now, input), { isDryRun, precondition });
   };
   endpoints.add({
     ...operation,

@@ -38,7 +38,8 @@ const BackupSchema = z.object({
   pool: text("The path of its pool"),
   taken: timestamp("The instant that it shows"),
   consistency: ConsistencySchema,
-  scheduled: flag("Whether the VM's schedule has made it, and deletes it again"),
+  scheduled: flag("Whether a job or the VM's schedule has made it, and deletes it again"),
+  job: text("The job that made it").optional(),
   vmdef: VmdefSchema,
   disks: z.array(
     z.object({

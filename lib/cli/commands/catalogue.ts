@@ -18,6 +18,7 @@ import { OPERATION_COMMANDS } from "./operation.ts";
 import { PRESET_COMMANDS } from "./preset.ts";
 import { SECRET_COMMANDS } from "./secret.ts";
 import { BACKUP_COMMANDS } from "./backup.ts";
+import { BACKUP_JOB_COMMANDS } from "./backup_jobs.ts";
 import { SNAPSHOT_COMMANDS } from "./snapshot.ts";
 import { STORAGE_COMMANDS } from "./storage.ts";
 import { TOKEN_COMMANDS } from "./token.ts";
@@ -59,7 +60,7 @@ const NOUNS: readonly Noun[] = [
   {
     name: "backup",
     summary: "VM backups; make one with backup create or vm backup",
-    commands: BACKUP_COMMANDS,
+    commands: [...BACKUP_COMMANDS, ...BACKUP_JOB_COMMANDS],
   },
   { name: "image", summary: "Disk images and templates", commands: IMAGE_COMMANDS },
   { name: "preset", summary: "Named flags for new VMs", commands: PRESET_COMMANDS },

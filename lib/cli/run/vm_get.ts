@@ -8,6 +8,7 @@ import { reachableAddresses } from "../../model/guest.ts";
 import type { Context } from "../core/command.ts";
 import { ExitCode } from "../core/exit_code.ts";
 import type { Input } from "../core/input.ts";
+import { instant } from "../output/human.ts";
 import { haVmRecord } from "../views/ha_status.ts";
 import { printMigration } from "../views/migration.ts";
 import { vmRecord, vmText } from "../views/vm_details.ts";
@@ -30,11 +31,13 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
       hostName,
     );
   } else {
-    const [details, ha, guest] = await Promise.all([
+    const [details, ha, guest, backups] = await Promise.all([
       cluster.vm(item.uuid),
       ifKnown(cluster.call("GET /vms/{uuid}/ha", { uuid: item.uuid, timeoutMs: ASIDE_MS })),
       item.runstate === Runstate.running ? guestIfKnown(cluster, item.uuid) : undefined,
+      ifKnown(cluster.call("GET /vms/{uuid}/backups", { uuid: item.uuid, timeoutMs: ASIDE_MS })),
     ]);
+    const backup = backups?.items.findLast(({ flaw }) => flaw === "");
     const addresses = guest && reachableAddresses(guest.interfaces, details.def.nets.map(({ mac }) => mac));
     await printer.one(
       {
@@ -44,10 +47,11 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
           ...(input.flag("compat") && { def: vm.def }),
           addresses: addresses ?? null,
           ha: ha ? haVmRecord(ha) : null,
+          lastbackup: backup ? { name: backup.name, taken: instant(backup.taken), pool: backup.pool } : null,
         }),
       },
       details,
-      (vm) => vmText(vm, { hostName, now, printer, ha, addresses }),
+      (vm) => vmText(vm, { hostName, now, printer, ha, addresses, backups: backups?.items }),
     );
   }
   return ExitCode.ok;

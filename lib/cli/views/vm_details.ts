@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import type { Backup } from "../../model/backup.ts";
 import type { VmDetails } from "../../client/vms.ts";
 import { operationWord, runstateWord } from "../../client/words.ts";
 import type { HaVm } from "../../model/api.gen.ts";
@@ -62,6 +63,7 @@ export async function vmText(
     readonly printer: Printer;
     readonly ha?: HaVm | undefined;
     readonly addresses?: readonly string[] | undefined;
+    readonly backups?: readonly Backup[] | undefined;
   },
 ): Promise<string> {
   const { def, stats } = vm;
@@ -101,6 +103,7 @@ export async function vmText(
           ] as const,
         ],
         ...o.ha ? haLines(o.ha, now) : [],
+        ...o.backups?.length ? [["Last backup", lastBackup(o.backups, now)] as const] : [],
         ["CPUs", cpuText(def.cpudef)],
         ["Memory", memoryText(def.memory)],
         [
@@ -282,4 +285,12 @@ function operationColumns(now: number) {
     },
     { heading: "MESSAGE", text: ({ msg }: Operation) => msg, minWidth: 10, wraps: true },
   ];
+}
+
+function lastBackup(backups: readonly Backup[], now: number): string {
+  const good = backups.findLast(({ flaw }) => flaw === "");
+  if (good === undefined) return "all are damaged";
+  return `${good.name}, ${age(good.taken, now)} ago${
+    good === backups.at(-1) ? "" : "; later ones are damaged"
+  }`;
 }

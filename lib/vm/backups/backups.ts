@@ -21,6 +21,7 @@ import { isHung, VirtxError } from "../../model/error.ts";
 import { IMAGES_ROOT, SHARED_ROOT } from "../../model/paths.ts";
 import { isUuid } from "../../model/uuid.ts";
 import { onStorage } from "../../posix/storage_error.ts";
+import type { BackupObjects } from "../../registry/backup_objects.ts";
 import type { Clock } from "../../std/clock.ts";
 import { parseIfJson } from "../../std/json.ts";
 import type { KeyedMutex } from "../../std/mutex.ts";
@@ -40,13 +41,20 @@ import { unlessPoolHangs } from "./staging.ts";
 export type BackupsOptions = OriginalOptions & FreezeOptions & {
   readonly store: BackupStore;
   readonly runs: BackupRuns;
+  readonly backupServices: BackupObjects;
   /** One lock per VM. */
   readonly locks: KeyedMutex;
   readonly clock: Clock;
 };
 
 /** A schedule makes shorter chains, because it can only delete a chain as a whole. */
-type Request = BackupOptions & { readonly chainMax?: number; readonly scheduled?: boolean };
+type Request = BackupOptions & {
+  readonly chainMax?: number;
+  readonly scheduled?: boolean;
+  readonly job?: string | undefined;
+  readonly bandwidthMiB?: number | undefined;
+  readonly isOffsite?: boolean;
+};
 
 /** What the definition of a VM says of a backup that has begun. */
 const Mark = z.object({
@@ -294,9 +302,10 @@ export class Backups implements BackupUseCases {
         const requireRoom = (mib: number, pool = place.pool) => this.#requireRoom({ ...place, pool }, mib);
         const dataMiB = (disk: PlannedBackupDisk) => this.#dataMiB(xml, disk);
         const plan = { place, id, live: xml, paths, previous, chainMax, requireRoom, dataMiB };
+        const { bandwidthMiB, isOffsite = this.#o.backupServices.backupTargets.cached.size > 0 } = request;
         const begun = original
-          ? await this.#beginOffline(original, place, paths)
-          : await beginGuestBackup(this.#o, plan, control);
+          ? await this.#beginOffline(original, place, paths, bandwidthMiB)
+          : await beginGuestBackup(this.#o, { ...plan, bandwidthMiB, isOffsite }, control);
         // A guest has a CPU of its host in the place of host-model.
         const definition = await hypervisor.definition(uuid);
         await saveMachineState(storage, place, definition, original === undefined, control);
@@ -310,7 +319,11 @@ export class Backups implements BackupUseCases {
       await fault?.("backup.copied");
       const { disks, consistency } = begun, vmdef = storableDefinition(xml);
       const manifest = { id, taken, consistency, scheduled: request.scheduled ?? false, vmdef, disks };
-      const backup = await store.finish(place, { ...manifest, stamp: original?.stamp }, signal);
+      const backup = await store.finish(
+        place,
+        { ...manifest, job: request.job, stamp: original?.stamp },
+        signal,
+      );
       await fault?.("backup.finished");
       return backup;
     };
@@ -336,7 +349,12 @@ export class Backups implements BackupUseCases {
     return contents;
   }
 
-  async #beginOffline(original: Original, place: BackupPlace, paths: readonly string[]) {
+  async #beginOffline(
+    original: Original,
+    place: BackupPlace,
+    paths: readonly string[],
+    bandwidthMiB?: number,
+  ) {
     const { store } = this.#o;
     const contents = await this.#measured(original, place, paths);
     const files: string[] = [];
@@ -350,7 +368,7 @@ export class Backups implements BackupUseCases {
     }));
     const ended = async (signal: AbortSignal) => {
       for (const [index, content] of contents.entries()) {
-        await store.fill(files[index] ?? "", content, signal);
+        await store.fill(files[index] ?? "", content, signal, bandwidthMiB);
       }
       await original.requireUnchanged();
     };

@@ -23,6 +23,8 @@ const FIRST_LOOK_MS = 20, LOOK_MS = 250;
 const SPARSE_MIN_MIB = 16_384, SPARSE_RATIO = 500;
 /** How much 64 KiB of scattered data grow in a scratch image. */
 const SCRATCH_GROWTH = 32;
+/** The least bytes per second of a limited disk, so that a small one beside a huge one still advances. */
+const SLOWEST = 2 ** 20;
 
 type Options = FreezeOptions & { readonly hypervisor: Hypervisor; readonly store: BackupStore };
 
@@ -39,6 +41,10 @@ export interface GuestBackupPlan {
   readonly previous: StoredBackup | undefined;
   /** The most backups in a chain. 1 asks for a full backup. */
   readonly chainMax: number;
+  /** MiB/s for all disks together. */
+  readonly bandwidthMiB?: number | undefined;
+  /** Whether it may be uploaded. */
+  readonly isOffsite: boolean;
   /** By default in the backup's pool. @throws VirtxError no_space */
   readonly requireRoom: (mib: number, pool?: string) => Promise<void>;
   readonly dataMiB: (disk: PlannedBackupDisk) => Promise<number>;
@@ -94,14 +100,25 @@ export async function beginGuestBackup(o: Options, plan: GuestBackupPlan, contro
   const pid = hypervisor.qemuPid(place.vm, libvirtName(live));
   const consistency = await whileFrozen(o, place.vm, begin, control);
   const ended = async (signal: AbortSignal) => {
+    const share = (plan.bandwidthMiB ?? 0) * 2 ** 20 / disks.reduce((sum, { bytes }) => sum + bytes, 0);
+    for (const [index, { target }] of share > 0 ? copied.entries() : []) {
+      await hypervisor.backups.limit(place.vm, target, Math.max(SLOWEST, share * (disks[index]?.bytes ?? 0)));
+    }
     await jobEnded(hypervisor, place.vm, signal, control, staging.requireReserve);
     const job = await hypervisor.migrations.completed(place.vm);
     const isSameGuest = hypervisor.qemuPid(place.vm, libvirtName(live)) === pid;
     if (isSameGuest && job?.operation === JobOperation.backup && job.type === JobType.completed) {
       for (const [stage, { file, since }] of staged) {
-        await store.unstage(stage, file, since !== undefined, signal);
+        await store.unstage(stage, file, since !== undefined, signal, plan.bandwidthMiB);
       }
       for (const file of scratched) await store.compact(file, signal);
+      for (const [index, disk] of plan.isOffsite ? disks.entries() : []) {
+        const isOrdered = sparse.includes(disk) || staging.has(store.poolOf(disk.path));
+        if (disk.parent || isOrdered) continue;
+        if (await plan.requireRoom(await plan.dataMiB(disk)).then(() => true, () => false)) {
+          await store.reorder(place, index, disk.bytes, signal, plan.bandwidthMiB);
+        } else control?.warn(`the pool has no room to reorder ${disk.path}, so its upload will be larger`);
+      }
       return;
     }
     throw new VirtxError(

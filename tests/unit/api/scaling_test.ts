@@ -21,11 +21,14 @@ SecretKeyAdd HostConfirmDead FenceDeviceSet FenceDeviceRemove FenceDeviceTest Cl
 HostJoin GossipKeyReplace HostCertificatesRenew AuthorityReplace AuthoritiesAdopt HostSecure MigrationCheck
 MigrationResume MigrationDiscard MigrationCopies
 UploadPut UploadDelete
+BackupTargetAdd BackupTargetSet BackupTargetRemove BackupTargetCheck BackupUpload BackupFetch
+OffsiteBackupDelete BackupJobSet BackupJobRun BackupJobDelete
 `.trim().split(/\s+/);
 
 const LINES = [
   ...DRIVER_CASES.filter(({ line, checks }) =>
     /^(vm|snapshot|backup|trash|image|preset|token|ha|host set|storage|operation wait) /.test(line) &&
+    !/^backup (job|target) /.test(line) &&
     !/--dry-run| (list|get|edit|download) |\$mirror/.test(`${line} `) && !checks.startsWith("exit=")
   ).map(({ line }) => line),
   "vm delete late --yes",

@@ -45,6 +45,7 @@ const PASSIVE: readonly string[] = [
   "placement explain",
   // These need a guest, a fence device, a LUN or a lease.
   ...["vm console", "vm screen", "vm screenshot", "vm ssh", "host fence test"],
+  "backup target fetch", // needs a repository
   ...["storage fence", "storage wipe", "lease break"],
 ];
 

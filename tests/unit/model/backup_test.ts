@@ -7,10 +7,11 @@ function expired(words: string, keep: number): string {
   const backups = words.split(" ").map((word) => ({
     name: word[0] ?? "",
     scheduled: !word.includes("*"),
+    taken: 0,
     flaw: word.includes("!") ? "damaged" : "",
     disks: [{ path: "", bytes: 1, physical: 1, why: "", parent: /<(.)/.exec(word)?.[1] ?? "" }],
   }));
-  return expiredBackups(backups, keep).map(({ name }) => name).join("");
+  return expiredBackups(backups, { keep: { last: keep } }).map(({ name }) => name).join("");
 }
 
 Deno.test("a schedule deletes no backup that is needed, or that somebody has asked for", () => {

@@ -30,6 +30,7 @@ async function start() {
   const path = (name: string, file: string) => store.file({ vm, pool: "/vms", name }, file);
   return {
     ...{ vm, backups, store, shared, io, path },
+    scheduling: { slots: host.backupServices.slots, offsite: vms.disks.offsite },
     take: async () => (await backups.take(vm, BACKUP)).name,
     afterBackup: (task: () => Promise<void>) => onFinished = task,
     /** Adds an incremental backup with UEFI variables. */
@@ -143,12 +144,18 @@ Deno.test("schedules keep the last good backup, replace a damaged one, and verif
   await using scene = await start();
   const { vm, backups, store } = scene;
   let now = Date.now();
-  const schedule = new BackupSchedule({ backups, store, clock: () => now, log: silentLogger });
+  const schedule = new BackupSchedule({
+    ...scene.scheduling,
+    backups,
+    store,
+    clock: () => now,
+    log: silentLogger,
+  });
   const intact = async () => (await backups.list(vm)).map(({ flaw }) => flaw === "");
   const damageLatest = async () => scene.flip((await store.list(vm)).at(-1)?.name ?? "", IMAGE, DATA);
   const backUp = async () => {
     now += 2 * DAY_MS;
-    await schedule.look(new Map([[vm, { everyMs: DAY_MS, keep: 1, pool: "/vms" }]]), track);
+    await schedule.look([{ vm, rule: { everyMs: DAY_MS, keep: 1, pool: "/vms" } }], track);
     return await intact();
   };
   assert.deepEqual(await backUp(), [true]);

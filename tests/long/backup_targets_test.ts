@@ -1,0 +1,160 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+/** Each kind of off-site target against a real server, with its faults. */
+import assert from "node:assert/strict";
+import { randomBytes } from "node:crypto";
+import { readdirSync } from "node:fs";
+import type { TargetLogin } from "../../lib/wire/backup_targets.ts";
+import { must } from "../../scripts/command.ts";
+import { Ceph, S3_USER } from "../../scripts/lab/ceph.ts";
+import { startServer } from "../../scripts/lab/server.ts";
+import { until } from "../../scripts/lab/until.ts";
+import { ensureOnly } from "../../scripts/packages.ts";
+import { silentProgress } from "../../scripts/progress.ts";
+import { freePort } from "../support/free_port.ts";
+import { TempDir } from "../support/temp_dir.ts";
+import { jobSite } from "../unit/vm/backups/job_site.ts";
+
+const hostname = "127.0.0.1", password = "correct horse", target = "far", pool = "/vms";
+
+async function start(...packages: readonly string[]) {
+  await ensureOnly(silentProgress, ["restic", ...packages]);
+  const site = await jobSite(), offsite = await site.disks.offsite(), vm = await site.create("web");
+  return {
+    ...site,
+    offsite,
+    add: (login: TargetLogin, more = {}) =>
+      offsite.targets.add(target, login, { keep: { last: 1 }, ...more }, ""),
+    check: (prune: boolean) => offsite.targets.check(target, { all: true, prune }),
+    /** Uploads a new backup, deletes it here, and compares what comes back. */
+    async roundTrip(): Promise<void> {
+      const data = randomBytes(4 << 20);
+      await Deno.writeFile(site.host.shared.at("/vms/ds/web.raw"), data);
+      const { name } = await site.backups.take(vm, { pool, full: true, exclude: [], deadline: 1 });
+      await offsite.upload({ target, vm, name });
+      await site.backups.delete(vm, name);
+      await offsite.fetch({ target, vm, name, pool });
+      assert.ok(
+        data.equals(
+          (await site.backups.read({ vm, name, disk: 0 }, { offset: 0, length: data.length })).bytes,
+        ),
+      );
+    },
+  };
+}
+
+Deno.test("S3: wrong keys and a full bucket are named, and lose nothing", async () => {
+  await using site = await start();
+  await using ceph = await Ceph.start({ hostname, port: freePort() });
+  const port = freePort();
+  await ceph.gateway(hostname, port);
+  const login = {
+    url: `s3:http://${hostname}:${port}/far`,
+    password,
+    user: S3_USER.accessKey,
+    key: S3_USER.secretKey,
+  };
+  await assert.rejects(site.add({ ...login, key: "typo" }), /access is denied/);
+  await site.add(login);
+  await assert.rejects(site.add({ ...login, password: "typo" }), /password is wrong/);
+  await site.roundTrip();
+  const quota = (...args: string[]) =>
+    ceph.run("radosgw-admin", "quota", ...args, "--quota-scope=bucket", "--bucket=far");
+  await quota("set", "--max-size=5M");
+  await quota("enable");
+  await assert.rejects(site.roundTrip(), /no space is left, or a quota is reached/);
+  assert.deepEqual([(await site.offsite.list(target)).length, (await site.backups.list()).length], [1, 2]);
+  await quota("disable");
+  await site.roundTrip();
+  assert.deepEqual(await site.check(true), { removed: 1 });
+});
+
+Deno.test("REST: an append-only server with a login and a private CA", async () => {
+  await using site = await start("rclone", "openssl");
+  await using dir = await TempDir.create();
+  const port = freePort(), key = "p@ss/w%41rd:", [cert, tlsKey] = [dir.at("cert"), dir.at("key")];
+  const subject = ["-subj", "/CN=far", "-addext", `subjectAltName=IP:${hostname}`];
+  await must([
+    "openssl",
+    "req",
+    "-x509",
+    "-newkey",
+    "ed25519",
+    "-nodes",
+    "-keyout",
+    tlsKey,
+    "-out",
+    cert,
+    ...subject,
+  ]);
+  const flags = [
+    `--addr=${hostname}:${port}`,
+    "--user=me",
+    `--pass=${key}`,
+    `--cert=${cert}`,
+    `--key=${tlsKey}`,
+  ];
+  await using _server = await startServer([
+    "rclone",
+    "--config=",
+    "serve",
+    "restic",
+    "--append-only",
+    ...flags,
+    dir.at("repo"),
+  ], { hostname, port });
+  const login = { url: `rest:https://${hostname}:${port}/`, password, user: "me", key };
+  await assert.rejects(site.add(login), /^(?!.*41rd).*certificate/);
+  await site.add({ ...login, trust: await Deno.readTextFile(cert) }, { appendonly: true });
+  await site.roundTrip();
+  await site.roundTrip();
+  await assert.rejects(site.check(true), /append-only/);
+  await site.check(false);
+  assert.equal((await site.offsite.list(target)).length, 2);
+});
+
+Deno.test("SFTP: only the known server, and only stale locks are removed", async () => {
+  await using site = await start("openssh-server");
+  await using dir = await TempDir.create();
+  const port = freePort(), read = (name: string) => Deno.readTextFile(dir.at(name));
+  for (const name of ["host", "me"]) {
+    await must(["ssh-keygen", "-t", "ed25519", "-N", "", "-f", dir.at(name)]);
+  }
+  const settings = [
+    `ListenAddress ${hostname}:${port}`,
+    `HostKey ${dir.at("host")}`,
+    `AuthorizedKeysFile ${dir.at("me.pub")}`,
+    "AuthenticationMethods publickey",
+    "StrictModes no",
+    "PidFile none",
+    "Subsystem sftp internal-sftp",
+    "ForceCommand internal-sftp",
+  ];
+  await Deno.writeTextFile(dir.at("config"), settings.join("\n"));
+  await Deno.mkdir("/run/sshd", { recursive: true });
+  await using _server = await startServer(["/usr/sbin/sshd", "-De", "-f", dir.at("config")], {
+    hostname,
+    port,
+  });
+  const login = {
+    url: `sftp://root@${hostname}:${port}/${dir.at("repo")}`,
+    password,
+    key: (await read("me")).replaceAll("\n", "\r\n"),
+  };
+  const knowing = async (name: string) => ({ ...login, trust: `[${hostname}]:${port} ${await read(name)}` });
+  await assert.rejects(site.add(await knowing("me.pub")), /Host key verification failed/);
+  await site.add(await knowing("host.pub"));
+  await site.roundTrip();
+  {
+    const args = ["--no-cache", "-r", dir.at("repo"), "backup", "--stdin"];
+    await using other = new Deno.Command("restic", {
+      args,
+      env: { RESTIC_PASSWORD: password },
+      stdin: "piped",
+    }).spawn();
+    await until("its lock", () => readdirSync(dir.at("repo/locks"))[0], 120_000);
+    await assert.rejects(site.check(true), new RegExp(`locked by PID ${other.pid} on`));
+    other.kill("SIGKILL");
+    await other.stdin.close();
+  }
+  assert.deepEqual(await site.check(true), { removed: 0 });
+});

@@ -1,0 +1,31 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import { BACKUP_JOBS, BACKUP_TARGETS } from "../../lib/registry/backup_objects.ts";
+import { ClusterObjects } from "../../lib/registry/cluster_objects.ts";
+import { WorkSlots } from "../../lib/registry/work_slots.ts";
+import type { BackupServices } from "../../lib/vm/backups/targets.ts";
+import type { SharedStorage } from "./shared_storage.ts";
+
+/** Jobs and targets for a host without a CA. Its secrets stay in memory. */
+export function backupServices({ tree, libc, root }: SharedStorage, host: string): BackupServices {
+  const values = new Map<string, string>();
+  return {
+    backupJobs: new ClusterObjects(BACKUP_JOBS, { tree }),
+    backupTargets: new ClusterObjects(BACKUP_TARGETS, { tree }),
+    slots: new WorkSlots(tree, host),
+    restic: { libc, cache: `${root}/restic-cache`, scratch: `${root}/restic-keys` },
+    secrets: {
+      service: {
+        set: (name, _binding, value, _by, mode) =>
+          Promise.resolve(void (mode?.isDryRun || values.set(name, value))),
+        delete: (name, _force, mode) => Promise.resolve(void (mode?.isDryRun || values.delete(name))),
+      },
+      stored: {
+        refresh: () => Promise.resolve(),
+        reveal(choose) {
+          const item = choose([...values.keys()].map((name) => ({ name, changed: 0, by: "", write: "" })));
+          return Promise.resolve(item && { item, value: values.get(item.name) ?? "" });
+        },
+      },
+    },
+  };
+}

@@ -1,0 +1,93 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import assert from "node:assert/strict";
+import { WorkSlots } from "../../../../lib/registry/work_slots.ts";
+import type { Track } from "../../../../lib/vm/backups/plans.ts";
+import { jobSite, track } from "./job_site.ts";
+
+Deno.test("jobs and a VM's own schedule run when due, and each prunes only its own backups", async () => {
+  await using site = await jobSite();
+  const { disks, list, setJob } = site;
+  const after = async (hours: number): Promise<void> => {
+    site.pass(hours);
+    await site.write("web");
+    await disks.backUp(track);
+  };
+  const web = await site.create("web", [{ name: "virtx.backup-every", value: "3d" }, {
+    name: "virtx.backup-keep",
+    value: "1",
+  }]);
+  const left = await site.create("left");
+  await site.backups.take(web, { pool: "/vms", full: false, exclude: [], deadline: 1 });
+  await setJob("all", { exclude: [left], bandwidth: 100 });
+  await setJob("fri", { selector: { name: "we" }, schedule: "fri 02:00" });
+  await setJob("off", { enabled: false });
+  await setJob("elsewhere", { selector: { host: crypto.randomUUID() } });
+  await after(13.9);
+  assert.equal(await list(web), "01 manual, 02 own");
+  await after(0.1);
+  assert.equal(await list(web), "01 manual, 02 all, 02 fri, 02 own");
+
+  const late = await site.create("late");
+  await after(1);
+  assert.equal(await list(late), "", "a new VM waits for the next run");
+  for (const hours of [24, 72, 1]) await after(hours);
+  assert.equal(await list(web), "01 manual, 02 fri, 03 all, 06 all, 06 own", "missed runs are made up once");
+  assert.equal(await list(late), "03 all", "it has not changed");
+  assert.equal(await list(left), "");
+  assert.ok([...disks.backupPlans].every(({ due = 0, good }) => due > site.now() && good));
+
+  await setJob("fri", { requested: site.now() });
+  for (const hours of [0, 1]) await after(hours);
+  assert.match(await list(web), /06 all, 06 fri, 06 own/);
+  await using restarted = await site.host.restart();
+  site.pass(24);
+  await restarted.disks.backUp(track);
+  assert.equal(await list(web), "01 manual, 02 fri, 06 all, 06 fri, 06 own, 07 all");
+});
+
+Deno.test("a failing job stays overdue and reported until it succeeds", async () => {
+  await using site = await jobSite();
+  await site.create("web");
+  await site.setJob("all", { pool: "/vms/ds/gone" });
+  for (const hours of [24, 0, 24]) {
+    site.pass(hours);
+    await site.disks.backUp(track);
+    assert.match(site.problems(), /job "all".*"web".*no file pool/);
+    assert.deepEqual([...site.disks.backupPlans].map(({ due, good }) => [due, good]), [[
+      Date.parse("2026-01-02T02:00Z"),
+      0,
+    ]]);
+  }
+  await site.setJob("all", { pool: "/vms" });
+  await site.disks.backUp(track);
+  assert.equal(site.problems(), "");
+});
+
+Deno.test("a job keeps its limits of concurrency, and does not hold up another job", async () => {
+  await using site = await jobSite();
+  const vms = await Array.fromAsync(["a1", "a2", "a3", "b"], (name) => site.create(name));
+  const other = new WorkSlots(site.host.shared.tree, "other"), slot = "backup job slow 0";
+  await site.setJob("slow", { selector: { name: "a" }, parallel: 2, maxhosts: 1 });
+  site.pass(24);
+  {
+    await using _held = await other.take(slot);
+    await site.disks.backUp(track);
+    assert.deepEqual(await site.backups.list(), []);
+  }
+  const [full, go] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
+  let begun = 0;
+  const held: Track = async (...args) => {
+    if (++begun === 2) full.resolve();
+    await go.promise;
+    return await track(...args);
+  };
+  const slow = site.disks.backUp(held);
+  await full.promise;
+  await site.setJob("quick", { selector: { name: "b" }, requested: site.pass(1) });
+  await site.disks.backUp(track);
+  assert.deepEqual(await Array.fromAsync(vms, site.list), ["", "", "", "02 quick"]);
+  assert.deepEqual([begun, await other.take(slot)], [2, undefined]);
+  go.resolve();
+  await slow;
+  assert.deepEqual([(await site.backups.list()).length, (await other.read(slot)).isTaken], [4, false]);
+});
