@@ -94,11 +94,13 @@ export async function forget(context: Context, input: Input): Promise<ExitCode> 
 
 /** The target's backups that match the arguments. Its VMs need not be known to this cluster. */
 async function namedBackups(context: Context, input: Input): Promise<readonly OffsiteBackup[]> {
-  const name = input.required("target"), ref = input.argument("vm"), names = input.words("backup");
+  const name = input.required("target"), ref = input.argument("vm");
+  const names = [...input.words("backup"), ...input.strings("backup")];
   const { items } = await (await context.cluster()).call("GET /backup-targets/{name}/backups", {
     name,
     timeoutMs,
   });
+  if (ref === undefined && names.length > 0) throw new VirtxError("invalid", "--backup needs a VM");
   if (ref === undefined) return items;
   const uuid = exactMatch(ref, latestOfEach(items), "VM")?.uuid;
   const found = items.filter((one) => one.vm === uuid && (names.length === 0 || names.includes(one.name)));
