@@ -68,6 +68,8 @@ import { addRunstateOperations } from "./routes/runstates.ts";
 import { addSecretOperations, type SecretUseCases } from "./routes/secrets.ts";
 import { addSecuringOperations, type SecuringUseCases } from "./routes/securing.ts";
 import { addServiceOperations, type ServiceOptions } from "./routes/service.ts";
+import { addProblemOperations, type ProblemUseCases } from "./routes/problems.ts";
+import { addNotifyOperations, type NotifyUseCases } from "./routes/notify.ts";
 import { addPage } from "./routes/page.ts";
 import { addSessionOperations } from "./routes/sessions.ts";
 import { Sessions } from "./pipeline/sessions.ts";
@@ -158,6 +160,8 @@ export interface ApiOptions extends ServiceOptions {
   readonly access?: AccessUseCases | undefined;
   /** Undefined if the cluster is not secured. */
   readonly secrets?: SecretUseCases | undefined;
+  readonly problems?: ProblemUseCases;
+  readonly notify?: NotifyUseCases;
   /** Without it, nothing is recorded. */
   readonly audit?: { readonly trail: AuditTrail; readonly auditing: Auditing };
   /** The operations of this host. */
@@ -296,6 +300,8 @@ export function createApp(o: ApiOptions): Api {
   }
   if (trash) addTrashOperations(endpoints, trash);
   addServiceOperations(endpoints, { ...o, metrics });
+  if (o.problems) addProblemOperations(endpoints, o.problems);
+  if (o.notify) addNotifyOperations(endpoints, o.notify, signer);
   addDiscoveryOperation(endpoints, { inventory, hostUuid, memberOf });
   metrics.gauge(
     "virtxd_event_streams",

@@ -36,6 +36,10 @@ export const SHAPES: Readonly<Record<string, string | Readonly<Record<string, st
   ClusterCpuHost: { name: "string", model: "string", machines: "string[]" },
   ClusterObject: { spec: "unknown{}?", rejected: "unknown{}?", signer: "string?", hosts: "ClusterObjectHost[]" },
   ClusterObjectHost: { problem: "string", host: "string" },
+  ClusterProblem: { code: "string", severity: "string", subject: "ClusterProblemSubject", since: "number", reason: "string", remedy: "string", id: "string", hosts: "ClusterProblemHost[]" },
+  ClusterProblemHost: { uuid: "string", name: "string" },
+  ClusterProblemList: { items: "ClusterProblem[]" },
+  ClusterProblemSubject: { kind: "string", name: "string", uuid: "string?" },
   Consistency: "string",
   Cpuarch: { arch: "string", vendor: "string" },
   Death: { generation: "number" },
@@ -131,6 +135,12 @@ export const SHAPES: Readonly<Record<string, string | Readonly<Record<string, st
   NetType: "number",
   Network: { name: "string", nettype: "NetType" },
   NetworkList: { items: "Network[]" },
+  NotifyTarget: { name: "string", id: "string", created: "number", url: "string", to: "string[]", from: "string?", user: "string?", plaintext: "boolean?", ca: "string?", severity: "string", only: "string[]", except: "string[]" },
+  NotifyTargetAdded: { key: "string?" },
+  NotifyTargetList: { items: "NotifyTarget[]", senders: "string[]" },
+  NotifyTargetObjectListAnswer: { items: "NotifyTargetObjectListAnswerItem[]" },
+  NotifyTargetObjectListAnswerItem: { name: "string", spec: "unknown{}" },
+  NotifyTargetTested: { sender: "string" },
   OffsiteBackup: { vm: "string", vmname: "string", name: "string", taken: "number", job: "string", size: "number", snapshot: "string" },
   OffsiteBackupList: { items: "OffsiteBackup[]" },
   Oidc: { issuer: "string", keys: "string", client: "string", claim: "string", roles: "OidcRoles" },
@@ -251,6 +261,8 @@ export const ANSWERS: { readonly [Route in keyof api.Routes]?: string } = {
   "GET /objects/backup-targets/{name}": "ClusterObject",
   "GET /objects/host-settings": "HostSettingsObjectListAnswer",
   "GET /objects/host-settings/{name}": "ClusterObject",
+  "GET /objects/notify": "NotifyTargetObjectListAnswer",
+  "GET /objects/notify/{name}": "ClusterObject",
   "GET /vms/{uuid}/samples": "Samples",
   "GET /hosts/{uuid}/samples": "Samples",
   "GET /hosts/{uuid}/figures": "HostFigures",
@@ -281,6 +293,10 @@ export const ANSWERS: { readonly [Route in keyof api.Routes]?: string } = {
   "GET /readyz": "Ready",
   "GET /loglevel": "LogLevelOption",
   "GET /openapi.json": "OpenApiAnswer",
+  "GET /problems": "ClusterProblemList",
+  "GET /notify/targets": "NotifyTargetList",
+  "POST /notify/targets": "NotifyTargetAdded",
+  "POST /notify/targets/{name}/test": "NotifyTargetTested",
   "GET /sd/prometheus": "PrometheusTarget[]",
   "GET /audit": "AuditList",
   "POST /tokens": "IssuedToken",
@@ -306,7 +322,7 @@ export const ANSWERS: { readonly [Route in keyof api.Routes]?: string } = {
 export interface Shapes {
   AllowedDevices: api.AllowedDevices; AuditEntry: api.AuditEntry; AuditList: api.AuditList;
   Backup: api.Backup; BackupDisk: api.BackupDisk; BackupJob: api.BackupJob; BackupJobKeep: api.BackupJobKeep; BackupJobList: api.BackupJobList; BackupJobListUncoveredItem: api.BackupJobListUncoveredItem; BackupJobObjectListAnswer: api.BackupJobObjectListAnswer; BackupJobObjectListAnswerItem: api.BackupJobObjectListAnswerItem; BackupJobSelector: api.BackupJobSelector; BackupJobSelectorCustom: api.BackupJobSelectorCustom; BackupList: api.BackupList; BackupTarget: api.BackupTarget; BackupTargetAdded: api.BackupTargetAdded; BackupTargetChecked: api.BackupTargetChecked; BackupTargetKeep: api.BackupTargetKeep; BackupTargetList: api.BackupTargetList; BackupTargetObjectListAnswer: api.BackupTargetObjectListAnswer; BackupTargetObjectListAnswerItem: api.BackupTargetObjectListAnswerItem; BackupTransfer: api.BackupTransfer; BackupVerification: api.BackupVerification; BrokenLease: api.BrokenLease;
-  CapacityPlan: api.CapacityPlan; CapacityPlanHomeles: api.CapacityPlanHomeles; ChapBinding: api.ChapBinding; ClusterCpu: api.ClusterCpu; ClusterCpuHost: api.ClusterCpuHost; ClusterObject: api.ClusterObject; ClusterObjectHost: api.ClusterObjectHost; Consistency: api.Consistency; Cpuarch: api.Cpuarch;
+  CapacityPlan: api.CapacityPlan; CapacityPlanHomeles: api.CapacityPlanHomeles; ChapBinding: api.ChapBinding; ClusterCpu: api.ClusterCpu; ClusterCpuHost: api.ClusterCpuHost; ClusterObject: api.ClusterObject; ClusterObjectHost: api.ClusterObjectHost; ClusterProblem: api.ClusterProblem; ClusterProblemHost: api.ClusterProblemHost; ClusterProblemList: api.ClusterProblemList; ClusterProblemSubject: api.ClusterProblemSubject; Consistency: api.Consistency; Cpuarch: api.Cpuarch;
   Death: api.Death; Defaults: api.Defaults; DefaultsPreset: api.DefaultsPreset; DefinitionIssue: api.DefinitionIssue; DefinitionVerdict: api.DefinitionVerdict; DiskBus: api.DiskBus; DiskDevice: api.DiskDevice; DiskManagement: api.DiskManagement; DiskProvisioning: api.DiskProvisioning; DiskUsage: api.DiskUsage; DiskUsageList: api.DiskUsageList; Drain: api.Drain; DrainSettings: api.DrainSettings; DrainVm: api.DrainVm;
   EditStep: api.EditStep; EmptiedTrash: api.EmptiedTrash; EmptiedTrashLeftItem: api.EmptiedTrashLeftItem; ErrorCode: api.ErrorCode; Extent: api.Extent; Extents: api.Extents;
   FenceDeviceList: api.FenceDeviceList; FenceDeviceListItem: api.FenceDeviceListItem; FenceTest: api.FenceTest;
@@ -316,7 +332,7 @@ export interface Shapes {
   JoinAnswer: api.JoinAnswer; JoinAnswerQemu: api.JoinAnswerQemu;
   Lease: api.Lease; LeaseHost: api.LeaseHost; LeaseKeys: api.LeaseKeys; LeaseList: api.LeaseList; LeaseListTiming: api.LeaseListTiming; LibvirtDomains: api.LibvirtDomains; LibvirtDomainsItem: api.LibvirtDomainsItem; LogLevelOption: api.LogLevelOption;
   MappingList: api.MappingList; MappingListItem: api.MappingListItem; MigrationInfo: api.MigrationInfo; MigrationInfoProgress: api.MigrationInfoProgress; MigrationState: api.MigrationState; MigrationVerdict: api.MigrationVerdict; MigrationVerdictObstacle: api.MigrationVerdictObstacle; Modernization: api.Modernization; ModernizationStep: api.ModernizationStep;
-  NetModel: api.NetModel; NetType: api.NetType; Network: api.Network; NetworkList: api.NetworkList;
+  NetModel: api.NetModel; NetType: api.NetType; Network: api.Network; NetworkList: api.NetworkList; NotifyTarget: api.NotifyTarget; NotifyTargetAdded: api.NotifyTargetAdded; NotifyTargetList: api.NotifyTargetList; NotifyTargetObjectListAnswer: api.NotifyTargetObjectListAnswer; NotifyTargetObjectListAnswerItem: api.NotifyTargetObjectListAnswerItem; NotifyTargetTested: api.NotifyTargetTested;
   OffsiteBackup: api.OffsiteBackup; OffsiteBackupList: api.OffsiteBackupList; Oidc: api.Oidc; OidcClient: api.OidcClient; OidcRoles: api.OidcRoles; OpenApiAnswer: api.OpenApiAnswer; Operation: api.Operation; OperationList: api.OperationList; OperationListMissingItem: api.OperationListMissingItem; OperationProgress: api.OperationProgress; OvaProposal: api.OvaProposal;
   PendingChange: api.PendingChange; Pool: api.Pool; PoolAnswer: api.PoolAnswer; PoolAnswerMissingItem: api.PoolAnswerMissingItem; PoolAnswerVolume: api.PoolAnswerVolume; PoolAnswerWipe: api.PoolAnswerWipe; PoolCheck: api.PoolCheck; PoolList: api.PoolList; PoolListMissingItem: api.PoolListMissingItem; PoolListPausedItem: api.PoolListPausedItem; PoolOnHost: api.PoolOnHost; PoolVerdict: api.PoolVerdict; PoolVolume: api.PoolVolume; PoolWarning: api.PoolWarning; PoolWipe: api.PoolWipe; Problem: api.Problem; ProblemError: api.ProblemError; ProblemLibvirt: api.ProblemLibvirt; PrometheusTarget: api.PrometheusTarget; PrometheusTargetLabels: api.PrometheusTargetLabels;
   Ranking: api.Ranking; Ready: api.Ready; Rebalancing: api.Rebalancing; RebalancingMove: api.RebalancingMove; Recertification: api.Recertification; Rescan: api.Rescan; RescanItem: api.RescanItem; RestoredVm: api.RestoredVm; Role: api.Role; Runstate: api.Runstate;

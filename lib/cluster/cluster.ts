@@ -306,6 +306,16 @@ export class Cluster implements Disposable {
     this.#health.setFaults(this.staleSince === undefined ? faults : [...faults, "serf"]);
   }
 
+  /** Announces the digest of this host's problems. */
+  tellProblems(digest: number): void {
+    this.#health.setProblems(digest);
+  }
+
+  /** The digest that a host has announced, if any. */
+  problemsDigestOf(uuid: string): number | undefined {
+    return this.#health.reportOf(uuid)?.problems;
+  }
+
   /** What a host lacks, as far as is known. */
   conditionsOf(uuid: string): readonly HostCondition[] {
     return this.#health.conditionsOf(uuid);

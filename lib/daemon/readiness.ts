@@ -15,7 +15,6 @@ export function readiness(
     { reason },
   ) => reason);
   const elsewhere = conditions.filter((condition) => condition.elsewhere).map(({ reason }) => reason);
-  if (hypervisor.stuck) reasons.push("libvirt answers no call that changes a VM");
   if (!hypervisor.connected) reasons.push("libvirt is unreachable");
   else if (monitor.staleSince !== undefined) reasons.push("catching up with libvirt");
   if (!cluster.caughtUp) reasons.push(`catching up with the other hosts: ${cluster.unsure ?? "soon done"}`);

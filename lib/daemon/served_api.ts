@@ -23,6 +23,8 @@ import type { OtherHosts } from "./cluster.ts";
 import { withDuplicateNames } from "./compat.ts";
 import type { LocalHost } from "./local_host.ts";
 import type { LogThreshold } from "./log.ts";
+import { openNotifications } from "./notifications.ts";
+import { openProblems } from "./problems.ts";
 import { readiness } from "./readiness.ts";
 import { openScheduling } from "./scheduling.ts";
 import type { Config } from "./settings.ts";
@@ -59,6 +61,7 @@ export async function serveApi(
     new Auditing({ trail, required: config.auditRequired, operations, health, metrics, log }),
   );
   const { landing, scheduler } = openScheduling(held, context, parts);
+  const problems = openProblems(held, context, parts);
   const isOpen = credentials === undefined && config.listen.length > 0;
   const { defaults, volumePools, hostSettings } = parts.objects;
   const api = createApp({
@@ -94,6 +97,7 @@ export async function serveApi(
       { id: "BackupJobObject", objects: parts.objects.backupJobs },
       { id: "BackupTargetObject", objects: parts.objects.backupTargets },
       { id: "HostSettingsObject", objects: hostSettings },
+      { id: "NotifyTargetObject", objects: parts.objects.notifyTargets },
     ],
     data: new StoredData({ storage, files, defaults, lastOwners: parts.lastOwners }),
     dump: (uuid, mode) =>
@@ -121,6 +125,9 @@ export async function serveApi(
     stale: () => monitor.staleSince,
     storageMiB: () => room.mib(),
     readiness: () => readiness(parts, health),
+    problems,
+    beforeScrape: () => problems.merged.update(1_000),
+    notify: openNotifications(held, context, parts, problems),
     isInsecure: isOpen,
     logLevel,
     clock,

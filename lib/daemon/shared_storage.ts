@@ -13,6 +13,7 @@ import { ClusterObjects } from "../registry/cluster_objects.ts";
 import { DEFAULTS } from "../registry/defaults.ts";
 import { HOST_SETTINGS, type HostSettingsRecords } from "../registry/host_settings.ts";
 import { machineRecords } from "../registry/machine_record.ts";
+import { NOTIFY_TARGETS } from "../registry/notify_targets.ts";
 import { ObjectCache } from "../registry/object_cache.ts";
 import { VOLUME_POOLS, volumePoolRecords } from "../registry/volume_pool_record.ts";
 import { inBackground } from "../std/background.ts";
@@ -47,6 +48,7 @@ export interface SharedStorage {
   /** Every kind of cluster object. */
   readonly objects: BackupObjects & {
     readonly volumePools: ClusterObjects<typeof VOLUME_POOLS.absent>;
+    readonly notifyTargets: ClusterObjects<typeof NOTIFY_TARGETS.absent>;
     readonly hostSettings: HostSettingsRecords;
     readonly defaults: ClusterObjects<Defaults>;
   };
@@ -116,6 +118,7 @@ export async function openStorage(
     backupJobs: new ClusterObjects(BACKUP_JOBS, store),
     backupTargets: new ClusterObjects(BACKUP_TARGETS, store),
     volumePools: new ClusterObjects(VOLUME_POOLS, store),
+    notifyTargets: new ClusterObjects(NOTIFY_TARGETS, store),
     hostSettings: new ClusterObjects(HOST_SETTINGS, store),
     defaults: new ClusterObjects(DEFAULTS, store),
   };

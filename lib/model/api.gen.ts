@@ -51,6 +51,10 @@ export interface ClusterCpu { readonly model: string; readonly removed: readonly
 export interface ClusterCpuHost { readonly name: string; readonly model: string; readonly machines: readonly string[] }
 export interface ClusterObject { readonly spec?: Readonly<Record<string, unknown>> | undefined; readonly rejected?: Readonly<Record<string, unknown>> | undefined; readonly signer?: string | undefined; readonly hosts: readonly ClusterObjectHost[] }
 export interface ClusterObjectHost { readonly problem: string; readonly host: string }
+export interface ClusterProblem { readonly code: string; readonly severity: "critical" | "warning" | "info"; readonly subject: ClusterProblemSubject; readonly since: number; readonly reason: string; readonly remedy: string; readonly id: string; readonly hosts: readonly ClusterProblemHost[] }
+export interface ClusterProblemHost { readonly uuid: string; readonly name: string }
+export interface ClusterProblemList { readonly items: readonly ClusterProblem[] }
+export interface ClusterProblemSubject { readonly kind: string; readonly name: string; readonly uuid?: string | undefined }
 export type Consistency = "off" | "memory" | "frozen" | "crash";
 export interface Cpuarch { readonly arch: string; readonly vendor: string }
 export interface Death { readonly generation: number }
@@ -162,6 +166,13 @@ export type NetModel = 0 | 1 | 2;
 export type NetType = 0 | 1;
 export interface Network { readonly name: string; readonly nettype: NetType }
 export interface NetworkList { readonly items: readonly Network[] }
+export interface NotifyOptions { readonly name: string; readonly url: string; readonly to?: readonly string[] | undefined; readonly from?: string | undefined; readonly user?: string | undefined; readonly password?: string | undefined; readonly plaintext?: boolean | undefined; readonly ca?: string | undefined; readonly severity?: "critical" | "warning" | "info" | undefined; readonly only?: readonly string[] | undefined; readonly except?: readonly string[] | undefined }
+export interface NotifyTarget { readonly name: string; readonly id: string; readonly created: number; readonly url: string; readonly to: readonly string[]; readonly from?: string | undefined; readonly user?: string | undefined; readonly plaintext?: boolean | undefined; readonly ca?: string | undefined; readonly severity: "critical" | "warning" | "info"; readonly only: readonly string[]; readonly except: readonly string[] }
+export interface NotifyTargetAdded { readonly key?: string | undefined }
+export interface NotifyTargetList { readonly items: readonly NotifyTarget[]; readonly senders: readonly string[] }
+export interface NotifyTargetObjectListAnswer { readonly items: readonly NotifyTargetObjectListAnswerItem[] }
+export interface NotifyTargetObjectListAnswerItem { readonly name: string; readonly spec: Readonly<Record<string, unknown>> }
+export interface NotifyTargetTested { readonly sender: string }
 export interface OffsiteBackup { readonly vm: string; readonly vmname: string; readonly name: string; readonly taken: number; readonly job: string; readonly size: number; readonly snapshot: string }
 export interface OffsiteBackupList { readonly items: readonly OffsiteBackup[] }
 export interface Oidc { readonly issuer: string; readonly keys: string; readonly client: string; readonly claim: string; readonly roles: OidcRoles }
@@ -342,6 +353,8 @@ export interface Routes {
   "GET /objects/backup-targets/{name}": { name: string; answer: ClusterObject };
   "GET /objects/host-settings": { answer: HostSettingsObjectListAnswer };
   "GET /objects/host-settings/{name}": { name: string; answer: ClusterObject };
+  "GET /objects/notify": { answer: NotifyTargetObjectListAnswer };
+  "GET /objects/notify/{name}": { name: string; answer: ClusterObject };
   "POST /vms/{uuid}/dump": { uuid: string; answer: unknown };
   "GET /vms/{uuid}/samples": { uuid: string; answer: Samples };
   "GET /hosts/{uuid}/samples": { uuid: string; answer: Samples };
@@ -406,6 +419,11 @@ export interface Routes {
   "GET /openapi.json": { answer: OpenApiAnswer };
   "GET /": { answer: unknown };
   "GET /docs": { answer: unknown };
+  "GET /problems": { answer: ClusterProblemList };
+  "GET /notify/targets": { answer: NotifyTargetList };
+  "POST /notify/targets": { body: NotifyOptions; answer: NotifyTargetAdded };
+  "DELETE /notify/targets/{name}": { name: string; answer: unknown };
+  "POST /notify/targets/{name}/test": { name: string; answer: NotifyTargetTested };
   "GET /sd/prometheus": { answer: readonly PrometheusTarget[] };
   "GET /audit": { query?: { host?: string; who?: string; operation?: string; target?: string; before?: number | string; limit?: number | string; check?: boolean }; answer: AuditList };
   "POST /tokens": { body: TokenCreateOptions; answer: IssuedToken };

@@ -28,6 +28,7 @@ export const PROBLEM_CODES = {
   ha_frozen: ["warning", "Run virtx ha thaw"],
   ha_unprotected: ["warning", "See virtx ha status"],
   host_duplicate: ["warning", "Give the copied machine its own host UUID; its virtxd log says how"],
+  host_outdated: ["info", "Upgrade the host; until then, poll its /readyz"],
   host_port_blocked: ["warning", "Check the host's firewall and its listen setting"],
   host_unreachable: ["critical", "Check its power, network and virtxd; if it is gone, run virtx host remove"],
   internal_error: ["warning", "Restart virtxd, and report the error with its log"],
@@ -37,6 +38,7 @@ export const PROBLEM_CODES = {
   libvirt_unavailable: ["critical", "Restart libvirtd on the host; guests keep running"],
   listener_failed: ["critical", "Check the host's addresses, and whether another program uses the port"],
   mount_unsafe: ["warning", "Remount with the options that virtxd doctor shows"],
+  notification_failing: ["warning", "Check the receiver with virtx notify test"],
   object_rejected: ["warning", "Review the setting, and set it again"],
   peer_data_invalid: ["warning", "Compare the hosts' versions, and see the log of virtxd"],
   pool_full: ["critical", "Free space, for example with virtx trash empty --all, or grow the pool"],
@@ -57,6 +59,18 @@ export const PROBLEM_CODES = {
   vm_undefined: ["warning", "Run virtx vm register"],
   vm_unresponsive: ["warning", "Check the VM's storage; virtx vm kill ends a hung guest"],
 } as const satisfies Record<string, readonly [Severity, string]>;
+
+/** The same for one-off events, which are notified but not listed. */
+export const EVENT_CODES = {
+  backup_failed: ["warning", "Fix the cause, and run the backup again"],
+  ha_restart: ["critical", "Check the guest; virtx ha status shows why it was restarted"],
+  ha_restart_failed: ["critical", "See virtx ha status for the next attempt"],
+} as const satisfies Record<string, readonly [Severity, string]>;
+
+/** Sorts the worst first. */
+export function bySeverity(a: { readonly severity: Severity }, b: { readonly severity: Severity }): number {
+  return SEVERITIES.indexOf(a.severity) - SEVERITIES.indexOf(b.severity);
+}
 
 export type ProblemCode = keyof typeof PROBLEM_CODES;
 

@@ -3,6 +3,9 @@ import type { ChapPeer } from "./chap.ts";
 import type { FenceDevice } from "./fence.ts";
 import { parsePortal } from "./iscsi.ts";
 
+/** The prefix of the secrets of notification targets. No name from a user has a colon. */
+export const NOTIFY_SECRET = "notify:";
+
 /** Where a CHAP secret may be sent, and as whom. Without a target, it is for all targets of the portal. */
 export interface ChapBinding extends ChapPeer {
   readonly user: string;

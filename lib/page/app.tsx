@@ -21,6 +21,7 @@ const NewVm = lazy(async () => (await others()).NewVmScreen);
 const Hosts = lazy(async () => (await others()).HostsScreen);
 const Host = lazy(async () => (await others()).HostScreen);
 const Operations = lazy(async () => (await others()).OperationsScreen);
+const Problems = lazy(async () => (await others()).Problems);
 const Console = lazy(async () => (await others()).ConsoleScreen);
 const Palette = lazy(async () => (await others()).Palette);
 const Shortcuts = lazy(async () => (await others()).Shortcuts);
@@ -54,7 +55,7 @@ export function App() {
 
 function screenAt(section: string, uuid: string, tab: string): ComponentChildren {
   if (cluster.hosts.size === 0 && !cluster.isLive) return <Heading title="No connection" />;
-  if (section === "") return <ClusterScreen />;
+  if (section === "") return <ClusterScreen Problems={Problems} />;
   if (section === "operations") return <Operations />;
   if (section === "hosts") return uuid === "" ? <Hosts /> : <Host key={uuid} uuid={uuid} />;
   if (section === "vms" && uuid === "new") return <NewVm />;

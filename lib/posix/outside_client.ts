@@ -13,13 +13,20 @@ const TRUSTED = [
  * A client for a server outside the cluster, which trusts the authorities that this machine trusts. By
  * itself, the runtime only knows public ones, and none if it was told to trust only those of the cluster.
  * @param url decides whether the client uses the proxy, also for redirects
+ * @param ca another authority to trust, as PEM
  */
-export async function outsideClient(url: string): Promise<Deno.HttpClient> {
+export async function outsideClient(url: string, ca?: string): Promise<Deno.HttpClient> {
   const proxy = proxyFor(new URL(url));
   const options = { poolMaxIdlePerHost: 0, ...proxy !== undefined && { proxy: { url: proxy } } };
+  return Deno.createHttpClient({ ...options, caCerts: await trustedAuthorities(ca) });
+}
+
+/** The authorities that this machine trusts, and `ca`, as PEM. */
+export async function trustedAuthorities(ca?: string): Promise<string[]> {
+  const more = ca === undefined ? [] : [ca];
   for (const path of TRUSTED) {
     const text = await readIfAny(path);
-    if (text !== undefined) return Deno.createHttpClient({ ...options, caCerts: [text] });
+    if (text !== undefined) return [text, ...more];
   }
-  return Deno.createHttpClient(options);
+  return more;
 }

@@ -9,7 +9,7 @@ import type { Inventory } from "../cluster/inventory/inventory.ts";
 import type { Logger } from "../diagnostics/log.ts";
 import { HostState } from "../model/enums.ts";
 import { VirtxError } from "../model/error.ts";
-import { secretFor, type SecretInfo, TARGET_SECRET } from "../model/secret.ts";
+import { NOTIFY_SECRET, secretFor, type SecretInfo, TARGET_SECRET } from "../model/secret.ts";
 import type { Registry } from "../registry/registry.ts";
 import type { Clock } from "../std/clock.ts";
 import { delay } from "../std/delay.ts";
@@ -42,7 +42,7 @@ export class SecretService {
   async list(): Promise<SecretList> {
     await this.#o.secrets.refresh();
     const items = this.#o.secrets.items.filter(({ fence, name }) =>
-      !fence && !name.startsWith(TARGET_SECRET)
+      !fence && !name.startsWith(TARGET_SECRET) && !name.startsWith(NOTIFY_SECRET)
     );
     const users = await this.#users();
     return {

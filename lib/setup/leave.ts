@@ -26,7 +26,14 @@ import { allOrNothing, type SetupTools } from "./setup_tools.ts";
 const TIMEOUT_MS = 60_000;
 
 /** What belongs to the membership, beside the credentials and the files of libvirt. The audit trail stays. */
-const OURS = ["access.json", "objects.json", "storage.json", "seen-definitions.json", "seen-journal.json"]
+const OURS = [
+  "access.json",
+  "objects.json",
+  "notifications.json",
+  "storage.json",
+  "seen-definitions.json",
+  "seen-journal.json",
+]
   .map((name) => `${STATE_DIRECTORY}/${name}`);
 
 /**

@@ -265,7 +265,7 @@ export class PoolWatch implements Disposable {
     ];
   }
 
-  /** Tells /readyz and the log of a pool that is full, slow or hung. RemoteFiles tells if /vms hangs. */
+  /** Tells /readyz and the log of a pool that is full, slow, hung or broken. Others report /vms failing. */
   #reportStrain(path: string, pool: Pool): void {
     const { health, log, tree } = this.#o;
     const fault = this.#faultOf(path, pool);
@@ -274,6 +274,8 @@ export class PoolWatch implements Disposable {
       ? this.#strainOf(path, pool).map(({ message }) => message).join("; ")
       : hangs && pool.isMounted
       ? `${path} does not answer`
+      : fault === pool.fault && path !== SHARED_ROOT
+      ? fault.reason
       : "";
     const cause = `pool ${path}`;
     const code = fault

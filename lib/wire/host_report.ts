@@ -6,13 +6,15 @@ import type { ByteReader, ByteWriter } from "./bytes.ts";
 
 /**
  * The report of a host in addition to its record: its faults, and the hosts that do not answer it. In an HI
- * it follows the stamp (faults int16, count uint16, each UUID as two uint64). Over HTTP it is part of the
- * state. Earlier versions and the prototype neither send nor read it.
+ * it follows the stamp (faults int16, count uint16, each UUID as two uint64, problems int32). Over HTTP it is
+ * part of the state. Earlier versions and the prototype neither send nor read it.
  */
 export interface HostReport {
   readonly faults: readonly HostFault[];
   /** UUIDs, at most {@link UNANSWERED_MAX}. */
   readonly unanswered: readonly string[];
+  /** The digest of its problems, or 0 if it has none. Version 0.2.0 neither sends nor relays it. */
+  readonly problems?: number | undefined;
 }
 
 /** The report of a host without faults. */
@@ -26,6 +28,7 @@ const BITS: readonly (readonly [HostFault, number])[] = [["libvirt", 1], ["stora
 
 const HEADER_BYTES = 4;
 const UUID_BYTES = 16;
+const DIGEST_BYTES = 4;
 
 const TEXT_MAX = 64;
 /** The most faults that are read. */
@@ -36,10 +39,11 @@ export const HostReportSchema = z.object({
   faults: z.array(z.string().max(TEXT_MAX)).max(FAULTS_MAX)
     .transform((told) => BITS.flatMap(([fault]) => told.includes(fault) ? [fault] : [])),
   unanswered: z.array(z.string().refine(isUuid)).max(UNANSWERED_MAX),
+  problems: z.int32().optional(),
 }).optional().catch(undefined);
 
 /** Writes a report at the end of a record. */
-export function writeReport(writer: ByteWriter, { faults, unanswered }: HostReport): void {
+export function writeReport(writer: ByteWriter, { faults, unanswered, problems }: HostReport): void {
   writer.int16(BITS.reduce((sum, [fault, bit]) => faults.includes(fault) ? sum | bit : sum, 0));
   const told = unanswered.slice(0, UNANSWERED_MAX);
   writer.count(told.length);
@@ -48,6 +52,7 @@ export function writeReport(writer: ByteWriter, { faults, unanswered }: HostRepo
     writer.uint64(digits.slice(0, 16));
     writer.uint64(digits.slice(16));
   }
+  if (problems !== undefined) writer.int32(problems);
 }
 
 /** Reads a report from the rest of a record. Undefined if there is no valid one. */
@@ -61,10 +66,13 @@ export function readReport(reader: ByteReader): HostReport | undefined {
     const digits = reader.uint64("host") + reader.uint64("host");
     unanswered.push(digits.replace(/^(.{8})(.{4})(.{4})(.{4})(.{12})$/, "$1-$2-$3-$4-$5"));
   }
-  return { faults: BITS.flatMap(([fault, bit]) => bits & bit ? [fault] : []), unanswered };
+  const faults = BITS.flatMap(([fault, bit]) => bits & bit ? [fault] : []);
+  const hasDigest = count <= UNANSWERED_MAX && reader.remaining >= DIGEST_BYTES;
+  return { faults, unanswered, ...hasDigest && { problems: reader.int32("problems") } };
 }
 
 /** Whether both reports are equal. */
 export function isSameReport(a: HostReport, b: HostReport): boolean {
-  return a.faults.join() === b.faults.join() && a.unanswered.join() === b.unanswered.join();
+  return a.faults.join() === b.faults.join() && a.unanswered.join() === b.unanswered.join() &&
+    a.problems === b.problems;
 }

@@ -22,8 +22,10 @@ const LAB_PACKAGES = [
   "lzop",
   "mtools",
   "openipmi", // with ipmi_sim
+  "openssl",
   "ovmf",
   "procps",
+  "python3-aiosmtpd",
   "qemu-block-extra", // with libiscsi
   "qemu-system-x86",
   "qemu-utils",

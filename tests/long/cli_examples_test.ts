@@ -100,6 +100,9 @@ const ELSEWHERE: ReadonlySet<string> = new Set([
   "oidc set",
   "oidc show",
   "oidc remove",
+  "notify add", // problems_test.ts
+  "notify test",
+  "notify delete",
   "secret set", // secrets_test.ts
   "secret list",
   "secret delete",

@@ -7,6 +7,7 @@ import { until } from "../../scripts/lab/until.ts";
 import { LabCluster } from "../lab/support/lab_cluster.ts";
 import { untilJoined } from "../lab/support/leased_lab.ts";
 import { Lun } from "../lab/support/lun.ts";
+import { addressTowards, SmtpServer } from "../support/smtp_server.ts";
 import { TestLab } from "../lab/support/test_lab.ts";
 import { BMC_PASSWORD, BMC_USER, emptyMachine, RedfishBmc } from "../support/bmc.ts";
 import { dependentSteps } from "../support/dependent_steps.ts";
@@ -234,6 +235,14 @@ Deno.test("a dry run changes nothing, and is refused like its change", async (t)
     await passesOnce(`DELETE ${job}`, null, /no backup job/);
     await passesOnce(`DELETE ${far}`, null, /no backup target/);
     await passesOnce("DELETE /secrets/san", null, /there is none/);
+    await using smtp = await SmtpServer.start({ address: await addressTowards(lab.host(1).address) });
+    const target = { name: "ops", url: smtp.url, to: ["ops@example.org"], ca: smtp.ca, only: ["ha_restart"] };
+    await passesOnce("POST /notify/targets", target, /exists already/);
+    const cacheTargets = () => cluster.daemon(1).json("GET", "/notify/targets");
+    await cacheTargets();
+    await passes("POST /notify/targets/ops/test");
+    await passesOnce("DELETE /notify/targets/ops", null, /no notification target/);
+    await cacheTargets();
     await passes("POST /cluster/invitations");
   });
 

@@ -99,7 +99,7 @@ Deno.test("the page stays true", async (t) => {
     assert.equal(await rowOf(page, "web1").getByRole("button").count(), 0);
     await browser.inspect(page, "unknown");
     await page.getByRole("link", { name: "Cluster" }).click();
-    await sees(page, /Host virt3 (is not reachable|has a fault)/);
+    await sees(page, /Host virt3: (Serf does not reach it|virtxd on it does not answer)/);
     await browser.inspect(page, "attention");
     await page.getByRole("link", { name: "1 VM" }).click();
     await sees(page, "1 of 4");

@@ -6,6 +6,8 @@ import type { AuditTrail } from "../../lib/access/audit_trail.ts";
 import type { ApiOptions } from "../../lib/api/app.ts";
 import type { FencingUseCases } from "../../lib/api/routes/fencing.ts";
 import type { LeaseUseCases } from "../../lib/api/routes/leases.ts";
+import type { NotifyUseCases } from "../../lib/api/routes/notify.ts";
+import type { ProblemUseCases } from "../../lib/api/routes/problems.ts";
 import type { SchedulingUseCases } from "../../lib/api/routes/placement.ts";
 import type { RecertificationUseCases } from "../../lib/api/routes/recertifying.ts";
 import type { SecuringUseCases } from "../../lib/api/routes/securing.ts";
@@ -15,6 +17,7 @@ import type { HaUseCases } from "../../lib/ha/use_cases.ts";
 import type { OffsiteUseCases } from "../../lib/api/routes/backup_targets.ts";
 import { BACKUP_JOBS, BACKUP_TARGETS } from "../../lib/registry/backup_objects.ts";
 import { HOST_SETTINGS } from "../../lib/registry/host_settings.ts";
+import { NOTIFY_TARGETS } from "../../lib/registry/notify_targets.ts";
 import { VOLUME_POOLS } from "../../lib/registry/volume_pool_record.ts";
 import type { ConsoleUseCases } from "../../lib/vm/guest/consoles.ts";
 import type { ScreenUseCases } from "../../lib/vm/guest/screens.ts";
@@ -32,6 +35,11 @@ import type { VolumePoolUseCases } from "../../lib/vm/interfaces/volume_pools.ts
 
 /** The parts that add operations to the API, for tests of its surface. No operation is carried out. */
 export const ALL_PARTS = {
+  problems: { list: () => Promise.resolve([]) } as unknown as ProblemUseCases,
+  notify: {
+    targets: () => Promise.resolve({ list: () => [] }),
+    senders: () => [],
+  } as unknown as NotifyUseCases,
   leases: {} as LeaseUseCases,
   fencing: {} as FencingUseCases,
   ha: { watch: () => new DisposableStack() } as unknown as HaUseCases,
@@ -55,6 +63,7 @@ export const ALL_PARTS = {
     { id: "BackupJobObject", objects: { kind: BACKUP_JOBS } },
     { id: "BackupTargetObject", objects: { kind: BACKUP_TARGETS } },
     { id: "HostSettingsObject", objects: { kind: HOST_SETTINGS } },
+    { id: "NotifyTargetObject", objects: { kind: NOTIFY_TARGETS } },
   ] as unknown as ServedKind[],
   dump: () => Promise.reject(new Error("no guest is dumped")),
   hosts: {} as HostUseCases,

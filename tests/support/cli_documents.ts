@@ -144,6 +144,10 @@ storage forbid 600a0980* => 0.name
 secret set pw --cloud-init password --file $dir/password => 0.name=pw
 secret list => 0.name=pw
 secret delete pw => 0.name=pw
+problem list => length
+notify add ops smtp://127.0.0.1:9 --to ops@example.org --only ha_restart => 0.name=ops
+notify list => 0.name=ops 0.severity=warning
+notify delete ops => 0.name=ops
 token create ci => token
 whoami => name=local role=admin scope=null
 token list => 0.name=ci
@@ -222,6 +226,7 @@ cluster recertify => 0.fingerprint
 export const SCENE_CASES = {
   "cluster secure": { file: "lab/readme_test.ts", checks: "0.result=secured" },
   "cluster reboot": { file: "long/drain_test.ts", checks: "0.name" },
+  "notify test": { file: "unit/problems/delivery_test.ts", checks: "0.name=ops 0.sender" },
   "ha evict": { file: "long/ha_policies_test.ts", checks: "0.name=db1 0.refusal=" },
   "storage delete": { file: "long/support/volume_steps.ts", checks: "0.name=/dev/virtxd.san/rest" },
   "storage iscsi login": { file: "long/support/lun_steps.ts", checks: "length=2 0.state=completed" },

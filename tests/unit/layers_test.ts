@@ -28,6 +28,7 @@ const LAYERS: readonly string[] = [
   "client",
   "peers",
   "fence",
+  "problems",
   "api",
   "daemon",
   "cli",

@@ -27,6 +27,8 @@ export interface Readiness {
 export interface ServiceOptions {
   readonly version: string;
   readonly readiness: () => Readiness;
+  /** Updates metrics that are not kept current at rest. */
+  readonly beforeScrape?: () => Promise<void>;
   /** Whether everybody who reaches this host may do everything. */
   readonly isInsecure?: boolean;
   readonly logLevel: { get(): LogLevel; set(level: LogLevel): void };
@@ -85,7 +87,10 @@ export function addServiceOperations(
     return problemResponse(new VirtxError("unavailable", `virtxd is not ready: ${why}`), exchange.id);
   });
 
-  const scrapes = new SingleFlight(() => o.metrics.bytes());
+  const scrapes = new SingleFlight(async () => {
+    await o.beforeScrape?.();
+    return await o.metrics.bytes();
+  });
   endpoints.add({
     id: "Metrics",
     access: "viewer",

@@ -16,6 +16,7 @@ import {
 import { OIDC_COMMANDS } from "./oidc.ts";
 import { OPERATION_COMMANDS } from "./operation.ts";
 import { PRESET_COMMANDS } from "./preset.ts";
+import { NOTIFY_COMMANDS, PROBLEM_COMMANDS } from "./problem.ts";
 import { SECRET_COMMANDS } from "./secret.ts";
 import { BACKUP_COMMANDS } from "./backup.ts";
 import { BACKUP_JOB_COMMANDS } from "./backup_jobs.ts";
@@ -76,6 +77,8 @@ const NOUNS: readonly Noun[] = [
     commands: SECRET_COMMANDS,
   },
   { name: "token", summary: "API tokens, with roles, scopes and quotas", commands: TOKEN_COMMANDS },
+  { name: "problem", summary: "What is wrong in the cluster", commands: PROBLEM_COMMANDS },
+  { name: "notify", summary: "Notifications by mail and webhook", commands: NOTIFY_COMMANDS },
   { name: "event", summary: "Live cluster events", commands: EVENT_COMMANDS },
   {
     name: "cluster",

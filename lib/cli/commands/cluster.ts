@@ -9,8 +9,8 @@ export const CLUSTER_COMMANDS: readonly Command[] = [
     description:
       "Shows hosts and VMs by state, free capacity, running operations, problems, and hosts with an " +
       "earlier version or openSUSE/virtx, which ignore some of virtxd's records on the shared storage; " +
-      "and the progress of a CA rotation. Exits with 1 if a host has failed or does not respond, if its " +
-      "virtxd, libvirt or storage is unreachable, or if hosts use different shared storage.",
+      "and the progress of a CA rotation. Exits with 1 if a host does not respond, or if any host has a " +
+      "problem of severity warning or critical.",
     examples: [
       { command: "virtx cluster status", summary: "The whole cluster" },
       { command: "virtx cluster status -o json", summary: "For monitoring" },

@@ -18,6 +18,7 @@ import { amount, counted, nameList } from "../output/human.ts";
 import { sanitize } from "../output/sanitize.ts";
 import { redundancyLine } from "../views/capacity.ts";
 import { isAlarming, poolLine, poolRecord } from "../views/pool_list.ts";
+import { problemLines, problemRecord } from "../views/problem_list.ts";
 import { conditionsText, hostStateStyle, runstateStyle } from "../views/states.ts";
 
 /** The most operations that are counted. */
@@ -33,7 +34,7 @@ const OPEN_TO_ALL =
 /** `cluster status`. */
 export async function run(context: Context): Promise<ExitCode> {
   const cluster = await context.cluster();
-  const [hosts, vms, operations, faults, pools, settings, plan] = await Promise.all([
+  const [hosts, vms, operations, faults, pools, settings, plan, listed] = await Promise.all([
     cluster.hosts(),
     cluster.vms(),
     cluster.operations({ state: "running", limit: OPERATIONS }),
@@ -41,6 +42,7 @@ export async function run(context: Context): Promise<ExitCode> {
     poolsIfKnown(cluster),
     hostSettingsIfKnown(cluster),
     ifAnswered(cluster.call("POST /placement/plan", { body: { loseany: 1 }, timeoutMs: PLAN_MS })),
+    ifKnown(cluster.call("GET /problems")),
   ]);
   const active = hosts.filter(({ cstate }) => cstate === HostState.active);
   const [first] = active;
@@ -55,7 +57,10 @@ export async function run(context: Context): Promise<ExitCode> {
   const unsigned = hosts.filter((host) => host.unsigned);
   const disordered = hosts.filter((host) => !isInOrder(host));
   const maintained = hosts.filter(({ uuid }) => settings.get(uuid)?.maintenance);
-  const amiss = faults.filter(({ elsewhere }) => !elsewhere);
+  const problems = listed?.items ?? [];
+  const hasProblems = problems.some(({ severity }) => severity !== "info");
+  // An earlier version has no list, and a host that is still catching up says so only at /readyz.
+  const amiss = hasProblems ? [] : faults.filter(({ elsewhere }) => !elsewhere);
   const hostCounts = counts(hosts, ({ cstate }) => cstate);
   const vmCounts = counts(vms, ({ runstate }) => runstate);
   const status = {
@@ -79,6 +84,7 @@ export async function run(context: Context): Promise<ExitCode> {
     heedless: Object.fromEntries(legacy.map(({ name, runs }) => [name, runs])),
     unsigned: unsigned.map(({ name }) => name),
     faults: faults.map(({ reason }) => reason),
+    problems: problems.map(problemRecord),
     differentstorage: Object.fromEntries(differing.map((host) => [host.name, host.storage])),
     recertification: recertification ?? null,
   };
@@ -126,6 +132,7 @@ export async function run(context: Context): Promise<ExitCode> {
       ? [["CA rotation", recertificationText(recertification, context.now()), "yellow"] as const]
       : [],
     ...amiss.map(({ reason }) => ["Problem", sanitize(reason), "red"] as const),
+    ...problemLines(problems),
     ["Running", counted(status.operations, "operation")],
     ...status.silent.length > 0 ? [["No answer from", status.silent.join(", "), "yellow"] as const] : [],
   ];
@@ -135,7 +142,7 @@ export async function run(context: Context): Promise<ExitCode> {
     () => renderDetails([{ lines }], context.out.colours),
   );
   const isBad = disordered.length + differing.length + amiss.length + status.silent.length > 0;
-  return isBad || pools.some(isAmiss) ? ExitCode.refused : ExitCode.ok;
+  return isBad || hasProblems || pools.some(isAmiss) ? ExitCode.refused : ExitCode.ok;
 }
 
 /**

@@ -94,6 +94,10 @@ export class Conditions implements Disposable {
     this.#setOwn({ ...this.report, faults });
   }
 
+  setProblems(digest: number): void {
+    this.#setOwn({ ...this.report, problems: digest });
+  }
+
   /** Sets the hosts that do not answer this one. */
   setUnanswered(unanswered: readonly string[]): void {
     this.#setOwn({ ...this.report, unanswered });

@@ -91,6 +91,10 @@ export class HostHealth implements Disposable {
     this.#conditions.setFaults(faults);
   }
 
+  setProblems(digest: number): void {
+    this.#conditions.setProblems(digest);
+  }
+
   /** Processes the report of another host, or undefined from an earlier version, which sends none. */
   receive(uuid: string, report: HostReport | undefined): void {
     if (this.#o.members.host(uuid) === undefined) return;

@@ -1,26 +1,20 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import type { ComponentChildren } from "preact";
+import type { ComponentChildren, FunctionComponent } from "preact";
 import { amount, counted } from "../../cli/output/human.ts";
-import { isInOrder } from "../../client/words.ts";
+import type { ClusterProblem } from "../../model/api.gen.ts";
+import { useJson } from "../live/answers.ts";
 import type { HostRow } from "../live/messages.ts";
-import { HostState, Runstate } from "../../model/enums.ts";
+import { Runstate } from "../../model/enums.ts";
 import { searchPath } from "../live/location.ts";
 import type { Operation } from "../live/messages.ts";
 import { cluster } from "../live/store.ts";
-import { Ago, Card, Heading } from "../parts/basics.tsx";
+import { Ago, Card, Heading, Note } from "../parts/basics.tsx";
 import { Icon } from "../parts/icon.tsx";
-import {
-  capitalised,
-  HostLink,
-  OperationState,
-  operationTitle,
-  targetText,
-  VmLink,
-} from "../parts/states.tsx";
+import { OperationState, operationTitle, targetText, VmLink } from "../parts/states.tsx";
 import { HostTable, useLoads } from "./host_table.tsx";
 import { listed } from "../../std/listed.ts";
 
-const HOUR_MS = 3_600_000;
+const PROBLEMS_MS = 5_000;
 const HOSTS_MAX = 12;
 const LINES_MAX = 6;
 /** Above this share of its processors, the guests of a host wait for them. */
@@ -38,7 +32,10 @@ export function NewVmButton() {
 }
 
 /** The first screen: whether all is well, and what is going on. */
-export function ClusterScreen() {
+export function ClusterScreen(
+  { Problems }: { readonly Problems: FunctionComponent<{ readonly items: readonly ClusterProblem[] }> },
+) {
+  const { value: problems, error } = useJson("GET /problems", {}, { everyMs: PROBLEMS_MS });
   const hosts = cluster.hostsByName;
   const active = hosts.filter(({ uuid }) => cluster.answers(uuid));
   const states = Map.groupBy(cluster.vms.values(), ({ runstate }) => runstate);
@@ -68,6 +65,8 @@ export function ClusterScreen() {
           value={cluster.underWay.length}
         />
       </div>
+      {error && cluster.isLive && <Note tone="bad">Cannot list the problems: {error}</Note>}
+      {!!problems?.items.length && <Problems items={problems.items} />}
       {concerns.length > 0
         ? (
           <Card title="Needs attention">
@@ -81,7 +80,7 @@ export function ClusterScreen() {
             </ul>
           </Card>
         )
-        : cluster.isLive && !cluster.link.doubts?.length && (
+        : problems?.items.length === 0 && cluster.isLive && !cluster.link.doubts?.length && (
           <p class="well">
             <Icon name="check" />Nothing needs attention.
           </p>
@@ -130,7 +129,7 @@ function OperationLine({ operation }: { readonly operation: Operation }) {
   );
 }
 
-/** What somebody should look at, a sentence each. */
+/** What is worth a look beside the problems, a sentence each. */
 function concernsOf(
   count: (state: Runstate) => number,
   busy: readonly HostRow[],
@@ -141,34 +140,9 @@ function concernsOf(
         {sentence} <a href={searchPath(`state=${word}`)}>{counted(count(state), "VM")}</a>
       </>
     );
-  const faulty = cluster.hostsByName.filter((host) => !isInOrder(host));
-  const failed = cluster.latest.filter(({ state, ended }) =>
-    state === "failed" && cluster.now - ended < HOUR_MS
-  );
-  const twice = cluster.vmsByName.filter(({ otherhosts }) => otherhosts);
   return [
-    ...faulty.slice(0, LINES_MAX).map(({ uuid, cstate, conditions }) => (
-      <>
-        Host <HostLink uuid={uuid} /> {cstate === HostState.active ? "has a fault" : "is not reachable"}.{" "}
-        {conditions.map(({ reason }) => `${capitalised(reason)}. `)}
-      </>
-    )),
-    faulty.length > LINES_MAX && (
-      <a href="/ui/hosts">{counted(faulty.length - LINES_MAX, "more host")} with faults</a>
-    ),
     busy.length > 0 && `The CPUs of ${listed(busy.map(({ name }) => name))} are almost fully used.`,
     vms("unknown", Runstate.none, "The state is unknown for"),
     vms("crashed", Runstate.crashed, "Crashed:"),
-    ...twice.slice(0, LINES_MAX).map(({ uuid }) => (
-      <>
-        <VmLink uuid={uuid} /> is defined on several hosts.
-      </>
-    )),
-    failed.length > 0 && (
-      <>
-        <a href="/ui/operations?state=failed">{counted(failed.length, "operation")}</a>{" "}
-        failed in the last hour.
-      </>
-    ),
   ].filter(Boolean);
 }

@@ -15,6 +15,7 @@ VmImport VmInterrupt VmRescan VmMigrate VmMigrateAbort VmGuestPassword VmGuestKe
 HostRemove OperationCancel StorageAdd StorageForget StorageAssign StorageUnassign StorageFence StorageWipe
 StorageAddLun StorageDeleteVolume IscsiDiscover StorageCheck PoolStep PlacementRank PlacementPlan
 PlacementRebalancing ClusterSurvey HostDrain HostResume CatalogueSet VmDump HostMappingSet HostMappingDelete
+NotifyAdd NotifyDelete NotifyTest
 IscsiLogin IscsiRescan IscsiLogout LeaseBreak HaEnable HaDisable HaEvict TrashEmptyAll LogLevelSet
 TokenRevoke SessionBegin SessionEnd OidcSet OidcRemove SecretSet SecretDelete SecretSetCloudInit
 SecretKeyAdd HostConfirmDead FenceDeviceSet FenceDeviceRemove FenceDeviceTest ClusterStates HostInvite

@@ -6,6 +6,7 @@ import { VirtxError } from "../../../lib/model/error.ts";
 import { configurationPage } from "../../../scripts/reference/configuration.ts";
 import { errorsPage } from "../../../scripts/reference/errors.ts";
 import { metricsPage } from "../../../scripts/reference/metrics.ts";
+import { problemsPage } from "../../../scripts/reference/problems.ts";
 import { vmDefinitionPage } from "../../../scripts/reference/vm_definition.ts";
 import { DaemonProcess, daemonStorage } from "../../support/daemon_process.ts";
 import { fixture, golden } from "../../support/fixtures.ts";
@@ -19,6 +20,7 @@ Deno.test("the generated reference pages are current", async () => {
   const address = await daemon.ready();
   const pages = {
     configuration: configurationPage(),
+    problems: problemsPage(),
     errors: errorsPage(),
     metrics: metricsPage(await (await fetch(`${address}/metrics`)).text()),
     "vm-definition": vmDefinitionPage(await (await fetch(`${address}/openapi.json`)).json()),

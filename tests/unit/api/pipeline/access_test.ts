@@ -147,6 +147,7 @@ Deno.test("no operation can be called by a name that somebody else's DNS may poi
  * The operations that leave out what a user may not see, or have nothing of hosts. Think before you add one.
  */
 const FILTERED = [
+  "ProblemList",
   "BackupList",
   "TrashList",
   "PrometheusTargets",
@@ -164,7 +165,12 @@ Deno.test("a token for another host is good for no operation that shows or chang
   await using tokens = await withTokens();
   const { access } = tokens;
   const list = () => Promise.resolve([{ vm, host: HERE }]);
-  const stored = { trash: { list }, disks: { backups: () => ({ list }) } } as unknown as typeof ALL_PARTS;
+  const problem = { subject: { kind: "pool", name: "/vms" }, hosts: [{ uuid: HERE }] };
+  const stored = {
+    problems: { list: () => [problem] },
+    trash: { list },
+    disks: { backups: () => ({ list }) },
+  } as unknown as typeof ALL_PARTS;
   const { app, call } = apiFixture({ ...ALL_PARTS, ...stored, access });
   const created = await call("POST", "/vms", { vmdef: SMALL_VMDEF, host: "" });
   const vm: string = await created.json();

@@ -251,3 +251,14 @@ Deno.test("a host asks at most three others every five seconds, however many the
     assert.ok(Math.abs(each - perMinute) < 2, `${each} a minute of ${hosts} hosts`);
   }
 });
+
+Deno.test("when all hosts get a problem at once, each learns all digests within 20 s", async () => {
+  using sim = new ClusterSim({ hosts: 30, vmsPerHost: 0, wire: true, seed: 22 });
+  await sim.start();
+  for (const [at, { cluster }] of sim.hosts.entries()) cluster?.tellProblems(at);
+  const isSeen = () =>
+    sim.hosts.every(({ cluster }) =>
+      sim.hosts.every(({ uuid }, at) => cluster?.problemsDigestOf(uuid) === at)
+    );
+  assert.notEqual(await sim.time.until(isSeen, SEEN_MS, 500), undefined);
+});

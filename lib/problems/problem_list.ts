@@ -1,0 +1,210 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import { isDefect } from "../diagnostics/defect.ts";
+import type { HostCondition } from "../model/api.gen.ts";
+import { errorMessage, VirtxError } from "../model/error.ts";
+import { bySeverity, PROBLEM_CODES, type ProblemCode } from "../model/problem_codes.ts";
+import { inBackground } from "../std/background.ts";
+import { byName } from "../std/by_name.ts";
+import type { Clock } from "../std/clock.ts";
+import { forEachConcurrently } from "../std/concurrently.ts";
+import { settlesWithin } from "../std/timeout.ts";
+import type { Timers } from "../std/timers.ts";
+import type { ClusterProblem, HostProblems, Reported } from "../wire/problem_list.ts";
+
+const CONCURRENCY = 16;
+/** The least time between two requests to a host, and between polls of one that announces no digest. */
+const RETRY_MS = 1_000, POLL_MS = 15_000;
+/** How long a restarted virtxd may take to find its faults again. */
+const SETTLE_MS = 150_000;
+const REASONS_MAX = 3;
+
+/** What gossip says about a host. */
+export interface HostView {
+  readonly uuid: string;
+  readonly name: string;
+  readonly digest: number | undefined;
+  readonly conditions: readonly HostCondition[];
+  /** Set if it cannot be asked. */
+  readonly down?: Pick<Reported, "reason" | "since" | "severity"> | undefined;
+}
+
+interface ProblemListOptions {
+  readonly self: string;
+  /** Includes this host. */
+  readonly hosts: () => readonly HostView[];
+  readonly local: () => HostProblems;
+  readonly ask: (host: string) => Promise<HostProblems>;
+  readonly vmName: (uuid: string) => string | undefined;
+  readonly clock: Clock;
+  readonly timers: Pick<Timers, "now">;
+}
+
+/** The cluster's problems at one moment. */
+export interface Snapshot {
+  /** The worst first, then the oldest. */
+  readonly problems: readonly ClusterProblem[];
+  readonly events: readonly ClusterProblem[];
+  /** Whether a problem that is no longer listed has ended. Its hosts may merely be down or restarting. */
+  readonly isOver: (problem: ClusterProblem) => boolean;
+}
+
+interface Copy {
+  askedAt: number;
+  answer?: HostProblems & { readonly at: number };
+  failure?: Reported | undefined;
+  asking?: Promise<void> | undefined;
+}
+
+/** Merges the problems of all hosts. It fetches those of a host on demand, and only if its digest changed. */
+export class ProblemList {
+  readonly #o: ProblemListOptions;
+  readonly #copies = new Map<string, Copy>();
+
+  constructor(options: ProblemListOptions) {
+    this.#o = options;
+  }
+
+  /**
+   * Fetches what has changed. Hosts that take longer than `waitMs` appear in a later snapshot.
+   * @param withReasons also renews the oldest copies, since digests do not cover the wording
+   */
+  async update(waitMs: number, { withReasons = false } = {}): Promise<void> {
+    const { self, hosts, timers } = this.#o;
+    const others = new Map(hosts().filter(({ uuid }) => uuid !== self).map((host) => [host.uuid, host]));
+    for (const uuid of this.#copies.keys()) if (!others.has(uuid)) this.#copies.delete(uuid);
+    const due: [HostView, Copy][] = [], optional: typeof due = [];
+    for (const host of others.values()) {
+      if (host.down) {
+        // It stays a problem until it has answered again.
+        this.#copies.set(host.uuid, {
+          askedAt: -Infinity,
+          failure: faultOf("host_unreachable", host, host.down),
+        });
+        continue;
+      }
+      if (host.digest === 0 && !this.#copies.has(host.uuid)) continue;
+      const copy = this.#copies.get(host.uuid) ?? { askedAt: -Infinity };
+      this.#copies.set(host.uuid, copy);
+      const ageMs = timers.now() - copy.askedAt;
+      if (ageMs < RETRY_MS) continue;
+      if (!isCurrent(host, copy)) due.push([host, copy]);
+      else if (withReasons && copy.answer?.faults.length || host.digest === undefined && ageMs >= POLL_MS) {
+        optional.push([host, copy]);
+      }
+    }
+    due.push(...optional.sort(([, a], [, b]) => a.askedAt - b.askedAt).slice(0, CONCURRENCY));
+    if (due.length === 0) return;
+    const began = timers.now();
+    const fetching = forEachConcurrently(CONCURRENCY, due, async ([host, copy]) => {
+      if (copy.askedAt >= began) return; // a concurrent update was faster
+      await (copy.asking ??= this.#fetch(host, copy).finally(() => copy.asking = undefined));
+    });
+    inBackground(fetching);
+    await settlesWithin(waitMs, fetching);
+  }
+
+  /** Answers from memory. */
+  snapshot(): Snapshot {
+    const { self, timers, vmName } = this.#o;
+    const now = timers.now(), own = { ...this.#o.local(), at: now };
+    const hosts = new Map(this.#o.hosts().map((host) => [host.uuid, host]));
+    const faults: Sighting[] = [], events: Sighting[] = [];
+    for (const host of hosts.values()) {
+      const copy = host.uuid === self ? { answer: own } : this.#copies.get(host.uuid);
+      for (const it of faultsOf(host, copy)) faults.push({ ...it, id: `${it.code}:${it.subject}`, host });
+      for (const it of copy?.answer?.events ?? []) events.push({ ...it, host });
+    }
+    const named = (subject: string): ClusterProblem["subject"] => {
+      const [kind = "", key = ""] = subject.split(/:(.*)/s);
+      if (kind !== "host" && kind !== "vm") return { kind, name: key };
+      return { kind, name: (kind === "vm" ? vmName(key) : hosts.get(key)?.name) ?? key, uuid: key };
+    };
+    return {
+      problems: merged(faults, named),
+      events: merged(events, named),
+      isOver: (problem) =>
+        problem.hosts.every(({ uuid }) => {
+          const host = hosts.get(uuid), copy = this.#copies.get(uuid);
+          if (host === undefined || problem.code === "host_unreachable") return true;
+          if (host.down || copy && !isCurrent(host, copy)) return false;
+          const { started, uptime, at } = copy?.answer ?? own;
+          return started <= problem.since || uptime + now - at >= SETTLE_MS;
+        }),
+    };
+  }
+
+  async #fetch(host: HostView, copy: Copy): Promise<void> {
+    const { ask, clock, timers } = this.#o;
+    try {
+      copy.answer = { ...await ask(host.uuid), at: timers.now() };
+      copy.failure = undefined;
+    } catch (error) {
+      if (!(error instanceof VirtxError) && isDefect(error)) throw error;
+      const since = copy.failure?.since ?? clock();
+      if (error instanceof VirtxError && ["not_found", "unimplemented"].includes(error.kind)) {
+        delete copy.answer;
+        copy.failure = faultOf("host_outdated", host, {
+          since,
+          reason: "its version cannot report problems",
+        });
+      } else if (host.digest === undefined || !isCurrent(host, copy)) {
+        const reason = `it does not report its problems: ${errorMessage(error)}`;
+        if (copy.failure?.code === "host_unreachable") copy.failure = { ...copy.failure, reason };
+        else copy.failure = faultOf("host_unreachable", host, { since: clock(), reason });
+      }
+    } finally {
+      copy.askedAt = timers.now();
+    }
+  }
+}
+
+type Sighting = Reported & { readonly id: string; readonly host: HostView };
+
+function isCurrent({ digest }: HostView, { answer, failure }: Copy): boolean {
+  if (failure) return failure.code === "host_outdated" && digest === undefined;
+  return answer !== undefined && (digest === undefined || digest === answer.digest);
+}
+
+function faultOf(
+  code: ProblemCode,
+  { uuid }: HostView,
+  details: Pick<Reported, "reason" | "since"> & Partial<Reported>,
+): Reported {
+  const [severity, remedy] = PROBLEM_CODES[code];
+  return { code, severity, remedy, subject: `host:${uuid}`, ...details };
+}
+
+/** What a host reports, and what only gossip says about it. */
+function faultsOf(host: HostView, { answer, failure }: Omit<Copy, "askedAt"> = {}): readonly Reported[] {
+  if (host.down) return [faultOf("host_unreachable", host, host.down)];
+  const faults = [...answer?.faults ?? [], ...failure ? [failure] : []];
+  for (const { part, reason, since } of host.conditions) {
+    if (part === "virtxd" || faults.some(({ code }) => code === `${part}_unavailable`)) continue;
+    const details = part === "storage" ? { subject: "pool:/vms", reason: "/vms cannot be used" } : { reason };
+    faults.push(faultOf(`${part}_unavailable`, host, { since, ...details }));
+  }
+  return faults;
+}
+
+function merged(all: Sighting[], named: (subject: string) => ClusterProblem["subject"]): ClusterProblem[] {
+  all.sort((a, b) =>
+    bySeverity(a, b) || a.since - b.since || (a.host.uuid + a.id < b.host.uuid + b.id ? -1 : 1)
+  );
+  return Array.from(Map.groupBy(all, ({ id }) => id).values(), (group) => {
+    const { id, code, severity, subject, remedy, host } = group[0] as Sighting;
+    // Other hosts mostly say the same with other numbers.
+    const reasons = new Set(group.filter((it) => it.host === host).map(({ reason }) => reason));
+    return {
+      id,
+      code,
+      severity,
+      subject: named(subject),
+      since: group.reduce((least, { since }) => Math.min(least, since), Infinity),
+      reason: [...reasons].slice(0, REASONS_MAX).join("; "),
+      remedy,
+      hosts: Array.from(new Set(group.map((it) => it.host)), ({ uuid, name }) => ({ uuid, name })).sort(
+        byName,
+      ),
+    };
+  });
+}

@@ -1,0 +1,37 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import { SEVERITIES } from "../model/problem_codes.ts";
+import { text, timestamp } from "./fields.ts";
+import * as z from "./zod.ts";
+
+export const HOST_PROBLEMS_PATH = "/cluster/problems";
+
+const Reported = z.object({
+  code: text("Stable; later versions add codes"),
+  severity: z.enum(SEVERITIES),
+  subject: z.string(),
+  since: timestamp("When it was first seen"),
+  reason: text("What is wrong. The wording can change"),
+  remedy: text("What to do"),
+});
+export type Reported = z.DataOf<typeof Reported>;
+
+export const HostProblemsSchema = z.object({
+  digest: z.int(),
+  started: timestamp("Start of virtxd"),
+  uptime: z.number().openapi({ description: "Milliseconds" }),
+  faults: z.array(Reported),
+  events: z.array(Reported.extend({ id: z.string() })),
+});
+export type HostProblems = z.DataOf<typeof HostProblemsSchema>;
+
+export const ClusterProblemSchema = Reported.extend({
+  id: text("The same on every host"),
+  subject: z.object({
+    kind: text("cluster, host, vm, pool or object"),
+    name: text("Empty for the cluster"),
+    uuid: text("Of a host or VM").optional(),
+  }),
+  hosts: z.array(z.object({ uuid: z.string(), name: z.string() }))
+    .openapi({ description: "The hosts that have the problem" }),
+}).openapi("ClusterProblem");
+export type ClusterProblem = z.DataOf<typeof ClusterProblemSchema>;

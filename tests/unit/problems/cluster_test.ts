@@ -1,0 +1,247 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+/** The problem list and the notifiers of several hosts, on a clock that the test turns. */
+import assert from "node:assert/strict";
+import { setImmediate } from "node:timers/promises";
+import { type Fault, Health } from "../../../lib/diagnostics/health.ts";
+import { silentLogger as log } from "../../../lib/diagnostics/log.ts";
+import { type ErrorKind, VirtxError } from "../../../lib/model/error.ts";
+import { LocalProblems } from "../../../lib/problems/local_problems.ts";
+import type { Batch } from "../../../lib/problems/notify/message.ts";
+import { Notifier } from "../../../lib/problems/notify/notifier.ts";
+import { ProblemList } from "../../../lib/problems/problem_list.ts";
+import { ByteReader, ByteWriter } from "../../../lib/wire/bytes.ts";
+import { HostReportSchema, NO_FAULTS, readReport, writeReport } from "../../../lib/wire/host_report.ts";
+import type { NotifyTarget } from "../../../lib/wire/notify.ts";
+import { seededRandom } from "../../support/virtual_time.ts";
+
+const FULL: Fault = { code: "pool_full", subject: "pool:/vms", reason: "full" };
+
+interface Host {
+  readonly health: Health;
+  readonly own: LocalProblems;
+  readonly list: ProblemList;
+  readonly notifier: Notifier;
+  isDown?: boolean;
+  isOld?: boolean;
+  isMute?: boolean;
+}
+
+class Scene {
+  now = 1_000;
+  requests = 0;
+  readonly hosts: Host[] = [];
+  readonly batches: Batch[] = [];
+  /** Hosts that cannot reach the receiver. */
+  blocked: number[] = [];
+  readonly #files: string[] = [];
+  readonly #digests: number[] = [];
+
+  constructor(count: number, readonly filter: Partial<NotifyTarget> = {}) {
+    for (let n = 0; n < count; n++) this.start(n);
+  }
+
+  at(n: number): Host {
+    return this.hosts[n] ?? assert.fail();
+  }
+
+  start(n: number): void {
+    const clock = () => this.now, health = new Health(clock);
+    const common = { self: String(n), clock, timers: { now: clock }, health, log };
+    const ask = <T>(uuid: string, read: (host: Host) => T) => {
+      const host = this.at(Number(uuid));
+      this.requests++;
+      if (!host.isOld && !host.isMute) return Promise.resolve(read(host));
+      return Promise.reject(new VirtxError(host.isOld ? "not_found" : "timeout", "no answer"));
+    };
+    const hosts = () =>
+      this.hosts.map(({ isDown, isOld }, n) => ({
+        uuid: String(n),
+        name: `virt${n}`,
+        digest: isOld ? undefined : this.#digests[n],
+        conditions: [],
+        down: isDown ? { reason: "off", since: 1, severity: "critical" } as const : undefined,
+      }));
+    const own = new LocalProblems(common);
+    const list = new ProblemList({
+      ...common,
+      hosts,
+      local: () => own.read(),
+      ask: (uuid) => ask(uuid, ({ own }) => own.read()),
+      vmName: String,
+    });
+    const target = { name: "ops", id: "t", created: 0, url: "", to: [], only: [], except: [] };
+    const notifier = new Notifier({
+      ...common,
+      targets: () => [{ ...target, severity: "warning", ...this.filter }],
+      senders: () => hosts().filter(({ down }) => !down).map(({ uuid }) => uuid).slice(0, 3),
+      snapshot: () => list.update(1_000).then(() => list.snapshot()),
+      ledgerOf: (uuid, id) => ask(uuid, ({ notifier }) => notifier.ledger(id)),
+      send: (_, batch) =>
+        this.blocked.includes(n)
+          ? Promise.reject(new VirtxError("conflict", "refused"))
+          : Promise.resolve(void this.batches.push(batch)),
+      stored: this.#files[n],
+      save: (text) => Promise.resolve(void (this.#files[n] = text)),
+    });
+    this.hosts[n] = { health, own, list, notifier };
+  }
+
+  /** Returns the notices that arrive in that time. */
+  async pass(seconds: number): Promise<string[]> {
+    const before = this.batches.length;
+    for (let s = 0; s < seconds; s += 2) {
+      this.now += 2_000;
+      for (const [n, { own }] of this.hosts.entries()) this.#digests[n] = own.read().digest;
+      await Promise.all(this.hosts.map(({ isDown, notifier }) => isDown || notifier.step()));
+      await setImmediate();
+    }
+    return this.batches.slice(before).flatMap(({ notices }) =>
+      notices.map(({ type, problem }) => `${type} ${problem.code}`)
+    );
+  }
+
+  async listed(n: number): Promise<string[]> {
+    await this.at(n).list.update(1_000);
+    return this.at(n).list.snapshot().problems.map(({ code, hosts }) =>
+      `${code} ${hosts.map(({ uuid }) => uuid)}`
+    );
+  }
+}
+
+Deno.test("a fault of many hosts is one problem, is sent once, and costs no request while it lasts", async () => {
+  const scene = new Scene(20);
+  for (const n of [4, 5, 6]) scene.at(n).health.report("pool", FULL);
+  assert.deepEqual(await scene.pass(20), ["problem pool_full"]);
+  for (const n of scene.hosts.keys()) assert.deepEqual(await scene.listed(n), ["pool_full 4,5,6"]);
+  scene.requests = 0;
+  scene.at(4).health.report("pool", { ...FULL, reason: "fuller" });
+  assert.deepEqual(await scene.pass(140), []);
+  for (const n of scene.hosts.keys()) await scene.listed(n);
+  assert.equal(scene.requests, 0);
+  await scene.at(9).list.update(1_000, { withReasons: true });
+  assert.equal(scene.at(9).list.snapshot().problems[0]?.reason, "fuller");
+  for (const { health } of scene.hosts) health.clear("pool");
+  assert.deepEqual(await scene.pass(160), ["resolved pool_full"]);
+});
+
+Deno.test("a host that cannot report is a problem", async () => {
+  const scene = new Scene(4);
+  scene.at(1).isDown = scene.at(2).isMute = scene.at(3).isOld = true;
+  scene.at(2).health.report("pool", FULL);
+  await scene.pass(2);
+  assert.deepEqual(await scene.listed(0), ["host_unreachable 1", "host_unreachable 2", "host_outdated 3"]);
+});
+
+Deno.test("the death and restart of the sender neither ends nor repeats its problem", async () => {
+  const scene = new Scene(4);
+  scene.at(0).health.report("pool", FULL);
+  assert.deepEqual(await scene.pass(16), ["problem pool_full"]);
+  scene.at(0).isDown = true;
+  assert.deepEqual(await scene.pass(200), ["problem host_unreachable"]);
+  scene.start(0);
+  assert.deepEqual(await scene.pass(50), ["resolved host_unreachable"]);
+  scene.at(0).health.report("pool", FULL);
+  assert.deepEqual(await scene.pass(300), []);
+});
+
+Deno.test("a standby sends what the sender cannot", async () => {
+  const scene = new Scene(3);
+  scene.blocked = [0];
+  scene.at(2).health.report("pool", FULL);
+  assert.deepEqual(await scene.pass(30), []);
+  assert.deepEqual(await scene.listed(1), ["pool_full 2", "notification_failing 0"]);
+  assert.deepEqual(await scene.pass(200), ["problem pool_full"]);
+  assert.deepEqual(await scene.listed(1), ["pool_full 2"]);
+});
+
+Deno.test("the queue is bounded, keeps the worst, survives a restart, and is sent in groups", async () => {
+  const scene = new Scene(1), { health } = scene.at(0);
+  scene.blocked = [0];
+  health.report("pool", FULL);
+  for (const round of [1, 2]) {
+    for (let n = 0; n < 300; n++) {
+      health.report(`${n}`, { code: "backup_failed", subject: `vm:${round}-${n}`, reason: "" });
+    }
+    await scene.pass(6);
+  }
+  for (let n = 0; n < 300; n++) health.clear(`${n}`);
+  await scene.pass(14);
+  scene.start(0);
+  scene.blocked = [];
+  const sent = await scene.pass(40);
+  assert.deepEqual([sent.length, sent[0]], [1_000, "problem pool_full"]);
+  assert.deepEqual(scene.batches.map(({ dropped }) => dropped), [201, ...Array(9).fill(0)]);
+});
+
+Deno.test("filters apply, and a problem that gets worse is sent again", async () => {
+  const scene = new Scene(1, { only: ["pool_*"], except: ["pool_slow"] }), { health } = scene.at(0);
+  for (const code of ["pool_slow", "clock_skew"] as const) health.report(code, { code, reason: "" });
+  for (const [severity, count] of [["info", 0], ["warning", 1], ["critical", 1], ["warning", 0]] as const) {
+    health.report("pool", { ...FULL, severity });
+    assert.deepEqual(await scene.pass(30), Array(count).fill("problem pool_full"), severity);
+  }
+});
+
+Deno.test("failovers and failed backups are sent, and typing mistakes are not", async () => {
+  const scene = new Scene(4);
+  const ended = (op: string, by: string, kind?: ErrorKind) => {
+    const outcome = kind
+      ? { state: "failed", error: { kind, message: "" } } as const
+      : { state: "completed" } as const;
+    scene.at(3).own.note({
+      id: crypto.randomUUID(),
+      op,
+      by,
+      vm: "db",
+      host: "3",
+      started: 0,
+      ended: scene.now++,
+      ...outcome,
+    });
+  };
+  ended("VmRestart", "high availability");
+  ended("VmBackup", "ann", "storage");
+  ended("VmBackup", "ann", "invalid");
+  ended("VmCreate", "ann", "refused");
+  assert.deepEqual(await scene.pass(200), ["event ha_restart", "event backup_failed"]);
+  assert.deepEqual(await scene.listed(0), []);
+});
+
+Deno.test("whichever senders fail, each start and end arrives", async () => {
+  for (let seed = 1; seed <= 8; seed++) {
+    const scene = new Scene(5),
+      random = seededRandom(seed),
+      pick = (max: number) => Math.floor(random() * max);
+    for (let round = 0; round < 6; round++) {
+      const victim = pick(4);
+      scene.at(4).health.report("pool", { ...FULL, subject: `pool:${round}` });
+      await scene.pass(pick(12));
+      scene.at(victim).isDown = true;
+      scene.blocked = [pick(4), pick(4)];
+      await scene.pass(10 + pick(60));
+      scene.start(victim);
+    }
+    scene.at(4).health.clear("pool");
+    scene.blocked = [];
+    await scene.pass(400);
+    const told = Map.groupBy(scene.batches.flatMap(({ notices }) => notices), ({ problem }) => problem.id);
+    assert.equal([...told.keys()].filter((id) => id.startsWith("pool")).length, 6, `seed ${seed}`);
+    for (const [id, all] of told) {
+      assert.deepEqual([all[0]?.type, all.at(-1)?.type], ["problem", "resolved"], `seed ${seed}, ${id}`);
+    }
+  }
+});
+
+Deno.test("a host's report carries the digest, or none from an earlier version", () => {
+  for (
+    const report of [
+      NO_FAULTS,
+      ...[0, -(2 ** 31), 2 ** 31 - 1].map((problems) => ({ ...NO_FAULTS, problems })),
+    ]
+  ) {
+    const writer = new ByteWriter(64);
+    writeReport(writer, report);
+    assert.deepEqual(readReport(new ByteReader(writer.finish() ?? assert.fail())), report);
+    assert.deepEqual(HostReportSchema.parse(report), report);
+  }
+});
