@@ -8,8 +8,10 @@ export const SHAPES: Readonly<Record<string, string | Readonly<Record<string, st
   AllowedDevices: { items: "string[]" },
   AuditEntry: { n: "number", time: "number", request: "string", who: "string?", from: "string?", operation: "string?", target: "string?", tracked: "string?", status: "number?", note: "string?", previous: "string" },
   AuditList: { host: "string", items: "AuditEntry[]", flaw: "string?" },
-  Backup: { vm: "string", name: "string", pool: "string", taken: "number", consistency: "Consistency", scheduled: "boolean", job: "string?", vmdef: "Vmdef", disks: "BackupDisk[]", flaw: "string", checksums: "boolean?", verified: "number?", includes: "string[]?" },
+  Backup: { vm: "string", name: "string", pool: "string", taken: "number", consistency: "Consistency", scheduled: "boolean", job: "string?", vmdef: "Vmdef", disks: "BackupDisk[]", flaw: "string", checksums: "boolean?", verified: "number?", includes: "string[]?", test: "BackupTest?" },
   BackupDisk: { path: "string", bytes: "number", physical: "number", parent: "string", why: "string" },
+  BackupFiles: { items: "GuestFile[]", filesystems: "BackupFilesystem[]" },
+  BackupFilesystem: { device: "string", type: "string" },
   BackupJob: { selector: "BackupJobSelector", exclude: "string[]", schedule: "string", timezone: "string", pool: "string", keep: "BackupJobKeep", bandwidth: "number", parallel: "number", maxhosts: "number", target: "string", enabled: "boolean", name: "string", since: "number", requested: "number", vms: "number", next: "number" },
   BackupJobKeep: { last: "number?", daily: "number?", weekly: "number?", monthly: "number?", yearly: "number?" },
   BackupJobList: { items: "BackupJob[]", uncovered: "BackupJobListUncoveredItem[]" },
@@ -26,6 +28,7 @@ export const SHAPES: Readonly<Record<string, string | Readonly<Record<string, st
   BackupTargetList: { items: "BackupTarget[]" },
   BackupTargetObjectListAnswer: { items: "BackupTargetObjectListAnswerItem[]" },
   BackupTargetObjectListAnswerItem: { name: "string", spec: "unknown{}" },
+  BackupTest: { time: "number", passed: "boolean", seconds: "number", reason: "string", screenshot: "boolean" },
   BackupTransfer: { snapshot: "string", bytes: "number" },
   BackupVerification: { verified: "string[]", unchecked: "string[]" },
   BrokenLease: { holder: "LeaseHost?" },
@@ -68,6 +71,7 @@ export const SHAPES: Readonly<Record<string, string | Readonly<Record<string, st
   GuestAddresses: { items: "GuestAddressesItem[]" },
   GuestAddressesItem: { uuid: "string", addresses: "string[]" },
   GuestEnd: { cause: "string", why: "string", at: "number", restarts: "boolean" },
+  GuestFile: { name: "string", type: "string", bytes: "number", modified: "number" },
   GuestFileSystem: { mountpoint: "string", type: "string", total: "number", used: "number" },
   GuestInfo: { noagent: "string?", hostname: "string", os: "string", kernel: "string", users: "string[]", filesystems: "GuestFileSystem[]", interfaces: "GuestInterface[]", source: "string" },
   GuestInterface: { name: "string", mac: "string", addresses: "string[]" },
@@ -284,6 +288,7 @@ export const ANSWERS: { readonly [Route in keyof api.Routes]?: string } = {
   "GET /backups": "BackupList",
   "GET /vms/{uuid}/backups": "BackupList",
   "GET /vms/{uuid}/backups/extents": "Extents",
+  "GET /vms/{uuid}/backups/files": "BackupFiles",
   "GET /images/{name}/dependents": "ImageDependents",
   "GET /vms/{uuid}/disks": "DiskUsageList",
   "GET /trash": "TrashList",
@@ -321,12 +326,12 @@ export const ANSWERS: { readonly [Route in keyof api.Routes]?: string } = {
 
 export interface Shapes {
   AllowedDevices: api.AllowedDevices; AuditEntry: api.AuditEntry; AuditList: api.AuditList;
-  Backup: api.Backup; BackupDisk: api.BackupDisk; BackupJob: api.BackupJob; BackupJobKeep: api.BackupJobKeep; BackupJobList: api.BackupJobList; BackupJobListUncoveredItem: api.BackupJobListUncoveredItem; BackupJobObjectListAnswer: api.BackupJobObjectListAnswer; BackupJobObjectListAnswerItem: api.BackupJobObjectListAnswerItem; BackupJobSelector: api.BackupJobSelector; BackupJobSelectorCustom: api.BackupJobSelectorCustom; BackupList: api.BackupList; BackupTarget: api.BackupTarget; BackupTargetAdded: api.BackupTargetAdded; BackupTargetChecked: api.BackupTargetChecked; BackupTargetKeep: api.BackupTargetKeep; BackupTargetList: api.BackupTargetList; BackupTargetObjectListAnswer: api.BackupTargetObjectListAnswer; BackupTargetObjectListAnswerItem: api.BackupTargetObjectListAnswerItem; BackupTransfer: api.BackupTransfer; BackupVerification: api.BackupVerification; BrokenLease: api.BrokenLease;
+  Backup: api.Backup; BackupDisk: api.BackupDisk; BackupFiles: api.BackupFiles; BackupFilesystem: api.BackupFilesystem; BackupJob: api.BackupJob; BackupJobKeep: api.BackupJobKeep; BackupJobList: api.BackupJobList; BackupJobListUncoveredItem: api.BackupJobListUncoveredItem; BackupJobObjectListAnswer: api.BackupJobObjectListAnswer; BackupJobObjectListAnswerItem: api.BackupJobObjectListAnswerItem; BackupJobSelector: api.BackupJobSelector; BackupJobSelectorCustom: api.BackupJobSelectorCustom; BackupList: api.BackupList; BackupTarget: api.BackupTarget; BackupTargetAdded: api.BackupTargetAdded; BackupTargetChecked: api.BackupTargetChecked; BackupTargetKeep: api.BackupTargetKeep; BackupTargetList: api.BackupTargetList; BackupTargetObjectListAnswer: api.BackupTargetObjectListAnswer; BackupTargetObjectListAnswerItem: api.BackupTargetObjectListAnswerItem; BackupTest: api.BackupTest; BackupTransfer: api.BackupTransfer; BackupVerification: api.BackupVerification; BrokenLease: api.BrokenLease;
   CapacityPlan: api.CapacityPlan; CapacityPlanHomeles: api.CapacityPlanHomeles; ChapBinding: api.ChapBinding; ClusterCpu: api.ClusterCpu; ClusterCpuHost: api.ClusterCpuHost; ClusterObject: api.ClusterObject; ClusterObjectHost: api.ClusterObjectHost; ClusterProblem: api.ClusterProblem; ClusterProblemHost: api.ClusterProblemHost; ClusterProblemList: api.ClusterProblemList; ClusterProblemSubject: api.ClusterProblemSubject; Consistency: api.Consistency; Cpuarch: api.Cpuarch;
   Death: api.Death; Defaults: api.Defaults; DefaultsPreset: api.DefaultsPreset; DefinitionIssue: api.DefinitionIssue; DefinitionVerdict: api.DefinitionVerdict; DiskBus: api.DiskBus; DiskDevice: api.DiskDevice; DiskManagement: api.DiskManagement; DiskProvisioning: api.DiskProvisioning; DiskUsage: api.DiskUsage; DiskUsageList: api.DiskUsageList; Drain: api.Drain; DrainSettings: api.DrainSettings; DrainVm: api.DrainVm;
   EditStep: api.EditStep; EmptiedTrash: api.EmptiedTrash; EmptiedTrashLeftItem: api.EmptiedTrashLeftItem; ErrorCode: api.ErrorCode; Extent: api.Extent; Extents: api.Extents;
   FenceDeviceList: api.FenceDeviceList; FenceDeviceListItem: api.FenceDeviceListItem; FenceTest: api.FenceTest;
-  GuestAddresses: api.GuestAddresses; GuestAddressesItem: api.GuestAddressesItem; GuestEnd: api.GuestEnd; GuestFileSystem: api.GuestFileSystem; GuestInfo: api.GuestInfo; GuestInterface: api.GuestInterface;
+  GuestAddresses: api.GuestAddresses; GuestAddressesItem: api.GuestAddressesItem; GuestEnd: api.GuestEnd; GuestFile: api.GuestFile; GuestFileSystem: api.GuestFileSystem; GuestInfo: api.GuestInfo; GuestInterface: api.GuestInterface;
   HaEviction: api.HaEviction; HaEvictionItem: api.HaEvictionItem; HaFreeze: api.HaFreeze; HaHost: api.HaHost; HaPolicy: api.HaPolicy; HaStatus: api.HaStatus; HaVm: api.HaVm; HaVmRestarted: api.HaVmRestarted; Health: api.Health; Host: api.Host; HostCondition: api.HostCondition; HostCpudef: api.HostCpudef; HostDrainAnswer: api.HostDrainAnswer; HostDrainAnswerVm: api.HostDrainAnswerVm; HostFigures: api.HostFigures; HostList: api.HostList; HostListFields: api.HostListFields; HostListItem: api.HostListItem; HostResources: api.HostResources; HostSettingsList: api.HostSettingsList; HostSettingsListItem: api.HostSettingsListItem; HostSettingsListItemMaintenance: api.HostSettingsListItemMaintenance; HostSettingsObjectListAnswer: api.HostSettingsObjectListAnswer; HostSettingsObjectListAnswerItem: api.HostSettingsObjectListAnswerItem; HostState: api.HostState; Hostdef: api.Hostdef; HostdefSysinfo: api.HostdefSysinfo; Hostresource: api.Hostresource;
   Image: api.Image; ImageDependents: api.ImageDependents; ImageDependentsItem: api.ImageDependentsItem; ImageList: api.ImageList; ImportVerdict: api.ImportVerdict; ImportedCd: api.ImportedCd; ImportedNic: api.ImportedNic; Invitation: api.Invitation; IscsiDiscovery: api.IscsiDiscovery; IscsiDiscoveryClosedItem: api.IscsiDiscoveryClosedItem; IscsiDiscoveryItem: api.IscsiDiscoveryItem; IscsiDiscoveryMissingItem: api.IscsiDiscoveryMissingItem; IssuedToken: api.IssuedToken;
   JoinAnswer: api.JoinAnswer; JoinAnswerQemu: api.JoinAnswerQemu;

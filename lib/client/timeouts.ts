@@ -19,6 +19,7 @@ export const TIMEOUTS_MS: { readonly [R in Route]?: number } = {
   "POST /vms/{uuid}/guest/sshkeys": AGENT_MS,
   "POST /vms/{uuid}/guest/time": AGENT_MS,
   "POST /vms/{uuid}/guest/trim": AGENT_MS,
+  "GET /vms/{uuid}/backups/files": 1_000_000, // libguestfs may have to build its appliance
   "POST /storage": POOL_MS,
   "DELETE /storage/{uuid}": POOL_MS,
   "POST /storage/{uuid}/check": POOL_MS,

@@ -17,6 +17,7 @@ import { bridgeProblems } from "./bridge_problems.ts";
 import { clusterProblems } from "./cluster_problems.ts";
 import { credentialProblems, NEW_CERTIFICATE } from "./credential_problems.ts";
 import { fenceProblems } from "./fence_problems.ts";
+import { guestfsAdvice } from "./guestfs_advice.ts";
 import { haProblems } from "./ha_problems.ts";
 import { hypervisorProblems } from "./hypervisor_problems.ts";
 import { importAdvice } from "./import_advice.ts";
@@ -92,7 +93,12 @@ export async function diagnose(version: string): Promise<Diagnosis> {
   const advice = await attempt(
     problems,
     "the platform",
-    async () => [...storageAdvice(libc), ...await importAdvice(), ...await platformAdvice(libc)],
+    async () => [
+      ...storageAdvice(libc),
+      ...await importAdvice(),
+      ...await guestfsAdvice(),
+      ...await platformAdvice(libc),
+    ],
   );
   return {
     host: plan?.name ?? libc.readKernelFile("/proc/sys/kernel/hostname").trim(),

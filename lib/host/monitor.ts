@@ -8,6 +8,7 @@ import type { DomainEvent, HypervisorEvent } from "../libvirt/events.ts";
 import type { Hypervisor } from "../libvirt/hypervisor.ts";
 import type { DomainStats } from "../libvirt/stats.ts";
 import { isArriving } from "../libvirt/printing.ts";
+import { isDrill } from "../model/drill.ts";
 import { delay } from "../std/delay.ts";
 import { inBackground } from "../std/background.ts";
 import type { Clock } from "../std/clock.ts";
@@ -379,6 +380,7 @@ export class HostMonitor implements AsyncDisposable {
   }
 
   #handleDomain(event: DomainEvent): void {
+    if (isDrill(event.uuid)) return;
     const { domains } = this.#here;
     if (event.kind === "metadata") this.#readSoon(event.uuid);
     if (event.kind === "device") this.#sampleSoon();
@@ -447,7 +449,7 @@ export class HostMonitor implements AsyncDisposable {
     const read = (xml: string, uuid: string) =>
       this.#state?.domains.definitionOf(uuid, xml) ?? readDefinition(xml, uuid);
     const readAll = async () => {
-      const domains = await hypervisor.domains();
+      const domains = (await hypervisor.domains()).filter(({ uuid }) => !isDrill(uuid));
       const { found, held } = await hypervisor.definitions(domains.map(({ uuid }) => uuid), read);
       const standIns = await Promise.all(
         [...held].map(async (uuid) => [uuid, await this.#known(uuid)] as const),
@@ -499,7 +501,7 @@ export class HostMonitor implements AsyncDisposable {
       cpu: parseCpuTimes(libc.readKernelFile("/proc/stat")),
       memory: parseMeminfo(libc.readKernelFile("/proc/meminfo")),
     };
-    return { asked, atMs, host, domains: await hypervisor.stats() };
+    return { asked, atMs, host, domains: (await hypervisor.stats()).filter(({ uuid }) => !isDrill(uuid)) };
   }
 
   #takeFigures({ atMs, host: sample, domains: stats }: Look): void {

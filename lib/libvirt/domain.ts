@@ -323,10 +323,8 @@ export class Domain implements Disposable {
     }
   }
 
-  async #create(xml: string): Promise<void> {
-    const text = cString(xml);
-    const pointer = await this.#connection.pointer((c) => this.#libvirt.virDomainCreateXML(c, text, 0));
-    this.#libvirt.virDomainFree(pointer);
+  #create(xml: string): Promise<void> {
+    return createDomain(this.#connection, xml);
   }
 
   /** virDomainCoreDump: writes the memory as an ELF core, and pauses the guest meanwhile. */
@@ -621,6 +619,12 @@ export function domainUuid(libvirt: Libvirt, domain: Deno.PointerObject): string
   const bytes = new Uint8Array(UUID_BYTES);
   libvirt.virDomainGetUUID(domain, bytes);
   return formatUuid(bytes);
+}
+
+/** virDomainCreateXML */
+export async function createDomain(connection: Connection, xml: string): Promise<void> {
+  const text = cString(xml), { libvirt } = connection;
+  libvirt.virDomainFree(await connection.pointer((c) => libvirt.virDomainCreateXML(c, text, 0)));
 }
 
 /** A domain that libvirt knows. */

@@ -17,6 +17,7 @@ import { settlesWithin } from "../std/timeout.ts";
 import { type Definitions, DefinitionsJob } from "./definitions.ts";
 import { DomainCalls } from "./domain_calls.ts";
 import {
+  createDomain,
   defineDomain,
   type DiskError,
   type DomainGlimpse,
@@ -421,6 +422,15 @@ export class Hypervisor implements AsyncDisposable {
     return this.#scheduler.start(
       uuid,
       async (domain) => adapt?.(await domain.definitionWithSecrets()),
+    );
+  }
+
+  /** Starts a guest that has no definition. Its lane has no time limit, so the caller knows the outcome. */
+  startTransient(xml: string): Promise<void> {
+    return this.#scheduler.use(
+      "migrations",
+      "start the guest",
+      (connection) => createDomain(connection, xml),
     );
   }
 

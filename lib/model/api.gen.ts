@@ -7,9 +7,11 @@ import type { Vmdef } from "./vm.ts";
 export interface AllowedDevices { readonly items: readonly string[] }
 export interface AuditEntry { readonly n: number; readonly time: number; readonly request: string; readonly who?: string | undefined; readonly from?: string | undefined; readonly operation?: string | undefined; readonly target?: string | undefined; readonly tracked?: string | undefined; readonly status?: number | undefined; readonly note?: string | undefined; readonly previous: string }
 export interface AuditList { readonly host: string; readonly items: readonly AuditEntry[]; readonly flaw?: string | undefined }
-export interface Backup { readonly vm: string; readonly name: string; readonly pool: string; readonly taken: number; readonly consistency: Consistency; readonly scheduled: boolean; readonly job?: string | undefined; readonly vmdef: Vmdef; readonly disks: readonly BackupDisk[]; readonly flaw: string; readonly checksums?: boolean | undefined; readonly verified?: number | undefined; readonly includes?: readonly string[] | undefined }
+export interface Backup { readonly vm: string; readonly name: string; readonly pool: string; readonly taken: number; readonly consistency: Consistency; readonly scheduled: boolean; readonly job?: string | undefined; readonly vmdef: Vmdef; readonly disks: readonly BackupDisk[]; readonly flaw: string; readonly checksums?: boolean | undefined; readonly verified?: number | undefined; readonly includes?: readonly string[] | undefined; readonly test?: BackupTest | undefined }
 export interface BackupDisk { readonly path: string; readonly bytes: number; readonly physical: number; readonly parent: string; readonly why: string }
 export interface BackupFetchOptions { readonly target: string; readonly name: string; readonly pool?: string | undefined }
+export interface BackupFiles { readonly items: readonly GuestFile[]; readonly filesystems: readonly BackupFilesystem[] }
+export interface BackupFilesystem { readonly device: string; readonly type: string }
 export interface BackupJob { readonly selector: BackupJobSelector; readonly exclude: readonly string[]; readonly schedule: string; readonly timezone: string; readonly pool: string; readonly keep: BackupJobKeep; readonly bandwidth: number; readonly parallel: number; readonly maxhosts: number; readonly target: string; readonly enabled: boolean; readonly name: string; readonly since: number; readonly requested: number; readonly vms: number; readonly next: number }
 export interface BackupJobKeep { readonly last?: number | undefined; readonly daily?: number | undefined; readonly weekly?: number | undefined; readonly monthly?: number | undefined; readonly yearly?: number | undefined }
 export interface BackupJobList { readonly items: readonly BackupJob[]; readonly uncovered: readonly BackupJobListUncoveredItem[] }
@@ -36,6 +38,8 @@ export interface BackupTargetOptions { readonly login: BackupTargetOptionsLogin;
 export interface BackupTargetOptionsLogin { readonly url: string; readonly password: string; readonly user?: string | undefined; readonly key?: string | undefined; readonly trust?: string | undefined; readonly region?: string | undefined }
 export interface BackupTargetSettings { readonly keep?: BackupTargetSettingsKeep | undefined; readonly timezone?: string | undefined; readonly bandwidth?: number | undefined; readonly appendonly?: boolean | undefined; readonly verifydays?: number | undefined }
 export interface BackupTargetSettingsKeep { readonly last?: number | undefined; readonly daily?: number | undefined; readonly weekly?: number | undefined; readonly monthly?: number | undefined; readonly yearly?: number | undefined }
+export interface BackupTest { readonly time: number; readonly passed: boolean; readonly seconds: number; readonly reason: string; readonly screenshot: boolean }
+export interface BackupTestOptions { readonly host?: string | undefined; readonly deadline?: number | undefined }
 export interface BackupTransfer { readonly snapshot: string; readonly bytes: number }
 export interface BackupUploadOptions { readonly target: string; readonly name: string }
 export interface BackupVerification { readonly verified: readonly string[]; readonly unchecked: readonly string[] }
@@ -85,6 +89,7 @@ export interface FenceTest { readonly power: "on" | "off" | "changing" }
 export interface GuestAddresses { readonly items: readonly GuestAddressesItem[] }
 export interface GuestAddressesItem { readonly uuid: string; readonly addresses: readonly string[] }
 export interface GuestEnd { readonly cause: string; readonly why: string; readonly at: number; readonly restarts: boolean }
+export interface GuestFile { readonly name: string; readonly type: "file" | "directory" | "link" | "other"; readonly bytes: number; readonly modified: number }
 export interface GuestFileSystem { readonly mountpoint: string; readonly type: string; readonly total: number; readonly used: number }
 export interface GuestInfo { readonly noagent?: string | undefined; readonly hostname: string; readonly os: string; readonly kernel: string; readonly users: readonly string[]; readonly filesystems: readonly GuestFileSystem[]; readonly interfaces: readonly GuestInterface[]; readonly source: "agent" | "arp" | "dhcp" | "none" }
 export interface GuestInterface { readonly name: string; readonly mac: string; readonly addresses: readonly string[] }
@@ -400,6 +405,10 @@ export interface Routes {
   "DELETE /vms/{uuid}/backups": { uuid: string; query: { name: string }; answer: unknown };
   "POST /vms/{uuid}/backups/verify": { uuid: string; query?: { name?: string }; answer: unknown };
   "GET /vms/{uuid}/backups/extents": { uuid: string; query: { name: string; disk?: number | string; since?: string; offset?: number | string }; answer: Extents };
+  "POST /vms/{uuid}/backups/test": { uuid: string; query: { name: string }; body?: BackupTestOptions; answer: unknown };
+  "GET /vms/{uuid}/backups/screenshot": { uuid: string; query: { name: string }; answer: unknown };
+  "GET /vms/{uuid}/backups/files": { uuid: string; query: { name: string; path: string; filesystem?: string }; answer: BackupFiles };
+  "GET /vms/{uuid}/backups/file": { uuid: string; query: { name: string; path: string; filesystem?: string }; answer: unknown };
   "GET /vms/{uuid}/backups/config": { uuid: string; query: { name: string; file: string }; answer: unknown };
   "GET /vms/{uuid}/backups/tpm": { uuid: string; query: { name: string; file: string }; answer: unknown };
   "GET /vms/{uuid}/backups/data": { uuid: string; query: { name: string; disk?: number | string }; answer: unknown };

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import type { BackupDisk } from "./api.gen.ts";
+import type { BackupDisk, BackupTest } from "./api.gen.ts";
 import { IMAGES_ROOT, isBelow, SHARED_ROOT } from "./paths.ts";
 import { type Keep, retained } from "./retention.ts";
 import { pathProblem } from "./rules.ts";
@@ -36,6 +36,8 @@ export interface Backup {
   readonly verified?: number | undefined;
   /** Which of {@link STATE_FILES} it has. Older hosts omit this, and cannot give a VM its UUID back. */
   readonly includes?: readonly string[] | undefined;
+  /** Its last restore drill. */
+  readonly test?: BackupTest | undefined;
 }
 
 export interface BackupOptions {
@@ -57,6 +59,9 @@ export const TPM_FILES = [BACKUP_TPM["2.0"], BACKUP_TPM["1.2"]] as const;
 export const STATE_FILES: readonly string[] = [...CONFIG_FILES, ...TPM_FILES];
 
 export const BACKUP_DEADLINE_S = 60;
+/** How long a restore drill waits for the guest agent by default. */
+export const DRILL_DEADLINE_S = 600;
+export const DRILL_PICTURE = "drill.png";
 
 /** A disk in a backup. */
 export interface BackedUpDisk {
@@ -86,6 +91,8 @@ export const BACKUP_FIELDS = {
   pool: "virtx.backup-pool",
   /** How often each backup is verified, in the form of `every`. */
   verify: "virtx.backup-verify",
+  /** How often the latest backup is booted, in the same form. */
+  test: "virtx.backup-test",
 } as const;
 
 export const DEFAULT_KEEP = 7;
@@ -110,7 +117,10 @@ export function backupRuleOf(custom: readonly CustomField[]): BackupRule | undef
 }
 
 /** The interval of scheduled backups or of their verification, in milliseconds. */
-export function intervalOf(custom: readonly CustomField[], field: "every" | "verify"): number | undefined {
+export function intervalOf(
+  custom: readonly CustomField[],
+  field: "every" | "verify" | "test",
+): number | undefined {
   const text = validValue(custom, BACKUP_FIELDS[field]) ?? "none";
   return text === "none" ? undefined : parseInt(text) * (UNIT_MS[text.slice(-1)] ?? 0);
 }
@@ -129,7 +139,8 @@ export function describeDamage(backups: readonly Backup[]): string {
 
 /** What is wrong with the value of one of these fields, or undefined. */
 export function backupRuleProblem({ name, value }: CustomField): string | undefined {
-  const isInterval = name === BACKUP_FIELDS.every || name === BACKUP_FIELDS.verify;
+  const isInterval = name === BACKUP_FIELDS.every || name === BACKUP_FIELDS.verify ||
+    name === BACKUP_FIELDS.test;
   if (isInterval && !/^([1-9]\d{0,3}[mhd]|none)$/.test(value)) {
     return "must be minutes, hours or days, such as 24h; or none";
   }

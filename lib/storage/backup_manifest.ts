@@ -37,6 +37,15 @@ const ManifestSchema = z.object({
 });
 export type Manifest = z.infer<typeof ManifestSchema>;
 
+/** The result of a backup's last restore drill. */
+export const StoredTest = z.object({
+  time: z.int(),
+  passed: z.boolean(),
+  seconds: z.int(),
+  reason: z.string(),
+  screenshot: z.boolean(),
+});
+
 /** The manifest's file, which includes its own checksum. */
 export function encodeManifest(manifest: Manifest): Uint8Array<ArrayBuffer> {
   return new TextEncoder().encode(

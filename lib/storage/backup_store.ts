@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { logFailure } from "../diagnostics/defect.ts";
 import type { Logger } from "../diagnostics/log.ts";
-import type { Extent } from "../model/api.gen.ts";
-import { type Backup, BACKUP_CHAIN_MAX, BACKUP_NAME, STATE_FILES } from "../model/backup.ts";
+import { type BackupTest, type Extent } from "../model/api.gen.ts";
+import { type Backup, BACKUP_CHAIN_MAX, BACKUP_NAME, DRILL_PICTURE, STATE_FILES } from "../model/backup.ts";
 import type { Mode } from "../model/dry_run.ts";
 import { isHung, VirtxError } from "../model/error.ts";
 import { normaliseVmdef } from "../model/normalise.ts";
@@ -11,8 +11,15 @@ import { isUuid } from "../model/uuid.ts";
 import { AtomicDirectory } from "../posix/atomic_directory.ts";
 import { errnoCode } from "../posix/errno.ts";
 import type { Tree } from "../posix/tree.ts";
+import { parseIfJson } from "../std/json.ts";
 import type { BackupAlerts } from "./backup_alerts.ts";
-import { decodeManifest, encodeManifest, type Manifest, placeholderManifest } from "./backup_manifest.ts";
+import {
+  decodeManifest,
+  encodeManifest,
+  type Manifest,
+  placeholderManifest,
+  StoredTest,
+} from "./backup_manifest.ts";
 import { type Checksum, type Hashing, matchesChecksums, readChecked, writeChecksums } from "./checksums.ts";
 import { contentOf, type MeasuredContent } from "./content.ts";
 import { inspectImage, toMiB } from "./image.ts";
@@ -27,6 +34,7 @@ import { PRIVATE_FILE } from "./workshop.ts";
 export const MANIFEST = "backup.json", MANIFEST_MAX_BYTES = 1 << 20;
 /** Twice the largest UEFI variables. */
 const STATE_MAX_BYTES = 128 << 20;
+const TESTED = "drill.json";
 const SCRATCH = ".scratch";
 /** Markers that verification leaves: `<file>.damaged`, and the time of its last run. */
 export const DAMAGED = ".damaged", VERIFIED = "verified";
@@ -166,8 +174,12 @@ export class BackupStore {
       const shown = disks.map(({ path, bytes, physical, parent, why }) => {
         return { path, bytes, physical, parent: parent?.name ?? "", why };
       });
+      const tested = await this.#o.tree.files.read(this.file(backup, TESTED), MANIFEST_MAX_BYTES).catch(
+        ifDamaged(undefined),
+      );
+      const test = tested && StoredTest.safeParse(parseIfJson(tested)).data;
       const includes = STATE_FILES.filter((name) => backup.manifest.checksums?.[name]);
-      const state = { flaw, checksums, verified, includes, job };
+      const state = { flaw, checksums, verified, includes, job, ...test && { test } };
       described.push({ vm, name, pool, taken, consistency, scheduled, vmdef: def, disks: shown, ...state });
     }
     return described;
@@ -228,15 +240,53 @@ export class BackupStore {
     return { ...top, bases, physicalMiB, verify };
   }
 
-  /** Reads one of {@link STATE_FILES}, if the backup has it. @throws VirtxError conflict: it is damaged */
+  /** The files of a disk, the latest first, for a program that follows their headers. Throws as {@link chain}. */
+  async images(backup: StoredBackup, path: string): Promise<readonly string[]> {
+    const chain = await this.#chainToRead(backup, path);
+    for (const [at, { file }] of chain.entries()) {
+      const parent = chain[at + 1], expected = parent && `../${parent.backup.name}/${parent.name}`;
+      await inspectImage(this.#o.tree.files, file, "qcow2", (base) => base === expected);
+    }
+    return chain.map(({ file }) => file);
+  }
+
+  /**
+   * Puts an empty overlay on a disk, and lets QEMU's group read the backup until `held` is disposed.
+   * @returns the overlay, then {@link images}
+   */
+  async overlay(
+    backup: StoredBackup,
+    { path, bytes }: Manifest["disks"][number],
+    { file, group, held }: {
+      readonly file: string;
+      readonly group: number | undefined;
+      readonly held: AsyncDisposableStack;
+    },
+  ): Promise<readonly string[]> {
+    const { tree, qemuImg } = this.#o, images = await this.images(backup, path);
+    for (const directory of [OWN_DIRECTORY, directoryOf(backup)]) await makeForGuests(tree, directory);
+    for (const image of group === undefined ? [] : images) {
+      await tree.files.setAccess(image, 0o640, group);
+      held.defer(() => tree.files.setAccess(image, PRIVATE_FILE, undefined).catch(ifDamaged(undefined)));
+    }
+    await qemuImg.createOverlay(file, images[0], bytes);
+    return [file, ...images];
+  }
+
+  /** Records a restore drill in the place of the last one. */
+  async recordTest(backup: StoredBackup, test: BackupTest, picture?: Uint8Array<ArrayBuffer>): Promise<void> {
+    if (picture) await this.writeState(backup, DRILL_PICTURE, picture);
+    await this.writeState(backup, TESTED, new TextEncoder().encode(JSON.stringify(test)));
+  }
+
+  /** Reads a file beside the disks, if the backup has it. @throws VirtxError conflict: it is damaged */
   async readState(backup: StoredBackup, name: string): Promise<Uint8Array<ArrayBuffer> | undefined> {
     const one = { backup, name, file: this.file(backup, name) };
-    if (backup.manifest.checksums?.[name] === undefined) return undefined;
     if (!await this.#matches(one, {})) throw await this.#condemn(one);
     return await this.#o.tree.files.read(one.file, STATE_MAX_BYTES);
   }
 
-  /** Adds one of {@link STATE_FILES} to an unfinished backup. */
+  /** Writes a file beside the disks. */
   async writeState(place: BackupPlace, name: string, content: Uint8Array<ArrayBuffer>): Promise<void> {
     await this.#o.tree.files.write(this.file(place, name), content, PRIVATE_FILE);
   }

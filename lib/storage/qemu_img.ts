@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { VirtxError } from "../model/error.ts";
 import { DISK_MAX_MIB } from "../model/limits.ts";
-import { inBackground } from "../std/background.ts";
+import { awaitedLater, inBackground } from "../std/background.ts";
 import type { Logger } from "../diagnostics/log.ts";
 import { delay } from "../std/delay.ts";
-import { notify } from "../std/notices.ts";
+import { alsoAbortedBy, notify } from "../std/notices.ts";
 import { Semaphore } from "../std/semaphore.ts";
 import { settlesWithin } from "../std/timeout.ts";
 import { type ProgramEnd, THE_FILE, theOther } from "../posix/file_programs.ts";
@@ -203,7 +203,21 @@ export class QemuImg {
   }
 
   async #run(job: Job, signal?: AbortSignal): Promise<void> {
-    if (job.content?.verify) await job.content.verify(signal);
+    if (!job.content?.verify) return await this.#queue(job, signal);
+    // Both read the same pages at once. Nobody uses the copy until this resolves.
+    const damaged = new AbortController();
+    const copying = awaitedLater(this.#queue(job, alsoAbortedBy(signal, damaged.signal)));
+    try {
+      await job.content.verify(signal);
+    } catch (error) {
+      damaged.abort();
+      await copying.catch(() => {}); // the damage explains more
+      throw error;
+    }
+    await copying;
+  }
+
+  async #queue(job: Job, signal?: AbortSignal): Promise<void> {
     const stop = new AbortController();
     const queue = queueOf(job), places = this.#queues.get(queue) ?? new Semaphore(this.#concurrency);
     this.#queues.set(queue, places);

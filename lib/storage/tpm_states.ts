@@ -1,11 +1,13 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { Buffer } from "node:buffer";
 import type { Tpm } from "../domain_xml/left_behind.ts";
+import { isDrill } from "../model/drill.ts";
 import { AtomicDirectory } from "../posix/atomic_directory.ts";
 import { parentOf } from "../posix/files.ts";
 import { LocalFiles } from "../posix/local_files.ts";
 import { onStorage } from "../posix/storage_error.ts";
 import type { Tree } from "../posix/tree.ts";
+import { unlessMissing } from "../posix/unless_missing.ts";
 import { KeyedMutex } from "../std/mutex.ts";
 import { PRIVATE_FILE } from "./workshop.ts";
 
@@ -101,6 +103,11 @@ export class TpmStates {
       for (const { name } of await this.#copies(tpm)) await this.#directory(tpm).remove(name);
       await this.tree.files.rmdirIfEmpty(this.tree.at(`${SHARED_DIRECTORY}/${tpm.vm}`));
     });
+  }
+
+  /** Removes the local state of a restore drill. */
+  async dropDrill(uuid: string): Promise<void> {
+    if (isDrill(uuid)) await unlessMissing(Deno.remove(`${this.root}/${uuid}`, { recursive: true }));
   }
 
   async #withFile<T>(

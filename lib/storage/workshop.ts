@@ -12,8 +12,8 @@ export const PRIVATE_FILE = 0o600;
 export interface Bench extends AsyncDisposable {
   /** Its real path. */
   readonly directory: string;
-  /** Creates an empty file in it, and returns the real path of that. */
-  file(name: string): Promise<string>;
+  /** Creates a file in it, by default an empty one, and returns the real path of that. */
+  file(name: string, content?: Uint8Array<ArrayBuffer>): Promise<string>;
 }
 
 /** Gives tasks of this host their own directories, and removes those that a crash has left. */
@@ -36,8 +36,9 @@ export class Workshop {
     await this.#tree.make(`${this.#own}/${id}`, IMAGE_DIRECTORY_MODE);
     return {
       directory,
-      file: async (name) => {
+      file: async (name, content) => {
         await files.create(`${directory}/${name}`, PRIVATE_FILE);
+        if (content) await files.writeAt(`${directory}/${name}`, 0, content);
         return `${directory}/${name}`;
       },
       [Symbol.asyncDispose]: async () => {

@@ -7,12 +7,14 @@ import { readMark } from "../domain_xml/marks.ts";
 import { mayBeUnfinished } from "../domain_xml/snapshots.ts";
 import type { LocalDomain } from "../host/monitor.ts";
 import { backupRuleOf, intervalOf } from "../model/backup.ts";
+import { isDrill } from "../model/drill.ts";
 import { errorMessage, VirtxError } from "../model/error.ts";
 import type { CustomField } from "../model/vm.ts";
 import type { Registry } from "../registry/registry.ts";
 import { inBackground } from "../std/background.ts";
 import { once } from "../std/once.ts";
 import type { BackupsOptions } from "./backups/backups.ts";
+import type { DrillsOptions } from "./backups/drills.ts";
 import { type BackupPlan, type PlanStatus, type Track, vmsOfJob } from "./backups/plans.ts";
 import type { BackupSchedule } from "./backups/schedule.ts";
 import type { BackupServices } from "./backups/targets.ts";
@@ -22,7 +24,7 @@ import type { SnapshotsOptions } from "./snapshots/snapshots.ts";
 import type { DefinitionIndex } from "./ownership/definition_index.ts";
 
 /** Dependencies of {@link DiskCare}. */
-export type DiskCareOptions = SnapshotsOptions & Omit<BackupsOptions, "store"> & {
+export type DiskCareOptions = SnapshotsOptions & Omit<BackupsOptions & DrillsOptions, "store"> & {
   readonly registry: Registry;
   readonly inventory: Inventory;
   readonly backupServices: BackupServices;
@@ -64,6 +66,9 @@ export class DiskCare implements DiskUseCases {
     const store = await this.#o.storage.backups();
     return new (await import("./backups/offsite.ts")).Offsite({ ...this.#o, store });
   });
+  readonly drills = once(async () =>
+    new (await import("./backups/drills.ts")).Drills({ ...this.#o, store: await this.#o.storage.backups() })
+  );
   readonly #schedule = once(async () => {
     const [backups, store] = [await this.backups(), await this.#o.storage.backups()];
     return new (await import("./backups/schedule.ts")).BackupSchedule({
@@ -127,13 +132,23 @@ export class DiskCare implements DiskUseCases {
     if (this.#hadTargets && !work.isClosing) await work.awaited((await this.offsite()).targets.look(track));
   }
 
-  /** Verifies the backups that are due. */
+  /** Verifies and tests the backups that are due. */
   async verifyBackups(track: Track): Promise<void> {
-    const rules = this.#rules((custom) => {
-      const everyMs = intervalOf(custom, "verify");
-      return everyMs === undefined ? undefined : { everyMs };
-    });
-    if (rules) await (await this.#schedule()).verify(rules, track);
+    const [verified, tested] = (["verify", "test"] as const).map((field) =>
+      this.#rules((custom) => {
+        const everyMs = intervalOf(custom, field);
+        return everyMs === undefined ? undefined : { everyMs };
+      })
+    );
+    if (verified) await (await this.#schedule()).verify(verified, track);
+    if (tested) await (await this.#schedule()).test(tested, track, this.drills);
+  }
+
+  /** Ends the guests of restore drills that a crash has left. */
+  async endDrills(): Promise<void> {
+    for (const { uuid, persistent } of await this.#o.hypervisor.domains()) {
+      if (isDrill(uuid) && !persistent) await (await this.drills()).end(uuid);
+    }
   }
 
   /** Reports the damage that any host has found. */

@@ -320,6 +320,7 @@ export function createVmService(options: VmServiceOptions): VmService {
     { name: "registry files", recover: () => registry.sweep() },
     { name: "journal files", recover: () => journal.sweep() },
     { name: "expired uploads", recover: () => storage.images.uploads.sweep(), isOptional: true },
+    { name: "restore drills", recover: () => disks.endDrills(), isOptional: true },
     { name: "unfinished files", recover: () => storage.workshop.sweep(), isOptional: true },
     { name: "changes", recover: () => settlement.settleAll() },
     { name: "secrets of changes", recover: async () => await secrets.sweep(new Set(await openChanges())) },

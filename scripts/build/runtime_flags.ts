@@ -18,7 +18,8 @@ export const RUNTIME_FLAGS: readonly string[] = [
   "/etc/iscsi/nodes,/var/lib/iscsi/nodes,/run/sanlock/sanlock.sock,/run/udev/rules.d," +
   "/run/libvirt/libvirt-admin-sock,/run/libvirt/virtproxyd-admin-sock",
   // systemctl: reboots a host that is drained; itself: lib/iscsi/probe_command.ts
-  "--allow-run=/usr/bin/ipmitool,/usr/bin/qemu-img,/usr/sbin/dmsetup,/usr/sbin/iscsiadm,/usr/sbin/lvm," +
+  "--allow-run=/usr/bin/guestfish,/usr/bin/ipmitool,/usr/bin/qemu-img,/usr/sbin/dmsetup," +
+  "/usr/sbin/iscsiadm,/usr/sbin/lvm," +
   "/usr/bin/gzip,/usr/bin/xz,/usr/bin/zstd,/usr/bin/bzip2,/usr/bin/lzop," +
   "/usr/sbin/sanlock," +
   "/usr/bin/restic,/usr/bin/systemctl,/proc/self/exe",

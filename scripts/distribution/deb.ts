@@ -24,7 +24,7 @@ Priority: optional
 Installed-Size: ${kiB}
 Depends: libc6, libgcc-s1
 Recommends: libvirt-daemon-system (>= 9), qemu-system-${ARCH === "amd64" ? "x86" : "arm"}, qemu-utils, serf
-Suggests: restic
+Suggests: guestfish, restic
 Description: ${[SUMMARY, ...DESCRIPTION].join("\n ")}
 `;
   const script = (action: string, commands: string) =>

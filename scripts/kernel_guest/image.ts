@@ -25,14 +25,7 @@ export interface KernelImage {
 
 /** Returns Debian's kernel, unpacked and not installed, and an initramfs for it. Both are made once. */
 export async function kernelImage(): Promise<KernelImage> {
-  const tree = await cached(CACHE, KERNEL, async (work) => {
-    const tree = await unpack(async () => [...await kernelPackages(KERNEL), "busybox-static", "kmod"], work);
-    await Deno.symlink(`${tree}/usr/bin/kmod`, `${work}/depmod`); // kmod acts by the name that it is called by
-    await must([`${work}/depmod`, "--basedir", tree, basename(await modulesIn(tree))], {
-      timeoutMs: TIMEOUT_MS,
-    });
-    return tree;
-  });
+  const tree = await kernelTree(KERNEL);
   const files = fileURLToPath(new URL("rootfs", import.meta.url));
   const modules = await modulesIn(tree);
   const sources = [basename(modules), ...FEATURES, await Deno.readTextFile(`${files}/init`)];
@@ -52,6 +45,18 @@ export async function kernelImage(): Promise<KernelImage> {
 export async function unpackedPackages(names: readonly string[]): Promise<string> {
   const name = `packages-${await hashOf(names)}`;
   return await cached(CACHE, name, (work) => unpack(() => packagesToAdd(names), work));
+}
+
+/** Returns a directory tree with one of Debian's kernels and its modules. */
+export async function kernelTree(name: string): Promise<string> {
+  return await cached(CACHE, name, async (work) => {
+    const tree = await unpack(async () => [...await kernelPackages(name), "busybox-static", "kmod"], work);
+    await Deno.symlink(`${tree}/usr/bin/kmod`, `${work}/depmod`); // kmod acts by the name that it is called by
+    await must([`${work}/depmod`, "--basedir", tree, basename(await modulesIn(tree))], {
+      timeoutMs: TIMEOUT_MS,
+    });
+    return tree;
+  });
 }
 
 function modulesIn(tree: string): Promise<string> {

@@ -74,6 +74,9 @@ const ELSEWHERE: ReadonlySet<string> = new Set([
   "vm console",
   "vm screen", // this and the next one: tests/lab/screen_test.ts
   "vm screenshot",
+  "backup test", // this and the next one: backup_drill_test.ts
+  "backup screenshot",
+  "backup files", // backup_files_test.ts
   "lease break", // leases_test.ts
   "host confirm-dead", // this and the next four: fence_devices_test.ts
   "host fence set",

@@ -130,6 +130,7 @@ Deno.test("a dry run changes nothing, and is refused like its change", async (t)
     await fails(`POST ${vm}/backups`, { pool: "/vms/ds/none" }, /no_such_pool/);
     const first = await passes(`POST ${vm}/backups`), second = await passes(`POST ${vm}/backups`);
     await passes(`POST ${vm}/backups/verify`);
+    await fails(`POST ${vm}/backups/test?name=20200101-000000`, null, /no_such_backup/);
     await fails(`DELETE ${vm}/backups?name=${first.answer.name}`, null, /builds on it/);
     await passesOnce(`DELETE ${vm}/backups?name=${second.answer.name}`, null, /no_such_backup/);
     await fails(`DELETE /operations/${first.operation}`, null, /operation_ended/);

@@ -224,6 +224,9 @@ cluster recertify => 0.fingerprint
 
 /** The checks of commands that need a special scene, and the file below tests/ that has it and runs them. */
 export const SCENE_CASES = {
+  "backup test": { file: "long/backup_drill_test.ts", checks: "0.backup 0.seconds" },
+  "backup screenshot": { file: "long/backup_drill_test.ts", checks: "0.file=web1.png" },
+  "backup files": { file: "long/backup_files_test.ts", checks: "0.name 0.type" },
   "cluster secure": { file: "lab/readme_test.ts", checks: "0.result=secured" },
   "cluster reboot": { file: "long/drain_test.ts", checks: "0.name" },
   "notify test": { file: "unit/problems/delivery_test.ts", checks: "0.name=ops 0.sender" },

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /** Fields of proc_pid_status(5): all resident memory, and the part of it that no file backs. */
-export type MemoryKind = "VmRSS" | "RssAnon";
+export type MemoryKind = "VmRSS" | "VmHWM" | "RssAnon";
 
 /** The resident memory of a process in MiB. Fails if it has ended. */
 export async function residentMiB(pid: number | undefined, kind: MemoryKind = "VmRSS"): Promise<number> {

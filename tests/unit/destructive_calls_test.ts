@@ -21,6 +21,7 @@ const OWN_FILES =
 
 /** All other such calls: how many a file has, and why they lose nothing that a user wants. */
 const REVIEWED: Readonly<Record<string, readonly [calls: number, why: string]>> = {
+  "cli/run/backup_files.ts": [1, "its own partial download"],
   "cli/run/vm_edit.ts": [1, "its own temporary file"],
   "host/pause_times.ts": [2, "its own record"],
   "host/serial_logs.ts": [3, "log rotation"],
@@ -40,7 +41,7 @@ const REVIEWED: Readonly<Record<string, readonly [calls: number, why: string]>> 
   "storage/firmware_variables.ts": [2, "both write to new names"],
   "storage/image_catalogue.ts": [8, "new files, and an unused image on request"],
   "storage/formats/staging.ts": [1, "files in its work directory"],
-  "storage/tpm_states.ts": [3, "keeps the state that it replaces"],
+  "storage/tpm_states.ts": [4, "keeps the state that it replaces, except that of drills"],
   "storage/uploads.ts": [2, "copies of files that their user still has"],
   "storage/layers.ts": [2, "holes for zeros, and files of snapshots"],
   "storage/drivers/iscsi/open_iscsi.ts": [1, "its own node record"],
@@ -55,7 +56,7 @@ const REVIEWED: Readonly<Record<string, readonly [calls: number, why: string]>> 
   "storage/trash_entries.ts": [2, "its own probe"],
   "storage/trash_removal.ts": [3, "moves to the trash; unlinks only for a permanent deletion"],
   "storage/drivers/lvm/volumes.ts": [2, "an unfinished volume, or one that is deleted on request"],
-  "storage/workshop.ts": [1, "its work directories"],
+  "storage/workshop.ts": [2, "its work directories"],
   "vm/backups/backups.ts": [1, "an unfinished backup"],
   "vm/backups/offsite.ts": [2, "its own markers"],
   "vm/changes/disk_removal.ts": [1, "to the trash, after requireTakes"],

@@ -7,6 +7,8 @@ import {
   BACKUP_NAME,
   type BackupOptions,
   CONFIG_FILES,
+  DRILL_DEADLINE_S,
+  DRILL_PICTURE,
   TPM_FILES,
 } from "../../model/backup.ts";
 import { DRY_RUN } from "../../model/dry_run.ts";
@@ -14,8 +16,9 @@ import { VirtxError } from "../../model/error.ts";
 import { EXTRA_DISKS_MAX } from "../../model/limits.ts";
 import { SHARED_ROOT } from "../../model/paths.ts";
 import { maySee, type Principal } from "../../model/principal.ts";
+import { onStorage } from "../../posix/storage_error.ts";
 import type { BackupUseCases } from "../../vm/interfaces/disk_use_cases.ts";
-import { flag, int32, int64, text, timestamp, Uuid } from "../../wire/fields.ts";
+import { flag, hostWish, int32, int64, text, timestamp, Uuid } from "../../wire/fields.ts";
 import * as z from "../../wire/zod.ts";
 import type { Endpoints } from "../pipeline/endpoints.ts";
 import type { DiskRouteOptions } from "./disks.ts";
@@ -31,6 +34,34 @@ const DiskQuery = z.strictObject({
   name: Name,
   disk: integer("The position of the disk; without it 0, the first", 0, EXTRA_DISKS_MAX),
 });
+
+const TestSchema = z.object({
+  time: timestamp("When it ended"),
+  passed: flag("Whether the guest agent answered"),
+  seconds: int32("How long the guest ran"),
+  reason: text("Why it failed, or empty"),
+  screenshot: flag("Whether BackupScreenshot has the guest's last screen"),
+}).openapi("BackupTest");
+
+const FileQuery = z.strictObject({
+  name: Name,
+  path: text("A path in the guest").max(1_024).regex(/^\/[^\0]*$/, "must begin with /, also for Windows"),
+  filesystem: text("The device to mount as /; by default the guest's own mounts").min(1).optional(),
+});
+
+const FilesSchema = z.object({
+  items: z.array(
+    z.object({
+      name: text("Its name in the directory"),
+      type: z.enum(["file", "directory", "link", "other"]).openapi({ description: "What it is" }),
+      bytes: int64("Its size"),
+      modified: timestamp("When it was last written"),
+    }).openapi("GuestFile"),
+  ),
+  filesystems: z.array(
+    z.object({ device: text("Such as /dev/sda1"), type: text("Such as ext4") }).openapi("BackupFilesystem"),
+  ),
+}).openapi("BackupFiles");
 
 const BackupSchema = z.object({
   vm: Uuid,
@@ -54,6 +85,7 @@ const BackupSchema = z.object({
   checksums: flag("Whether it and its bases have checksums").optional(),
   verified: timestamp("When it was last verified; 0 if never").optional(),
   includes: z.array(text("A file beside the disks, for BackupConfig or BackupTpm")).optional(),
+  test: TestSchema.optional(),
 }).openapi("Backup") satisfies z.ZodType<Backup>;
 
 const BackupListSchema = z.object({
@@ -210,6 +242,98 @@ export function addBackupOperations(
         200,
         await use("read a backup", (backups) => backups.extents({ vm, name, disk }, offset, since)),
       ),
+  );
+
+  endpoints.add({
+    ...common,
+    id: "BackupTest",
+    data: ({ query }) => ({ backup: query.name }),
+    access: "operator",
+    method: "post",
+    path: "/vms/{uuid}/backups/test",
+    summary: "Test that a backup of a VM boots",
+    description:
+      "Verifies the backup, boots it on throw-away overlays without a network, and waits for the guest " +
+      "agent. The result is recorded in the backup. A failure is answered with 409.",
+    query: z.strictObject({ name: Name }),
+    body: {
+      schema: z.strictObject({
+        host: hostWish("The host that boots it; empty: that of the VM, or else this one"),
+        deadline: int32("How many seconds to wait for the agent", 3_600).min(1).default(DRILL_DEADLINE_S),
+      }).openapi("BackupTestOptions"),
+      optional: true,
+      example: { deadline: 120 },
+    },
+    answers: { 200: { description: "It has passed", schema: TestSchema } },
+    at: ({ uuid, body }) => body.host || (o.inventory.vm(uuid)?.host ?? ""),
+    namedHost: ({ uuid, body }) => body.host || (o.inventory.vm(uuid)?.host ?? ""),
+    tracked: true,
+    timeoutClass: "storage",
+    failures: [...common.failures, "cancelled"],
+    dryRun: async ({ uuid, query }) => (await disks.drills()).check(uuid, query.name),
+  }, (input) =>
+    tracking.answer(input, {
+      run: async (uuid, control) =>
+        (await disks.drills()).run(uuid, input.query.name, input.body.deadline, control),
+      needsStorage: true,
+      answer: (test) => respondJson(200, test),
+    }));
+
+  const binary = z.string().openapi({ format: "binary" });
+  endpoints.add(
+    {
+      ...common,
+      id: "BackupScreenshot",
+      data: ({ query }) => ({ backup: query.name }),
+      access: "operator",
+      method: "get",
+      path: "/vms/{uuid}/backups/screenshot",
+      summary: "Get the screenshot from the test of a backup of a VM",
+      query: z.strictObject({ name: Name }),
+      answers: { 200: { description: "The guest's last screen", type: "image/png", schema: binary } },
+    },
+    async ({ uuid, query }) =>
+      respond(
+        200,
+        await use("read a backup", (backups) => backups.readState(uuid, query.name, DRILL_PICTURE)),
+        "image/png",
+      ),
+  );
+
+  // Only for administrators: the appliance that parses the guest's file systems runs as root.
+  const browsing = { ...common, access: "admin", method: "get", query: FileQuery } as const;
+  endpoints.add(
+    {
+      ...browsing,
+      id: "BackupFileList",
+      path: "/vms/{uuid}/backups/files",
+      summary: "List the guest's files in a backup of a VM",
+      description: "This host needs guestfish. Its appliance boots for each request.",
+      answers: { 200: { description: "The entries of a directory, or one file", schema: FilesSchema } },
+    },
+    ({ uuid, query: { name, path, filesystem }, request }) =>
+      onStorage(`Cannot list the files of backup ${name}`, async () => {
+        await using files = await (await disks.backups()).browse(uuid, name, filesystem, request.signal);
+        return respondJson(200, await files.list(path));
+      }),
+  );
+  endpoints.add(
+    {
+      ...browsing,
+      id: "BackupFileGet",
+      path: "/vms/{uuid}/backups/file",
+      summary: "Fetch a guest's file from a backup of a VM",
+      description: "A directory is sent as a tar archive. A read error breaks the connection.",
+      answers: { 200: { description: "The content", type: BYTES_TYPE, schema: binary } },
+    },
+    ({ uuid, query: { name, path, filesystem }, request }) =>
+      onStorage(`Cannot fetch a file from backup ${name}`, async () => {
+        await using held = new AsyncDisposableStack();
+        const files = held.use(await (await disks.backups()).browse(uuid, name, filesystem, request.signal));
+        const body = await files.fetch(path);
+        held.move();
+        return respond(200, body, BYTES_TYPE);
+      }),
   );
 
   const stateRoutes = [

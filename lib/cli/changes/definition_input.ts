@@ -66,6 +66,7 @@ function startFields(input: Input): readonly string[] {
     [BACKUP_FIELDS.every]: input.string("backup-every"),
     [BACKUP_FIELDS.keep]: input.string("backup-keep"),
     [BACKUP_FIELDS.verify]: input.string("backup-verify"),
+    [BACKUP_FIELDS.test]: input.string("backup-test"),
     [BACKUP_FIELDS.pool]: input.string("backup-pool"),
     [START_FIELDS.order]: input.string("start-order"),
     [START_FIELDS.delay]: delayMs && Math.ceil(delayMs / 1_000),

@@ -19,7 +19,7 @@ const HARMLESS: Readonly<Record<string, readonly string[]>> = {
   operation: ["list", "get", "wait"],
   storage: ["list", "get", "check", "iscsi discover", "iscsi login", "iscsi rescan"],
   snapshot: ["list", "create"],
-  backup: ["list", "download", "verify"],
+  backup: ["list", "download", "verify", "test", "screenshot", "files"],
   trash: ["restore"],
   event: ["tail"],
   plan: [""],

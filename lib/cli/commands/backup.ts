@@ -84,6 +84,52 @@ export const BACKUP_COMMANDS: readonly Command[] = [
     load: () => import("../run/backup_verify.ts"),
   },
   {
+    path: ["backup", "test"],
+    summary: "Test that a backup boots",
+    description:
+      "Boots it on throw-away overlays without a network, waits for the guest agent, and records the result " +
+      "with a screenshot. vm update --backup-test schedules it.\n\nCost: the backup is read once, and " +
+      "the host needs the VM's memory.",
+    arguments: [OF_VM, LATEST],
+    flags: [
+      { name: "host", value: "<host>", kind: "host", summary: "Boot it there (default: the VM's host)" },
+      { name: "deadline", value: "<time>", summary: "How long to wait for the agent (default: 10m)" },
+      ...WAIT_FLAGS,
+    ],
+    examples: [{ command: "virtx backup test web2", summary: "The latest one" }],
+    load: () => import("../run/backup_drill.ts"),
+  },
+  {
+    path: ["backup", "screenshot"],
+    summary: "Save the screenshot from a backup's test",
+    arguments: [OF_VM, { name: "file", summary: "A new PNG file", kind: "file" }, LATEST],
+    examples: [{ command: "virtx backup screenshot web2 web2.png", summary: "See why the test failed" }],
+    load: () => import("../run/backup_screenshot.ts"),
+  },
+  {
+    path: ["backup", "files"],
+    summary: "List or fetch single files in a backup",
+    description: "The host needs guestfish. It never mounts the guest's file systems itself.",
+    arguments: [OF_VM, {
+      name: "path",
+      summary: "A path in the guest (default: /)",
+      kind: "word",
+      optional: true,
+    }],
+    flags: [
+      { name: "backup", value: "<name>", summary: "The backup name (default: the latest)" },
+      { name: "filesystem", value: "<device>", summary: "Read only this file system, such as /dev/sdb1" },
+      {
+        name: "to",
+        value: "<file>",
+        kind: "file",
+        summary: "Fetch it into a new file, or - for standard output; a directory as tar",
+      },
+    ],
+    examples: [{ command: "virtx backup files web2 /etc/fstab --to fstab", summary: "Fetch one file" }],
+    load: () => import("../run/backup_files.ts"),
+  },
+  {
     path: ["backup", "delete"],
     summary: "Delete backups permanently",
     description: "The base of an incremental backup can only be deleted with it or after it.",

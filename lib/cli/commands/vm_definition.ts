@@ -127,6 +127,7 @@ const DEFINITION_FLAGS: readonly Flag[] = [
     summary: "Retention: how many scheduled backups to keep (default: 7)",
   },
   { name: "backup-verify", value: "<time>", summary: "Interval of backup verification: 7d; or none" },
+  { name: "backup-test", value: "<time>", summary: "Interval of restore drills: 30d; or none" },
   { name: "backup-pool", value: "<path>", summary: "The pool path for scheduled backups (default: /vms)" },
   { name: "user", value: "<name>", summary: "cloud-init: the account that gets the keys" },
   {

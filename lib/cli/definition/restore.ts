@@ -6,10 +6,9 @@ import { DiskDevice, DiskManagement, DiskProvisioning } from "../../model/enums.
 import { VirtxError } from "../../model/error.ts";
 import { type Image, IMAGE_FIELD } from "../../model/image.ts";
 import { IMAGES_ROOT, isBelow, SHARED_ROOT } from "../../model/paths.ts";
-import { allDisks, type Disk, isWritten, type Net, type Vmdef } from "../../model/vm.ts";
+import { allDisks, type Disk, isWritten, type Vmdef } from "../../model/vm.ts";
 import { shared, withOwnIdentity } from "./copy.ts";
 import { completeDisk, directoryIn, newPath } from "./disks.ts";
-import { definitionFromFlags } from "./flags.ts";
 
 /**
  * A new VM with the disks of a backup. Those that the backup lacks are left out.
@@ -95,31 +94,6 @@ export function withoutMedia(def: Vmdef, paths: readonly string[]): Vmdef {
     return disk.device === DiskDevice.cdrom ? [{ ...disk, ...empty }] : [];
   });
   return { ...def, osdisk, disks };
-}
-
-/**
- * Applies each --net to the NICs that it stands for, by `from=` or else by position, as an import does.
- * @param def a new VM with the MAC addresses of the backup
- */
-export function reconnectedNets(
-  def: Vmdef,
-  flags: readonly string[],
-  removeNet: readonly string[],
-): readonly Net[] {
-  const fromOf = (flag: string): string | undefined => /(?:^|,)from=([^,]*)/.exec(flag)?.[1];
-  const unnamed = def.nets.filter(({ name, mac }) =>
-    ![...flags.map(fromOf), ...removeNet].some((one) => one === name || one === mac)
-  );
-  const net = flags.flatMap((flag) => {
-    if (/(^|,)mac=/.test(flag)) return [flag];
-    const from = fromOf(flag), rest = flag.split(",").filter((pair) => !pair.startsWith("from="));
-    const nics = from === undefined ? unnamed.splice(0, 1) : def.nets.filter(({ name }) => name === from);
-    if (nics.length > 0) return nics.map(({ mac }) => [...rest, `mac=${mac}`].join());
-    if (from === undefined) return [flag];
-    const names = JSON.stringify([...new Set(def.nets.map(({ name }) => name))]);
-    throw new VirtxError("invalid", `--net from must be one of ${names}`);
-  });
-  return net.length + removeNet.length === 0 ? def.nets : definitionFromFlags({ net, removeNet }, def).nets;
 }
 
 /** A new VM from a template. @throws VirtxError invalid: the image is none */

@@ -49,6 +49,11 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
       },
       { heading: "UUID OF VM", text: ({ vm }) => vm, wide: true },
       { heading: "VERIFIED", text: ({ verified }) => verified ? instant(verified) : "never", wide: true },
+      {
+        heading: "TESTED",
+        text: ({ test }) => test ? `${test.passed ? "passed" : "failed"} ${instant(test.time)}` : "never",
+        wide: true,
+      },
     ],
     record: (backup) => ({
       ...backup,
@@ -58,12 +63,17 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
       job: backup.job ?? null,
       checksums: backup.checksums ?? false,
       verified: instantOrNull(backup.verified ?? 0),
+      test: backup.test ? { ...backup.test, time: instantOrNull(backup.test.time) } : null,
       vmdef: definitionTree(backup.vmdef),
     }),
   }, backups);
   for (const { name, flaw, checksums, ...backup } of tells ? backups : []) {
     if (flaw !== "") {
       context.err.line(sanitize(`Backup ${name} of ${vmName(backup)} cannot be restored: ${flaw}.`));
+    } else if (backup.test?.passed === false) {
+      context.err.line(
+        sanitize(`Backup ${name} of ${vmName(backup)} failed its test: ${backup.test.reason}.`),
+      );
     } else if (checksums === false) {
       context.err.line(sanitize(`Backup ${name} of ${vmName(backup)} has files without checksums.`));
     }

@@ -18,12 +18,8 @@ import { dryRun, updating } from "../changes/update.ts";
 import type { Context } from "../core/command.ts";
 import { ExitCode } from "../core/exit_code.ts";
 import type { Input } from "../core/input.ts";
-import {
-  reconnectedNets,
-  restoredDefinition,
-  withoutMedia,
-  withRestoredDisks,
-} from "../definition/restore.ts";
+import { restoredDefinition, withoutMedia, withRestoredDisks } from "../definition/restore.ts";
+import { reconnectedNets } from "../definition/restored_nets.ts";
 import { sanitize } from "../output/sanitize.ts";
 
 /** `backup restore`. */

@@ -22,10 +22,12 @@ import { IMAGES_ROOT, SHARED_ROOT } from "../../model/paths.ts";
 import { isUuid } from "../../model/uuid.ts";
 import { onStorage } from "../../posix/storage_error.ts";
 import type { BackupObjects } from "../../registry/backup_objects.ts";
+import { inBackground } from "../../std/background.ts";
 import type { Clock } from "../../std/clock.ts";
 import { parseIfJson } from "../../std/json.ts";
 import type { KeyedMutex } from "../../std/mutex.ts";
 import type { BackupPlace, BackupStore, StoredBackup } from "../../storage/backup_store.ts";
+import type { GuestFiles } from "../../storage/guestfs/guest_files.ts";
 import { toMiB } from "../../storage/image.ts";
 import { Original, type OriginalOptions } from "../changes/clones.ts";
 import type { FreezeOptions } from "../guest/freezes.ts";
@@ -34,7 +36,7 @@ import type { OperationControl } from "../operations/operation_handle.ts";
 import type { BackupRuns } from "../local/backup_runs.ts";
 import { beginGuestBackup, endGuestBackup, type PlannedBackupDisk } from "./guest_backup.ts";
 import { alsoAbortedBy } from "../../std/notices.ts";
-import { saveMachineState } from "./machine_state.ts";
+import { saveMachineState } from "../changes/machine_state.ts";
 import { unlessPoolHangs } from "./staging.ts";
 
 /** Dependencies of {@link Backups}. Fault points: `backup.` and `marked`, `begun`, `copied`, `finished`. */
@@ -71,9 +73,13 @@ const Mark = z.object({
 /** How much of a disk one list of extents covers. */
 const WINDOW_BYTES = 16 * 2 ** 30;
 
+/** Each libguestfs appliance can take over a GiB. */
+const BROWSING_MAX = 2;
+
 /** The use cases for backups. */
 export class Backups implements BackupUseCases {
   readonly #o: BackupsOptions;
+  #browsing = 0;
 
   constructor(options: BackupsOptions) {
     this.#o = options;
@@ -236,6 +242,38 @@ export class Backups implements BackupUseCases {
       if (range.length <= 0) throw new VirtxError("invalid", `the disk has only ${size} bytes`);
       return { bytes: await this.#o.store.bytes(backup, path, range), size };
     });
+  }
+
+  async browse(
+    vm: string,
+    name: string,
+    filesystem: string | undefined,
+    signal: AbortSignal,
+  ): Promise<GuestFiles> {
+    const { store, work } = this.#o, backup = await store.find(vm, name), images: string[] = [];
+    for (const { path } of backup.manifest.disks) {
+      images.push(...(await store.images(backup, path)).slice(0, 1));
+    }
+    const guestfs = await import("../../storage/guestfs/guest_files.ts");
+    if (this.#browsing >= BROWSING_MAX) {
+      throw new VirtxError("overloaded", `this host has ${BROWSING_MAX} backups open already`, {
+        retryAfterS: 10,
+      });
+    }
+    const files = new guestfs.GuestFiles(), stop = alsoAbortedBy(signal, work.closing);
+    this.#browsing++;
+    inBackground(files.ended.then(() => this.#browsing--));
+    const close = (): void => inBackground(files[Symbol.asyncDispose]());
+    stop.addEventListener("abort", close);
+    try {
+      await files.mount(images, filesystem);
+      return files;
+    } catch (error) {
+      await files[Symbol.asyncDispose]();
+      throw error;
+    } finally {
+      stop.removeEventListener("abort", close);
+    }
   }
 
   async readState(vm: string, name: string, file: string): Promise<Uint8Array<ArrayBuffer>> {

@@ -41,7 +41,7 @@ export function vmsOfJob(inventory: Inventory, job: StoredJob, host?: string): r
 
 /** Carries work out as an operation that people can see and cancel. */
 export type Track = (
-  op: "VmBackup" | "BackupUpload" | "BackupTargetCheck" | "BackupVerify",
+  op: "VmBackup" | "BackupUpload" | "BackupTargetCheck" | "BackupVerify" | "BackupTest",
   vm: string,
   work: (control: OperationControl) => Promise<unknown>,
 ) => Promise<unknown>;

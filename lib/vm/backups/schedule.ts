@@ -2,7 +2,14 @@
 import { isDefect, logFailure } from "../../diagnostics/defect.ts";
 import type { Health } from "../../diagnostics/health.ts";
 import type { Logger } from "../../diagnostics/log.ts";
-import { type Backup, BACKUP_DEADLINE_S, type BackupRule, expiredBackups } from "../../model/backup.ts";
+import {
+  type Backup,
+  BACKUP_DEADLINE_S,
+  type BackupRule,
+  DRILL_DEADLINE_S,
+  expiredBackups,
+} from "../../model/backup.ts";
+import { drillFailure } from "../../model/drill.ts";
 import { errorMessage } from "../../model/error.ts";
 import { type Keep, keepTotal } from "../../model/retention.ts";
 import type { HeldSlot, WorkSlots } from "../../registry/work_slots.ts";
@@ -10,6 +17,7 @@ import { forEachConcurrently } from "../../std/concurrently.ts";
 import { KeyedMutex } from "../../std/mutex.ts";
 import type { Clock } from "../../std/clock.ts";
 import type { BackupStore, StoredBackup } from "../../storage/backup_store.ts";
+import type { DrillUseCases } from "../interfaces/disk_use_cases.ts";
 import type { Backups } from "./backups.ts";
 import type { Offsite } from "./offsite.ts";
 import { type BackupPlan, jobOf, type PlanStatus, type Track } from "./plans.ts";
@@ -48,7 +56,7 @@ type PlanState = { -readonly [K in keyof PlanStatus]: PlanStatus[K] } & {
   pending?: string | undefined;
 };
 
-type Kind = "backup" | "upload" | "verification";
+type Kind = "backup" | "upload" | "verification" | "drill";
 
 /**
  * Backs up, uploads and verifies the VMs of this host, by jobs and by their own rules. The backups themselves
@@ -103,6 +111,30 @@ export class BackupSchedule {
       if (times.every((time) => Math.abs(now - time) < everyMs)) return Math.min(now, ...times) + everyMs;
       // All at once, so that shared bases are read once per interval.
       await track("BackupVerify", vm, async (control) => void await backups.scrub(vm, all, control));
+      return clock() + everyMs;
+    });
+  }
+
+  /** Boots the latest backup of each VM that is due. A failure is reported until a drill passes. */
+  async test(
+    rules: ReadonlyMap<string, Pick<BackupRule, "everyMs">>,
+    track: Track,
+    drills: () => Promise<Pick<DrillUseCases, "run">>,
+  ): Promise<void> {
+    const { store, clock } = this.#o;
+    await this.#runDue("drill", rules, async (vm, { everyMs }) => {
+      const all = await store.describe(await store.list(vm)), now = clock();
+      const latest = all.findLast(({ flaw }) => flaw === ""), last = all.findLast(({ test }) => test);
+      if (latest === undefined) return now + Math.min(everyMs, RETRY_MS);
+      if (last?.test && Math.abs(now - last.test.time) < everyMs) {
+        if (last.test.passed) return Math.min(now, last.test.time) + everyMs;
+        if (last === latest) throw drillFailure(last.name, last.test);
+      }
+      await track(
+        "BackupTest",
+        vm,
+        async (control) => (await drills()).run(vm, latest.name, DRILL_DEADLINE_S, control),
+      );
       return clock() + everyMs;
     });
   }

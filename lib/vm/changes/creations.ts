@@ -30,7 +30,7 @@ import { onStorage } from "../../posix/storage_error.ts";
 import type { Registry } from "../../registry/registry.ts";
 import type { Clock } from "../../std/clock.ts";
 import type { Storage } from "../../storage/host/storage.ts";
-import type { RestorePlan } from "../backups/restoring.ts";
+import type { RestorePlan } from "./restoring.ts";
 import type { LocalVms } from "../local/local_vms.ts";
 import type { LunWipes } from "../luns/lun_wipes.ts";
 import { provisioningWipes } from "../luns/vm_wipes.ts";
@@ -167,7 +167,7 @@ export class Creations {
     // A VM that only gets a data disk from a backup is not that machine.
     if (from === undefined || isWritten(def.osdisk) && !def.osdisk.backup) return undefined;
     const context = await this.#o.platform.context(def.firmware);
-    return await (await import("../backups/restoring.ts")).planRestore(this.#o, from, { uuid, def, context });
+    return await (await import("./restoring.ts")).planRestore(this.#o, from, { uuid, def, context });
   }
 
   /**

@@ -202,7 +202,7 @@ export class Updates {
         apply: (change) => changes.apply(change, control),
       });
       if (!hasGuest && restoredFrom(vmdef)) {
-        await (await import("../backups/restoring.ts")).finishInPlace(
+        await (await import("./restoring.ts")).finishInPlace(
           this.#o.storage,
           uuid,
           vmdef,

@@ -1,9 +1,16 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import type { BackupVerification, DiskUsage, Extent, SnapshotList } from "../../model/api.gen.ts";
+import {
+  type BackupTest,
+  type BackupVerification,
+  type DiskUsage,
+  type Extent,
+  type SnapshotList,
+} from "../../model/api.gen.ts";
 import type { BackedUpDisk, Backup, BackupOptions } from "../../model/backup.ts";
 import type { Mode } from "../../model/dry_run.ts";
 import type { Image } from "../../model/image.ts";
 import type { SnapshotOptions } from "../../model/snapshot.ts";
+import type { GuestFiles } from "../../storage/guestfs/guest_files.ts";
 import type { OperationControl } from "../operations/operation_handle.ts";
 
 /** The snapshots of this host's VMs. A VM must be off or run, unless something else is said. */
@@ -38,6 +45,8 @@ export interface BackupUseCases {
   checkVerify(vm: string, name?: string): Promise<unknown>;
   /** The domain XML, UEFI variables or TPM state in a backup, by file name. */
   readState(vm: string, name: string, file: string): Promise<Uint8Array<ArrayBuffer>>;
+  /** Opens the file systems in a backup. The errors only give the reason. */
+  browse(vm: string, name: string, filesystem: string | undefined, signal: AbortSignal): Promise<GuestFiles>;
   /** What has data from an offset on, or has changed since another backup. `next` is where to go on. */
   extents(
     disk: BackedUpDisk,
@@ -49,6 +58,14 @@ export interface BackupUseCases {
     disk: BackedUpDisk,
     range: Extent,
   ): Promise<{ readonly bytes: Uint8Array<ArrayBuffer>; readonly size: number }>;
+}
+
+/** Restore drills. Any host that has the backup's pool can run one. */
+export interface DrillUseCases {
+  /** Boots a backup, and records the result. @throws VirtxError conflict: the guest did not come up */
+  run(vm: string, name: string, deadlineS: number, control?: OperationControl): Promise<BackupTest>;
+  /** The dry run. */
+  check(vm: string, name: string): Promise<void>;
 }
 
 /** Images that are made from VMs, and the VMs that need an image. */
@@ -72,6 +89,7 @@ export interface DiskSpaceUseCases {
 export interface DiskUseCases {
   snapshots(): Promise<SnapshotUseCases>;
   backups(): Promise<BackupUseCases>;
+  drills(): Promise<DrillUseCases>;
   templates(): Promise<TemplateUseCases>;
   space(): Promise<DiskSpaceUseCases>;
 }

@@ -49,6 +49,7 @@ const CANCELLABLE: readonly string[] = [
   "BackupTargetCheck",
   "VmBackup",
   "BackupVerify",
+  "BackupTest",
   "VmTemplate",
   "VmSparsify",
   "SnapshotDelete",

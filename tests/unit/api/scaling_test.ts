@@ -23,7 +23,7 @@ HostJoin GossipKeyReplace HostCertificatesRenew AuthorityReplace AuthoritiesAdop
 MigrationResume MigrationDiscard MigrationCopies
 UploadPut UploadDelete
 BackupTargetAdd BackupTargetSet BackupTargetRemove BackupTargetCheck BackupUpload BackupFetch
-OffsiteBackupDelete BackupJobSet BackupJobRun BackupJobDelete
+OffsiteBackupDelete BackupJobSet BackupJobRun BackupJobDelete BackupTest
 `.trim().split(/\s+/);
 
 const LINES = [

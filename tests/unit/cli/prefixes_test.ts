@@ -17,6 +17,7 @@ const HARMLESS: readonly string[] = [
   ...["vm start", "vm resume", "vm migrate", "vm rescan", "vm guest set-time", "vm guest trim"],
   ...["ha enable", "snapshot create", "trash restore", "backup verify", "plan", "storage check"],
   ...["storage iscsi discover", "storage iscsi login", "storage iscsi rescan", "vm import-ova"],
+  "backup test",
 ];
 
 /** Commands that request no change here even with full names. All others must, or the test proves nothing. */
@@ -39,6 +40,8 @@ const PASSIVE: readonly string[] = [
     "snapshot list",
     "backup list",
     "backup download",
+    "backup screenshot",
+    "backup files",
     "event tail",
     "audit",
   ],

@@ -19,10 +19,10 @@ const PLAIN_SETTING = new RegExp(
 
 /** All other text fields that need no check of their own, by the reason. */
 const UNCHECKED: Readonly<Record<string, RegExp>> = {
-  "a host": /^(VmCreate|VmMigrate|TrashRestore) host$/,
+  "a host": /^(VmCreate|VmMigrate|BackupTest|TrashRestore) host$/,
   "text for the guest": /^(VmBoot cloud_init\.value|VmGuest(Password|Keys) (user|password|keys))$/,
   "a part of the VM in the path":
-    /^(VmBoot snapshot|Snapshot\w+ (name|description|exclude)|VmBackup exclude|Backup(Config|Data|Extents|Verify) (name|since))$/,
+    /^(VmBoot snapshot|Snapshot\w+ (name|description|exclude)|VmBackup exclude|Backup(Config|Screenshot|Test|Data|Extents|Verify) (name|since))$/,
   "a pool, in which each VM has its own directory": /^VmBackup pool$/,
   "an image, which an administrator has added for all": /^Vm(Create|Update) vmdef\.(osdisk|disks)\.image$/,
 };

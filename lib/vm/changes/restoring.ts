@@ -11,8 +11,8 @@ import { allDisks, isWritten, type Vmdef } from "../../model/vm.ts";
 import { onStorage } from "../../posix/storage_error.ts";
 import type { Storage } from "../../storage/host/storage.ts";
 import { storedVm } from "../../storage/stored_vmdef.ts";
-import type { ChangePlan } from "../changes/change_plan.ts";
-import type { SharedDefinitions } from "../changes/shared_definitions.ts";
+import type { ChangePlan } from "./change_plan.ts";
+import type { SharedDefinitions } from "./shared_definitions.ts";
 import { restoreMachineState } from "./machine_state.ts";
 
 interface Options {

@@ -1,0 +1,69 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import { CliHost } from "../../tests/lab/support/cli_host.ts";
+import { LabCluster } from "../../tests/lab/support/lab_cluster.ts";
+import { TestLab } from "../../tests/lab/support/test_lab.ts";
+import { residentMiB } from "../../tests/support/resident_memory.ts";
+import { atMostTimes, type Bench } from "./row.ts";
+import { percentile } from "./support/stall.ts";
+
+const DATA_MIB = 2_000, ROUNDS = 3;
+const BARE_XML = "<domainbackup><disks><disk name='vda' type='file'><driver type='qcow2'/>" +
+  "<target file='/vms/ds/bare.qcow2'/></disk></disks></domainbackup>";
+
+/** Backup and restore against the bare tools. The sides take turns, and both end on stable storage. */
+const bench: Bench = async ({ skip }) => {
+  if (Deno.uid() !== 0) {
+    skip("backups", "a lab needs root");
+    return [];
+  }
+  await using lab = await TestLab.up({ hosts: 1 });
+  await using cluster = await LabCluster.start(lab);
+  const desk = await CliHost.set(cluster);
+  const timed = async (line: string): Promise<number> =>
+    Number(await desk.must(`a=$(date +%s%N); { ${line}; } > /dev/null && echo $(($(date +%s%N) - a))`)) / 1e6;
+  const measure = async (mib: number) => {
+    const vm = `vm${mib}`, disk = `/vms/ds/${vm}.qcow2`, rounds: number[][] = [];
+    await desk.must(
+      `qemu-img create -f qcow2 ${disk} ${mib}M && seq -f 'write -P 7 %gM 50M' 0 50 ${
+        mib - 1
+      } | qemu-io ${disk}`,
+    );
+    const uuid = (await desk.must(
+      `virtx vm create --cpu-model maximum --memory 64MiB -q --start --name ${vm} --disk path=${disk}`,
+    )).trim();
+    await desk.must(`echo "${BARE_XML}" > bare.xml`);
+    // Resets the peak that the kernel reports.
+    const { pid } = cluster.daemon(1).process;
+    await Deno.writeTextFile(`/proc/${pid}/clear_refs`, "5");
+    for (let round = 0; round < ROUNDS; round++) {
+      rounds.push([
+        await timed(`virtx vm backup ${vm} --full`),
+        await timed(
+          `virsh backup-begin ${uuid} bare.xml && ` +
+            `until virsh domjobinfo ${uuid} | grep None; do sleep 0.1; done && sync /vms/ds/bare.qcow2`,
+        ),
+        await timed(`virtx backup restore ${vm} --name copy`),
+        await timed("qemu-img convert -t writeback -O qcow2 /vms/ds/bare.qcow2 /vms/ds/bare.copy"),
+      ]);
+      await desk.must(
+        `rm /vms/ds/bare.* && virtx vm delete copy --storage --now --yes && virtx backup delete ${vm} --all --yes`,
+      );
+    }
+    const median = (at: number): number => percentile(rounds.map((round) => round[at] ?? NaN), 0.5);
+    return { median, peakMiB: await residentMiB(pid, "VmHWM") };
+  };
+  const small = await measure(DATA_MIB / 10), { median, peakMiB } = await measure(DATA_MIB);
+  return [
+    atMostTimes(1.4, `full backup of ${DATA_MIB} MiB`, "ms", median(0), "virsh backup-begin", median(1)),
+    atMostTimes(1.5, `restore of ${DATA_MIB} MiB`, "ms", median(2), "qemu-img convert", median(3)),
+    atMostTimes(
+      1.1,
+      "peak memory in backup and restore",
+      "MiB",
+      peakMiB,
+      "a tenth of the data",
+      small.peakMiB,
+    ),
+  ];
+};
+export default bench;
