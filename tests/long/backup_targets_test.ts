@@ -2,7 +2,7 @@
 /** Each kind of off-site target against a real server, with its faults. */
 import assert from "node:assert/strict";
 import { randomBytes } from "node:crypto";
-import { readdirSync } from "node:fs";
+import { globSync, readdirSync } from "node:fs";
 import type { TargetLogin } from "../../lib/wire/backup_targets.ts";
 import { must } from "../../scripts/command.ts";
 import { Ceph, S3_USER } from "../../scripts/lab/ceph.ts";
@@ -11,6 +11,7 @@ import { until } from "../../scripts/lab/until.ts";
 import { ensureOnly } from "../../scripts/packages.ts";
 import { silentProgress } from "../../scripts/progress.ts";
 import { freePort } from "../support/free_port.ts";
+import { readPages, shellBlocks } from "../support/manual.ts";
 import { TempDir } from "../support/temp_dir.ts";
 import { jobSite } from "../unit/vm/backups/job_site.ts";
 
@@ -21,6 +22,7 @@ async function start(...packages: readonly string[]) {
   const site = await jobSite(), offsite = await site.disks.offsite(), vm = await site.create("web");
   return {
     ...site,
+    vm,
     offsite,
     add: (login: TargetLogin, more = {}) =>
       offsite.targets.add(target, login, { keep: { last: 1 }, ...more }, ""),
@@ -157,4 +159,44 @@ Deno.test("SFTP: only the known server, and only stale locks are removed", async
     await other.stdin.close();
   }
   assert.deepEqual(await site.check(true), { removed: 0 });
+});
+
+Deno.test("directory: a killed upload resumes, unchanged data is not sent again, and the manual's restore works", async () => {
+  await using site = await start();
+  await using dir = await TempDir.create();
+  const { vm, offsite } = site,
+    url = dir.at("repo"),
+    disk = site.host.shared.at("/vms/ds/web.raw"),
+    mib = 128;
+  const take = async () => ({
+    target,
+    vm,
+    name: (await site.backups.take(vm, { pool, full: true, exclude: [], deadline: 1 })).name,
+  });
+  await Deno.writeFile(disk, randomBytes(mib << 20));
+  await site.add({ url, password }, { bandwidth: 4 });
+  const first = await take(), killed = assert.rejects(offsite.upload(first), /ended by SIGKILL/);
+  await until(
+    "a pack",
+    () => globSync(`${url}/data/*/*`).find((path) => /\/\w{64}$/.test(path)),
+    300_000,
+    500,
+  );
+  Deno.kill(Number(await must(["pgrep", "--parent", `${Deno.pid}`, "--exact", "restic"])), "SIGKILL");
+  await killed;
+  assert.deepEqual(await offsite.list(target), []);
+  await site.add({ url, password }, { bandwidth: 0 });
+  const [rest, again] = [await offsite.upload(first), await offsite.upload(await take())];
+  assert.ok(rest.bytes < (mib - 15) << 20 && again.bytes < 1 << 20, `${rest.bytes}, ${again.bytes}`);
+
+  const recipe = shellBlocks(readPages().get("lib/docs/vms/offsite.md") ?? "").find((one) =>
+    one.includes("restic restore")
+  );
+  const env = { RESTIC_REPOSITORY: url, RESTIC_PASSWORD: password, RESTIC_CACHE_DIR: dir.at("cache") };
+  await must(["sh", "-ec", recipe?.replaceAll("web1", "web") ?? ""], {
+    cwd: dir.path,
+    env,
+    timeoutMs: 300_000,
+  });
+  await must(["qemu-img", "compare", disk, dir.at("web.qcow2")]);
 });

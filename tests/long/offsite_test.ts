@@ -51,7 +51,7 @@ Deno.test("a cluster is destroyed with its storage, and a new one restores from 
         "virtx backup job set all --all --schedule '0 0 29 2 *' --target far --max-hosts 1 --bandwidth 10MiB",
       );
       await one.must("virtx backup job run all");
-      await two.shows(`sleep 1; virsh blockjob ${uuid} vda --raw`, /bandwidth=10 /);
+      await two.shows(`sleep 1; virsh blockjob ${uuid} vda --raw`, /bandwidth=10\b/);
       await until(
         "a part to be uploaded",
         async () => await storedMiB() > 16 || undefined,
