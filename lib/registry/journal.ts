@@ -51,6 +51,8 @@ export interface JournalOptions {
 export class Journal {
   readonly #tree: Tree;
   readonly #records: RecordDirectory<Change>;
+  /** The VM of each record that may exist, by its id. Only this process writes them. */
+  readonly #vms = new Map<string, string>();
 
   constructor({ tree, hostUuid, log, seal, health, fault = noFault }: JournalOptions) {
     this.#tree = tree;
@@ -71,12 +73,14 @@ export class Journal {
 
   /** Stores a change and replaces its earlier record. It is on stable storage when this resolves. */
   async write(change: Change): Promise<void> {
+    this.#vms.set(change.id, change.vm);
     await this.#records.write(change);
   }
 
   /** Removes the record of a completed or undone change. Does nothing if it is missing. */
   async remove(id: string): Promise<void> {
     await this.#records.remove(id);
+    this.#vms.delete(id);
   }
 
   /** Returns the path to the record of any host's change, or undefined if the change is not open. */
@@ -88,9 +92,16 @@ export class Journal {
     });
   }
 
-  /** Returns the open changes, the oldest first. */
-  async list(): Promise<Change[]> {
-    return (await this.#records.list()).sort((a, b) => a.startedAt - b.startedAt);
+  /**
+   * Returns the open changes, the oldest first.
+   * @param vm reads only this VM's records. Those of an earlier process need one call without it first
+   */
+  async list(vm?: string): Promise<Change[]> {
+    const ids = [...this.#vms.keys()].filter((id) => this.#vms.get(id) === vm);
+    const changes =
+      await (vm === undefined ? this.#records.list() : Promise.all(ids.map((id) => this.#records.peek(id))));
+    for (const change of changes) if (change) this.#vms.set(change.id, change.vm);
+    return changes.filter((change) => change !== undefined).sort((a, b) => a.startedAt - b.startedAt);
   }
 
   /** Removes the remains of interrupted writes, at the start of the daemon. Returns their number. */

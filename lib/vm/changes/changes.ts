@@ -190,7 +190,7 @@ export class Changes {
   }
 
   async #settleAllOf(vm: string): Promise<void> {
-    const found = (await this.#o.journal.list()).filter((change) => change.vm === vm);
+    const found = await this.#o.journal.list(vm);
     this.#unsettled.begin(vm, found);
     for (const change of found) {
       const { op, phase } = change;

@@ -189,3 +189,18 @@ Deno.test("an id that is not a UUID never becomes a path", async () => {
     kind: "internal",
   });
 });
+
+Deno.test("the changes of one VM are found without reading the others", async () => {
+  await using dir = await TempDir.create();
+  await journalIn(dir).write(change);
+  const journal = journalIn(dir), other: Change = { ...change, id: LATER, vm: LATER };
+  await journal.list();
+  await journal.write(other);
+  assert.deepEqual(await journal.list(LATER), [other]);
+  const file = dir.at(`xml/${HOST}/.journal/${LATER}.json`);
+  await Deno.writeTextFile(file, "damaged");
+  assert.deepEqual(await journal.list(VM), [change]);
+  assert.equal(await Deno.readTextFile(file), "damaged", "a read would have set it aside");
+  await journal.remove(ID);
+  assert.deepEqual(await journal.list(VM), []);
+});
