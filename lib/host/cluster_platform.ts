@@ -36,7 +36,6 @@ const READERS = 8;
 const CACHE_MS_PER_HOST = 60;
 
 interface Cached {
-  readonly at: number;
   readonly generation: number;
   readonly record: PlatformRecord | undefined;
 }
@@ -47,6 +46,7 @@ export class ClusterPlatform {
   readonly #cache = new Map<string, Cached>();
   /** By CPU model. libvirt never redefines one. */
   readonly #features = new Map<string, readonly string[]>();
+  #checkedAt = -Infinity;
   #published: PlatformRecord | undefined;
 
   constructor(options: ClusterPlatformOptions) {
@@ -161,15 +161,15 @@ export class ClusterPlatform {
   async #hosts(): Promise<
     { hosts: (PlatformRecord & { name: string })[]; skipped: string[]; isComplete: boolean }
   > {
-    const { inventory, monitor } = this.#o;
+    const { inventory, monitor, records, clock } = this.#o;
     const own = await this.#own(),
       all = [...inventory.hosts()].sort((a, b) => a.def.name < b.def.name ? -1 : 1);
     const others = all.filter(({ uuid }) => uuid !== monitor.uuid);
-    await forEachConcurrently(
-      READERS,
-      others,
-      ({ uuid }) => this.#refresh(uuid, CACHE_MS_PER_HOST * all.length),
-    );
+    const now = clock(), isDue = Math.abs(now - this.#checkedAt) >= CACHE_MS_PER_HOST * all.length;
+    const due = others.map(({ uuid }) => uuid).filter((host) => isDue || !this.#cache.has(host));
+    const changed = await records.changed(due.map((host) => [host, this.#cache.get(host)?.generation ?? 0]));
+    await forEachConcurrently(READERS, changed, (host) => this.#refresh(host));
+    if (isDue) this.#checkedAt = now;
     const hosts = [], skipped = [];
     for (const { uuid, def: { name } } of all) {
       const record = uuid === monitor.uuid ? own : this.#cache.get(uuid)?.record;
@@ -179,19 +179,14 @@ export class ClusterPlatform {
     return { hosts, skipped, isComplete: others.every(({ uuid }) => this.#cache.get(uuid)?.record) };
   }
 
-  async #refresh(host: string, maxAgeMs: number): Promise<void> {
-    const { records, clock } = this.#o;
-    const cached = this.#cache.get(host), at = clock();
-    if (cached && Math.abs(at - cached.at) < maxAgeMs) return;
-    const generation = await records.glance(host);
-    let record = cached?.record;
+  async #refresh(host: string): Promise<void> {
     try {
-      if (generation !== (cached?.generation ?? 0)) record = (await records.read(host))?.value;
+      const { generation = 0, value: record } = await this.#o.records.read(host) ?? {};
+      this.#cache.set(host, { generation, record });
     } catch (error) {
       // A damaged record must not stop all creates.
       if (!(error instanceof VirtxError) || error.kind !== "conflict") throw error;
     }
-    this.#cache.set(host, { at, generation, record });
   }
 }
 

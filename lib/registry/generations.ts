@@ -145,6 +145,21 @@ export class Generations<T> {
     });
   }
 
+  /** The keys that may be past these generations (0: none) by now. It opens nothing. */
+  async changed(known: readonly (readonly [key: string, generation: number])[]): Promise<string[]> {
+    const paths = known.flatMap(([key, generation]) => {
+      const directory = this.#o.tree.at(this.#directory(key));
+      return [
+        generation ? `${directory}/${generation + 1}.json` : directory,
+        `${directory}/${generation}.json`,
+      ];
+    });
+    const stamps = await onStorage(`Cannot read ${this.#o.called}`, () => this.#files.stamps(paths));
+    return known.filter(([, generation], at) =>
+      stamps[2 * at] !== "-" || generation > 0 && stamps[2 * at + 1] === "-"
+    ).map(([key]) => key);
+  }
+
   /**
    * Replaces the value of a key, depending on its current one. This is repeated if another host was faster.
    * @param decide returns undefined to leave the key alone, or an undefined `value` to free it

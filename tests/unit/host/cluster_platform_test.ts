@@ -94,3 +94,28 @@ Deno.test("a host whose version tells nothing of its platform still gets VMs", (
     assert.deepEqual(reach.host(host).meets, meets);
   }
 });
+
+Deno.test("a host's record is only read again when it has changed", async () => {
+  await using scene = await VmHost.start();
+  const hosts = [1, 2].map((n) => hostEntry({ uuid: numberedUuid(n) }));
+  const records = platformRecords(scene.shared.tree), read = records.read.bind(records);
+  let now = 0, reads = 0;
+  records.read = (key) => (reads++, read(key));
+  const platformOf = (n: number, context: DomainContext) =>
+    new ClusterPlatform({
+      hypervisor: scene.host.hypervisor,
+      monitor: { uuid: numberedUuid(n), context: () => context },
+      inventory: { hosts: () => new Map(hosts.entries()).values() },
+      storage: scene.shared.storage(),
+      records,
+      clock: () => now += 1_000,
+    });
+  const ours = platformOf(1, NEW);
+  for (const published of [[], [OLD], [NEW], [OLD, NEW, OLD]]) {
+    for (const context of published) await platformOf(2, context).publish();
+    assert.equal((await ours.cpu()).model, published.at(-1) === OLD ? "Haswell" : "Skylake-Server");
+    reads = 0;
+    await ours.cpu();
+    assert.equal(reads, 0);
+  }
+});
