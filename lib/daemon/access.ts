@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { AccessControl } from "../access/access_control.ts";
 import { AuthorityFile } from "../pki/authority_file.ts";
+import type { SecretServiceOptions } from "../secrets/secret_service.ts";
 import type { OtherHosts } from "./cluster.ts";
 import type { LocalHost } from "./local_host.ts";
 import { openSecrets, type Secrets } from "./secrets.ts";
@@ -19,6 +20,7 @@ export async function openAccess(
   held: AsyncDisposableStack,
   context: StartContext,
   parts: LocalHost & OtherHosts & SharedStorage,
+  search: SecretServiceOptions["search"],
 ): Promise<Access> {
   const { credentials, directories, clock, health, log, fault } = context;
   const { hostUuid, tree, storage } = parts;
@@ -35,7 +37,7 @@ export async function openAccess(
       fault,
     }),
   );
-  const secrets = openSecrets(held, context, parts, access);
+  const secrets = openSecrets(held, context, parts, access, search);
   storage.iscsi.useSecrets(secrets.chap);
   return { access, secrets };
 }

@@ -25,7 +25,7 @@ import { Directories, type StartContext } from "./start_context.ts";
 import { step } from "./start_failure.ts";
 import { haltingFault, type TestHooks } from "./test_hooks.ts";
 import { serveApi } from "./served_api.ts";
-import { openVms } from "./vm_management.ts";
+import { openVms, type VmManagement } from "./vm_management.ts";
 import { startWatchers } from "./watchers.ts";
 
 /** How long it may take to release libvirt and the storage when all work is done. */
@@ -104,8 +104,18 @@ export class Daemon {
     const storage = await openStorage(held, context, { ...host, ...others });
     signal.throwIfAborted();
     // First: after this host was removed and has joined again, it has to sign its definitions anew.
-    const access = await openAccess(held, context, { ...host, ...others, ...storage });
-    const management = await openVms(held, context, { ...host, ...others, ...storage, ...access });
+    const access = await openAccess(
+      held,
+      context,
+      { ...host, ...others, ...storage },
+      (ids) => management.vms.index.search({ ids }),
+    );
+    const management: VmManagement = await openVms(held, context, {
+      ...host,
+      ...others,
+      ...storage,
+      ...access,
+    });
     signal.throwIfAborted();
     addHostMetrics(held, context, { ...host, ...others, ...storage, ...management });
     const admission = openAdmission(context, { ...host, ...others });

@@ -5,7 +5,7 @@ import { AuthorityFile } from "../pki/authority_file.ts";
 import { Registry } from "../registry/registry.ts";
 import { ChapLogins } from "../secrets/chap_logins.ts";
 import { ClusterSecrets } from "../secrets/cluster_secrets.ts";
-import { SecretService } from "../secrets/secret_service.ts";
+import { SecretService, type SecretServiceOptions } from "../secrets/secret_service.ts";
 import type { AccessControl } from "../access/access_control.ts";
 import { withoutRemoved } from "./admission.ts";
 import type { OtherHosts } from "./cluster.ts";
@@ -29,6 +29,7 @@ export function openSecrets(
   { credentials, directories, clock, health, log }: StartContext,
   { hostUuid, hypervisor, inventory, cluster, peers, tree }: LocalHost & OtherHosts & SharedStorage,
   access: AccessControl | undefined,
+  search: SecretServiceOptions["search"],
 ): Secrets {
   if (credentials === undefined || access === undefined) {
     return { chap: noChapSecrets, service: undefined, stored: undefined };
@@ -48,7 +49,7 @@ export function openSecrets(
   const isOut = (host: string) => credentials.isOut(host);
   return {
     chap: held.use(new ChapLogins({ secrets, libvirt: hypervisor.secrets, log })),
-    service: new SecretService({ secrets, inventory, registry, isOut, clock, log }),
+    service: new SecretService({ secrets, inventory, registry, search, isOut, clock, log }),
     stored: secrets,
   };
 }

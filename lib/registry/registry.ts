@@ -211,11 +211,11 @@ export class Registry {
     });
   }
 
-  /** The stamps (see Files) of the directory, and then of the files of these VMs. */
-  async stamps(vms: readonly string[] = []): Promise<readonly string[]> {
+  /** The stamps (see Files) of the files of these VMs, or else of the directory. */
+  async stamps(vms?: readonly string[]): Promise<readonly string[]> {
     const { tree, hostUuid } = this.#o;
     const directory = tree.at(this.#directoryOf(hostUuid));
-    const paths = [directory, ...vms.map((vm) => `${directory}/${fileName(vm)}`)];
+    const paths = vms?.map((vm) => `${directory}/${fileName(vm)}`) ?? [directory];
     return await onStorage("Cannot list the registry", () => tree.files.stamps(paths));
   }
 
@@ -290,12 +290,16 @@ export class Registry {
   async everywhere(vm: string): Promise<readonly RecordedDefinition[]> {
     const { tree, seal } = this.#o;
     return await onStorage(`Cannot read the registries' definitions of VM ${vm}`, async () => {
-      const found = await Promise.all((await this.hosts()).map(async (host) => {
-        const stored = await this.of(host).#read(vm);
-        return stored === undefined
-          ? []
-          : [{ host, vm, ...stored, file: tree.at(`${this.#directoryOf(host)}/${fileName(vm)}`) }];
-      }));
+      const hosts = await this.hosts();
+      const fileOn = (host: string): string => tree.at(`${this.#directoryOf(host)}/${fileName(vm)}`);
+      const stamps = await tree.files.stamps(hosts.map(fileOn));
+      await tree.missing("xml"); // throws if the files are missing because the storage is
+      const found = await Promise.all(
+        hosts.filter((_, at) => stamps[at] !== "-").map(async (host) => {
+          const stored = await this.of(host).#read(vm);
+          return stored === undefined ? [] : [{ host, vm, ...stored, file: fileOn(host) }];
+        }),
+      );
       // Which of them are outdated is only known after all were read.
       return found.flat().map(({ signature, ...recorded }) => ({
         ...recorded,

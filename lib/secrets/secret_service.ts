@@ -10,7 +10,7 @@ import type { Logger } from "../diagnostics/log.ts";
 import { HostState } from "../model/enums.ts";
 import { VirtxError } from "../model/error.ts";
 import { NOTIFY_SECRET, secretFor, type SecretInfo, TARGET_SECRET } from "../model/secret.ts";
-import type { Registry } from "../registry/registry.ts";
+import type { RecordedDefinition, Registry } from "../registry/registry.ts";
 import type { Clock } from "../std/clock.ts";
 import { delay } from "../std/delay.ts";
 import { listed } from "../std/listed.ts";
@@ -24,7 +24,9 @@ const READERS_MS = 10_000, LOOK_MS = 100;
 export interface SecretServiceOptions {
   readonly secrets: ClusterSecrets;
   readonly inventory: Pick<Inventory, "hosts" | "vm">;
-  readonly registry: Pick<Registry, "ofOthers" | "list" | "skim">;
+  readonly registry: Pick<Registry, "list" | "skim">;
+  /** Searches the definitions of other hosts, see DefinitionIndex. */
+  readonly search: (ids: readonly string[]) => AsyncIterable<RecordedDefinition>;
   /** Whether a host was removed from the cluster. */
   readonly isOut: (host: string) => boolean;
   readonly clock: Clock;
@@ -72,7 +74,7 @@ export class SecretService {
   ): Promise<string | undefined> {
     const { secrets, clock, log } = this.#o;
     const wasThere = secrets.items.some((item) => item.name === name);
-    const users = wasThere ? (await this.#users()).get(name) ?? [] : [];
+    const users = wasThere ? (await this.#users(name)).get(name) ?? [] : [];
     await secrets.writer.set({ name, ...binding, changed: clock(), by }, value, mode);
     if (mode.isDryRun) return undefined;
     log.info("secret set", { name, portal: binding.chap?.portal, device: binding.fence?.address, by });
@@ -90,7 +92,7 @@ export class SecretService {
 
   /** @param force whether it is also deleted if VMs need it */
   async delete(name: string, force: boolean, mode: Mode = {}): Promise<void> {
-    const users = force ? [] : (await this.#users()).get(name) ?? [];
+    const users = force ? [] : (await this.#users(name)).get(name) ?? [];
     if (users.length > 0) {
       const why = `${listed(users)} could not start or migrate without it; force deletes it all the same`;
       throw new VirtxError("conflict", `Cannot delete secret "${name}": ${why}`);
@@ -112,11 +114,14 @@ export class SecretService {
   }
 
   /**
-   * The names of the VMs that use each secret. The registry also has those of hosts that are away.
+   * The names of the VMs that use each secret, or `only` one. This includes hosts that are away.
    */
-  async #users(): Promise<ReadonlyMap<string, readonly string[]>> {
-    const { secrets: { items }, registry, inventory } = this.#o;
-    if (items.length === 0) return new Map();
+  async #users(only?: string): Promise<ReadonlyMap<string, readonly string[]>> {
+    const { secrets: { items }, registry, inventory, search } = this.#o;
+    const ids = items.filter(({ name, fence }) => !fence && name === (only ?? name)).map(({ name, chap }) =>
+      chap ? "iscsi" : `secret ${name}`
+    );
+    if (ids.length === 0) return new Map();
     const users = new Map(items.map(({ name }) => [name, new Set<string>()]));
     const add = (vm: string, xml: string) => {
       const named = items.some(({ cloud_init }) => cloud_init) && showDomain(vm, xml).def.cloud_init_secret;
@@ -127,7 +132,7 @@ export class SecretService {
       }
     };
     for (const vm of await registry.list()) add(vm, await registry.skim(vm) ?? "");
-    for await (const { vm, xml } of registry.ofOthers()) add(vm, xml);
+    for await (const { vm, xml } of search(ids)) add(vm, xml);
     return new Map([...users].map(([name, vms]) => [name, [...vms].sort()]));
   }
 }

@@ -47,7 +47,10 @@ type Index = z.infer<typeof Index>;
 
 /** What a search looks for. */
 export interface Wanted {
-  /** MAC addresses and generation IDs in lower case, and the `addressBits` of static addresses. */
+  /**
+   * MAC addresses and generation IDs in lower case, and the `addressBits` of static addresses. Also
+   * `secret NAME` for a cloud-init secret, and `iscsi` for any iSCSI disk.
+   */
   readonly ids?: readonly string[];
   /** Disks, by any path that leads to them. */
   readonly disks?: readonly string[];
@@ -95,8 +98,14 @@ export class DefinitionIndex {
         wanted,
         await (inodes ??= storage.paths.inodes(wanted.disks ?? [])),
       );
-      const skipped = await this.#current(host, unrelated, wanted);
-      defined.set(host, (await listing(theirs, index.defined)).vms.filter((vm) => !skipped.has(vm)));
+      const listed = await listing(theirs, index.defined);
+      // Hosts replace definitions by rename, which changes the directory. An edit in place does not, and can
+      // give a disk to a VM that only the registry has.
+      const isUnchanged = (vm: string): boolean =>
+        listed === index.defined &&
+        (!(wanted.disks ?? wanted.isDisk) || this.#stateOf(vm, host) !== Runstate.none);
+      const skipped = await this.#current(host, unrelated, wanted, isUnchanged);
+      defined.set(host, listed.vms.filter((vm) => !skipped.has(vm)));
       if (wanted.live) live.set(host, (await listing(theirs.live, index.live)).vms);
     });
     yield* registry.ofOthers(defined);
@@ -179,9 +188,12 @@ export class DefinitionIndex {
     host: string,
     entries: readonly [string, Entry][],
     { disks, bases }: Wanted,
+    isUnchanged: (vm: string) => boolean = () => false,
   ): Promise<Map<string, Entry>> {
     const { registry, storage: { paths } } = this.o;
-    const [, ...stamps] = await registry.of(host).stamps(entries.map(([vm]) => vm));
+    const doubted = entries.filter(([vm]) => !isUnchanged(vm));
+    const stamps = await registry.of(host).stamps(doubted.map(([vm]) => vm));
+    const changed = new Map(doubted.filter(([, { stamp }], at) => stamp !== stamps[at]));
     const files = disks || bases ? entries.flatMap(([, { files }]) => files) : [];
     const { headers = [], names = [] } = Object.groupBy(
       files,
@@ -192,8 +204,8 @@ export class DefinitionIndex {
       ...await paths.stamps([...new Set(names.map(({ path }) => path))], disks),
     ]);
     return new Map(
-      entries.filter(([vm, { stamp, files, run }], at) =>
-        stamp === stamps[at] && files.every(({ path, stamp, kind }) => {
+      entries.filter(([vm, { files, run }]) =>
+        !changed.has(vm) && files.every(({ path, stamp, kind }) => {
           const found = now.get(path) ?? stamp;
           const isFixed = kind === "raw" || kind === "open" && run === this.#runOf(vm, host);
           return isFixed || !bases ? inodeOf(found) === inodeOf(stamp) : found === stamp;
@@ -206,7 +218,7 @@ export class DefinitionIndex {
   async #describe(vm: string): Promise<Entry | undefined> {
     const { registry, monitor, storage, clones } = this.o;
     const run = this.#runOf(vm, monitor.uuid), open = run ? monitor.guestDisks(vm) : undefined;
-    const [, stamp] = await registry.stamps([vm]);
+    const [stamp] = await registry.stamps([vm]);
     const xml = await registry.skim(vm) ?? "";
     const disks = ifReadable(() => usedDisks(xml))?.disks;
     if (!stamp || !disks || disks.some(({ source }) => typeof source !== "string")) return undefined;
@@ -227,18 +239,24 @@ export class DefinitionIndex {
         : "closed";
       return { path, kind, stamp: kind === "closed" ? stamp : inodeOf(stamp) };
     });
-    const addresses = xml.includes("data-cloud-init")
-      ? staticAddresses(showDomain(vm, xml).def.cloud_init)
-      : [];
-    const ids = [...xml.toLowerCase().match(IDS) ?? [], ...addresses.map((cidr) => `${addressBits(cidr)}`)];
+    const def = /data-(cloud-init|secret)/.test(xml) ? showDomain(vm, xml).def : undefined;
+    const ids = [
+      ...xml.toLowerCase().match(IDS) ?? [],
+      ...staticAddresses(def?.cloud_init).map((cidr) => `${addressBits(cidr)}`),
+      ...def?.cloud_init_secret ? [`secret ${def.cloud_init_secret}`] : [],
+      ...xml.includes("iscsi") ? ["iscsi"] : [],
+    ];
     return { stamp, ids, files, others: sources.filter((path) => !isFile(path)), run };
   }
 
   #runOf(uuid: string, host: string): number {
+    return this.#stateOf(uuid, host) === Runstate.running ? this.o.inventory.vm(uuid)?.ts ?? 0 : 0;
+  }
+
+  /** `none` unless the host is active and its libvirt has the VM. */
+  #stateOf(uuid: string, host: string): Runstate {
     const vm = this.o.inventory.vm(uuid);
-    return vm?.host === host && vm.cstate === HostState.active && vm.lastrunstate === Runstate.running
-      ? vm.ts
-      : 0;
+    return vm?.host === host && vm.cstate === HostState.active ? vm.lastrunstate : Runstate.none;
   }
 }
 

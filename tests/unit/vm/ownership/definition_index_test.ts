@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
 import type { Inventory } from "../../../../lib/cluster/inventory/inventory.ts";
+import { buildDomainXml } from "../../../../lib/domain_xml/mod.ts";
 import { HostState, Runstate } from "../../../../lib/model/enums.ts";
 import { Registry } from "../../../../lib/registry/registry.ts";
 import { delay } from "../../../../lib/std/delay.ts";
@@ -10,6 +11,7 @@ import { run } from "../../../support/run.ts";
 import { SharedStorage } from "../../../support/shared_storage.ts";
 import { testDomainXml } from "../../../support/test_driver.ts";
 import { numberedUuid } from "../../../support/vm_info.ts";
+import { SMALL_VMDEF } from "../../../support/vmdef_examples.ts";
 import { SealedHosts } from "../../registry/support/sealed_hosts.ts";
 
 const HERE = numberedUuid(1), THERE = numberedUuid(2), VM = numberedUuid(3);
@@ -73,6 +75,26 @@ Deno.test("an index never hides a VM that has what is wanted", async (t) => {
       assert.equal(await found(), 1, "by the new one");
     });
   }
+  for (const [name, change] of Object.entries(changes)) {
+    await t.step(`${name}, on an active host`, async () => {
+      // The registry is only a copy of what an active host's libvirt has.
+      const lastrunstate = name === "an edit in place" ? Runstate.none : Runstate.poweroff;
+      gossip = { host: THERE, cstate: HostState.active, lastrunstate };
+      await reset();
+      await change();
+      assert.equal(await found(), 1);
+    });
+  }
+  await t.step("the users of secrets", async () => {
+    const users = async (id: string) =>
+      (await Array.fromAsync(indexOf(ours, storage, HERE).search({ ids: [id] }))).length;
+    await reset();
+    const context = { arch: "x86_64", domainType: "kvm", libvirtVersion: 9_000_000 } as const;
+    await theirs.write(VM, buildDomainXml(VM, { ...SMALL_VMDEF, cloud_init_secret: "pw" }, context));
+    assert.equal(await users("secret pw"), 1);
+    await publish();
+    assert.deepEqual(await Promise.all(["secret pw", "secret other", "iscsi"].map(users)), [1, 0, 0]);
+  });
   await t.step("an index that its host has not signed is ignored, and repaired", async () => {
     await reset();
     for (const seal of [undefined, here.seal]) {
