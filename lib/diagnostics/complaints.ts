@@ -1,4 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import { Job } from "../std/regularly.ts";
+import type { Timers } from "../std/timers.ts";
 import type { Health } from "./health.ts";
 import type { Logger } from "./log.ts";
 
@@ -13,11 +15,6 @@ const COMPLAINTS_MAX = 50;
 const NAME_MAX = 128;
 /** Characters of the latest reason that are logged. */
 const REASON_MAX = 300;
-
-/** Runs the task once, after that time, unless the result is disposed first. */
-interface Timing {
-  after(ms: number, task: () => void): Disposable;
-}
 
 /** Something that a sender does and this host cannot understand. */
 export interface Complaint {
@@ -45,14 +42,13 @@ interface Entry {
 export class Complaints implements Disposable {
   readonly #health: Health;
   readonly #log: Logger;
-  readonly #timers: Timing;
   readonly #entries = new Map<string, Entry>();
-  #round: Disposable | undefined;
+  readonly #round: Job;
 
-  constructor(o: { readonly health: Health; readonly log: Logger; readonly timers: Timing }) {
+  constructor(o: { readonly health: Health; readonly log: Logger; readonly timers: Pick<Timers, "after"> }) {
     this.#health = o.health;
     this.#log = o.log;
-    this.#timers = o.timers;
+    this.#round = new Job(() => this.#sumUp(), { timers: o.timers });
   }
 
   /** @param reason why it was not understood this time */
@@ -69,15 +65,14 @@ export class Complaints implements Disposable {
       this.#tell(entry);
     }
     this.#report(cause, entry);
-    this.#round ??= this.#timers.after(WINDOW_MS, () => this.#sumUp());
+    this.#round.runIn(WINDOW_MS);
   }
 
   [Symbol.dispose](): void {
-    this.#round?.[Symbol.dispose]();
+    this.#round[Symbol.dispose]();
   }
 
   #sumUp(): void {
-    this.#round = undefined;
     for (const [cause, entry] of this.#entries) {
       if (entry.count === 0) {
         this.#entries.delete(cause);
@@ -90,7 +85,7 @@ export class Complaints implements Disposable {
       entry.count = 0;
       this.#report(cause, entry);
     }
-    if (this.#entries.size > 0) this.#round = this.#timers.after(WINDOW_MS, () => this.#sumUp());
+    if (this.#entries.size > 0) this.#round.runIn(WINDOW_MS);
   }
 
   #tell({ complaint, count, reason }: Entry): void {

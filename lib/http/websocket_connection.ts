@@ -2,6 +2,7 @@
 import { errorMessage } from "../model/error.ts";
 import { Mutex } from "../std/mutex.ts";
 import { RateLimit } from "../std/rate_limit.ts";
+import { Job } from "../std/regularly.ts";
 import type { Ws } from "./ws.ts";
 
 /** A received message. */
@@ -49,7 +50,7 @@ export class WebSocketConnection implements AsyncDisposable {
   /** Our close frame, once it is sent. */
   #goodbye: WebSocketEnd | undefined;
 
-  readonly #pinging: ReturnType<typeof setInterval> | undefined;
+  readonly #pinging: Disposable | undefined;
   /** Called when a ping is answered, by the number of the ping, in order. */
   readonly #unanswered = new Map<number, () => void>();
   #pings = 0;
@@ -71,7 +72,9 @@ export class WebSocketConnection implements AsyncDisposable {
       const unanswered = this.#goodbye ?? { code, reason: `the ${this.#other} hung up` };
       receive({ kind: "end", end: code === BROKEN ? unanswered : { code, reason: String(reason) } });
     });
-    if (role === "server") this.#pinging = setInterval(() => ws.ping(""), PING_MS);
+    if (role === "server") {
+      this.#pinging = new Job(() => ws.ping(""), { pauseMs: () => PING_MS }).runIn(PING_MS);
+    }
   }
 
   /** The next message, or undefined after the end. */
@@ -166,7 +169,7 @@ export class WebSocketConnection implements AsyncDisposable {
 
   #finish(end: WebSocketEnd): void {
     this.#hasEnded = true;
-    clearInterval(this.#pinging);
+    this.#pinging?.[Symbol.dispose]();
     this.#confirm(Infinity);
     this.#ws.terminate();
     this.#arrived();

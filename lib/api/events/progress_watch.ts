@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { inBackground } from "../../std/background.ts";
+import { Job } from "../../std/regularly.ts";
 import type { OperationProgress } from "../../vm/operations/operation_handle.ts";
 import type { TrackedOperation } from "../../vm/operations/operation_record.ts";
 import type { Operations } from "../../vm/operations/operations.ts";
@@ -31,7 +32,7 @@ export class ProgressWatch implements Disposable {
   readonly #o: ProgressWatchOptions;
   readonly #running = new Map<string, Running>();
   readonly #watch: Disposable;
-  #timer: ReturnType<typeof setTimeout> | undefined;
+  readonly #looks = new Job(() => this.#look(), {});
 
   constructor(options: ProgressWatchOptions) {
     this.#o = options;
@@ -48,7 +49,7 @@ export class ProgressWatch implements Disposable {
   [Symbol.dispose](): void {
     this.#watch[Symbol.dispose]();
     this.#running.clear();
-    this.#schedule();
+    this.#looks[Symbol.dispose]();
   }
 
   /**
@@ -61,15 +62,10 @@ export class ProgressWatch implements Disposable {
   }
 
   #schedule(): void {
-    if (this.#running.size > 0 && this.#o.isHeard()) this.#timer ??= setTimeout(() => this.#look(), LOOK_MS);
-    else {
-      clearTimeout(this.#timer);
-      this.#timer = undefined;
-    }
+    if (this.#running.size > 0 && this.#o.isHeard()) this.#looks.runIn(LOOK_MS);
   }
 
   #look(): void {
-    this.#timer = undefined;
     if (!this.#o.isHeard()) return;
     for (const running of this.#running.values()) if (!running.isAsked) inBackground(this.#ask(running));
     this.#schedule();

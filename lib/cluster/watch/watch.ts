@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { inBackground } from "../../std/background.ts";
+import { Job } from "../../std/regularly.ts";
 import { logFailure } from "../../diagnostics/defect.ts";
 import type { Logger } from "../../diagnostics/log.ts";
 import type { Peer } from "../members/ports.ts";
@@ -48,7 +48,7 @@ export interface WatchOptions {
 interface Target {
   readonly peer: Peer;
   failures: number;
-  next: Disposable | undefined;
+  readonly next: Job;
   isAsked: boolean;
 }
 
@@ -77,7 +77,7 @@ export class Watch implements Disposable {
     for (const [uuid, { peer, failures, next }] of this.#targets) {
       const now = watched.has(uuid) ? hosts.get(uuid)?.peer : undefined;
       if (now?.address === peer.address && now.port === peer.port) continue;
-      next?.[Symbol.dispose]();
+      next[Symbol.dispose]();
       this.#targets.delete(uuid);
       this.#o.clocks.forget(uuid);
       isChanged ||= failures >= FAILURES;
@@ -85,9 +85,14 @@ export class Watch implements Disposable {
     for (const uuid of watched) {
       const peer = hosts.get(uuid)?.peer;
       if (!peer || this.#targets.has(uuid)) continue;
-      const target: Target = { peer, failures: 0, next: undefined, isAsked: false };
+      const target: Target = {
+        peer,
+        failures: 0,
+        next: new Job(() => this.#probe(target), { timers: this.#o.timers }),
+        isAsked: false,
+      };
       this.#targets.set(uuid, target);
-      this.#plan(target, PROBE_MS * this.#o.random());
+      target.next.runIn(PROBE_MS * this.#o.random());
     }
     if (isChanged) this.#tell();
   }
@@ -95,18 +100,13 @@ export class Watch implements Disposable {
   /** Probes a host at once if it did not answer before and has now sent something. */
   heard(uuid: string): void {
     const target = this.#targets.get(uuid);
-    if (target && target.failures > 0 && !target.isAsked) this.#plan(target, 0);
+    if (target && target.failures > 0 && !target.isAsked) target.next.run();
   }
 
   [Symbol.dispose](): void {
     this.#started = false;
-    for (const { next } of this.#targets.values()) next?.[Symbol.dispose]();
+    for (const { next } of this.#targets.values()) next[Symbol.dispose]();
     this.#targets.clear();
-  }
-
-  #plan(target: Target, ms: number): void {
-    target.next?.[Symbol.dispose]();
-    target.next = this.#o.timers.after(ms, () => inBackground(this.#probe(target)));
   }
 
   async #probe(target: Target): Promise<void> {
@@ -130,7 +130,7 @@ export class Watch implements Disposable {
     const isDoubtful = target.failures > 0 && target.failures < FAILURES;
     if (told !== undefined) clocks.compare(peer, { asked, told, answered: clock() });
     else if (!isDoubtful) clocks.forget(peer.uuid);
-    this.#plan(target, jittered(isDoubtful ? RETRY_MS : PROBE_MS, 0.1, random));
+    target.next.runIn(jittered(isDoubtful ? RETRY_MS : PROBE_MS, 0.1, random));
     if ((before >= FAILURES) !== (target.failures >= FAILURES)) this.#tell();
   }
 
