@@ -24,6 +24,16 @@ Deno.test("a guest with UEFI and leases is changed while it runs", async (t) => 
   const leases = [uuid, leaseKey("/vms/ds/web1.qcow2"), leaseKey(DATA)].sort();
   await editGuest(step, guest);
 
+  await step("a dry run refuses to plug in what the update would", async () => {
+    const update = "virtx vm update web1 --disk /vms/ds/late.raw,size=4MiB", image = "/vms/ds/web1.qcow2";
+    await one.must(`${update} --dry-run && test ! -e /vms/ds/late.raw`);
+    await one.must(`cp ${image} outside && mv ${image} ${image}.away && ln -s $PWD/outside ${image}`);
+    for (const flag of ["--dry-run", ""]) {
+      assert.match((await one.sh(`${update} ${flag}`)).stderr, /leads out of the storage/);
+    }
+    await one.must(`mv ${image}.away ${image}`);
+  });
+
   await step("it holds the leases of the disks that it has, also after a pause and a migration", async () => {
     assert.deepEqual(await heldLeases(one.host), leases);
     await one.must("virtx vm pause web1");

@@ -141,18 +141,21 @@ export class Attachments {
     paths: readonly string[],
     keys: readonly string[],
     cannot: string,
+    mode?: Mode,
   ): Promise<string> {
     const o = this.#o, { hypervisor, storage: { reach, pools, leases } } = o;
     let { xml } = domain, chains: ImageChains = new Map();
     await attach([
       { check: () => o.cloneBases.requireNone(domain) },
       { check: async () => chains = await requireContainedFiles({ hypervisor, reach }, domain, cannot) },
-      { hold: (rest) => onStorage(cannot, rest) },
-      ...paths.map((path) => ({ check: () => pools.requireRight(path) })),
-      { acquire: async () => keys.length > 0 && await leases.create(keys, domain.uuid) },
-      { check: () => keys.length > 0 && leases.requireFree(keys) },
-      { acquire: async () => xml = await keepingOwners(o, xml, chains) },
-    ]);
+    ], mode);
+    await onStorage(cannot, () =>
+      attach([
+        ...paths.map((path) => ({ check: () => pools.requireRight(path) })),
+        { acquire: async () => keys.length > 0 && await leases.create(keys, domain.uuid) },
+        { check: () => keys.length > 0 && leases.requireFree(keys) },
+        { acquire: async () => xml = await keepingOwners(o, xml, chains) },
+      ], mode));
     return xml;
   }
 

@@ -8,6 +8,7 @@ import { differingKeys } from "../../domain_xml/live/plan.ts";
 import { readHardware } from "../../host/definition.ts";
 import type { DefinedDomain } from "../../host/monitor.ts";
 import type { Hypervisor } from "../../libvirt/hypervisor.ts";
+import { DRY_RUN, type Mode } from "../../model/dry_run.ts";
 import { Runstate } from "../../model/enums.ts";
 import { VirtxError } from "../../model/error.ts";
 import { GUEST_LEASES_MAX } from "../../model/lease.ts";
@@ -33,6 +34,7 @@ export interface GuestEditOptions extends GuestStepsOptions {
       paths: readonly string[],
       keys: readonly string[],
       what: string,
+      mode?: Mode,
     ): Promise<string>;
   };
   readonly work: { requireOpen(what: string): void };
@@ -103,6 +105,12 @@ export class GuestEdit {
     const all = [...told(steps), ...growths];
     const inOrder = ["now", "next"].flatMap((time) => all.filter(({ when }) => when === time));
     return { steps: inOrder, obstacles: this.#obstacles(steps) };
+  }
+
+  /** The dry run of plugging in the disks of a change that has no obstacles. @throws as {@link carryOut} */
+  async checkHotplug(oldXml: string, newXml: string): Promise<void> {
+    const steps = await this.#steps.plan(oldXml, newXml);
+    await this.#pluggable(newXml, steps, this.#newLeases(steps, newXml), DRY_RUN);
   }
 
   /**
@@ -185,10 +193,21 @@ export class GuestEdit {
    * Does for the files that the guest gets what a start would do.
    * @returns the definition from which they are plugged in
    */
-  async #pluggable(xml: string, steps: readonly Difference[], keys: readonly string[]): Promise<string> {
+  async #pluggable(
+    xml: string,
+    steps: readonly Difference[],
+    keys: readonly string[],
+    mode?: Mode,
+  ): Promise<string> {
     const paths = gainedFiles(steps);
     if (paths.length === 0) return xml;
-    return await this.#o.attachments.hotplug({ ...this.#domain, xml }, paths, keys, `Cannot ${this.#what}`);
+    return await this.#o.attachments.hotplug(
+      { ...this.#domain, xml },
+      paths,
+      keys,
+      `Cannot ${this.#what}`,
+      mode,
+    );
   }
 
   async #take(steps: readonly Difference[]): Promise<void> {

@@ -133,10 +133,12 @@ export class Updates {
       if (guest instanceof OfflineEdit) return checker.verdict(checked);
       const barred = onlyWhileOff(old, vmdef);
       const { steps, obstacles } = await guest.preview(domain.xml, newXml);
-      return {
-        ...checker.verdict({ ...checked, obstacles: [...checked.obstacles, ...barred, ...obstacles] }),
-        steps,
-      };
+      const verdict = checker.verdict({
+        ...checked,
+        obstacles: [...checked.obstacles, ...barred, ...obstacles],
+      });
+      if (verdict.fits && guest instanceof GuestEdit) await guest.checkHotplug(domain.xml, newXml);
+      return { ...verdict, steps };
     });
   }
 
