@@ -155,15 +155,17 @@ export class Domain implements Disposable {
    * compare-and-set, so a change that another tool makes between the two calls is lost.
    * @returns the new definition, like {@link definition}, or undefined if it had changed and was not replaced
    */
-  async replaceDefinition(before: string, xml: string): Promise<string | undefined> {
+  async replaceDefinition(before: string, xml: string, validates = true): Promise<string | undefined> {
     if (await this.definitionWithSecrets() !== before) return undefined;
     if (!await this.isPersistent()) {
       throw new VirtxError("conflict", "it is transient; virsh define makes it persistent");
     }
-    using _domain = await defineDomain(this.#connection, xml, before);
+    const define = (): Promise<Domain> =>
+      validates ? defineDomain(this.#connection, xml, before) : defineWith(this.#connection, xml, 0);
+    using _domain = await define();
     if (await this.definitionWithSecrets() === before && await this.#hasLeftoverXml()) {
       await this.#dropLeftoverXml();
-      using _again = await defineDomain(this.#connection, xml, before);
+      using _again = await define();
     }
     return await this.definition();
   }

@@ -395,8 +395,17 @@ export class Hypervisor implements AsyncDisposable {
   }
 
   /** See {@link Domain.replaceDefinition}. */
-  replaceDefinition(uuid: string, before: string, xml: string): Promise<string | undefined> {
-    return this.#scheduler.change("define", uuid, (domain) => domain.replaceDefinition(before, xml));
+  replaceDefinition(
+    uuid: string,
+    before: string,
+    xml: string,
+    { validates = true } = {},
+  ): Promise<string | undefined> {
+    return this.#scheduler.change(
+      "define",
+      uuid,
+      (domain) => domain.replaceDefinition(before, xml, validates),
+    );
   }
 
   /**

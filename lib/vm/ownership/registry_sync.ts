@@ -5,6 +5,7 @@ import type { HostMonitor } from "../../host/monitor.ts";
 import type { Hypervisor } from "../../libvirt/hypervisor.ts";
 import { ignoreNotFound } from "../../libvirt/ignore_not_found.ts";
 import { inBackground } from "../../std/background.ts";
+import { Coalescer } from "../../std/coalescer.ts";
 import { Pending } from "../../std/pending.ts";
 import { logPeriodicFailure } from "../../diagnostics/defect.ts";
 import { HostState, Runstate } from "../../model/enums.ts";
@@ -57,6 +58,8 @@ export class RegistrySync implements AsyncDisposable {
   readonly #leftOver = new Set<string>();
   /** The work that is running. */
   readonly #work = new Pending();
+  /** One operation raises many events. Each would find the file outdated, wait for the lock, and write. */
+  readonly #comparisons = new Coalescer<string>((vm) => this.#keep(vm));
   #started = false;
   #stopped = false;
 
@@ -90,12 +93,12 @@ export class RegistrySync implements AsyncDisposable {
    */
   async publish(vm: string): Promise<void> {
     const domain = await this.#o.vms.refresh(vm);
-    if (domain?.xml !== undefined) this.#record(vm, domain.xml);
+    this.#background(this.#record(vm, domain?.xml));
   }
 
-  #record(vm: string, xml: string): void {
-    if (this.#leftOver.has(vm)) return;
-    this.#background(this.#logged(vm, () => this.#o.registry.write(vm, xml)));
+  async #record(vm: string, xml: string | undefined): Promise<void> {
+    if (xml === undefined || this.#leftOver.has(vm)) return;
+    await this.#logged(vm, () => this.#o.registry.write(vm, xml));
   }
 
   /** Stops following changes, and waits for the work that is running. */
@@ -110,19 +113,19 @@ export class RegistrySync implements AsyncDisposable {
   }
 
   async #keepAll(vms: readonly string[]): Promise<void> {
-    for (const vm of vms) await this.#keep(vm);
+    for (const vm of vms) await this.#comparisons.run(vm);
   }
 
   /** A VM has appeared, disappeared or moved. A domain that is still arriving does not count as here. */
   #changed(host: string, vm: string, runstate: Runstate | undefined): void {
     if (host !== this.#o.monitor.uuid) {
-      if (runstate !== undefined && this.#orphans.has(vm)) this.#background(this.#keep(vm));
+      if (runstate !== undefined && this.#orphans.has(vm)) this.#background(this.#comparisons.run(vm));
     } else if (runstate === undefined) {
       this.#orphans.add(vm);
-      this.#background(this.#keep(vm));
+      this.#background(this.#comparisons.run(vm));
     } else if (!NOT_HERE.includes(runstate)) {
       this.#orphans.delete(vm);
-      this.#background(this.#keep(vm));
+      this.#background(this.#comparisons.run(vm));
     }
   }
 
@@ -135,11 +138,13 @@ export class RegistrySync implements AsyncDisposable {
         return void this.#leftOver.add(vm);
       }
       this.#leftOver.delete(vm);
+      let written: Promise<void> | undefined;
       await this.#o.locked(vm, async () => {
         if (this.#stopped || this.#o.isOpen(vm)) return;
         if (this.#o.monitor.domain(vm) === undefined) await this.#giveOver(vm);
-        else await this.#bringUpToDate(vm, recorded);
+        else written = this.#record(vm, await this.#toRecord(vm, recorded));
       });
+      await written;
     });
   }
 
@@ -152,19 +157,16 @@ export class RegistrySync implements AsyncDisposable {
   }
 
   /**
-   * Writes the definition that libvirt has. An arriving or transient domain, which has no persistent
-   * definition, gets no file.
+   * The definition that libvirt has, if it has to be written. An arriving or transient domain, which has no
+   * persistent definition, gets no file.
    * @param recorded what the registry had shortly before
    */
-  async #bringUpToDate(vm: string, recorded: OwnDefinition | undefined): Promise<void> {
+  async #toRecord(vm: string, recorded: OwnDefinition | undefined): Promise<string | undefined> {
     const { hypervisor, monitor, operationLog, holders } = this.#o;
     const { xml, runstate } = monitor.domain(vm) ?? {};
     const arrived = xml?.includes(STARTED) && operationsOf(xml).find(isOpenMigration);
     if (xml === undefined) return;
-    if (!arrived && xml === recorded?.xml) {
-      if (!recorded.isSigned) this.#record(vm, xml);
-      return;
-    }
+    if (!arrived && xml === recorded?.xml) return recorded.isSigned ? undefined : xml;
     if (!await hypervisor.isPersistent(vm).catch(ignoreNotFound)) return;
     if (arrived && startsWithHost(arrived.msg)) await hypervisor.setAutostart(vm, true);
     if (arrived && hasLeftSource(arrived, runstate)) {
@@ -173,7 +175,7 @@ export class RegistrySync implements AsyncDisposable {
       );
     }
     if (arrived) await operationLog.end("VmMigrate", vm, arrived.ts, undefined, arrived.msg);
-    this.#record(vm, await hypervisor.definition(vm));
+    return await hypervisor.definition(vm);
   }
 
   async #giveOver(vm: string): Promise<void> {

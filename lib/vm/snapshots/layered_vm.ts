@@ -45,13 +45,14 @@ export interface LayeredVmOptions {
 export class LayeredVm implements AsyncDisposable {
   /** The last definition that needs no further write to the registry. */
   #recorded: string | undefined;
+  /** The last definition that is known to name all layers. Finding that out lists the pool's directory. */
+  #complete: string | undefined;
 
   private constructor(
     private readonly o: LayeredVmOptions,
     /** As it was at the beginning. */
     readonly domain: DefinedDomain,
     private readonly lease: AsyncDisposable | undefined,
-    private readonly mode: Mode,
   ) {}
 
   /** @throws VirtxError conflict: it is in another state, or another host or VM has it or its disks */
@@ -76,11 +77,11 @@ export class LayeredVm implements AsyncDisposable {
     }
     if (mode.isDryRun) {
       if (isOff) await onStorage(cannot, () => storage.leases.requireFree([vmLeaseKey(uuid)]));
-      return new LayeredVm(o, domain, undefined, mode);
+      return new LayeredVm(o, domain, undefined);
     }
     await vms.endCrashed(domain);
     const hold = () => storage.leases.hold([vmLeaseKey(uuid)], uuid);
-    return new LayeredVm(o, domain, isOff ? await onStorage(cannot, hold) : undefined, mode);
+    return new LayeredVm(o, domain, isOff ? await onStorage(cannot, hold) : undefined);
   }
 
   get uuid(): string {
@@ -93,25 +94,17 @@ export class LayeredVm implements AsyncDisposable {
   }
 
   /**
-   * Reads the present state, and makes sure that the registry has it. A restart on another host would
+   * Writes a definition to the registry, unless this operation has done so. A restart on another host would
    * otherwise use files that are merged or deleted next.
-   * @throws VirtxError conflict: other tools have changed the chain of a disk
    */
-  async look(): Promise<LayerState> {
-    const state = await this.read();
-    await this.record(state.xml);
-    return state;
-  }
-
-  /** Writes a definition to the registry, unless this operation has done so. */
   async record(xml: string): Promise<void> {
-    if (this.mode.isDryRun || xml === this.#recorded) return;
+    if (xml === this.#recorded) return;
     this.#recorded = undefined; // a failed write may have replaced the file
     await this.o.registry.write(this.uuid, xml);
     this.#recorded = xml;
   }
 
-  /** Like {@link look}, without the registry. */
+  /** @throws VirtxError conflict: other tools have changed the chain of a disk */
   async read(): Promise<LayerState> {
     const { hypervisor, storage } = this.o;
     const xml = await hypervisor.definition(this.uuid);
@@ -130,7 +123,8 @@ export class LayeredVm implements AsyncDisposable {
           "with virtx snapshot forget",
       );
     }
-    await requireKnownLayers(storage.layers, xml);
+    if (xml !== this.#complete) await requireKnownLayers(storage.layers, xml);
+    this.#complete = xml;
     return { xml, live, tree, chains, used };
   }
 
@@ -142,12 +136,15 @@ export class LayeredVm implements AsyncDisposable {
   async save(tree: SnapshotTree, step: string, edit = (xml: string) => xml): Promise<void> {
     const { hypervisor, fault } = this.o;
     const before = await hypervisor.definitionWithSecrets(this.uuid);
-    const defined = await hypervisor.replaceDefinition(this.uuid, before, edit(withTree(before, tree)));
+    // No user wrote this XML, and libvirt compiles its schema anew for each validation.
+    const xml = edit(withTree(before, tree));
+    const defined = await hypervisor.replaceDefinition(this.uuid, before, xml, { validates: false });
     if (defined === undefined) {
       throw new VirtxError("conflict", "other tools have changed its definition meanwhile; try again");
     }
     await fault?.(`snapshot.${step}.defined`);
     if (REPEATABLE_STEPS.includes(step) && before === this.#recorded) this.#recorded = defined;
+    if (before === this.#complete) this.#complete = defined;
     await this.record(defined);
     await fault?.(`snapshot.${step}`);
   }

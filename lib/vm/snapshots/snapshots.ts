@@ -77,7 +77,7 @@ export class Snapshots implements SnapshotUseCases {
 
   async take(uuid: string, options: SnapshotOptions, control?: OperationControl): Promise<void> {
     await this.#change(uuid, "take a snapshot of", STEADY, control, async (vm) => {
-      const state = await new Tidying(this.#o, vm).run(QUICK);
+      const state = await new Tidying(this.#o, vm).prepare(QUICK);
       await takeSnapshot(this.#o, vm, state, options, control).catch(async (error) => {
         await this.#tidyOrLeave(vm, ALL);
         throw error;
@@ -88,7 +88,7 @@ export class Snapshots implements SnapshotUseCases {
 
   async revert(uuid: string, name: string, control?: OperationControl): Promise<void> {
     await this.#change(uuid, "revert", OFF, control, async (vm) => {
-      const { tree, xml } = await new Tidying(this.#o, vm).run(QUICK);
+      const { tree, xml } = await new Tidying(this.#o, vm).prepare(QUICK);
       const snapshot = find(tree, name);
       const below = Object.entries(snapshot.layers).map(([disk, id]) => ({ disk, id }));
       let failure: string | undefined;
@@ -114,7 +114,7 @@ export class Snapshots implements SnapshotUseCases {
 
   async delete(uuid: string, name: string, control?: OperationControl): Promise<void> {
     await this.#change(uuid, "delete a snapshot of", STEADY, control, async (vm) => {
-      const { tree } = await new Tidying(this.#o, vm).run(URGENT);
+      const { tree } = await new Tidying(this.#o, vm).prepare(URGENT);
       await vm.save(trees.deleted(tree, find(tree, name)), "deleted");
       this.#o.log.info("snapshot deleted", { vm: uuid, name });
       const failure = await this.#tidyOrLeave(vm, ALL, control);
@@ -249,7 +249,7 @@ function requireNoLayers({ domain }: LayeredVm): void {
 }
 
 async function requireSnapshot(vm: LayeredVm, name: string): Promise<void> {
-  find((await vm.look()).tree, name);
+  find((await vm.read()).tree, name);
 }
 
 function find(tree: trees.SnapshotTree, name: string): trees.SnapshotRecord {

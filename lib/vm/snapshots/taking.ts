@@ -69,7 +69,7 @@ export async function takeSnapshot(
 
 /** The dry run of {@link takeSnapshot}. */
 export async function checkSnapshot(o: Options, vm: LayeredVm, options: SnapshotOptions): Promise<void> {
-  const state = await vm.look();
+  const state = await vm.read();
   const [disk = ""] = await chosenDisks(o, vm.uuid, state, options);
   if (!options.memory) return;
   await o.storage.layers.requireRoom(disk, parseDomainXml(state.live ?? "").def.memory.total);

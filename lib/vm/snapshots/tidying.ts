@@ -33,6 +33,12 @@ export class Tidying {
     private readonly control?: OperationControl,
   ) {}
 
+  /** Like {@link run}, for a caller that saves before it touches a file. A tidy VM then needs no write. */
+  async prepare(kinds: readonly trees.TidyStep["kind"][]): Promise<LayerState> {
+    const state = await this.vm.read();
+    return trees.nextStep(state.tree, state.chains) ? await this.run(kinds) : state;
+  }
+
   /** Takes steps until none of these kinds is next. Returns the state then. */
   async run(kinds: readonly trees.TidyStep["kind"][]): Promise<LayerState> {
     for (;;) {
