@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import { until } from "../../scripts/lab/until.ts";
 import { run } from "./run.ts";
 import { TempDir } from "./temp_dir.ts";
 
@@ -28,9 +29,9 @@ export async function changesBelow(
   return calls;
 }
 
-/** A prefix for a command line that logs its opens and fsyncs. The command keeps its process ID. */
+/** A prefix for a command line that logs its opens, stats and fsyncs. The command keeps its process ID. */
 export function tracingOpens(log: string): string[] {
-  return ["strace", "-D", "-f", "--seccomp-bpf", "-qq", "-y", "-e", "trace=openat,fsync", "-o", log];
+  return ["strace", "-D", "-f", "--seccomp-bpf", "-qq", "-y", "-e", "trace=openat,statx,fsync", "-o", log];
 }
 
 /** The lines that such a log gains during some work. */
@@ -38,4 +39,35 @@ export async function tracedDuring(log: string, work: () => Promise<unknown>): P
   const { size } = await Deno.stat(log);
   await work();
   return new TextDecoder().decode((await Deno.readFile(log)).subarray(size)).split("\n");
+}
+
+/** Traces a running process during some work. Returns a counter of its calls below a directory. */
+export async function countCalls(
+  pid: number,
+  work: () => Promise<unknown>,
+): Promise<(call: "openat" | "statx" | "fsync", below: string) => number> {
+  await using dir = await TempDir.create();
+  const log = dir.at("strace");
+  {
+    await using _strace = new Deno.Command("strace", {
+      args: ["-f", "-qq", "-y", "-e", "trace=openat,statx,fsync", "-o", log, "-p", String(pid)],
+    }).spawn();
+    const isTraced = async () =>
+      !/TracerPid:\s+0/.test(await run("sh", "-c", `cat /proc/${pid}/task/*/status || true`));
+    await until("strace to attach", async () => await isTraced() || undefined, 60_000);
+    await work();
+  }
+  const lines = (await Deno.readTextFile(log)).split("\n");
+  return (call, below) => lines.filter((line) => line.includes(`${call}(`) && line.includes(below)).length;
+}
+
+/** The CPU seconds that a process, without its children, uses during some work. */
+export async function cpuSeconds(pid: number, work: () => Promise<unknown>): Promise<number> {
+  const ticks = (): number => {
+    const fields = Deno.readTextFileSync(`/proc/${pid}/stat`).split(") ")[1]?.split(" ") ?? [];
+    return Number(fields[11]) + Number(fields[12]);
+  };
+  const before = ticks();
+  await work();
+  return (ticks() - before) / 100;
 }

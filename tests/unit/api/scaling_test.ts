@@ -1,40 +1,71 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-/** No change may open more files of a host with 10 n VMs than of one with n. */
+/** No change may open more files of a host with 10 n VMs than of one with n. Few may stat more. */
 import assert from "node:assert/strict";
+import { ApiClient } from "../../../lib/http/client.ts";
 import openapi from "../../fixtures/api/openapi.json" with { type: "json" };
 import { addAbsentHosts } from "../../support/absent_hosts.ts";
+import { BMC_PASSWORD, BMC_USER, emptyMachine, RedfishBmc } from "../../support/bmc.ts";
 import { DRIVER_CASES, fieldAt } from "../../support/cli_documents.ts";
 import { runInProcess } from "../../support/cli_in_process.ts";
+import { OidcIssuer } from "../../support/oidc_issuer.ts";
+import { run } from "../../support/run.ts";
 import { SecuredDaemon } from "../../support/secured_daemon.ts";
 import { TempDir } from "../../support/temp_dir.ts";
+import { testDomainXml } from "../../support/test_driver.ts";
 import { tracedDuring, tracingOpens } from "../../support/traced.ts";
 
 /** Not counted: they need QEMU, sanlock or a second host, or change no VM. */
 const UNCOUNTED = `
-VmImport VmInterrupt VmRescan VmMigrate VmMigrateAbort VmGuestPassword VmGuestKeys VmGuestTrim VmGuestTime
-HostRemove OperationCancel StorageAdd StorageForget StorageAssign StorageUnassign StorageFence StorageWipe
-StorageAddLun StorageDeleteVolume IscsiDiscover StorageCheck PoolStep PlacementRank PlacementPlan
-PlacementRebalancing ClusterSurvey HostDrain HostResume CatalogueSet VmDump HostMappingSet HostMappingDelete
+VmMigrate VmMigrateAbort VmGuestPassword VmGuestKeys VmGuestTrim VmGuestTime HostRemove OperationCancel
+StorageAdd StorageForget StorageAssign StorageUnassign StorageFence StorageWipe StorageAddLun
+StorageDeleteVolume IscsiDiscover PoolStep PlacementRank PlacementPlan PlacementRebalancing ClusterSurvey
+VmDump HostMappingSet HostMappingDelete IscsiLogin IscsiRescan IscsiLogout LeaseBreak HaEnable HaEvict
+SessionBegin SessionEnd SecretKeyAdd HostConfirmDead FenceDeviceTest ClusterStates HostInvite HostJoin
+GossipKeyReplace HostCertificatesRenew AuthoritiesAdopt HostSecure MigrationCheck MigrationResume
+MigrationDiscard MigrationCopies
 NotifyAdd NotifyDelete NotifyTest
-IscsiLogin IscsiRescan IscsiLogout LeaseBreak HaEnable HaDisable HaEvict TrashEmptyAll LogLevelSet
-TokenRevoke SessionBegin SessionEnd OidcSet OidcRemove SecretSet SecretDelete SecretSetCloudInit
-SecretKeyAdd HostConfirmDead FenceDeviceSet FenceDeviceRemove FenceDeviceTest ClusterStates HostInvite
-HostJoin GossipKeyReplace HostCertificatesRenew AuthorityReplace AuthoritiesAdopt HostSecure MigrationCheck
-MigrationResume MigrationDiscard MigrationCopies
-UploadPut UploadDelete
 BackupTargetAdd BackupTargetSet BackupTargetRemove BackupTargetCheck BackupUpload BackupFetch
 OffsiteBackupDelete BackupJobSet BackupJobRun BackupJobDelete BackupTest
 `.trim().split(/\s+/);
 
 const LINES = [
   ...DRIVER_CASES.filter(({ line, checks }) =>
-    /^(vm|snapshot|backup|trash|image|preset|token|ha|host set|storage|operation wait) /.test(line) &&
+    /^(vm|snapshot|backup|trash|image|preset|token|ha|host|storage|operation wait|secret|oidc|placement|plan|cluster) /
+      .test(line) &&
     !/^backup (job|target) /.test(line) &&
     !/--dry-run| (list|get|edit|download) |\$mirror/.test(`${line} `) && !checks.startsWith("exit=")
   ).map(({ line }) => line),
   "vm delete late --yes",
   "vm create --name given --memory 64MiB --disk path=/vms/ds/late.raw --net network=default,mac=52:54:00:00:00:01",
+  "vm create --name mac --memory 64MiB --disk size=1MiB --net network=default,mac=52:54:00:00:00:02",
+  "vm import --file $dir/old.xml --yes",
+  "vm register $lost --host $host --yes",
+  "vm start $lost",
+  "POST /vms/$lost/runstate/nmi",
+  "vm rescan $lost",
+  "vm kill $lost --yes",
+  "ha disable $lost",
+  "image add sent $dir/sent.raw",
+  "DELETE /uploads/a",
+  "DELETE /trash",
+  "storage check /vms",
+  "cluster verify",
+  "vm kill test --yes",
+  "host drain $host",
+  "host resume $host",
+  "token revoke ci",
+  `PUT /defaults/catalogue {"url":"$issuer"}`,
+  `PUT /loglevel {"level":"info"}`,
+  `PUT /secrets/san {"value":"correct-horse-16","chap":{"portal":"127.0.0.1:3260","user":"virtx"}}`,
+  "secret list",
+  "secret delete san",
+  "DELETE /session",
+  "cluster recertify",
 ];
+
+/** These take or delete existing disks. Only a stat shows that no tool has linked or rebased another VM's. */
+const MAY_STAT =
+  /^(vm (delete|move-disk|import|register)|backup restore|trash restore|image (dependents|delete)) |--disk path=/;
 
 Deno.test("changing routes do not scan the VMs of other hosts", async () => {
   await using dir = await TempDir.create();
@@ -42,28 +73,49 @@ Deno.test("changing routes do not scan the VMs of other hosts", async () => {
   let hosts: readonly string[] = [];
   await using daemon = await SecuredDaemon.start({
     under: tracingOpens(log),
-    prepare: async (root, authority) => void (hosts = await addAbsentHosts(root, [2, 20], authority)),
+    prepare: async (root, authority) => void (hosts = await addAbsentHosts(root, [2, 20, 1], authority)),
   });
   const env = { VIRTX_API_SERVER: `unix:${daemon.socket}`, HOME: dir.path };
+  const host = String((await daemon.daemon.line("monitoring")).host);
+  using api = new ApiClient({ address: env.VIRTX_API_SERVER });
+  await using bmc = await RedfishBmc.start([emptyMachine(host)]);
+  await using issuer = await OidcIssuer.start();
+  await Deno.writeTextFile(dir.at("password"), BMC_PASSWORD);
+  await Deno.writeFile(dir.at("sent.raw"), new Uint8Array(1 << 20));
+  await Deno.writeTextFile(dir.at("old.xml"), testDomainXml({ uuid: crypto.randomUUID(), name: "old" }));
+  await run("qemu-img", "create", "-q", "-f", "qcow2", daemon.root.at("ds/old.qcow2"), "1M");
+  const [lost] = Deno.readDirSync(daemon.root.at(`xml/${hosts[2]}`));
   const values: Record<string, unknown> = {
     dir: dir.path,
-    host: (await daemon.daemon.line("monitoring")).host,
+    host,
+    lost: lost?.name.replace(".xml", ""),
+    issuer: issuer.url,
+    bmc: `${bmc.address} --user ${BMC_USER} --fingerprint ${bmc.fingerprint}`,
   };
   const virtx = async (line: string): Promise<Record<string, string>[]> => {
     const filled = line.replace(/\$(\w+)/g, (_, key) => String(values[key]));
+    const [method = "", path = "", body] = filled.split(" ");
+    if (path.startsWith("/")) return await api.request(method, path, body && JSON.parse(body)).then(() => []);
     const { code, stdout, stderr } = await runInProcess(`${filled} -o json`, { env });
     assert.equal(code, 0, `${line}: ${stderr}`);
     const document = JSON.parse(stdout);
     for (const key of ["operation", "backup"]) values[key] = fieldAt(document, `0.${key}`) ?? values[key];
     return document;
   };
-  const scanning: string[] = [];
+  const faults: string[] = [];
   for (const line of LINES) {
-    const opened = (await tracedDuring(log, () => virtx(line))).filter((call) => /\.(xml|qcow2)"/.test(call));
-    const [few = 0, many = 0] = hosts.map((host) => opened.filter((call) => call.includes(host)).length);
-    if (many > few) scanning.push(`${line}: ${few} and ${many} opens`);
+    const calls = await tracedDuring(
+      log,
+      () => virtx(line).catch((error) => faults.push(`${line}: ${error}`)),
+    );
+    const counted = MAY_STAT.test(line) ? /openat\(.*\.(xml|qcow2)"/ : /\.(xml|qcow2)"/;
+    const [few = 0, many = 0] = hosts.map((host) =>
+      calls.filter((call) => call.includes(host) && counted.test(call)).length
+    );
+    // A background look-up of one VM can straddle two lines. A scan differs by 18 or more.
+    if (many > few + 2) faults.push(`${line}: ${few} and ${many} calls`);
   }
-  assert.deepEqual(scanning, []);
+  assert.deepEqual(faults, []);
   assert.ok((await Deno.readTextFile(log)).includes(`/index/${hosts[1]}"`), "no search was traced");
 
   const counted = (await virtx("audit --limit 1000")).map(({ operation }) => operation);
