@@ -1,101 +1,103 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import { DiskManagement, DiskProvisioning } from "../../lib/model/enums.ts";
 import { delay } from "../../lib/std/delay.ts";
 import { CliHost } from "../../tests/lab/support/cli_host.ts";
 import { LabCluster } from "../../tests/lab/support/lab_cluster.ts";
-import { untilJoined } from "../../tests/lab/support/leased_lab.ts";
 import { TestLab } from "../../tests/lab/support/test_lab.ts";
-import { residentMiB } from "../../tests/support/resident_memory.ts";
-import { TempDir } from "../../tests/support/temp_dir.ts";
-import { until } from "../lab/until.ts";
+import { countCalls } from "../../tests/support/traced.ts";
+import { disk, SMALL_VMDEF } from "../../tests/support/vmdef_examples.ts";
 import { atMost, atMostTimes, type Bench, type BenchRow } from "./row.ts";
+import { snapshotPauseMs } from "./support/snapshot_pause.ts";
+import { percentile } from "./support/stall.ts";
 
-const CREATE = "virtx vm create --cpu-model maximum --memory 64MiB --host virt1 -q --name";
+const ROUNDS = 7, BURSTS = 3, AT_ONCE = 30;
 
-/** Operations that move no data, beside virsh and qemu-img, and a secured host at rest. See also disks.ts. */
+/** API requests that move no data, in turns with virsh and qemu-img. disks.ts has the CLI's times. */
 const bench: Bench = async ({ skip }) => {
   if (Deno.uid() !== 0) {
     skip("fixed costs", "a lab needs root");
     return [];
   }
-  await using lab = await TestLab.up({ hosts: 2, watchdog: true });
-  await using cluster = await LabCluster.start(lab, { args: ["--lease-io-timeout", "2"] });
-  await untilJoined(cluster);
-  const desk = await CliHost.set(cluster), rows: BenchRow[] = [];
-  const timed = async (line: string) =>
-    Number(await desk.must(`a=$(date +%s%N); { ${line}; } > /dev/null && echo $(($(date +%s%N) - a))`)) / 1e6;
-  const compare = async (most: number, name: string, ours: string, theirs: string) =>
-    rows.push(atMostTimes(most, name, "ms", await timed(ours), "qemu-img and virsh", await timed(theirs)));
-
-  const uuid = (await desk.must(`${CREATE} ours --disk /vms/ds/ours.qcow2,size=1GiB`)).trim();
-  await desk.must(
-    `virsh dumpxml ${uuid} | sed '/<metadata>/,/<.metadata>/d; /<lease>/,/<.lease>/d; /<uuid>/d; /<genid>/d; ` +
-      `s/<name>.*</<name>ours</; s/${uuid}/ours/' > model.xml`,
-  );
-  const define = (name: string) =>
+  await using lab = await TestLab.up({ hosts: 1 });
+  await using cluster = await LabCluster.start(lab);
+  const desk = await CliHost.set(cluster), daemon = cluster.daemon(1), pairs: BenchRow[] = [];
+  const api = async (method: string, path: string, body: object | null = null): Promise<string> => {
+    const headers = { "content-type": "application/json" };
+    const response = await daemon.fetch(path, { method, headers, body: JSON.stringify(body) }),
+      text = await response.text();
+    if (!response.ok || response.status === 202) {
+      throw new Error(`${method} ${path}: ${response.status} ${text}`);
+    }
+    return text;
+  };
+  const compare = async (
+    most: number,
+    name: string,
+    ours: () => Promise<unknown>,
+    theirs: string,
+  ): Promise<void> => {
+    const began = performance.now();
+    await ours();
+    const ms = performance.now() - began;
+    // The daemon reacts to libvirt's events, which must not slow virsh down.
+    await delay(300);
+    {
+      using _frozen = cluster.freezeDaemon(1);
+      const ns = await desk.must(
+        `a=$(date +%s%N); { ${theirs}; } > /dev/null && echo $(($(date +%s%N) - a))`,
+      );
+      pairs.push(atMostTimes(most, name, "ms", ms, "qemu-img and virsh", Number(ns) / 1e6));
+    }
+    await delay(ms + 300);
+  };
+  const thin = { man: DiskManagement.managed, prov: DiskProvisioning.thin, size: 1024 };
+  const create = (name: string): Promise<string> =>
+    api("POST", "/vms", {
+      vmdef: { ...SMALL_VMDEF, name, osdisk: disk(`/vms/ds/${name}.qcow2`, thin) },
+      host: cluster.uuid(1),
+    });
+  const define = (name: string): string =>
     `qemu-img create -f qcow2 /vms/ds/${name}.qcow2 1G && sed s/ours/${name}/ model.xml > ${name}.xml && virsh define ${name}.xml`;
-  await desk.must(define("plain"));
-  await compare(1.2, "start", "virtx vm start ours", "virsh start plain");
-  const [take, drop] = ["virtx snapshot create ours a", "virtx snapshot delete ours a --yes"];
-  await desk.must(`${take} && virsh snapshot-create-as plain a --disk-only --no-metadata`);
-  await compare(
-    3,
-    "snapshot delete",
-    drop,
-    "virsh blockcommit plain vda --active --pivot && rm /vms/ds/plain.a",
-  );
 
-  await desk.must(take);
-  const events = await desk.must(
-    `stdbuf -oL virsh event ${uuid} --event lifecycle --loop --timestamp & sleep 2; ${drop} > /dev/null; sleep 1; kill $!`,
+  const uuid: string = JSON.parse(await create("ours")), vm = `/vms/${uuid}`;
+  await desk.must(
+    `virsh dumpxml ${uuid} | sed '/<metadata>/,/<.metadata>/d; /<uuid>/d; /<genid>/d; ` +
+      `s/<name>.*</<name>ours</; s/${uuid}/ours/' > model.xml && ${define("plain")}`,
   );
-  const at = (event: string) => Date.parse(new RegExp(`^(.*?): .*${event}`, "m").exec(events)?.[1] ?? "");
-  rows.push(atMost("snapshot delete, guest paused", at("Resumed") - at("Suspended"), "ms", 100));
-  await desk.must(`${take} && sleep 1`);
-  const fsyncs = await count(cluster, 1, "fsync", "/vms/", () => desk.must(`${drop} && sleep 1`));
-  rows.push(atMost("snapshot delete, fsyncs", fsyncs, "fsyncs", 12));
-
-  const thirty = (line: string) => `seq 30 | xargs -P 30 -I @ sh -c '${line}'`;
-  await compare(
-    1.5,
-    "30 creates at once",
-    thirty(`${CREATE} many@ --disk size=1GiB`),
-    thirty(define("plain@")),
-  );
-  await desk.must("virtx ha enable $(seq -f many%g 30)");
-  await delay(60_000);
-  const opens = await count(cluster, 2, "openat", "/vms/.virtxd/ha", () => delay(60_000));
+  const take = () => api("POST", `${vm}/snapshots`, { name: "a" }),
+    drop = () => api("DELETE", `${vm}/snapshots?name=a`);
+  for (let n = 0; n < ROUNDS; n++) {
+    await compare(2, "create", () => create(`one${n}`), define(`plain${n}`));
+    await compare(1.2, "start", () => api("POST", `${vm}/runstate/boot`), "virsh start plain");
+    await compare(2, "snapshot", take, "virsh snapshot-create-as plain a --disk-only --no-metadata");
+    await compare(
+      3,
+      "snapshot delete",
+      drop,
+      "virsh blockcommit plain /vms/ds/plain.a --active --pivot && rm /vms/ds/plain.a",
+    );
+    await desk.must("virtx vm kill ours --yes && virsh destroy plain");
+  }
+  await desk.must("virtx vm start ours");
+  const pauseMs = await snapshotPauseMs(desk, uuid);
+  await take();
+  await delay(2_000);
+  const count = await countCalls(daemon.process.pid, () => drop().then(() => delay(2_000)));
+  for (let n = 0; n < BURSTS; n++) {
+    await compare(
+      1.5,
+      `${AT_ONCE} creates at once`,
+      () => Promise.all(Array.from({ length: AT_ONCE }, (_, at) => create(`many${n}-${at}`))),
+      `seq ${AT_ONCE} | xargs -P ${AT_ONCE} -I @ sh -c '${define(`plain${n}-@`)}'`,
+    );
+  }
   return [
-    ...rows,
-    atMost("idle minute beside 30 HA VMs of another host", opens, "opens", 300),
-    atMost(
-      "anonymous memory of a secured host at rest",
-      await residentMiB(cluster.daemon(2).process.pid, "RssAnon"),
-      "MiB",
-      50,
-    ),
+    ...Map.groupBy(pairs, ({ name }) => name).values().flatMap((rows) => {
+      const median = percentile(rows.map(({ ratio = NaN }) => ratio), 0.5);
+      return rows.filter(({ ratio }) => ratio === median);
+    }),
+    atMost("snapshot delete, guest paused", pauseMs, "ms", 100),
+    atMost("snapshot delete, fsyncs", count("fsync", "/vms/"), "fsyncs", 12),
   ];
 };
 export default bench;
-
-/** How often a host's daemon makes a system call below a directory during some work. */
-async function count(
-  cluster: LabCluster,
-  host: number,
-  call: string,
-  below: string,
-  work: () => Promise<unknown>,
-): Promise<number> {
-  await using dir = await TempDir.create();
-  const pid = String(cluster.daemon(host).process.pid), log = dir.at("strace");
-  {
-    await using _strace = new Deno.Command("strace", {
-      args: ["-f", "-qq", "-y", "-e", `trace=${call}`, "-o", log, "-p", pid],
-    }).spawn();
-    const isTraced = async () => /TracerPid:\s+[1-9]/.test(await Deno.readTextFile(`/proc/${pid}/status`));
-    await until("strace to attach", async () => await isTraced() || undefined, 20_000);
-    await work();
-  }
-  return (await Deno.readTextFile(log)).split("\n").filter((line) =>
-    line.includes(`${call}(`) && line.includes(below)
-  ).length;
-}

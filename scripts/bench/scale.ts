@@ -5,8 +5,7 @@ import { NFS_HOSTS, startOnNfs } from "../../tests/long/support/nfs_hosts.ts";
 import { addAbsentHosts } from "../../tests/support/absent_hosts.ts";
 import { runInProcess } from "../../tests/support/cli_in_process.ts";
 import { SecuredDaemon } from "../../tests/support/secured_daemon.ts";
-import { TempDir } from "../../tests/support/temp_dir.ts";
-import { tracedDuring, tracingOpens } from "../../tests/support/traced.ts";
+import { countCalls, cpuSeconds } from "../../tests/support/traced.ts";
 import { atMost, type Bench, type BenchRow } from "./row.ts";
 
 const CREATE = "vm create --memory 64MiB --cpu-model maximum --name";
@@ -31,33 +30,40 @@ const NFS_VMS = 30;
  */
 const bench: Bench = async () => {
   if (Deno.env.has("BENCH_NFS")) return await onNfs();
-  await using dir = await TempDir.create();
-  const log = dir.at("strace");
+  let hosts: readonly string[] = [];
   await using host = await SecuredDaemon.start({
-    under: tracingOpens(log),
-    prepare: async (root, authority) => void await addAbsentHosts(root, Array(100).fill(100), authority),
+    prepare: async (root, authority) =>
+      void (hosts = await addAbsentHosts(root, Array(100).fill(100), authority)),
   });
-  const env = { VIRTX_API_SERVER: `unix:${host.socket}`, HOME: dir.path };
-  const cpuSeconds = () => {
-    const fields = Deno.readTextFileSync(`/proc/${host.daemon.pid}/stat`).split(") ")[1]?.split(" ") ?? [];
-    return (Number(fields[11]) + Number(fields[12])) / 100;
+  const { root, daemon } = host, env = { VIRTX_API_SERVER: `unix:${host.socket}`, HOME: root.path };
+  const here = (await daemon.line("monitoring")).host;
+  const virtx = async (lines: string): Promise<void> => {
+    for (const line of lines.replace(" --cpu-model maximum", "").split("; ")) {
+      const { code, stderr } = await runInProcess(line, { env });
+      if (code !== 0) throw new Error(`${line}: ${stderr}`);
+    }
   };
   const rows: BenchRow[] = [];
-  for (const [what, line] of Object.entries(COMMANDS)) {
-    if (what.includes("with")) await delay(ROUND_MS);
-    const before = cpuSeconds();
-    const calls = await tracedDuring(log, async () => {
-      const { code, stderr } = await runInProcess(line.replace(" --cpu-model maximum", ""), { env });
-      if (code !== 0) throw new Error(`${line}: ${stderr}`);
-    });
-    const count = (call: string) =>
-      calls.filter((one) => one.includes(call) && one.includes(host.root.path)).length;
-    const name = `10,000 VMs: ${what}`;
-    rows.push(
-      atMost(`${name}, opens`, count("openat("), "opens", 300),
-      atMost(`${name}, CPU`, cpuSeconds() - before, "s", 1),
-      { name: `${name}, fsyncs`, value: count("fsync("), unit: "fsyncs" },
-    );
+  // Tracing costs CPU time, so each has its own pass.
+  for (const isTraced of [true, false]) {
+    const [file] = Deno.readDirSync(root.at(`xml/${hosts[Number(isTraced)]}`)),
+      lost = file?.name.replace(".xml", "");
+    // Restarts.restart calls these two. The test driver has no leases, so HA itself cannot run.
+    const restart = `vm register ${lost} --host ${here} --yes; vm start ${lost}`;
+    for (const [what, line] of Object.entries({ ...COMMANDS, "HA restart, with its takeover": restart })) {
+      if (what.includes("with")) await delay(ROUND_MS);
+      const name = `10,000 VMs: ${what}`;
+      if (isTraced) {
+        const count = await countCalls(daemon.pid, () => virtx(line));
+        rows.push(
+          atMost(`${name}, opens`, count("openat", root.path), "opens", 300),
+          { name: `${name}, stats`, value: count("statx", root.path), unit: "stats" },
+          { name: `${name}, fsyncs`, value: count("fsync", root.path), unit: "fsyncs" },
+        );
+      } else rows.push(atMost(`${name}, CPU`, await cpuSeconds(daemon.pid, () => virtx(line)), "s", 1));
+    }
+    await virtx("vm delete b --yes");
+    await Deno.remove(root.at("ds/a.qcow2"));
   }
   return rows;
 };

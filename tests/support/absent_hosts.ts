@@ -2,6 +2,7 @@
 /** Hosts that exist only on the shared storage, to make a cluster large. */
 import { silentLogger } from "../../lib/diagnostics/log.ts";
 import type { Authority } from "../../lib/pki/authority.ts";
+import type { FileFacts } from "../../lib/posix/files.ts";
 import { Libc } from "../../lib/posix/libc.ts";
 import { LocalFiles } from "../../lib/posix/local_files.ts";
 import { Tree } from "../../lib/posix/tree.ts";
@@ -32,8 +33,16 @@ export function indexOf(
   });
 }
 
-/** Skips fsync, which would take minutes for 10,000 VMs. */
+/** Skips fsync and repeated checks of directories, which would take minutes for 10,000 VMs. */
 class UnsyncedFiles extends LocalFiles {
+  readonly #directories = new Map<string, FileFacts>();
+
+  override async lstat(path: string): Promise<FileFacts | undefined> {
+    const facts = this.#directories.get(path) ?? await super.lstat(path);
+    if (facts?.isDirectory) this.#directories.set(path, facts);
+    return facts;
+  }
+
   override write(path: string, content: Uint8Array): Promise<void> {
     return Deno.writeFile(path, content);
   }
