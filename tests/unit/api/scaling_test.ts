@@ -14,19 +14,20 @@ import { TempDir } from "../../support/temp_dir.ts";
 import { testDomainXml } from "../../support/test_driver.ts";
 import { tracedDuring, tracingOpens } from "../../support/traced.ts";
 
-/** Not counted: they need QEMU, sanlock or a second host, or change no VM. */
+/** Not counted: they need QEMU, sanlock, LUNs or a second host, or change no VM. */
 const UNCOUNTED = `
 VmMigrate VmMigrateAbort VmGuestPassword VmGuestKeys VmGuestTrim VmGuestTime HostRemove OperationCancel
 StorageAdd StorageForget StorageAssign StorageUnassign StorageFence StorageWipe StorageAddLun
-StorageDeleteVolume IscsiDiscover PoolStep PlacementRank PlacementPlan PlacementRebalancing ClusterSurvey
-VmDump HostMappingSet HostMappingDelete IscsiLogin IscsiRescan IscsiLogout LeaseBreak HaEnable HaEvict
-SessionBegin SessionEnd SecretKeyAdd HostConfirmDead FenceDeviceTest ClusterStates HostInvite HostJoin
-GossipKeyReplace HostCertificatesRenew AuthoritiesAdopt HostSecure MigrationCheck MigrationResume
-MigrationDiscard MigrationCopies
+StorageDeleteVolume IscsiDiscover PoolStep ClusterSurvey VmDump HostMappingSet HostMappingDelete IscsiLogin
+IscsiRescan IscsiLogout LeaseBreak HaEnable HaEvict SessionBegin SecretKeyAdd HostConfirmDead ClusterStates
+HostInvite HostJoin GossipKeyReplace HostCertificatesRenew AuthoritiesAdopt HostSecure MigrationCheck
+MigrationResume MigrationDiscard MigrationCopies
 NotifyAdd NotifyDelete NotifyTest
 BackupTargetAdd BackupTargetSet BackupTargetRemove BackupTargetCheck BackupUpload BackupFetch
 OffsiteBackupDelete BackupJobSet BackupJobRun BackupJobDelete BackupTest
 `.trim().split(/\s+/);
+/** These have a line below, but leave no entry in the audit log. */
+const UNAUDITED = ["PlacementRank", "PlacementPlan", "PlacementRebalancing", "SessionEnd", "FenceDeviceTest"];
 
 const LINES = [
   ...DRIVER_CASES.filter(({ line, checks }) =>
@@ -121,6 +122,6 @@ Deno.test("changing routes do not scan the VMs of other hosts", async () => {
   const counted = (await virtx("audit --limit 1000")).map(({ operation }) => operation);
   const changing = Object.values(openapi.paths).flatMap((path) => Object.entries(path))
     .filter(([method]) => method !== "get").map(([, { operationId }]) => operationId);
-  const lacking = changing.filter((id) => !counted.includes(id) && !UNCOUNTED.includes(id));
+  const lacking = changing.filter((id) => ![...counted, ...UNAUDITED, ...UNCOUNTED].includes(id));
   assert.equal(lacking.join(" "), "", `routes without a case: ${lacking.join(" ")}`);
 });
