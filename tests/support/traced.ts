@@ -43,9 +43,10 @@ export async function tracedDuring(log: string, work: () => Promise<unknown>): P
 
 /** Traces a running process during some work. Returns a counter of its calls below a directory. */
 export async function countCalls(
-  pid: number,
+  pid: number | undefined,
   work: () => Promise<unknown>,
 ): Promise<(call: "openat" | "statx" | "fsync", below: string) => number> {
+  if (pid === undefined) throw new Error("the process has ended");
   await using dir = await TempDir.create();
   const log = dir.at("strace");
   {

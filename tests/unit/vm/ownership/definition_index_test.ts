@@ -89,7 +89,12 @@ Deno.test("an index never hides a VM that has what is wanted", async (t) => {
     const users = async (id: string) =>
       (await Array.fromAsync(indexOf(ours, storage, HERE).search({ ids: [id] }))).length;
     await reset();
-    const context = { arch: "x86_64", domainType: "kvm", libvirtVersion: 9_000_000 } as const;
+    const context = {
+      arch: "x86_64",
+      domainType: "kvm",
+      libvirtVersion: 9_000_000,
+      capabilities: undefined,
+    } as const;
     await theirs.write(VM, buildDomainXml(VM, { ...SMALL_VMDEF, cloud_init_secret: "pw" }, context));
     assert.equal(await users("secret pw"), 1);
     await publish();
