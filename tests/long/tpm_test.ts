@@ -18,6 +18,8 @@ Deno.test("a guest finds the contents of its TPM", async (t) => {
     await guest.follow(cli.host);
     assert.equal(await readTpm(guest), text);
   };
+  const hardware = `virsh dumpxml --inactive ${guest.uuid} | grep -E '<(uuid|mac|type|address)'`;
+  const before = await one.must(hardware);
   await writeTpm(guest, "backup");
   assert.doesNotMatch(await one.must("virtx vm backup web1 2>&1"), /TPM/);
 
@@ -29,8 +31,6 @@ Deno.test("a guest finds the contents of its TPM", async (t) => {
   });
 
   await step("after it was deleted and restored on another host", async () => {
-    const hardware = `virsh dumpxml --inactive ${guest.uuid} | grep -E '<(uuid|mac|type|address)'`;
-    const before = await two.must(hardware);
     await two.must("virtx vm kill web1 --yes && virtx vm delete web1 --storage --now --yes");
     assert.doesNotMatch(
       await two.must("virtx backup restore web1 --host virt1 --start 2>&1"),
