@@ -118,14 +118,14 @@ export async function listBackups(
   uuid?: string,
   suffices?: (part: BackupList) => boolean,
 ): Promise<readonly Backup[]> {
-  const list = (query: { readonly partial?: "true" }) =>
+  const list = (query: { readonly partial?: boolean }) =>
     uuid === undefined
       ? cluster.call("GET /backups", { query })
       : cluster.call("GET /vms/{uuid}/backups", { uuid, query });
   const { items } = await list({}).catch(async (error) => {
     if (!suffices || !isHung(error)) throw error;
     // Older hosts refuse the parameter.
-    const part = await list({ partial: "true" }).catch((again) =>
+    const part = await list({ partial: true }).catch((again) =>
       Promise.reject(isInvalid(again) ? error : again)
     );
     if (!suffices(part)) throw error;

@@ -128,7 +128,7 @@ export class Lockspace implements Disposable {
    * @param isStorageAway counts down before the next renewal is late
    */
   async secondsLeft(isStorageAway = false): Promise<number | undefined> {
-    if (!await this.isUsed()) return undefined;
+    if (this.#watch === undefined) return undefined;
     const engine = this.#engine ??= await this.#o.engine(), member = this.#member;
     if ((await engine.place().catch(() => undefined))?.phase !== "joined") return 0;
     if (member === undefined) return undefined;

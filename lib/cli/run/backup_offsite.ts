@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { chooseIntactBackup } from "../../client/backups.ts";
-import { backupsOf } from "../../client/directory.ts";
+import { backupsOf, having } from "../../client/directory.ts";
 import { readAs } from "../../client/read.ts";
 import { exactMatch } from "../../client/resolve.ts";
 import { requestFor } from "../../client/routes.ts";
@@ -40,7 +40,7 @@ export async function list(context: Context, input: Input): Promise<ExitCode> {
 /** `backup target upload`. */
 export async function upload(context: Context, input: Input): Promise<ExitCode> {
   const cluster = await context.cluster(), target = input.required("target");
-  const { vm, backups } = await backupsOf(cluster, input.required("vm"));
+  const { vm, backups } = await backupsOf(cluster, input.required("vm"), having(input.argument("backup")));
   const { name } = chooseIntactBackup(backups, vm, input.argument("backup"));
   return await changeEach({ context, input, cluster, vms: [vm] }, () => ({
     vm,

@@ -30,7 +30,7 @@ const SLOT_TRIES = 4;
 /** Dependencies of {@link BackupSchedule}. */
 export interface BackupScheduleOptions {
   readonly backups: Pick<Backups, "take" | "delete" | "isUnchangedSince" | "scrub">;
-  readonly store: Pick<BackupStore, "list" | "describe">;
+  readonly store: Pick<BackupStore, "list" | "describe" | "probe">;
   readonly slots: WorkSlots;
   readonly offsite: () => Promise<Offsite>;
   readonly clock: Clock;
@@ -123,7 +123,7 @@ export class BackupSchedule {
   ): Promise<void> {
     const { store, clock } = this.#o;
     await this.#runDue("drill", rules, async (vm, { everyMs }) => {
-      const all = await store.describe(await store.list(vm)), now = clock();
+      const all = await store.describe(await store.list(vm, (await store.probe()).answering)), now = clock();
       const latest = all.findLast(({ flaw }) => flaw === ""), last = all.findLast(({ test }) => test);
       if (latest === undefined) return now + Math.min(everyMs, RETRY_MS);
       if (last?.test && Math.abs(now - last.test.time) < everyMs) {
