@@ -4,7 +4,6 @@ import { BODY_MAX_BYTES } from "../model/limits.ts";
 import { BodyBudget } from "./body_budget.ts";
 import { HttpError } from "./problem.ts";
 import { ByteBuffer } from "../std/bytes.ts";
-import { settlesWithin } from "../std/timeout.ts";
 
 /**
  * application/json with any parameters. A browser form cannot send it without a preflight request (WHATWG
@@ -15,7 +14,6 @@ const JSON_CONTENT = /^application\/json *(;|$)/i;
 /** The longest pause while a body arrives, and the longest time for all of it. */
 const STALL_MS = 10_000;
 const TOTAL_MS = 30_000;
-const PIECE_BYTES = 4 << 20;
 
 export interface ReceivedBody {
   /** The body as it arrived. */
@@ -106,8 +104,7 @@ export class BodyReader {
 }
 
 /**
- * Streams a body of any size. Two buffers take turns, so a piece is only valid until the one after the next
- * is requested.
+ * Streams a body of any size. A chunk is only valid until the next is requested.
  * @throws VirtxError invalid: it stalls or breaks off
  */
 export async function* binaryBody({ body, headers }: Request): AsyncGenerator<Uint8Array<ArrayBuffer>> {
@@ -115,26 +112,22 @@ export async function* binaryBody({ body, headers }: Request): AsyncGenerator<Ui
   if (JSON_CONTENT.test(headers.get("content-type") ?? "")) {
     throw new VirtxError("invalid", "send it as application/octet-stream, not as JSON");
   }
-  const reader = body?.getReader();
-  let piece = new Uint8Array(PIECE_BYTES), spare = new Uint8Array(PIECE_BYTES), length = 0;
-  while (reader) {
-    const reading = reader.read().catch(() => undefined);
-    if (!await settlesWithin(TOTAL_MS, reading)) {
-      throw new VirtxError("invalid", "its data has stopped arriving");
-    }
-    const read = await reading;
+  if (body === null) return;
+  const reader = body.getReader();
+  let hasStalled = false;
+  using progress = new Progress(TOTAL_MS, Infinity, () => {
+    hasStalled = true;
+    reader.cancel().catch(() => {});
+  });
+  for (;;) {
+    const read = await reader.read().catch(() => undefined);
+    if (hasStalled) throw new VirtxError("invalid", `it has made no progress for ${TOTAL_MS / 1_000} s`);
     if (!read) throw new VirtxError("invalid", "the client hung up");
-    if (read.done) break;
-    for (let rest = read.value; rest.length > 0;) {
-      const part = rest.subarray(0, PIECE_BYTES - length);
-      piece.set(part, length);
-      rest = rest.subarray(part.length);
-      if ((length += part.length) < PIECE_BYTES) continue;
-      yield piece;
-      [piece, spare, length] = [spare, piece, 0];
-    }
+    if (read.done) return;
+    progress.seen();
+    yield read.value;
+    read.value.buffer.transfer(0); // V8 would let tens of MiB pile up before it collects them
   }
-  if (length > 0) yield piece.subarray(0, length);
 }
 
 /** Calls back after a pause without progress, or when the total time is over. */

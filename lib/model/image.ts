@@ -14,6 +14,8 @@ export interface Image {
   readonly added: number;
   /** The URL or the path that it came from, without credentials and query. Empty if unknown. */
   readonly origin: string;
+  /** The operator who added it. Other scoped tokens cannot use it. Administrators' images have none. */
+  readonly owner?: string | undefined;
   /** Only for an ISO image: its path, for a CD-ROM. */
   readonly iso?: string | undefined;
   /** The format that was detected. Only in the answer to an addition. */
@@ -47,6 +49,12 @@ export const ISO_ROOT = `${IMAGES_ROOT}/.iso`;
 
 export function isoPath(name: string): string {
   return `${ISO_ROOT}/${name}.iso`;
+}
+
+/** The name of the ISO image at a path. Undefined for any other path. */
+export function isoNameIn(path: string): string | undefined {
+  const name = path.slice(ISO_ROOT.length + 1, -".iso".length);
+  return path === isoPath(name) ? name : undefined;
 }
 
 /**

@@ -43,10 +43,18 @@ export function importFormat(path: string): ImportFormat | undefined {
 /** Each upload is a folder in this one, and expires this long after its last write. */
 export const UPLOADS_ROOT = `${IMAGES_ROOT}/${OWN_DIRECTORY}/uploads`, UPLOAD_DAYS = 3;
 
+/** The suffix of an uploaded file until all of it has arrived. */
+export const PARTIAL = ".part";
+
 /** Whether imports may read this path. */
 export function isTransferPath(path: string): boolean {
   return pathProblem(path) === undefined && isBelow(path, IMAGES_ROOT) &&
-    (!isOwn(path) || isBelow(path, UPLOADS_ROOT));
+    (!isOwn(path) || (isBelow(path, UPLOADS_ROOT) && !path.endsWith(PARTIAL)));
+}
+
+/** A source as its user knows it: without the folder of an upload. */
+export function sourceName(path: string): string {
+  return isBelow(path, UPLOADS_ROOT) ? path.slice(UPLOADS_ROOT.length + 1).split("/")[1] ?? "upload" : path;
 }
 
 /** The `source` of a disk that is imported: `/vms/ds/x.ova/disk1.vmdk`. */

@@ -2,7 +2,7 @@
 import { isHostFile } from "./disk_ref.ts";
 import { DiskBus, DiskDevice, DiskManagement, DiskProvisioning } from "./enums.ts";
 import { parseBackupId } from "./backup.ts";
-import { imageNameProblem, imagePart } from "./image.ts";
+import { imageNameProblem, imagePart, ISO_ROOT } from "./image.ts";
 import { iscsiProblem, isIscsi } from "./iscsi.ts";
 import { DISK_MAX_MIB, DISK_RATE_MAX } from "./limits.ts";
 import { inOva, isImportedCd } from "./ova.ts";
@@ -45,8 +45,12 @@ export function validateDisk(issues: Issues, at: string, disk: Disk): void {
   // Only files are locked, so that no guest writes while others read.
   issues.check(!disk.readonly || isBelow(disk.path, IMAGES_ROOT), `${at}.readonly`, "is only for a file");
   validateDevice(issues, at, disk);
-  if (isImportedCd(disk)) issues.report(`${at}.source`, pathProblem(disk.source ?? ""));
-  else if (isCopy(disk)) validateCopy(issues, at, disk);
+  if (isImportedCd(disk)) {
+    issues.report(`${at}.source`, pathProblem(disk.source ?? ""));
+    // Otherwise it could pose as an image, or as an ISO that an administrator offers.
+    const isNamed = /\/cd\d+\.iso$/.test(disk.path) && !isBelow(disk.path, ISO_ROOT);
+    issues.check(isNamed, `${at}.path`, `must be named like cd0.iso, outside ${ISO_ROOT}`);
+  } else if (isCopy(disk)) validateCopy(issues, at, disk);
   // without a medium
   if (disk.path === "" && disk.device === DiskDevice.cdrom) return validateProvisioning(issues, at, disk);
   if (isIscsi(disk.path)) return validateIscsi(issues, at, disk);

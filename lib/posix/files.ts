@@ -94,8 +94,11 @@ export interface Files {
    * the same time, only one content remains.
    */
   writeOnce(path: string, content: Uint8Array<ArrayBuffer>, mode: number): Promise<void>;
-  /** Overwrites bytes of an existing file, on stable storage. */
-  writeAt(path: string, offset: number, content: Uint8Array<ArrayBuffer>): Promise<void>;
+  /**
+   * Overwrites bytes of an existing file, on stable storage.
+   * @param consume takes over the content's whole buffer and frees it, so bulk data leaves no garbage
+   */
+  writeAt(path: string, offset: number, content: Uint8Array<ArrayBuffer>, consume?: boolean): Promise<void>;
   /** chmod(2), and chown(2) to a group if one is given. */
   setAccess(path: string, mode: number, group: number | undefined): Promise<void>;
   /** lchown(2) of a regular file that belongs to root, unless everybody may use it that way. */

@@ -182,10 +182,16 @@ export class LocalFiles implements Files {
     await this.syncDirectory(directory);
   }
 
-  async writeAt(path: string, offset: number, content: Uint8Array<ArrayBuffer>): Promise<void> {
+  async writeAt(
+    path: string,
+    offset: number,
+    content: Uint8Array<ArrayBuffer>,
+    consume?: boolean,
+  ): Promise<void> {
     using file = await Deno.open(path, { write: true });
     await file.seek(offset, Deno.SeekMode.Start);
     await writeAll(file, content);
+    if (consume) content.buffer.transfer(0);
     await file.sync();
   }
 

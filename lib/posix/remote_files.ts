@@ -237,8 +237,8 @@ export class RemoteFiles implements Files, Responsive, Disposable {
     return this.#call("writeOnce", path, content, mode);
   }
 
-  writeAt(path: string, offset: number, content: Uint8Array<ArrayBuffer>): Promise<void> {
-    return this.#call("writeAt", path, offset, content);
+  writeAt(path: string, offset: number, content: Uint8Array<ArrayBuffer>, consume?: boolean): Promise<void> {
+    return this.#call("writeAt", path, offset, content, consume);
   }
 
   setAccess(path: string, mode: number, group: number | undefined): Promise<void> {

@@ -117,7 +117,7 @@ export class ThriftyWorker implements FilesPort {
     const helper = this.#runnerOf(request) ?? this.#helpers.get(request.mount) ?? this.#begin(request.mount);
     helper.open.set(request.id, request);
     if (helper.early) helper.early.push(request);
-    else helper.worker.postMessage(request);
+    else helper.worker.postMessage(request, consumed(request));
     clearTimeout(helper.end);
   }
 
@@ -134,7 +134,7 @@ export class ThriftyWorker implements FilesPort {
     const helper: Helper = { worker, open: new Map(), early: [], end: undefined };
     worker.onmessage = ({ data }: MessageEvent<FileReply | typeof LISTENING>) => {
       if (data === LISTENING) {
-        for (const request of helper.early ?? []) worker.postMessage(request);
+        for (const request of helper.early ?? []) worker.postMessage(request, consumed(request));
         helper.early = undefined;
         return;
       }
@@ -179,4 +179,9 @@ export class LookingFiles extends LocalFiles {
     if (!content) throw new PosixError("EIO", `Cannot read "${path}" here`, "storage");
     return content;
   }
+}
+
+/** The buffers that move to the Worker instead of being copied. */
+function consumed({ call, args: [, , content, consume] }: FileRequest): ArrayBuffer[] {
+  return call === "writeAt" && consume ? [(content as Uint8Array<ArrayBuffer>).buffer] : [];
 }

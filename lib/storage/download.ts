@@ -4,20 +4,16 @@ import { VirtxError } from "../model/error.ts";
 import { parseChecksum, requireChecksum } from "../model/image.ts";
 import { outsideClient } from "../posix/outside_client.ts";
 import { reasonOf } from "../posix/reason.ts";
-import { ByteBuffer } from "../std/bytes.ts";
 
 /** A server that sends nothing for this long is given up. */
 const SILENCE_MS = 60_000;
-/** Each write waits for the storage, so small pieces are collected. */
-const PIECE_BYTES = 4 << 20;
 
-/** What to fetch, and where it goes. */
+/** What to fetch. */
 export interface Download {
   readonly url: string;
   /** See {@link parseChecksum}. */
   readonly checksum: string;
   readonly maxBytes: number;
-  readonly write: (offset: number, bytes: Uint8Array<ArrayBuffer>) => Promise<void>;
   /** `total` is 0 if the server does not tell it. */
   readonly progress: (done: number, total: number) => void;
   readonly signal?: AbortSignal | undefined;
@@ -27,27 +23,21 @@ export interface Download {
  * Fetches a file. Redirects are followed, because the checksum decides whether it is the right one.
  * @throws VirtxError unreachable, no_space, cancelled; invalid: it has another checksum
  */
-export async function download(
-  { url, checksum, maxBytes, write, progress, signal }: Download,
-): Promise<void> {
+export async function* download(
+  { url, checksum, maxBytes, progress, signal }: Download,
+): AsyncGenerator<Uint8Array> {
   const wanted = parseChecksum(checksum);
   if (wanted === undefined) throw new VirtxError("invalid", "a download needs a checksum");
   const hash = createHash(wanted.algorithm);
-  let [written, buffer] = [0, new ByteBuffer()];
-  const flush = async () => {
-    await write(written, buffer.bytes);
-    [written, buffer] = [written + buffer.length, new ByteBuffer()];
-  };
+  let done = 0;
   for await (const { piece, total } of pieces(url, signal)) {
-    if (Math.max(total, written + buffer.length + piece.length) > maxBytes) {
+    if (Math.max(total, done += piece.length) > maxBytes) {
       throw new VirtxError("no_space", `it is larger than the ${maxBytes / 2 ** 20} MiB that can be spared`);
     }
     hash.update(piece);
-    buffer.append(piece);
-    if (buffer.length >= PIECE_BYTES) await flush();
-    progress(written, total);
+    yield piece;
+    progress(done, total);
   }
-  await flush();
   await requireChecksum(checksum, () => hash.digest("hex"));
 }
 

@@ -8,10 +8,12 @@ import {
   imageNameProblem,
   imagePart,
   ISO_ROOT,
+  isoNameIn,
   isoPath,
   requireChecksum,
 } from "../model/image.ts";
 import { BODY_MAX_BYTES } from "../model/limits.ts";
+import { sourceName } from "../model/ova.ts";
 import { IMAGES_ROOT, isBelow } from "../model/paths.ts";
 import { allDisks, isWritten, type Vmdef } from "../model/vm.ts";
 import { parseIfJson } from "../std/json.ts";
@@ -20,6 +22,7 @@ import { errnoCode } from "../posix/errno.ts";
 import type { Files } from "../posix/files.ts";
 import { onStorage } from "../posix/storage_error.ts";
 import type { Tree } from "../posix/tree.ts";
+import { writeStream } from "../posix/write_stream.ts";
 import type { FaultHook } from "../std/fault.ts";
 import { contentOf, type MeasuredContent } from "./content.ts";
 import type { Staging } from "./formats/staging.ts";
@@ -35,6 +38,10 @@ import { type Bench, PRIVATE_FILE, type Workshop } from "./workshop.ts";
 
 /** Below /vms/ds. Each image is a directory in it, with these two files. */
 const DIRECTORY = ".virtxd/images", DISK = "disk.qcow2", ORIGIN = "origin";
+/** Only in the images of operators. */
+const OWNER = "owner";
+/** An ISO is in its directory until that has claimed the name. */
+const ISO = "cd.iso";
 const ORIGIN_MAX_BYTES = 1_024;
 /** A template also has its further disks, UEFI variables, and this file. */
 const DEFINITION = "definition.json";
@@ -55,6 +62,10 @@ export interface ImageCatalogueOptions {
 
 /** How an addition is followed and cancelled. */
 export interface Addition {
+  /** See Image. */
+  readonly owner?: string | undefined;
+  /** The most that the image may take. */
+  readonly quotaMiB?: number | undefined;
   readonly signal?: AbortSignal | undefined;
   /** Told how much has been downloaded or read, in MiB. */
   readonly progress?: (done: number, total: number) => void;
@@ -80,26 +91,40 @@ export interface TemplateParts {
 export class ImageCatalogue {
   readonly uploads: Uploads;
   readonly #o: ImageCatalogueOptions;
+  /** The owners with a quota whose images are being added. */
+  readonly #adding = new Set<string | undefined>();
 
   constructor(options: ImageCatalogueOptions) {
     this.#o = options;
     this.uploads = new Uploads(options.tree, options.room);
   }
 
-  /** All images, by name. One that is damaged has the size 0. */
-  async list(): Promise<readonly Image[]> {
+  /** All images or those of an owner, by name. One that is damaged has the size 0. */
+  async list(owner?: string): Promise<readonly Image[]> {
     return await onStorage("Cannot list the images", async () => {
-      const names = (await this.#o.tree.directories(DIRECTORY)).filter((name) => !imageNameProblem(name));
+      const names = await this.#o.tree.directories(DIRECTORY);
       const { tree } = this.#o, directory = nameBelowRoot(ISO_ROOT);
       const isos = (await tree.missing(directory)).length > 0
         ? []
         : await tree.files.names(tree.at(directory));
-      const images = await Promise.all([
-        ...names.map((name) => this.#describe(name)),
-        ...isos.filter((file) => file.endsWith(".iso")).map((file) => this.#iso(file.slice(0, -4))),
-      ]);
+      const all = new Set([...names, ...isos.flatMap((file) => isoNameIn(`${ISO_ROOT}/${file}`) ?? [])]);
+      const images = await Promise.all(
+        [...all].map(async (name) =>
+          imageNameProblem(name) || (owner && await this.owner(name) !== owner)
+            ? undefined
+            : this.#describe(name)
+        ),
+      );
       return images.filter((image) => image !== undefined).sort((a, b) => a.name < b.name ? -1 : 1);
     });
+  }
+
+  /** See Image. */
+  async owner(name: string): Promise<string | undefined> {
+    const { tree } = this.#o;
+    if (imageNameProblem(name)) return undefined;
+    const text = await tree.files.read(tree.at(`${DIRECTORY}/${name}/${OWNER}`), BODY_MAX_BYTES);
+    return text && new TextDecoder().decode(text);
   }
 
   /** @throws VirtxError no_such_image; invalid: it is damaged */
@@ -161,6 +186,13 @@ export class ImageCatalogue {
     const { tree: { files }, workshop, room, qemuImg } = this.#o;
     return await onStorage(`Cannot add image "${name}" from ${withoutSecrets(from)}`, async () => {
       await this.requireFree(name);
+      const { owner, quotaMiB = Infinity } = addition;
+      using turn = new DisposableStack();
+      if (quotaMiB < Infinity) { // each addition may use all that is left
+        if (this.#adding.has(owner)) throw new VirtxError("conflict", "your last image is still being added");
+        this.#adding.add(owner);
+        turn.defer(() => this.#adding.delete(owner));
+      }
       await using fetched = await workshop.open();
       const file = await this.#fetch(fetched, from, checksum, addition);
       await requireUnlocked(files, file);
@@ -171,16 +203,28 @@ export class ImageCatalogue {
       }
       const content = await (await import("./formats/disks.ts")).onlyDiskIn(staging, source);
       await using made = await workshop.open();
-      const path = await made.file(DISK);
+      const path = await made.file(content.isIso ? ISO : DISK);
+      const maxMiB = Math.min(quotaMiB, await room.spareMiB());
+      const requireQuota = async () => {
+        if (toMiB(512 * ((await files.lstat(path))?.blocks ?? 0)) <= quotaMiB) return;
+        throw new VirtxError(
+          "limit_exceeded",
+          `it takes more than the ${quotaMiB} MiB that your quota has left`,
+        );
+      };
       await qemuImg.convert(
         content,
-        { path, format: content.isIso ? "raw" : "qcow2", maxMiB: await room.spareMiB() },
+        { path, format: content.isIso ? "raw" : "qcow2", maxMiB },
         addition.signal,
-      );
+      )
+        .finally(requireQuota);
       await requireUnlocked(files, file);
       await staging.requireUnchanged();
       await files.sync(path);
-      if (content.isIso) return await this.#publishIso(path, name);
+      if (owner) {
+        await files.write(`${made.directory}/${OWNER}`, new TextEncoder().encode(owner), PRIVATE_FILE);
+      }
+      if (content.isIso) return await this.#publishIso(made, name, withoutSecrets(from));
       await contentOf(files, path, "qcow2");
       const source_format = content.format === "vpc" ? "vhd" : content.format;
       return { ...await this.#publish(made, name, withoutSecrets(from)), source_format };
@@ -209,24 +253,23 @@ export class ImageCatalogue {
     if (await this.#exists(name) || await this.#iso(name)) throw taken();
   }
 
-  async #publishIso(file: string, name: string): Promise<Image> {
+  async #publishIso(made: Bench, name: string, from: string): Promise<Image> {
     const { tree, tree: { files } } = this.#o;
-    await files.setAccess(file, 0o444, undefined); // guests on all hosts read it at once
+    await files.setAccess(`${made.directory}/${ISO}`, 0o444, undefined); // guests on all hosts read it at once
     await tree.make(nameBelowRoot(ISO_ROOT), IMAGE_DIRECTORY_MODE);
-    await files.link(file, tree.at(nameBelowRoot(isoPath(name)))).catch((error) => {
-      throw errnoCode(error) === "EEXIST" ? taken() : error;
-    });
+    await this.#publish(made, name, from);
+    await files.rename(tree.at(`${DIRECTORY}/${name}/${ISO}`), tree.at(nameBelowRoot(isoPath(name))));
     await files.syncDirectory(tree.at(nameBelowRoot(ISO_ROOT)));
-    return { ...await this.#iso(name) ?? await this.#describe(name), source_format: "iso" };
+    return { ...await this.#describe(name), source_format: "iso" };
   }
 
-  async #iso(name: string): Promise<Image | undefined> {
+  async #iso(name: string): Promise<Partial<Image> | undefined> {
     const { tree } = this.#o, iso = isoPath(name);
     if (imageNameProblem(name) || (await tree.missing(nameBelowRoot(ISO_ROOT))).length > 0) return undefined;
     const facts = await tree.files.lstat(tree.at(nameBelowRoot(iso)));
     if (!facts?.isFile) return undefined;
     const { size, blocks, modifiedAt } = facts;
-    return { name, iso, size: toMiB(size), physical: toMiB(512 * blocks), added: modifiedAt, origin: "" };
+    return { iso, size: toMiB(size), physical: toMiB(512 * blocks), added: Math.round(modifiedAt) };
   }
 
   async #publish(made: Bench, name: string, from: string): Promise<Image> {
@@ -261,8 +304,10 @@ export class ImageCatalogue {
       if (await this.#iso(name)) {
         const [user] = (await usersOf([isoPath(name)])).values();
         if (user !== undefined) throw new VirtxError("disk_in_use", `it is in the drive of ${user}`);
-        if (!isDryRun) await tree.files.unlink(tree.at(nameBelowRoot(isoPath(name))));
-        return;
+        if (isDryRun) return;
+        await tree.files.unlink(tree.at(nameBelowRoot(isoPath(name))));
+        await tree.files.syncDirectory(tree.at(nameBelowRoot(ISO_ROOT))); // it must not outlast its owner
+        if (!await this.#exists(name)) return;
       }
       const directory = await this.#require(name);
       if (!isDryRun) await tree.files.write(`${directory}/${DELETING}`, new Uint8Array(), PRIVATE_FILE);
@@ -306,14 +351,14 @@ export class ImageCatalogue {
     if (isBelow(from, IMAGES_ROOT)) return await this.#plainFile(from);
     const file = await bench.file("download");
     const { download } = await import("./download.ts");
-    await download({
+    const chunks = download({
       url: from,
       checksum,
       maxBytes: await room.spareMiB() * 2 ** 20,
-      write: (offset, bytes) => tree.files.writeAt(file, offset, bytes),
       progress: (done, total) => progress?.(toMiB(done), toMiB(total)),
       signal,
     });
+    await writeStream(tree.files, file, 0, chunks);
     return file;
   }
 
@@ -336,7 +381,7 @@ export class ImageCatalogue {
     });
     const note = await files.lstat(`${at}/${ORIGIN}`);
     const isSound = note?.isFile && note.size <= ORIGIN_MAX_BYTES;
-    const template = await this.template(name);
+    const template = await this.template(name), owner = await this.owner(name);
     return {
       name,
       ...template && { vmdef: template.def },
@@ -346,13 +391,15 @@ export class ImageCatalogue {
       origin: new TextDecoder().decode(
         isSound ? await files.read(`${at}/${ORIGIN}`, ORIGIN_MAX_BYTES) : undefined,
       ),
+      ...owner && { owner },
+      ...await this.#iso(name),
     };
   }
 
   /** Returns the real path of its directory. */
   async #require(name: string): Promise<string> {
-    if (await this.#exists(name)) return this.#o.tree.at(`${DIRECTORY}/${name}`);
     if (await this.#iso(name)) throw new VirtxError("invalid", `it is an ISO image; use --cdrom ${name}`);
+    if (await this.#exists(name)) return this.#o.tree.at(`${DIRECTORY}/${name}`);
     throw new VirtxError("no_such_image", `there is no image "${name}"; virtx image list shows them`);
   }
 
@@ -376,5 +423,5 @@ async function requireUnlocked(files: Files, file: string): Promise<void> {
 /** A URL may have a password, or a token in its query. */
 function withoutSecrets(from: string): string {
   const url = URL.parse(from);
-  return url === null ? from : url.origin + url.pathname;
+  return url === null ? sourceName(from) : url.origin + url.pathname;
 }

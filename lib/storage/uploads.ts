@@ -1,9 +1,12 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import { createHash } from "node:crypto";
 import { VirtxError } from "../model/error.ts";
-import { UPLOAD_DAYS, UPLOADS_ROOT } from "../model/ova.ts";
+import { PARTIAL, UPLOAD_DAYS, UPLOADS_ROOT } from "../model/ova.ts";
+import type { FileFacts } from "../posix/files.ts";
 import { onStorage } from "../posix/storage_error.ts";
 import type { Tree } from "../posix/tree.ts";
-import { awaitedLater } from "../std/background.ts";
+import { writeStream } from "../posix/write_stream.ts";
+import { KeyedMutex } from "../std/mutex.ts";
 import { toMiB } from "./image.ts";
 import { IMAGE_DIRECTORY_MODE } from "./image_files.ts";
 import { nameBelowRoot } from "./location.ts";
@@ -13,85 +16,119 @@ import { PRIVATE_FILE } from "./workshop.ts";
 /** A folder of uploaded files. Sizes are the bytes that have arrived. */
 export interface Upload {
   readonly path: string;
-  readonly files: readonly { readonly name: string; readonly size: number }[];
+  readonly files: readonly { readonly name: string; readonly size: number; readonly complete: boolean }[];
 }
 
-/** Files on their way to an image or an import. They are on shared storage, so any host can resume them. */
+type StoredFile = FileFacts & { readonly name: string; readonly complete: boolean; readonly file: string };
+
+/** What the paths of a user's uploads start with. SSO names may have any character. */
+export function uploadsOf(user: string): string {
+  return `${UPLOADS_ROOT}/${createHash("sha256").update(user).digest("hex").slice(0, 16)}.`;
+}
+
+/** The folder of an upload. @throws VirtxError invalid */
+export function uploadPath(user: string, name: string): string {
+  if (/^[\w-]{1,64}$/.test(name)) return uploadsOf(user) + name;
+  throw new VirtxError("invalid", "The name of an upload must be at most 64 of A-Z a-z 0-9 _ -");
+}
+
+/**
+ * Files on their way to an image or an import. They are on shared storage, so any host can resume them. A
+ * file gets its name once it is complete, and is then immutable: its header must not change after the check.
+ */
 export class Uploads {
+  readonly #turns = new KeyedMutex();
+
   constructor(private readonly tree: Tree, private readonly room: Pick<PoolRoom, "spareMiB">) {}
 
-  /** An upload that has not begun has no files. */
-  async get(id: string): Promise<Upload> {
-    const files = await onStorage("Cannot read the upload", () => this.#files(id));
-    return { path: `${UPLOADS_ROOT}/${id}`, files: files.map(({ name, size }) => ({ name, size })) };
+  /** An upload that has not begun has no files. @param path see {@link uploadPath} */
+  async get(path: string): Promise<Upload> {
+    const found = await onStorage("Cannot read the upload", () => this.#files(path));
+    const files = isExpired(found) ? [] : found;
+    return { path, files: files.map(({ name, size, complete }) => ({ name, size, complete })) };
+  }
+
+  async list(user: string): Promise<readonly Upload[]> {
+    const paths = await onStorage("Cannot list the uploads", () => this.#paths()), own = uploadsOf(user);
+    return await Array.fromAsync(paths.filter((path) => path.startsWith(own)), (path) => this.get(path));
   }
 
   /**
    * Writes a part of a file. A part may be repeated, but must leave no gap.
    * @param size of the whole file
-   * @param pieces without them, it is a dry run
+   * @param chunks without them, it is a dry run
    */
   async write(
-    id: string,
+    path: string,
     { file, offset, size }: { readonly file: string; readonly offset: number; readonly size: number },
-    pieces?: AsyncIterable<Uint8Array<ArrayBuffer>>,
+    chunks?: AsyncIterable<Uint8Array>,
   ): Promise<void> {
     const { tree, tree: { files } } = this;
-    await onStorage(`Cannot upload "${file}"`, async () => {
-      const path = tree.at(`${folder(id)}/${file}`), facts = await files.lstat(path), has = facts?.size ?? 0;
-      if (facts && !facts.isFile) throw new VirtxError("conflict", "it is not a regular file");
+    const whole = tree.at(nameBelowRoot(`${path}/${file}`)), partial = whole + PARTIAL;
+    const write = async () => {
+      const found = (await this.get(path)).files.find(({ name }) => name === file), has = found?.size ?? 0;
+      if (found?.complete || has > size) {
+        throw new VirtxError("conflict", "the upload has that file already; delete the upload to replace it");
+      }
       if (offset > has) throw new VirtxError("conflict", `only ${has} bytes have arrived; resume from there`);
-      if (!facts && pieces) await this.sweep();
+      if (!found && chunks) await this.sweep();
       const [needed, spare] = [toMiB(size - has), await this.room.spareMiB()];
       if (needed > spare) {
         throw new VirtxError("no_space", `it needs ${needed} MiB, and /vms can spare ${spare}`);
       }
-      if (!pieces) return;
-      await tree.make(folder(id), IMAGE_DIRECTORY_MODE);
-      if (!facts) await files.create(path, PRIVATE_FILE);
-      // Writes stay in order, so the file's size tells where to resume. The next piece arrives meanwhile.
-      let writing: Promise<void> | undefined;
-      try {
-        for await (const piece of pieces) {
-          if (offset + piece.length > size) throw new VirtxError("invalid", `it has more than ${size} bytes`);
-          await writing;
-          writing = awaitedLater(files.writeAt(path, offset, piece));
-          offset += piece.length;
-        }
-      } finally {
-        await writing;
+      if (!chunks) return;
+      if (!found) {
+        await tree.make(nameBelowRoot(path), IMAGE_DIRECTORY_MODE);
+        await files.create(partial, PRIVATE_FILE);
       }
-    });
+      const end = await writeStream(files, partial, offset, upTo(size, offset, chunks));
+      if (end === size) await files.rename(partial, whole);
+    };
+    await onStorage(`Cannot upload "${file}"`, () => this.#turns.run(whole, write));
   }
 
-  async delete(id: string): Promise<void> {
+  async delete(path: string): Promise<void> {
     await onStorage("Cannot delete the upload", async () => {
-      for (const { path } of await this.#files(id)) await this.tree.files.unlink(path);
-      await this.tree.files.rmdirIfEmpty(this.tree.at(folder(id)));
+      for (const { file } of await this.#files(path)) await this.tree.files.unlink(file);
+      await this.tree.files.rmdirIfEmpty(this.tree.at(nameBelowRoot(path)));
     });
   }
 
   /** Deletes abandoned uploads. */
   async sweep(): Promise<void> {
-    const limit = Date.now() - UPLOAD_DAYS * 86_400_000;
-    for (const id of await this.tree.directories(nameBelowRoot(UPLOADS_ROOT))) {
-      const files = await this.#files(id);
-      if (files.length > 0 && files.every(({ modifiedAt }) => modifiedAt < limit)) await this.delete(id);
-    }
+    for (const path of await this.#paths()) if (isExpired(await this.#files(path))) await this.delete(path);
   }
 
-  async #files(id: string): Promise<{ name: string; path: string; size: number; modifiedAt: number }[]> {
-    const { tree } = this, found = [];
-    if ((await tree.missing(folder(id))).length > 0) return [];
-    for (const name of await tree.files.names(tree.at(folder(id)))) {
-      const path = tree.at(`${folder(id)}/${name}`), facts = await tree.files.lstat(path);
-      if (facts) found.push({ name, path, ...facts });
+  async #paths(): Promise<string[]> {
+    return (await this.tree.directories(nameBelowRoot(UPLOADS_ROOT))).map((id) => `${UPLOADS_ROOT}/${id}`);
+  }
+
+  async #files(path: string): Promise<StoredFile[]> {
+    const { tree } = this, folder = nameBelowRoot(path), found = [];
+    if ((await tree.missing(folder)).length > 0) return [];
+    for (const name of await tree.files.names(tree.at(folder))) {
+      const file = tree.at(`${folder}/${name}`), facts = await tree.files.lstat(file);
+      const complete = !name.endsWith(PARTIAL);
+      if (facts) {
+        found.push({ ...facts, file, complete, name: complete ? name : name.slice(0, -PARTIAL.length) });
+      }
     }
     return found;
   }
 }
 
-function folder(id: string): string {
-  if (/^[\w-]{1,64}$/.test(id)) return nameBelowRoot(`${UPLOADS_ROOT}/${id}`);
-  throw new VirtxError("invalid", "the name of an upload must be at most 64 of A-Z a-z 0-9 _ -");
+function isExpired(files: readonly FileFacts[]): boolean {
+  const limit = Date.now() - UPLOAD_DAYS * 86_400_000;
+  return files.length > 0 && files.every(({ modifiedAt }) => modifiedAt < limit);
+}
+
+async function* upTo(
+  size: number,
+  at: number,
+  chunks: AsyncIterable<Uint8Array>,
+): AsyncGenerator<Uint8Array> {
+  for await (const chunk of chunks) {
+    if ((at += chunk.length) > size) throw new VirtxError("invalid", `it has more than ${size} bytes`);
+    yield chunk;
+  }
 }

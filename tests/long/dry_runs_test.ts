@@ -151,6 +151,7 @@ Deno.test("a dry run changes nothing, and is refused like its change", async (t)
     await fails("PUT /uploads/a?file=a&size=9&offset=1", null, /only 0 bytes/);
     await passes("PUT /uploads/a?file=a&size=9");
     await passes("DELETE /uploads/a");
+    await passes("DELETE /uploads");
     await passesOnce("DELETE /images/plain", null, /no_such_image/);
     await passes("PUT /defaults/presets/big", { flags: { cpus: ["4"] } });
     await passesOnce("DELETE /defaults/presets/big", null, /there is none/);

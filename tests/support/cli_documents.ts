@@ -115,6 +115,7 @@ trash empty --all --yes => length=0
 image add raw /vms/ds/late.raw => 0.name=raw
 image list => 0.name=base
 image dependents base => length=0
+image prune => 0.name=uploads
 image delete base --yes => 0.name=base
 image catalogue set $mirror => 0.name
 image catalogue list => 0.name=linux

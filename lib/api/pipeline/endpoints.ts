@@ -147,14 +147,14 @@ export class Endpoints {
    * Wraps a handler so that a change is recorded before it is carried out, and after all of it was checked.
    */
   #audited<Query extends z.ZodObject, Body extends z.ZodType>(
-    { target, access }: Operation<Query, Body>,
+    { target, access, transfer }: Operation<Query, Body>,
     handler: OperationHandler<Query, Body>,
   ): OperationHandler<Query, Body> {
     const auditing = this.#auditing;
     if (auditing === undefined) return handler;
     return (input) => {
       const { exchange, name } = input;
-      const isTried = access === "admin" && input.query.dry_run === "true";
+      const isTried = (access === "admin" || transfer !== undefined) && input.query.dry_run === "true";
       if (exchange.readsOnly && !isTried) return handler(input);
       exchange.target = target?.(input) ?? (name || undefined);
       if (!isTried) return auditing.begin(exchange).then(() => handler(input));

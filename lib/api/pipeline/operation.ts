@@ -92,6 +92,8 @@ export interface Operation<Query extends z.ZodObject, Body extends z.ZodType> {
    * of an entry of the trash. Its owner decides for scoped tokens, see TokenGuard.
    */
   readonly data?: (input: Input<Query, Body>) => { readonly backup: string } | { readonly trash: string };
+  /** The uploads and images that it touches. All but administrators are confined to their own. */
+  readonly transfer?: (input: Input<Query, Body>) => Transfer;
   /**
    * Called after another host has carried it out, before the client is answered, so that this host shows the
    * result as well. Changes of VMs do not need it.
@@ -111,6 +113,17 @@ export interface Operation<Query extends z.ZodObject, Body extends z.ZodType> {
   readonly timeoutClass?: TimeoutClass;
   /** Possible failures beside those that every operation has. */
   readonly failures?: readonly ErrorKind[];
+}
+
+/** See {@link Operation.transfer}. */
+export interface Transfer {
+  /** The path or URL that it reads. */
+  readonly source?: string;
+  /** The file that it uploads, with its full size. */
+  readonly upload?: { readonly path: string; readonly bytes: number };
+  /** The size of a new image is unknown until it is unpacked, so the handler gets {@link Input.quotaMiB}. */
+  readonly addsImage?: boolean;
+  readonly deletesImage?: string;
 }
 
 export interface RequestHeader {
@@ -153,6 +166,8 @@ export interface Input<Query extends z.ZodObject, Body extends z.ZodType> {
   readonly bytes: Uint8Array<ArrayBuffer>;
   readonly request: Request;
   readonly exchange: Exchange;
+  /** What is left of the sender's disk quota, for a new image. */
+  readonly quotaMiB?: number;
 }
 
 /**

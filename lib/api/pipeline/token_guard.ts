@@ -6,7 +6,7 @@ import { isHostFile } from "../../model/disk_ref.ts";
 import { parseBackupId } from "../../model/backup.ts";
 import { DiskDevice } from "../../model/enums.ts";
 import { VirtxError } from "../../model/error.ts";
-import { ISO_ROOT } from "../../model/image.ts";
+import { imagePart, ISO_ROOT, isoNameIn } from "../../model/image.ts";
 import { isBelow } from "../../model/paths.ts";
 import type { User } from "../../model/principal.ts";
 import {
@@ -21,10 +21,12 @@ import { isInScope, matchesPattern, type Scoped, type VmScope } from "../../mode
 import { ALWAYS_RESPONSIVE, type Responsive } from "../../posix/files.ts";
 import type { StoredData } from "../../vm/ownership/stored_data.ts";
 import { onStorage } from "./on_storage.ts";
-import type { Input, Operation, OperationHandler } from "./operation.ts";
+import type { Input, Operation, OperationHandler, Transfer } from "./operation.ts";
 import { requireReservedKept } from "./reserved_settings.ts";
 import { type DefinedVm, TokenLimits } from "./token_limits.ts";
 import { definitionIn, isVisible, type KnownObjects, outOfScope, withScopeField } from "./token_scope.ts";
+import { inOva, isImportedCd } from "../../model/ova.ts";
+import { uploadsOf } from "../../storage/uploads.ts";
 
 /** Dependencies of {@link TokenGuard}. */
 export interface TokenGuardOptions extends KnownObjects {
@@ -50,6 +52,7 @@ export class TokenGuard {
       vms: () => options.inventory.vms(),
       definitionOf: options.definitionOf,
       sizeMiB: async (path) => await this.#ask((data) => data.sizeMiB(path)) ?? 0,
+      transferred: async (user) => await this.#ask((data) => data.transferred(user)) ?? new Map(),
       ownedDisks: async (scope) =>
         await this.#ask((data) =>
           data.disks((owner) => isInScope(options.inventory.vm(owner.vm) ?? owner, scope))
@@ -59,6 +62,32 @@ export class TokenGuard {
 
   /** Answers a request if its sender's scope allows it. @throws VirtxError denied, limit_exceeded */
   answer<Query extends z.ZodObject, Body extends z.ZodType>(
+    operation: Operation<Query, Body>,
+    input: Input<Query, Body>,
+    handler: OperationHandler<Query, Body>,
+  ): Response | Promise<Response> {
+    const user = input.exchange.principal;
+    if (!operation.transfer || user?.kind !== "user" || user.role === "admin") {
+      return this.#inScope(operation, input, handler);
+    }
+    return this.#checkTransfer(user, operation.transfer(input)).then(() =>
+      this.#inScope(operation, input, handler)
+    );
+  }
+
+  /** Other files have no owner, and a URL could reach into the hosts' network. */
+  async #checkTransfer({ name }: User, { source, deletesImage }: Transfer): Promise<void> {
+    if (source !== undefined && !source.startsWith(uploadsOf(name))) {
+      const why =
+        "Reading a URL or a file of the cluster needs the role admin; upload a file of your machine";
+      throw new VirtxError("role_required", why);
+    }
+    if (deletesImage !== undefined && await this.#ask((data) => data.imageOwner(deletesImage)) !== name) {
+      throw new VirtxError("role_required", "Deleting an image that you have not added needs the role admin");
+    }
+  }
+
+  #inScope<Query extends z.ZodObject, Body extends z.ZodType>(
     operation: Operation<Query, Body>,
     input: Input<Query, Body>,
     handler: OperationHandler<Query, Body>,
@@ -82,7 +111,7 @@ export class TokenGuard {
 
   /** @returns the VM that the request defines, if any */
   async #check<Query extends z.ZodObject, Body extends z.ZodType>(
-    { path, isOwn, data }: Operation<Query, Body>,
+    { path, isOwn, data, transfer }: Operation<Query, Body>,
     input: Input<Query, Body>,
     user: User,
     scope: VmScope,
@@ -93,13 +122,14 @@ export class TokenGuard {
       if (await isOwn(input, user)) return undefined;
       throw outOfScope(scope, this.#o);
     }
-    const { host, clone_of, uuid: revived } = Object(body) as Partial<VmCreateOptions>;
+    const { host, clone_of, ova, uuid: revived } = Object(body) as Partial<VmCreateOptions>;
     const named = data?.(input);
-    if (named && "trash" in named) return await this.#checkTrash(scope, named.trash, host || hostUuid);
+    if (named && "trash" in named) return await this.#checkTrash(user, scope, named.trash, host || hostUuid);
     if (named) return void await this.#checkBackup(scope, uuid, named.backup);
 
     const vm = path.startsWith("/vms/{uuid}") ? this.#own(scope, inventory.vm(uuid)) : undefined;
     const def = definitionIn(body);
+    if (transfer && !def) return undefined;
     this.#own(scope, def ?? vm);
     if (def === undefined) return undefined;
     // All backups and trash of a UUID belong to whoever has that VM, and it may have changed hands.
@@ -109,26 +139,51 @@ export class TokenGuard {
     const before = from && await definitionOf(from);
     requireReservedKept(def, before);
     const had = before ? allDisks(before) : [];
-    const readable = [...had, ...await this.#checkCopies(scope, def, had)];
+    // Logs and records of a deleted VM are found by its UUID.
+    if (ova && revived) {
+      throw new VirtxError("denied", "This is not allowed: a scoped token cannot choose a UUID");
+    }
+    await this.#checkImages(user, allDisks(def), had);
+    const readable = [...had, ...await this.#checkCopies(scope, def, had, ova)];
     const attached = allDisks(def).filter((disk) => {
       const kept = vm && had.find(({ path }) => path === disk.path);
       if (kept) return isWritten(disk) && !isWritten(kept);
       // Storage refuses to create a disk where one exists.
+      if (ova !== undefined && isImportedCd(disk)) return false;
       return !isProvisioned(disk) && (isWritten(disk) || !readable.some(({ path }) => path === disk.path));
     });
     return { uuid, def, sizes: await this.#checkDisks(scope, attached, host || from?.host || hostUuid) };
   }
 
+  /** Also for restored CDs: the name of a deleted image may be somebody else's by now. */
+  async #checkImages(user: User, disks: readonly Disk[], had: readonly Disk[] = []): Promise<void> {
+    for (const { path, image } of disks) {
+      const name = image ? imagePart(image).name : !had.some((disk) => disk.path === path) && isoNameIn(path);
+      const owner = name && await this.#ask((data) => data.imageOwner(name));
+      if (!owner || owner === user.name) continue;
+      throw new VirtxError("denied", `This is not allowed: image "${name}" belongs to another user`);
+    }
+  }
+
   /**
-   * Checks what new disks are copies of. Images and templates are offered to all.
+   * Checks what new disks are copies of.
    * @param had the disks of the VM that is changed or cloned
+   * @param ova the upload that is imported
    * @returns the CDs and shared disks that come with the backups and templates
    */
-  async #checkCopies(scope: VmScope, def: Vmdef, had: readonly Disk[]): Promise<readonly Disk[]> {
+  async #checkCopies(
+    scope: VmScope,
+    def: Vmdef,
+    had: readonly Disk[],
+    ova?: string,
+  ): Promise<readonly Disk[]> {
     const included: Disk[] = [];
     for (const { path, source, backup, image } of allDisks(def)) {
+      const isImported = ova !== undefined && inOva(source ?? "")?.ova === ova;
       // A repeated request names a source that its copy has replaced by now.
-      if (source !== undefined && !had.some((disk) => disk.path === source || disk.path === path)) {
+      if (
+        source !== undefined && !isImported && !had.some((disk) => disk.path === source || disk.path === path)
+      ) {
         throw new VirtxError("denied", `This is not allowed: "${source}" is not a disk of this VM`);
       }
       if (isHostFile(source)) { // its size is unknown here, so no quota could hold
@@ -156,11 +211,12 @@ export class TokenGuard {
     return recorded;
   }
 
-  async #checkTrash(scope: VmScope, id: string, host: string): Promise<DefinedVm | undefined> {
+  async #checkTrash(user: User, scope: VmScope, id: string, host: string): Promise<DefinedVm | undefined> {
     const entry = await this.#ask((data) => data.trashed(id));
     const vm = entry && this.#o.inventory.vm(entry.vm);
     this.#own(scope, vm ?? entry?.owner);
     if (entry?.def === undefined) return undefined;
+    await this.#checkImages(user, allDisks(entry.def));
     // Disks that were not deleted with the VM may belong to others by now.
     const kept = allDisks(entry.def).filter((disk) => !isCd(disk) && !entry.sizes.has(disk.path));
     const sizes = new Map([...entry.sizes, ...await this.#checkDisks(scope, kept, host)]);
@@ -176,7 +232,7 @@ export class TokenGuard {
     const sizes = new Map<string, number>();
     for (const disk of disks.filter(({ path }) => path !== "")) {
       const { path } = disk;
-      if (isCd(disk) && isBelow(path, ISO_ROOT)) continue; // images are offered to all
+      if (isCd(disk) && isBelow(path, ISO_ROOT)) continue; // see #checkImages
       const owner = await this.#ask((data) => data.disk(path, host));
       if (owner && isInScope(owner, scope)) {
         sizes.set(path, owner.sizeMiB);
@@ -203,7 +259,7 @@ export class TokenGuard {
   }
 }
 
-/** No token can create an ISO file, so a recorded CD was once chosen or offered by an administrator. */
+/** No token can replace an ISO file but an image, so a recorded CD is still the one that its VM had. */
 function isCd({ device }: Disk): boolean {
   return device === DiskDevice.cdrom;
 }

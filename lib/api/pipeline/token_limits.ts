@@ -1,10 +1,12 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import { dirname } from "node:path/posix";
 import { isDeepStrictEqual } from "node:util";
 import type * as z from "zod";
 import type { VmEntry } from "../../cluster/inventory/inventory.ts";
 import { backupRuleOf } from "../../model/backup.ts";
 import { DiskManagement } from "../../model/enums.ts";
 import { isNotFound, VirtxError } from "../../model/error.ts";
+import { isImportedCd } from "../../model/ova.ts";
 import {
   allDisks,
   type Disk,
@@ -17,7 +19,7 @@ import {
 import { isInScope, LIMITED, type VmAmounts, type VmScope } from "../../model/vm_scope.ts";
 import { forEachConcurrently } from "../../std/concurrently.ts";
 import { KeyedMutex } from "../../std/mutex.ts";
-import type { Input, Operation, OperationHandler } from "./operation.ts";
+import type { Input, Operation, OperationHandler, Transfer } from "./operation.ts";
 
 /** How many definitions are read at a time. */
 const CONCURRENCY = 16;
@@ -33,6 +35,8 @@ export interface TokenLimitsOptions {
   readonly definitionOf: (vm: VmEntry) => Promise<Vmdef>;
   /** The virtual size of a disk, or 0 if this host does not find it. */
   readonly sizeMiB: (path: string) => Promise<number>;
+  /** A user's uploaded files by path, and images by name, in MiB. */
+  readonly transferred: (user: string) => Promise<ReadonlyMap<string, number>>;
   /** The disks that VMs of the scope have left behind. Some may be attached again. */
   readonly ownedDisks: (
     scope: VmScope,
@@ -72,6 +76,8 @@ export class TokenLimits {
   /** For one check at a time, by the name of the token. */
   readonly #turns = new KeyedMutex();
   readonly #open = new Set<OpenChange>();
+  /** Files that are arriving count at their full size. */
+  readonly #arriving = new Set<{ readonly user: string; readonly path: string; readonly sizeMiB: number }>();
   /** An entry is replaced when the definition of its VM changes. */
   readonly #definitions = new WeakMap<VmEntry, Vmdef>();
 
@@ -84,7 +90,7 @@ export class TokenLimits {
    * @throws VirtxError limit_exceeded; what reading definitions throws
    */
   answer<Query extends z.ZodObject, Body extends z.ZodType>(
-    { starts = false, takesSpace = false }: Operation<Query, Body>,
+    { starts = false, takesSpace = false, transfer }: Operation<Query, Body>,
     input: Input<Query, Body>,
     handler: OperationHandler<Query, Body>,
     defined: DefinedVm | undefined,
@@ -94,6 +100,15 @@ export class TokenLimits {
     const { name, scope } = user;
     if (takesSpace && scope.limits?.disk !== undefined) throw uncounted("this");
     if (starts) return this.#require(scope, { user: name, uuid }).then(() => handler(input));
+    const moved = transfer?.(input) ?? {};
+    if (scope.limits?.disk !== undefined) {
+      if (moved.upload || moved.addsImage) {
+        return this.#store(scope, name, moved, (quotaMiB) => handler({ ...input, quotaMiB }));
+      }
+      if (defined && allDisks(defined.def).some(isImportedCd)) {
+        throw uncounted("an imported CD", "; pass --cdrom none, or add the CD as an image and name that");
+      }
+    }
     if (defined === undefined) return handler(input);
     return this.#turns.run(name, async () => {
       const { uuid, def, sizes, isRestored = false } = defined;
@@ -106,6 +121,7 @@ export class TokenLimits {
         isLive,
         isRestored,
         deletestorage,
+        moved,
       });
       const change = { user: name, uuid, name: definition.name, after };
       this.#open.add(change);
@@ -120,13 +136,55 @@ export class TokenLimits {
     });
   }
 
+  /** Answers a request that uploads a file or adds an image, if the disk quota has room. */
+  async #store(
+    scope: VmScope,
+    user: string,
+    moved: Transfer,
+    answer: (quotaMiB: number) => Response | Promise<Response>,
+  ): Promise<Response> {
+    const { disk = Infinity } = scope.limits ?? {}, { upload } = moved;
+    const file = { user, path: upload?.path ?? "", sizeMiB: Math.ceil((upload?.bytes || 1) / 2 ** 20) };
+    const left = await this.#turns.run(user, async () => {
+      const vms = [...this.#o.vms()].filter((vm) => isInScope(vm, scope));
+      const disks = new Map((await this.#o.ownedDisks(scope)).map(({ path, sizeMiB }) => [path, sizeMiB]));
+      // An upload has many parts, and each would ask the hosts of all VMs.
+      for (const def of (await this.#read(vms, upload !== undefined, { disk })).values()) {
+        for (const { path, size } of allDisks(def).filter(isCounted)) disks.set(path, size);
+      }
+      const used = sum(disks.values()), stored = await this.#storedMiB(user, moved);
+      if (used + stored + file.sizeMiB > disk) {
+        const why = `your token is for at most ${disk} ${LIMITED.disk}; its disks have ${used}` +
+          (upload ? `, and this file has ${file.sizeMiB}` : "") + storedText(stored);
+        throw new VirtxError("limit_exceeded", `This is not allowed: ${why}`);
+      }
+      this.#arriving.add(file);
+      return disk - used - stored;
+    });
+    try {
+      return await answer(left);
+    } finally {
+      this.#arriving.delete(file);
+    }
+  }
+
+  /** A user's other images and uploads. An upload does not count against what is made from it. */
+  async #storedMiB(user: string, { source, upload }: Transfer): Promise<number> {
+    const arriving = [...this.#arriving].filter((file) => file.user === user);
+    const sizes = new Map(await this.#o.transferred(user));
+    for (const { path, sizeMiB } of arriving) sizes.set(path, Math.max(sizeMiB, sizes.get(path) ?? 0));
+    const isOther = (path: string) => path !== upload?.path && !(source && dirname(path) === dirname(source));
+    return sum(sizes.entries().filter(([path]) => isOther(path)).map(([, size]) => size));
+  }
+
   /**
    * @param change the VM, or empty for a new one, and its new definition, if it gets one
    * @returns what the VM is to have
    */
   async #require(
     scope: VmScope,
-    { user, uuid, definition, isLive = false, isRestored = false, deletestorage = false }: {
+    { user, uuid, definition, isLive = false, isRestored = false, deletestorage = false, moved = {} }: {
+      readonly moved?: Transfer;
       readonly deletestorage?: boolean;
       readonly isRestored?: boolean;
       /** Whether the VM may have a guest while it is changed. */
@@ -176,8 +234,9 @@ export class TokenLimits {
       others.set(vm, largest(open.after, others.get(vm) ?? NOTHING));
     }
     others.delete(uuid);
-    // Detached disks keep their space, but never prevent a start.
+    // Detached disks, images and uploads keep their space, but never prevent a start.
     const owned = definition && limits.disk !== undefined ? await this.#o.ownedDisks(scope) : [];
+    const stored = definition && limits.disk !== undefined ? await this.#storedMiB(user, moved) : 0;
     const detached = detachedMiB(
       owned,
       definitions.values(),
@@ -186,15 +245,17 @@ export class TokenLimits {
       deletestorage,
     );
     for (const what of AMOUNTS) {
-      const [left, leftBefore] = what === "disk" ? [detached.after, detached.before] : [0, 0];
+      const [left, leftBefore, files] = what === "disk"
+        ? [detached.after, detached.before, stored]
+        : [0, 0, 0];
       const limit = limits[what] ?? Infinity;
       const used = others.values().reduce((sum, amounts) => sum + amounts[what], 0);
       const addsNothing = definition !== undefined && after[what] + left <= before[what] + leftBefore;
-      if (used + left + after[what] <= limit || addsNothing) continue;
+      if (used + left + files + after[what] <= limit || addsNothing) continue;
       const unit = LIMITED[what];
       const why = `your token is for at most ${limit} ${unit}; its other VMs have ${used}, and this one ` +
         `${definition ? "would have" : "has"} ${after[what]}` +
-        (left > 0 ? `; detached disks have ${left}` : "");
+        (left > 0 ? `; detached disks have ${left}` : "") + storedText(files);
       throw new VirtxError("limit_exceeded", `This is not allowed: ${why}`);
     }
     return after;
@@ -250,7 +311,7 @@ function detachedMiB(
   if (next === undefined) return { before: 0, after: 0 };
   const counted = (def: Vmdef) => allDisks(def).filter(isCounted);
   const sizes = new Map(owned.map(({ path, sizeMiB }) => [path, sizeMiB]));
-  const total = () => sizes.values().reduce((sum, size) => sum + size, 0);
+  const total = () => sum(sizes.values());
   for (const { path } of [...vms].flatMap(counted)) sizes.delete(path);
   const before = total();
   for (const disk of old ? counted(old) : []) {
@@ -260,8 +321,16 @@ function detachedMiB(
   return { before, after: total() };
 }
 
-function uncounted(what: string): VirtxError {
-  const why = `your token has a limit of disk space, and ${what} would not count for it`;
+function sum(sizes: IteratorObject<number>): number {
+  return sizes.reduce((total, size) => total + size, 0);
+}
+
+function storedText(sizeMiB: number): string {
+  return sizeMiB > 0 ? `; your images and uploads have ${sizeMiB} (virtx image prune deletes uploads)` : "";
+}
+
+function uncounted(what: string, remedy = ""): VirtxError {
+  const why = `your token has a limit of disk space, and ${what} would not count for it${remedy}`;
   return new VirtxError("limit_exceeded", `This is not allowed: ${why}`);
 }
 

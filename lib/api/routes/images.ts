@@ -5,6 +5,7 @@ import type { FieldIssue } from "../../model/error.ts";
 import { type Image, type ImageAddOptions, imageNameProblem, parseChecksum } from "../../model/image.ts";
 import { isTransferPath } from "../../model/ova.ts";
 import { IMAGES_ROOT } from "../../model/paths.ts";
+import type { Principal } from "../../model/principal.ts";
 import { Issues } from "../../model/rules.ts";
 import { ALWAYS_RESPONSIVE, type Responsive } from "../../posix/files.ts";
 import type { ImageCatalogue } from "../../storage/image_catalogue.ts";
@@ -27,6 +28,7 @@ export const ImageSchema = z.object({
   physical: int64("What it takes on the storage, MiB"),
   added: timestamp("When it was added"),
   origin: text("The URL or the path that it came from"),
+  owner: text("The operator who added it. Other scoped tokens cannot use it").optional(),
   iso: text("Only for an ISO image: its path, for a CD-ROM").optional(),
   source_format: text("The format that was detected; only in the answer of ImageAdd").optional(),
   vmdef: VmdefSchema.optional(),
@@ -71,19 +73,26 @@ export function addImageOperations(
       isFiltered: true,
       failures,
     },
-    async () => respondJson(200, { items: await onStorage(storage, "list the images", () => images.list()) }),
+    async ({ exchange: { principal: user } }) => {
+      const all = await onStorage(storage, "list the images", () => images.list());
+      const isUsable = ({ owner }: Image) =>
+        !owner || user?.kind !== "user" || !user.scope || owner === user.name;
+      return respondJson(200, { items: all.filter(isUsable) });
+    },
   );
 
   endpoints.add({
     id: "ImageAdd",
-    access: "admin",
+    access: "operator",
+    namedHost: () => "",
+    transfer: ({ body }) => ({ source: body.from, addsImage: true }),
     method: "post",
     path: "/images",
     tag: "Images",
     summary: "Add an image",
     description:
-      "The host that receives the request fetches it, checks it, and keeps it as qcow2. Every operator can " +
-      "then make disks from it. The operation reports its progress and can be cancelled.",
+      "The host that receives the request fetches it, checks it, and keeps it as qcow2. Operators can only add " +
+      "their own uploads. The operation reports its progress and can be cancelled.",
     body: {
       schema: ImageAddOptionsSchema,
       rules: checkAddition,
@@ -98,6 +107,8 @@ export function addImageOperations(
     tracking.answer(input, {
       run: (_id, control) =>
         images.add(input.body, {
+          owner: ownerOf(input.exchange.principal),
+          quotaMiB: input.quotaMiB,
           signal: control.signal,
           progress: (done, total) => control.follow(() => ({ done, total, rate: 0, timeleft: 0 })),
         }),
@@ -107,13 +118,15 @@ export function addImageOperations(
 
   endpoints.add({
     id: "ImageDelete",
-    access: "admin",
+    access: "operator",
+    namedHost: () => "",
+    transfer: ({ name }) => ({ deletesImage: name }),
     method: "delete",
     path: "/images/{name}",
     tag: "Images",
     summary: "Delete an image",
-    description:
-      "Deletion is permanent. VMs with copies of it keep them. It is refused while a disk is linked to it.",
+    description: "Deletion is permanent. Operators can only delete their own images. " +
+      "VMs with copies of it keep them. It is refused while a disk is linked to it.",
     answers: { 204: { description: "It is deleted" } },
     failures: [...failures, "not_found", "conflict"],
     dryRun: ({ name }) => images.delete(name, DRY_RUN),
@@ -121,6 +134,10 @@ export function addImageOperations(
     await onStorage(storage, "delete an image", () => images.delete(name));
     return respondEmpty(204);
   });
+}
+
+function ownerOf(user: Principal | undefined): string | undefined {
+  return user?.kind === "user" && user.role !== "admin" ? user.name : undefined;
 }
 
 function checkAddition({ name, from, checksum }: ImageAddOptions): readonly FieldIssue[] {

@@ -39,7 +39,7 @@ const ProposalSchema = z.object({
   uuid: text("Its SMBIOS UUID, for VmImportOva").optional(),
 }).openapi("OvaProposal") satisfies z.ZodType<OvaProposal>;
 
-/** Operations on OVA files on the shared storage. They are for admins, because such a file has no owner. */
+/** Operations on OVA files on the shared storage. Operators can only import their own uploads. */
 export function addOvaOperations(
   endpoints: Endpoints,
   o: { readonly vms: VmUseCases; readonly tracking: Tracking; readonly storage?: Responsive | undefined },
@@ -50,7 +50,9 @@ export function addOvaOperations(
   endpoints.add(
     {
       id: "OvaGet",
-      access: "admin",
+      access: "operator",
+      namedHost: () => "",
+      transfer: ({ query }) => ({ source: query.path }),
       method: "get",
       path: "/ova",
       tag: "VMs",
@@ -66,13 +68,19 @@ export function addOvaOperations(
       answers: { 200: { description: "The VM that it describes", schema: ProposalSchema } },
       failures,
     },
-    async ({ query: { path, ...choice } }) =>
-      respondJson(200, await onStorage(storage, "read an OVA", () => vms.readOva(path, choice))),
+    async ({ query: { path, ...choice }, exchange: { principal: user } }) => {
+      const found = await onStorage(storage, "read an OVA", () => vms.readOva(path, choice));
+      if (!found.uuid || user?.kind !== "user" || !user.scope) return respondJson(200, found);
+      const warnings = [...found.warnings, "not imported: SMBIOS UUID, which a scoped token cannot choose"];
+      return respondJson(200, { ...found, uuid: undefined, warnings });
+    },
   );
 
   endpoints.add({
     id: "VmImportOva",
-    access: "admin",
+    access: "operator",
+    transfer: ({ body }) => ({ source: body.ova }),
+    namedHost: ({ body }) => body.host,
     method: "post",
     path: "/ova/import",
     tag: "VMs",

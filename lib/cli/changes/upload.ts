@@ -2,6 +2,8 @@
 import { createHash } from "node:crypto";
 import { basename, dirname } from "node:path/posix";
 import type { Cluster } from "../../client/cluster.ts";
+import type { AnswerOf } from "../../client/routes.ts";
+import { PART_MAX_BYTES, sendFile } from "../../client/upload.ts";
 import { VirtxError } from "../../model/error.ts";
 import { UPLOAD_DAYS } from "../../model/ova.ts";
 import { IMAGES_ROOT, isBelow } from "../../model/paths.ts";
@@ -13,7 +15,7 @@ import { isNoWait } from "./change.ts";
 import type { Task } from "./task.ts";
 import { Tracker } from "./tracker.ts";
 
-const PART_BYTES = 32 << 20, PART_TIMEOUT_MS = 3_600_000, MIB = 2 ** 20;
+const PART_TIMEOUT_MS = 3_600_000, MIB = 2 ** 20;
 /** What a VM's folder has beside logs and swap files. */
 const VM_FILES = /\.(ovf|vmx|mf|cert|vmdk|vdi|vhdx?|img|iso|flp|nvram|msg|json)(\.gz)?(\.\d{9})?$/i;
 
@@ -41,10 +43,9 @@ export async function withUpload(
   {
     await using tracker = await Tracker.start(context, cluster, files.map(({ path }) => path));
     for (const file of files) {
-      const from = upload.files.find(({ name }) => name === basename(file.path))?.size ?? 0;
       await tracker.track(
         `Uploading ${basename(file.path)}`,
-        (task) => send(cluster, name, file, from, task),
+        (task) => send(cluster, name, upload, file, task),
       );
     }
   }
@@ -56,36 +57,34 @@ export async function withUpload(
     return code;
   } finally {
     if (isDone) await cluster.call("DELETE /uploads/{name}", { name }).catch(() => {}); // it expires anyway
-    else if (!context.options.quiet) context.err.line(`The upload is kept for ${UPLOAD_DAYS} days.`);
+    else if (!context.options.quiet) {
+      context.err.line(`The upload is kept for ${UPLOAD_DAYS} days; virtx image prune deletes it.`);
+    }
   }
 }
 
 async function send(
   cluster: Cluster,
   name: string,
-  local: LocalFile,
-  from: number,
+  upload: AnswerOf<"GET /uploads/{name}">,
+  { path, size }: LocalFile,
   task: Task,
 ): Promise<void> {
-  const { size } = local, began = performance.now(), buffer = new Uint8Array(Math.min(size, PART_BYTES));
-  using file = await Deno.open(local.path).catch(unreadable(local.path));
-  await file.seek(from, Deno.SeekMode.Start);
-  // The first part is empty: a server that refuses a large body may hang up before its answer is read.
-  for (let at = from, length = 0;;) {
-    const query = { file: basename(local.path), size: `${size}`, offset: `${at}` };
-    const body = buffer.subarray(0, length);
+  const buffer = new Uint8Array(Math.min(size, PART_MAX_BYTES));
+  using file = await Deno.open(path).catch(unreadable(path));
+  await sendFile(upload, { name: basename(path), size }, async (query, start, end) => {
+    const body = buffer.subarray(0, end - start);
+    await file.seek(start, Deno.SeekMode.Start);
+    for (let rest = body; rest.length > 0;) {
+      const length = await file.read(rest).catch(unreadable(path));
+      if (!length) throw changed(path);
+      rest = rest.subarray(length);
+    }
     await cluster.call("PUT /uploads/{name}", { name, query, body, timeoutMs: PART_TIMEOUT_MS });
-    if ((at += length) >= size) return;
-    const perMs = (at - from) / (performance.now() - began), timeleft = perMs && (size - at) / perMs;
-    task.progress = {
-      done: Math.floor(at / MIB),
-      total: Math.ceil(size / MIB),
-      rate: 1_000 * perMs / MIB,
-      timeleft,
-    };
-    length = await file.read(buffer).catch(unreadable(local.path)) ?? 0;
-    if (length === 0) throw changed(local.path);
-  }
+  }, (at, perMs) => {
+    const [done, total] = [Math.floor(at / MIB), Math.ceil(size / MIB)];
+    task.progress = { done, total, rate: 1_000 * perMs / MIB, timeleft: perMs && (size - at) / perMs };
+  });
 }
 
 /** A file, or the VM in a folder. Descriptors are untrusted, so they never choose what is uploaded. */

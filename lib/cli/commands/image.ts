@@ -17,8 +17,8 @@ export const IMAGE_COMMANDS: readonly Command[] = [
     description:
       "It may be qcow2, raw, VMDK, VDI, VHD, VHDX, or an OVA with one disk, also compressed with gzip, " +
       "xz, zstd, bzip2 or lzop. The server fetches and checks it, and keeps " +
-      "it on the shared storage, where no VM can change it. A file stays where it is. Every operator can " +
-      "then use the image: vm create --image, or --cdrom for an ISO.",
+      "it on the shared storage, where no VM can change it. A file stays where it is. Use the image with " +
+      "vm create --image, or --cdrom for an ISO. Operators can only add local files.",
     arguments: [
       { name: "name", summary: "A name for it", kind: "word" },
       {
@@ -56,6 +56,14 @@ export const IMAGE_COMMANDS: readonly Command[] = [
     flags: [YES_FLAG],
     examples: [{ command: "virtx image delete base --yes", summary: "Without asking" }],
     load: () => import("../run/image_delete.ts"),
+  },
+  {
+    path: ["image", "prune"],
+    summary: "Delete your unfinished and unused uploads",
+    description:
+      "Interrupted commands, failures and dry runs leave them, so that you can resume. Images stay.",
+    examples: [{ command: "virtx image prune", summary: "Free their space and quota" }],
+    load: () => import("../run/image_prune.ts"),
   },
   {
     path: ["image", "catalogue", "set"],

@@ -30,6 +30,7 @@ export async function run(context: Context): Promise<ExitCode> {
       { heading: "ON STORAGE", text: ({ physical }) => amount(physical), right: true, spare: 2 },
       { heading: "ADDED", text: ({ added }) => instant(added), spare: 1 },
       { heading: "VMS", text: ({ name }) => listed(vmsOf(name), 3) || "-", minWidth: 5 },
+      { heading: "OWNER", text: ({ owner }) => owner ?? "-", wide: images.every(({ owner }) => !owner) },
       { heading: "FROM", text: ({ origin }) => origin, wide: true },
     ],
     record: ({ vmdef, ...image }) => ({

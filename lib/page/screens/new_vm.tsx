@@ -165,7 +165,9 @@ function NewVmForm(
           <Field
             label="Source"
             options={[
-              ...images.map(({ name, size }) => [name, `Image ${name} (${amount(size)})`] as const),
+              ...images.map(({ name, size, owner }) =>
+                [name, `Image ${name}${owner ? ` by ${owner}` : ""} (${amount(size)})`] as const
+              ),
               [FROM_CD, "Install from an ISO file"],
               [EMPTY, isLoaded ? "None: an empty disk" : "Looking for images…"],
             ]}
@@ -289,7 +291,7 @@ function NewVmForm(
 
 function defaultsOf(images: readonly Image[], networks: readonly Network[], like: Vmdef | undefined): Values {
   const wanted = like?.custom.find(({ name }) => name === IMAGE_FIELD)?.value;
-  const image = like ? images.find(({ name }) => name === wanted) : images[0];
+  const image = like ? images.find(({ name }) => name === wanted) : images.find(({ owner }) => !owner);
   const net = like ? like.nets[0] : networks[0];
   return {
     name: "",

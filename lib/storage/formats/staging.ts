@@ -19,6 +19,8 @@ export interface StagingOptions {
   readonly tree: Tree;
   readonly workshop: { open(): Promise<Bench> };
   readonly room: { spareMiB(): Promise<number> };
+  /** The most that temporary files may take. */
+  readonly quotaMiB?: number | undefined;
   readonly signal?: AbortSignal | undefined;
   /** How much of the current file has been read, in MiB. */
   readonly progress?: ((done: number, total: number) => void) | undefined;
@@ -131,7 +133,15 @@ export class Staging implements AsyncDisposable {
 
   async #write(file: string, at: number, bytes: Uint8Array<ArrayBuffer>): Promise<void> {
     const spare = this.#spareMiB ??= await this.#o.room.spareMiB();
-    if (toMiB(this.#written += bytes.length) > spare) {
+    const written = toMiB(this.#written += bytes.length), { quotaMiB = Infinity } = this.#o;
+    if (written > quotaMiB) {
+      throw new VirtxError(
+        "limit_exceeded",
+        `it unpacks to more than the ${quotaMiB} MiB that your quota has left`,
+      );
+    }
+    // Other imports may be unpacking too.
+    if (written > spare || await this.#o.room.spareMiB() < spare / 10) {
       throw new VirtxError("no_space", `it unpacks to more than the ${spare} MiB that /vms can spare`);
     }
     await this.files.writeAt(file, at, bytes);

@@ -97,6 +97,21 @@ export class StoredData {
     return (await onStorage("Cannot read the template", read).catch(unlessAbsent))?.def;
   }
 
+  /** See Image.owner. */
+  imageOwner(name: string): Promise<string | undefined> {
+    return onStorage("Cannot read the image", () => this.#o.storage.images.owner(name));
+  }
+
+  /** A user's uploaded files by path, and images by name, with the MiB that they take. */
+  async transferred(user: string): Promise<ReadonlyMap<string, number>> {
+    const { images } = this.#o.storage;
+    const sizes = new Map((await images.list(user)).map(({ name, physical }) => [name, physical]));
+    for (const { path, files } of await images.uploads.list(user)) {
+      for (const { name, size } of files) sizes.set(`${path}/${name}`, toMiB(size || 1));
+    }
+    return sizes;
+  }
+
   /** Undefined if there is no such entry, or if it is damaged. */
   async trashed(id: string): Promise<TrashedData | undefined> {
     const { storage, files, lastOwners } = this.#o;

@@ -161,6 +161,12 @@ const FILTERED = [
   "Whoami",
 ];
 
+const QUERIES: Readonly<Record<string, string>> = {
+  HostDomains: "?name=small",
+  OvaGet: "?path=/vms/ds/a.ova",
+  UploadPut: "?file=a&size=1",
+};
+
 Deno.test("a token for another host is good for no operation that shows or changes something of this one", async () => {
   await using tokens = await withTokens();
   const { access } = tokens;
@@ -196,7 +202,7 @@ Deno.test("a token for another host is good for no operation that shows or chang
         }
         const id = ids[path.split("/")[1] as keyof typeof ids] ?? "none";
         const example = requestBody?.content["application/json"]?.example;
-        const query = operationId === "HostDomains" ? "?name=small" : "";
+        const query = QUERIES[operationId] ?? "";
         const request = new Request(`http://virt1${path.replace(/\{\w+\}/, id)}${query}`, {
           method: method.toUpperCase(),
           headers,
@@ -246,7 +252,8 @@ Deno.test("a token for other VMs is good for no operation that changes one", asy
   let count = 0;
   for (const [path, item] of Object.entries<Record<string, Described>>(paths)) {
     for (const [method, { operationId, requestBody, "x-virtx-access": role }] of Object.entries(item)) {
-      if (role !== "operator") continue;
+      // These are about a user's own files: see routes/uploads_test.ts.
+      if (role !== "operator" || /^\/(uploads|images|ova)\b/.test(path)) continue;
       count++;
       const id = path.startsWith("/operations/") ? created.headers.get("x-virtx-operation") : vm;
       const example = requestBody?.content["application/json"]?.example;

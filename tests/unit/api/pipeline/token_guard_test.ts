@@ -19,12 +19,14 @@ const PLAIN_SETTING = new RegExp(
 
 /** All other text fields that need no check of their own, by the reason. */
 const UNCHECKED: Readonly<Record<string, RegExp>> = {
-  "a host": /^(VmCreate|VmMigrate|BackupTest|TrashRestore) host$/,
-  "text for the guest": /^(VmBoot cloud_init\.value|VmGuest(Password|Keys) (user|password|keys))$/,
+  "a host": /^(VmCreate|VmImportOva|VmMigrate|BackupTest|TrashRestore) host$/,
+  "text for the guest":
+    /^(VmImportOva environment\.[\w.]+|VmBoot cloud_init\.value|VmGuest(Password|Keys) (user|password|keys))$/,
   "a part of the VM in the path":
     /^(VmBoot snapshot|Snapshot\w+ (name|description|exclude)|VmBackup exclude|Backup(Config|Screenshot|Test|Data|Extents|Verify) (name|since))$/,
   "a pool, in which each VM has its own directory": /^VmBackup pool$/,
-  "an image, which an administrator has added for all": /^Vm(Create|Update) vmdef\.(osdisk|disks)\.image$/,
+  "an upload or an image, see routes/uploads_test.ts":
+    /^(Vm\w+ vmdef\.(osdisk|disks)\.image|UploadPut (file|size|offset)|ImageAdd (name|from|checksum)|OvaGet (path|vm|size)|VmImportOva (ova|uuid))$/,
 };
 
 interface Schema {
@@ -146,10 +148,13 @@ Deno.test("a scoped token reaches only data that it made, that its VMs had, or t
         assert.match(line, /^GET | \/(placement\/\w+|session|cluster\/hosts)$/, "a change without a check");
         continue;
       }
+      if (line.includes(" /uploads")) continue; // each user has their own
       for (const uuid of access === "operator" ? [live, gone, entry] : [own]) {
         const name = backups.get(uuid) ?? "20260101-000000";
         const search = query.some((one) => one.name === "name")
           ? `?name=${name}${line.endsWith("/backups/config") ? "&file=domain.xml" : ""}`
+          : line === "GET /ova"
+          ? "?path=/vms/ds/red.ova"
           : "";
         await blue.isRefused(
           line.replace(/\{\w+\}/, uuid) + search,
@@ -193,6 +198,7 @@ Deno.test("a scoped token reaches only data that it made, that its VMs had, or t
       probes.set(`vmdef.osdisk.${field}`, disks.map((osdisk) => changed({ osdisk })));
       probes.set(`vmdef.disks.${field}`, disks.map((one) => changed({ disks: [one] })));
     }
+    const ova = `${(await blue.does("GET /uploads/u")).path}/a.ova`;
     const unused = new Set(probes.keys());
     for (const { operationId, line, query, json } of routes.filter(({ access }) => access === "operator")) {
       const properties = Object.fromEntries(query.map(({ name, schema }) => [name, schema]));
@@ -200,7 +206,10 @@ Deno.test("a scoped token reaches only data that it made, that its VMs had, or t
         const named = `${operationId} ${field}`, bodies = probes.get(field);
         if (PLAIN_SETTING.test(field) || Object.values(UNCHECKED).some((rule) => rule.test(named))) continue;
         assert.ok(bodies, `${named}: if it can name data, check it in TokenGuard and probe it; else list it`);
-        for (const body of bodies) await blue.isRefused(line.replace("{uuid}", own), body);
+        const more = operationId === "VmImportOva" && { ova };
+        for (const body of bodies) {
+          await blue.isRefused(line.replace("{uuid}", own), { ...Object(body), ...more });
+        }
         unused.delete(field);
       }
     }

@@ -8,6 +8,7 @@ import { emptyIso } from "../../../support/imports/samples.ts";
 import { Mounted } from "../../../support/mounted.ts";
 import { run } from "../../../support/run.ts";
 import { SharedStorage } from "../../../support/shared_storage.ts";
+import { uploadPath } from "../../../../lib/storage/uploads.ts";
 
 const sh = (shared: SharedStorage, line: string) => run("sh", "-ec", `cd ${shared.at("/vms/ds")}; ${line}`);
 const from = (file: string, checksum = "") => ({ name: "a", from: `/vms/ds/${file}`, checksum });
@@ -108,20 +109,24 @@ Deno.test("an ISO stays a CD, and is kept while a VM has it", async () => {
 Deno.test("an upload resumes without gaps, keeps to its size, and expires", async () => {
   await using shared = await SharedStorage.create();
   const { uploads } = shared.storage().images, data = new Uint8Array(randomBytes(13 << 20));
-  const put = (offset: number, end?: number, size = data.length, id = "u") => {
+  const path = uploadPath("ada", "u");
+  const put = async (offset: number, end?: number, size = data.length, id = "u") => {
     const request = new Request("http://localhost", { method: "PUT", body: data.subarray(offset, end) });
-    return uploads.write(id, { file: "a", offset, size }, binaryBody(request));
+    await uploads.write(uploadPath("ada", id), { file: "a", offset, size }, binaryBody(request));
   };
   await put(0, 10);
   await assert.rejects(put(11, 12), /only 10 bytes/);
   await assert.rejects(put(10, 20, 15), /more than 15 bytes/);
   await assert.rejects(put(10, 20, 2 ** 49), { code: "no_space" });
   await assert.rejects(put(0, 1, 1, "../images"), { code: "invalid" });
+  assert.deepEqual((await uploads.get(path)).files, [{ name: "a", size: 10, complete: false }]);
+  await assert.rejects(Deno.stat(shared.at(`${path}/a`)), Deno.errors.NotFound);
   await put(5);
+  await assert.rejects(put(0, 10), /has that file already/);
   await uploads.sweep();
-  const file = shared.at(`${(await uploads.get("u")).path}/a`);
+  const file = shared.at(`${path}/a`);
   assert.equal(Buffer.compare(await Deno.readFile(file), data), 0);
   await Deno.utime(file, 1, 1);
   await uploads.sweep();
-  assert.deepEqual((await uploads.get("u")).files, []);
+  assert.deepEqual(await uploads.list("ada"), []);
 });
