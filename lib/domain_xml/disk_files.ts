@@ -41,6 +41,13 @@ export function declaredChain(xml: string, path: string): readonly { file: strin
   return chain;
 }
 
+/** Undefined unless the disk is a volume of a libvirt pool. */
+export function poolVolume(xml: string, path: string): { pool: string; volume: string } | undefined {
+  const source = child(disksIn(xml).find((one) => sourcePath(one) === path), "source");
+  const [pool, volume] = [attribute(source, "pool"), attribute(source, "volume")];
+  return pool && volume ? { pool, volume } : undefined;
+}
+
 /** The layers of snapshots over a disk's own file, the top first. */
 export function layersOver(xml: string, path: string): readonly string[] {
   const disk = disksIn(xml).find((one) => sourcePath(one) === path);

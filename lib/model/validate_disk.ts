@@ -80,7 +80,10 @@ function validateCopy(issues: Issues, at: string, disk: Disk): void {
     issues.check(parseBackupId(disk.backup) !== undefined && image === undefined, `${at}.backup`, rule);
   }
   if (image !== undefined) issues.report(field, imageNameProblem(imagePart(image).name));
-  else if (source !== undefined && issues.report(field, pathProblem(source))) {
+  else if (
+    source !== undefined &&
+    issues.report(field, pathProblem(isMovedIn ? source.replace(/^\/?/, "/") : source))
+  ) {
     const isImage = isBelow(source, IMAGES_ROOT) && (/\.(qcow2|raw)$/.test(source) || !!inOva(source));
     issues.check(isImage || isMovedIn, field, `must be a .qcow2 or .raw file below ${IMAGES_ROOT}`);
   }

@@ -6,9 +6,14 @@ import { VirtxError } from "../../model/error.ts";
 import { allDisks, type Disk, type Vmdef } from "../../model/vm.ts";
 import type { Input } from "../core/input.ts";
 
+/** Also of a libvirt volume, whose path is POOL:NAME. */
+export function fileName(path: string): string {
+  return basename(path.replace(/^[^/:]+:/, ""));
+}
+
 /** The disk of a VM with this path or file name. @throws VirtxError invalid */
 export function namedDisk(def: Vmdef, name: string): Disk {
-  const [disk, other] = allDisks(def).filter(({ path }) => path === name || basename(path) === name);
+  const [disk, other] = allDisks(def).filter(({ path }) => path === name || fileName(path) === name);
   if (disk !== undefined && other === undefined) return disk;
   const paths = allDisks(def).map(({ path }) => path).filter((path) => path !== "").join(", ");
   throw new VirtxError("invalid", `Name one of the disks of ${def.name} by its path: ${paths}`);

@@ -1,12 +1,11 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { basename } from "node:path/posix";
 import { findVm } from "../../client/directory.ts";
 import { notesIn } from "../../client/operations.ts";
 import { VirtxError } from "../../model/error.ts";
 import { allDisks, ownsStorage } from "../../model/vm.ts";
 import { changeEach } from "../changes/bulk.ts";
 import { warningOf } from "../changes/change.ts";
-import { namedDisk } from "../changes/disk_names.ts";
+import { fileName, namedDisk } from "../changes/disk_names.ts";
 import { pathOfPool } from "../changes/disk_pools.ts";
 import { dryRun, updating } from "../changes/update.ts";
 import type { Context } from "../core/command.ts";
@@ -21,7 +20,7 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
   const vm = await findVm(cluster, input.required("vm"));
   const read = await cluster.vm(vm.uuid);
   const [disk, to] = [namedDisk(read.def, input.required("disk")), input.required("to")];
-  const name = basename(disk.path).replace(/(?<!\.qcow2|\.raw)(\.img)?$/, ".qcow2");
+  const name = fileName(disk.path).replace(/(?<!\.qcow2|\.raw)(\.img)?$/, ".qcow2");
   const path = /\.(qcow2|raw)$/.test(to)
     ? to
     : `${directoryIn(await pathOfPool(to, cluster, "Cannot move the disk"), read.def.name)}/${name}`;
@@ -32,7 +31,7 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
   const isDeleted = !input.flag("keep") && ownsStorage(disk) && !disk.readonly;
   const change = {
     ...updating(vm, read, { ...read.def, osdisk, disks }, input, isDeleted),
-    title: `Moving ${basename(disk.path)} of ${vm.name}`,
+    title: `Moving ${fileName(disk.path)} of ${vm.name}`,
     done: (result: unknown) =>
       `the disk is at ${path}; the old file is ${isDeleted ? fateOf(result) : "kept"}${warningOf(result)}`,
     begun: "moving the disk",

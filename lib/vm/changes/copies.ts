@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /** The rules for new disks that are copies of other disks. */
-import { declaredChain, plainImageProblem } from "../../domain_xml/disk_files.ts";
+import { declaredChain, plainImageProblem, poolVolume } from "../../domain_xml/disk_files.ts";
 import type { Hypervisor } from "../../libvirt/hypervisor.ts";
-import { isHostFile } from "../../model/disk_ref.ts";
+import { diskRef, isHostFile } from "../../model/disk_ref.ts";
 import { VirtxError } from "../../model/error.ts";
 import { inOva } from "../../model/ova.ts";
 import { allDisks, namedDisks, type Vmdef } from "../../model/vm.ts";
@@ -11,6 +11,7 @@ import type { NewDisk } from "../../storage/drivers/driver.ts";
 import { toMiB } from "../../storage/image.ts";
 import type { Storage } from "../../storage/host/storage.ts";
 import type { DefinitionObstacle } from "./obstacles.ts";
+import { DiskPaths } from "../ownership/disk_paths.ts";
 
 /** The paths of the disks that a request copies. */
 export function sourcesOf(def: Vmdef): readonly string[] {
@@ -39,9 +40,21 @@ export function sourceObstacles(
   });
 }
 
+/** The file behind a disk, which may be a volume of a libvirt pool. */
+export async function fileOf(
+  hypervisor: Pick<Hypervisor, "poolDirectory">,
+  xml: string,
+  path: string,
+): Promise<string> {
+  return await new DiskPaths(hypervisor).of(poolVolume(xml, path) ?? path) ?? path;
+}
+
 /** Measures the sources outside the pools. Call it only after {@link sourceObstacles} has found none. */
 export async function withHostFiles(
-  { appliances }: Pick<Storage, "appliances">,
+  { storage, hypervisor }: {
+    readonly storage: Pick<Storage, "appliances" | "layers">;
+    readonly hypervisor: Pick<Hypervisor, "poolDirectory">;
+  },
   xml: string,
   def: Vmdef,
 ): Promise<Vmdef> {
@@ -49,10 +62,19 @@ export async function withHostFiles(
     allDisks(def).map(async (disk): Promise<NewDisk> => {
       const { source = "" } = disk;
       if (!isHostFile(source)) return disk;
-      const staged = await onStorage(
-        `Cannot move disk "${source}"`,
-        () => appliances.hostFile(declaredChain(xml, source)),
-      );
+      const staged = await onStorage(`Cannot move disk "${source}"`, async () => {
+        const file = await fileOf(hypervisor, xml, source), { kind } = diskRef(file);
+        const [{ format = "" } = {}, ...bases] = declaredChain(xml, source);
+        if (kind === "hostFile") return await storage.appliances.hostFile([{ file, format }, ...bases]);
+        if (kind !== "file") {
+          throw new VirtxError("invalid", "its libvirt pool is missing, or is no directory");
+        }
+        if (file.endsWith(`.${format}`) && bases.length === 0) return await storage.layers.content([file]);
+        throw new VirtxError(
+          "invalid",
+          `below /vms/ds, it must be named .${format} and have no backing file`,
+        );
+      });
       return { ...disk, staged, size: disk.size || toMiB(staged.bytes) };
     }),
   );

@@ -10,7 +10,7 @@ import { variablesFile } from "../../domain_xml/variables.ts";
 import { UnreadableXml } from "../../domain_xml/unreadable_xml.ts";
 import type { HostMonitor } from "../../host/monitor.ts";
 import type { Hypervisor } from "../../libvirt/hypervisor.ts";
-import { diskRef } from "../../model/disk_ref.ts";
+import { isHostFile } from "../../model/disk_ref.ts";
 import { VirtxError } from "../../model/error.ts";
 import { isKeptDisk } from "../../model/kept.ts";
 import { isBelow, VARIABLES_ROOT, variablesPath } from "../../model/paths.ts";
@@ -294,7 +294,7 @@ function diskLines(def: Vmdef): readonly string[] {
 
 function placeOf(disk: Disk): string {
   if (!isKeptDisk(disk)) return "";
-  return diskRef(disk.path).medium === "file"
+  return isHostFile(disk.path)
     ? ", where it is: it is not below /vms/ds, so the VM cannot leave this host" +
       (isWritten(disk) ? `; virtx vm move-disk VM ${disk.path} /vms moves it to a pool` : "")
     : ", which virtxd keeps and does not change";

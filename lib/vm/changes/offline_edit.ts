@@ -8,7 +8,7 @@ import { onStorage } from "../../posix/storage_error.ts";
 import type { Storage } from "../../storage/host/storage.ts";
 import type { ChangeOutcome } from "../interfaces/use_cases.ts";
 import type { DiskOwners } from "../ownership/disk_owners.ts";
-import { sourcesOf, watchSources } from "./copies.ts";
+import { fileOf, sourcesOf, watchSources } from "./copies.ts";
 import { beforeGrowth, growAll, growingDisks, type Growth } from "./disk_growth.ts";
 import type { DefinitionChange } from "./guest_edit.ts";
 import { requireKnownLayers } from "./layered_disks.ts";
@@ -53,7 +53,10 @@ export class OfflineEdit {
   /** Carries the change out. */
   async carryOut({ plan, holdLeases, apply }: DefinitionChange): Promise<ChangeOutcome> {
     await using _leases = await holdLeases();
-    const sources = sourcesOf(this.def).flatMap((path) => [...layersOver(plan.oldXml, path), path]);
+    const files = await Promise.all(
+      sourcesOf(this.def).map((path) => fileOf(this.#o.hypervisor, plan.oldXml, path)),
+    );
+    const sources = files.flatMap((path) => [...layersOver(plan.oldXml, path), path]);
     const check = sources.length > 0
       ? await watchSources(this.#o, this.#uuid, sources, `change VM "${this.def.name}"`)
       : undefined;

@@ -117,7 +117,7 @@ export class Updates {
       vmdef = await platform.resolve(vmdef, old);
       const guest = await this.#beginEdit(domain, old, vmdef, apply, true);
       const taken = claims.issues(uuid, vmdef, old);
-      const def = await withHostFiles(this.#o.storage, domain.xml, guest.def);
+      const def = await withHostFiles(this.#o, domain.xml, guest.def);
       const checked = await checker.check({
         vm: uuid,
         def,
@@ -164,7 +164,7 @@ export class Updates {
       const taken = claim.issues;
       const edit = await this.#beginEdit({ ...domain, xml }, old, vmdef, apply);
       const hasGuest = !(edit instanceof OfflineEdit);
-      const def = await withHostFiles(this.#o.storage, xml, edit.def);
+      const def = await withHostFiles(this.#o, xml, edit.def);
       const checked = await checker.check({ vm: uuid, def, old, tag, taken, duplicateName });
       requireNone(
         [...checked.obstacles, ...hasGuest ? onlyWhileOff(old, vmdef) : []],

@@ -150,3 +150,24 @@ Deno.test("a disk outside the pools moves in as libvirt reads it, and no other f
   await Deno.remove(images.at("base"));
   await scene.has(vm, NEW);
 });
+
+Deno.test("a volume of a libvirt pool moves in if it is a file", async () => {
+  await using scene = await withWeb();
+  const { vms, vm, shared, host: { host: { hypervisor } } } = scene;
+  const xml = await hypervisor.definition(vm);
+  await hypervisor.define(
+    xml.replace("disk type='file'", "disk type='volume'").replace(
+      `file='${OLD}'`,
+      "pool='default' volume='data'",
+    ),
+    xml,
+  );
+  const move = (directory: string, source = "default:data") => {
+    hypervisor.poolDirectory = () => Promise.resolve(directory);
+    return vms.update(vm, { vmdef: named("web", { ...COPY, size: 0, source }), deletestorage: false });
+  };
+  await assert.rejects(move(shared.root, "default:other"), /is no disk of the VM/);
+  await assert.rejects(move(""), /is no directory/);
+  await move(shared.root);
+  await scene.has(vm, NEW);
+});
