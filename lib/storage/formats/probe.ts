@@ -22,6 +22,8 @@ export interface Probe {
   readonly isDisk?: boolean;
   /** Skips the allocation tables, which take long to read for a large disk. */
   readonly isQuick?: boolean;
+  /** Its backing file has been checked already. */
+  readonly mayHaveBase?: boolean;
 }
 
 /** Checks an image, and returns its virtual size in bytes. */
@@ -44,6 +46,12 @@ export async function probeImage(image: Slice, probe: Probe = {}): Promise<Measu
   return { ...rawContent(image), format, bytes };
 }
 
+/** Checks a file that is attached in place, and whose name decides its format. @throws VirtxError invalid */
+export async function requireWhole(image: Slice, format: "qcow2" | "raw"): Promise<void> {
+  if (image.name.endsWith(".iso")) await isIso(image);
+  else await READERS[format](image, { isDisk: true, mayHaveBase: true });
+}
+
 /** The bytes as they are, whatever they look like. */
 export function rawContent({ file, offset, size }: Slice): MeasuredContent {
   const bytes = filledUp(size); // QEMU wants whole sectors
@@ -51,16 +59,17 @@ export function rawContent({ file, offset, size }: Slice): MeasuredContent {
 }
 
 /** QEMU's docs/interop/qcow2.txt. */
-async function qcow2(image: Slice, { isQuick }: Probe): Promise<number> {
+async function qcow2(image: Slice, { isQuick, mayHaveBase = false }: Probe): Promise<number> {
   const header = await image.exactly(0, SECTOR);
   const l1At = Number(header.readBigUInt64BE(40)), l1Bytes = 8 * header.readUInt32BE(36);
   image.requireSize(l1At + l1Bytes);
-  const { virtualBytes } = parseQcow2Header(header, image.size);
+  const { virtualBytes, dirty } = parseQcow2Header(header, image.size, { mayHaveBase });
   const bits = header.readUInt32BE(20), cluster = 2 ** bits;
   const step = header[7] === 3 && header.readUInt8(79) & 16 ? 16 : 8; // extended L2 entries
   const offsetAt = (table: Buffer, at: number) =>
     table.readUIntBE(at + 1, 3) * 2 ** 32 + (table.readUInt32BE(at + 4) >>> 9) * SECTOR;
-  const l1 = await image.exactly(l1At, isQuick ? 0 : l1Bytes);
+  if (isQuick || (!dirty && await hasAllClusters(image, header))) return virtualBytes;
+  const l1 = await image.exactly(l1At, l1Bytes);
   for (let i = 0; i < l1.length; i += 8) {
     if (offsetAt(l1, i) === 0) continue;
     const l2 = await image.exactly(offsetAt(l1, i), cluster);
@@ -78,6 +87,17 @@ async function qcow2(image: Slice, { isQuick }: Probe): Promise<number> {
     }
   }
   return virtualBytes;
+}
+
+/** Whether the last cluster in use is in the file. That takes two reads, where the L2 tables take thousands. */
+async function hasAllClusters(image: Slice, header: Buffer): Promise<boolean> {
+  const cluster = 2 ** header.readUInt32BE(20), width = 2 ** (header[7] === 3 ? header.readUInt32BE(96) : 4);
+  const table = await image.exactly(Number(header.readBigUInt64BE(48)), cluster * header.readUInt32BE(56));
+  const last = table.findLastIndex(Boolean) >> 3;
+  if (last < 0) return false;
+  const block = await image.read(Number(table.readBigUInt64BE(8 * last)), cluster);
+  const clusters = Math.ceil(8 * (last * cluster + block.findLastIndex(Boolean) + 1) / width);
+  return block.length === cluster && clusters * cluster <= image.size;
 }
 
 async function vmdk(image: Slice, probe: Probe): Promise<number> {

@@ -88,7 +88,7 @@ export class DefinitionChecker {
     },
   ): Promise<CheckedDefinition> {
     const [{ plan, obstacles, misnamed }, networks, ids] = await Promise.all([
-      planDisks(this.#o.storage, def, old, tag),
+      planDisks(this.#o.storage, def, old, tag, isRestored),
       this.#networks(def),
       this.#idsElsewhere(vm, def, old),
     ]);

@@ -49,6 +49,7 @@ export interface DiskPlan {
  * whose path is taken.
  * @param old undefined for a new VM
  * @param tag makes the temporary names of this change unique
+ * @param isRestored a deleted VM gets its disks back, whatever is in them
  * @throws VirtxError if the storage cannot be read
  */
 export async function planDisks(
@@ -56,6 +57,7 @@ export async function planDisks(
   def: Vmdef,
   old: Vmdef | undefined,
   tag: string,
+  isRestored: boolean = false,
 ): Promise<
   {
     readonly plan: DiskPlan;
@@ -91,7 +93,7 @@ export async function planDisks(
         throw new VirtxError("invalid", `disk "${disk.path}" exists, and only a new one can be a copy`);
       }
       const facts = await storage.disks.inspect(disk);
-      const warning = kept === undefined && await storage.files.formatWarning(disk.path);
+      const warning = kept === undefined && !isRestored && await storage.files.checkContent(disk.path);
       if (warning) misnamed.push({ field: `${field}.path`, message: warning });
       const isLun = disk.device === DiskDevice.lun; // prov does not describe a LUN, and is kept as requested
       const prov = isLun ? disk.prov : ownsStorage(disk) ? kept?.prov || facts.prov : DiskProvisioning.none;

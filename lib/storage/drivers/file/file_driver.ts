@@ -2,7 +2,7 @@
 import type { Logger } from "../../../diagnostics/log.ts";
 import type { Mode } from "../../../model/dry_run.ts";
 import { DiskProvisioning } from "../../../model/enums.ts";
-import { VirtxError } from "../../../model/error.ts";
+import { errorMessage, isInvalid, VirtxError } from "../../../model/error.ts";
 import { CATALOGUE_ROOT, imagePart, isImageFile } from "../../../model/image.ts";
 import { inOva, isImportedCd } from "../../../model/ova.ts";
 import { IMAGES_ROOT, isBelow, SEEDS_ROOT } from "../../../model/paths.ts";
@@ -24,6 +24,7 @@ import type {
   StorageDriver,
 } from "../driver.ts";
 import type { FileMark } from "../file_mark.ts";
+import { Slice } from "../../formats/slice.ts";
 import { inspectImage, measureImage, toMiB } from "../../image.ts";
 import { imageAt, type ImageFiles } from "../../image_files.ts";
 import type { Layers } from "../../layers.ts";
@@ -178,15 +179,26 @@ export class FileDriver implements StorageDriver, DiskCreator {
     if (!isDryRun) await qemuImg.grow({ path: file, format: locateImage(path).format, sizeMiB: size, thick });
   }
 
-  /** See {@link rawMismatch}. For a disk that has passed {@link inspect}. */
-  async formatWarning(path: string): Promise<string | undefined> {
+  /**
+   * Checks the content of a disk that has passed {@link inspect}, and that a VM is about to get. A raw file
+   * only causes a warning, since a guest may write anything to it.
+   * @throws VirtxError invalid: it is a truncated qcow2 image
+   */
+  async checkContent(path: string): Promise<string | undefined> {
     const location = locateDisk(path);
-    if (location.kind !== "file" || location.format !== "raw") return undefined;
-    const mismatch = await onStorage(
-      `Cannot use disk "${path}"`,
-      () => rawMismatch(this.#o.tree.files, this.#o.tree.at(location.name)),
-    );
-    return mismatch && `disk "${path}" ${mismatch}`;
+    if (location.kind !== "file") return undefined;
+    const { tree, tree: { files } } = this.#o, { name, format } = location, file = tree.at(name);
+    const warning = await onStorage(`Cannot use disk "${path}"`, async () => {
+      const { requireWhole } = await import("../../formats/probe.ts");
+      try {
+        await requireWhole(new Slice(files, name, file, (await files.lstat(file))?.size ?? 0), format);
+      } catch (error) {
+        if (format === "raw" && isInvalid(error)) return `seems damaged: ${errorMessage(error)}`;
+        throw error;
+      }
+      return format === "raw" ? await rawMismatch(files, file) : undefined;
+    });
+    return warning && `disk "${path}" ${warning}`;
   }
 
   /**

@@ -7,7 +7,7 @@ import { nicWarning } from "../../../../lib/model/ova.ts";
 import { item, ovf, PROXMOX, PROXMOX_UUID, vma, VMX } from "../../../support/imports/samples.ts";
 import { run } from "../../../support/run.ts";
 import { VmHost } from "../../../support/vm_host.ts";
-import { SMALL_VMDEF } from "../../../support/vmdef_examples.ts";
+import { disk, SMALL_VMDEF } from "../../../support/vmdef_examples.ts";
 
 const sh = ({ shared }: VmHost, line: string) => run("sh", "-ec", `cd ${shared.at("/vms/ds")}; ${line}`);
 
@@ -125,4 +125,28 @@ Deno.test("--net connects NICs by position or by their former network", () => {
   ]);
   assert.match(connect(false, "bridge=a").join(), /^a 1 {2}7,.*:01 on "DMZ" is left out.*:00 gets a new MAC/);
   assert.throws(() => connect(true, "from=WAN,bridge=a"), /Cannot connect/);
+});
+
+Deno.test("a truncated qcow2 file is not attached, and a short raw one causes a warning", async () => {
+  await using host = await withFolder();
+  const verdict = async (name: string) => {
+    const vmdef = { ...SMALL_VMDEF, osdisk: disk(`/vms/ds/${name}`) };
+    const { obstacles, warnings } = await host.vms.checkCreate({ vmdef, host: "" });
+    return [obstacles, warnings].map((all) => all.some(({ message }) => message.includes("truncated")));
+  };
+  for (const option of ["compat=0.10", "extended_l2=on", "refcount_bits=1", "cluster_size=512"]) {
+    await sh(
+      host,
+      `qemu-img convert -O qcow2 -o ${option} d.raw a.qcow2; head -c -70000 a.qcow2 > cut.qcow2`,
+    );
+    assert.deepEqual(
+      [await verdict("a.qcow2"), await verdict("cut.qcow2")],
+      [[false, false], [true, false]],
+      option,
+    );
+  }
+  const mbr = Buffer.alloc(1 << 20).fill(0x83, 450, 451).fill(1, 460, 461);
+  mbr.writeUInt16BE(0x55aa, 510);
+  await Deno.writeFile(host.shared.at("/vms/ds/cut.raw"), mbr);
+  assert.deepEqual(await verdict("cut.raw"), [false, true]);
 });
