@@ -1,30 +1,31 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /** The descriptor of an appliance: DMTF DSP0243, "Open Virtualization Format", with CIM's resource types. */
 import { DiskDevice, Firmware } from "../model/enums.ts";
-import { allDisks, vcpus, type Vmdef } from "../model/vm.ts";
+import { allDisks, vcpus, type VmCreateOptions, type Vmdef } from "../model/vm.ts";
 import { type Content, element, printXml } from "./element.ts";
 
-const OTHER = 1, CPU = 3, MEMORY = 4, ETHERNET = 10, DISK = 17, SATA = 20;
+const OTHER = 1, CPU = 3, MEMORY = 4, ETHERNET = 10, CD = 15, DISK = 17, SATA = 20;
 const CIM = "http://schemas.dmtf.org/wbem/wscim/1/cim-schema/2";
 const STREAM_VMDK = "http://www.vmware.com/interfaces/specifications/vmdk.html#streamOptimized";
 
-/** A disk in an archive that is being written. In bytes. */
+/** A file in an archive that is being written. In bytes. */
 export interface OvfFile {
   readonly name: string;
   readonly size: number;
-  readonly capacity: number;
+  /** Only for a disk. */
+  readonly capacity?: number | undefined;
 }
 
 /**
  * Writes a descriptor with devices that all products have. An optional section has virtxd's own settings.
- * @param files one for each disk that is no CD-ROM
+ * @param files one for each disk that is no CD-ROM, then the others
  */
 export function printOvf(def: Vmdef, files: readonly OvfFile[]): string {
   const info = (text: string) => element("Info", {}, text);
   const references = files.map(({ name, size }, at) =>
     element("File", { "ovf:id": `file${at}`, "ovf:href": name, "ovf:size": size })
   );
-  const disks = files.map(({ capacity }, at) =>
+  const disks = files.filter(({ capacity }) => capacity).map(({ capacity }, at) =>
     element("Disk", {
       "ovf:diskId": `disk${at}`,
       "ovf:fileRef": `file${at}`,
@@ -54,7 +55,7 @@ export function printOvf(def: Vmdef, files: readonly OvfFile[]): string {
       info("A VM of virtxd"),
       element("Name", {}, def.name),
       element("OperatingSystemSection", { "ovf:id": 1, "vmw:osType": os }, info("Operating system")),
-      element("VirtualHardwareSection", {}, info("Hardware"), ...hardwareOf(def)),
+      element("VirtualHardwareSection", {}, info("Hardware"), ...hardwareOf(def, files)),
       element(
         "virtxd:SettingsSection",
         { "ovf:required": "false" },
@@ -65,7 +66,22 @@ export function printOvf(def: Vmdef, files: readonly OvfFile[]): string {
   ));
 }
 
-function hardwareOf(def: Vmdef): readonly Content[] {
+/** The document from which a guest reads its properties (§11.1). */
+export function printEnvironment({ id, properties }: NonNullable<VmCreateOptions["environment"]>): string {
+  const namespace = "http://schemas.dmtf.org/ovf/environment/1";
+  return '<?xml version="1.0" encoding="UTF-8"?>\n' + printXml(element(
+    "Environment",
+    { "xmlns": namespace, "xmlns:oe": namespace, "oe:id": id },
+    element("PlatformSection", {}, element("Kind", {}, "virtxd")),
+    element(
+      "PropertySection",
+      {},
+      properties.map(({ key, value }) => element("Property", { "oe:key": key, "oe:value": value })),
+    ),
+  ));
+}
+
+function hardwareOf(def: Vmdef, files: readonly OvfFile[]): readonly Content[] {
   let id = 0;
   // The schema wants the properties of an item in alphabetical order.
   const item = (properties: Record<string, string | number>, attributes = {}) => {
@@ -96,6 +112,15 @@ function hardwareOf(def: Vmdef): readonly Content[] {
         },
         { "virtxd:bus": bus },
       )
+    ),
+    files.flatMap(({ name }, at) =>
+      !name.endsWith(".iso") ? [] : item({
+        ElementName: name,
+        ResourceType: CD,
+        Parent: 1,
+        AddressOnParent: at,
+        HostResource: `ovf:/file/file${at}`,
+      })
     ),
     def.nets.map(({ name, mac }, at) =>
       item({

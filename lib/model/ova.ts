@@ -16,6 +16,39 @@ export interface OvaProposal {
   readonly cds?: readonly Disk[] | undefined;
   /** Its SMBIOS UUID. libvirt shows a guest the UUID of its VM, so the VM has to get this one. */
   readonly uuid?: string | undefined;
+  /** Its OVF properties, if any. */
+  readonly environment?: OvfEnvironment | undefined;
+}
+
+/** What an appliance reads to configure itself (DMTF DSP0243 §11). */
+export interface OvfEnvironment {
+  /** That of its VirtualSystem. */
+  readonly id: string;
+  /** Whether it declares that it reads them from a CD. */
+  readonly iso: boolean;
+  readonly properties: readonly OvfProperty[];
+}
+
+export interface OvfProperty {
+  /** With its class and instance. */
+  readonly key: string;
+  readonly value: string;
+  readonly label: string;
+  readonly type: string;
+  /** Such as `MinLen(8)`. */
+  readonly qualifiers: string;
+  readonly configurable: boolean;
+  readonly password: boolean;
+}
+
+/** Stands for the CD with the OVF environment in a disk's `source`. No archive has it. */
+export const ENVIRONMENT_CD = ".ovf-env";
+/** The UEFI variables in our exports. */
+export const EXPORTED_VARIABLES = "virtxd.nvram";
+
+/** Whether a CD is named like an OVF environment, which may hold passwords. */
+export function isEnvironmentFile(path: string): boolean {
+  return /\/ovf-env\d+\.iso$/.test(path);
 }
 
 /** A NIC and the name of its former network. The user connects it: a file must not choose its networks. */
@@ -25,6 +58,8 @@ export type ImportedNic = Omit<Net, "name" | "nettype"> & { readonly network: st
 export interface OvaChoice {
   readonly vm?: string | undefined;
   readonly size?: string | undefined;
+  /** Takes all settings of an export of virtxd, also those that give access to something. */
+  readonly trust?: boolean | undefined;
 }
 
 /** The warning of a proposal about a NIC. Clients omit it if they connect the NIC. */

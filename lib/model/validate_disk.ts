@@ -48,7 +48,7 @@ export function validateDisk(issues: Issues, at: string, disk: Disk): void {
   if (isImportedCd(disk)) {
     issues.report(`${at}.source`, pathProblem(disk.source ?? ""));
     // Otherwise it could pose as an image, or as an ISO that an administrator offers.
-    const isNamed = /\/cd\d+\.iso$/.test(disk.path) && !isBelow(disk.path, ISO_ROOT);
+    const isNamed = /\/(cd|ovf-env)\d+\.iso$/.test(disk.path) && !isBelow(disk.path, ISO_ROOT);
     issues.check(isNamed, `${at}.path`, `must be named like cd0.iso, outside ${ISO_ROOT}`);
   } else if (isCopy(disk)) validateCopy(issues, at, disk);
   // without a medium

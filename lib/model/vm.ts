@@ -262,6 +262,13 @@ export interface VmCreateOptions {
   readonly ova?: string | undefined;
   /** The UUID that an imported or restored VM keeps. */
   readonly uuid?: string | undefined;
+  /** With `ova`: the content of the CD with its OVF environment. */
+  readonly environment?: {
+    readonly id: string;
+    readonly properties: readonly { readonly key: string; readonly value: string }[];
+  } | undefined;
+  /** With `ova`: leaves out its UEFI variables. */
+  readonly reset_nvram?: boolean | undefined;
 }
 
 export interface VmUpdateOptions {

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { VirtxError } from "../model/error.ts";
+import { EXPORTED_VARIABLES } from "../model/ova.ts";
 import { errnoCode } from "../posix/errno.ts";
 import { parentOf } from "../posix/files.ts";
 import type { Tree } from "../posix/tree.ts";
@@ -28,8 +29,12 @@ export interface AppliancesOptions {
 /** What goes into a new archive. */
 export interface NewAppliance {
   readonly disks: readonly MeasuredContent[];
-  /** Returns the descriptor for the files of the disks. Sizes are in bytes. */
-  readonly describe: (files: readonly { name: string; size: number; capacity: number }[]) => string;
+  /** Files that are included as they are: their real paths by name. */
+  readonly cds: ReadonlyMap<string, string>;
+  /** Writes the UEFI variables to this real path, if there are any. */
+  readonly variables: (file: string) => Promise<void>;
+  /** Returns the descriptor for these files. Sizes are in bytes. */
+  readonly describe: (files: readonly { name: string; size: number; capacity?: number }[]) => string;
   /** Called when all disks have been read. It may throw. */
   readonly check: () => Promise<unknown>;
   readonly signal?: AbortSignal | undefined;
@@ -63,13 +68,13 @@ export class Appliances {
    * Writes an archive. It gets its name when it is complete, and replaces no file.
    * @throws VirtxError conflict, no_space, cancelled
    */
-  async write(path: string, { disks, describe, check, signal }: NewAppliance): Promise<void> {
+  async write(path: string, { disks, cds, variables, describe, check, signal }: NewAppliance): Promise<void> {
     const { tree, workshop, room, qemuImg } = this.#o;
     const { files } = tree;
     const name = nameBelowRoot(path);
     await this.requireFree(path);
     await using bench = await workshop.open();
-    const made = [];
+    const made: { file: string; name: string; size: number; capacity?: number }[] = [];
     for (const [at, content] of disks.entries()) {
       const file = await bench.file(`disk${at}.vmdk`);
       // It takes its space a second time in the archive.
@@ -85,7 +90,18 @@ export class Appliances {
         capacity: content.bytes,
       });
     }
+    const nvram = `${bench.directory}/${EXPORTED_VARIABLES}`;
+    await variables(nvram);
+    for (const [name, file] of new Map(cds).set(EXPORTED_VARIABLES, nvram)) {
+      const facts = await files.lstat(file);
+      if (facts) made.push({ file, name, size: facts.size });
+    }
     await check();
+    // Each disk is deleted once it is in the archive.
+    const needed = made.reduce((sum, { size, capacity }) => sum + (capacity ? 0 : size), 0);
+    if (needed / 2 ** 20 > await room.spareMiB()) {
+      throw new VirtxError("no_space", "/vms has no room for its CDs");
+    }
     const archive = await bench.file("archive");
     let end = 0;
     const append = async (bytes: Uint8Array<ArrayBuffer>) => {
@@ -96,12 +112,14 @@ export class Appliances {
     const descriptor = new TextEncoder().encode(describe(made));
     await append(tarHeader("vm.ovf", descriptor.length, Date.now()));
     await append(descriptor);
-    for (const { file, name, size } of made) {
+    for (const { file, name, size, capacity } of made) {
       await append(tarHeader(name, size, Date.now()));
       for (let at = 0; at < size; at += PIECE_BYTES) {
-        await append(await files.readStart(file, PIECE_BYTES, at));
+        const length = Math.min(PIECE_BYTES, size - at), piece = await files.readStart(file, length, at);
+        if (piece.length < length) throw new VirtxError("conflict", `"${name}" has changed meanwhile`);
+        await append(piece);
       }
-      await files.unlink(file);
+      if (capacity) await files.unlink(file);
     }
     await append(new Uint8Array(2 * TAR_BLOCK));
     await tree.make(splitName(name).directory, IMAGE_DIRECTORY_MODE);

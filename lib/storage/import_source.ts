@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { unescape } from "node:querystring";
 import { DiskDevice } from "../model/enums.ts";
-import { type ImportFormat, importFormat, inOva } from "../model/ova.ts";
+import { ENVIRONMENT_CD, EXPORTED_VARIABLES, type ImportFormat, importFormat, inOva } from "../model/ova.ts";
 import type { Disk } from "../model/vm.ts";
 import { onStorage } from "../posix/storage_error.ts";
 import { once } from "../std/once.ts";
@@ -11,13 +11,14 @@ import { isTar, tarEntries } from "./formats/tar.ts";
 import { Bundle, readText } from "./formats/bundle.ts";
 import { ForwardReader } from "./formats/compression.ts";
 import { diskIn, measureDisk } from "./formats/disks.ts";
-import { rawContent } from "./formats/probe.ts";
+import { probeImage, rawContent } from "./formats/probe.ts";
 import { verifyManifest } from "./formats/manifest.ts";
 import { refuse, type Slice } from "./formats/slice.ts";
 import { isPacked, type Scratch, Staging, type StagingOptions } from "./formats/staging.ts";
 import { extractVma, readVmaHeader, type VmaHeader } from "./formats/vma.ts";
 
 const isOvf = (name: string): boolean => /\.ovf$/i.test(name);
+const VARIABLES_MAX_BYTES = 64 << 20; // aarch64
 const NO_OVA = "it is no tar archive, so it is no OVA";
 
 /** The files of a VM from another product. Only {@link stage} writes, or reads whole disks. */
@@ -68,6 +69,7 @@ export class ImportSource implements AsyncDisposable {
 
   /** For planning only. Undefined if the disk would have to be unpacked. */
   async measure(name: string): Promise<MeasuredContent | undefined> {
+    if (name === ENVIRONMENT_CD) return undefined;
     if (this.format === "vma") {
       const { bytes } = (await this.vma()).devices.find((device) => device.name === name) ??
         refuse(`it has no disk "${name}"`);
@@ -86,7 +88,10 @@ export class ImportSource implements AsyncDisposable {
   }
 
   /** Verifies and unpacks the sources of these disks. Returns their content by the path of the new disk. */
-  async stage(disks: readonly Disk[]): Promise<ReadonlyMap<string, MeasuredContent>> {
+  async stage(
+    disks: readonly Disk[],
+    environment?: Uint8Array,
+  ): Promise<ReadonlyMap<string, MeasuredContent>> {
     const { staging, format } = this, contents = new Map<string, MeasuredContent>();
     const wanted = disks.flatMap((disk) => {
       const name = inOva(disk.source ?? "")?.name;
@@ -106,6 +111,11 @@ export class ImportSource implements AsyncDisposable {
     }
     for (const { name, path, device } of wanted) {
       const content = await onStorage(`"${name}"`, async () => {
+        if (name === ENVIRONMENT_CD) {
+          return rawContent(
+            await this.#scratch(name, environment ?? refuse("the request has no environment")),
+          );
+        }
         const image = await (targets.get(name)?.close() ?? staging.unpack(...await this.#member(name)));
         if (format === "vma" || device === DiskDevice.cdrom) return rawContent(image);
         return await diskIn(staging, await this.#bundle(), image, { isDisk: true });
@@ -113,6 +123,29 @@ export class ImportSource implements AsyncDisposable {
       contents.set(path, content);
     }
     return contents;
+  }
+
+  /** Whether an OVA or an OVF folder has this file. Call it after {@link stage}. */
+  async has(name: string): Promise<boolean> {
+    return ["ova", "ovf"].includes(this.format) && (await this.#bundle()).names.includes(name);
+  }
+
+  /** Extracts the UEFI variables of our own export. Returns their real path, or "" if it has none. */
+  async variables(): Promise<string> {
+    if (!await this.has(EXPORTED_VARIABLES)) return "";
+    return await onStorage(`"${EXPORTED_VARIABLES}"`, async () => {
+      const [{ name, size, read }] = await this.#member(EXPORTED_VARIABLES);
+      if (size > VARIABLES_MAX_BYTES) refuse("it is too large for UEFI variables");
+      const copy = await this.#scratch(name, await read(0, size));
+      await probeImage(copy, { isDisk: true }); // in qcow2, they could name a file of the host
+      return copy.file;
+    });
+  }
+
+  async #scratch(name: string, content: Uint8Array): Promise<Slice> {
+    const scratch = await this.staging.scratch(name);
+    await scratch.write(0, content);
+    return await scratch.close();
   }
 
   async [Symbol.asyncDispose](): Promise<void> {

@@ -10,14 +10,14 @@ const ROOT = 23;
 const JOLIET_ROOT = 24;
 const FIRST_FILE = 25;
 
-const FILE_NAME = /^[a-z0-9][a-z0-9-]{0,26}$/;
+const FILE_NAME = /^[a-z0-9][a-z0-9-]{0,26}(\.xml)?$/;
 
 /**
  * Writes an ISO 9660 image (ECMA-119) with a volume label and some files in its root, as cloud-init's NoCloud
  * needs it. ECMA-119 does not allow the files' names, so they are stored by Rock Ridge (read by Linux) and by
  * Joliet (read by Windows). The image has no dates: the same files always give the same bytes.
  * @throws RangeError if a name has other characters than lower-case letters, digits and hyphens, or more than
- * 27, or if the files do not fit into one directory sector
+ * 27, before an optional .xml, or if the files do not fit into one directory sector
  */
 export function writeIso9660(label: string, files: ReadonlyMap<string, Uint8Array>): Uint8Array<ArrayBuffer> {
   const placed = place(files);

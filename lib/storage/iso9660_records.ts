@@ -48,7 +48,7 @@ export function directoryEntry(
     };
   }
   // ECMA-119 allows only upper case, digits and "_". ".;1" stands for no extension and the first version.
-  const plain = `${name.toUpperCase().replaceAll("-", "_")}.;1`;
+  const plain = `${name.toUpperCase().replaceAll("-", "_")}${name.includes(".") ? "" : "."};1`;
   const identifier = new TextEncoder().encode(plain);
   const systemUse = [posixAttributes(FILE_MODE, 1), alternateName(name)];
   return { order: plain, record: record({ ...place, identifier, systemUse }) };

@@ -393,10 +393,8 @@ export function createVmService(options: VmServiceOptions): VmService {
     // Few hosts ever need these two, so their code is loaded late.
     dump: async (...args) =>
       await (await import("./guest/core_dump.ts")).dumpCore({ ...options, guests, vms, work }, ...args),
-    readOva: async (path, choice) =>
-      await (await import("./foreign/proposal.ts")).propose(storage.appliances, path, choice),
 
-    ...methodsOf(creations, "checkCreate", "exportOva", "import", "checkImport"),
+    ...methodsOf(creations, "checkCreate", "readOva", "exportOva", "import", "checkImport"),
     ...methodsOf(updates, "update", "checkUpdate", "modernize"),
     ...methodsOf(details, "get"),
     ...methodsOf(registration, "register"),

@@ -25,7 +25,7 @@ import type { Input, Operation, OperationHandler, Transfer } from "./operation.t
 import { requireReservedKept } from "./reserved_settings.ts";
 import { type DefinedVm, TokenLimits } from "./token_limits.ts";
 import { definitionIn, isVisible, type KnownObjects, outOfScope, withScopeField } from "./token_scope.ts";
-import { inOva, isImportedCd } from "../../model/ova.ts";
+import { inOva, isEnvironmentFile, isImportedCd } from "../../model/ova.ts";
 import { uploadsOf } from "../../storage/uploads.ts";
 
 /** Dependencies of {@link TokenGuard}. */
@@ -238,7 +238,9 @@ export class TokenGuard {
         sizes.set(path, owner.sizeMiB);
         continue;
       }
-      const offers = isWritten(disk) ? [] : await this.#ask((data) => data.offers());
+      const offers = isWritten(disk) || isEnvironmentFile(path)
+        ? []
+        : await this.#ask((data) => data.offers());
       if (offers?.some((pattern) => matchesPattern(path, pattern))) continue;
       const why = isWritten(disk)
         ? "was not detached from one of your token's VMs; an administrator can attach it for you"

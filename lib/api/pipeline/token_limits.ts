@@ -6,7 +6,7 @@ import type { VmEntry } from "../../cluster/inventory/inventory.ts";
 import { backupRuleOf } from "../../model/backup.ts";
 import { DiskManagement } from "../../model/enums.ts";
 import { isNotFound, VirtxError } from "../../model/error.ts";
-import { isImportedCd } from "../../model/ova.ts";
+import { ENVIRONMENT_CD, isImportedCd } from "../../model/ova.ts";
 import {
   allDisks,
   type Disk,
@@ -105,7 +105,10 @@ export class TokenLimits {
       if (moved.upload || moved.addsImage) {
         return this.#store(scope, name, moved, (quotaMiB) => handler({ ...input, quotaMiB }));
       }
-      if (defined && allDisks(defined.def).some(isImportedCd)) {
+      if (
+        defined &&
+        allDisks(defined.def).some((cd) => isImportedCd(cd) && !cd.source?.endsWith(`/${ENVIRONMENT_CD}`))
+      ) {
         throw uncounted("an imported CD", "; pass --cdrom none, or add the CD as an image and name that");
       }
     }

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { respondEmpty, respondJson } from "../../http/respond.ts";
-import { isTransferPath, type OvaProposal } from "../../model/ova.ts";
+import { ENVIRONMENT_CD, isTransferPath, type OvaProposal } from "../../model/ova.ts";
 import { isOwn } from "../../model/paths.ts";
 import { ALWAYS_RESPONSIVE, type Responsive } from "../../posix/files.ts";
 import type { VmUseCases } from "../../vm/interfaces/use_cases.ts";
@@ -26,6 +26,14 @@ const SourcePath = text("Below /vms/ds: an OVA, an .ovf or .vmx file, or a Proxm
 const NicSchema = Net.omit({ name: true, nettype: true }).required({ model: true, mac: true })
   .extend({ network: text("What it was connected to") }).openapi("ImportedNic");
 
+const xmlText = (what: string) =>
+  text(what).refine(
+    (one) => !/(?![\t\n\r])[\p{Cc}\p{Cs}\uFFFE\uFFFF]/u.test(one),
+    "must have no control characters",
+  );
+const PROPERTY = { key: xmlText("With its class and instance"), value: xmlText("Its value") };
+const SystemId = xmlText("The id of the VirtualSystem");
+
 const ProposalSchema = z.object({
   vmdef: VmdefSchema,
   warnings: z.array(text("What the archive has and the definition lacks")),
@@ -37,6 +45,20 @@ const ProposalSchema = z.object({
   ).optional(),
   nics: z.array(NicSchema).optional(),
   uuid: text("Its SMBIOS UUID, for VmImportOva").optional(),
+  environment: z.object({
+    id: SystemId,
+    iso: z.boolean().openapi({ description: "Whether the guest declares that it reads them from a CD" }),
+    properties: z.array(
+      z.object({
+        ...PROPERTY,
+        label: text("What it is for"),
+        type: text("Such as string, boolean or uint16"),
+        qualifiers: text("Such as MinLen(8)"),
+        configurable: z.boolean(),
+        password: z.boolean(),
+      }).openapi("OvfProperty"),
+    ),
+  }).openapi("OvfProperties").optional(),
 }).openapi("OvaProposal") satisfies z.ZodType<OvaProposal>;
 
 /** Operations on OVA files on the shared storage. Operators can only import their own uploads. */
@@ -64,12 +86,19 @@ export function addOvaOperations(
         path: SourcePath,
         vm: text("Which of several VMs in an OVF descriptor").optional(),
         size: text("Which of its deployment sizes, instead of the default").optional(),
+        trust: z.enum(["true", "false"]).optional().openapi({
+          description: "true: an export of virtxd also keeps its networks, custom fields and host resources",
+        }),
       }),
       answers: { 200: { description: "The VM that it describes", schema: ProposalSchema } },
       failures,
     },
-    async ({ query: { path, ...choice }, exchange: { principal: user } }) => {
-      const found = await onStorage(storage, "read an OVA", () => vms.readOva(path, choice));
+    async ({ query: { path, trust, ...choice }, exchange: { principal: user } }) => {
+      const found = await onStorage(
+        storage,
+        "read an OVA",
+        () => vms.readOva(path, { ...choice, trust: trust === "true" }),
+      );
       if (!found.uuid || user?.kind !== "user" || !user.scope) return respondJson(200, found);
       const warnings = [...found.warnings, "not imported: SMBIOS UUID, which a scoped token cannot choose"];
       return respondJson(200, { ...found, uuid: undefined, warnings });
@@ -86,12 +115,17 @@ export function addOvaOperations(
     tag: "VMs",
     summary: "Create a VM from an OVA",
     description: "As VmCreate, but disks may have their source in the archive, as OvaGet proposes. " +
-      "With uuid, the VM gets that UUID.",
+      `With uuid, the VM gets that UUID. A CD with the source <ova>/${ENVIRONMENT_CD} gets the environment.`,
     query: DefinitionQuerySchema,
     body: {
       schema: z.strictObject({
         ova: SourcePath,
         uuid: Uuid.optional(),
+        environment: z.strictObject({
+          id: SystemId,
+          properties: z.array(z.strictObject(PROPERTY).openapi("OvfValue")),
+        }).openapi("OvfEnvironment").optional(),
+        reset_nvram: z.boolean().optional().openapi({ description: "Leave out its UEFI variables" }),
         vmdef: VmdefSchema,
         host: hostWish("Host to create it on, or empty for the host that receives the request"),
       }).openapi("OvaImportOptions"),
@@ -115,7 +149,7 @@ export function addOvaOperations(
     path: "/vms/{uuid}/ova",
     tag: "VMs",
     summary: "Export a VM as an OVA",
-    description: "The VM must be off. The archive has its disks, NICs and settings.",
+    description: "The VM must be off. The archive has its disks, CDs, UEFI variables and settings.",
     body: {
       schema: z.strictObject({ path: OvaPath }).openapi("OvaExportOptions"),
       example: { path: EXAMPLE },

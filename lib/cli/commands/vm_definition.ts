@@ -403,8 +403,7 @@ export const VM_DEFINITION_COMMANDS: readonly Command[] = [
     path: ["vm", "export-ova"],
     summary: "Export a stopped VM and its disks to an OVA",
     description:
-      "The file has the disks, the CPUs, the memory, the NICs and the kind of firmware. It lacks UEFI " +
-      "variables, the TPM, and all other settings: vm export prints those.",
+      "The file has the disks, CDs, UEFI variables and settings. It lacks snapshots and TPM state.",
     arguments: [VM, OVA],
     flags: WAIT_FLAGS,
     examples: [{
@@ -425,6 +424,14 @@ export const VM_DEFINITION_COMMANDS: readonly Command[] = [
     flags: [
       { name: "vm", value: "<id>", summary: "Which of several VMs in an OVF descriptor" },
       { name: "size", value: "<id>", summary: "Which of its deployment sizes" },
+      {
+        name: "property",
+        value: "<key=value>",
+        repeat: true,
+        summary: "Set an OVF property; --dry-run lists them",
+      },
+      { name: "trust", summary: "For your own export: keep networks, custom fields and host resources" },
+      { name: "reset-nvram", summary: "Leave out the UEFI variables of an export" },
       { name: "keep-ids", summary: "Keep MAC addresses, UUID and generation ID under another name" },
       { name: "new-ids", summary: "Give it new MAC addresses, UUID and generation ID" },
       ...DEFINITION_FLAGS,

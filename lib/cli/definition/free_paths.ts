@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { FieldIssue } from "../../model/error.ts";
+import { isImportedCd } from "../../model/ova.ts";
 import { allDisks, isProvisioned, namedDisks, ownsStorage, type Vmdef } from "../../model/vm.ts";
 
 const ATTEMPTS_MAX = 32;
@@ -19,7 +20,9 @@ export async function takenPaths(
   const taken = new Set(own);
   for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt++) {
     const def = await define(taken);
-    const added = namedDisks(def).filter(([, disk]) => ownsStorage(disk) && !taken.has(disk.path));
+    const added = namedDisks(def).filter(([, disk]) =>
+      (ownsStorage(disk) || isImportedCd(disk)) && !taken.has(disk.path)
+    );
     const obstacles = added.length === 0 ? [] : await check(def);
     const refused = added.filter(([name]) => obstacles.some(({ field }) => field === `${name}.path`));
     if (refused.length === 0) return taken;
@@ -37,9 +40,10 @@ export async function withFreeNumbers(
   typed: readonly string[],
   check: Parameters<typeof takenPaths>[2],
 ): Promise<Vmdef> {
-  const number = /(?<=[/.]disk)\d{1,4}(?=(\.qcow2|\.raw)?$)/;
+  const number = /(?<=[/.]disk)\d{1,4}(?=(\.qcow2|\.raw)?$)|\d{1,4}(?=\.iso$)/;
   const generated = allDisks(def).filter((disk) =>
-    isProvisioned(disk) && number.test(disk.path) && !typed.some((text) => text.includes(disk.path))
+    (isProvisioned(disk) || isImportedCd(disk)) && number.test(disk.path) &&
+    !typed.some((text) => text.includes(disk.path))
   );
   const define = (taken: ReadonlySet<string>): Vmdef => {
     const used = new Set([

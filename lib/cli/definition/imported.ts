@@ -5,7 +5,7 @@ import { type ImportedNic, nicWarning, type OvaProposal } from "../../model/ova.
 import { IMAGES_ROOT } from "../../model/paths.ts";
 import { Issues } from "../../model/rules.ts";
 import { allDisks, type Vmdef } from "../../model/vm.ts";
-import { copyDefinition } from "./copy.ts";
+import { withOwnIdentity } from "./copy.ts";
 import { pairs } from "./flag_values.ts";
 import { type DefinitionFlags, definitionFromFlags } from "./flags.ts";
 
@@ -16,14 +16,20 @@ export function importedDefinition(
   keepsIds: boolean,
 ): { readonly vmdef: Vmdef; readonly warnings: readonly string[] } {
   const { name = found.name } = flags;
-  const renamed = name === found.name ? found : copyDefinition(found, name);
+  const renamed = { ...keepsIds ? found : withOwnIdentity(found, name), name };
   const [osdisk = found.osdisk, ...disks] = [...allDisks(renamed), ...flags.cdrom ? [] : cds].map((disk) => ({
     ...disk,
     path: disk.path.replace(`${IMAGES_ROOT}/${found.name}/`, () => `${IMAGES_ROOT}/${name}/`),
   }));
-  const genid = keepsIds ? found.genid : found.genid && "auto";
-  const { net, connected } = connect(nics, flags, keepsIds);
-  const vmdef = definitionFromFlags({ ...flags, net }, { ...renamed, osdisk, disks, genid });
+  // A trusted export has its networks, unless --net chooses others.
+  const isConnected = found.nets.length > 0 && !flags.net?.length;
+  const { net, connected } = isConnected ? { net: [], connected: nics } : connect(nics, flags, keepsIds);
+  const vmdef = definitionFromFlags({ ...flags, net }, {
+    ...renamed,
+    osdisk,
+    disks,
+    ...!isConnected && { nets: [], vlanid: 0 },
+  });
   const changed = connected.filter(({ mac }) =>
     mac && !keepsIds && vmdef.nets.every((net) => net.mac !== mac)
   );
@@ -33,6 +39,9 @@ export function importedDefinition(
       ...warnings.filter((line) => nics.every((nic) => nicWarning(nic) !== line)),
       ...nics.filter((nic) => !connected.includes(nic)).map(nicWarning),
       ...uuid && !keepsIds ? ["it gets a new SMBIOS UUID; --keep-ids keeps it"] : [],
+      ...found.cloud_init?.address && !vmdef.cloud_init?.address
+        ? ["its static address is left out; --keep-ids keeps it"]
+        : [],
       ...changed.map(({ mac }) => `its NIC ${mac} gets a new MAC address; --keep-ids keeps it`),
     ],
   };

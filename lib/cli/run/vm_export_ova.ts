@@ -16,7 +16,7 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
     vm,
     title: `Exporting ${vm.name}`,
     ...requestFor("POST /vms/{uuid}/ova", { uuid: vm.uuid, body: { path } }),
-    done: () => `exported to ${path}`,
+    done: (_, warning) => `exported to ${path}${warning && `; ${warning}`}`,
     details: () => ({ path }),
     begun: "exporting",
   }));

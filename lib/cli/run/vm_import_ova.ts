@@ -8,6 +8,7 @@ import type { Context } from "../core/command.ts";
 import type { ExitCode } from "../core/exit_code.ts";
 import type { Input } from "../core/input.ts";
 import { importedDefinition } from "../definition/imported.ts";
+import { withProperties } from "../definition/ovf_properties.ts";
 import { sanitize } from "../output/sanitize.ts";
 
 /** `vm import-ova`. */
@@ -28,14 +29,33 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
 
 async function create(context: Context, input: Input, path: string): Promise<ExitCode> {
   const cluster = await context.cluster();
-  const query = { path, vm: input.string("vm"), size: input.string("size") };
+  const query = {
+    path,
+    vm: input.string("vm"),
+    size: input.string("size"),
+    trust: input.flag("trust") ? "true" : undefined,
+  };
   const proposal = await cluster.call("GET /ova", { query });
   const { path: ova = path, uuid, vmdef: { name } } = proposal;
   const flags = await definitionFlags(input, context);
   const isCopy = (flags.name ?? name) !== name || input.flag("duplicate-name") || input.flag("new-ids");
   const keepsIds = input.flag("keep-ids") || !isCopy;
-  const { vmdef, warnings } = importedDefinition(proposal, flags, keepsIds);
-  for (const warning of warnings) context.err.line(sanitize(`${name}: ${warning}`));
+  const imported = importedDefinition(proposal, flags, keepsIds);
+  const { vmdef, environment, warnings, listing } = withProperties(
+    imported.vmdef,
+    proposal,
+    input.strings("property"),
+  );
+  for (const warning of [...imported.warnings, ...warnings, ...input.flag("dry-run") ? listing : []]) {
+    context.err.line(sanitize(`${name}: ${warning}`));
+  }
   const { host, chosen } = await placed(vmdef, cluster, input);
-  return await createVm({ vmdef, host, ova, ...keepsIds && { uuid } }, { context, cluster, input, chosen });
+  return await createVm({
+    vmdef,
+    host,
+    ova,
+    environment,
+    reset_nvram: input.flag("reset-nvram") || undefined,
+    ...keepsIds && { uuid },
+  }, { context, cluster, input, chosen });
 }

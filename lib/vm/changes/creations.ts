@@ -13,6 +13,7 @@ import { inheritedInstance } from "../../model/cloud_init_documents.ts";
 import type { Mode } from "../../model/dry_run.ts";
 import { Firmware } from "../../model/enums.ts";
 import { type FieldIssue, VirtxError } from "../../model/error.ts";
+import type { OvaChoice, OvaProposal } from "../../model/ova.ts";
 import { SHARED_ROOT } from "../../model/paths.ts";
 import {
   allDisks,
@@ -31,6 +32,7 @@ import type { Registry } from "../../registry/registry.ts";
 import type { Clock } from "../../std/clock.ts";
 import type { Storage } from "../../storage/host/storage.ts";
 import type { RestorePlan } from "./restoring.ts";
+import type { StoredVm } from "../../storage/stored_vmdef.ts";
 import type { LocalVms } from "../local/local_vms.ts";
 import type { LunWipes } from "../luns/lun_wipes.ts";
 import { provisioningWipes } from "../luns/vm_wipes.ts";
@@ -83,7 +85,9 @@ export class Creations {
   }
 
   async create(
-    { vmdef, host, clone_of, ova, uuid: kept, duplicateName }: VmCreateOptions & DefinitionPermissions,
+    { vmdef, host, clone_of, ova, uuid: kept, duplicateName, ...more }:
+      & VmCreateOptions
+      & DefinitionPermissions,
     uuid: string,
     control?: OperationControl,
   ): Promise<string> {
@@ -100,12 +104,12 @@ export class Creations {
       requireNone(checked.obstacles, verb);
       const { plan } = checked;
       await using staged = ova === undefined ? undefined : await (await import("./staged_import.ts"))
-        .stageImport(storage.appliances, ova, plan.provision, control);
+        .stageImport(storage.appliances, { ...more, ova }, plan.provision, control);
       await this.#requireUnused(kept, verb, ova); // staging can take hours
       const context = await platform.context(plan.def.firmware);
       const restore = await this.#restore(uuid, plan.def);
       const made = original?.plan(uuid, plan.def, context) ?? restore ??
-        await this.#inheriting(uuid, vmdef, buildDomainXml(uuid, plan.def, context));
+        await this.#inheriting(uuid, vmdef, buildDomainXml(uuid, plan.def, context), staged?.stored);
       for (const warning of restore?.warnings ?? []) control?.warn(warning);
       if (this.#o.wipesLuns) await this.#o.wipes.wipe(provisioningWipes(uuid, vmdef), control);
       if (plan.def.firmware === Firmware.uefi) await storage.variables.prepare();
@@ -178,13 +182,15 @@ export class Creations {
     uuid: string,
     def: Vmdef,
     xml: string,
+    exported?: StoredVm,
   ): Promise<Pick<ChangePlan, "copies" | "complete"> & { readonly newXml: string }> {
     const { storage } = this.#o;
-    const stored = await storage.contents.storedVm(def.osdisk);
+    const stored = await storage.contents.storedVm(def.osdisk) ?? exported;
     if (stored === undefined) return { newXml: xml };
     const newXml = stored.instance
       ? withCloudInstance(xml, inheritedInstance(uuid, def, stored.def, stored.instance))
       : xml;
+    if (stored.variables === "") return { newXml };
     // They have the keys of Secure Boot, and each firmware has its own kind.
     if (def.firmware !== Firmware.uefi || Boolean(stored.def.secure_boot) !== Boolean(def.secure_boot)) {
       return { newXml };
@@ -222,6 +228,21 @@ export class Creations {
       : await Original.read(this.#o, clone_of, "clone", isDryRun);
     requireNone(sourceObstacles(vmdef, { xml: original?.xml, ova }), verb);
     return original;
+  }
+
+  /** See VmUseCases.readOva. */
+  async readOva(path: string, choice: OvaChoice = {}): Promise<OvaProposal> {
+    const isUnused = (uuid: string) =>
+      this.#requireUnused(uuid, "import", path).then(() => true, (error) => {
+        if (error instanceof VirtxError && error.kind === "conflict") return false;
+        throw error;
+      });
+    return await (await import("../foreign/proposal.ts")).propose(
+      this.#o.storage.appliances,
+      path,
+      choice,
+      isUnused,
+    );
   }
 
   /** See VmUseCases.exportOva. Few hosts ever need the code, so it is loaded late. */

@@ -1,13 +1,16 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /** Turns VMs into OVA files. */
 import { printOvf } from "../../domain_xml/ovf.ts";
-import { parseDomainXml } from "../../domain_xml/parse.ts";
+import { storableDefinition } from "../../domain_xml/cloud_instance.ts";
+import { diskRef } from "../../model/disk_ref.ts";
+import { isInvalid } from "../../model/error.ts";
 import type { Mode } from "../../model/dry_run.ts";
 import { DiskDevice } from "../../model/enums.ts";
 import { allDisks } from "../../model/vm.ts";
 import { onStorage } from "../../posix/storage_error.ts";
 import type { OperationControl } from "../operations/operation_handle.ts";
 import { Original, type OriginalOptions } from "./clones.ts";
+import { hasLocalVariables } from "./variables.ts";
 
 /** See VmUseCases.exportOva. */
 export async function exportOva(
@@ -18,14 +21,28 @@ export async function exportOva(
   { isDryRun }: Mode = {},
 ): Promise<void> {
   const original = await Original.read(o, uuid, "export", isDryRun);
-  const { def } = parseDomainXml(original.xml);
+  const def = { ...storableDefinition(original.xml), uuid };
   await onStorage(`Cannot export VM "${def.name}" to "${path}"`, async () => {
     const written = allDisks(def).filter(({ device }) => device !== DiskDevice.cdrom);
     const disks = await original.contents(written.map(({ path }) => path));
     if (isDryRun) return await o.storage.appliances.requireFree(path);
+    const cds = new Map<string, string>();
+    for (const [at, { path }] of allDisks(def).filter((disk) => !written.includes(disk)).entries()) {
+      const content = diskRef(path).inFilePool && await o.storage.layers.content([path]).catch((error) => {
+        if (!isInvalid(error)) throw error;
+      });
+      if (content) cds.set(`cd${at}.iso`, content.file);
+      else if (path) control?.warn(`CD "${path}" is left out: it is no file of a pool`);
+    }
+    if (def.tpm) control?.warn("its TPM state is left out, because an OVA is not encrypted");
+    if (hasLocalVariables(original.xml)) {
+      control?.warn("its UEFI variables are left out; run virtx vm modernize first");
+    }
     const describe = (files: Parameters<typeof printOvf>[1]) => printOvf(def, files);
     await o.storage.appliances.write(path, {
       disks,
+      cds,
+      variables: (file) => o.storage.variables.keep(uuid, file),
       describe,
       check: original.requireUnchanged,
       signal: control?.signal,

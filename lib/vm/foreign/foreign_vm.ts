@@ -1,19 +1,23 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { NetModel } from "../../model/enums.ts";
 import type { Loose } from "../../model/normalise.ts";
-import type { ImportedNic } from "../../model/ova.ts";
+import type { ImportedNic, OvfEnvironment } from "../../model/ova.ts";
 import type { Disk, Vmdef } from "../../model/vm.ts";
 import { refuse } from "../../storage/formats/slice.ts";
 
 /** What each reader makes of another product's description of a VM. */
 export interface ForeignVm {
-  /** Without disks and NICs. */
+  /** Without disks. Only a trusted export has networks. */
   readonly def: NonNullable<Loose<Vmdef>>;
   /** The boot disk first. */
   readonly disks: readonly ForeignDisk[];
   readonly nics: readonly ImportedNic[];
   /** Its SMBIOS UUID. */
   readonly uuid?: string | undefined;
+  readonly environment?: OvfEnvironment | undefined;
+  /** Whether virtxd has exported it, and whether with UEFI variables. */
+  readonly isOwn?: boolean;
+  readonly hasVariables?: boolean;
   /** What it has and cannot be imported. */
   readonly dropped: readonly string[];
   /** Choices that were made for the user. */

@@ -5,7 +5,7 @@ import { readXml } from "../../domain_xml/read.ts";
 import { markupOf } from "../../domain_xml/scan.ts";
 import { DiskBus, DiskDevice, Firmware } from "../../model/enums.ts";
 import { errorMessage } from "../../model/error.ts";
-import type { ImportedNic, OvaChoice } from "../../model/ova.ts";
+import { EXPORTED_VARIABLES, type ImportedNic, type OvaChoice, type OvfProperty } from "../../model/ova.ts";
 import { refuse } from "../../storage/formats/slice.ts";
 import {
   byAddress,
@@ -44,9 +44,9 @@ export function readOvf(xml: string, choice: OvaChoice = {}): ForeignVm {
     !known.includes(typeOf(item)) && !/vtpm|vmci/.test(text(item, "ResourceSubType")) &&
     (typeOf(item) !== FLOPPY || text(item, "HostResource"))
   ).map((item) => `device "${text(item, "ElementName") || text(item, "Caption") || typeOf(item)}"`);
-  const properties = all(envelope, "Property").map((one) => valueOf(one, "key")).filter(Boolean);
-  if (properties.length > 0) dropped.push(`OVF properties ${[...new Set(properties)].join(", ")}`);
-  return withOwnSettings(text(system, "VirtxdDefinition"), {
+  const properties = propertiesOf(envelope, system, size);
+  const iso = /\biso\b/i.test(valueOf(hardware, "transport"));
+  return withOwnSettings(text(system, "VirtxdDefinition"), choice.trust ?? false, {
     def: {
       name: nameOf(system),
       description: text(system, "Annotation"),
@@ -69,7 +69,45 @@ export function readOvf(xml: string, choice: OvaChoice = {}): ForeignVm {
     nics: nicsOf(ofType(ETHERNET), vbox),
     dropped,
     notes,
+    environment: properties.length > 0 ? { id: valueOf(system, "id"), iso, properties } : undefined,
+    hasVariables: all(envelope, "File").some((file) => valueOf(file, "href") === EXPORTED_VARIABLES),
   });
+}
+
+/** The JSON of the definition in an export of virtxd. Empty for other descriptors. */
+export function ownDefinition(xml: string): string {
+  return text(parse(xml), "VirtxdDefinition");
+}
+
+/** A VM's properties, and those of the collections around it, to which its values may refer (§9.5). */
+function propertiesOf(envelope: XmlElement, system: XmlElement, size: string): OvfProperty[] {
+  const found = new Map<string, OvfProperty>();
+  const leadsThere = (node: XmlElement) => node === system || all(node, "VirtualSystem").includes(system);
+  for (let at: Node = envelope; at; at = at.children.find(leadsThere)) {
+    for (const section of at.children.filter((inner) => kindOf(inner) === "ProductSection")) {
+      for (const one of all(section, "Property").filter((one) => valueOf(one, "key"))) {
+        const key = [valueOf(section, "class"), valueOf(one, "key"), valueOf(section, "instance")].filter(
+          Boolean,
+        ).join(".");
+        const value = defaultOf(one, size), parent = found.get(/^\$\{(.+)\}$/.exec(value)?.[1] ?? "");
+        found.set(key, {
+          key,
+          value: parent?.value ?? value,
+          label: text(one, "Label"),
+          type: valueOf(one, "type"),
+          qualifiers: valueOf(one, "qualifiers"),
+          // vCenter fills in expressions such as ${autoIp:LAN}. Here the user has to.
+          configurable: /true|1/i.test(valueOf(one, "userConfigurable")) || value.startsWith("${"),
+          password: /true|1/i.test(valueOf(one, "password")) || !!parent?.password,
+        });
+      }
+    }
+  }
+  return [...found.values()];
+}
+
+function defaultOf(property: Node, size: string): string {
+  return valueOf(all(property, "Value").find((one) => appliesTo(size, one)) ?? property, "value");
 }
 
 function parse(xml: string): XmlElement {
@@ -143,10 +181,7 @@ function disksOf(envelope: Node, drives: readonly Node[], size: string, dropped:
   const [files, disks, properties] = [index("File", "id"), index("Disk", "diskId"), index("Property", "key")];
   const hrefOf = (id: string) =>
     valueOf(files.get(id), "href") || refuse(`its descriptor lacks the file "${id}"`);
-  const expand = (whole: string, key: string) => {
-    const property = properties.get(key);
-    return valueOf(all(property, "Value").find((one) => appliesTo(size, one)) ?? property, "value") || whole;
-  };
+  const expand = (whole: string, key: string) => defaultOf(properties.get(key), size) || whole;
   return drives.flatMap((item): ForeignDisk[] => {
     const resource = text(item, "HostResource"), id = resource.replace(/^(ovf:)?\/*(disk|file)\//, "");
     const disk = resource.includes("file/") ? undefined : disks.get(id), ref = valueOf(disk, "fileRef");
@@ -201,13 +236,16 @@ function mib(amount: string, unit: string, what: string): number {
   return Math.ceil(count(amount, what) * bytes / 2 ** 20);
 }
 
-/** The outermost descendants with these local names. OVF 0.9 names sections by their xsi:type. */
+/** The outermost descendants with these local names. */
 function all(root: Node, ...names: readonly string[]): XmlElement[] {
-  return root?.children.flatMap((inner) => {
-    const name = localName(inner.name), isTyped = name === "Section" || name === "Content";
-    const kind = isTyped ? localName(valueOf(inner, "type")).replace(/_Type$/, "") : name;
-    return names.includes(kind) ? [inner] : all(inner, ...names);
-  }) ?? [];
+  return root?.children.flatMap((inner) => names.includes(kindOf(inner)) ? [inner] : all(inner, ...names)) ??
+    [];
+}
+
+/** OVF 0.9 names sections by their xsi:type. */
+function kindOf(node: XmlElement): string {
+  const name = localName(node.name), isTyped = name === "Section" || name === "Content";
+  return isTyped ? localName(valueOf(node, "type")).replace(/_Type$/, "") : name;
 }
 
 function text(root: Node, ...names: readonly string[]): string {

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { DiskDevice, DiskProvisioning } from "../../model/enums.ts";
 import { RESERVED_FIELDS } from "../../model/hardware.ts";
+import { isUuid } from "../../model/uuid.ts";
 import { allDisks } from "../../model/vm.ts";
 import { given } from "../../std/given.ts";
 import { parseIfJson } from "../../std/json.ts";
@@ -8,32 +9,47 @@ import { refuse } from "../../storage/formats/slice.ts";
 import { storedVmdef } from "../../storage/stored_vmdef.ts";
 import type { ForeignVm } from "./foreign_vm.ts";
 
-/** Anybody can forge an export, so it gets nothing of the host, and no team, placement rule or network. */
+/** Anybody can forge an export, so only a trusted one gets host resources, a team or placement rules. */
 const WITHHELD = [...RESERVED_FIELDS, "custom", "network_boot"] as const;
 
 /** Adds the settings that OVF cannot express. @param json the definition in an export of virtxd, or empty */
-export function withOwnSettings(json: string, vm: ForeignVm): ForeignVm {
+export function withOwnSettings(json: string, isTrusted: boolean, vm: ForeignVm): ForeignVm {
   if (json === "") return vm;
-  const own = storedVmdef(parseIfJson(json)) ?? refuse("its virtxd definition is damaged");
-  const { user, ssh_keys, packages, address } = own.cloud_init ?? {};
+  const stored = parseIfJson(json), uuid = String(Object(stored).uuid);
+  const own = storedVmdef(stored) ?? refuse("its virtxd definition is damaged");
+  const { user, ssh_keys, packages, ...network } = own.cloud_init ?? {};
   const cloudInit = given({ user, ssh_keys, packages });
-  const withheld = WITHHELD.filter((name) => String(own[name] ?? "") !== "");
+  const withheld = isTrusted ? [] : [
+    ...WITHHELD.filter((name) => String(own[name] ?? "") !== ""),
+    ...Object.keys(network),
+  ];
   const cds = allDisks(own).filter(({ device }) => device === DiskDevice.cdrom);
   const disks = allDisks(own).filter((disk) => !cds.includes(disk));
+  const fileOf = (cd: number) => vm.disks.find(({ file }) => file === `cd${cd}.iso`)?.file;
   return {
+    ...vm,
+    isOwn: true,
+    uuid: isUuid(uuid) ? uuid : undefined,
     def: {
       ...own,
-      ...Object.fromEntries(WITHHELD.map((name) => [name, undefined])),
-      cloud_init: Object.keys(cloudInit).length > 0 ? cloudInit : undefined,
-      vlanid: 0,
-      genid: own.genid && "auto",
+      ...!isTrusted && {
+        ...Object.fromEntries(WITHHELD.map((name) => [name, undefined])),
+        cloud_init: Object.keys(cloudInit).length > 0 ? cloudInit : undefined,
+        nets: [],
+        vlanid: 0,
+      },
+      genid: own.genid && "auto", // the original may have run since
     },
-    disks: vm.disks.map((disk, at) => ({
-      ...disks[at],
-      ...disk,
-      device: disk.device ?? DiskDevice.disk,
-      prov: disks[at]?.prov || DiskProvisioning.thin,
-    })),
+    disks: [
+      ...vm.disks.filter(({ device }) => device !== DiskDevice.cdrom).map((disk, at) => ({
+        ...disks[at],
+        ...disk,
+        ...!isTrusted && { path: "" }, // only qcow2 stops growing before the pool is full
+        device: DiskDevice.disk,
+        prov: disks[at]?.prov || DiskProvisioning.thin,
+      })),
+      ...cds.map((cd, at) => ({ ...cd, file: fileOf(at) })),
+    ],
     nics: own.nets.map(({ name, nettype: _, ...net }) => ({
       ...own.vlanid && { vlan: own.vlanid },
       ...net,
@@ -41,9 +57,9 @@ export function withOwnSettings(json: string, vm: ForeignVm): ForeignVm {
     })),
     dropped: [
       ...vm.dropped,
-      ...withheld.length > 0 ? [`settings ${withheld.join(", ")}`] : [],
-      ...address ? [`static address ${address}, with its gateway and DNS servers`] : [],
-      ...cds.filter(({ path }) => path).map(({ path }) => `CD "${path}"`),
+      ...withheld.length > 0 ? [`settings ${withheld.join(", ")}; --trust keeps them`] : [],
+      ...cds.includes(own.osdisk) && disks.length > 0 ? ["booting from its CD first"] : [],
+      ...cds.filter(({ path }, at) => path && !fileOf(at)).map(({ path }) => `CD "${path}"`),
     ],
   };
 }

@@ -2,7 +2,15 @@
 import { DiskBus, DiskDevice, DiskManagement, DiskProvisioning, Firmware } from "../../model/enums.ts";
 import { DESCRIPTION_MAX, DISK_MAX_MIB, NAME_MAX } from "../../model/limits.ts";
 import { normaliseVmdef } from "../../model/normalise.ts";
-import { isImportedCd, nicWarning, type OvaChoice, type OvaProposal, sourceIn } from "../../model/ova.ts";
+import {
+  isEnvironmentFile,
+  isImportedCd,
+  nicWarning,
+  type OvaChoice,
+  type OvaProposal,
+  sourceIn,
+  sourceName,
+} from "../../model/ova.ts";
 import { IMAGES_ROOT } from "../../model/paths.ts";
 import type { Disk } from "../../model/vm.ts";
 import { onStorage } from "../../posix/storage_error.ts";
@@ -21,16 +29,19 @@ const DISKS_MAX = 256;
 export async function propose(
   appliances: Appliances,
   path: string,
-  choice: OvaChoice = {},
+  choice: OvaChoice,
+  isUnused: (uuid: string) => Promise<boolean>,
 ): Promise<OvaProposal> {
-  return await onStorage(`Cannot read "${path}"`, async () => {
+  return await onStorage(`Cannot read "${sourceName(path)}"`, async () => {
     await using source = await appliances.open(path);
-    const vm = await read(source, choice), { def, nics, uuid } = vm;
+    const vm = await read(source, choice), { def, nics, environment } = vm;
+    // An export often returns to the cluster that has its original, or remains of it.
+    const uuid = vm.isOwn && vm.uuid && !await isUnused(vm.uuid) ? undefined : vm.uuid;
     const name = def.name?.replace(/[^\w.]+/g, "-").replace(/^[-.]+/, "").slice(0, NAME_MAX) || "appliance";
     const [osdisk = refuse("its VM has no disk"), ...disks] = await disksOf(source, vm, name);
     const vmdef = normaliseVmdef({
       ...def,
-      ...{ name, osdisk, disks, nets: [] },
+      ...{ name, osdisk, disks },
       cpudef: { model: "host-model", ...def.cpudef },
       description: def.description?.replace(/(?![\n\t])\p{Cc}/gu, "").slice(0, DESCRIPTION_MAX) || undefined,
       secure_boot: def.secure_boot || undefined,
@@ -38,7 +49,10 @@ export async function propose(
     });
     const dropped = [
       ...vm.dropped,
-      ...def.firmware === Firmware.uefi ? ["UEFI variables; the guest may need a new boot entry"] : [],
+      ...uuid === vm.uuid ? [] : ["UUID, which its original has in this cluster"],
+      ...def.firmware === Firmware.uefi && !vm.hasVariables
+        ? ["UEFI variables; the guest may need a new boot entry"]
+        : [],
       ...def.tpm ? ["TPM state; BitLocker will ask for its recovery key"] : [],
     ];
     const lost = dropped.map((what) => `not imported: ${what}`);
@@ -49,6 +63,7 @@ export async function propose(
       cds,
       nics,
       uuid,
+      environment,
       warnings: [...vm.notes ?? [], ...lost, ...nics.map(nicWarning)],
     };
   });
@@ -83,10 +98,13 @@ async function disksOf(source: ImportSource, vm: ForeignVm, name: string): Promi
     };
     if (!(common.size <= DISK_MAX_MIB)) refuse(`its disk of ${common.size} MiB is too large`);
     if (disk.device === DiskDevice.cdrom) {
-      cds.push({ ...common, path: `${IMAGES_ROOT}/${name}/cd${cds.length}.iso`, size: 0 });
+      const stem = isEnvironmentFile(disk.path ?? "") ? "ovf-env" : "cd";
+      cds.push({ ...common, path: file ? `${IMAGES_ROOT}/${name}/${stem}${cds.length}.iso` : "", size: 0 });
     } else {
       if (common.size === 0) refuse(`its descriptor gives no capacity for disk ${file ?? disks.length}`);
-      const path = `${IMAGES_ROOT}/${name}/disk${disks.length}.qcow2`;
+      const path = `${IMAGES_ROOT}/${name}/disk${disks.length}.${
+        disk.path?.endsWith(".raw") ? "raw" : "qcow2"
+      }`;
       disks.push({ prov: DiskProvisioning.thin, ...common, path, man: DiskManagement.managed });
     }
   }

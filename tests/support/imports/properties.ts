@@ -14,7 +14,7 @@ import { readProxmox } from "../../../lib/vm/foreign/proxmox.ts";
 import { readVmx } from "../../../lib/vm/foreign/vmx.ts";
 import { run } from "../run.ts";
 import { TempDir } from "../temp_dir.ts";
-import { ovf, PROXMOX, vma, VMX } from "./samples.ts";
+import { APPLIANCE, PROXMOX, vma, VMX } from "./samples.ts";
 
 type Runs = { readonly numRuns: number; readonly seed?: number };
 
@@ -58,7 +58,7 @@ async function extracted(archive: Buffer, size: number): Promise<Buffer> {
 /** Registers the properties of the import parsers as tests. */
 export function testImportParsers(runs: Runs): void {
   Deno.test("a damaged OVF, VMX or Proxmox configuration is read or refused", async () => {
-    await survivesDamage(Buffer.from(ovf()), (bytes) => readOvf(`${bytes}`), runs);
+    await survivesDamage(Buffer.from(APPLIANCE), (bytes) => readOvf(`${bytes}`), runs);
     await survivesDamage(Buffer.from(VMX), (bytes) => readVmx(`${bytes}`), runs);
     await survivesDamage(Buffer.from(PROXMOX), (bytes) => readProxmox(`${bytes}`, ["drive-scsi0"]), runs);
   });

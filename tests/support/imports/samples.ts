@@ -31,6 +31,24 @@ ${item(10, 6, { Connection: "LAN", ResourceSubType: "VmxNet3", Address: "00:50:5
 ${more}</VirtualHardwareSection></VirtualSystem></Envelope>`;
 }
 
+/** The same in a collection, with properties. */
+export const APPLIANCE = ovf().replace(
+  "<VirtualSystem ",
+  `<VirtualSystemCollection ovf:id="all">
+<ProductSection><Property ovf:key="domain" ovf:value="example.org"/></ProductSection>$&`,
+)
+  .replace(
+    "<VirtualHardwareSection>",
+    `<ProductSection ovf:class="net" ovf:instance="1">
+<Property ovf:key="search" ovf:value="\${domain}"/>
+<Property ovf:key="mode" ovf:userConfigurable="true" ovf:qualifiers='ValueMap{"a", "b c"}' ovf:value="a">
+<Label>Mode</Label><Value ovf:value="b c" ovf:configuration="m"/></Property></ProductSection>
+<ProductSection><Property ovf:key="ssh" ovf:type="boolean" ovf:userConfigurable="true" ovf:value="False"/>
+<Property ovf:key="password" ovf:userConfigurable="true" ovf:password="true" ovf:qualifiers="MinLen(4)"/>
+</ProductSection><VirtualHardwareSection ovf:transport="com.vmware.guestInfo iso">`,
+  )
+  .replace("</Envelope>", "</VirtualSystemCollection>$&");
+
 export const VMX = `.encoding = "UTF-8"
 displayName = "mail"
 annotation = "a |22b|22|0Ac"

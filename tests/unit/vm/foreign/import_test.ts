@@ -2,12 +2,14 @@
 import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
 import { importedDefinition } from "../../../../lib/cli/definition/imported.ts";
-import { NetModel } from "../../../../lib/model/enums.ts";
+import { DiskBus, DiskDevice, Firmware, NetModel, NetType } from "../../../../lib/model/enums.ts";
 import { nicWarning } from "../../../../lib/model/ova.ts";
-import { item, ovf, PROXMOX, PROXMOX_UUID, vma, VMX } from "../../../support/imports/samples.ts";
+import { APPLIANCE, item, ovf, PROXMOX, PROXMOX_UUID, vma, VMX } from "../../../support/imports/samples.ts";
 import { run } from "../../../support/run.ts";
 import { VmHost } from "../../../support/vm_host.ts";
 import { disk, SMALL_VMDEF } from "../../../support/vmdef_examples.ts";
+import { withProperties } from "../../../../lib/cli/definition/ovf_properties.ts";
+import { diskAt } from "../../../support/shared_storage.ts";
 
 const sh = ({ shared }: VmHost, line: string) => run("sh", "-ec", `cd ${shared.at("/vms/ds")}; ${line}`);
 
@@ -149,4 +151,66 @@ Deno.test("a truncated qcow2 file is not attached, and a short raw one causes a 
   mbr.writeUInt16BE(0x55aa, 510);
   await Deno.writeFile(host.shared.at("/vms/ds/cut.raw"), mbr);
   assert.deepEqual(await verdict("cut.raw"), [false, true]);
+});
+
+Deno.test("OVF properties are checked, and reach the guest on a CD", async () => {
+  await using host = await withFolder(APPLIANCE);
+  const proposal = await host.vms.readOva("/vms/ds/in");
+  const set = (...flags: string[]) => withProperties(proposal.vmdef, proposal, flags);
+  assert.match(set().warnings.join(), /needs --property for password$/);
+  for (const flag of ["ssh", "ssh=maybe", "other=1", "domain=a", "password=abc", "net.mode.1=b"]) {
+    assert.throws(() => set(flag), /Cannot set/, flag);
+  }
+  const { vmdef, environment, listing, warnings } = set("password=<ü=&>", "ssh=true");
+  assert.deepEqual([warnings, listing.at(-1)], [[], "--property password=***"]);
+  await host.vms.create({ vmdef, environment, host: "", ova: proposal.path });
+  const cd = await Deno.readTextFile(host.shared.at("/vms/ds/Mail-server/ovf-env0.iso"));
+  assert.deepEqual(
+    Array.from(cd.matchAll(/oe:key=.(.*). oe:value=.(.*).\/>/g), ([, key, value]) => `${key} ${value}`),
+    [
+      "domain example.org",
+      "net.search.1 example.org",
+      "net.mode.1 b c",
+      "ssh True",
+      "password &lt;ü=&amp;&gt;",
+    ],
+  );
+});
+
+Deno.test("a trusted export is the same VM in another cluster", async () => {
+  await using from = await withFolder();
+  await using to = await VmHost.start();
+  const drive = { device: DiskDevice.cdrom, bus: DiskBus.sata }, ova = "/vms/ds/a.ova";
+  await sh(from, "mkdir web; head -c 4096 d.raw > web/cd1.iso");
+  const vm = await from.vms.create({
+    host: "",
+    vmdef: {
+      ...SMALL_VMDEF,
+      name: "web",
+      firmware: Firmware.uefi,
+      osdisk: diskAt("/vms/ds/web/disk0.raw", { size: 1, serial: "s1" }),
+      disks: [disk("", drive), disk("/vms/ds/web/cd1.iso", drive)],
+      nets: [{ name: "br0", nettype: NetType.bridge, model: NetModel.virtio, mac: "" }],
+      custom: [{ name: "team", value: "red" }],
+      cpu_shares: 50,
+      cloud_init: { user: "me", address: "192.0.2.5/24", dns: ["192.0.2.1"] },
+    },
+  });
+  await sh(from, `cat d.raw > web/disk0.raw; printf '%40s_FVH%980s' a b > nvram/${vm}.fd`);
+  await from.vms.exportOva(vm, ova);
+  await Deno.copyFile(from.shared.at(ova), to.shared.at(ova));
+  const proposal = await to.vms.readOva(ova, { trust: true }), { uuid } = proposal;
+  const { vmdef, warnings } = importedDefinition(proposal, {}, true);
+  assert.deepEqual([warnings, uuid], [[], vm]);
+  await to.vms.create({ vmdef, host: "", ova, uuid }, uuid);
+  assert.deepEqual((await to.vms.get(vm)).def, (await from.vms.get(vm)).def);
+  await sh(to, `for d in web nvram; do diff -r $d ${from.shared.at("/vms/ds")}/$d; done`);
+
+  const copy = { vmdef: importedDefinition(proposal, { name: "two" }, false).vmdef, host: "", ova };
+  await sh(
+    to,
+    "mkdir x; cd x; tar xf ../a.ova; qemu-img create -f qcow2 -F raw -b cd1.iso virtxd.nvram; tar cf ../a.ova *",
+  );
+  await assert.rejects(to.vms.create(copy), /virtxd.nvram.*backing file/);
+  assert.ok(!await to.storage.variables.exist(await to.vms.create({ ...copy, reset_nvram: true })));
 });

@@ -24,14 +24,14 @@ Deno.test("OVF: the extensions of VMware and VirtualBox are read, and losses are
   const { def, dropped, nics } = readOvf(
     ovf(`
     ${item(1, 7, { ResourceSubType: "vmware.vtpm" })}${item(35, 8, { ElementName: "sound" })}
-    <OperatingSystemSection vmw:osType="windows2019srv_64Guest"/><Property ovf:key="ip"/>
+    <OperatingSystemSection vmw:osType="windows2019srv_64Guest"/>
     <vmw:Config vmw:key="firmware" vmw:value="efi"/>
     <vmw:Config vmw:key="bootOptions.efiSecureBootEnabled" vmw:value="true"/>
     <vbox:Machine><Hardware><Adapter enabled="true" MACAddress="080027ABCDEF" type="virtio"/></Hardware>
     </vbox:Machine>`).replace("00:50:56:AA:00:07", ""),
   );
   assert.deepEqual([def.firmware, def.secure_boot, def.tpm, def.os], [Firmware.uefi, true, true, "windows"]);
-  assert.deepEqual(dropped, ['device "sound"', "OVF properties ip"]);
+  assert.deepEqual(dropped, ['device "sound"']);
   assert.deepEqual(nics, [{ network: "LAN", model: NetModel.virtio, mac: "08:00:27:ab:cd:ef" }]);
 });
 
@@ -64,7 +64,7 @@ Deno.test("our export keeps its settings, but none that give access", () => {
   const xml = printOvf({ ...own, osdisk: { ...own.osdisk, iops: 9 } }, [{ name: "a", size: 1, capacity: 1 }]);
   const { def, disks, dropped } = readOvf(xml);
   assert.deepEqual(def, { ...def, ...kept, mappings: undefined, custom: undefined });
-  assert.deepEqual([disks[0]?.iops, dropped], [9, ["settings mappings, custom"]]);
+  assert.deepEqual([disks[0]?.iops, dropped], [9, ["settings mappings, custom; --trust keeps them"]]);
   const standard = readOvf(xml.replaceAll("VirtxdDefinition", "Unknown")).def;
   assert.ok(standard.secure_boot && standard.tpm);
 });
