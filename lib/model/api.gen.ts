@@ -127,7 +127,7 @@ export type HostState = 0 | 1 | 2 | 3;
 export interface Hostdef { readonly name: string; readonly cpuarch: Cpuarch; readonly cpudef: HostCpudef; readonly tscfreq: number; readonly sysinfo: HostdefSysinfo; readonly osid: string; readonly osv: string }
 export interface HostdefSysinfo { readonly version: string; readonly date: string }
 export interface Hostresource { readonly total: number; readonly used: number; readonly free: number; readonly usedos: number; readonly reservedvms: number; readonly usedvms: number; readonly availablevms: number }
-export interface Image { readonly name: string; readonly size: number; readonly physical: number; readonly added: number; readonly origin: string; readonly iso?: string | undefined; readonly source_format?: string | undefined; readonly vmdef?: Vmdef | undefined }
+export interface Image { readonly name: string; readonly size: number; readonly physical: number; readonly added: number; readonly origin: string; readonly owner?: string | undefined; readonly iso?: string | undefined; readonly source_format?: string | undefined; readonly vmdef?: Vmdef | undefined }
 export interface ImageAddOptions { readonly name: string; readonly from: string; readonly checksum?: string | undefined }
 export interface ImageDependents { readonly items: readonly ImageDependentsItem[] }
 export interface ImageDependentsItem { readonly uuid: string; readonly name: string }
@@ -189,8 +189,12 @@ export interface OperationList { readonly items: readonly TrackedOperation[]; re
 export interface OperationListMissingItem { readonly host: string; readonly name: string; readonly reason: string }
 export interface OperationProgress { readonly total: number; readonly done: number; readonly rate: number; readonly timeleft: number; readonly waitsfor?: string | undefined; readonly target?: string | undefined }
 export interface OvaExportOptions { readonly path: string }
-export interface OvaImportOptions { readonly ova: string; readonly uuid?: string | undefined; readonly vmdef: Vmdef; readonly host?: string | undefined }
-export interface OvaProposal { readonly vmdef: Vmdef; readonly warnings: readonly string[]; readonly path?: string | undefined; readonly cds?: readonly ImportedCd[] | undefined; readonly nics?: readonly ImportedNic[] | undefined; readonly uuid?: string | undefined }
+export interface OvaImportOptions { readonly ova: string; readonly uuid?: string | undefined; readonly environment?: OvfEnvironment | undefined; readonly reset_nvram?: boolean | undefined; readonly vmdef: Vmdef; readonly host?: string | undefined }
+export interface OvaProposal { readonly vmdef: Vmdef; readonly warnings: readonly string[]; readonly path?: string | undefined; readonly cds?: readonly ImportedCd[] | undefined; readonly nics?: readonly ImportedNic[] | undefined; readonly uuid?: string | undefined; readonly environment?: OvfProperties | undefined }
+export interface OvfEnvironment { readonly id: string; readonly properties: readonly OvfValue[] }
+export interface OvfProperties { readonly id: string; readonly iso: boolean; readonly properties: readonly OvfProperty[] }
+export interface OvfProperty { readonly key: string; readonly value: string; readonly label: string; readonly type: string; readonly qualifiers: string; readonly configurable: boolean; readonly password: boolean }
+export interface OvfValue { readonly key: string; readonly value: string }
 export interface PendingChange { readonly field: string; readonly what: string }
 export interface PlacementRankOptions { readonly vmdef: Vmdef }
 export interface Pool { readonly uuid: string; readonly path: string; readonly kind: "nfs" | "shared" | "local" | "lun" | "lvm"; readonly type: string; readonly source: string; readonly capacity?: number | undefined; readonly free?: number | undefined; readonly health: "ok" | "not_allowed" | "read_only" | "unusable" | "other_storage" | "not_mounted" | "silent"; readonly latency: number; readonly ts: number; readonly lease?: number | undefined; readonly guard?: "lease" | "host" | undefined; readonly fence?: boolean | undefined; readonly assigned?: string | undefined; readonly wipe?: PoolWipe | undefined; readonly volumes?: readonly PoolVolume[] | undefined; readonly hosts: readonly PoolOnHost[]; readonly vms: readonly string[] }
@@ -252,7 +256,7 @@ export interface TrashRestoreOptions { readonly host?: string | undefined }
 export interface TrashedFile { readonly path: string; readonly state: "kept" | "missing" | "foreign" }
 export interface TrashedVm { readonly id: string; readonly vm: string; readonly name: string; readonly host: string; readonly deleted: number; readonly until: number; readonly definition: boolean; readonly size: number; readonly files: readonly TrashedFile[]; readonly busy: boolean; readonly damage: string }
 export interface Upload { readonly path: string; readonly files: readonly UploadedFile[] }
-export interface UploadedFile { readonly name: string; readonly size: number }
+export interface UploadedFile { readonly name: string; readonly size: number; readonly complete: boolean }
 export interface Usage { readonly cpu: number; readonly memory: number; readonly read: number; readonly written: number; readonly received: number; readonly sent: number }
 export interface Vm { readonly uuid: string; readonly def: Vmdef; readonly machine?: string | undefined; readonly libvirtname?: string | undefined; readonly managedsave?: boolean | undefined; readonly flaw?: string | undefined; readonly guard?: "lease" | "records" | "lost" | undefined; readonly pending?: readonly PendingChange[] | undefined; readonly lastend?: GuestEnd | undefined; readonly runinfo: Vmruninfo; readonly stats: Vmstats; readonly ts: number }
 export interface VmBootOptions { readonly cloud_init?: readonly VmBootOptionsCloudInitItem[] | undefined; readonly once?: "cdrom" | "network" | undefined; readonly snapshot?: string | undefined }
@@ -384,13 +388,14 @@ export interface Routes {
   "POST /hosts/{uuid}/ha/evict": { uuid: string; body?: HaEvictOptions; answer: HaEviction };
   "PUT /ha/freeze": { body: HaFreezeOptions; answer: HaFreeze };
   "DELETE /ha/freeze": { answer: unknown };
-  "GET /ova": { query: { path: string; vm?: string; size?: string }; answer: OvaProposal };
+  "GET /ova": { query: { path: string; vm?: string; size?: string; trust?: boolean }; answer: OvaProposal };
   "POST /ova/import": { query?: { duplicate_name?: string }; body: OvaImportOptions; answer: unknown };
   "POST /ova/import?dry_run=true": { query?: { duplicate_name?: string }; body: OvaImportOptions; answer: DefinitionVerdict };
   "POST /vms/{uuid}/ova": { uuid: string; body: OvaExportOptions; answer: unknown };
   "GET /uploads/{name}": { name: string; answer: Upload };
   "PUT /uploads/{name}": { name: string; query: { file: string; size: string; offset?: string }; body: Uint8Array; answer: unknown };
   "DELETE /uploads/{name}": { name: string; answer: unknown };
+  "DELETE /uploads": { answer: unknown };
   "GET /images": { answer: ImageList };
   "POST /images": { body: ImageAddOptions; answer: unknown };
   "DELETE /images/{name}": { name: string; answer: unknown };

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
 import { fuzzApi } from "../support/api_fuzz.ts";
-import { testImportParsers } from "../support/imports/properties.ts";
 import type { DrawnRequest } from "../support/openapi_arbitrary.ts";
 import { disk, SMALL_VMDEF } from "../support/vmdef_examples.ts";
 import { LabDaemon } from "../lab/support/lab_daemon.ts";
@@ -82,5 +81,3 @@ Deno.test("5,000 random requests to the executable on a real host bring no defec
     60_000,
   );
 });
-
-testImportParsers({ numRuns: 2_000 });

@@ -5,7 +5,20 @@ import { until } from "../../scripts/lab/until.ts";
 import { CliHost } from "../lab/support/cli_host.ts";
 import { LabCluster } from "../lab/support/lab_cluster.ts";
 import { TestLab } from "../lab/support/test_lab.ts";
-import { emptyIso, item, ovf, PROXMOX, PROXMOX_UUID, vma } from "../support/imports/samples.ts";
+import {
+  APPLIANCE,
+  emptyIso,
+  item,
+  ovf,
+  PROXMOX,
+  PROXMOX_UUID,
+  vma,
+  VMX,
+} from "../support/imports/samples.ts";
+import { GuestConsole } from "../../scripts/lab/guest_console.ts";
+import { installGuestImage } from "../lab/support/lab_daemon.ts";
+import { signIn } from "../lab/support/browser.ts";
+import { button, pageLab, sees } from "../lab/support/page_lab.ts";
 
 const IMAGES = "/var/lib/libvirt/images", UUID = "b1000000-0000-4000-8000-000000000036";
 const disk = (name: string, format: string, dev: string, bus: string): string =>
@@ -23,6 +36,14 @@ Deno.test("VMs move in from libvirt, VMware and Proxmox", async (t) => {
   const sh = (line: string, stdin = "") => host.exec(["sh", "-ec", `cd /vms/ds; ${line}`], { stdin });
   const flags = "--cpu-model maximum --net bridge=br0,vlan=0";
   await sh("seq 40000 > d.raw; truncate -s 1M d.raw");
+  await installGuestImage(host, "/vms/ds/guest.qcow2");
+  const inGuest = async (name: string, line: string) => {
+    const uuid = await desk.must(`virtx vm get ${name} -o 'template={uuid}'`);
+    await using terminal = await GuestConsole.open(host, uuid.trim());
+    await terminal.up();
+    await terminal.send(`run ${line}`);
+    return (await terminal.expect(/guest ran: (.*) \./))[1] ?? "";
+  };
 
   await t.step("libvirt's disks move to a pool, off and running", async () => {
     await sh(
@@ -48,6 +69,73 @@ Deno.test("VMs move in from libvirt, VMware and Proxmox", async (t) => {
     await sh(`rm ${IMAGES}/*; for f in deb data old; do qemu-img compare d.raw deb/$f.qcow2; done`);
     await desk.must("virtx vm update deb --disk /vms/ds/deb/deb.qcow2,size=8MiB");
     for (const command of commands) await desk.must(`virtx ${command}`);
+  });
+
+  await t.step("volumes of a libvirt pool move too, under a guest that boots from them", async () => {
+    const uuid = UUID.replace("b1", "b2");
+    await sh(
+      `cp guest.qcow2 ${IMAGES}/deb.qcow2; qemu-img convert -O qcow2 d.raw ${IMAGES}/data.img; cp d.raw ${IMAGES}/old
+      virsh pool-create-as images dir --target ${IMAGES}; virsh define /dev/stdin`,
+      DEB.replace(UUID, uuid).replace(">deb<", ">vol<").replace(">64<", ">128<").replace(
+        "<devices>",
+        "$&<serial type='pty'/>",
+      )
+        .replaceAll("type='file'", "type='volume'").replaceAll(`file='${IMAGES}/`, "pool='images' volume='"),
+    );
+    await until("virtxd to list it", () => cluster.vm(1, uuid), 60_000);
+    assert.match(await desk.must("virtx vm import vol --dry-run"), /move-disk VM images:deb.qcow2/);
+    await desk.must("virtx vm import vol --yes && virtx vm move-disk vol deb.qcow2 /vms");
+    await desk.boot(uuid);
+    await desk.must("virtx vm move-disk vol images:data.img /vms && virtx vm move-disk vol old /vms");
+    assert.equal(await inGuest("vol", "head -n 2 /dev/vdb"), "1 2");
+    await desk.must("virtx vm kill vol --yes && virtx vm clone vol vol2");
+    await sh("for n in 1 2; do qemu-img compare d.raw vol2/disk$n.qcow2; done");
+  });
+
+  await t.step("an appliance boots, reads its properties, and comes back from its export", async () => {
+    await sh(
+      `mkdir /vms/app; cd /vms/app; cat > a.ovf
+      qemu-img convert -O vmdk -o subformat=streamOptimized ../ds/guest.qcow2 os.vmdk; tar cf ../app.ova *`,
+      APPLIANCE,
+    );
+    await desk.must(
+      `virtx vm import-ova /vms/app.ova ${flags} --name app --size s --memory 256MiB --firmware uefi --property password=sesame --start`,
+    );
+    assert.equal(await inGuest("app", "ls -d /sys/firmware/efi"), "/sys/firmware/efi");
+    // The guest's kernel has no SATA driver.
+    await desk.must(
+      `virtx vm kill app --yes && virtx vm update app --disk /vms/ds/app/disk0.qcow2,bus=virtio-blk \\
+      --disk /vms/ds/app/ovf-env0.iso,bus=virtio-scsi && virtx vm export-ova app /vms/ds/app.ova`,
+    );
+    const variables = await sh("cat nvram/*.fd | md5sum");
+    await desk.must("virtx vm delete app --storage --yes && virtx vm import-ova /vms/ds/app.ova --trust");
+    assert.equal(await sh("cat nvram/*.fd | md5sum"), variables);
+    await desk.must("virtx vm start app");
+    assert.match(await inGuest("app", "mount -r /dev/sr0 /seed; grep password /seed/ovf-env.xml"), /sesame/);
+    await desk.must("virtx vm kill app --yes");
+  });
+
+  await t.step("guests boot from an ESXi folder and a Proxmox backup", async () => {
+    await sh(
+      "mkdir esx; cat > esx/a.vmx; qemu-img convert -O vmdk -o subformat=monolithicFlat guest.qcow2 esx/os.vmdk",
+      VMX,
+    );
+    await desk.must(`virtx vm import-ova /vms/ds/esx ${flags} --name esx --cpus 1 --start`);
+    assert.equal(await inGuest("esx", "nproc"), "1");
+    const uuid = UUID.replace("b1", "b3"),
+      config = PROXMOX.replace(PROXMOX_UUID, uuid).replace(":00:01", ":00:02");
+    const archive = vma(config, {
+      "drive-virtio1": Buffer.from(await sh("base64 -w0 esx/os-flat.vmdk"), "base64"),
+    });
+    await sh("base64 -d | zstd > pve.vma.zst", Buffer.concat(archive).toString("base64"));
+    await desk.must(
+      `virtx vm import-ova /vms/ds/pve.vma.zst ${flags} --name pve --keep-ids --cpus 1 --start`,
+    );
+    assert.equal(
+      await inGuest("pve", "cd /sys/class; cat dmi/id/product_uuid net/eth0/address"),
+      `${uuid} bc:24:11:00:00:02`,
+    );
+    await desk.must("virtx vm kill esx pve --yes");
   });
 
   await t.step("an OVF folder, and its export", async () => {
@@ -80,11 +168,53 @@ Deno.test("VMs move in from libvirt, VMware and Proxmox", async (t) => {
     assert.match(await desk.must("virtx image add setup /vms/a.iso"), /added \(iso/);
     const command = `virtx vm import-ova /vms/in ${flags} --name up --cdrom setup`;
     await desk.must(`${command} --dry-run`);
-    await sh("truncate -s 70000 .virtxd/uploads/*/os-s001.vmdk"); // as if it had been interrupted
+    await sh("cd .virtxd/uploads/*; f=os-s001.vmdk; head -c 70000 $f > $f.part; rm $f"); // as if interrupted
     await desk.must(`${command} --start`);
     await sh(
       "cmp /vms/a.iso .iso/setup.iso; qemu-img compare -U d.raw up/disk0.qcow2; rmdir .virtxd/uploads",
     );
     assert.match((await desk.sh("virtx image delete setup --yes")).stderr, /drive of VM "up"/);
+  });
+});
+
+Deno.test("a team moves in with only a scoped token", async (t) => {
+  await using lab = await pageLab(2);
+  const desk = await CliHost.set(lab.cluster), virtx = "VIRTX_CONFIG=$PWD/team.toml virtx";
+  const { stdout, stderr } = await desk.sh(
+    "virtx token create green --role operator --custom team=green --max-disk 200MiB",
+  );
+  await desk.must(`echo ${stdout.trim()} | ${virtx} login virt1 ${/--fingerprint \S+/.exec(stderr)?.[0]}`);
+
+  await t.step("the client uploads a split VMDK, and imports a folder on another host", async () => {
+    await desk.must(`set -e; mkdir in; seq 40000 > d.raw; truncate -s 1M d.raw
+      echo ${btoa(APPLIANCE.replace("os.vmdk", "os.qcow2"))} | base64 -d > in/a.ovf
+      qemu-img convert -O qcow2 d.raw in/os.qcow2; qemu-img convert -O vmdk -o subformat=twoGbMaxExtentFlat d.raw d.vmdk
+      ${virtx} image add d d.vmdk
+      ${virtx} vm import-ova in --host virt2 --cpu-model maximum --property password=sesame
+      qemu-img compare d.raw /vms/ds/Mail-server/disk0.qcow2; truncate -s 199M big.raw`);
+    assert.match((await desk.sh(`${virtx} image add big big.raw`)).stderr, /at most 200 MiB/);
+  });
+
+  await t.step("the web UI uploads an ISO", async () => {
+    const page = await lab.visit(1), buffer = Buffer.concat([emptyIso(), Buffer.alloc(3 << 20, 1)]);
+    await signIn(page, stdout.trim());
+    await page.getByRole("link", { name: "New VM" }).click();
+    await page.getByLabel("Source").selectOption({ label: "Install from an ISO file" });
+    await page.getByLabel("Or upload an ISO").setInputFiles({
+      name: "My setup.iso",
+      mimeType: "application/x-cd-image",
+      buffer,
+    });
+    await page.getByLabel("Name").fill("shop");
+    await page.getByLabel("Memory").fill("128 MiB");
+    await page.getByLabel(/^Disk/).fill("8 MiB");
+    await until(
+      "the upload",
+      async () => await page.getByLabel("ISO file", { exact: true }).inputValue() || undefined,
+      60_000,
+    );
+    await button(page, "Create VM").click();
+    await sees(page, "team=green");
+    assert.equal((await lab.vm("shop")).def.disks[0]?.path, "/vms/ds/.iso/My-setup.iso");
   });
 });

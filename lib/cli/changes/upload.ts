@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { createHash } from "node:crypto";
-import { basename, dirname } from "node:path/posix";
+import { basename, dirname, join } from "node:path/posix";
 import type { Cluster } from "../../client/cluster.ts";
 import type { AnswerOf } from "../../client/routes.ts";
 import { PART_MAX_BYTES, sendFile } from "../../client/upload.ts";
@@ -17,7 +17,8 @@ import { Tracker } from "./tracker.ts";
 
 const PART_TIMEOUT_MS = 3_600_000, MIB = 2 ** 20;
 /** What a VM's folder has beside logs and swap files. */
-const VM_FILES = /\.(ovf|vmx|mf|cert|vmdk|vdi|vhdx?|img|iso|flp|nvram|msg|json)(\.gz)?(\.\d{9})?$/i;
+const VM_FILES = /\.(ovf|vmx|mf|cert|vmdk|vdi|vhdx?|img|qcow2|raw|iso|flp|nvram|msg|json)(\.gz)?(\.\d{9})?$/i;
+const EXTENT = /^(.*)-(flat|[sf]\d{3,})\.vmdk$/i;
 
 interface LocalFile {
   readonly path: string;
@@ -52,7 +53,9 @@ export async function withUpload(
   let isDone = false;
   try {
     if (nameFor(await filesAt(source)) !== name) throw changed(source);
-    const code = await use(files[0]?.path === source ? `${upload.path}/${basename(source)}` : upload.path);
+    const code = await use(
+      files.some(({ path }) => path === source) ? `${upload.path}/${basename(source)}` : upload.path,
+    );
     isDone = code === ExitCode.ok && !isNoWait(input) && !input.flag("dry-run");
     return code;
   } finally {
@@ -87,7 +90,7 @@ async function send(
   });
 }
 
-/** A file, or the VM in a folder. Descriptors are untrusted, so they never choose what is uploaded. */
+/** A file with its extents, or a VM's folder. Descriptors are untrusted, so they never choose what is uploaded. */
 async function filesAt(source: string): Promise<LocalFile[]> {
   const stat = (path: string) => Deno.stat(path).catch(unreadable(path));
   const { isDirectory, isFile } = await stat(source), paths = isFile ? [source] : [];
@@ -98,6 +101,12 @@ async function filesAt(source: string): Promise<LocalFile[]> {
     const entries = await Array.fromAsync(Deno.readDir(source)).catch(unreadable(source));
     for (const { name, isFile } of entries) {
       if (isFile && VM_FILES.test(name)) paths.push(`${source}/${name}`);
+    }
+  }
+  if (isFile && /\.vmdk$/i.test(source)) {
+    const stem = basename(source).slice(0, -".vmdk".length);
+    for (const { name, isFile } of await Array.fromAsync(Deno.readDir(dirname(source))).catch(() => [])) {
+      if (isFile && EXTENT.exec(name)?.[1] === stem) paths.push(join(dirname(source), name));
     }
   }
   if (!isFile && !paths.some((path) => /\.(ovf|vmx)$/i.test(path))) {

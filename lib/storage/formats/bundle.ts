@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { dirname, join } from "node:path/posix";
+import { PARTIAL, UPLOADS_ROOT } from "../../model/ova.ts";
+import { IMAGES_ROOT } from "../../model/paths.ts";
 import { isTar, TAR_BLOCK, tarEntries } from "./tar.ts";
 import { refuse, type Slice } from "./slice.ts";
 import type { Staging } from "./staging.ts";
@@ -25,11 +27,12 @@ export class Bundle {
   }
 
   static async beside(staging: Staging, { file }: Slice): Promise<Bundle> {
+    const isUpload = file.includes(`${UPLOADS_ROOT.slice(IMAGES_ROOT.length)}/`);
     return new Bundle(
       "folder",
-      await staging.files.names(dirname(file)),
+      (await staging.files.names(dirname(file))).filter((name) => !name.endsWith(PARTIAL)),
       (name) =>
-        FOREIGN.test(name) ? staging.open(`${dirname(file)}/${name}`) : refuse(
+        isUpload || FOREIGN.test(name) ? staging.open(`${dirname(file)}/${name}`) : refuse(
           `"${name}" could belong to another VM, so it is only read from an OVA; pack the folder with tar`,
         ),
     );

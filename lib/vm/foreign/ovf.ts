@@ -112,7 +112,7 @@ function defaultOf(property: Node, size: string): string {
 
 function parse(xml: string): XmlElement {
   try {
-    return readXml(xml, /<((?:\w+:)?Envelope)\b/.exec(markupOf(xml))?.[1] ?? "Envelope");
+    return readXml(xml, /<((?:[\w.-]+:)?Envelope)\b/.exec(markupOf(xml))?.[1] ?? "Envelope");
   } catch (error) {
     refuse(`its descriptor is not valid OVF: ${errorMessage(error)}`);
   }

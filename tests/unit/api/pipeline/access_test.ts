@@ -252,7 +252,7 @@ Deno.test("a token for other VMs is good for no operation that changes one", asy
   let count = 0;
   for (const [path, item] of Object.entries<Record<string, Described>>(paths)) {
     for (const [method, { operationId, requestBody, "x-virtx-access": role }] of Object.entries(item)) {
-      // These are about a user's own files: see routes/uploads_test.ts.
+      // These are about a user's own files: see uploads_test.ts.
       if (role !== "operator" || /^\/(uploads|images|ova)\b/.test(path)) continue;
       count++;
       const id = path.startsWith("/operations/") ? created.headers.get("x-virtx-operation") : vm;

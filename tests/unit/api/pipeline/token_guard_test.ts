@@ -25,7 +25,7 @@ const UNCHECKED: Readonly<Record<string, RegExp>> = {
   "a part of the VM in the path":
     /^(VmBoot snapshot|Snapshot\w+ (name|description|exclude)|VmBackup exclude|Backup(Config|Screenshot|Test|Data|Extents|Verify) (name|since))$/,
   "a pool, in which each VM has its own directory": /^VmBackup pool$/,
-  "an upload or an image, see routes/uploads_test.ts":
+  "an upload or an image, see uploads_test.ts":
     /^(Vm\w+ vmdef\.(osdisk|disks)\.image|UploadPut (file|size|offset)|ImageAdd (name|from|checksum)|OvaGet (path|vm|size)|VmImportOva (ova|uuid))$/,
 };
 

@@ -10,6 +10,7 @@ import { VmHost } from "../../../support/vm_host.ts";
 import { disk, SMALL_VMDEF } from "../../../support/vmdef_examples.ts";
 import { withProperties } from "../../../../lib/cli/definition/ovf_properties.ts";
 import { diskAt } from "../../../support/shared_storage.ts";
+import { TempDir } from "../../../support/temp_dir.ts";
 
 const sh = ({ shared }: VmHost, line: string) => run("sh", "-ec", `cd ${shared.at("/vms/ds")}; ${line}`);
 
@@ -178,8 +179,9 @@ Deno.test("OVF properties are checked, and reach the guest on a CD", async () =>
 });
 
 Deno.test("a trusted export is the same VM in another cluster", async () => {
-  await using from = await withFolder();
-  await using to = await VmHost.start();
+  await using carried = await TempDir.create();
+  await using first = new AsyncDisposableStack(); // a process has one libvirt at a time
+  const from = first.use(await withFolder());
   const drive = { device: DiskDevice.cdrom, bus: DiskBus.sata }, ova = "/vms/ds/a.ova";
   await sh(from, "mkdir web; head -c 4096 d.raw > web/cd1.iso");
   const vm = await from.vms.create({
@@ -198,13 +200,17 @@ Deno.test("a trusted export is the same VM in another cluster", async () => {
   });
   await sh(from, `cat d.raw > web/disk0.raw; printf '%40s_FVH%980s' a b > nvram/${vm}.fd`);
   await from.vms.exportOva(vm, ova);
-  await Deno.copyFile(from.shared.at(ova), to.shared.at(ova));
+  const { def } = await from.vms.get(vm);
+  await sh(from, `cp -r * ${carried.path}`);
+  await first.disposeAsync();
+  await using to = await VmHost.start();
+  await Deno.copyFile(carried.at("a.ova"), to.shared.at(ova));
   const proposal = await to.vms.readOva(ova, { trust: true }), { uuid } = proposal;
   const { vmdef, warnings } = importedDefinition(proposal, {}, true);
   assert.deepEqual([warnings, uuid], [[], vm]);
   await to.vms.create({ vmdef, host: "", ova, uuid }, uuid);
-  assert.deepEqual((await to.vms.get(vm)).def, (await from.vms.get(vm)).def);
-  await sh(to, `for d in web nvram; do diff -r $d ${from.shared.at("/vms/ds")}/$d; done`);
+  assert.deepEqual((await to.vms.get(vm)).def, def);
+  await sh(to, `for d in web nvram; do diff -r $d ${carried.path}/$d; done`);
 
   const copy = { vmdef: importedDefinition(proposal, { name: "two" }, false).vmdef, host: "", ova };
   await sh(

@@ -13,6 +13,7 @@ Deno.test("OVF: sizes, disk addresses, boot order and units decide, not the orde
   assert.deepEqual([def.name, def.cpudef?.cores, def.memory?.total], ["Mail server", 2, 128]);
   assert.deepEqual(disks, [{ file: "os.vmdk", size: 2, bus }, { file: undefined, size: 3, bus }]);
   assert.deepEqual(nics, [{ network: "LAN", model: NetModel.e1000e, mac: "00:50:56:aa:00:07" }]);
+  assert.deepEqual(readOvf(ovf().replaceAll("Envelope", "ovf-1.x:$&")), readOvf(ovf()));
   assert.equal(readOvf(ovf(), { size: "s" }).def.cpudef?.cores, 1);
   assert.equal(readOvf(ovf('<vmw:BootOrderSection vmw:instanceId="4"/>')).disks[0]?.size, 3);
   for (const [unit, mib] of Object.entries({ "byte * 2^30": 131_072, "byte": 1, "GigaBytes": 131_072 })) {

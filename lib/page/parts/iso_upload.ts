@@ -1,0 +1,27 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import { sendFile } from "../../client/upload.ts";
+import { ask, request } from "../live/api.ts";
+import { carryOut } from "../live/changes.ts";
+
+/** Adds a file as an ISO image, and returns its name. Choosing the same file again resumes. */
+export async function uploadIso(file: File, say: (state: string) => void): Promise<string> {
+  if (!/\.iso$/i.test(file.name)) throw new Error(`${file.name} is not an .iso file`);
+  const image = file.name.slice(0, -4).replace(/[^\w.]+/g, "-").replace(/^[-_.]+/, "").slice(0, 63) || "cd";
+  if ((await ask("GET /images")).items.some(({ name }) => name === image)) {
+    throw new Error(`The image ${image} exists; choose it, or rename your file`);
+  }
+  const name = `${file.size}-${file.lastModified}`, upload = await ask("GET /uploads/{name}", { name });
+  await sendFile(
+    upload,
+    file,
+    (query, start, end) => request("PUT /uploads/{name}", { name, query, body: file.slice(start, end) }),
+    (done) => say(`Uploading: ${Math.floor(100 * done / file.size)}%`),
+  );
+  say("Checking…");
+  try {
+    await carryOut("POST /images", { body: { name: image, from: `${upload.path}/${file.name}` } });
+  } finally {
+    await request("DELETE /uploads/{name}", { name }).catch(() => {}); // it expires anyway
+  }
+  return image;
+}
