@@ -12,7 +12,7 @@ import { nameBelowRoot, splitName } from "./location.ts";
 import type { PoolRoom } from "./pool_room.ts";
 import type { QemuImg } from "./qemu_img.ts";
 import { filledUp, TAR_BLOCK, tarHeader } from "./formats/tar.ts";
-import type { Workshop } from "./workshop.ts";
+import { PRIVATE_FILE, type Workshop } from "./workshop.ts";
 
 /** How much of a disk is written into an archive at a time. */
 const PIECE_BYTES = 4 << 20;
@@ -31,8 +31,7 @@ export interface NewAppliance {
   readonly disks: readonly MeasuredContent[];
   /** Files that are included as they are: their real paths by name. */
   readonly cds: ReadonlyMap<string, string>;
-  /** Writes the UEFI variables to this real path, if there are any. */
-  readonly variables: (file: string) => Promise<void>;
+  readonly variables: Uint8Array<ArrayBuffer> | undefined;
   /** Returns the descriptor for these files. Sizes are in bytes. */
   readonly describe: (files: readonly { name: string; size: number; capacity?: number }[]) => string;
   /** Called when all disks have been read. It may throw. */
@@ -91,7 +90,7 @@ export class Appliances {
       });
     }
     const nvram = `${bench.directory}/${EXPORTED_VARIABLES}`;
-    await variables(nvram);
+    if (variables) await files.write(nvram, variables, PRIVATE_FILE);
     for (const [name, file] of new Map(cds).set(EXPORTED_VARIABLES, nvram)) {
       const facts = await files.lstat(file);
       if (facts) made.push({ file, name, size: facts.size });

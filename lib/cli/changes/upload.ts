@@ -5,7 +5,7 @@ import type { Cluster } from "../../client/cluster.ts";
 import type { AnswerOf } from "../../client/routes.ts";
 import { PART_MAX_BYTES, sendFile } from "../../client/upload.ts";
 import { VirtxError } from "../../model/error.ts";
-import { UPLOAD_DAYS } from "../../model/ova.ts";
+import { importFormat, UPLOAD_DAYS } from "../../model/ova.ts";
 import { IMAGES_ROOT, isBelow } from "../../model/paths.ts";
 import { systemReason } from "../../posix/errno.ts";
 import type { Context } from "../core/command.ts";
@@ -36,9 +36,21 @@ export async function withUpload(
   input: Input,
   source: string,
   use: (source: string) => Promise<ExitCode>,
+  kind: "image" | "vm" = "image",
 ): Promise<ExitCode> {
   if (!source.startsWith("/") || isBelow(source, IMAGES_ROOT)) return await use(source);
   const files = await filesAt(source), cluster = await context.cluster();
+  // The server would only say so after the upload.
+  const isFile = files.some(({ path }) => path === source);
+  if (kind === "image" && !isFile) {
+    throw new VirtxError("invalid", `${source} is a folder; see virtx vm import-ova`);
+  }
+  if (kind === "vm" && isFile && !importFormat(source)) {
+    throw new VirtxError(
+      "invalid",
+      `${source} is no .ova or .vma file; for a disk image, see virtx image add`,
+    );
+  }
   // The same files get the same name, so a repeated command resumes.
   const name = nameFor(files), upload = await cluster.call("GET /uploads/{name}", { name });
   {
@@ -54,7 +66,7 @@ export async function withUpload(
   try {
     if (nameFor(await filesAt(source)) !== name) throw changed(source);
     const code = await use(
-      files.some(({ path }) => path === source) ? `${upload.path}/${basename(source)}` : upload.path,
+      isFile ? `${upload.path}/${basename(source)}` : upload.path,
     );
     isDone = code === ExitCode.ok && !isNoWait(input) && !input.flag("dry-run");
     return code;

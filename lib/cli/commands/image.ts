@@ -35,6 +35,7 @@ export const IMAGE_COMMANDS: readonly Command[] = [
       },
       { name: "catalogue", summary: "<from> is a name or an alias in the catalogue, which has the checksum" },
       ARCH,
+      { name: "dry-run", summary: "Only upload and check a file; a URL is not fetched" },
       ...WAIT_FLAGS,
     ],
     examples: [{ command: "virtx image add base /vms/ds/base.qcow2", summary: "From a file on the storage" }],

@@ -6,7 +6,7 @@ import { changeEach } from "../changes/bulk.ts";
 import { catalogueImages, chooseImage } from "../changes/catalogue.ts";
 import { withUpload } from "../changes/upload.ts";
 import type { Context } from "../core/command.ts";
-import type { ExitCode } from "../core/exit_code.ts";
+import { ExitCode } from "../core/exit_code.ts";
 import type { Input } from "../core/input.ts";
 import { formatSize } from "../output/units.ts";
 
@@ -18,23 +18,25 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
     ? chooseImage(await catalogueImages(cluster, input), from)
     : undefined;
   const source = offered?.url ?? (URL.canParse(from) ? from : resolve(from));
-  return await withUpload(
-    context,
-    input,
-    source,
-    (source) =>
-      changeEach({ context, input, cluster, vms: [{ uuid: "", name }] }, (vm) => ({
-        vm,
-        title: `Adding ${name}`,
-        ...requestFor("POST /images", {
-          body: { name, from: source, checksum: input.string("checksum") ?? offered?.sha256 ?? "" },
-        }),
-        done: (result, warning) => {
-          const image = looseFields(result), format = image.text("source_format");
-          const found = format ? ` (${format}, ${formatSize(image.number("size") ?? 0)})` : "";
-          return `added${found}${warning && `; ${warning}`}`;
-        },
-        begun: "adding",
-      })),
-  );
+  return await withUpload(context, input, source, async (source) => {
+    const request = requestFor("POST /images", {
+      body: { name, from: source, checksum: input.string("checksum") ?? offered?.sha256 ?? "" },
+    });
+    if (input.flag("dry-run")) {
+      await cluster.dryRun(request);
+      context.printer.done({ name }, `${name}: can be added; nothing was done`);
+      return ExitCode.ok;
+    }
+    return await changeEach({ context, input, cluster, vms: [{ uuid: "", name }] }, (vm) => ({
+      vm,
+      title: `Adding ${name}`,
+      ...request,
+      done: (result, warning) => {
+        const image = looseFields(result), format = image.text("source_format");
+        const found = format ? ` (${format}, ${formatSize(image.number("size") ?? 0)})` : "";
+        return `added${found}${warning && `; ${warning}`}`;
+      },
+      begun: "adding",
+    }));
+  });
 }

@@ -24,6 +24,7 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
     input,
     resolve(input.required("file")),
     (path) => create(context, input, path),
+    "vm",
   );
 }
 
@@ -33,7 +34,7 @@ async function create(context: Context, input: Input, path: string): Promise<Exi
     path,
     vm: input.string("vm"),
     size: input.string("size"),
-    trust: input.flag("trust") ? "true" : undefined,
+    trust: input.flag("trust") || undefined,
   };
   const proposal = await cluster.call("GET /ova", { query });
   const { path: ova = path, uuid, vmdef: { name } } = proposal;

@@ -2,6 +2,7 @@
 /** Turns VMs into OVA files. */
 import { printOvf } from "../../domain_xml/ovf.ts";
 import { storableDefinition } from "../../domain_xml/cloud_instance.ts";
+import { variablesFile } from "../../domain_xml/variables.ts";
 import { diskRef } from "../../model/disk_ref.ts";
 import { isInvalid } from "../../model/error.ts";
 import type { Mode } from "../../model/dry_run.ts";
@@ -10,7 +11,6 @@ import { allDisks } from "../../model/vm.ts";
 import { onStorage } from "../../posix/storage_error.ts";
 import type { OperationControl } from "../operations/operation_handle.ts";
 import { Original, type OriginalOptions } from "./clones.ts";
-import { hasLocalVariables } from "./variables.ts";
 
 /** See VmUseCases.exportOva. */
 export async function exportOva(
@@ -35,14 +35,12 @@ export async function exportOva(
       else if (path) control?.warn(`CD "${path}" is left out: it is no file of a pool`);
     }
     if (def.tpm) control?.warn("its TPM state is left out, because an OVA is not encrypted");
-    if (hasLocalVariables(original.xml)) {
-      control?.warn("its UEFI variables are left out; run virtx vm modernize first");
-    }
+    const nvram = variablesFile(original.xml);
     const describe = (files: Parameters<typeof printOvf>[1]) => printOvf(def, files);
     await o.storage.appliances.write(path, {
       disks,
       cds,
-      variables: (file) => o.storage.variables.keep(uuid, file),
+      variables: nvram ? await o.storage.variables.read(nvram) : undefined,
       describe,
       check: original.requireUnchanged,
       signal: control?.signal,

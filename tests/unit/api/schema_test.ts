@@ -34,7 +34,10 @@ const SAME: readonly true[] = [
   true satisfies Same<z.input<typeof VmdefSchema>, model.Vmdef>,
   true satisfies Same<z.input<typeof VmSchema>, model.Vm>,
   true satisfies Same<z.input<typeof VmruninfoSchema>, model.Vmruninfo>,
-  true satisfies Same<z.input<typeof VmCreateOptionsSchema>, Omit<model.VmCreateOptions, "ova">>,
+  true satisfies Same<
+    z.input<typeof VmCreateOptionsSchema>,
+    Omit<model.VmCreateOptions, "ova" | "environment" | "reset_nvram">
+  >,
   true satisfies Same<z.input<typeof VmUpdateOptionsSchema>, model.VmUpdateOptions>,
   true satisfies Same<z.input<typeof VmDeleteOptionsSchema>, model.VmDeleteOptions>,
   true satisfies Same<z.input<typeof VmBootOptionsSchema>, model.VmBootOptions>,
