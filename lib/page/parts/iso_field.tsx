@@ -4,6 +4,7 @@ import { useId, useRef, useState } from "preact/hooks";
 import { useJson } from "../live/answers.ts";
 import { messageOf } from "../live/api.ts";
 import { Field } from "./forms.tsx";
+import { uploadIso } from "./iso_upload.ts";
 
 /** An input for a path, which suggests the ISO images and can upload one. */
 export function IsoField(props: ComponentProps<typeof Field>): JSX.Element {
@@ -17,7 +18,7 @@ export function IsoField(props: ComponentProps<typeof Field>): JSX.Element {
     if (!file) return;
     setUpload({ hint: "Uploading…" });
     try {
-      set.current(await (await import("./iso_upload.ts")).uploadIso(file, (hint) => setUpload({ hint })));
+      set.current(await uploadIso(file, (hint) => setUpload({ hint })));
       setUpload({});
     } catch (error) {
       setUpload({ problem: messageOf(error) });
