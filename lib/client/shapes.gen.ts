@@ -103,7 +103,7 @@ export const SHAPES: Readonly<Record<string, string | Readonly<Record<string, st
   Hostdef: { name: "string", cpuarch: "Cpuarch", cpudef: "HostCpudef", tscfreq: "number", sysinfo: "HostdefSysinfo", osid: "string", osv: "string" },
   HostdefSysinfo: { version: "string", date: "string" },
   Hostresource: { total: "number", used: "number", free: "number", usedos: "number", reservedvms: "number", usedvms: "number", availablevms: "number" },
-  Image: { name: "string", size: "number", physical: "number", added: "number", origin: "string", iso: "string?", source_format: "string?", vmdef: "Vmdef?" },
+  Image: { name: "string", size: "number", physical: "number", added: "number", origin: "string", owner: "string?", iso: "string?", source_format: "string?", vmdef: "Vmdef?" },
   ImageDependents: { items: "ImageDependentsItem[]" },
   ImageDependentsItem: { uuid: "string", name: "string" },
   ImageList: { items: "Image[]" },
@@ -155,7 +155,9 @@ export const SHAPES: Readonly<Record<string, string | Readonly<Record<string, st
   OperationList: { items: "TrackedOperation[]", missing: "OperationListMissingItem[]" },
   OperationListMissingItem: { host: "string", name: "string", reason: "string" },
   OperationProgress: { total: "number", done: "number", rate: "number", timeleft: "number", waitsfor: "string?", target: "string?" },
-  OvaProposal: { vmdef: "Vmdef", warnings: "string[]", path: "string?", cds: "ImportedCd[]?", nics: "ImportedNic[]?", uuid: "string?" },
+  OvaProposal: { vmdef: "Vmdef", warnings: "string[]", path: "string?", cds: "ImportedCd[]?", nics: "ImportedNic[]?", uuid: "string?", environment: "OvfProperties?" },
+  OvfProperties: { id: "string", iso: "boolean", properties: "OvfProperty[]" },
+  OvfProperty: { key: "string", value: "string", label: "string", type: "string", qualifiers: "string", configurable: "boolean", password: "boolean" },
   PendingChange: { field: "string", what: "string" },
   Pool: { uuid: "string", path: "string", kind: "string", type: "string", source: "string", capacity: "number?", free: "number?", health: "string", latency: "number", ts: "number", lease: "number?", guard: "string?", fence: "boolean?", assigned: "string?", wipe: "PoolWipe?", volumes: "PoolVolume[]?", hosts: "PoolOnHost[]", vms: "string[]" },
   PoolAnswer: { uuid: "string", path: "string", kind: "string", type: "string", source: "string", capacity: "number?", free: "number?", health: "string", latency: "number", ts: "number", lease: "number?", guard: "string?", fence: "boolean?", assigned: "string?", wipe: "PoolAnswerWipe?", volumes: "PoolAnswerVolume[]?", hosts: "PoolOnHost[]", vms: "string[]", missing: "PoolAnswerMissingItem[]" },
@@ -203,7 +205,7 @@ export const SHAPES: Readonly<Record<string, string | Readonly<Record<string, st
   TrashedFile: { path: "string", state: "string" },
   TrashedVm: { id: "string", vm: "string", name: "string", host: "string", deleted: "number", until: "number", definition: "boolean", size: "number", files: "TrashedFile[]", busy: "boolean", damage: "string" },
   Upload: { path: "string", files: "UploadedFile[]" },
-  UploadedFile: { name: "string", size: "number" },
+  UploadedFile: { name: "string", size: "number", complete: "boolean" },
   Usage: { cpu: "number", memory: "number", read: "number", written: "number", received: "number", sent: "number" },
   Vm: { uuid: "string", def: "Vmdef", machine: "string?", libvirtname: "string?", managedsave: "boolean?", flaw: "string?", guard: "string?", pending: "PendingChange[]?", lastend: "GuestEnd?", runinfo: "Vmruninfo", stats: "Vmstats", ts: "number" },
   VmList: { items: "VmListItem[]", next: "string?" },
@@ -338,7 +340,7 @@ export interface Shapes {
   Lease: api.Lease; LeaseHost: api.LeaseHost; LeaseKeys: api.LeaseKeys; LeaseList: api.LeaseList; LeaseListTiming: api.LeaseListTiming; LibvirtDomains: api.LibvirtDomains; LibvirtDomainsItem: api.LibvirtDomainsItem; LogLevelOption: api.LogLevelOption;
   MappingList: api.MappingList; MappingListItem: api.MappingListItem; MigrationInfo: api.MigrationInfo; MigrationInfoProgress: api.MigrationInfoProgress; MigrationState: api.MigrationState; MigrationVerdict: api.MigrationVerdict; MigrationVerdictObstacle: api.MigrationVerdictObstacle; Modernization: api.Modernization; ModernizationStep: api.ModernizationStep;
   NetModel: api.NetModel; NetType: api.NetType; Network: api.Network; NetworkList: api.NetworkList; NotifyTarget: api.NotifyTarget; NotifyTargetAdded: api.NotifyTargetAdded; NotifyTargetList: api.NotifyTargetList; NotifyTargetObjectListAnswer: api.NotifyTargetObjectListAnswer; NotifyTargetObjectListAnswerItem: api.NotifyTargetObjectListAnswerItem; NotifyTargetTested: api.NotifyTargetTested;
-  OffsiteBackup: api.OffsiteBackup; OffsiteBackupList: api.OffsiteBackupList; Oidc: api.Oidc; OidcClient: api.OidcClient; OidcRoles: api.OidcRoles; OpenApiAnswer: api.OpenApiAnswer; Operation: api.Operation; OperationList: api.OperationList; OperationListMissingItem: api.OperationListMissingItem; OperationProgress: api.OperationProgress; OvaProposal: api.OvaProposal;
+  OffsiteBackup: api.OffsiteBackup; OffsiteBackupList: api.OffsiteBackupList; Oidc: api.Oidc; OidcClient: api.OidcClient; OidcRoles: api.OidcRoles; OpenApiAnswer: api.OpenApiAnswer; Operation: api.Operation; OperationList: api.OperationList; OperationListMissingItem: api.OperationListMissingItem; OperationProgress: api.OperationProgress; OvaProposal: api.OvaProposal; OvfProperties: api.OvfProperties; OvfProperty: api.OvfProperty;
   PendingChange: api.PendingChange; Pool: api.Pool; PoolAnswer: api.PoolAnswer; PoolAnswerMissingItem: api.PoolAnswerMissingItem; PoolAnswerVolume: api.PoolAnswerVolume; PoolAnswerWipe: api.PoolAnswerWipe; PoolCheck: api.PoolCheck; PoolList: api.PoolList; PoolListMissingItem: api.PoolListMissingItem; PoolListPausedItem: api.PoolListPausedItem; PoolOnHost: api.PoolOnHost; PoolVerdict: api.PoolVerdict; PoolVolume: api.PoolVolume; PoolWarning: api.PoolWarning; PoolWipe: api.PoolWipe; Problem: api.Problem; ProblemError: api.ProblemError; ProblemLibvirt: api.ProblemLibvirt; PrometheusTarget: api.PrometheusTarget; PrometheusTargetLabels: api.PrometheusTargetLabels;
   Ranking: api.Ranking; Ready: api.Ready; Rebalancing: api.Rebalancing; RebalancingMove: api.RebalancingMove; Recertification: api.Recertification; Rescan: api.Rescan; RescanItem: api.RescanItem; RestoredVm: api.RestoredVm; Role: api.Role; Runstate: api.Runstate;
   Samples: api.Samples; SecretList: api.SecretList; SecretListItem: api.SecretListItem; SecureCheck: api.SecureCheck; Snapshot: api.Snapshot; SnapshotList: api.SnapshotList; Sparsified: api.Sparsified;

@@ -7,6 +7,7 @@ import { diskRef } from "../../model/disk_ref.ts";
 import { isInvalid } from "../../model/error.ts";
 import type { Mode } from "../../model/dry_run.ts";
 import { DiskDevice } from "../../model/enums.ts";
+import { variablesPath } from "../../model/paths.ts";
 import { allDisks } from "../../model/vm.ts";
 import { onStorage } from "../../posix/storage_error.ts";
 import type { OperationControl } from "../operations/operation_handle.ts";
@@ -35,12 +36,12 @@ export async function exportOva(
       else if (path) control?.warn(`CD "${path}" is left out: it is no file of a pool`);
     }
     if (def.tpm) control?.warn("its TPM state is left out, because an OVA is not encrypted");
-    const nvram = variablesFile(original.xml);
+    const nvram = variablesFile(original.xml), { variables } = o.storage;
     const describe = (files: Parameters<typeof printOvf>[1]) => printOvf(def, files);
     await o.storage.appliances.write(path, {
       disks,
       cds,
-      variables: nvram ? await o.storage.variables.read(nvram) : undefined,
+      variables: nvram ? await variables.read(nvram) ?? await variables.read(variablesPath(uuid)) : undefined,
       describe,
       check: original.requireUnchanged,
       signal: control?.signal,
