@@ -22,7 +22,6 @@ export type Arguments<R extends Route, Options = unknown> = Record<never, never>
 
 /** Enums take any string, which the server validates, and optional fields take undefined. */
 type Sent<T> = T extends string ? string
-  : T extends Uint8Array ? T | Blob
   : T extends Vmdef ? T
   : T extends readonly (infer Item)[] ? readonly Sent<Item>[]
   : T extends object ? { readonly [K in keyof T]: Sent<T[K]> | (undefined extends T[K] ? undefined : never) }

@@ -25,11 +25,10 @@ export async function request<R extends Route>(
 ): Promise<Response> {
   const { method, path, body } = requestFor(route, ...input);
   const o: RequestOptions = input[0] ?? {};
-  const isJson = body !== undefined && !(body instanceof Blob);
   const response = await fetch(path, {
     method,
-    headers: { ...isJson && { "content-type": "application/json" }, ...o.headers },
-    body: isJson ? JSON.stringify(body) : body ?? null,
+    headers: { ...body !== undefined && { "content-type": "application/json" }, ...o.headers },
+    body: body === undefined ? null : JSON.stringify(body),
     signal: o.signal ?? null,
     cache: "no-store",
   }).catch(() => {

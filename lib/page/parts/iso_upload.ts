@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import { requestFor } from "../../client/routes.ts";
 import { sendFile } from "../../client/upload.ts";
 import { ask, request } from "../live/api.ts";
 import { carryOut } from "../live/changes.ts";
@@ -14,7 +15,15 @@ export async function uploadIso(file: File, say: (state: string) => void): Promi
   await sendFile(
     upload,
     file,
-    (query, start, end) => request("PUT /uploads/{name}", { name, query, body: file.slice(start, end) }),
+    async (query, start, end) => {
+      const { method, path } = requestFor("PUT /uploads/{name}", { name, query, body: new Uint8Array() });
+      const response = await fetch(path, { method, body: file.slice(start, end) }).catch(() => {
+        throw new Error("The upload was interrupted; choose the file again to resume");
+      });
+      if (!response.ok) {
+        throw new Error((await response.json().catch(() => ({}))).detail ?? response.statusText);
+      }
+    },
     (done) => say(`Uploading: ${Math.floor(100 * done / file.size)}%`),
   );
   say("Checking…");
