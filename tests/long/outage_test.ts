@@ -120,7 +120,8 @@ Deno.test("an outage of /vms costs the least it can", async (t) => {
     await step("the lost guests are known during the outage, and vm stop keeps one off", async () => {
       for (const vm of [leased, unwanted]) assert.ok((await vm.ended("lease_lost")).restarts);
       assert.match(await there.must("virtx vm get leased"), /lost its lease[^]*it restarts when/);
-      assert.match(await health(), /lease expired, which ended VM/);
+      const isListed = async () => /lease expired, which ended VM/.test(await health()) || undefined;
+      await until("the next look at the lease to list them", isListed, 10_000, 500);
       await there.must("virtx vm stop unwanted");
     });
     await delay(Math.max(0, began + 1_000 * OUTAGE_S - Date.now()));
