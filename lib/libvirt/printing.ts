@@ -13,8 +13,8 @@ const UNDER_JOB_SINCE = 11_000_000;
 
 /** A healthy QEMU responds to libvirt within this time, in ms. */
 const MOMENT_MS = 500;
-/** How often and how long to wait for a domain that is only busy for a moment. */
-const LOOKS = 6, PAUSE_MS = 100;
+/** The pause between two looks at a busy domain. */
+const PAUSE_MS = 100;
 
 /** Why libvirt cannot print a domain at the moment, for messages. */
 export interface Occupation {
@@ -31,15 +31,18 @@ export function printsUnderJob({ driver, version }: { driver: string; version: n
 /**
  * Prints the domain, or returns the reason why libvirt would make the caller wait. In that case libvirt is
  * not asked.
+ * @param patienceMs how long to wait for a busy domain
  */
 export async function printUnlessOccupied(
   domain: Domain,
   print: (domain: Domain) => Promise<string>,
+  patienceMs: number = MOMENT_MS,
 ): Promise<string | Occupation> {
-  for (let looks = 1;; looks++) {
-    const occupation = await occupationOf(domain);
+  const deadline = performance.now() + patienceMs;
+  for (;;) {
+    const occupation = await occupationOf(domain, patienceMs);
     if (occupation === undefined) return await print(domain);
-    if (occupation.lasts || looks === LOOKS) return occupation;
+    if (occupation.lasts || performance.now() >= deadline) return occupation;
     await delay(PAUSE_MS);
   }
 }
@@ -51,7 +54,7 @@ export function isArriving({ state, reason }: StateReason): boolean {
     (reason === RunningReason.postcopy || reason === RunningReason.postcopyFailed);
 }
 
-async function occupationOf(domain: Domain): Promise<Occupation | undefined> {
+async function occupationOf(domain: Domain, patienceMs: number): Promise<Occupation | undefined> {
   const told = await domain.state();
   if (told.state === DomainState.shutoff) return undefined;
   if (isArriving(told)) return { reason: "it is arriving from another host", lasts: true };
@@ -66,7 +69,7 @@ async function occupationOf(domain: Domain): Promise<Occupation | undefined> {
       const seconds = Math.round(control.ms / 1000);
       return {
         reason: `its QEMU has not answered libvirt for ${seconds} s`,
-        lasts: control.ms >= MOMENT_MS,
+        lasts: control.ms >= patienceMs,
       };
     }
     default:

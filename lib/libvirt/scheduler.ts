@@ -162,7 +162,8 @@ export class Scheduler implements AsyncDisposable {
     const printed = await this.#inTurn(
       this.#jobs,
       { what, uuid, timeoutMs: this.#o.timeoutsMs.query },
-      () => this.look(what, uuid, (domain) => printUnlessOccupied(domain, print)),
+      // One slow answer of QEMU must not fail an operation, such as a disk move that has run for hours.
+      () => this.look(what, uuid, (domain) => printUnlessOccupied(domain, print, this.#o.patienceMs / 2)),
     );
     if (typeof printed === "string") return printed;
     throw new VirtxError("unavailable", `Cannot ${what} ${this.#o.nameOf(uuid)}: ${printed.reason}`, {

@@ -438,6 +438,9 @@ Deno.test("a domain that libvirt is busy with for a moment is printed after that
   server.silenceMs = 3;
   setTimeout(() => server.silenceMs = 0, 150);
   assert.equal(await hypervisor.definition(uuid), SERVED_XML);
+  server.silenceMs = 2_000; // slow storage
+  setTimeout(() => server.silenceMs = 0, 150);
+  assert.equal(await hypervisor.liveXml(uuid), SERVED_XML);
   assert.ok(server.calls(Procedure.getControlInfo) > 1);
 });
 
