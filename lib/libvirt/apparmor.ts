@@ -4,28 +4,44 @@ import { readIfAny } from "../posix/read_if_any.ts";
 import { UserFiles } from "../posix/user_files.ts";
 
 /**
- * Prepares a guest's AppArmor profile for a block commit. virt-aa-helper denies writes to every backing file,
- * which overrides the access that libvirt grants for the commit. Dropping the denials grants nothing new:
- * libvirt adds its own rule and reloads the profile, and regenerates it when the commit completes.
- * @param overlay the file that is committed
- * @param written the files beside it that QEMU must write to
+ * The file rules of a guest's AppArmor profile. virt-aa-helper denies writes to every backing file, which
+ * overrides the access that libvirt grants for its own work on them. An edit takes effect when libvirt next
+ * grants access to a file. Use it within `Scheduler.relabel`.
  */
-export async function liftWriteDenials(
-  uuid: string,
-  overlay: string,
-  written: readonly string[],
-  profiles: string = "/etc/apparmor.d/libvirt",
-): Promise<void> {
-  const path = `${profiles}/libvirt-${uuid}.files`;
-  const rules = (await readIfAny(path))?.split("\n") ?? [];
-  // Rules have symlinks resolved. The overlay's unique name finds the directory without touching the storage.
-  const resolved = rules.map((rule) => rule.split('"')[1]).find((file) =>
-    file?.endsWith(`/${basename(overlay)}`)
-  );
-  const directory = resolved?.slice(0, -basename(overlay).length);
-  const denials = written.map((file) => `deny "${directory}${basename(file)}" w,`);
-  const kept = rules.filter((rule) => !denials.includes(rule.trim()));
-  if (kept.length === rules.length) return;
-  using files = UserFiles.open();
-  files.replace(path, kept.join("\n"), { mode: 0o644, owner: 0 });
+export class GuestProfile {
+  readonly #path: string;
+
+  constructor(uuid: string, profiles: string = "/etc/apparmor.d/libvirt") {
+    this.#path = `${profiles}/libvirt-${uuid}.files`;
+  }
+
+  async exists(): Promise<boolean> {
+    return (await this.#read()).length > 0;
+  }
+
+  /**
+   * Drops write denials, which by itself grants nothing.
+   * @param overlay a snapshot overlay of the disk
+   * @param written the files beside it that QEMU must write to
+   */
+  async liftWriteDenials(overlay: string, written: readonly string[]): Promise<void> {
+    const rules = await this.#read();
+    // Rules have symlinks resolved. The overlay's unique name finds the directory without touching the storage.
+    const resolved = rules.map((rule) => rule.split('"')[1]).find((file) =>
+      file?.endsWith(`/${basename(overlay)}`)
+    );
+    const directory = resolved?.slice(0, -basename(overlay).length);
+    const denials = written.map((file) => `deny "${directory}${basename(file)}" w,`);
+    const lifted = rules.filter((rule) => denials.includes(rule.trim()));
+    if (lifted.length > 0) this.#write(rules.filter((rule) => !lifted.includes(rule)));
+  }
+
+  async #read(): Promise<readonly string[]> {
+    return (await readIfAny(this.#path))?.split("\n") ?? [];
+  }
+
+  #write(rules: readonly string[]): void {
+    using files = UserFiles.open();
+    files.replace(this.#path, rules.join("\n"), { mode: 0o644, owner: 0 });
+  }
 }

@@ -1,5 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import { guestDisks } from "../domain_xml/backups.ts";
+import { GuestProfile } from "./apparmor.ts";
 import { BlockCopyFlag, PIVOT } from "./constants.ts";
+import type { Domain } from "./domain.ts";
 import type { Libvirt } from "./ffi.ts";
 import { cString } from "./memory.ts";
 import type { Scheduler } from "./scheduler.ts";
@@ -8,6 +11,19 @@ import type { Scheduler } from "./scheduler.ts";
 const INFO_WORDS = 4, DONE = 2, TOTAL = 3;
 /** VIR_DOMAIN_BLOCK_COMMIT_ACTIVE */
 const COMMIT_ACTIVE = 1 << 2;
+/** virDomainBlockJobType: COMMIT and ACTIVE_COMMIT */
+const COMMIT_JOBS: readonly number[] = [3, 4];
+
+/** Whether a block commit runs on any disk of a guest, whoever began it. */
+export async function isCommitting(domain: Domain): Promise<boolean> {
+  for (const { target, tracked } of guestDisks(await domain.liveXml())) {
+    if (tracked === undefined) continue;
+    const [name, info] = [cString(target), new Int32Array(2 * INFO_WORDS)];
+    await domain.call((libvirt, d) => libvirt.virDomainGetBlockJobInfo(d, name, info, 0));
+    if (COMMIT_JOBS.includes(info[0] ?? 0)) return true;
+  }
+  return false;
+}
 
 /** Copies of the disks of running guests. `disk` is libvirt's name: vda. Errors are those of Hypervisor. */
 export class Mirrors {
@@ -30,19 +46,21 @@ export class Mirrors {
   /**
    * virDomainBlockCommit: writes a file of the disk's chain into its parent. The job ends by itself, unless
    * the guest writes to that file: then the parent is a mirror.
+   * @param children the overlays above the file, whose headers QEMU rewrites
    */
   async commit(
     uuid: string,
     disk: string,
     { file, parent, isTop }: { readonly file: string; readonly parent: string; readonly isTop: boolean },
+    children: readonly string[],
   ): Promise<void> {
     const [name, base, top] = [cString(disk), cString(parent), cString(file)];
     const flags = isTop ? COMMIT_ACTIVE : 0;
-    await this.#call(
-      "merge",
-      uuid,
-      (libvirt, d) => libvirt.virDomainBlockCommit(d, name, base, top, 0n, flags),
-    );
+    await this.#scheduler.relabel("merge a disk of", uuid, async (domain) => {
+      // libvirt regenerates the profile when the commit completes.
+      await new GuestProfile(uuid).liftWriteDenials(file, [parent, ...children]);
+      await domain.call((libvirt, d) => libvirt.virDomainBlockCommit(d, name, base, top, 0n, flags));
+    });
   }
 
   /** virDomainGetBlockJobInfo, in bytes. Both are 0 if there is no job. */

@@ -98,6 +98,7 @@ export class Scheduler implements AsyncDisposable {
    * worker of libvirtd.
    */
   readonly #jobs = new KeyedMutex();
+  readonly #relabelling = new KeyedMutex();
 
   constructor(options: SchedulerOptions) {
     const { uri, link } = options;
@@ -178,6 +179,21 @@ export class Scheduler implements AsyncDisposable {
   /** Runs a task that needs libvirt's job on the domain, and ends soon if its QEMU responds. */
   change<T>(what: string, uuid: string, task: (domain: Domain) => Promise<T>): Promise<T> {
     return this.#withDomain("job", what, uuid, task, { timeoutMs: this.#o.timeoutsMs.change });
+  }
+
+  /**
+   * Like {@link change}, for a task in which libvirt changes which files the guest may open. Such tasks would
+   * undo each other's AppArmor rules, so they take turns. They get more time, because libvirt recompiles the
+   * profile for each file of a backing chain.
+   */
+  relabel<T>(
+    what: string,
+    uuid: string,
+    task: (domain: Domain) => Promise<T>,
+    limit: "change" | "operation" = "operation",
+  ): Promise<T> {
+    const inTurn = (domain: Domain): Promise<T> => this.#relabelling.run(uuid, () => task(domain));
+    return this.#withDomain("job", what, uuid, inTurn, { timeoutMs: this.#o.timeoutsMs[limit] });
   }
 
   /**

@@ -4,9 +4,11 @@ import { VirtxError } from "../model/error.ts";
 import { ByteBuffer } from "../std/bytes.ts";
 import { nodeNet } from "../std/node_network.ts";
 import { Semaphore } from "../std/semaphore.ts";
+import { GuestProfile } from "./apparmor.ts";
 import { JobOperation } from "./constants.ts";
 import type { Domain } from "./domain.ts";
 import { takeString } from "./memory.ts";
+import { isCommitting } from "./mirrors.ts";
 import type { Scheduler } from "./scheduler.ts";
 
 /** VIR_DOMAIN_OPEN_GRAPHICS_SKIPAUTH: virtxd has checked who asks. */
@@ -50,7 +52,9 @@ export class Screens {
 
   /** virDomainScreenshot: what the first screen shows now, as PNG. */
   picture(uuid: string): Promise<Uint8Array<ArrayBuffer>> {
-    return this.#pictures.run(() => this.#scheduler.change("take a screenshot of", uuid, takePicture));
+    return this.#pictures.run(() =>
+      this.#scheduler.relabel("take a screenshot of", uuid, takePicture, "change")
+    );
   }
 }
 
@@ -63,6 +67,11 @@ async function requireNoJob(domain: Domain): Promise<void> {
 }
 
 async function takePicture(domain: Domain): Promise<Uint8Array<ArrayBuffer>> {
+  // libvirt regenerates the profile after a screenshot. Open files stay usable, but a commit reopens some.
+  if (await new GuestProfile(domain.uuid).exists() && await isCommitting(domain)) {
+    const why = "under AppArmor, that would break the snapshot merge in progress";
+    throw new VirtxError("unavailable", why, { retryAfterS: 10 });
+  }
   const stream = await domain.newStream();
   try {
     const type = takeString(

@@ -33,7 +33,7 @@ export class GuestSnapshots {
       );
       domain.libvirt.virDomainSnapshotFree(snapshot);
     };
-    if (!hasMemory) return await this.#scheduler.change("take a snapshot of", uuid, take);
+    if (!hasMemory) return await this.#scheduler.relabel("take a snapshot of", uuid, take);
     // Like a migration, this takes as long as the memory is large.
     await this.#scheduler.use(
       "migrations",

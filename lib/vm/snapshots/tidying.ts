@@ -3,7 +3,6 @@ import { mirrorTo } from "../../domain_xml/disk_files.ts";
 import { guestTarget } from "../../domain_xml/live/plan.ts";
 import { chainsIn } from "../../domain_xml/snapshots.ts";
 import { variablesFile } from "../../domain_xml/variables.ts";
-import { liftWriteDenials } from "../../libvirt/apparmor.ts";
 import { DomainState, PausedReason } from "../../libvirt/constants.ts";
 import { VirtxError } from "../../model/error.ts";
 import { variablesPath } from "../../model/paths.ts";
@@ -122,9 +121,8 @@ export class Tidying {
     const [file = "", parent = ""] = trees.chainOf(tree, layer);
     // An earlier virtxd may have begun it.
     if (!(await hypervisor.mirrors.progress(uuid, target)).exists) {
-      // QEMU also rewrites the header of the overlay above.
-      await liftWriteDenials(uuid, file, [parent, ...trees.childrenOf(tree, layer).map(trees.fileOf)]);
-      await hypervisor.mirrors.commit(uuid, target, { file, parent, isTop });
+      const children = trees.childrenOf(tree, layer).map(trees.fileOf);
+      await hypervisor.mirrors.commit(uuid, target, { file, parent, isTop }, children);
     }
     await fault?.("snapshot.merging");
     for (let ms = FIRST_LOOK_MS;; ms = Math.min(2 * ms, LOOK_MS)) {

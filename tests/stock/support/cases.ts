@@ -96,6 +96,22 @@ export const CASES: Readonly<Record<string, (host: StockHost, other: StockHost) 
     await vm.write();
     await vm.check(0);
   },
+
+  // virsh begins the jobs, because these then wait for their pivot however small the disk is.
+  async "a screenshot leaves a disk copy intact, and is refused during a merge"(host) {
+    await using vm = await StockVm.create(host, "watched", "--start");
+    const copy = `/vms/ds/${vm.name}.qcow2`;
+    await host.must(`virsh blockcopy ${vm.uuid} vda ${copy} --transient-job --synchronous-writes --wait`);
+    await vm.virtx("vm screenshot @ copy.png");
+    await vm.write();
+    await host.must(`virsh blockjob ${vm.uuid} vda --abort; qemu-io -r -c 'read -P 1 0 512' ${copy}`);
+    await vm.virtx("snapshot create @ a");
+    await vm.write();
+    await host.must(`virsh blockcommit ${vm.uuid} vda --active --shallow --wait`);
+    await assert.rejects(vm.virtx("vm screenshot @ merge.png"), /would break the snapshot merge/);
+    await vm.virtx("snapshot delete @ a --yes");
+    await vm.check(0);
+  },
 };
 
 /** Cuts a host's power under an HA guest. */
