@@ -50,12 +50,16 @@ const SSH = [
 /** A logind session for each command would take seconds. */
 const NO_SESSIONS = "sed -i '/pam_systemd\\|pam_motd/d' /etc/pam.d/common-session /etc/pam.d/sshd";
 
+/** libvirt recompiles a guest's profile for every file. This halves the time, and the policy is the same. */
+const QUICK_PROFILES = "echo Optimize=no-expr-simplify >>/etc/apparmor/parser.conf";
+
 /** With the lease time that the manual recommends. */
 const SERVE_NFS = `[ ! -d /srv/vms ] || exit 0
   mkdir -p /srv/vms/ds /etc/nfs.conf.d
   echo '/srv/vms *(rw,sync,no_root_squash,no_subtree_check)' >/etc/exports
   printf '[nfsd]\\nlease-time=20\\ngrace-time=20\\n' >/etc/nfs.conf.d/lease.conf
-  systemctl restart nfs-server`;
+  systemctl restart nfs-server
+  systemctl restart nfsdcld # it can spin on the pipe of the old server`;
 
 /**
  * A host that is a virtual machine with Debian's own kernel and systemd, for tests that need more than
@@ -77,7 +81,9 @@ export class RealHost extends LabHost {
       const { stdout } = await this.run(["systemctl", "is-system-running", "--wait"]);
       return /^(running|degraded)$/m.test(stdout) || undefined;
     }, PATIENCE_MS);
-    await this.exec(["sh", "-ec", `cat >/etc/hosts; ${NO_SESSIONS}`], { stdin: hostsFile(this.lab) });
+    await this.exec(["sh", "-ec", `cat >/etc/hosts; ${NO_SESSIONS}; ${QUICK_PROFILES}`], {
+      stdin: hostsFile(this.lab),
+    });
     await this.#shareStorage();
     if (this.lab.bare) await installVirtxd(this);
   }

@@ -19,17 +19,22 @@ Deno.test("stock Debian 12 and 13 hosts with AppArmor, NFS and leases", async (t
     run: (host: StockHost, other: StockHost) => Promise<void>,
   ): Promise<boolean> =>
     t.step(name, async () => {
-      const results = await Promise.allSettled([run(one, two), run(two, one)]);
+      const results = await Promise.allSettled([
+        one.explaining(() => run(one, two)),
+        two.explaining(() => run(two, one)),
+      ]);
       const failures = results.flatMap((result, at) =>
         result.status === "rejected" ? [`virt${at + 1}: ${Deno.inspect(result.reason)}`] : []
       );
       assert.ok(failures.length === 0, failures.join("\n"));
     });
 
+  const explaining = (task: () => Promise<void>): Promise<void> => one.explaining(() => two.explaining(task));
+
   if (!await onBoth("apt installs the package", async (host) => await installPackage(host, await deb))) {
     return;
   }
-  if (!await t.step("init and join form a cluster", () => formCluster(one, two))) return;
+  if (!await t.step("init and join form a cluster", () => explaining(() => formCluster(one, two)))) return;
   await onBoth(
     "libvirt keeps Debian's settings, virtxd uses the packaged unit, and doctor finds nothing",
     (host) => assertStock(host, host === one ? 12 : 13),
@@ -37,11 +42,14 @@ Deno.test("stock Debian 12 and 13 hosts with AppArmor, NFS and leases", async (t
   // The hosts take the cases in turn, and work at the same time.
   const runs: Promise<void>[] = [];
   for (const [at, run] of Object.values(CASES).entries()) {
-    const start = (): Promise<void> => at % 2 === 0 ? run(two, one) : run(one, two);
+    const start = (): Promise<void> => explaining(() => at % 2 === 0 ? run(two, one) : run(one, two));
     runs.push(awaitedLater(runs[at - 2]?.then(start, start) ?? start()));
   }
   for (const [at, name] of Object.keys(CASES).entries()) {
     await t.step(`Debian ${at % 2 === 0 ? 13 : 12}: ${name}`, () => runs[at]);
   }
-  await t.step("HA restarts a guest of Debian 13 on Debian 12", () => failOver(two, one));
+  await t.step(
+    "HA restarts a guest of Debian 13 on Debian 12",
+    () => one.explaining(() => failOver(two, one)),
+  );
 });

@@ -6,7 +6,7 @@ import { exists } from "../../../scripts/files.ts";
 import type { LabHost } from "../../../scripts/lab/host.ts";
 import { RealHost } from "../../../scripts/lab/real_host.ts";
 import { until } from "../../../scripts/lab/until.ts";
-import { print } from "../../../scripts/progress.ts";
+import { print, seconds } from "../../../scripts/progress.ts";
 import { BackgroundProgram } from "../../long/support/background_program.ts";
 import { Desk } from "../../long/support/desk.ts";
 
@@ -31,16 +31,32 @@ export class StockHost extends Desk implements AsyncDisposable {
 
   /** Runs a command that must succeed and leave no work for later. Returns its standard output. */
   async virtx(line: string): Promise<string> {
+    const began = performance.now();
     const { code, stdout, stderr } = await run([`${this.scratch}/virtx`, ...line.split(" ")], {
       cwd: this.scratch,
       env: { VIRTX_API_SERVER: `unix:${this.scratch}/api` },
       timeoutMs: this.host.patienceMs,
     });
     const said = `${this.host.name}: virtx ${line}\n${stdout}${stderr}`;
-    print(code === 0 ? `${this.host.name}: virtx ${line}\n` : said); // steps take minutes
+    const took = seconds(performance.now() - began);
+    print(code === 0 ? `${this.host.name}: virtx ${line} (${took})\n` : said); // steps take minutes
     assert.equal(code, 0, said);
     assert.doesNotMatch(stderr, /denied|(merged|removed) later/, said);
     return stdout.trim();
+  }
+
+  /** Runs a task. If it fails, prints the error at once, with this host's logs since the task began. */
+  async explaining(task: () => Promise<void>): Promise<void> {
+    const journal = `journalctl --quiet --no-hostname --since @${Math.floor(Date.now() / 1000)}`;
+    try {
+      await task();
+    } catch (error) {
+      const logs = await this.must(`${journal} | grep 'apparmor="DENIED"' | tail -n 20
+        ${journal} -n 60 -u virtxd -u libvirtd -u sanlock -u wdmd
+        ls -t /var/log/libvirt/qemu/*.log | head -n 1 | xargs -r tail -n 8`).catch(String);
+      print(`${Deno.inspect(error)}\nLogs of ${this.host.name}:\n${logs}\n`);
+      throw error;
+    }
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
