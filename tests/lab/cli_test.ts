@@ -46,7 +46,7 @@ async function enter(terminal: LabTerminal, line: string, pattern: RegExp) {
 
 Deno.test("the command line shows a cluster to a person", async (t) => {
   const step = dependentSteps(t);
-  await using lab = await TestLab.up({ hosts: 2, certified: false }); // --server is used without a token
+  await using lab = await TestLab.up({ hosts: 2 });
   await using cluster = await LabCluster.start(lab);
   const desk = await CliHost.set(cluster);
   const web1 = await desk.createGuest("web1");
@@ -235,8 +235,11 @@ Deno.test("the command line shows a cluster to a person", async (t) => {
     assert.ok(!/[\x80-\x9f\u202e]/.test(json));
   });
 
+  const useLogin = await desk.logIn();
+
   await step("when the server dies, the next one is asked, and what is followed goes on", async () => {
     await using terminal = await openTerminal(desk);
+    await terminal.line(useLogin);
     await enter(terminal, "virtx --server virt2,virt1 vm watch", /running +virt1[^]*Ctrl-C stops\./);
     await cluster.killDaemon(2);
     await desk.must(`virtx vm pause ${web1}`);
@@ -246,7 +249,7 @@ Deno.test("the command line shows a cluster to a person", async (t) => {
     await enter(
       terminal,
       "virtx --server virt2 vm list",
-      /virtx: No server answers at http:\/\/virt2:8080: .*\n[^]*^\[69\] \$/m,
+      /virtx: No server answers at https:\/\/virt2:8080: .*\n[^]*^\[69\] \$/m,
     );
   });
 
@@ -259,6 +262,7 @@ Deno.test("the command line shows a cluster to a person", async (t) => {
       return (await desk.sh(`virtx vm migrate ${web1} --host virt2 --dry-run`)).code === 0 || undefined;
     }, PATIENCE_MS);
     await using terminal = await openTerminal(desk);
+    await terminal.line(useLogin);
     // So slow that it is still under way when its host has lost virtxd.
     const begun = await desk.must(`virtx vm migrate ${web1} --host virt2 --bandwidth 4MiB --no-wait -q`);
     const id = begun.trim();

@@ -93,7 +93,7 @@ async function serfHealed(cluster: LabCluster): Promise<void> {
 
 Deno.test("hosts tell what is: what they have answered, and nothing that they do not know yet", async (t) => {
   const step = dependentSteps(t);
-  await using lab = await TestLab.up({ hosts: 2, certified: false }); // one step asks by plain HTTP
+  await using lab = await TestLab.up({ hosts: 2 });
   await using cluster = await LabCluster.start(lab, { env: DEAD_PROXIES });
   await step(
     "a host shows what it has answered, without asking another one",
@@ -160,7 +160,9 @@ async function waitsForOthers(t: Deno.TestContext, cluster: LabCluster): Promise
   const step = dependentSteps(t);
   const desk = await CliHost.set(cluster);
   const vm = await create(cluster, "web", 2);
-  const url = cluster.daemon(1).url;
+  using client = Deno.createHttpClient({
+    proxy: { transport: "unix", path: cluster.daemon(1).socket ?? "" },
+  });
 
   /** What host 1 says of the VM until it is ready, as fast as it can be asked. */
   async function whileStarting(): Promise<ReadonlySet<number>> {
@@ -171,7 +173,8 @@ async function waitsForOthers(t: Deno.TestContext, cluster: LabCluster): Promise
     const waits: Promise<void>[] = [];
     while (!isReady) {
       const answers = await Promise.all([`/vms/${vm}`, `/vms/${vm}/runstate`, "/vms"].map(async (path) => {
-        const response = await fetch(url + path).catch(() => undefined); // it does not listen yet
+        // It may not listen yet.
+        const response = await fetch(`http://localhost${path}`, { client }).catch(() => undefined);
         return response && { response, body: await response.json() };
       }));
       for (const answer of answers) statuses.add(answer?.response.status ?? 0);

@@ -8,7 +8,7 @@ import { LabCluster } from "./support/lab_cluster.ts";
 import { TestLab } from "./support/test_lab.ts";
 
 Deno.test("a guest whose storage is full says so and that resuming it did not help, and goes on by its rule", async () => {
-  await using lab = await TestLab.up({ hosts: 2, certified: false }); // --server is used without a token
+  await using lab = await TestLab.up({ hosts: 2 });
   await using cluster = await LabCluster.start(lab);
   const desk = await CliHost.set(cluster);
   const [one, daemon] = [cluster.host(1), cluster.daemon(1)];
@@ -29,11 +29,12 @@ Deno.test("a guest whose storage is full says so and that resuming it did not he
   await desk.shows("virtx vm get full", /no space is left/);
   assert.match(await desk.must("virtx vm get full"), /State +paused by an I\/O error/);
   await cluster.agreed();
-  assert.match(await desk.must("virtx vm get full --server http://virt2:8080"), /paused by an I\/O error/);
+  const remote = await CliHost.set(cluster, 2);
+  assert.match(await remote.must("virtx vm get full"), /paused by an I\/O error/);
   const why = /no space is left for \/vms\/ds\/small\/full\.raw/;
-  for (const server of ["virt1:8080", "virt2:8080"]) {
-    assert.match(await desk.must(`virtx vm get full --server ${server}`), why);
-    await desk.shows(`virtx vm list --server ${server} -o json`, why);
+  for (const at of [desk, remote]) {
+    assert.match(await at.must("virtx vm get full"), why);
+    await at.shows("virtx vm list -o json", why);
   }
   await desk.shows("virtx storage get /vms/ds/small", why);
 

@@ -7,6 +7,7 @@ import { dependentSteps } from "../support/dependent_steps.ts";
 import { installGuestImage } from "./support/lab_daemon.ts";
 import { MigrationCluster, Traveller } from "./support/migration_cluster.ts";
 import { startPlainGuest } from "./support/plain_guest.ts";
+import { askAsHost } from "./support/secured_hosts.ts";
 import { mark, markOf } from "./support/variables_mark.ts";
 
 const COLD = { migration_type: MigrationType.cold };
@@ -17,7 +18,7 @@ async function names(host: LabHost, directory: string): Promise<string[]> {
 
 Deno.test("the UEFI variables of a VM are where it is", async (t) => {
   const step = dependentSteps(t);
-  await using up = await MigrationCluster.up(2, { certified: false }); // the test acts as another host would
+  await using up = await MigrationCluster.up(2);
   const { cluster } = up;
   const [here, there] = [cluster.host(1), cluster.host(2)];
   const arrives = async (traveller: Traveller, to: number, options = {}) => {
@@ -46,7 +47,7 @@ Deno.test("the UEFI variables of a VM are where it is", async (t) => {
     await there.exec(["bash", "-c", "cat >/tmp/left.xml && virsh define /tmp/left.xml"], {
       stdin: definition,
     });
-    const discard = () => cluster.daemon(2).json("DELETE", `/cluster/migrations/${vm}`);
+    const discard = () => askAsHost(here, there, { method: "DELETE", path: `/cluster/migrations/${vm}` });
     await assert.rejects(discard(), /no host has a record of a migration/);
     const file = `/vms/xml/${source}/.migrations/${vm}.json`;
     await here.exec(["tee", file], { stdin: JSON.stringify(record) });

@@ -11,14 +11,13 @@ import { residentMiB } from "../support/resident_memory.ts";
 const LINES = 1_048_576;
 
 Deno.test("a client that does not read is disconnected; memory does not grow, and the guest continues", async () => {
-  await using scene = await Scene.up({ certified: false }); // the client below speaks plain HTTP
+  await using scene = await Scene.up();
   const { cluster } = scene;
   const daemon = cluster.daemon(1);
   await daemon.until(scene.vm, Runstate.running);
   const socket = await until("a console", async () => {
-    const { hostname, port } = new URL(daemon.url);
     const answer = await WebSocketClient.open({
-      to: { hostname, port: Number(port) },
+      to: { path: daemon.socket ?? "" },
       authority: "localhost",
       path: consolePath(scene.vm, { force: false }),
       protocol: CONSOLE_PROTOCOL,

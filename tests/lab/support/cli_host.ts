@@ -52,6 +52,18 @@ export class CliHost {
     await until(`${line} to show ${pattern}`, isShown, PATIENCE_MS);
   }
 
+  /** Logs in at this host as an admin. Returns the shell command that makes virtx use that login. */
+  async logIn(): Promise<string> {
+    const { stdout, stderr } = await this.sh("virtx token create desk --role admin");
+    const use = `export VIRTX_CONFIG=${DESK}/login/config.toml`;
+    const fingerprint = /--fingerprint \S+/.exec(stderr)?.[0];
+    await this.must(`${use}; echo ${stdout.trim()} | virtx login ${this.host.name} ${fingerprint}`);
+    for (const { name } of this.cluster.lab.lab.hosts) {
+      await this.shows(`${use}; virtx whoami --server ${name}`, /admin/);
+    }
+    return use;
+  }
+
   /** Creates a VM with the lab's guest or another one on its disk. Returns its UUID. */
   async createGuest(name: string, install = installGuestImage): Promise<string> {
     const image = `/vms/ds/${name}.qcow2`;

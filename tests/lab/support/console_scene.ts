@@ -12,9 +12,8 @@ const PATIENCE_MS = 120_000;
 export class Scene implements AsyncDisposable {
   private constructor(readonly hosts: MigrationCluster, readonly traveller: Traveller) {}
 
-  /** @param o.certified see TestLab.up */
-  static async up({ certified = true } = {}): Promise<Scene> {
-    const hosts = await MigrationCluster.up(2, { certified });
+  static async up(): Promise<Scene> {
+    const hosts = await MigrationCluster.up(2);
     try {
       const traveller = await Traveller.create(hosts.cluster, "web1");
       await traveller.boot();

@@ -1,4 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import { SETTINGS } from "../../../lib/daemon/settings.ts";
+import { PeerClient, type PeerRequest } from "../../../lib/peers/peer_client.ts";
+import { CurrentCredentials } from "../../../lib/pki/current_credentials.ts";
 import { type Authority, certifyHost, foundAuthority } from "../../../lib/pki/authority.ts";
 import {
   type Credentials,
@@ -58,6 +61,15 @@ const PKI = "/var/lib/virtxd/pki";
 /** Whether a virtxd that is started on a host finds certificates there. */
 export async function isCertified({ disk }: LabHost): Promise<boolean> {
   return await exists(`${disk}${PKI}/host.pem`);
+}
+
+/** Sends a request that only hosts may make, with the certificate of `from`. */
+export async function askAsHost(from: LabHost, to: LabHost, request: PeerRequest): Promise<unknown> {
+  const credentials = await new CredentialStore(`${from.disk}${PKI}`).read();
+  if (credentials === undefined) throw new Error(`Host ${from.name} is not certified`);
+  using client = new PeerClient({ credentials: new CurrentCredentials(credentials) });
+  const peer = { ...to.record, port: 8080, hostPort: SETTINGS.hostPort.default, prototype: false };
+  return await client.askJson(peer, request);
 }
 
 /**

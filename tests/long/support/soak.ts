@@ -66,7 +66,7 @@ export class Soak implements AsyncDisposable {
 
   static async up(seed: number): Promise<Soak> {
     await using held = new AsyncDisposableStack();
-    // The abusers speak plain HTTP.
+    // Only insecure mode lets anonymous request bodies, console frames and unsigned gossip reach the code.
     const lab = held.use(await TestLab.up({ hosts: HOSTS + 1, certified: false }));
     const targets: Target[] = [];
     for (let n = 1; n <= HOSTS; n++) {
