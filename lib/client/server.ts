@@ -186,8 +186,9 @@ export class Server implements Disposable {
     const used = this.#credentials;
     const failures: Failure[] = [];
     const count = this.#o.endpoints.length;
+    const first = this.#current; // a concurrent request may change it
     for (let n = 0; n < count; n++) {
-      const at = (this.#current + n) % count;
+      const at = (first + n) % count;
       try {
         const answer = await ask(this.#client(at), this.#o.endpoints[at] ?? "");
         this.#current = at;

@@ -39,6 +39,19 @@ Deno.test("the servers are tried in turn, and the one that answered is kept to",
   assert.deepEqual([asked, server.endpoint], [2, second.url]);
 });
 
+Deno.test("a request tries every server, also if another request has failed over meanwhile", async () => {
+  await using second = serve(() => Response.json([]));
+  using dying = Deno.listen({ hostname: "127.0.0.1", port: 0 });
+  const endpoints = [`http://127.0.0.1:${dying.addr.port}`, second.url];
+  using server = new Server({ endpoints, signal: forever, headers: {} });
+  const slow = server.request("GET", "/vms");
+  const held = await dying.accept();
+  dying.close();
+  await server.request("GET", "/hosts");
+  held.close();
+  assert.deepEqual((await slow).body, []);
+});
+
 Deno.test("a request that comes too soon after others is repeated after the time that the server tells", async () => {
   let asked = 0;
   await using busy = serve(() => {
