@@ -4,6 +4,7 @@ import { VirtxError } from "../model/error.ts";
 import type { OidcSettings } from "../model/oidc.ts";
 import type { Role, User } from "../model/principal.ts";
 import type { VmScope } from "../model/vm_scope.ts";
+import { withoutHolder } from "../pki/ca_state.ts";
 import type { ClientCertificate } from "../pki/client_certificate.ts";
 import type { CurrentCredentials } from "../pki/current_credentials.ts";
 import { awaitedLater } from "../std/background.ts";
@@ -76,11 +77,11 @@ export class AccessControl implements AsyncDisposable {
   static async open(options: AccessControlOptions): Promise<AccessControl> {
     const users = new Map<string, KnownUser>();
     const people = new People(options);
-    const list = await SharedList.open(options, ({ revoked, oidc, devices = [] }) => {
+    const list = await SharedList.open(options, ({ revoked, ca, oidc, devices = [] }) => {
       users.clear();
       people.follow(oidc);
       options.onDevices?.(devices);
-      options.credentials.revoke(new Map(revoked.map(({ host, until }) => [host, until])));
+      options.credentials.revoke(new Map(revoked.map(({ host, until }) => [host, until])), ca?.rejoined);
     });
     return new AccessControl(list, options, users, people);
   }
@@ -91,7 +92,10 @@ export class AccessControl implements AsyncDisposable {
   }
 
   /** The list itself, for the parts of it that others look after. */
-  get list(): Pick<SharedList, "current" | "change" | "refresh" | "watch"> {
+  get list(): Pick<
+    SharedList,
+    "current" | "change" | "refresh" | "watch" | "sync" | "signer" | "isSignedBy"
+  > {
     return this.#list;
   }
 
@@ -147,16 +151,6 @@ export class AccessControl implements AsyncDisposable {
   /** Learns what another host has just changed. */
   async refresh(): Promise<void> {
     await this.#list.refresh();
-  }
-
-  /** Signs the list again with the authority that is in use now. @throws VirtxError see SharedList.change */
-  async signAgain(): Promise<void> {
-    await this.#list.signAgain();
-  }
-
-  /** Whether an authority has signed the list. @param authority its certificate, as PEM */
-  isSignedBy(authority: string): boolean {
-    return this.#list.isSignedBy(authority);
   }
 
   /** All valid tokens. */
@@ -274,10 +268,12 @@ export class AccessControl implements AsyncDisposable {
    * @throws VirtxError see SharedList.change
    */
   async revokeHost(host: string, until: number = this.revocationTime(host)): Promise<void> {
-    await this.#list.change(`Cannot revoke the certificate of host ${host}`, (list) => ({
-      ...list,
-      revoked: [...list.revoked.filter((other) => other.host !== host), { host, until }],
-    }));
+    await this.#list.change(`Cannot revoke the certificate of host ${host}`, (list) => {
+      // A slower holder must not shorten a revocation.
+      if (list.revoked.some((other) => other.host === host && other.until >= until)) return list;
+      const revoked = [...list.revoked.filter((other) => other.host !== host), { host, until }];
+      return { ...list, revoked, ca: list.ca && withoutHolder(list.ca, host) };
+    });
   }
 
   /** Until when a host's certificates have to be revoked so that none of today is valid: UTC milliseconds. */

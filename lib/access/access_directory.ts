@@ -65,11 +65,11 @@ export class AccessDirectory {
     });
   }
 
-  /** The list with the highest number, with that number. Undefined if there is none. */
-  async newest(): Promise<NumberedList | undefined> {
+  /** The list with the highest number, with that number. Undefined if there is none above `known`. */
+  async newest(known = 0): Promise<NumberedList | undefined> {
     for (let last = 0;;) {
       const number = Math.max(0, ...await this.#numbers());
-      if (number === 0) return undefined;
+      if (number <= known) return undefined;
       const text = await this.#read(`${number}.json`);
       // A missing list has just been replaced by a later one.
       if (text !== undefined || number <= last) return { number, text: text ?? "" };

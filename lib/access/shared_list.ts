@@ -4,7 +4,9 @@ import type { Health } from "../diagnostics/health.ts";
 import type { Logger } from "../diagnostics/log.ts";
 import type { Mode } from "../model/dry_run.ts";
 import { errorMessage, VirtxError } from "../model/error.ts";
+import type { Authority } from "../pki/authority.ts";
 import type { AuthorityFile } from "../pki/authority_file.ts";
+import { NO_HOLDER } from "../pki/ca_state.ts";
 import type { CurrentCredentials } from "../pki/current_credentials.ts";
 import { replacePrivateFile } from "../posix/private_file.ts";
 import { readIfAny } from "../posix/read_if_any.ts";
@@ -21,11 +23,13 @@ import { type AccessList, isForeign, readSignedList, signList } from "./signed_l
 /** How often the list is read. A revocation has to take effect everywhere within 5 s. */
 const READ_MS = 2_500;
 /** How often a change is tried if other writers are faster. */
-const ATTEMPTS = 10;
+const ATTEMPTS = 30;
 /** How many changes a list names. */
 const WRITES_KEPT = 32;
 /** How long closing waits for the storage. */
 const CLOSE_MS = 1_000;
+/** For this long after a change, a slower holder may still publish an earlier list. */
+const SETTLE_MS = 30_000;
 const CAUSE = "access list";
 
 export interface SharedListOptions {
@@ -34,7 +38,7 @@ export interface SharedListOptions {
   /** A local file that keeps the latest list over a restart. */
   readonly memory: string;
   readonly credentials: CurrentCredentials;
-  /** Only one host has it, and can change the list. */
+  /** Only the holders have it, and can change the list. */
   readonly authority: Pick<AuthorityFile, "read">;
   readonly clock: Clock;
   readonly health: Health;
@@ -67,6 +71,7 @@ export class SharedList implements AsyncDisposable {
   readonly #watchers = new Set<() => void>();
   #latest: Signed = { list: { number: 0, tokens: [], revoked: [] }, text: undefined };
   #readAt: number;
+  #acceptedAt = -Infinity;
   readonly #reads = new Job(() => this.#readOrReport(), { pauseMs: () => this.#o.readMs ?? READ_MS });
   /** Whether the last read has shown that this host is a member and knows the authority. */
   #isMember = false;
@@ -124,45 +129,79 @@ export class SharedList implements AsyncDisposable {
     const { authority, credentials } = this.#o;
     using _turn = await this.#changes.lock();
     await onStorage(what, async () => {
-      const signer = await authority.read();
-      if (signer === undefined) {
-        throw new VirtxError("unavailable", "no active host has the key of the cluster CA");
-      }
+      if (await authority.read() === undefined) throw new VirtxError("unavailable", NO_HOLDER);
+      // After a restore of the storage, only this copy is current: other hosts have put it back.
+      const published = await this.#directory.latest();
+      if (published && published !== this.#latest.text) await this.#acceptIfValid(published);
+      this.#requireKnownCa(published);
       const write = crypto.randomUUID();
       for (let attempt = 0; attempt < ATTEMPTS; attempt++) {
-        // Its writer may not have published it yet. If it is not valid, only its number is taken.
-        const newest = await this.#directory.newest();
-        if (newest && newest.number > this.current.number) await this.#acceptIfValid(newest.text);
+        const newest = await this.#catchUp();
         if (this.current.writes?.includes(write)) return;
-        const edited = await edit(this.current, signer.key);
+        const edited = await edit(this.current, await this.#keyFor(this.current));
         if (isDryRun || (edited === this.current && edited.number > 0)) return;
-        const number = Math.max(newest?.number ?? 0, edited.number) + 1;
+        const number = Math.max(newest, edited.number) + 1;
         const list = {
           ...edited,
           number,
           writes: [write, ...this.current.writes ?? []].slice(0, WRITES_KEPT),
         };
-        const text = signList(list, credentials.current.cluster, signer.key);
+        const text = signList(list, credentials.current.cluster, await this.#keyFor(list));
         if (!await this.#directory.add({ number, text })) continue;
         await this.#accept({ list, text });
         // The change is decided. If this fails, the next read does it.
-        await this.#directory.publish(text).catch((error) => this.#report(error));
+        await this.#directory.publish(text).then(() => this.#catchUp()).catch((error) => this.#report(error));
         return;
       }
       throw new VirtxError("unavailable", "other hosts change the access list all the time; try again");
     });
   }
 
+  /** The CA that signs a list. Undefined if this host lacks its key, or was removed. */
+  async signer({ ca }: AccessList = this.current): Promise<Authority | undefined> {
+    const { authority, credentials } = this.#o;
+    return credentials.isRevoked(credentials.current) ? undefined : await authority.read(ca?.signing);
+  }
+
+  async #keyFor(list: AccessList): Promise<string> {
+    const signer = await this.signer(list);
+    if (signer !== undefined) return signer.key;
+    throw new VirtxError("unavailable", "this host no longer holds the cluster CA; try another host");
+  }
+
+  /** Reads the list now, for decisions that must not miss a revocation. @throws VirtxError if it cannot */
+  async sync(): Promise<void> {
+    await onStorage("Cannot read the access list", async () => this.#requireKnownCa(await this.#read()));
+  }
+
+  /** Whether other hosts can change the list, and this one too. */
+  get #isShared(): boolean {
+    const holders = this.current.ca?.holders ?? [];
+    return holders.length > 1 && holders.includes(this.#o.credentials.current.host);
+  }
+
+  /** Only a removed host can have missed a new authority. */
+  #hasMissedCa(published = ""): boolean {
+    return !this.#isMember && isForeign(published, this.#o.credentials.current.trusted);
+  }
+
+  #requireKnownCa(published: string | undefined): void {
+    if (!this.#isShared || !this.#hasMissedCa(published)) return;
+    const why = `an unknown CA has signed ${this.#directory.path}, so this host was probably removed`;
+    throw new VirtxError("unavailable", why);
+  }
+
   /**
-   * Signs the list again if another authority signs now than when it was made.
-   * @throws VirtxError as {@link change}
+   * Accepts and publishes the changes of other holders: they may have died before publishing, or this host
+   * may just have overwritten their copy. Returns the highest number in use, also by an invalid list.
    */
-  async signAgain(): Promise<void> {
-    const signer = await this.#o.authority.read();
-    if (signer === undefined || this.#latest.text === undefined || this.isSignedBy(signer.certificate)) {
-      return;
+  async #catchUp(): Promise<number> {
+    for (;;) {
+      const newest = await this.#directory.newest(this.current.number);
+      if (newest === undefined) return this.current.number;
+      if (await this.#acceptIfValid(newest.text) !== undefined) return newest.number;
+      if (await this.#directory.latest() !== newest.text) await this.#directory.publish(newest.text);
     }
-    await this.change("Cannot sign the access list", (list) => ({ ...list }));
   }
 
   /** Whether an authority has signed the latest list. @param authority its certificate, as PEM */
@@ -197,30 +236,41 @@ export class SharedList implements AsyncDisposable {
 
   /**
    * Accepts the list on the storage if it is a later one. Replaces it if it is an earlier one or not valid.
+   * @returns the text that it found
    * @throws the errors of the storage
    */
-  async #read(): Promise<void> {
+  async #read(): Promise<string | undefined> {
     // A change of this host is on the storage only when it has ended.
     using _turn = await this.#changes.lock();
     const { credentials, health, log } = this.#o;
     if (!this.#isRecovered) await this.#recover();
+    if (this.#isShared) await this.#catchUp();
     const text = await this.#directory.latest();
     const { text: known, list: { number } } = this.#latest;
     if (text !== known) {
       const flaw = text === undefined ? "it is missing" : await this.#acceptIfValid(text);
       if (flaw !== undefined) {
         const reason = `${this.#directory.path} is not the latest list (${number}): ${flaw}`;
-        if (health.report(CAUSE, { code: "access_list_tampered", subject: "cluster", reason })) {
+        if (
+          !this.#isOvertaken(text) &&
+          health.report(CAUSE, { code: "access_list_tampered", subject: "cluster", reason })
+        ) {
           log.error("somebody has tried to change the access list", { reason });
         }
-        // Only a removed host can have missed a new authority. It must not bring back an earlier list.
-        const isMissed = !this.#isMember && isForeign(text ?? "", credentials.current.trusted);
-        if (known !== undefined && !isMissed) await this.#directory.publish(known);
-        return;
+        if (known !== undefined && !this.#hasMissedCa(text)) await this.#directory.publish(known);
+        return text;
       }
     }
     this.#isMember = !credentials.isRevoked(credentials.current);
     if (health.clear(CAUSE)) log.info("the access list can be read again");
+    return text;
+  }
+
+  /** Whether a race between holders explains an earlier list. */
+  #isOvertaken(text: string | undefined): boolean {
+    const isRacing = (this.current.ca?.holders.length ?? 0) > 1 &&
+      performance.now() - this.#acceptedAt < SETTLE_MS;
+    return isRacing && text !== undefined && this.#isBefore(text, WRITES_KEPT);
   }
 
   /**
@@ -238,11 +288,11 @@ export class SharedList implements AsyncDisposable {
     this.#isRecovered = true;
   }
 
-  /** Whether this is the list right before the latest one. */
-  #isBefore(text: string | undefined): boolean {
+  /** Whether this is one of the `count` lists right before the latest one. */
+  #isBefore(text: string | undefined, count = 1): boolean {
     try {
       const number = text === undefined ? 0 : readSignedList(text, this.#o.credentials.current).number;
-      return number === this.current.number - 1;
+      return number < this.current.number && number >= this.current.number - count;
     } catch (error) {
       if (isDefect(error)) throw error;
       return false; // the caller reports it
@@ -265,6 +315,7 @@ export class SharedList implements AsyncDisposable {
   async #accept(latest: Signed & { readonly text: string }): Promise<void> {
     const { memory, log } = this.#o;
     const { number, tokens, revoked } = latest.list;
+    this.#acceptedAt = performance.now();
     this.#replace(latest);
     log.info("the access list has changed", { number, tokens: tokens.length, revoked: revoked.length });
     try {

@@ -7,6 +7,7 @@ import { ROLES } from "../model/principal.ts";
 import { isUuid } from "../model/uuid.ts";
 import type { VmScope } from "../model/vm_scope.ts";
 import { RECORD_FORMATS } from "../model/versions.ts";
+import { CaState } from "../pki/ca_state.ts";
 import type { Credentials } from "../pki/credentials.ts";
 import { pemBlocks } from "../pki/pem.ts";
 import { parseIfJson } from "../std/json.ts";
@@ -110,6 +111,7 @@ const List = z.object({
   oidc: Oidc.optional().catch(undefined),
   /** Likewise. */
   devices: z.array(z.string()).optional().catch(undefined),
+  ca: CaState.optional().catch(undefined),
   /** Kept as it is, so that a change of tokens loses nothing of a later version. */
   secrets: z.unknown().optional(),
 });
@@ -125,6 +127,7 @@ export interface AccessList {
   readonly oidc?: OidcSettings | undefined;
   /** Patterns of the block devices that VMs may use on every host. */
   readonly devices?: readonly string[] | undefined;
+  readonly ca?: CaState | undefined;
   /** The encrypted secrets of the cluster, which lib/secrets reads. Undefined if there are none. */
   readonly secrets?: unknown;
 }
@@ -174,6 +177,7 @@ export function readSignedList(
     ...(list.writes && { writes: list.writes }),
     ...(oidc && { oidc }),
     ...(devices && { devices }),
+    ...(list.ca && { ca: list.ca }),
     ...(list.secrets !== undefined && { secrets: list.secrets }),
   };
 }

@@ -23,6 +23,7 @@ import type { VolumePoolUseCases } from "../vm/interfaces/volume_pools.ts";
 import type { AuditTrail } from "../access/audit_trail.ts";
 import { addAuditOperations } from "./routes/audit.ts";
 import { addPoolCheckOperations, type PoolChecking } from "./routes/pool_checks.ts";
+import { addCaOperations, type CaUseCases } from "./routes/ca.ts";
 import { addClusterOperations } from "./routes/cluster.ts";
 import { Authentication } from "./pipeline/authentication.ts";
 import type { Auditing } from "./pipeline/auditing.ts";
@@ -150,6 +151,7 @@ export interface ApiOptions extends ServiceOptions {
   readonly screens?: ScreenUseCases;
   /** Undefined if the cluster is not secured: then hosts join by Serf alone. */
   readonly admission?: Admission | undefined;
+  readonly ca?: CaUseCases | undefined;
   /** Undefined if the cluster is not secured, or if this host is alone. */
   readonly gossipKeys?: GossipKeys | undefined;
   /** Undefined if the cluster is not secured. */
@@ -251,15 +253,17 @@ export function createApp(o: ApiOptions): Api {
   addEventOperations(endpoints, feed);
   addOperationOperations(endpoints, { operations, inventory, hostUuid, forwarder, others });
   const { trash, storage } = o;
-  const signer = () => o.admission?.admittingHost;
+  const signer = () => o.ca?.signers.any();
+  const firstSigner = () => o.ca?.signers.first;
   if (o.hosts) {
     const isActive = (host: string) => cluster?.member(host)?.cstate === HostState.active;
     // A host that leaves cannot wait for its own end.
-    const remover = (host: string) => host === hostUuid ? o.admission?.otherAdmittingHost : signer();
+    const remover = (host: string) => o.ca?.signers.any(host);
     addHostOperations(endpoints, {
       hosts: o.hosts,
       access: o.access,
       remover,
+      ca: o.ca,
       isActive,
       self: hostUuid,
       log: o.log,
@@ -326,8 +330,9 @@ export function createApp(o: ApiOptions): Api {
   }
   if (o.fencing) addFencingOperations(endpoints, { fencing: o.fencing, signer, catchUp });
   if (cluster) addClusterOperations(endpoints, cluster);
-  if (o.admission) addJoinOperations(endpoints, o.admission, o.gossipKeys);
-  if (o.recertification) addRecertificationOperations(endpoints, o.recertification, signer);
+  if (o.admission) addJoinOperations(endpoints, o.admission, o.gossipKeys, firstSigner);
+  if (o.ca) addCaOperations(endpoints, o.ca, catchUp);
+  if (o.recertification) addRecertificationOperations(endpoints, o.recertification, firstSigner);
   if (o.securing) {
     const self = () => ({ uuid: hostUuid, name: inventory.host(hostUuid)?.def.name ?? "" });
     addSecuringOperations(endpoints, o.securing, self);

@@ -32,6 +32,11 @@ export const SHAPES: Readonly<Record<string, string | Readonly<Record<string, st
   BackupTransfer: { snapshot: "string", bytes: "number" },
   BackupVerification: { verified: "string[]", unchecked: "string[]" },
   BrokenLease: { holder: "LeaseHost?" },
+  CaBackup: { made: "number", current: "boolean" },
+  CaHolder: { uuid: "string", name: "string", state: "string" },
+  CaNextExpiry: { host: "string", expires: "number" },
+  CaProblem: { code: "string", severity: "string", reason: "string", remedy: "string" },
+  CaStatus: { mode: "string", holders: "CaHolder[]", expires: "number", nextexpiry: "CaNextExpiry", backup: "CaBackup?", problems: "CaProblem[]" },
   CapacityPlan: { fits: "boolean", lost: "string[]", vms: "number", unplaced: "number", homeless: "CapacityPlanHomeles[]", load: "number", cases: "number", failing: "number", exhaustive: "boolean", unchecked: "string[]" },
   CapacityPlanHomeles: { uuid: "string", name: "string", memory: "number", reason: "string" },
   ChapBinding: { portal: "string", target: "string?", user: "string" },
@@ -85,6 +90,8 @@ export const SHAPES: Readonly<Record<string, string | Readonly<Record<string, st
   HaVmRestarted: { at: "number", why: "string" },
   Health: { status: "string", version: "string" },
   Host: { uuid: "string", def: "Hostdef", cstate: "HostState", lockid: "number", resources: "HostResources", ts: "number", conditions: "HostCondition[]", seen: "number", api: "string", storage: "string?", version: "string?", gone: "boolean?", signer: "boolean?", unsigned: "boolean?", runs: "string?", storageavailable: "number?" },
+  HostCertificates: { certificate: "string", trusted: "string", qemu: "HostCertificatesQemu" },
+  HostCertificatesQemu: { certificate: "string", trusted: "string" },
   HostCondition: { part: "string", reason: "string", since: "number" },
   HostCpudef: { model: "string", nodes: "number", sockets: "number", cores: "number", threads: "number" },
   HostDrainAnswer: { vms: "HostDrainAnswerVm[]" },
@@ -321,6 +328,9 @@ export const ANSWERS: { readonly [Route in keyof api.Routes]?: string } = {
   "POST /hosts/{uuid}/fence-device/test": "FenceTest",
   "POST /cluster/invitations": "Invitation",
   "POST /cluster/hosts": "JoinAnswer",
+  "POST /cluster/certificates/expired": "HostCertificates",
+  "GET /cluster/ca": "CaStatus",
+  "PUT /cluster/ca/holders": "CaStatus",
   "POST /cluster/recertification": "Recertification",
   "GET /cluster/recertification": "Recertification",
   "GET /cluster/secure": "SecureCheck",
@@ -329,12 +339,12 @@ export const ANSWERS: { readonly [Route in keyof api.Routes]?: string } = {
 export interface Shapes {
   AllowedDevices: api.AllowedDevices; AuditEntry: api.AuditEntry; AuditList: api.AuditList;
   Backup: api.Backup; BackupDisk: api.BackupDisk; BackupFiles: api.BackupFiles; BackupFilesystem: api.BackupFilesystem; BackupJob: api.BackupJob; BackupJobKeep: api.BackupJobKeep; BackupJobList: api.BackupJobList; BackupJobListUncoveredItem: api.BackupJobListUncoveredItem; BackupJobObjectListAnswer: api.BackupJobObjectListAnswer; BackupJobObjectListAnswerItem: api.BackupJobObjectListAnswerItem; BackupJobSelector: api.BackupJobSelector; BackupJobSelectorCustom: api.BackupJobSelectorCustom; BackupList: api.BackupList; BackupTarget: api.BackupTarget; BackupTargetAdded: api.BackupTargetAdded; BackupTargetChecked: api.BackupTargetChecked; BackupTargetKeep: api.BackupTargetKeep; BackupTargetList: api.BackupTargetList; BackupTargetObjectListAnswer: api.BackupTargetObjectListAnswer; BackupTargetObjectListAnswerItem: api.BackupTargetObjectListAnswerItem; BackupTest: api.BackupTest; BackupTransfer: api.BackupTransfer; BackupVerification: api.BackupVerification; BrokenLease: api.BrokenLease;
-  CapacityPlan: api.CapacityPlan; CapacityPlanHomeles: api.CapacityPlanHomeles; ChapBinding: api.ChapBinding; ClusterCpu: api.ClusterCpu; ClusterCpuHost: api.ClusterCpuHost; ClusterObject: api.ClusterObject; ClusterObjectHost: api.ClusterObjectHost; ClusterProblem: api.ClusterProblem; ClusterProblemHost: api.ClusterProblemHost; ClusterProblemList: api.ClusterProblemList; ClusterProblemSubject: api.ClusterProblemSubject; Consistency: api.Consistency; Cpuarch: api.Cpuarch;
+  CaBackup: api.CaBackup; CaHolder: api.CaHolder; CaNextExpiry: api.CaNextExpiry; CaProblem: api.CaProblem; CaStatus: api.CaStatus; CapacityPlan: api.CapacityPlan; CapacityPlanHomeles: api.CapacityPlanHomeles; ChapBinding: api.ChapBinding; ClusterCpu: api.ClusterCpu; ClusterCpuHost: api.ClusterCpuHost; ClusterObject: api.ClusterObject; ClusterObjectHost: api.ClusterObjectHost; ClusterProblem: api.ClusterProblem; ClusterProblemHost: api.ClusterProblemHost; ClusterProblemList: api.ClusterProblemList; ClusterProblemSubject: api.ClusterProblemSubject; Consistency: api.Consistency; Cpuarch: api.Cpuarch;
   Death: api.Death; Defaults: api.Defaults; DefaultsPreset: api.DefaultsPreset; DefinitionIssue: api.DefinitionIssue; DefinitionVerdict: api.DefinitionVerdict; DiskBus: api.DiskBus; DiskDevice: api.DiskDevice; DiskManagement: api.DiskManagement; DiskProvisioning: api.DiskProvisioning; DiskUsage: api.DiskUsage; DiskUsageList: api.DiskUsageList; Drain: api.Drain; DrainSettings: api.DrainSettings; DrainVm: api.DrainVm;
   EditStep: api.EditStep; EmptiedTrash: api.EmptiedTrash; EmptiedTrashLeftItem: api.EmptiedTrashLeftItem; ErrorCode: api.ErrorCode; Extent: api.Extent; Extents: api.Extents;
   FenceDeviceList: api.FenceDeviceList; FenceDeviceListItem: api.FenceDeviceListItem; FenceTest: api.FenceTest;
   GuestAddresses: api.GuestAddresses; GuestAddressesItem: api.GuestAddressesItem; GuestEnd: api.GuestEnd; GuestFile: api.GuestFile; GuestFileSystem: api.GuestFileSystem; GuestInfo: api.GuestInfo; GuestInterface: api.GuestInterface;
-  HaEviction: api.HaEviction; HaEvictionItem: api.HaEvictionItem; HaFreeze: api.HaFreeze; HaHost: api.HaHost; HaPolicy: api.HaPolicy; HaStatus: api.HaStatus; HaVm: api.HaVm; HaVmRestarted: api.HaVmRestarted; Health: api.Health; Host: api.Host; HostCondition: api.HostCondition; HostCpudef: api.HostCpudef; HostDrainAnswer: api.HostDrainAnswer; HostDrainAnswerVm: api.HostDrainAnswerVm; HostFigures: api.HostFigures; HostList: api.HostList; HostListFields: api.HostListFields; HostListItem: api.HostListItem; HostResources: api.HostResources; HostSettingsList: api.HostSettingsList; HostSettingsListItem: api.HostSettingsListItem; HostSettingsListItemMaintenance: api.HostSettingsListItemMaintenance; HostSettingsObjectListAnswer: api.HostSettingsObjectListAnswer; HostSettingsObjectListAnswerItem: api.HostSettingsObjectListAnswerItem; HostState: api.HostState; Hostdef: api.Hostdef; HostdefSysinfo: api.HostdefSysinfo; Hostresource: api.Hostresource;
+  HaEviction: api.HaEviction; HaEvictionItem: api.HaEvictionItem; HaFreeze: api.HaFreeze; HaHost: api.HaHost; HaPolicy: api.HaPolicy; HaStatus: api.HaStatus; HaVm: api.HaVm; HaVmRestarted: api.HaVmRestarted; Health: api.Health; Host: api.Host; HostCertificates: api.HostCertificates; HostCertificatesQemu: api.HostCertificatesQemu; HostCondition: api.HostCondition; HostCpudef: api.HostCpudef; HostDrainAnswer: api.HostDrainAnswer; HostDrainAnswerVm: api.HostDrainAnswerVm; HostFigures: api.HostFigures; HostList: api.HostList; HostListFields: api.HostListFields; HostListItem: api.HostListItem; HostResources: api.HostResources; HostSettingsList: api.HostSettingsList; HostSettingsListItem: api.HostSettingsListItem; HostSettingsListItemMaintenance: api.HostSettingsListItemMaintenance; HostSettingsObjectListAnswer: api.HostSettingsObjectListAnswer; HostSettingsObjectListAnswerItem: api.HostSettingsObjectListAnswerItem; HostState: api.HostState; Hostdef: api.Hostdef; HostdefSysinfo: api.HostdefSysinfo; Hostresource: api.Hostresource;
   Image: api.Image; ImageDependents: api.ImageDependents; ImageDependentsItem: api.ImageDependentsItem; ImageList: api.ImageList; ImportVerdict: api.ImportVerdict; ImportedCd: api.ImportedCd; ImportedNic: api.ImportedNic; Invitation: api.Invitation; IscsiDiscovery: api.IscsiDiscovery; IscsiDiscoveryClosedItem: api.IscsiDiscoveryClosedItem; IscsiDiscoveryItem: api.IscsiDiscoveryItem; IscsiDiscoveryMissingItem: api.IscsiDiscoveryMissingItem; IssuedToken: api.IssuedToken;
   JoinAnswer: api.JoinAnswer; JoinAnswerQemu: api.JoinAnswerQemu;
   Lease: api.Lease; LeaseHost: api.LeaseHost; LeaseKeys: api.LeaseKeys; LeaseList: api.LeaseList; LeaseListTiming: api.LeaseListTiming; LibvirtDomains: api.LibvirtDomains; LibvirtDomainsItem: api.LibvirtDomainsItem; LogLevelOption: api.LogLevelOption;

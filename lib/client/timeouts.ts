@@ -35,6 +35,7 @@ export const TIMEOUTS_MS: { readonly [R in Route]?: number } = {
   "POST /hosts/{uuid}/drain?dry_run=true": 300_000, // asks the targets about each VM
   "DELETE /hosts/{uuid}": CHANGE_MS,
   "DELETE /operations/{uuid}": CHANGE_MS,
+  "PUT /cluster/ca/holders": CHANGE_MS,
   "POST /cluster/gossip-key": CHANGE_MS,
   "POST /cluster/recertification": CHANGE_MS,
   "POST /iscsi/discoveries": CHANGE_MS,

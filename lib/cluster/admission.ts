@@ -5,12 +5,19 @@ import { changeHostUuid } from "../libvirt/host_uuid.ts";
 import type { Peer } from "./members/ports.ts";
 import { HostState } from "../model/enums.ts";
 import { VirtxError } from "../model/error.ts";
-import type { AuthorityFile } from "../pki/authority_file.ts";
+import { NO_HOLDER, type SharedCa } from "../pki/ca_state.ts";
+import type { CurrentCredentials } from "../pki/current_credentials.ts";
 import { issuedAt, readHostCertificate } from "../pki/host_certificate.ts";
 import { INVITATION_MS, type Invitations } from "../pki/invitations.ts";
 import { fingerprintOf, formatJoinToken } from "../pki/join_token.ts";
 import { pemBlocks } from "../pki/pem.ts";
-import { type ProvenRequest, RENEWAL, requirePossession } from "../pki/proven_request.ts";
+import {
+  type LateRenewal,
+  type ProvenRequest,
+  RENEWAL,
+  requirePossession,
+  signerOf,
+} from "../pki/proven_request.ts";
 import type { RevocationLists } from "../pki/authority.ts";
 import type { HostCertificates, Signer } from "../pki/signer.ts";
 import { formatAddress } from "../std/address.ts";
@@ -28,16 +35,24 @@ const JOINING_MS = 5 * 60_000;
 const REFUSALS = 10;
 /** How many members a new host learns. It needs one that answers. */
 const MEMBERS = 16;
+/** When a large cluster returns, a longer queue of expired hosts would only run into their timeouts. */
+const LATE_MAX = 8;
+
+type Renewed = HostCertificates & { readonly trusted: string };
 
 /** Dependencies of {@link Admission}. */
 export interface AdmissionOptions {
   readonly cluster: Pick<Cluster, "hosts" | "member">;
   /** This host's UUID. */
   readonly self: string;
-  readonly authority: AuthorityFile;
+  readonly authority: Pick<SharedCa, "read"> & {
+    /** Runs `certify` unless the current access list shows that the host was removed. */
+    renewing(host: string, isRemoved: () => boolean, certify: () => Promise<Renewed>): Promise<Renewed>;
+  };
   readonly signer: Pick<Signer, "certify" | "remember" | "revoke">;
-  /** Whether a host was removed from the cluster after it got this certificate. */
-  readonly isRevoked: (certificate: { readonly host: string; readonly issued: number }) => boolean;
+  readonly credentials: Pick<CurrentCredentials, "isRevoked" | "isOut" | "certificatesOf">;
+  /** The certificates of removed hosts that other holders may have issued. */
+  readonly issuedElsewhere: () => Promise<Parameters<Signer["remember"]>[0]>;
   readonly invitations: Invitations;
   /** The certificates of the cluster's authorities, as PEM. */
   readonly trusted: () => string;
@@ -46,12 +61,14 @@ export interface AdmissionOptions {
   readonly log: Logger;
 }
 
-/** Invites new hosts to the cluster and admits them, on the host that has the cluster's authority. */
+/** Invites new hosts to the cluster and admits them, on a holder of the CA. */
 export class Admission {
   readonly #o: AdmissionOptions;
   readonly #refusals = new RateLimit(REFUSALS);
-  /** When hosts were admitted, by UUID, until the others see them. */
-  readonly #admitted = new Map<string, number>();
+  /** When hosts were admitted that have been members since, by UUID. */
+  readonly #arrived = new Map<string, number>();
+  /** The hosts whose expired certificates are being renewed. */
+  readonly #late = new Set<string>();
 
   constructor(options: AdmissionOptions) {
     this.#o = options;
@@ -59,13 +76,13 @@ export class Admission {
 
   /** Whether a host was admitted a moment ago and is not a member yet. */
   get hasNewcomer(): boolean {
-    const { cluster, invitations, isRevoked } = this.#o;
-    for (const [host, issued] of this.#admitted) {
+    const { cluster, invitations, credentials } = this.#o;
+    return invitations.admitted.filter(({ host, at }) => {
+      if (at <= (this.#arrived.get(host) ?? 0)) return false;
       const isSeen = cluster.member(host)?.cstate === HostState.active;
-      const isLate = invitations.clock() - issued >= JOINING_MS;
-      if (isSeen || isLate || isRevoked({ host, issued })) this.#admitted.delete(host);
-    }
-    return this.#admitted.size > 0;
+      if (isSeen) this.#arrived.set(host, at);
+      return !isSeen && invitations.clock() - at < JOINING_MS && !credentials.isRevoked({ host, issued: at });
+    }).length > 0;
   }
 
   /** The certificates of the cluster's authorities, as PEM. */
@@ -73,28 +90,9 @@ export class Admission {
     return this.#o.trusted();
   }
 
-  /** The UUID of the live host that admits others. Undefined if it is this one, or if there is none. */
-  get admittingHost(): string | undefined {
-    const { cluster, self } = this.#o;
-    return cluster.member(self)?.peer.isSigner ? undefined : this.otherAdmittingHost;
-  }
-
-  /**
-   * Whether this host may begin tasks that only one host may do. During a handover two hosts have the
-   * cluster's authority, and the one with the lower UUID leads.
-   */
-  get leads(): boolean {
-    const { cluster, self } = this.#o;
-    return !Iterator.from(cluster.hosts())
-      .some(({ peer, cstate }) => peer.isSigner && cstate === HostState.active && peer.uuid < self);
-  }
-
-  /** The UUID of another live host that admits hosts. Undefined if there is none. */
-  get otherAdmittingHost(): string | undefined {
-    const { cluster, self } = this.#o;
-    return Iterator.from(cluster.hosts())
-      .find(({ peer, cstate }) => peer.isSigner && cstate === HostState.active && peer.uuid !== self)?.peer
-      .uuid;
+  /** Whether only this host knows the invitation. @param secret in hexadecimal digits */
+  async isLocal(secret: string): Promise<boolean> {
+    return await this.#o.invitations.local(Uint8Array.fromHex(secret)) !== undefined;
   }
 
   /** @throws VirtxError unavailable if no live host has the cluster's authority */
@@ -128,7 +126,7 @@ export class Admission {
     const { authority, signer, invitations, serfKeys, log } = this.#o;
     if (await authority.read() === undefined) notHere();
     const { host, names, addresses, tlsKey, signingKey } = request;
-    const invitee = { name, request: JSON.stringify([host, names, addresses, tlsKey, signingKey]) };
+    const invitee = { host, name, request: JSON.stringify([host, names, addresses, tlsKey, signingKey]) };
     try {
       // The token is checked first: signatures take time, and nobody without a token may cause that work.
       await invitations.use(new Uint8Array(Buffer.from(secret, "hex")), invitee, (isFirst) => {
@@ -147,7 +145,6 @@ export class Admission {
       log.warn("a host was refused", { name, reason: error.message });
       throw error;
     }
-    this.#admitted.set(host, invitations.clock());
     const answer = {
       trusted: this.trusted,
       ...await signer.certify(request),
@@ -166,13 +163,54 @@ export class Admission {
   async renew(
     host: string,
     request: ProvenRequest,
-  ): Promise<HostCertificates & { readonly trusted: string }> {
+    isRemoved: () => boolean = () => this.#o.credentials.isOut(host),
+  ): Promise<Renewed> {
     if (request.host !== host) {
       throw new VirtxError("denied", `Host ${host} may not ask for the certificate of ${request.host}`);
     }
     requirePossession(request, RENEWAL);
     this.#requireFree({ ...request, isMember: true });
-    return { trusted: this.trusted, ...await this.#o.signer.certify(request) };
+    const certify = async () => {
+      // Outside a rotation only the signing CA counts, even if this host's own credentials lag behind.
+      const { certificate: trusted } = await this.#o.authority.read() ?? notHere();
+      return { trusted, ...await this.#o.signer.certify(request) };
+    };
+    return await this.#o.authority.renewing(host, isRemoved, certify);
+  }
+
+  /**
+   * Renews the certificates of a member that was off until they expired. An old key alone is not enough,
+   * since it may come from a discarded disk: the host must also say in Serf that this one has expired.
+   * @throws VirtxError denied, overloaded; as {@link renew}
+   */
+  async renewExpired(renewal: LateRenewal): Promise<Renewed> {
+    const { cluster, credentials, invitations, log } = this.#o;
+    const { request, request: { host, addresses } } = renewal;
+    const refusal = (why: string) => new VirtxError("denied", `Cannot renew the expired certificate: ${why}`);
+    const member = cluster.member(host);
+    // First, so that strangers normally cause no signature check.
+    if (member?.cstate !== HostState.active || member.peer.expired === undefined) {
+      throw refusal("the host was removed, or Serf does not show yet that it is back");
+    }
+    const earlier = signerOf(renewal, this.trusted);
+    if (earlier?.host !== host) throw refusal("the request is not signed by that host");
+    if (invitations.clock() < earlier.validUntil) throw refusal("it is still valid here; check the clocks");
+    const isReplaced = credentials.certificatesOf(host).some(({ issued }) => issued > earlier.issued);
+    if (isReplaced || member.peer.expired !== earlier.validUntil) {
+      throw refusal("the host has used a later one; virtx host invite lets it join again");
+    }
+    if (addresses.join() !== member.peer.address) throw refusal("Serf knows the host by another address");
+    if (this.#late.has(host) || this.#late.size >= LATE_MAX) {
+      throw new VirtxError("overloaded", "Too many hosts renew expired certificates", { retryAfterS: 10 });
+    }
+    this.#late.add(host);
+    try {
+      const renewed = await this.renew(host, request, () => credentials.isRevoked(earlier));
+      log.info("renewed an expired certificate", { host, name: member.peer.name });
+      return renewed;
+    } finally {
+      this.#late.delete(host);
+    }
   }
 
   /** Remembers the certificates by which hosts have proved who they are. @throws VirtxError unavailable */
@@ -182,7 +220,9 @@ export class Admission {
 
   /** Lists the certificates of removed hosts, for libvirt and QEMU. @throws VirtxError unavailable */
   async revoked(): Promise<RevocationLists> {
-    return await this.#o.signer.revoke(this.#o.isRevoked);
+    const { signer, credentials, issuedElsewhere } = this.#o;
+    await signer.remember(await issuedElsewhere());
+    return await signer.revoke((certificate) => credentials.isRevoked(certificate));
   }
 
   /**
@@ -191,7 +231,7 @@ export class Admission {
    */
   #requireValid(host: string): void {
     const issued = issuedAt(this.#o.invitations.clock());
-    if (!this.#o.isRevoked({ host, issued })) return;
+    if (!this.#o.credentials.isRevoked({ host, issued })) return;
     throw new VirtxError(
       "unavailable",
       "This host was removed from the cluster just now, or while the clock was ahead: try again later",
@@ -271,6 +311,6 @@ function mayMeanTheSame(a: string, b: string): boolean {
 function notHere(): never {
   throw new VirtxError(
     "unavailable",
-    "Only the CA host admits other hosts, and it is unreachable",
+    `Cannot admit a host: ${NO_HOLDER}`,
   );
 }

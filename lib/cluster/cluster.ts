@@ -59,8 +59,6 @@ export interface ClusterOptions {
   readonly seal?: Seal | undefined;
   /** The port where this host serves others by mutual TLS. Undefined if it is not secured. */
   readonly hostPort?: number | undefined;
-  /** Whether this host has the cluster's authority. */
-  readonly isSigner?: boolean | undefined;
   /** The version of virtxd. */
   readonly version: string;
   /** Greater than the epoch of each earlier start, as far as that is known. */
@@ -298,6 +296,11 @@ export class Cluster implements Disposable {
     const told = this.#membership.tellStorage(id);
     this.#compareStorages();
     await told;
+  }
+
+  /** See {@link Membership.tellCredentials}. */
+  async tellCredentials(told: Pick<Peer, "isSigner" | "expired">): Promise<void> {
+    await this.#membership.tellCredentials(told);
   }
 
   /** Announces what this host lacks. Whether Serf is away is determined here. */

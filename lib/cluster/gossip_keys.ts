@@ -20,7 +20,7 @@ export interface GossipKeysOptions {
   /** Connects to this host's agent. Its commands about keys wait for all agents of the cluster. */
   readonly agent: () => Promise<Pick<SerfAgent, "members" | "keys" | "changeKey"> & AsyncDisposable>;
   /** Remembers a replacement that was interrupted. New hosts also get the key in this file. */
-  readonly file: KeyRotationFile;
+  readonly file: Pick<KeyRotationFile, "read" | "write">;
   /** When hosts were removed from the cluster, in UTC milliseconds. */
   readonly removals: () => Iterable<number>;
   /** Whether a host has got the keys of the cluster, but is not seen yet. */
@@ -37,7 +37,7 @@ export interface GossipKeysOptions {
 
 /**
  * Replaces the key that encrypts gossip, so that hosts that were removed can neither read nor send any more.
- * Only one host does that: the one that has the cluster's authority.
+ * Only one host does that: the leading holder of the CA.
  */
 export class GossipKeys {
   readonly #o: GossipKeysOptions;

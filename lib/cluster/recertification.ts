@@ -4,20 +4,18 @@ import { isDefect } from "../diagnostics/defect.ts";
 import type { Logger } from "../diagnostics/log.ts";
 import type { Mode } from "../model/dry_run.ts";
 import { errorMessage, isNotFound, VirtxError } from "../model/error.ts";
-import type { Authority } from "../pki/authority.ts";
-import type { AuthorityFile } from "../pki/authority_file.ts";
 import {
-  type AuthorityRotation,
   phaseOf,
+  type PublicRotation,
   type RotationPhase,
   trustedDuring,
 } from "../pki/authority_rotation.ts";
+import { type CaState, newestCa, NO_HOLDER, type SharedCa } from "../pki/ca_state.ts";
 import type { CurrentCredentials } from "../pki/current_credentials.ts";
 import type { Signer } from "../pki/signer.ts";
 import type { Clock } from "../std/clock.ts";
 import { forEachConcurrently } from "../std/concurrently.ts";
 import { listed } from "../std/listed.ts";
-import { Mutex } from "../std/mutex.ts";
 import type { RecertificationState } from "../wire/recertification.ts";
 import type { Peer } from "./members/ports.ts";
 
@@ -30,6 +28,7 @@ const CLIENTS_MS = 7 * 86_400_000;
 const MIGRATION_SETUP_MS = 10_000;
 /** How many hosts renew at a time. One host makes all certificates, one after the other. */
 const CONCURRENCY = 4;
+const CANNOT = "Cannot rotate the cluster CA";
 
 /** What is in the log when a phase is over. */
 const DONE: Readonly<Record<RotationPhase, string>> = {
@@ -47,7 +46,7 @@ export interface OtherHost {
 
 /** Dependencies of {@link Recertification}. */
 export interface RecertificationOptions {
-  readonly authority: AuthorityFile;
+  readonly ca: SharedCa;
   readonly signer: Pick<Signer, "found">;
   readonly credentials: CurrentCredentials;
   /**
@@ -62,10 +61,6 @@ export interface RecertificationOptions {
    * @throws VirtxError not_found if it runs an earlier version; why it cannot
    */
   readonly adopt: (peer: Peer, authorities: string) => Promise<void>;
-  /** Signs the list of who has access with the authority that is in use now. @throws VirtxError */
-  readonly signAccess: () => Promise<void>;
-  /** Whether the authority with this certificate has signed that list. */
-  readonly hasSignedAccess: (authority: string) => boolean;
   /** Waits. Returns false if virtxd is stopping. */
   readonly pause: (ms: number) => Promise<boolean>;
   readonly clock: Clock;
@@ -74,9 +69,10 @@ export interface RecertificationOptions {
 
 /** A rotation that is under way. */
 interface UnderWay {
-  readonly rotation: AuthorityRotation;
+  readonly rotation: PublicRotation;
   readonly phase: RotationPhase;
-  readonly signing: Authority;
+  /** The CAs that hosts have to trust in this phase, as PEM. */
+  readonly trusted: string;
 }
 
 /** What keeps a host from the current phase. */
@@ -87,15 +83,13 @@ interface Obstacle {
 }
 
 /**
- * Replaces the cluster's authority and all certificates while everything runs, on the host that has the
- * authority. A phase is over when every host has confirmed it, so a host never meets a certificate that it
+ * Replaces the cluster's authority and all certificates while everything runs, on a holder of the
+ * CA. A phase is over when every host has confirmed it, so a host never meets a certificate that it
  * does not trust. A host that is away keeps the phase open until it is back or was removed. Each step can be
- * repeated.
+ * repeated, and is a compare-and-set, so any holder can take over.
  */
 export class Recertification {
   readonly #o: RecertificationOptions;
-  /** Held while the files are changed. */
-  readonly #turns = new Mutex();
   /** Why hosts could not enter the current phase at the last attempt. */
   #waiting: readonly string[] = [];
 
@@ -122,25 +116,45 @@ export class Recertification {
    * @throws VirtxError conflict if a host cannot take part; unavailable
    */
   async begin(isUrgent: boolean, { isDryRun }: Mode = {}): Promise<void> {
-    const { authority, signer, credentials, clock, log } = this.#o;
-    using _turn = await this.#turns.lock();
-    const signsFrom = isUrgent ? clock() : clock() + CLIENTS_MS;
-    const found = await this.#read();
-    if (found !== undefined) {
-      const { rotation } = found;
-      if (signsFrom < rotation.signsFrom && !isDryRun) {
-        await authority.rotation.write({ ...rotation, signsFrom });
-      }
-      return;
+    const { ca, credentials, clock } = this.#o;
+    await ca.change(CANNOT, (state) => state, { isDryRun }); // reads what other holders have done
+    if (await this.#read() === undefined) {
+      this.#trustedNow();
+      const lasting = (await this.#tell(credentials.current.trusted)).filter(({ isLasting }) => isLasting);
+      if (lasting.length > 0) throw cannotReplace("conflict", listed(lasting.map(({ reason }) => reason)));
+      if (!isDryRun) await this.#found((state) => state.rotation === undefined, isUrgent);
     }
-    const { cluster, trusted, qemu } = credentials.current;
-    if (qemu === undefined) throw cannotReplace("unavailable", "QEMU has no certificate on this host yet");
-    const lasting = (await this.#tell(trusted)).filter(({ isLasting }) => isLasting);
-    if (lasting.length > 0) throw cannotReplace("conflict", listed(lasting.map(({ reason }) => reason)));
     if (isDryRun) return;
-    const next = await signer.found(cluster);
-    await authority.rotation.write({ next, before: { hosts: trusted, qemu: qemu.trusted }, signsFrom });
+    if (ca.state && needsNewCa(ca.state)) await this.#found(needsNewCa, isUrgent);
+    await ca.change(CANNOT, (state) => {
+      const { rotation } = state;
+      if (!isUrgent || !rotation || state.urgent) return state;
+      const signsFrom = Math.min(rotation.signsFrom, clock());
+      return { ...state, urgent: true, rotation: { ...rotation, signsFrom } };
+    });
+  }
+
+  /** Starts a rotation, or replaces a new CA that has signed nothing yet, if that is still due by then. */
+  async #found(isDue: (state: CaState) => boolean, isUrgent = false): Promise<void> {
+    const { ca, signer, credentials, clock, log } = this.#o;
+    const next = await signer.found(credentials.current.cluster);
+    await ca.propose(CANNOT, next, (state) => {
+      if (!isDue(state) || newestCa(state) === next.certificate) return state;
+      const urgent = isUrgent || state.urgent;
+      const rotation = {
+        next: { certificate: next.certificate, qemu: next.qemu },
+        before: state.rotation?.before ?? this.#trustedNow(),
+        signsFrom: clock() + (urgent ? 0 : CLIENTS_MS),
+      };
+      return { ...state, rotation, urgent, exposed: undefined };
+    });
     log.info("the cluster gets a new CA");
+  }
+
+  #trustedNow(): PublicRotation["before"] {
+    const { trusted, qemu } = this.#o.credentials.current;
+    if (qemu === undefined) throw cannotReplace("unavailable", "QEMU has no certificate on this host yet");
+    return { hosts: trusted, qemu: qemu.trusted };
   }
 
   /**
@@ -149,27 +163,34 @@ export class Recertification {
    * @returns whether all is in order. If not, it has to be tried again soon.
    */
   async advance(adoptHere: (authorities: string) => Promise<void>): Promise<boolean> {
+    const { ca, clock } = this.#o;
     for (;;) {
+      if (ca.state && needsNewCa(ca.state)) {
+        // A holder that is leaving should get no further certificate.
+        if (Object.values(ca.state.former).some((deadline) => deadline > clock())) return false;
+        await this.#found(needsNewCa);
+      }
       const found = await this.#read();
-      const trusted = found && trustedDuring(found.rotation, found.signing);
-      if (found === undefined || trusted === undefined) {
+      if (found === undefined) {
         this.#waiting = [];
         return true;
       }
-      const { phase, rotation: { next } } = found;
-      if (phase === "trust" && this.#o.hasSignedAccess(next.certificate)) {
-        // This host was restored from a copy of its disk. The others may have forgotten that authority.
-        await this.#o.authority.write(next);
-        continue;
+      const { phase, rotation: { next, signsFrom } } = found;
+      const waiting = await this.#attempt(found.trusted, adoptHere);
+      if (
+        waiting.length > 0 && !await ca.has(next.certificate) && this.#o.others().every(({ peer }) => peer)
+      ) {
+        // All hosts are up and none has sent the new key, so it is lost.
+        await this.#found((state) => phase === "trust" && isAt(state, found));
       }
-      const waiting = await this.#attempt(phase, trusted.hosts, adoptHere);
       const isNew = waiting.join() !== this.#waiting.join();
       this.#waiting = waiting;
       if (waiting.length > 0) {
         if (isNew) this.#o.log.warn("the new CA has to wait", { phase, reason: listed(waiting) });
         return false;
       }
-      if (!await this.#proceed(phase)) return true;
+      if (phase === "trust" && clock() < signsFrom) return true;
+      await this.#proceed(found);
       const hasMigrations = phase !== "forget" && this.#o.others().length > 0;
       if (hasMigrations && !await this.#o.pause(MIGRATION_SETUP_MS)) return false;
     }
@@ -177,34 +198,36 @@ export class Recertification {
 
   /** Does all that belongs to a phase. Returns what is missing. */
   async #attempt(
-    phase: RotationPhase,
     authorities: string,
     adoptHere: (authorities: string) => Promise<void>,
   ): Promise<readonly string[]> {
     try {
       await adoptHere(authorities);
       const obstacles = await this.#tell(authorities);
-      if (phase === "renew") await this.#o.signAccess();
-      return obstacles.map(({ reason }) => reason);
+      // They do not re-sign their VMs, which could then not fail over.
+      const old = this.#o.ca.state?.urgent
+        ? []
+        : this.#o.others().filter(({ peer }) => peer && !peer.canHold);
+      return [
+        ...obstacles.map(({ reason }) => reason),
+        ...old.map(({ name }) => `${name} has to be upgraded`),
+      ];
     } catch (error) {
       if (isDefect(error)) throw error;
       return [errorMessage(error)];
     }
   }
 
-  /** Begins the next phase. Returns false if it is too early for that. */
-  async #proceed(phase: RotationPhase): Promise<boolean> {
-    const { authority, clock, log } = this.#o;
-    using _turn = await this.#turns.lock();
-    const rotation = await authority.rotation.read(); // it may have become urgent
-    if (rotation === undefined) return true;
-    const { next, signsFrom } = rotation;
-    if (phase === "trust" && clock() < signsFrom) return false;
-    if (phase === "trust") await authority.write(next);
-    else if (phase === "renew") await authority.rotation.write({ next, signsFrom });
-    else await authority.rotation.remove();
-    log.info(DONE[phase]);
-    return true;
+  /** Begins the next phase, unless another holder was faster or has dropped one that knows the new key. */
+  async #proceed(done: UnderWay): Promise<void> {
+    const { phase, rotation } = done;
+    await this.#o.ca.change(CANNOT, (state) => {
+      if (!isAt(state, done) || needsNewCa(state)) return state;
+      if (phase === "trust") return { ...state, signing: rotation.next.certificate };
+      if (phase === "renew") return { ...state, rotation: { ...rotation, before: undefined } };
+      return { ...state, rotation: undefined, urgent: state.exposed && state.urgent };
+    });
+    if (!isAt(this.#o.ca.state, done)) this.#o.log.info(DONE[phase]);
   }
 
   /** Makes all other hosts adopt authorities. Returns the obstacles at those that cannot. */
@@ -213,10 +236,10 @@ export class Recertification {
     // Check this first: a newcomer that has joined by now is among the hosts that are asked next.
     if (this.#o.hasNewcomer()) obstacles.push({ reason: "a host is just joining", isLasting: false });
     const others = this.#o.others();
-    const second = others.find(({ peer }) => peer?.isSigner);
+    const second = others.find(({ peer }) => peer?.isSigner && !peer.canHold);
     if (second !== undefined) {
-      // It may be in another phase, and hosts get their certificates from either.
-      const reason = `${second.name} has the cluster CA as well, until one of both hosts leaves`;
+      // An earlier version does not follow the phases, and hosts get their certificates from either.
+      const reason = `${second.name} has the cluster CA as well, and has to be upgraded or removed`;
       return [{ reason, isLasting: true }];
     }
     await forEachConcurrently(CONCURRENCY, others, async (host) => {
@@ -245,17 +268,28 @@ export class Recertification {
    * @throws VirtxError unavailable if this host does not have the authority
    */
   async #read(): Promise<UnderWay | undefined> {
-    const { authority } = this.#o;
-    const signing = await authority.read();
-    if (signing === undefined) {
-      throw cannotReplace("unavailable", "no active host has it");
-    }
-    const rotation = await authority.rotation.read();
-    const phase = rotation && phaseOf(rotation, signing);
-    return rotation && phase && { rotation, phase, signing };
+    if (await this.#o.ca.read() === undefined) throw cannotReplace("unavailable", NO_HOLDER);
+    return underWay(this.#o.ca.state);
   }
 }
 
+function underWay(state: CaState | undefined): UnderWay | undefined {
+  if (state?.rotation === undefined) return undefined;
+  const { rotation, signing: certificate } = state;
+  const phase = phaseOf(rotation, { certificate }), trusted = trustedDuring(rotation, { certificate });
+  return phase && trusted && { rotation, phase, trusted: trusted.hosts };
+}
+
+/** Whether a rotation is still in the same phase, which each has its own list of CAs. */
+function isAt(state: CaState | undefined, { trusted }: UnderWay): boolean {
+  return underWay(state)?.trusted === trusted;
+}
+
+/** An exposed CA that already signs has to finish its rotation first. */
+function needsNewCa({ exposed = false, rotation, signing }: CaState): boolean {
+  return exposed && rotation?.next.certificate !== signing;
+}
+
 function cannotReplace(code: "conflict" | "unavailable", why: string): VirtxError {
-  return new VirtxError(code, `Cannot rotate the cluster CA: ${why}`);
+  return new VirtxError(code, `${CANNOT}: ${why}`);
 }

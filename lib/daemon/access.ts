@@ -2,16 +2,20 @@
 import { AccessControl } from "../access/access_control.ts";
 import { AuthorityFile } from "../pki/authority_file.ts";
 import type { SecretServiceOptions } from "../secrets/secret_service.ts";
+import { type Ca, openCa } from "./ca.ts";
 import type { OtherHosts } from "./cluster.ts";
 import type { LocalHost } from "./local_host.ts";
 import { openSecrets, type Secrets } from "./secrets.ts";
 import type { SharedStorage } from "./shared_storage.ts";
 import type { StartContext } from "./start_context.ts";
+import { step } from "./start_failure.ts";
 
 /** Decides who has access to the cluster. */
 export interface Access {
   /** Undefined if this host is not secured. */
   readonly access: AccessControl | undefined;
+  /** Likewise. */
+  readonly ca: Ca | undefined;
   readonly secrets: Secrets;
 }
 
@@ -37,7 +41,9 @@ export async function openAccess(
       fault,
     }),
   );
-  const secrets = openSecrets(held, context, parts, access, search);
+  const ca = credentials && access && openCa(context, parts, credentials, access);
+  await step(`can ${new AuthorityFile(directories.pki).path} be read?`, () => ca?.announce());
+  const secrets = openSecrets(held, context, parts, access, search, ca);
   storage.iscsi.useSecrets(secrets.chap);
-  return { access, secrets };
+  return { access, ca, secrets };
 }

@@ -1,14 +1,15 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { Admission } from "../cluster/admission.ts";
-import type { Cluster } from "../cluster/cluster.ts";
 import { KeyRotationFile } from "../cluster/key_rotation.ts";
-import type { CurrentCredentials } from "../pki/current_credentials.ts";
+import { unlessDefect } from "../diagnostics/defect.ts";
 import { VirtxError } from "../model/error.ts";
-import { AuthorityFile } from "../pki/authority_file.ts";
+import { requestSerials } from "../peers/http_renewal.ts";
 import { Invitations } from "../pki/invitations.ts";
 import { IssuedCertificates } from "../pki/issued_certificates.ts";
 import { Signer } from "../pki/signer.ts";
 import { KEYRING_FILE, readKeyring } from "../serf/keyring.ts";
+import type { Access } from "./access.ts";
+import { type Ca, withoutRemoved } from "./ca.ts";
 import type { OtherHosts } from "./cluster.ts";
 import type { LocalHost } from "./local_host.ts";
 import type { StartContext } from "./start_context.ts";
@@ -16,18 +17,28 @@ import type { StartContext } from "./start_context.ts";
 /** Constructs what admits new hosts to the cluster. Undefined if this host is not secured. */
 export function openAdmission(
   context: StartContext,
-  { hostUuid, cluster }: Pick<LocalHost & OtherHosts, "hostUuid" | "cluster">,
+  { hostUuid, cluster, peers, access, ca }: Pick<LocalHost, "hostUuid"> & OtherHosts & Access,
 ): Admission | undefined {
   const { directories, credentials, clock, log } = context;
-  if (credentials === undefined) return undefined;
+  if (credentials === undefined || ca === undefined) return undefined;
   const keyring = `${directories.state}/${KEYRING_FILE}`;
   return new Admission({
     cluster: withoutRemoved(cluster, credentials),
     self: hostUuid,
-    authority: new AuthorityFile(directories.pki),
-    signer: openSigner(context),
-    isRevoked: (certificate) => credentials.isRevoked(certificate),
-    invitations: new Invitations(`${directories.pki}/invitations`, clock),
+    authority: ca.authority,
+    signer: openSigner(context, ca),
+    credentials,
+    issuedElsewhere: async () => {
+      await access?.list.sync(); // the host that asks may have heard of a removal first
+      const told = await Promise.all(
+        ca.signers.others.map(async (peer) =>
+          await requestSerials(peers, peer).catch(unlessDefect(log, "cannot ask for revoked certificates")) ??
+            []
+        ),
+      );
+      return [...credentials.met, ...told.flat()];
+    },
+    invitations: new Invitations(ca.authority, `${directories.pki}/invitations`, clock),
     trusted: () => credentials.current.trusted,
     serfKeys: async () => {
       const keys = await readKeyring(keyring);
@@ -42,10 +53,13 @@ export function openAdmission(
   });
 }
 
-/** Constructs what signs with the cluster's authority, on the host that has it. */
-export function openSigner({ directories, clock }: Pick<StartContext, "directories" | "clock">): Signer {
+/** Constructs what signs with the cluster's authority, on a host that has it. */
+export function openSigner(
+  { directories, clock }: Pick<StartContext, "directories" | "clock">,
+  ca: Ca,
+): Signer {
   return new Signer({
-    file: new AuthorityFile(directories.pki),
+    ca: ca.authority,
     issued: new IssuedCertificates(directories.pki, clock),
     worker: startSigningWorker,
     clock,
@@ -55,20 +69,6 @@ export function openSigner({ directories, clock }: Pick<StartContext, "directori
 /** Where this host remembers a replacement of the key of gossip. */
 export function keyRotationFile({ state }: Pick<StartContext["directories"], "state">): KeyRotationFile {
   return new KeyRotationFile(`${state}/serf/rotation.json`);
-}
-
-/**
- * The cluster without the hosts that were removed from it. Serf still knows those whose agents run, and they
- * may still announce the cluster's authority.
- */
-export function withoutRemoved(
-  cluster: Pick<Cluster, "hosts" | "member">,
-  credentials: CurrentCredentials,
-): Pick<Cluster, "hosts" | "member"> {
-  return {
-    hosts: () => [...cluster.hosts()].filter(({ peer }) => !credentials.isOut(peer.uuid)),
-    member: (uuid) => credentials.isOut(uuid) ? undefined : cluster.member(uuid),
-  };
 }
 
 /** Starts this program again as a Worker, in which main.ts makes certificates. */

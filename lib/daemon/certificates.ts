@@ -4,17 +4,17 @@ import type { GossipKeys } from "../cluster/gossip_keys.ts";
 import { logFailure } from "../diagnostics/defect.ts";
 import { LibvirtCertificates } from "../host/libvirt_certificates.ts";
 import { VirtxError } from "../model/error.ts";
-import { requestRenewal, requestRevoked } from "../peers/http_renewal.ts";
-import { AuthorityFile } from "../pki/authority_file.ts";
+import { requestLateRenewal, requestRenewal, requestRevoked } from "../peers/http_renewal.ts";
 import { CredentialStore, follows } from "../pki/credentials.ts";
 import { LibvirtFiles } from "../pki/libvirt_files.ts";
 import { Renewal } from "../pki/renewal.ts";
+import { listed } from "../std/listed.ts";
 import { Mutex } from "../std/mutex.ts";
 import { Job } from "../std/regularly.ts";
-import { withoutRemoved } from "./admission.ts";
 import type { LocalHost } from "./local_host.ts";
 import { openRecertification, type RecertificationParts } from "./recertification.ts";
 import type { StartContext } from "./start_context.ts";
+import type { VmManagement } from "./vm_management.ts";
 
 /** How often the certificates are checked while all is in order. */
 const CHECK_MS = 3_600_000;
@@ -38,26 +38,32 @@ export interface Certificates extends RecertificationUseCases {
 
 /**
  * Constructs the parts that renew the certificates of this host, and give them to libvirt and QEMU.
- * On the host with the cluster's authority, it also replaces the key of gossip after a host was removed, and
- * the authority if an administrator wants that.
+ * On the leading holder of the CA, it also replaces the key of gossip after a host was removed, and
+ * the authority when that is due.
  */
 export function openCertificates(
   context: StartContext,
-  parts: RecertificationParts & Pick<LocalHost, "hypervisor"> & {
+  parts: RecertificationParts & Pick<LocalHost & VmManagement, "hypervisor" | "vms"> & {
     readonly libvirt: LibvirtCertificates | undefined;
     readonly gossipKeys: GossipKeys | undefined;
   },
 ): Certificates {
   const { directories, clock, health, log } = context;
-  const { credentials, libvirt, admission, gossipKeys, hostUuid, hypervisor, cluster, peers } = parts;
-  const toSigner = { cluster: withoutRemoved(cluster, credentials), client: peers };
-  const isSigner = async () => await new AuthorityFile(directories.pki).read() !== undefined;
+  const { credentials, libvirt, admission, ca, gossipKeys, hostUuid, hypervisor, cluster, peers } = parts;
+  const toSigner = { signers: ca.signers, client: peers };
+  const isSigner = async () => await ca.authority.read() !== undefined;
   const renewal = new Renewal({
     credentials,
     store: new CredentialStore(directories.pki),
     address: () => cluster.member(hostUuid)?.peer.address,
-    request: async (request) =>
-      await isSigner() ? await admission.renew(hostUuid, request) : await requestRenewal(toSigner, request),
+    async request(request) {
+      const { current } = credentials;
+      if (credentials.isRevoked(current)) throw new VirtxError("denied", credentials.fault(clock()) ?? "");
+      if (await isSigner()) return await admission.renew(hostUuid, request);
+      return clock() < current.validUntil
+        ? await requestRenewal(toSigner, request)
+        : await requestLateRenewal(toSigner, request, current);
+    },
     clock,
     health,
     log,
@@ -65,9 +71,10 @@ export function openCertificates(
   const recertification = openRecertification(context, parts);
   const revoked = async () => await isSigner() ? await admission.revoked() : await requestRevoked(toSigner);
   const turns = new Mutex();
-  const leads = async () => await isSigner() && admission.leads;
+  const leads = async () => await isSigner() && ca.signers.leads;
   /** Has this host and its libvirt use certificates of these authorities. */
   async function adopt(authorities: string): Promise<void> {
+    await ca.authority.follow(); // a holder confirms a new CA only once it has the key
     if (!await renewal.renewIfDue(authorities) || !follows(credentials.current, authorities)) {
       throw new VirtxError(
         "unavailable",
@@ -80,11 +87,18 @@ export function openCertificates(
         "libvirt does not use the new certificates yet; virtxd doctor shows why",
       );
     }
+    // Otherwise no host could take these VMs over once the old CA is dropped.
+    const unsigned = (await parts.vms.signAgain()).map((vm) => parts.inventory.vm(vm)?.name ?? vm);
+    if (unsigned.length > 0) {
+      throw new VirtxError("unavailable", `the definitions of ${listed(unsigned)} are still being signed`);
+    }
   }
   const checks = new Job(async () => {
     using _turn = await turns.lock();
+    // A holder that was restored from a disk image may have missed the end of a rotation.
+    const { rotation, signing } = ca.authority.state ?? {};
     const results = [
-      await renewal.renewIfDue(),
+      await renewal.renewIfDue(!rotation && await isSigner() ? signing : undefined),
       await libvirt?.update(hypervisor),
       await admission.remember(credentials.met), // after the renewal, which must not depend on that file
       await libvirt?.refuseRemoved(hypervisor, revoked),
@@ -94,7 +108,7 @@ export function openCertificates(
     return !results.includes(false);
   }, {
     pauseMs: () => CHECK_MS,
-    backoff: { firstMs: 10_000, maxMs: 600_000 },
+    backoff: { firstMs: 10_000, maxMs: 120_000 },
     jitter: 0.2,
     onFailure: (error) => logFailure(log, "warn", "cannot check the certificates", error),
   });
@@ -112,6 +126,7 @@ export function openCertificates(
       const held = new DisposableStack();
       held.use(credentials.watch(() => checks.run())); // a host may have been removed
       held.use(checks).run();
+      held.use(ca.keep(() => checks.run()));
       return held;
     },
   };

@@ -8,7 +8,6 @@ import { systemTimers } from "../std/timers.ts";
 import { logFailure } from "../diagnostics/defect.ts";
 import { errorMessage, VirtxError } from "../model/error.ts";
 import type { Logger } from "../diagnostics/log.ts";
-import { AuthorityFile } from "../pki/authority_file.ts";
 import { Seal } from "../pki/seal.ts";
 import { readPrivateFile } from "../posix/private_file.ts";
 import { SerfAgent, type SerfAgentOptions } from "../serf/agent.ts";
@@ -58,7 +57,6 @@ export async function openCluster(
       apiPort: serf ? portForPeers(context) : 0,
       seal: credentials && new Seal(credentials),
       hostPort: credentials && config.hostPort,
-      isSigner: credentials && await hasAuthority(directories.pki),
       version,
       epoch: await step(`can ${directories.run} be written?`, () => epochs.next()),
       onEpoch: remember,
@@ -71,12 +69,6 @@ export async function openCluster(
     }),
   );
   return { cluster, peers };
-}
-
-/** Whether this host has the cluster's authority. */
-async function hasAuthority(directory: string): Promise<boolean> {
-  const file = new AuthorityFile(directory);
-  return await step(`can ${file.path} be read?`, () => file.read()) !== undefined;
 }
 
 /**

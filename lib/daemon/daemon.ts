@@ -118,12 +118,12 @@ export class Daemon {
     });
     signal.throwIfAborted();
     addHostMetrics(held, context, { ...host, ...others, ...storage, ...management });
-    const admission = openAdmission(context, { ...host, ...others });
-    const gossipKeys = openGossipKeys(context, { ...host, ...others, ...management, admission });
+    const admission = openAdmission(context, { ...host, ...others, ...access });
+    const gossipKeys = openGossipKeys(context, { ...host, ...others, ...management, ...access, admission });
     const ha = held.use(openHa(context, { ...host, ...others, ...storage, ...management }));
     const parts = { ...host, ...others, ...storage, ...management, ...access, ha, admission, gossipKeys };
-    const certificates = credentials && admission &&
-      openCertificates(context, { ...parts, credentials, libvirt, admission });
+    const certificates = credentials && admission && access.ca &&
+      openCertificates(context, { ...parts, credentials, libvirt, admission, ca: access.ca });
     const fencing = openFencing(held, context, parts, (host) => ha.wantsFence(host));
     const listeners = held.use(
       await serveApi(held, context, { ...parts, certificates, fencing }, options.logLevel),

@@ -3,6 +3,7 @@ import type { Admission } from "../cluster/admission.ts";
 import { GossipKeys } from "../cluster/gossip_keys.ts";
 import { VirtxError } from "../model/error.ts";
 import { listed } from "../std/listed.ts";
+import type { Access } from "./access.ts";
 import { keyRotationFile } from "./admission.ts";
 import { openAgent, type OtherHosts } from "./cluster.ts";
 import type { LocalHost } from "./local_host.ts";
@@ -51,11 +52,12 @@ export function obstacleToKey(known: Known, alive: ReadonlySet<string>): string 
 /** Constructs what replaces the key of gossip. Undefined if this host is not secured, or alone. */
 export function openGossipKeys(
   { config, directories, credentials, clock, health, log, signal }: StartContext,
-  { inventory, cluster, hosts, admission }:
-    & Pick<LocalHost & OtherHosts & VmManagement, "inventory" | "cluster" | "hosts">
+  { inventory, cluster, hosts, admission, ca }:
+    & Pick<LocalHost & OtherHosts & VmManagement & Access, "ca" | "inventory" | "cluster" | "hosts">
     & { readonly admission: Admission | undefined },
 ): GossipKeys | undefined {
-  if (credentials === undefined || admission === undefined || config.serfRpc === null) return undefined;
+  if (!credentials || !admission || !ca || config.serfRpc === null) return undefined;
+  const file = keyRotationFile(directories);
   return new GossipKeys({
     agent: async () => {
       const options = { timeoutMs: TIMEOUT_MS, heartbeatMs: HEARTBEAT_MS };
@@ -63,11 +65,25 @@ export function openGossipKeys(
       if (agent === undefined) throw new VirtxError("unavailable", "This host has no Serf agent");
       return agent;
     },
-    file: keyRotationFile(directories),
+    // The holders share when the key was replaced. The key itself stays off the shared storage.
+    file: {
+      async read() {
+        const own = await file.read(), replaced = ca.authority.state?.rekeyed ?? 0;
+        return replaced > own.replaced ? { replaced } : own;
+      },
+      async write(rotation) {
+        await ca.authority.change(
+          "Cannot replace the key of Serf",
+          (state) =>
+            rotation.replaced > (state.rekeyed ?? 0) ? { ...state, rekeyed: rotation.replaced } : state,
+        );
+        await file.write(rotation);
+      },
+    },
     removals: () => credentials.removed.values(),
     hasNewcomer: () => admission.hasNewcomer,
     obstacle: (alive) =>
-      obstacleToKey({
+      !ca.signers.leads ? "another CA holder is in charge of that; see virtx ca status" : obstacleToKey({
         members: [...cluster.hosts()].map(({ peer }) => peer),
         hosts: [...inventory.hosts()],
         isComplete: hosts.isComplete,

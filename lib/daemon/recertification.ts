@@ -1,5 +1,4 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import type { AccessControl } from "../access/access_control.ts";
 import type { Admission } from "../cluster/admission.ts";
 import type { Cluster } from "../cluster/cluster.ts";
 import type { Inventory } from "../cluster/inventory/inventory.ts";
@@ -7,10 +6,10 @@ import { type OtherHost, Recertification } from "../cluster/recertification.ts";
 import { HostState } from "../model/enums.ts";
 import { VirtxError } from "../model/error.ts";
 import { requestAdoption } from "../peers/http_renewal.ts";
-import { AuthorityFile } from "../pki/authority_file.ts";
 import type { CurrentCredentials } from "../pki/current_credentials.ts";
 import { delay } from "../std/delay.ts";
 import { openSigner } from "./admission.ts";
+import type { Ca } from "./ca.ts";
 import type { OtherHosts } from "./cluster.ts";
 import type { LocalHost } from "./local_host.ts";
 import type { StartContext } from "./start_context.ts";
@@ -25,7 +24,7 @@ export type RecertificationParts =
   & {
     readonly credentials: CurrentCredentials;
     readonly admission: Admission;
-    readonly access: AccessControl | undefined;
+    readonly ca: Ca;
   };
 
 /** Constructs what replaces the cluster's authority. */
@@ -33,24 +32,22 @@ export function openRecertification(
   context: StartContext,
   parts: RecertificationParts,
 ): Recertification {
-  const { config, directories, clock, log } = context;
-  const { credentials, admission, access, peers, hosts } = parts;
+  const { config, clock, log } = context;
+  const { credentials, admission, ca, peers, hosts } = parts;
   return new Recertification({
-    authority: new AuthorityFile(directories.pki),
-    signer: openSigner(context),
+    ca: ca.authority,
+    signer: openSigner(context, ca),
     credentials,
     others: () => {
       if (config.serfRpc === null) return [];
       if (hosts.isComplete) return othersOf(parts);
       throw new VirtxError(
         "unavailable",
-        "the CA host has just started, and does not know all others yet",
+        "the CA holder has just started, and does not know all others yet",
       );
     },
     hasNewcomer: () => admission.hasNewcomer,
     adopt: (peer, authorities) => requestAdoption(peers, peer, authorities),
-    signAccess: async () => await access?.signAgain(),
-    hasSignedAccess: (authority) => access?.isSignedBy(authority) === true,
     pause: (ms) => delay(ms, context.signal).then(() => true, () => false),
     clock,
     log,

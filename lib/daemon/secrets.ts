@@ -1,13 +1,12 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { type ChapSecrets, noChapSecrets } from "../model/chap.ts";
 import { sendSecretKey } from "../peers/http_renewal.ts";
-import { AuthorityFile } from "../pki/authority_file.ts";
 import { Registry } from "../registry/registry.ts";
 import { ChapLogins } from "../secrets/chap_logins.ts";
 import { ClusterSecrets } from "../secrets/cluster_secrets.ts";
 import { SecretService, type SecretServiceOptions } from "../secrets/secret_service.ts";
 import type { AccessControl } from "../access/access_control.ts";
-import { withoutRemoved } from "./admission.ts";
+import type { Ca } from "./ca.ts";
 import type { OtherHosts } from "./cluster.ts";
 import type { LocalHost } from "./local_host.ts";
 import type { SharedStorage } from "./shared_storage.ts";
@@ -27,20 +26,21 @@ export interface Secrets {
 export function openSecrets(
   held: AsyncDisposableStack,
   { credentials, directories, clock, health, log }: StartContext,
-  { hostUuid, hypervisor, inventory, cluster, peers, tree }: LocalHost & OtherHosts & SharedStorage,
+  { hostUuid, hypervisor, inventory, peers, tree }: LocalHost & OtherHosts & SharedStorage,
   access: AccessControl | undefined,
   search: SecretServiceOptions["search"],
+  ca: Ca | undefined,
 ): Secrets {
-  if (credentials === undefined || access === undefined) {
+  if (credentials === undefined || access === undefined || ca === undefined) {
     return { chap: noChapSecrets, service: undefined, stored: undefined };
   }
   const secrets = held.use(
     new ClusterSecrets({
       list: access.list,
       credentials,
-      authority: new AuthorityFile(directories.pki),
+      authority: ca.authority,
       keyFile: `${directories.pki}/secrets.key`,
-      sendKey: (key) => sendSecretKey({ cluster: withoutRemoved(cluster, credentials), client: peers }, key),
+      sendKey: (key) => sendSecretKey({ signers: ca.signers, client: peers }, key),
       health,
       log,
     }),

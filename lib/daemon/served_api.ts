@@ -71,6 +71,7 @@ export async function serveApi(
     hosts,
     operations,
     admission: parts.admission,
+    ca: parts.ca,
     gossipKeys: parts.gossipKeys,
     recertification: parts.certificates,
     securing: config.insecure ? context.securing : undefined,

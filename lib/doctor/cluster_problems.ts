@@ -14,8 +14,10 @@ import type { Told } from "./told.ts";
  */
 export function clusterProblems(told: Omit<Told, "pools" | "ha">, version: string): readonly Problem[] {
   const { hosts, faults, auditFlaw, recertification } = told;
-  const problems: Problem[] = faults.filter(({ elsewhere }) => !elsewhere)
-    .map(({ reason }) => ({ what: reason }));
+  const problems: Problem[] = caFindings(told, "problems");
+  for (const { reason, elsewhere } of faults) {
+    if (!elsewhere && !problems.some(({ what }) => what === reason)) problems.push({ what: reason });
+  }
   if (told.version !== version) {
     problems.push({
       what: `virtxd ${told.version} runs, but ${version} is installed`,
@@ -44,6 +46,12 @@ export function clusterProblems(told: Omit<Told, "pools" | "ha">, version: strin
     });
   }
   return [...problems, ...versionProblems(hosts)];
+}
+
+/** What is wrong with the cluster CA, or what could be better. */
+export function caFindings({ ca }: Pick<Told, "ca">, kind: "problems" | "advice"): Problem[] {
+  return (ca?.problems ?? []).filter(({ severity }) => (severity === "info") === (kind === "advice"))
+    .map(({ reason, remedy }) => ({ what: reason, todo: remedy }));
 }
 
 function problemOf({ name, cstate, conditions, gone }: HostItem): Problem {

@@ -32,7 +32,7 @@ export async function credentialProblems(
   if (now >= validUntil) {
     return [{
       what: `The certificate of this host expired on ${dayOf(validUntil)}`,
-      todo: NEW_CERTIFICATE,
+      todo: `start virtxd, which renews it. If this host was removed, ${NEW_CERTIFICATE}`,
     }];
   }
   if (await wasRemoved(storage, credentials)) {

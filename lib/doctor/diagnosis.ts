@@ -14,7 +14,7 @@ import { onSharedStorage } from "../setup/shared_files.ts";
 import { Systemd } from "../setup/systemd.ts";
 import { attempt } from "./attempt.ts";
 import { bridgeProblems } from "./bridge_problems.ts";
-import { clusterProblems } from "./cluster_problems.ts";
+import { caFindings, clusterProblems } from "./cluster_problems.ts";
 import { credentialProblems, NEW_CERTIFICATE } from "./credential_problems.ts";
 import { fenceProblems } from "./fence_problems.ts";
 import { guestfsAdvice } from "./guestfs_advice.ts";
@@ -104,7 +104,7 @@ export async function diagnose(version: string): Promise<Diagnosis> {
     host: plan?.name ?? libc.readKernelFile("/proc/sys/kernel/hostname").trim(),
     cluster: credentials?.cluster ?? null,
     problems: problems.found,
-    advice: advice ?? [],
+    advice: [...advice ?? [], ..."away" in told ? [] : caFindings(told, "advice")],
   };
 }
 

@@ -7,7 +7,7 @@ import type { Problem } from "../setup/problems.ts";
 import { answers, canOpenLockspace, LOCKSPACE_PATH, runsWith } from "../setup/sanlock_daemon.ts";
 import type { Systemd } from "../setup/systemd.ts";
 
-const SET_UP = "virtxd init --leases on the CA host, virtxd join --leases with an invitation on the others";
+const SET_UP = "virtxd init --leases on a CA holder, virtxd join --leases with an invitation on the others";
 const PLUGIN_SETTINGS = "/etc/libvirt/qemu-sanlock.conf";
 
 /**

@@ -2,10 +2,11 @@
 import { Cluster, type Fault } from "../client/cluster.ts";
 import { DEFAULT_ENDPOINTS } from "../client/endpoint.ts";
 import type { HostItem } from "../client/hosts.ts";
+import { ifKnown } from "../client/optional.ts";
 import { poolsIfKnown } from "../client/pools.ts";
 import { Server } from "../client/server.ts";
 import type { PoolItem } from "../client/storage.ts";
-import type { HaStatus, Recertification } from "../model/api.gen.ts";
+import type { CaStatus, HaStatus, Recertification } from "../model/api.gen.ts";
 import { errorMessage, isNotFound, VirtxError } from "../model/error.ts";
 
 const TIMEOUT_MS = 20_000;
@@ -24,6 +25,7 @@ export interface Told {
   readonly auditFlaw: string;
   /** The progress of replacing the cluster's authority. Undefined if that is not under way. */
   readonly recertification?: Recertification | undefined;
+  readonly ca?: CaStatus | undefined;
 }
 
 /** Asks virtxd on this host by its socket. `away` says why it does not answer. */
@@ -54,6 +56,7 @@ export async function askVirtxd(): Promise<Told | { readonly away: string }> {
       ha,
       auditFlaw: audit.flaw ?? "",
       recertification,
+      ca: await ifKnown(cluster.call("GET /cluster/ca")),
     };
   } catch (error) {
     if (error instanceof VirtxError && !error.isDefect) return { away: errorMessage(error) };

@@ -44,6 +44,13 @@ export interface BackupTransfer { readonly snapshot: string; readonly bytes: num
 export interface BackupUploadOptions { readonly target: string; readonly name: string }
 export interface BackupVerification { readonly verified: readonly string[]; readonly unchecked: readonly string[] }
 export interface BrokenLease { readonly holder?: LeaseHost | undefined }
+export interface CaBackup { readonly made: number; readonly current: boolean }
+export interface CaCertificate { readonly certificate: string }
+export interface CaHolder { readonly uuid: string; readonly name: string; readonly state: "ready" | "pending" | "down" }
+export interface CaHolders { readonly auto?: boolean | undefined; readonly hosts?: readonly string[] | undefined }
+export interface CaNextExpiry { readonly host: string; readonly expires: number }
+export interface CaProblem { readonly code: "ca_unavailable" | "ca_single_holder" | "ca_expiring" | "cluster_backup_missing" | "cluster_backup_outdated"; readonly severity: "critical" | "warning" | "info"; readonly reason: string; readonly remedy: string }
+export interface CaStatus { readonly mode: "auto" | "manual" | "unset"; readonly holders: readonly CaHolder[]; readonly expires: number; readonly nextexpiry: CaNextExpiry; readonly backup?: CaBackup | undefined; readonly problems: readonly CaProblem[] }
 export interface CapacityPlan { readonly fits: boolean; readonly lost: readonly string[]; readonly vms: number; readonly unplaced: number; readonly homeless: readonly CapacityPlanHomeles[]; readonly load: number; readonly cases: number; readonly failing: number; readonly exhaustive: boolean; readonly unchecked: readonly string[] }
 export interface CapacityPlanHomeles { readonly uuid: string; readonly name: string; readonly memory: number; readonly reason: string }
 export interface CatalogueOptions { readonly url: string }
@@ -108,6 +115,8 @@ export interface HaVm { readonly uuid: string; readonly name: string; readonly s
 export interface HaVmRestarted { readonly at: number; readonly why: string }
 export interface Health { readonly status: "ok"; readonly version: string }
 export interface Host { readonly uuid: string; readonly def: Hostdef; readonly cstate: HostState; readonly lockid: number; readonly resources: HostResources; readonly ts: number; readonly conditions: readonly HostCondition[]; readonly seen: number; readonly api: string; readonly storage?: string | undefined; readonly version?: string | undefined; readonly gone?: boolean | undefined; readonly signer?: boolean | undefined; readonly unsigned?: boolean | undefined; readonly runs?: "prototype" | "earlier" | undefined; readonly storageavailable?: number | undefined }
+export interface HostCertificates { readonly certificate: string; readonly trusted: string; readonly qemu: HostCertificatesQemu }
+export interface HostCertificatesQemu { readonly certificate: string; readonly trusted: string }
 export interface HostCondition { readonly part: "serf" | "virtxd" | "libvirt" | "storage"; readonly reason: string; readonly since: number }
 export interface HostCpudef { readonly model: string; readonly nodes: number; readonly sockets: number; readonly cores: number; readonly threads: number }
 export interface HostDrainAnswer { readonly vms: readonly HostDrainAnswerVm[] }
@@ -147,6 +156,7 @@ export interface JoinAnswer { readonly certificate: string; readonly trusted: st
 export interface JoinAnswerQemu { readonly certificate: string; readonly trusted: string }
 export interface JoinRequest { readonly secret: string; readonly name: string; readonly certificate: CertificateRequest; readonly earlier?: string | undefined }
 export interface KeyPress { readonly keys: readonly ("0" | "1" | "2" | "3" | "4" | "5" | "6" | "7" | "8" | "9" | "esc" | "minus" | "equal" | "backspace" | "tab" | "q" | "w" | "e" | "r" | "t" | "y" | "u" | "i" | "o" | "p" | "enter" | "ctrl" | "a" | "s" | "d" | "f" | "g" | "h" | "j" | "k" | "l" | "shift" | "backslash" | "z" | "x" | "c" | "v" | "b" | "n" | "m" | "comma" | "dot" | "slash" | "alt" | "space" | "capslock" | "f1" | "f2" | "f3" | "f4" | "f5" | "f6" | "f7" | "f8" | "f9" | "f10" | "f11" | "f12" | "sysrq" | "altgr" | "home" | "up" | "pageup" | "left" | "right" | "end" | "down" | "pagedown" | "insert" | "delete" | "meta")[] }
+export interface LateRenewal { readonly request: CertificateRequest; readonly earlier: string; readonly proof: string }
 export interface Lease { readonly key: string; readonly vm?: string | undefined; readonly holder?: LeaseHost | undefined; readonly flaw?: string | undefined }
 export interface LeaseBreakOptions { readonly hostisoff?: string | undefined }
 export interface LeaseHost { readonly id: number; readonly uuid?: string | undefined; readonly generation: number; readonly state: "live" | "failing" | "dead" | "left" | "unknown" }
@@ -476,6 +486,10 @@ export interface Routes {
   "POST /cluster/invitations": { answer: Invitation };
   "POST /cluster/hosts": { body: JoinRequest; answer: JoinAnswer };
   "POST /cluster/gossip-key": { answer: unknown };
+  "POST /cluster/certificates/expired": { body: LateRenewal; answer: HostCertificates };
+  "GET /cluster/ca": { answer: CaStatus };
+  "PUT /cluster/ca/holders": { body: CaHolders; answer: CaStatus };
+  "PUT /cluster/ca/backup": { body: CaCertificate; answer: unknown };
   "POST /cluster/recertification": { query?: { now?: boolean }; answer: Recertification };
   "GET /cluster/recertification": { answer: Recertification };
   "GET /cluster/secure": { query: { address: string }; answer: SecureCheck };

@@ -1,30 +1,36 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import type { Cluster } from "../cluster/cluster.ts";
 import type { Peer } from "../cluster/members/ports.ts";
-import { HostState } from "../model/enums.ts";
+import type { Signers } from "../cluster/signers.ts";
+import { isDefect } from "../diagnostics/defect.ts";
 import { VirtxError } from "../model/error.ts";
-import type { ProvenRequest } from "../pki/proven_request.ts";
+import { NO_HOLDER } from "../pki/ca_state.ts";
+import type { Credentials } from "../pki/credentials.ts";
+import type { Issued } from "../pki/issued_certificates.ts";
+import { lateRenewal, type ProvenRequest } from "../pki/proven_request.ts";
 import type { RevocationLists } from "../pki/authority.ts";
 import type { HostCertificates } from "../pki/signer.ts";
+import { CA_KEY_PATH, CA_SERIALS_PATH, CaKeySchema, RevokedSerialsSchema } from "../wire/ca.ts";
 import { parse } from "../wire/check.ts";
 import {
   CERTIFICATES_PATH,
   HostCertificatesSchema,
+  LATE_RENEWAL_PATH,
   RevocationListsSchema,
   REVOCATIONS_PATH,
 } from "../wire/joining.ts";
 import { AUTHORITIES_PATH } from "../wire/recertification.ts";
 import { SECRET_KEY_PATH } from "../wire/secrets.ts";
-import type { PeerClient, PeerRequest } from "./peer_client.ts";
+import { cannotAsk, type PeerClient, type PeerRequest, peerUrl } from "./peer_client.ts";
+import { CERTIFICATE_MS, postPublic } from "./public_request.ts";
 
-/** Longer than the other host may take to make the certificates. */
-const TIMEOUT_MS = 90_000;
-/** Longer than that, because the other host asks for certificates, and then has libvirt use them. */
+/** A holder that hangs must not delay a revocation for long. */
+const SERIALS_MS = 2_000;
+/** The other host asks for certificates, and then has libvirt use them. */
 const ADOPTION_MS = 120_000;
 
-/** How the host that has the cluster's authority is found and asked. */
+/** How the holders of the CA are found and asked. */
 interface ToSigner {
-  readonly cluster: Pick<Cluster, "hosts">;
+  readonly signers: Pick<Signers, "others">;
   readonly client: PeerClient;
 }
 
@@ -42,6 +48,35 @@ export async function requestRenewal(
     body: JSON.stringify(request),
   });
   return parse(HostCertificatesSchema, answer, "the new certificates");
+}
+
+/** Like {@link requestRenewal}, for a host whose certificate has expired. */
+export async function requestLateRenewal(
+  to: Pick<ToSigner, "signers">,
+  request: ProvenRequest,
+  expired: Credentials,
+): ReturnType<typeof requestRenewal> {
+  const renewal = lateRenewal(request, expired);
+  const answer = await tryEach(to, async (peer) => {
+    const what = cannotAsk(peer, "a certificate");
+    if (peer.canHold) {
+      return await postPublic(peerUrl(peer) + LATE_RENEWAL_PATH, expired.trusted, renewal, what);
+    }
+    throw new VirtxError("unavailable", `${what}: upgrade it, or join again with virtx host invite`);
+  });
+  return parse(HostCertificatesSchema, answer, "the new certificates");
+}
+
+/** Asks another holder for the private key of a CA. @throws VirtxError */
+export async function requestCaKey(client: PeerClient, peer: Peer, certificate: string): Promise<string> {
+  const request = { method: "POST", path: CA_KEY_PATH, body: JSON.stringify({ certificate }) };
+  return parse(CaKeySchema, await client.askJson(peer, request), "the CA key").key;
+}
+
+/** Asks another holder which revoked certificates it knows. @throws VirtxError */
+export async function requestSerials(client: PeerClient, peer: Peer): Promise<Issued> {
+  const answer = await client.askJson(peer, { path: CA_SERIALS_PATH, timeoutMs: SERIALS_MS });
+  return parse(RevokedSerialsSchema, answer, "the revoked certificates").items;
 }
 
 /** Asks for the certificates of removed hosts. @throws VirtxError as {@link requestRenewal} */
@@ -73,12 +108,23 @@ export async function sendSecretKey(to: ToSigner, key: string): Promise<void> {
   await askSigner(to, { method: "PUT", path: SECRET_KEY_PATH, body: JSON.stringify({ key }) });
 }
 
-async function askSigner({ cluster, client }: ToSigner, request: PeerRequest): Promise<unknown> {
-  const signers = [...cluster.hosts()].filter(({ peer }) => peer.isSigner);
-  const signer = signers.find(({ cstate }) => cstate === HostState.active) ?? signers[0];
-  if (signer?.cstate !== HostState.active) {
-    const which = signer ? `"${signer.peer.name}"` : "the CA host";
-    throw new VirtxError("unavailable", `${which}, which has the cluster CA, is not active`);
+async function askSigner(to: ToSigner, request: PeerRequest): Promise<unknown> {
+  return await tryEach(to, (peer) => to.client.askJson(peer, { ...request, timeoutMs: CERTIFICATE_MS }));
+}
+
+/** Asks one holder after the other. @throws the first error if all fail */
+async function tryEach(
+  { signers }: Pick<ToSigner, "signers">,
+  ask: (peer: Peer) => Promise<unknown>,
+): Promise<unknown> {
+  let failure: unknown;
+  for (const peer of signers.others) {
+    try {
+      return await ask(peer);
+    } catch (error) {
+      if (isDefect(error)) throw error;
+      failure ??= error;
+    }
   }
-  return await client.askJson(signer.peer, { ...request, timeoutMs: TIMEOUT_MS });
+  throw failure ?? new VirtxError("unavailable", NO_HOLDER);
 }

@@ -21,6 +21,9 @@ const Stored = z.object({
 /** How the cluster's authority is replaced by a new one. */
 export type AuthorityRotation = Readonly<Omit<z.output<typeof Stored>, "format">>;
 
+/** A rotation without its private key. */
+export type PublicRotation = Omit<AuthorityRotation, "next"> & { readonly next: Omit<NewAuthority, "key"> };
+
 /** An authority that no host knows yet. */
 export type NewAuthority = AuthorityRotation["next"];
 
@@ -79,7 +82,7 @@ export function parseRotation(text: string): AuthorityRotation | undefined {
  * @returns undefined if the rotation is not one of this authority, but a left-over
  */
 export function phaseOf(
-  { next, before }: AuthorityRotation,
+  { next, before }: PublicRotation,
   signing: Pick<Authority, "certificate">,
 ): RotationPhase | undefined {
   if (signing.certificate === next.certificate) return before ? "renew" : "forget";
@@ -91,7 +94,7 @@ export function phaseOf(
  * the one that has just signed. The authority that signs comes first. Undefined if there is no rotation.
  */
 export function trustedDuring(
-  rotation: AuthorityRotation | undefined,
+  rotation: PublicRotation | undefined,
   signing: Pick<Authority, "certificate">,
 ): { readonly hosts: string; readonly qemu: string } | undefined {
   const phase = rotation && phaseOf(rotation, signing);

@@ -18,6 +18,7 @@ export class CurrentCredentials {
   #authorities: TrustedAuthorities | undefined;
   /** When each removed host was removed, in UTC milliseconds, by UUID. */
   #removed: ReadonlyMap<string, number> = new Map();
+  #rejoined: Readonly<Record<string, number>> = {};
   /** The last certificates of each host by UUID, the latest first. */
   readonly #met = new Map<string, readonly HostCertificate[]>();
   readonly #watchers = new Set<() => void>();
@@ -59,8 +60,12 @@ export class CurrentCredentials {
   /**
    * Replaces the list of removed hosts.
    * @param removed when each was removed, in UTC milliseconds, by UUID
+   * @param rejoined those of the removals after which the host has joined again
    */
-  revoke(removed: ReadonlyMap<string, number>): void {
+  revoke(removed: ReadonlyMap<string, number>, rejoined: Readonly<Record<string, number>> = {}): void {
+    this.#rejoined = rejoined;
+    // Watchers reconnect to all hosts, which a new token or invitation must not cause.
+    if (String([...removed]) === String([...this.#removed])) return;
     this.#removed = new Map(removed);
     this.#tell();
   }
@@ -77,7 +82,7 @@ export class CurrentCredentials {
 
   /** Whether a host was removed, and has not joined again as far as this one knows. */
   isOut(host: string): boolean {
-    return this.#removed.has(host) &&
+    return this.#removed.has(host) && this.#removed.get(host) !== this.#rejoined[host] &&
       this.certificatesOf(host).every((certificate) => this.isRevoked(certificate));
   }
 
@@ -88,7 +93,7 @@ export class CurrentCredentials {
     }
     const { validUntil } = this.#current;
     if (now < validUntil) return undefined;
-    return `the certificate of this host has expired on ${dayOf(validUntil)}; virtxd join gives it a new one`;
+    return `the certificate of this host has expired on ${dayOf(validUntil)}, and is not renewed yet`;
   }
 
   /** Remembers the certificate by which a host has just proved who it is. */

@@ -1,54 +1,79 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { createHash } from "node:crypto";
-import * as z from "zod";
-import { errorMessage, VirtxError } from "../model/error.ts";
-import { replacePrivateFile } from "../posix/private_file.ts";
+import type * as z from "zod";
+import { VirtxError } from "../model/error.ts";
+import { readPrivateFile, replacePrivateFile } from "../posix/private_file.ts";
 import { unlessMissing } from "../posix/unless_missing.ts";
 import type { Clock } from "../std/clock.ts";
-import { Mutex } from "../std/mutex.ts";
+import { parseIfJson } from "../std/json.ts";
+import { type SharedCa, StoredInvitation } from "./ca_state.ts";
 import { newSecret } from "./join_token.ts";
 
 /** How long an invitation is valid. */
 export const INVITATION_MS = 15 * 60_000;
-/** Old invitations are kept for this long, to tell why they are refused. */
-const REMEMBERED_MS = 24 * 3_600_000;
-const FORMAT = 1;
+/** Some old invitations are kept for a day, to tell why they are refused. */
+const REMEMBERED_MS = 24 * 3_600_000, REMEMBERED_MAX = 16;
+/** Every host polls the access list, so it has to stay small. */
+const INVITATIONS_MAX = 2_000;
 
-const Stored = z.object({
-  format: z.literal(FORMAT),
-  /** UTC milliseconds. */
-  expiresAt: z.int(),
-  /** Who has used it. */
-  used: z.object({ name: z.string(), request: z.string() }).optional(),
-});
-type Stored = z.output<typeof Stored>;
+type Stored = z.output<typeof StoredInvitation>;
 
 /** The host that uses an invitation. */
 export interface Invitee {
+  readonly host: string;
   /** Its name, for messages. */
   readonly name: string;
   /** All that it wants to have certified, with its keys. */
   readonly request: string;
 }
 
+/** Makes an invitation that only this host knows, for when virtxd may not be running. Returns its secret. */
+export async function inviteLocally(directory: string, now: number): Promise<Uint8Array> {
+  const secret = newSecret();
+  const stored = { format: 1, expiresAt: now + INVITATION_MS };
+  await replacePrivateFile(pathOf(directory, secret), JSON.stringify(stored) + "\n");
+  return secret;
+}
+
 /**
- * The invitations to join the cluster, on the host that has its authority. Each file has the hash of a secret
- * as its name, so the files are worth nothing to a thief. An invitation is for one host: only the request
- * that used it first may be repeated, after an answer that was lost.
+ * The invitations to join the cluster, shared by all holders of the CA. Only hashes of the secrets are
+ * stored. An invitation is for one host: only the request that used it first may be repeated, after an answer
+ * that was lost.
  */
 export class Invitations {
-  readonly #turns = new Mutex();
+  /** @param directory that of {@link inviteLocally} */
+  constructor(
+    readonly ca: Pick<SharedCa, "state" | "change" | "learn">,
+    readonly directory: string,
+    readonly clock: Clock,
+  ) {}
 
-  /** @param directory created if needed */
-  constructor(readonly directory: string, readonly clock: Clock) {}
+  /** The hosts that were admitted lately, and when. */
+  get admitted(): readonly { readonly host: string; readonly at: number }[] {
+    return Object.values(this.ca.state?.invitations ?? {})
+      .flatMap(({ used }) => used?.host && used.at ? [{ host: used.host, at: used.at }] : []);
+  }
 
   /** Makes an invitation. Returns its secret. */
   async create(): Promise<Uint8Array> {
-    using _turn = await this.#turns.lock();
-    await this.#removeOld();
-    const secret = newSecret();
-    await this.#write(secret, { format: FORMAT, expiresAt: this.clock() + INVITATION_MS });
+    const secret = newSecret(), now = this.clock();
+    await this.ca.change("Cannot invite a host", (state) => {
+      const kept = Object.entries(state.invitations ?? {}).filter(([, { expiresAt }], at, all) =>
+        now < expiresAt + (at < all.length - REMEMBERED_MAX ? INVITATION_MS : REMEMBERED_MS)
+      );
+      if (kept.length >= INVITATIONS_MAX) {
+        throw new VirtxError("unavailable", `there are ${INVITATIONS_MAX} recent invitations already`);
+      }
+      kept.push([hashOf(secret), { expiresAt: now + INVITATION_MS }]);
+      return { ...state, invitations: Object.fromEntries(kept) };
+    });
     return secret;
+  }
+
+  /** The invitation, if only this host knows it. */
+  async local(secret: Uint8Array): Promise<Stored | undefined> {
+    const text = await readPrivateFile(pathOf(this.directory, secret));
+    return StoredInvitation.safeParse(parseIfJson(text ?? "")).data;
   }
 
   /**
@@ -57,16 +82,24 @@ export class Invitations {
    * throws, nothing changes.
    * @throws VirtxError denied with the reason; the errors of `check`
    */
-  async use(
-    secret: Uint8Array,
-    { name, request: text }: Invitee,
-    check: (isFirst: boolean) => void,
-  ): Promise<void> {
-    const request = createHash("sha256").update(text).digest("hex");
-    using _turn = await this.#turns.lock();
-    const stored = await this.#read(secret);
+  async use(secret: Uint8Array, invitee: Invitee, check: (isFirst: boolean) => void): Promise<void> {
+    const id = hashOf(secret), request = hashOf(invitee.request);
+    const local = await this.local(secret);
+    const find = (state = this.ca.state) => state?.invitations?.[id] ?? local;
+    if (find() === undefined) await this.ca.learn();
+    this.#valid(find(), request); // strangers must not queue up for the storage
+    await this.ca.change("Cannot admit the host", (state) => {
+      const { expiresAt, used: before } = this.#valid(find(state), request);
+      check(before === undefined);
+      const used = { ...invitee, request, at: this.clock() };
+      return { ...state, invitations: { ...state.invitations, [id]: { expiresAt, used } } };
+    });
+    if (local) await unlessMissing(Deno.remove(pathOf(this.directory, secret)));
+  }
+
+  #valid(stored: Stored | undefined, request: string): Stored {
     if (stored === undefined) {
-      throw new VirtxError("denied", "The join token is not from this cluster, or is older than a day");
+      throw new VirtxError("denied", "The join token is not from this cluster, or is too old");
     }
     if (stored.used !== undefined && stored.used.request !== request) {
       throw new VirtxError(
@@ -78,40 +111,14 @@ export class Invitations {
       const since = Math.max(1, Math.round((this.clock() - stored.expiresAt) / 60_000));
       throw new VirtxError("denied", `The join token expired ${since} min ago: each is valid for 15 minutes`);
     }
-    check(stored.used === undefined);
-    if (stored.used === undefined) await this.#write(secret, { ...stored, used: { name, request } });
-  }
-
-  #pathOf(secret: Uint8Array): string {
-    return `${this.directory}/${createHash("sha256").update(secret).digest("hex")}.json`;
-  }
-
-  async #write(secret: Uint8Array, stored: Stored): Promise<void> {
-    await replacePrivateFile(this.#pathOf(secret), JSON.stringify(stored) + "\n");
-  }
-
-  async #read(secret: Uint8Array): Promise<Stored | undefined> {
-    return await readStored(this.#pathOf(secret));
-  }
-
-  async #removeOld(): Promise<void> {
-    const names = await unlessMissing(Array.fromAsync(Deno.readDir(this.directory), ({ name }) => name));
-    for (const name of names ?? []) {
-      if (!name.endsWith(".json")) continue; // it is being written
-      const path = `${this.directory}/${name}`;
-      const stored = await readStored(path);
-      if (stored && stored.expiresAt + REMEMBERED_MS > this.clock()) continue;
-      await Deno.remove(path);
-    }
+    return stored;
   }
 }
 
-/** Returns undefined if there is none, or if a crash of the machine has damaged it. */
-async function readStored(path: string): Promise<Stored | undefined> {
-  try {
-    return Stored.safeParse(JSON.parse(await Deno.readTextFile(path))).data;
-  } catch (error) {
-    if (error instanceof Deno.errors.NotFound || error instanceof SyntaxError) return undefined;
-    throw new VirtxError("unavailable", `Cannot read ${path}: ${errorMessage(error)}`, { cause: error });
-  }
+function hashOf(data: Uint8Array | string): string {
+  return createHash("sha256").update(data).digest("hex");
+}
+
+function pathOf(directory: string, secret: Uint8Array): string {
+  return `${directory}/${hashOf(secret)}.json`;
 }

@@ -15,7 +15,7 @@ const Issued = z.array(z.object({
   issued: z.int(),
   validUntil: z.int(),
 }));
-type Issued = Readonly<z.output<typeof Issued>>;
+export type Issued = Readonly<z.output<typeof Issued>>;
 
 /**
  * The certificates that the authority has issued and that have not expired. They can only be revoked by their
@@ -59,12 +59,9 @@ export class IssuedCertificates {
     await this.remember(this.#parse(text));
   }
 
-  /**
-   * The serial numbers of those that are revoked, in hexadecimal digits.
-   * @throws VirtxError as {@link add}
-   */
-  async serials(isRevoked: (certificate: Issued[number]) => boolean): Promise<readonly string[]> {
-    return (await this.#read()).filter(isRevoked).map(({ serial }) => serial);
+  /** Those that are revoked. @throws VirtxError as {@link add} */
+  async revoked(isRevoked: (certificate: Issued[number]) => boolean): Promise<Issued> {
+    return (await this.#read()).filter(isRevoked);
   }
 
   async #read(): Promise<Issued> {

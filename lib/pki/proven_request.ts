@@ -1,8 +1,17 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { createPrivateKey, createPublicKey, type KeyObject, sign, verify } from "node:crypto";
+import {
+  createPrivateKey,
+  createPublicKey,
+  type KeyObject,
+  sign,
+  verify,
+  X509Certificate,
+} from "node:crypto";
 import { VirtxError } from "../model/error.ts";
 import type { HostRequest } from "./authority.ts";
-import type { HostKeys } from "./credentials.ts";
+import type { Credentials, HostKeys } from "./credentials.ts";
+import { type HostCertificate, readHostCertificate } from "./host_certificate.ts";
+import { TrustedAuthorities } from "./trusted_authorities.ts";
 
 /** Keeps these signatures apart from all others that a host makes. */
 const CONTEXT = "virtx-certificate-1\0";
@@ -68,6 +77,40 @@ export function requirePossession(request: ProvenRequest, occasion: string): voi
     verify(null, statement, readPublicKey(signingKey, "ed25519"), bytesOf(proofs.signing)) &&
     verify("sha256", statement, readPublicKey(qemuKey, "ec"), bytesOf(proofs.qemu));
   if (!isProven) throw new VirtxError("invalid", "The host has not proved that its keys are its own");
+}
+
+/** A renewal by a host whose certificate has expired, so that mutual TLS cannot identify it. */
+export interface LateRenewal {
+  readonly request: ProvenRequest;
+  /** The expired certificate, as PEM. */
+  readonly earlier: string;
+  /** The signature of the request by that certificate's signing key, in base64. */
+  readonly proof: string;
+}
+
+const LATE_RENEWAL = "late renewal";
+
+export function lateRenewal(request: ProvenRequest, expired: Credentials): LateRenewal {
+  const proof = sign(null, statementOf(request, LATE_RENEWAL), expired.privateSigningKey);
+  return { request, earlier: expired.certificate, proof: proof.toString("base64") };
+}
+
+/**
+ * The certificate that has signed a late renewal. Undefined unless one of the CAs has issued it.
+ * @param trusted PEM, one after the other
+ */
+export function signerOf(
+  { request, earlier, proof }: LateRenewal,
+  trusted: string,
+): HostCertificate | undefined {
+  try {
+    const told = readHostCertificate(earlier);
+    const isProven = new TrustedAuthorities(trusted).vouchFor(new X509Certificate(earlier), told.issued) &&
+      verify(null, statementOf(request, LATE_RENEWAL), told.signingKey, bytesOf(proof));
+    return isProven ? told : undefined;
+  } catch {
+    return undefined; // it is no certificate of a host
+  }
 }
 
 function bytesOf(base64: string): Uint8Array {

@@ -136,8 +136,8 @@ function faultOf(
   const left = validUntil - now;
   if (left <= 0) {
     const reason =
-      `the certificate of this host expired on ${dayOf(validUntil)}, so other hosts refuse it: ` +
-      "type virtx host invite on another host, and here the command that it prints";
+      `the certificate of this host expired on ${dayOf(validUntil)}, so other hosts refuse it, ` +
+      `and it cannot be renewed: ${why}. If it was removed, virtx host invite lets it join again`;
     return { reason, blocking: true };
   }
   if (left <= FAULT_MS) {
@@ -155,6 +155,6 @@ function requireValid({ issued, validFrom, validUntil }: Credentials, now: numbe
   const minutes = Math.round(Math.abs(issued - now) / 60_000);
   throw new VirtxError(
     "unavailable",
-    `the clocks of this host and of the CA host differ by ${minutes} min`,
+    `the clocks of this host and of the CA holder differ by ${minutes} min`,
   );
 }

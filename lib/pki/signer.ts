@@ -4,8 +4,8 @@ import type { Clock } from "../std/clock.ts";
 import { Mutex } from "../std/mutex.ts";
 import { settlesWithin } from "../std/timeout.ts";
 import type { Authority, RevocationLists } from "./authority.ts";
-import type { AuthorityFile } from "./authority_file.ts";
-import type { NewAuthority } from "./authority_rotation.ts";
+import { type NewAuthority, trustedDuring } from "./authority_rotation.ts";
+import { NO_HOLDER, type SharedCa } from "./ca_state.ts";
 import type { IssuedCertificates } from "./issued_certificates.ts";
 import type { ProvenRequest } from "./proven_request.ts";
 import type { QemuCredentials } from "./qemu_credentials.ts";
@@ -48,7 +48,7 @@ const TIMEOUT_MS = 60_000;
 
 /** Dependencies of {@link Signer}. */
 export interface SignerOptions {
-  readonly file: AuthorityFile;
+  readonly ca: Pick<SharedCa, "read" | "state">;
   readonly issued: IssuedCertificates;
   /** Starts a Worker that runs {@link serveSigning}. */
   readonly worker: () => Worker;
@@ -73,13 +73,13 @@ export class Signer {
    */
   async certify(request: ProvenRequest): Promise<HostCertificates> {
     using _turn = await this.#turns.lock();
-    const { file, issued } = this.#o;
+    const { ca, issued } = this.#o;
     const authority = await this.#authority();
     const signed = await this.#sign({ authority, request });
     if (!("certificate" in signed)) throw new TypeError("The Worker has done something else");
     const { certificate, qemu } = signed;
     await issued.add(request.host, [certificate, qemu.certificate]);
-    const trusted = await file.rotation.trusted(authority);
+    const trusted = trustedDuring(ca.state?.rotation, authority);
     if (trusted === undefined) return signed;
     return { certificate, trusted: trusted.hosts, qemu: { ...qemu, trusted: qemu.trusted + trusted.qemu } };
   }
@@ -110,17 +110,17 @@ export class Signer {
   ): Promise<RevocationLists> {
     using _turn = await this.#turns.lock();
     const authority = await this.#authority();
-    const lists = await this.#sign({ authority, revoked: await this.#o.issued.serials(isRevoked) });
+    const revoked = (await this.#o.issued.revoked(isRevoked)).map(({ serial }) => serial);
+    const lists = await this.#sign({ authority, revoked });
     if (!("hosts" in lists)) throw new TypeError("The Worker has done something else");
     return lists;
   }
 
   /** @throws VirtxError unavailable */
   async #authority(): Promise<Authority> {
-    const { file } = this.#o;
-    const authority = await file.read();
+    const authority = await this.#o.ca.read();
     if (authority !== undefined) return authority;
-    throw new VirtxError("unavailable", `Cannot certify a host: ${file.path} is not on this one`);
+    throw new VirtxError("unavailable", `Cannot certify a host: ${NO_HOLDER}`);
   }
 
   async #sign(work: SigningWork): Promise<SigningProduct> {

@@ -83,6 +83,13 @@ export class RecordSeal {
     return SIGNATURE.exec(signature ?? "")?.[2] === this.#certificate;
   }
 
+  /** Whether a signature depends on a CA that a rotation is about to drop. */
+  isRetiring(signature = ""): boolean {
+    const [, ...others] = pemBlocks(this.#o.credentials.current.trusted);
+    return others.length > 0 &&
+      certifiedHost(SIGNATURE.exec(signature)?.[2] ?? "", others.join("")) !== undefined;
+  }
+
   /** False once this host was removed from the cluster. */
   get isMember(): boolean {
     return !this.#o.credentials.isRevoked(this.#o.credentials.current);

@@ -27,6 +27,8 @@ export interface OwnDefinition {
   readonly xml: string;
   /** Whether its host has signed it. Always true if the host is not secured. */
   readonly isSigned: boolean;
+  /** Set if its signature ends with the CA rotation in progress. */
+  readonly isRetiring?: true;
 }
 
 /** Larger than any domain definition. Larger files are not definitions. */
@@ -128,7 +130,8 @@ export class Registry {
       return undefined;
     }
     const { xml, signature } = stored;
-    return { xml, isSigned: seal === undefined || seal.judge(uuid, xml, signature)?.signer === hostUuid };
+    const isSigned = seal === undefined || seal.judge(uuid, xml, signature)?.signer === hostUuid;
+    return seal?.isRetiring(signature) ? { xml, isSigned: false, isRetiring: true } : { xml, isSigned };
   }
 
   async #read(uuid: string): Promise<Stored | undefined> {

@@ -109,7 +109,7 @@ export class ClusterSecrets implements AsyncDisposable {
       const enrolling = awaitedLater(this.#enrolments.run("own"));
       if (await settlesWithin(ENROL_MS, enrolling)) {
         await enrolling.catch((error) => why = errorMessage(error));
-      } else why = "the CA host does not answer";
+      } else why = "no CA holder answers";
     }
   }
 

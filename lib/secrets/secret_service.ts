@@ -83,7 +83,7 @@ export class SecretService {
     const lacking = this.#lacking().map(({ def }) => def.name);
     const warnings = [
       lacking.length > 0 &&
-      `${listed(lacking)} cannot decrypt it yet; a host gets it when it reaches the CA host`,
+      `${listed(lacking)} cannot decrypt it yet; a host gets it when it reaches a CA holder`,
       users.length > 0 &&
       `running guests keep the earlier value until they migrate or start again: ${listed(users)}`,
     ].filter(Boolean);

@@ -149,6 +149,6 @@ function readable(values: Opened["values"]): ReadonlyMap<string, string> {
   if (values !== undefined) return values;
   throw new VirtxError(
     "conflict",
-    "the CA host has lost the key of the secrets: delete all of them, and set them again",
+    "this CA holder has lost the key of the secrets: delete all of them, and set them again",
   );
 }

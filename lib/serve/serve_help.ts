@@ -57,7 +57,7 @@ export function serveHelp(): string {
       ],
       [
         "/var/lib/virtxd/pki",
-        "the certificate and the keys of this host and, on the CA host, the cluster CA: keep a copy",
+        "the certificate and the keys of this host and, on a CA holder, the cluster CA: keep a copy",
       ],
       ["/var/lib/virtxd/access.json", "who has access to the cluster, as this host knew it last"],
       ["/var/lib/virtxd/seen-*.json", "how new the signed records on shared storage were"],

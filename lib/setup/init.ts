@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { AccessDirectory } from "../access/access_directory.ts";
+import { wasRemoved } from "../access/removal.ts";
 import { STATE_DIRECTORY } from "../daemon/start_context.ts";
 import { VirtxError } from "../model/error.ts";
 import type { Authority } from "../pki/authority.ts";
@@ -7,7 +8,7 @@ import type { Backup } from "../pki/backup.ts";
 import { AuthorityFile } from "../pki/authority_file.ts";
 import { type Credentials, newHostKeys, newTlsKey, toCredentials } from "../pki/credentials.ts";
 import { clusterOf } from "../pki/host_certificate.ts";
-import { Invitations } from "../pki/invitations.ts";
+import { inviteLocally } from "../pki/invitations.ts";
 import { IssuedCertificates } from "../pki/issued_certificates.ts";
 import { fingerprintOf, formatJoinToken } from "../pki/join_token.ts";
 import { requestCertificates } from "../pki/proven_request.ts";
@@ -16,6 +17,7 @@ import { readIfAny } from "../posix/read_if_any.ts";
 import { newSerfKey, readKeyring } from "../serf/keyring.ts";
 import { bracketed } from "../std/address.ts";
 import { systemClock } from "../std/clock.ts";
+import { PRIVATE } from "./changed_files.ts";
 import { claimStorage, MARK_PATH, readMark, releaseStorage } from "./cluster_mark.ts";
 import { examineHost, type HostPlan } from "./examination.ts";
 import {
@@ -30,7 +32,7 @@ import { setUpLeases } from "./lease_setup.ts";
 import { awaitCluster } from "./readiness.ts";
 import type { Report } from "./report.ts";
 import { restoredAuthority } from "./restored_authority.ts";
-import { SERF_FILES } from "./serf_settings.ts";
+import { joinAddresses, SERF_FILES } from "./serf_settings.ts";
 import type { SetupOptions } from "./setup_arguments.ts";
 import { allOrNothing, type SetupTools } from "./setup_tools.ts";
 import { onSharedStorage } from "./shared_files.ts";
@@ -69,7 +71,9 @@ export async function beginCluster(
     const authority = await authorityOf(tools, plan);
     const credentials = existing ?? await certify(tools, authority, plan);
     const serfKeys = await readKeyring(SERF_FILES.keyring) ?? backup?.serfKeys ?? [newSerfKey()];
-    const members = (backup?.members ?? []).filter((address) => address !== plan.address);
+    // A holder that once joined keeps its way back to the others.
+    const known = backup?.members ?? (existing ? await joinAddresses() : []);
+    const members = known.filter((address) => address !== plan.address);
     await writeMembership(tools, plan, { credentials, serfKeys, members });
     if (plan.leases) await setUpLeases(tools, plan.uuid, plan.leases);
     const isStarted = await startServices(tools, plan);
@@ -111,6 +115,7 @@ async function restore(tools: SetupTools, { authority, issued, rotation, access 
     await files.remember(file.rotation.path);
     await replacePrivateFile(file.rotation.path, rotation);
   }
+  await files.write(file.claimPath, "", PRIVATE);
   await files.remember(file.path);
   await file.write(authority);
   report.step("wrote", file.path, "the cluster CA, from the backup");
@@ -136,7 +141,16 @@ async function existingCredentials(
   const isValid = credentials.host === plan.uuid && credentials.validFrom <= now &&
     now < credentials.validUntil &&
     credentials.trusted.includes(authority.certificate);
-  return isValid ? credentials : undefined;
+  if (isValid && !backup) return credentials;
+  const isRemoved = credentials.cluster === clusterOf(authority.certificate) &&
+    await onSharedStorage((tree) => wasRemoved(tree, credentials));
+  if (isRemoved && !backup) {
+    throw new VirtxError(
+      "conflict",
+      "This host was removed from its cluster: virtx host invite lets it join",
+    );
+  }
+  return isValid && !isRemoved ? credentials : undefined;
 }
 
 /** The authority of an earlier attempt, or a new one. */
@@ -150,6 +164,7 @@ async function authorityOf(
     const { foundAuthority } = await import("../pki/authority.ts");
     authority = await foundAuthority(crypto.randomUUID(), systemClock());
     await files.remove(SERF_FILES.keyring); // hosts of an earlier cluster have its keys
+    await files.write(file.claimPath, "", PRIVATE);
     await files.remember(file.path);
     await file.write(authority);
     report.step("wrote", file.path, "the cluster CA");
@@ -196,7 +211,7 @@ async function certify(
 async function explain({ address, program }: HostPlan, isStarted: boolean, report: Report): Promise<void> {
   const authority = await new AuthorityFile(PKI_DIRECTORY).read();
   if (authority === undefined) throw new TypeError("The CA has gone");
-  const secret = await new Invitations(`${PKI_DIRECTORY}/invitations`, systemClock).create();
+  const secret = await inviteLocally(`${PKI_DIRECTORY}/invitations`, systemClock());
   const token = formatJoinToken({ secret, fingerprint: fingerprintOf(authority.certificate) });
   report.line();
   if (isStarted) report.line("The cluster runs, with this host in it: virtx host list");
@@ -204,8 +219,8 @@ async function explain({ address, program }: HostPlan, isStarted: boolean, repor
   report.line("Root needs nothing else here. From elsewhere users and programs need a token:");
   report.line("virtx token create NAME");
   report.line();
-  report.line("Save what only this host has: virtx cluster backup FILE. Without it and this host");
-  report.line("no host can join, and the certificates of all hosts end after 30 days.");
+  report.line("Up to three hosts hold the cluster CA: virtx ca status. In case all of them are lost,");
+  report.line("keep a backup off-site: virtx cluster backup FILE");
   report.line();
   report.line("To add a host, copy virtxd to it, and type there as root within 15 minutes:");
   report.line();

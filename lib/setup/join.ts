@@ -75,7 +75,9 @@ export async function join(
 async function removeForeignAuthority({ files }: SetupTools, authority: string): Promise<void> {
   const file = new AuthorityFile(PKI_DIRECTORY);
   const own = await file.read();
-  if (own === undefined || own.certificate === authority) return;
+  if (own?.certificate === authority) return;
+  // Also if there is none: undoing the join then removes a key that this host has fetched as a holder.
+  await files.remove(file.claimPath);
   await files.remove(file.path);
   await files.remove(file.rotation.path); // it may have the key of the authority that signs now
 }

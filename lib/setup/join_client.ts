@@ -1,21 +1,14 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { readAuthorities } from "../client/authority.ts";
-import { readError } from "../http/answer_error.ts";
-import { readBytes } from "../http/read_bytes.ts";
-import { JSON_TYPE } from "../http/respond.ts";
 import { VirtxError } from "../model/error.ts";
+import { postPublic } from "../peers/public_request.ts";
 import { fingerprintOf } from "../pki/join_token.ts";
-import { reasonOf } from "../posix/reason.ts";
 import { formatAddress, parseAddress, type SocketAddress, unbracketed } from "../std/address.ts";
 import { parse } from "../wire/check.ts";
 import { JOIN_PATH, type JoinAnswer, JoinAnswerSchema, type JoinRequest } from "../wire/joining.ts";
 
 /** The port of the API. */
 const PORT = 8080;
-/** Longer than a busy host takes for a certificate. */
-const TIMEOUT_MS = 90_000;
-/** More than any answer has. */
-const MAX_BYTES = 256 * 1024;
 
 /** The authority of a cluster, as one of its hosts presents it. */
 export interface FoundAuthority {
@@ -67,23 +60,6 @@ export async function requestAdmission(
   request: JoinRequest,
 ): Promise<JoinAnswer> {
   const what = `Cannot join the cluster at ${formatAddress(at)}`;
-  using client = Deno.createHttpClient({ caCerts: [authority], poolMaxIdlePerHost: 0 });
-  let response;
-  try {
-    response = await fetch(`https://${formatAddress(at)}${JOIN_PATH}`, {
-      method: "POST",
-      headers: { "content-type": JSON_TYPE },
-      body: JSON.stringify(request),
-      signal: AbortSignal.timeout(TIMEOUT_MS),
-      client,
-    });
-    if (!response.ok) throw VirtxError.wrap(await readError(response), what);
-    const bytes = await readBytes(response.body, MAX_BYTES, () => {
-      throw new VirtxError("invalid", `${what}: its answer is too long`);
-    });
-    return parse(JoinAnswerSchema, JSON.parse(new TextDecoder().decode(bytes)), "the answer of the cluster");
-  } catch (cause) {
-    if (cause instanceof VirtxError) throw cause;
-    throw new VirtxError("unreachable", `${what}: ${reasonOf(cause)}`, { cause });
-  }
+  const answer = await postPublic(`https://${formatAddress(at)}${JOIN_PATH}`, authority, request, what);
+  return parse(JoinAnswerSchema, answer, "the answer of the cluster");
 }

@@ -8,6 +8,7 @@ import { STATE_DIRECTORY } from "../daemon/start_context.ts";
 import { HostState } from "../model/enums.ts";
 import { errorMessage, VirtxError } from "../model/error.ts";
 import { AuthorityFile } from "../pki/authority_file.ts";
+import { NO_HOLDER } from "../pki/ca_state.ts";
 import { LibvirtFiles } from "../pki/libvirt_files.ts";
 import { readIfAny } from "../posix/read_if_any.ts";
 import { PRIVATE, READABLE } from "./changed_files.ts";
@@ -46,9 +47,9 @@ export async function leave(report: Report): Promise<void> {
   const credentials = await readCredentials();
   if (credentials === undefined) throw new VirtxError("conflict", "This host is in no secure cluster");
   const isLetGo = await readIfAny(LEAVING) !== undefined || await wasUndone(credentials.cluster);
+  const isHolder = await new AuthorityFile(PKI_DIRECTORY).read() !== undefined;
   if (!isLetGo) {
-    const isFirst = await new AuthorityFile(PKI_DIRECTORY).read() !== undefined;
-    await askVirtxd((cluster) => requireSigner(cluster, { self: credentials.host, isFirst }));
+    await askVirtxd((cluster) => requireSigner(cluster, { self: credentials.host, isHolder }));
     await askVirtxd((cluster) => requireNoVms(cluster, credentials.host));
   }
   const hasSystemd = await allOrNothing(report, async (tools) => {
@@ -67,6 +68,9 @@ export async function leave(report: Report): Promise<void> {
   report.line();
   if (!hasSystemd) report.line("There is no systemd here, so stop virtxd and Serf yourself.");
   report.line("This host has left. Within a minute the others do not list it any more.");
+  if (isHolder) {
+    report.line("It held the cluster CA, so they rotate that. Then make a new virtx cluster backup.");
+  }
 }
 
 /**
@@ -75,7 +79,7 @@ export async function leave(report: Report): Promise<void> {
  */
 async function requireSigner(
   cluster: Cluster,
-  { self, isFirst }: { readonly self: string; readonly isFirst: boolean },
+  { self, isHolder }: { readonly self: string; readonly isHolder: boolean },
 ): Promise<void> {
   const hosts = await cluster.hosts();
   if (hosts.some(({ uuid, signer, cstate }) => signer && uuid !== self && cstate === HostState.active)) {
@@ -83,10 +87,9 @@ async function requireSigner(
   }
   throw new VirtxError(
     "conflict",
-    isFirst
-      ? "This host has the cluster CA, without which no host can join. Hand it over first: type virtx " +
-        "cluster backup FILE here, virtxd init --restore FILE on another host, and then this again"
-      : "The CA host is unreachable, and only it can revoke this host's certificate. Start it",
+    isHolder
+      ? "This host has the cluster CA, and no other active host does. Share it first: virtx ca set --auto"
+      : `Cannot revoke this host's certificate: ${NO_HOLDER}`,
   );
 }
 

@@ -75,7 +75,7 @@ export async function secureCluster(report: Report, signal: AbortSignal): Promis
   report.line("Root needs nothing else on any of them. From elsewhere users and programs need a token:");
   report.line("virtx token create NAME");
   report.line();
-  report.line("Save what only this host has: virtx cluster backup FILE");
+  report.line("Back up the cluster CA: virtx cluster backup FILE");
 }
 
 /** The hosts of the cluster, all of which have to be active. @throws VirtxError */

@@ -1,10 +1,12 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { errorMessage } from "../model/error.ts";
 import { STATE_DIRECTORY } from "../daemon/start_context.ts";
+import { readIfAny } from "../posix/read_if_any.ts";
 import { unlessMissing } from "../posix/unless_missing.ts";
 import { KEYRING_FILE } from "../serf/keyring.ts";
-import { bracketed } from "../std/address.ts";
+import { bracketed, unbracketed } from "../std/address.ts";
 import { looseFields } from "../std/fields.ts";
+import { parseIfJson } from "../std/json.ts";
 import type { Problem } from "./problems.ts";
 
 /** The agent of Debian's package reads all JSON files in this directory. */
@@ -37,6 +39,12 @@ export function serfSettings(address: string, join: readonly string[], rpcKey: s
     rejoin_after_leave: true,
   };
   return JSON.stringify(settings, undefined, 2) + "\n";
+}
+
+/** The addresses of members in this host's present settings. */
+export async function joinAddresses(): Promise<readonly string[]> {
+  const join = looseFields(parseIfJson(await readIfAny(SERF_FILES.settings) ?? "") ?? {}).raw("retry_join");
+  return Array.isArray(join) ? join.map((address) => unbracketed(String(address))) : [];
 }
 
 /** Settings that only {@link serfSettings} may have. Serf refuses some of them twice, and mixes up others. */

@@ -20,7 +20,7 @@ export function setupHelp(command: SetupCommand): string {
 
 const RESTORE = [
   "--restore <file>",
-  "Replace a lost CA host, from a file of virtx cluster backup.",
+  "If all CA holders are lost: restore the CA from a file of virtx cluster backup.",
 ] as const;
 
 const RECOVER_OPTIONS = [

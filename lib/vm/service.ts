@@ -155,6 +155,8 @@ export interface VmService extends VmUseCases, MigrationTargetUseCases, AsyncDis
   resumeOperation(operation: TrackedOperation, control: OperationControl): Promise<unknown>;
   /** Writes what could not be written while the storage was away, and settles what is half done. */
   storageReturned(): void;
+  /** See {@link RegistrySync.signAgain}. */
+  signAgain(): Promise<readonly string[]>;
   /** Whether a change or a migration of the VM is still open on this host. */
   isOpen(vm: string): Promise<boolean>;
   /** Which of these devices a VM of this host has, or this host wipes: a description of that, by path. */
@@ -366,6 +368,7 @@ export function createVmService(options: VmServiceOptions): VmService {
       control.begun();
       return await migrationUseCases.attend(vm, control);
     },
+    signAgain: () => registrySync.signAgain(),
     storageReturned() {
       registrySync.recheck();
       settlement.retryLater();

@@ -28,7 +28,7 @@ function isCertifiableAddress(address: string): boolean {
   return URL.parse(`http://[${address}]`)?.hostname === `[${address}]` && !address.startsWith("::ffff:");
 }
 
-const Pem = z.string().max(PEM_MAX);
+export const Pem = z.string().max(PEM_MAX);
 const Signature = z.base64().max(512);
 
 export const CertificateRequestSchema = z.object({
@@ -54,6 +54,12 @@ export const JoinRequestSchema = z.object({
   }),
 }).openapi("JoinRequest");
 export type JoinRequest = z.DataOf<typeof JoinRequestSchema>;
+
+export const LateRenewalSchema = z.object({
+  request: CertificateRequestSchema,
+  earlier: Pem.openapi({ description: "The host's expired certificate" }),
+  proof: Signature.openapi({ description: "The signature of the request by that certificate's signing key" }),
+}).openapi("LateRenewal");
 
 export const HostCertificatesSchema = z.object({
   certificate: text("The host's certificate, as PEM"),
@@ -103,6 +109,7 @@ export const AUTHORITY_PATH = "/cluster/authority";
 export const JOIN_PATH = "/cluster/hosts";
 export const INVITATIONS_PATH = "/cluster/invitations";
 export const CERTIFICATES_PATH = "/cluster/certificates";
+export const LATE_RENEWAL_PATH = "/cluster/certificates/expired";
 export const REVOCATIONS_PATH = "/cluster/revocations";
 export const SECURE_PATH = "/cluster/secure";
 export const GOSSIP_KEY_PATH = "/cluster/gossip-key";

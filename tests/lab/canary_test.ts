@@ -34,7 +34,7 @@ async function addKeys(canaries: Canaries, host: LabHost): Promise<void> {
   const places = new RegExp(`^${host.name} (${STATE}/pki|/etc/pki)/`);
   for (const file of ["host.pem", "qemu.pem", "authority.pem"]) {
     const { code, stdout } = await host.run(["cat", `${STATE}/pki/${file}`]);
-    if (code !== 0 && file === "authority.pem") continue; // only the first host has it
+    if (code !== 0 && file === "authority.pem") continue; // only holders have it
     for (const [at, pem] of pemBlocks(stdout).filter((pem) => pem.includes("PRIVATE")).entries()) {
       const [, first = "", second = ""] = pem.split("\n");
       // The first line of a longer key is mostly the name of its curve.

@@ -2,8 +2,10 @@
 import assert from "node:assert/strict";
 import { knockWithTls } from "../../lib/libvirt/tls_reach.ts";
 import { CredentialStore } from "../../lib/pki/credentials.ts";
+import { secureCluster } from "../../scripts/lab/bare_host.ts";
 import type { LabHost } from "../../scripts/lab/host.ts";
 import { until } from "../../scripts/lab/until.ts";
+import { silentProgress } from "../../scripts/progress.ts";
 import { watchReload } from "./support/libvirt_reload.ts";
 import { TestLab } from "./support/test_lab.ts";
 
@@ -14,8 +16,12 @@ const REVOKED_MS = 10_000;
 const CREATE = "vm create --memory 64MiB --disk size=8MiB --host virt1 --name".split(" ");
 
 Deno.test("a host that somebody has broken into can do nothing on the others within seconds of its removal", async () => {
-  await using lab = await TestLab.up({ hosts: 3, secure: true });
+  await using lab = await TestLab.up({ hosts: 3, bare: true });
   const [first, second, broken] = [lab.host(1), lab.host(2), lab.host(3)];
+  // Removing a holder would rotate the CA, and libvirt must not reload while this test knocks.
+  await secureCluster([first, second], silentProgress);
+  await first.exec(["virtx", "ca", "set", "virt1", "virt2"], { timeoutMs: TIMEOUT_MS });
+  await secureCluster([first, second, broken], silentProgress);
   const credentials = await new CredentialStore(broken.disk + PKI).read();
   assert.ok(credentials);
   /** Whether a host's virtxd and libvirt still take the other one for a member. */

@@ -61,6 +61,13 @@ async function agrees(host: LabHost, hosts: number): Promise<void> {
   );
 }
 
+/** Waits until the removal of a holder has outdated the backup, and makes a new one. */
+async function backUp(host: LabHost): Promise<void> {
+  const isOutdated = async () => /outdated/.test(await must(host, "virtx", "ca", "status")) || undefined;
+  await until("the CA to be rotated", isOutdated, TIMEOUT_MS, ASK_MS);
+  await host.exec(["virtx", "cluster", "backup", "-"], { stdin: "correct horse battery\n" });
+}
+
 Deno.test("three new hosts become a cluster by a command each, and nobody gets in uninvited", async (t) => {
   const step = dependentSteps(t);
   await using lab = await TestLab.up({ hosts: 4, bare: true });
@@ -94,6 +101,10 @@ Deno.test("three new hosts become a cluster by a command each, and nobody gets i
     assert.match(await first.exec(["cat", "/etc/virtxd/virtxd.toml"]), /^domain-type = "qemu"$/m);
     assert.equal(await first.exec(["stat", "-c", "%U:%G", "/run/virtxd/virtxd.sock"]), "root:virtx\n");
     await agrees(first, 1);
+    const { code, stderr } = await run(first, "virtxd", "leave");
+    assert.equal(code, 5);
+    assert.match(stderr, /has the cluster CA/);
+    await must(first, "virtx", "ca", "set", "virt1"); // several holders: long/ca_holders_test.ts
   });
 
   await step(
@@ -159,7 +170,7 @@ Deno.test("three new hosts become a cluster by a command each, and nobody gets i
   await step("used, expired, forged and cut-off tokens are refused, and change nothing", async () => {
     const before = await files(fourth);
     const [, , used = "", address = ""] = invitation;
-    const [, , expired = ""] = joinCommand(await must(first, "virtx", "host", "invite"));
+    const [, , expired = ""] = joinCommand(await must(first, "virtxd", "init")); // the others are signed
     await first.exec(["sh", "-c", `sed -i 's/"expiresAt":[0-9]*/"expiresAt":1/' ${INVITATIONS}/*.json`]);
     const { fingerprint } = parseJoinToken(used);
     const forged = formatJoinToken({ fingerprint, secret: newSecret() });
@@ -193,9 +204,6 @@ Deno.test("three new hosts become a cluster by a command each, and nobody gets i
   );
 
   await step("a host leaves for good, and can join again", async () => {
-    const { code, stderr } = await run(first, "virtxd", "leave");
-    assert.equal(code, 5);
-    assert.match(stderr, /has the cluster CA/);
     await must(
       second,
       ..."virtx vm create --name last --memory 64MiB --host virt3 --disk size=1MiB".split(" "),
@@ -223,7 +231,7 @@ Deno.test("three new hosts become a cluster by a command each, and nobody gets i
     for (const host of [first, second, third]) await agrees(host, 3);
   });
 
-  await step("if the first host is lost, another takes over its part by a backup", async () => {
+  await step("if the only holder is lost, another takes over its part by a backup", async () => {
     const passphrase = "correct horse battery\n";
     await until( // it has just been started again
       "the first host to know all others",
@@ -264,23 +272,21 @@ Deno.test("three new hosts become a cluster by a command each, and nobody gets i
       return code === 0 ? stdout : undefined;
     }, 60_000);
     await must(fourth, ...joinCommand(invited), "--force");
+    await backUp(third);
     for (const host of [second, third, fourth]) await agrees(host, 3);
     assert.match(await must(fourth, "virtx", "token", "list"), /ada/);
   });
 
   await step("a host hands its part over while it runs, and leaves", async () => {
-    const passphrase = "correct horse battery\n";
-    const backup = await third.exec(["virtx", "cluster", "backup", "-"], { stdin: passphrase });
-    await second.exec(["tee", "/var/tmp/backup"], { stdin: backup });
-    assert.match((await run(third, "virtxd", "leave")).stderr, /virtxd init --restore FILE on another host/);
-    const restore = ["virtxd", "init", "--restore", "/var/tmp/backup"];
-    await second.exec(restore, { stdin: passphrase, timeoutMs: TIMEOUT_MS });
+    assert.match((await run(third, "virtxd", "leave")).stderr, /Share it first: virtx ca set/);
+    await must(third, "virtx", "ca", "set", "virt2", "virt3");
     await until(
       "virt3 to leave",
       async () => (await run(third, "virtxd", "leave")).code === 0 || undefined, // once it knows the successor
       60_000,
       1_000,
     );
+    await backUp(second);
     for (const host of [second, fourth]) await agrees(host, 2);
     await must(third, ...joinCommand(await must(fourth, "virtx", "host", "invite")), "--force");
     for (const host of [second, third, fourth]) await agrees(host, 3);

@@ -91,6 +91,8 @@ const ELSEWHERE: ReadonlySet<string> = new Set([
   "host remove",
   "cluster reboot", // drain_test.ts
   "host invite",
+  "ca status", // this and the next one: ca_holders_test.ts
+  "ca set",
   "cluster rekey",
   "cluster recertify",
   "cluster secure",

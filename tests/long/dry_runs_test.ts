@@ -270,6 +270,8 @@ Deno.test("a dry run changes nothing, and is refused like its change", async (t)
     await fails(`DELETE /hosts/${one}`, null, /active/);
     assert.equal(await dry(`DELETE /hosts/${two}?force=true`), undefined);
     await dry("POST /cluster/gossip-key");
+    assert.equal(await dry("PUT /cluster/ca/holders", { auto: true }), undefined);
+    await fails("PUT /cluster/ca/backup", { certificate: "another" }, /newest CA/);
     assert.equal(await dry("POST /cluster/recertification"), undefined);
     assert.equal(await dry("PUT /loglevel", { level: "debug" }), undefined);
     assert.deepEqual(await cluster.daemon(2).json("GET", "/loglevel"), { level: "info" });

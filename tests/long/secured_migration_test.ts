@@ -6,9 +6,10 @@ import { certifyHost } from "../../lib/pki/authority.ts";
 import { CredentialStore, toCredentials } from "../../lib/pki/credentials.ts";
 import { scopeOf } from "../../lib/pki/host_certificate.ts";
 import { pemBlocks } from "../../lib/pki/pem.ts";
-import { joinCommand } from "../../scripts/lab/bare_host.ts";
+import { joinCommand, secureCluster } from "../../scripts/lab/bare_host.ts";
 import type { LabHost } from "../../scripts/lab/host.ts";
 import { until } from "../../scripts/lab/until.ts";
+import { silentProgress } from "../../scripts/progress.ts";
 import { dependentSteps } from "../support/dependent_steps.ts";
 import { publicPem } from "../unit/pki/support/credentials.ts";
 import { TestLab } from "../lab/support/test_lab.ts";
@@ -19,10 +20,13 @@ const TIMEOUT_MS = 240_000;
 
 Deno.test("VMs move within a secure cluster, whose hosts renew their certificates", async (t) => {
   const step = dependentSteps(t);
-  await using lab = await TestLab.up({ hosts: 2, secure: true });
+  await using lab = await TestLab.up({ hosts: 2, bare: true });
   const [one, two] = [lab.host(1), lab.host(2)];
   const virtx = async (host: LabHost, ...args: string[]) =>
     await host.exec(["virtx", ...args], { timeoutMs: TIMEOUT_MS });
+  await secureCluster([one], silentProgress);
+  await virtx(one, "ca", "set", "virt1"); // so that virt2 has to ask for its certificates
+  await secureCluster([one, two], silentProgress);
   /** Makes sure that one host has the VM, and that all of them say so. */
   const isOn = async (host: LabHost, running: boolean) => {
     for (const asked of [one, two]) {
@@ -102,7 +106,7 @@ Deno.test("VMs move within a secure cluster, whose hosts renew their certificate
     },
   );
 
-  await step("another host tells what to do then, and is a member again by that", async () => {
+  await step("a host with an expired certificate older than one it has used has to join again", async () => {
     await expire(one, two);
     const told = await until("the host to tell", async () => {
       const { stdout } = await two.run([

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import type { CaUseCases } from "../../lib/api/routes/ca.ts";
 import type { DefaultsUseCases } from "../../lib/api/routes/defaults.ts";
 import type { ServedKind } from "../../lib/api/routes/objects.ts";
 import type { ImageUseCases } from "../../lib/api/routes/images.ts";
@@ -72,6 +73,7 @@ export const ALL_PARTS = {
   usage: {} as UsageUseCases,
   screens: {} as ScreenUseCases,
   admission: {} as Admission,
+  ca: { signers: { any() {} }, authority: {} } as unknown as CaUseCases,
   recertification: {} as RecertificationUseCases,
   securing: {} as SecuringUseCases,
   audit: {

@@ -211,6 +211,8 @@ host drain virt2 => 0.name=old
 host resume virt2 => length
 host invite => token
 cluster backup cluster.backup <<< a-long-passphrase => 0.name=cluster.backup
+ca set --auto => mode=auto
+ca status => holders.0.name=virt1
 cluster rekey => 0.state=completed
 `);
 

@@ -10,6 +10,7 @@ import type { HostUseCases } from "../../vm/interfaces/use_cases.ts";
 import type { Endpoints } from "../pipeline/endpoints.ts";
 import { respondEmpty } from "../../http/respond.ts";
 import { addWarning } from "../../http/warning.ts";
+import type { CaUseCases } from "./ca.ts";
 import type { AccessUseCases } from "./tokens.ts";
 
 const HostRemoveQuery = z.strictObject({
@@ -31,6 +32,9 @@ const AWAY_MS = 10_000;
 /** What remains to be done about a host whose certificate was revoked while it was active. */
 const KEEP_OUT = "no host accepts its certificate any more, but it is listed and can read gossip until its " +
   "Serf agent is stopped, or kept out by a firewall. If that takes longer than two minutes, remove it again then";
+const HELD_CA =
+  "it held the cluster CA, which is now rotated: clients have a week to fetch the new one, and " +
+  "you need a new virtx cluster backup. If the key may be in the wrong hands: virtx cluster recertify --now";
 
 export function addHostOperations(
   endpoints: Endpoints,
@@ -43,13 +47,14 @@ export function addHostOperations(
      * none.
      */
     readonly remover: (host: string) => string | undefined;
+    readonly ca: CaUseCases | undefined;
     readonly isActive: (host: string) => boolean;
     /** The UUID of this host. */
     readonly self: string;
     readonly log: Logger;
   },
 ): void {
-  const { hosts, access, remover, isActive, self, log } = o;
+  const { hosts, access, ca, remover, isActive, self, log } = o;
   /** Whether the request revokes the certificate of a host that is active. */
   const isExpelled = (uuid: string, force: string | undefined) =>
     force === "true" && access !== undefined && uuid !== self && isActive(uuid);
@@ -96,22 +101,25 @@ export function addHostOperations(
     },
     failures: ["not_found", "conflict", "storage", "unavailable", "timeout"],
     dryRun: ({ uuid, query: { force, leaving } }) => {
-      if (leaving === "true" || isExpelled(uuid, force)) return;
+      if (leaving === "true") return ca?.holders.retire(uuid, DRY_RUN);
+      if (isExpelled(uuid, force)) return;
       return hosts.remove(uuid, { force: force === "true", ...DRY_RUN });
     },
   }, async ({ uuid, query: { force, leaving } }) => {
     if (leaving === "true") {
+      await ca?.holders.retire(uuid);
       inBackground(removeLater(uuid, force === "true"));
       return respondEmpty(202);
     }
+    const heldCa = ca?.authority.state?.holders.includes(uuid) ? HELD_CA : undefined;
     if (access !== undefined && isExpelled(uuid, force)) {
       // Somebody may have broken into it, so this comes first.
       const until = access.revocationTime(uuid);
       await access.revokeHost(uuid, until);
       inBackground(removeLater(uuid, true, until));
-      return addWarning(respondEmpty(202), KEEP_OUT);
+      return addWarning(respondEmpty(202), heldCa ? `${KEEP_OUT}. Also, ${heldCa}` : KEEP_OUT);
     }
-    return addWarning(respondEmpty(204), await remove(uuid, force === "true"));
+    return addWarning(respondEmpty(204), await remove(uuid, force === "true") ?? heldCa);
   });
 }
 

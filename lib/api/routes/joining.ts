@@ -14,6 +14,8 @@ import {
   JOIN_PATH,
   JoinAnswerSchema,
   JoinRequestSchema,
+  LATE_RENEWAL_PATH,
+  LateRenewalSchema,
   RevocationListsSchema,
   REVOCATIONS_PATH,
 } from "../../wire/joining.ts";
@@ -29,11 +31,12 @@ export function addJoinOperations(
   endpoints: Endpoints,
   admission: Pick<
     Admission,
-    "trusted" | "admittingHost" | "invite" | "requireInviting" | "admit" | "renew" | "revoked"
+    "trusted" | "isLocal" | "renewExpired" | "invite" | "requireInviting" | "admit" | "renew" | "revoked"
   >,
   gossipKeys: Pick<GossipKeys, "replace"> | undefined,
+  /** One holder admits hosts and replaces the gossip key, so that a new host cannot miss a new key. */
+  at: () => string | undefined,
 ): void {
-  const at = () => admission.admittingHost;
   const replaceKey = async (mode?: Mode) => {
     if (gossipKeys === undefined) throw new VirtxError("unavailable", "This host has no Serf agent");
     await gossipKeys.replace(mode);
@@ -59,7 +62,7 @@ export function addJoinOperations(
     description: "The new host joins by the command virtxd join TOKEN ADDRESS within 15 minutes.",
     answers: { 200: { description: "The invitation", schema: InvitationSchema } },
     at,
-    failures: ["unavailable"],
+    failures: ["storage", "unavailable", "timeout"],
     dryRun: () => admission.requireInviting(),
   }, async () => respondJson(200, await admission.invite()));
 
@@ -73,9 +76,9 @@ export function addJoinOperations(
     summary: "Join the cluster as a new host",
     description: "A request that was not answered can be repeated with the same keys.",
     body: { schema: JoinRequestSchema },
-    at,
+    at: async ({ body }) => at() === undefined || await admission.isLocal(body.secret) ? undefined : at(),
     answers: { 200: { description: "What the host needs to be a member", schema: JoinAnswerSchema } },
-    failures: ["denied", "conflict", "unavailable", "timeout"],
+    failures: ["denied", "conflict", "storage", "unavailable", "timeout"],
   }, async ({ body }) => respondJson(200, await admission.admit(body)));
 
   endpoints.add({
@@ -106,11 +109,25 @@ export function addJoinOperations(
     summary: "Renew the certificates of the host that asks",
     body: { schema: CertificateRequestSchema },
     answers: { 200: { description: "The new certificates", schema: HostCertificatesSchema } },
-    failures: ["denied", "conflict", "unavailable", "timeout"],
+    failures: ["denied", "conflict", "storage", "unavailable", "timeout"],
   }, async ({ body, exchange: { connection: { principal } } }) => {
     const host = principal?.kind === "host" ? principal.uuid : "";
     return respondJson(200, await admission.renew(host, body));
   });
+
+  endpoints.add({
+    id: "HostCertificatesRenewExpired",
+    // The signature in the body authenticates the host.
+    access: "public",
+    method: "post",
+    path: LATE_RENEWAL_PATH,
+    tag: "Hosts",
+    summary: "Renew the expired certificates of a member",
+    description: "A host that was off for long sends this to a CA holder by itself.",
+    body: { schema: LateRenewalSchema },
+    answers: { 200: { description: "The new certificates", schema: HostCertificatesSchema } },
+    failures: ["denied", "conflict", "storage", "unavailable", "timeout"],
+  }, async ({ body }) => respondJson(200, await admission.renewExpired(body)));
 
   endpoints.add({
     id: "RevocationLists",
@@ -119,7 +136,7 @@ export function addJoinOperations(
     path: REVOCATIONS_PATH,
     tag: "Between hosts",
     summary: "List the certificates of removed hosts",
-    description: "Only the host that has the cluster CA can sign the lists.",
+    description: "Only a CA holder can sign the lists.",
     answers: { 200: { description: "The lists", schema: RevocationListsSchema } },
     failures: ["unavailable", "timeout"],
   }, async () => respondJson(200, await admission.revoked()));

@@ -54,7 +54,7 @@ export function addRecertificationOperations(
     query: ReplaceQuery,
     at: signer,
     answers: { 200: { description: "What the hosts do first", schema: RecertificationSchema } },
-    failures: ["conflict", "unavailable", "timeout"],
+    failures: ["conflict", "storage", "unavailable", "timeout"],
     dryRun: ({ query: { now } }) => recertification.begin(now === "true", DRY_RUN),
   }, async ({ query: { now } }) => {
     await recertification.begin(now === "true");

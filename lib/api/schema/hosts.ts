@@ -36,7 +36,7 @@ const gone = flag(
 ).optional();
 
 const signer = flag(
-  "Set on the CA host, which admits hosts and issues tokens",
+  "Set on the CA holders, which admit hosts and issue tokens",
 ).optional();
 
 const unsigned = flag(

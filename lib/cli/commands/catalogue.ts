@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { Catalogue, Noun } from "../core/command.ts";
+import { CA_COMMANDS } from "./ca.ts";
 import { CLUSTER_COMMANDS, EVENT_COMMANDS } from "./cluster.ts";
 import { COMMON_FLAGS } from "./common.ts";
 import { withDryRun } from "./dry_run.ts";
@@ -77,6 +78,7 @@ const NOUNS: readonly Noun[] = [
     commands: SECRET_COMMANDS,
   },
   { name: "token", summary: "API tokens, with roles, scopes and quotas", commands: TOKEN_COMMANDS },
+  { name: "ca", summary: "The cluster's certificate authority", commands: CA_COMMANDS },
   { name: "problem", summary: "What is wrong in the cluster", commands: PROBLEM_COMMANDS },
   { name: "notify", summary: "Notifications by mail and webhook", commands: NOTIFY_COMMANDS },
   { name: "event", summary: "Live cluster events", commands: EVENT_COMMANDS },

@@ -56,8 +56,7 @@ export const CLUSTER_COMMANDS: readonly Command[] = [
   {
     path: ["cluster", "backup"],
     summary: "Back up the cluster CA and keys, for disaster recovery",
-    description:
-      "Run it as root on the CA host, where virtxd init created the cluster. The file holds the CA, the " +
+    description: "Run it as root on a CA holder, see virtx ca status. The file holds the CA, the " +
       "Serf keys and the access list, encrypted with a passphrase, which is read from standard input or " +
       "prompted for. virtxd init --restore uses it on another host.",
     arguments: [{ name: "file", summary: "A new file, or - for standard output", kind: "file" }],
@@ -68,7 +67,7 @@ export const CLUSTER_COMMANDS: readonly Command[] = [
     path: ["cluster", "secure"],
     summary: "Convert an insecure cluster to a secure one",
     description:
-      "Run it as root on a host of a cluster that runs with --insecure. That host becomes the CA host. All " +
+      "Run it as root on a host of a cluster that runs with --insecure. That host creates the CA. All " +
       "hosts are checked first, then switch together while VMs keep running. If one fails, all roll " +
       "back. openSUSE/virtx hosts must leave first.",
     flags: [YES_FLAG],
@@ -88,7 +87,7 @@ export const CLUSTER_COMMANDS: readonly Command[] = [
     path: ["cluster", "recertify"],
     summary: "Rotate the cluster CA and all host certificates",
     description:
-      "Only needed if the CA key may be compromised. VMs and requests are not interrupted. The hosts first " +
+      "For a CA key that may be compromised. VMs and requests are not interrupted. The hosts first " +
       "trust the new CA too, then get certificates from it, and finally drop the old one. The rotation " +
       "waits for an unreachable host until it returns or is removed; virtx cluster status names it. " +
       "Remote clients have a week to fetch the new CA certificate, which virtx does automatically.",

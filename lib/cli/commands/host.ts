@@ -75,8 +75,8 @@ export const HOST_COMMANDS: readonly Command[] = [
     path: ["host", "invite"],
     summary: "Invite a host to a secure cluster",
     description:
-      "Prints the join command for the new host. It is single-use and valid for 15 minutes. The CA host, " +
-      "where virtxd init created the cluster, must be active.",
+      "Prints the join command for the new host. It is single-use and valid for 15 minutes. A CA holder " +
+      "must be active.",
     examples: [
       { command: "virtx host invite", summary: "The command to type on the new host" },
       { command: "virtx host invite -o json", summary: "For scripts" },

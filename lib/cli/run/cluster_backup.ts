@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { STATE_DIRECTORY } from "../../daemon/start_context.ts";
-import { VirtxError } from "../../model/error.ts";
+import { errorMessage, isNotFound, VirtxError } from "../../model/error.ts";
 import { AuthorityFile } from "../../pki/authority_file.ts";
+import { parseRotation } from "../../pki/authority_rotation.ts";
 import { type Backup, sealBackup } from "../../pki/backup.ts";
 import { readPrivateFile } from "../../posix/private_file.ts";
 import { UserFiles } from "../../posix/user_files.ts";
@@ -11,6 +12,7 @@ import { readSecret } from "../changes/prompt.ts";
 import type { Context } from "../core/command.ts";
 import { ExitCode } from "../core/exit_code.ts";
 import type { Input } from "../core/input.ts";
+import { sanitize } from "../output/sanitize.ts";
 
 const PKI = `${STATE_DIRECTORY}/pki`;
 /** A passphrase that is shorter can be guessed by whoever gets the file. */
@@ -34,8 +36,15 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
     files.create(path, text);
     context.printer.done({ name: path, result: "written" });
   }
+  const { certificate } = parseRotation(backup.rotation ?? "")?.next ?? backup.authority;
+  await (await context.cluster()).call("PUT /cluster/ca/backup", { body: { certificate } }).catch((error) => {
+    // The file is written all the same. Earlier versions keep no record.
+    if (!isNotFound(error)) context.err.line(sanitize(`Warning: ${errorMessage(error)}`));
+  });
   if (!context.options.quiet) {
-    context.err.line("With this file and the passphrase, any host can take over the part of the first one:");
+    context.err.line(
+      "With this file and the passphrase, any host can restore the CA if all holders are lost:",
+    );
     context.err.line("virtxd init --restore FILE");
   }
   return ExitCode.ok;
@@ -50,8 +59,7 @@ async function collect(context: Context): Promise<Backup> {
   if (authority === undefined || serfKeys === undefined) {
     throw new VirtxError(
       "unavailable",
-      "This host does not have the cluster CA. Run this on the CA host, where virtxd init created the " +
-        "cluster",
+      "This host does not have the cluster CA. Run this on a holder: virtx ca status lists them",
     );
   }
   const hosts = await (await context.cluster()).hosts();

@@ -16,6 +16,7 @@ import type { Style } from "../output/colours.ts";
 import { type DetailLine, renderDetails } from "../output/details.ts";
 import { amount, counted, nameList } from "../output/human.ts";
 import { sanitize } from "../output/sanitize.ts";
+import { caLines, caRecord } from "../views/ca_status.ts";
 import { redundancyLine } from "../views/capacity.ts";
 import { isAlarming, poolLine, poolRecord } from "../views/pool_list.ts";
 import { problemLines, problemRecord } from "../views/problem_list.ts";
@@ -50,6 +51,7 @@ export async function run(context: Context): Promise<ExitCode> {
   // Only that host can tell, and it must not keep this waiting.
   const hasSigner = hosts.some((host) => host.signer && isInOrder(host));
   const recertification = hasSigner ? await cluster.recertification() : undefined;
+  const ca = await ifKnown(cluster.call("GET /cluster/ca"));
   const gone = hosts.filter((host) => host.gone);
   const differing = differentStorage(hosts);
   const versions = Map.groupBy(active, hostVersionText);
@@ -87,6 +89,7 @@ export async function run(context: Context): Promise<ExitCode> {
     problems: problems.map(problemRecord),
     differentstorage: Object.fromEntries(differing.map((host) => [host.name, host.storage])),
     recertification: recertification ?? null,
+    ca: ca ? caRecord(ca) : null,
   };
   const lines: readonly DetailLine[] = [
     ["Answered by", status.server],
@@ -128,6 +131,7 @@ export async function run(context: Context): Promise<ExitCode> {
         ] as const,
       ]
       : [],
+    ...ca ? caLines(ca, context.now()) : [],
     ...recertification
       ? [["CA rotation", recertificationText(recertification, context.now()), "yellow"] as const]
       : [],

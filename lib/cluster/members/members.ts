@@ -23,6 +23,10 @@ export const TAGS = {
    * access.
    */
   signer: "signer",
+  /** Set on secured hosts whose version can share the CA. */
+  ca: "ca",
+  /** When the host's certificate expired. Nobody accepts its connections then. */
+  expired: "expired",
   /** Set on hosts whose version restarts VMs with high availability. From 2 on, with their TPM state. */
   ha: "ha",
   /** The id of its storage. It shows whether two hosts have different ones. */
@@ -219,10 +223,11 @@ export class Members {
 export function ownTags(
   standing: Standing,
   uuid: string,
-  { apiPort, hostPort, isSigner = false, version }: {
+  { apiPort, hostPort, isSigner = false, expired, version }: {
     readonly apiPort: number;
     readonly hostPort?: number | undefined;
     readonly isSigner?: boolean | undefined;
+    readonly expired?: number | undefined;
     readonly version: string;
   },
   storage: string | undefined,
@@ -235,7 +240,8 @@ export function ownTags(
     [TAGS.api]: String(apiPort),
     [TAGS.version]: version,
     [TAGS.ha]: "2",
-    ...(hostPort !== undefined && { [TAGS.hosts]: String(hostPort), [TAGS.signs]: "1" }),
+    ...(hostPort !== undefined && { [TAGS.hosts]: String(hostPort), [TAGS.signs]: "1", [TAGS.ca]: "1" }),
+    ...(expired !== undefined && { [TAGS.expired]: String(expired) }),
     ...(isSigner && { [TAGS.signer]: "1" }),
     ...(storage !== undefined && { [TAGS.storage]: storage }),
   };
@@ -264,6 +270,7 @@ function peerOf(uuid: string, { name, address, tags }: Member): Peer {
   const hostPort = portOf(tags.get(TAGS.hosts));
   const storage = tags.get(TAGS.storage);
   const version = tags.get(TAGS.version);
+  const expired = tags.get(TAGS.expired) ?? "";
   return {
     uuid,
     name,
@@ -272,6 +279,8 @@ function peerOf(uuid: string, { name, address, tags }: Member): Peer {
     ...(hostPort !== undefined && { hostPort }),
     ...(tags.has(TAGS.signs) && { signs: true }),
     ...(tags.has(TAGS.signer) && { isSigner: true }),
+    ...(tags.has(TAGS.ca) && { canHold: true }),
+    ...(/^\d{1,14}$/.test(expired) && { expired: Number(expired) }),
     ...(tags.has(TAGS.ha) && { restarts: true }),
     ...(tags.get(TAGS.ha) === "1" && { dropsTpm: true }),
     prototype: !tags.has(TAGS.protocol),
@@ -294,6 +303,7 @@ function sameHost(a: HostMember | undefined, b: HostMember | undefined): boolean
     a.peer.port === b.peer.port && a.peer.hostPort === b.peer.hostPort &&
     a.peer.signs === b.peer.signs && a.peer.isSigner === b.peer.isSigner &&
     a.peer.prototype === b.peer.prototype && a.peer.dropsTpm === b.peer.dropsTpm &&
+    a.peer.canHold === b.peer.canHold && a.peer.expired === b.peer.expired &&
     a.peer.earlier === b.peer.earlier && a.peer.restarts === b.peer.restarts &&
     a.peer.storage === b.peer.storage && a.peer.version === b.peer.version && a.peer.closed === b.peer.closed;
 }

@@ -7,7 +7,7 @@ import type { Clock } from "../../std/clock.ts";
 import { Job } from "../../std/regularly.ts";
 import type { Timers } from "../../std/timers.ts";
 import { type MemberChange, type Members, ownTags, type Standing, TAGS, twinOf } from "./members.ts";
-import type { Member, SerfEvent, SerfPort } from "./ports.ts";
+import type { Member, Peer, SerfEvent, SerfPort } from "./ports.ts";
 
 /** The agent drops events when its queue is full, so its list of members is read again this often. */
 const RECONCILE_MS = 60_000;
@@ -21,8 +21,6 @@ export interface MembershipOptions {
   readonly apiPort: number;
   /** The port where this host serves others by mutual TLS. Undefined if it is not secured. */
   readonly hostPort?: number | undefined;
-  /** Whether this host has the cluster's authority. */
-  readonly isSigner?: boolean | undefined;
   /** The version of virtxd. */
   readonly version: string;
   /** Updated from Serf's events. */
@@ -48,6 +46,7 @@ export class Membership implements Disposable {
   #storage: string | undefined;
   /** This host's own Serf member. */
   #own: Member | undefined;
+  #credentials: Pick<Peer, "isSigner" | "expired"> = {};
   #isFollowing = false;
   #joinedAt: number | undefined;
   #staleSince: number | undefined;
@@ -113,6 +112,13 @@ export class Membership implements Disposable {
     await this.#retag("cannot tell the other hosts about the storage");
   }
 
+  /** Announces whether this host has the CA key, and whether its certificate has expired. */
+  async tellCredentials({ isSigner, expired }: Pick<Peer, "isSigner" | "expired">): Promise<void> {
+    if (isSigner === this.#credentials.isSigner && expired === this.#credentials.expired) return;
+    this.#credentials = { isSigner, expired };
+    await this.#retag("cannot tell the other hosts about the credentials");
+  }
+
   /**
    * Returns another live machine that announces this host's UUID, or undefined if Serf knows none.
    * @throws VirtxError `unavailable` if the agent does not answer; never after this host has joined
@@ -132,7 +138,7 @@ export class Membership implements Disposable {
 
   /** Tags are removed explicitly, because the agent keeps those of the previous start. */
   async #setTags(serf: SerfPort): Promise<void> {
-    const tags = ownTags(this.#standing, this.#o.self, this.#o, this.#storage);
+    const tags = ownTags(this.#standing, this.#o.self, { ...this.#o, ...this.#credentials }, this.#storage);
     await serf.setTags(tags, Object.values(TAGS).filter((name) => !(name in tags)));
   }
 

@@ -35,6 +35,10 @@ export interface Peer {
   readonly signs?: boolean | undefined;
   /** Whether it has the cluster's authority. */
   readonly isSigner?: boolean | undefined;
+  /** Whether its version can be one of several holders of the CA. */
+  readonly canHold?: boolean | undefined;
+  /** When its certificate expired, in UTC milliseconds. Undefined while that is valid. */
+  readonly expired?: number | undefined;
   /** Whether it runs the Go prototype, which answers none of the requests below. */
   readonly prototype: boolean;
   /**

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { HostCondition } from "../../model/api.gen.ts";
-import type { Clock } from "../../std/clock.ts";
+import { type Clock, dayOf } from "../../std/clock.ts";
 import { HostState } from "../../model/enums.ts";
 import { HOST_PARTS, type HostFault, type HostPart, virtxdAway } from "../../model/host_condition.ts";
 import { type HostReport, isSameReport, NO_FAULTS } from "../../wire/host_report.ts";
@@ -175,6 +175,12 @@ export class Conditions implements Disposable {
     if (member?.cstate !== HostState.active) {
       this.#release(uuid);
       return member?.cstate === HostState.failed ? this.#conditions(uuid, [["serf", UNREACHED]]) : NONE;
+    }
+    if (member.peer.expired !== undefined) {
+      const reason = `its certificate expired on ${
+        dayOf(member.peer.expired)
+      }, and no CA holder has renewed it yet`;
+      return this.#conditions(uuid, [["virtxd", reason]]);
     }
     if (this.#isCondemned(uuid)) return this.#conditions(uuid, [["virtxd", UNANSWERED]]);
     return this.#conditions(uuid, faults.map((fault) => [fault, OWN_REASONS[fault]]));

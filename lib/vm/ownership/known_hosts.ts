@@ -9,6 +9,7 @@ import { HostState } from "../../model/enums.ts";
 import { VirtxError } from "../../model/error.ts";
 import { unknownHost, unknownVm } from "../../model/error_texts.ts";
 import type { Host } from "../../model/host.ts";
+import { virtxdAway } from "../../model/host_condition.ts";
 import type { Logger } from "../../diagnostics/log.ts";
 import { isUuid } from "../../model/uuid.ts";
 import type { Vm } from "../../model/vm.ts";
@@ -36,7 +37,10 @@ const HOSTS_MAX = 5_000;
 
 /** Dependencies of {@link KnownHosts}. */
 export interface KnownHostsOptions {
-  readonly cluster: Pick<Cluster, "member" | "hosts" | "hasTold" | "dismiss" | "joined" | "staleSince">;
+  readonly cluster: Pick<
+    Cluster,
+    "member" | "hosts" | "hasTold" | "dismiss" | "joined" | "staleSince" | "conditionsOf"
+  >;
   readonly inventory: Inventory;
   readonly records: HostRecords;
   readonly machines: Pick<MachineRecords, "remove">;
@@ -181,9 +185,23 @@ export class KnownHosts implements HostUseCases, Disposable {
       if (this.#isNew(host)) continue;
       await this.#lookAt(host);
     }
+    for (const { peer } of [...cluster.hosts()]) await this.#listIfSilent(peer.uuid);
     this.#met.clear();
     for (const host of met) this.#met.add(host);
     if (this.#looks > 1) this.#isComplete = true;
+  }
+
+  /** Lists a host that Serf reaches but that has never answered, such as one with an expired certificate. */
+  async #listIfSilent(host: string): Promise<void> {
+    const { cluster, inventory, records, log } = this.#o;
+    const isMissing = () => !inventory.host(host) && virtxdAway(cluster.conditionsOf(host)) !== undefined;
+    if (!isMissing()) return;
+    try {
+      const record = (await records.read(host))?.value;
+      if (record?.host === host && isMissing()) inventory.putHost(entryOf(host, record));
+    } catch (error) {
+      logPeriodicFailure(log, "cannot read what is recorded of a host", error, { host });
+    }
   }
 
   /**

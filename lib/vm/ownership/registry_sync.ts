@@ -86,6 +86,16 @@ export class RegistrySync implements AsyncDisposable {
     this.#background(this.#keepAll([...here, ...this.#orphans]));
   }
 
+  /** Starts to sign the definitions that depend on a retiring CA. Returns their VMs. */
+  async signAgain(): Promise<readonly string[]> {
+    const retiring: string[] = [];
+    for (const { uuid } of [...this.#o.monitor.domains()]) {
+      if ((await this.#o.registry.readOwn(uuid))?.isRetiring) retiring.push(uuid);
+    }
+    this.#background(this.#keepAll(retiring));
+    return retiring;
+  }
+
   /**
    * Updates the inventory after an operation on a VM, with the record of the operation, and starts to write
    * the definition to the registry. Call it under the VM's lock. The operation does not wait for the storage:

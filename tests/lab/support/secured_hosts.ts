@@ -92,8 +92,15 @@ export async function certifyAgain(lab: TestLab, host: LabHost): Promise<void> {
   await admit(host, authority);
 }
 
-async function admit(host: LabHost, authority: Authority): Promise<void> {
-  const certified = await certify(host, { authority });
+/** Gives a host that is off the certificates that it would have after so many days. */
+export async function ageCertificates(host: LabHost, holder: LabHost, days: number): Promise<void> {
+  const authority = await new AuthorityFile(`${holder.disk}${PKI}`).read();
+  if (authority === undefined) throw new Error(`${holder.name} does not hold the CA`);
+  await admit(host, authority, days);
+}
+
+async function admit(host: LabHost, authority: Authority, age = 0): Promise<void> {
+  const certified = await certify(host, { authority, age });
   await Deno.mkdir(`${host.disk}/var/lib/libvirt/qemu`, { recursive: true }); // else libvirtd makes it
   await deploy(host, certified);
   const pki = `${host.disk}${PKI}`;

@@ -164,7 +164,10 @@ Deno.test("no file has the text of a token", async () => {
 Deno.test("only the host with the authority's key can change who has access", async () => {
   await using hosts = await AccessHosts.create();
   await using host = await hosts.open();
-  await assert.rejects(create(host), { kind: "unavailable", message: /no active host has the key/ });
+  await assert.rejects(create(host), {
+    kind: "unavailable",
+    message: /no reachable host holds the cluster CA/,
+  });
   await assert.rejects(Deno.stat(hosts.path("latest")), Deno.errors.NotFound);
 });
 
@@ -267,26 +270,21 @@ Deno.test("a removed host that joins again can tell that its credentials are no 
   assert.deepEqual(await Promise.all(removed), [true, false, false]);
 });
 
-Deno.test("an authority that replaces another signs who has access again, once", async () => {
+Deno.test("an authority that replaces another signs who has access again", async () => {
   await using hosts = await AccessHosts.create();
   await using signer = await hosts.open({ isSigner: true });
   await using other = await hosts.open({ name: "virt2" });
   const token = await create(signer);
   const latest = async () => await Deno.readTextFile(hosts.path("latest"));
-  const before = await latest();
-  await signer.access.signAgain();
-  assert.equal(await latest(), before, "the same authority signs");
 
   const next = await foundAuthority(CLUSTER, Date.now());
   const trusted = next.certificate + hosts.authority.certificate;
   for (const { credentials } of [signer, other]) credentials.replace({ ...credentials.current, trusted });
   hosts.authority = next;
-  await signer.access.signAgain();
+  await signer.access.list.change("Cannot sign", (list) => ({ ...list }));
   const after = await latest();
   const { tokens } = readSignedList(after, { trusted: next.certificate, cluster: CLUSTER });
   assert.deepEqual(tokens.map(({ name }) => name), ["ci"]);
-  await signer.access.signAgain();
-  assert.equal(await latest(), after);
   await eventually("the other host to remember it", async () => {
     return await Deno.readTextFile(other.memory).catch(() => "") === after;
   });
@@ -314,7 +312,7 @@ Deno.test("a host that was removed, and has missed a new authority, does not bri
     ...signer.credentials.current,
     trusted: next.certificate + old.certificate,
   });
-  await signer.access.signAgain();
+  await signer.access.list.change("Cannot sign", (list) => ({ ...list }));
   hosts.authority = old;
   await using back = await hosts.open({ name: "virt3", host: numberedUuid(3) });
   for (const { health } of [removed, back]) {

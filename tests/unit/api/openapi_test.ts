@@ -32,8 +32,8 @@ Deno.test("every operation says whom it is meant for: viewers only read, and onl
     .flatMap((item) => Object.entries(item));
   assert.ok(operations.length > 40);
   for (const [method, { operationId, tags, "x-virtx-access": access }] of operations) {
-    const allowed = operationId === "HostJoin"
-      ? ["public"] // a new host has nothing but its invitation
+    const allowed = operationId === "HostJoin" || operationId === "HostCertificatesRenewExpired"
+      ? ["public"] // such a host has no valid certificate
       : String(tags) === "Between hosts"
       ? ["peer"]
       : method === "get" || [...QUESTIONS, ...OF_SESSIONS].includes(String(operationId))
@@ -99,6 +99,7 @@ Deno.test("a change that has no dry run refuses the parameter, before anything i
       "SessionEnd",
       "FenceDeviceTest",
       "HostJoin",
+      "HostCertificatesRenewExpired",
     ],
   );
   for (const { operationId, method, path, requestBody } of changes) {

@@ -23,6 +23,7 @@ IscsiRescan IscsiLogout LeaseBreak HaEnable HaEvict SessionBegin SecretKeyAdd Ho
 HostInvite HostJoin GossipKeyReplace HostCertificatesRenew AuthoritiesAdopt HostSecure MigrationCheck
 MigrationResume MigrationDiscard MigrationCopies
 NotifyAdd NotifyDelete NotifyTest
+CaHoldersSet CaBackupRecord CaKeyFetch HostCertificatesRenewExpired
 BackupTargetAdd BackupTargetSet BackupTargetRemove BackupTargetCheck BackupUpload BackupFetch
 OffsiteBackupDelete BackupJobSet BackupJobRun BackupJobDelete BackupTest
 `.trim().split(/\s+/);

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
-import type { Admission } from "../../../lib/cluster/admission.ts";
+import type { CaUseCases } from "../../../lib/api/routes/ca.ts";
 import type { HostUseCases } from "../../../lib/vm/interfaces/use_cases.ts";
 import { ApiCluster } from "../../support/api_cluster.ts";
 import { apiFixture } from "../../support/api_fixture.ts";
@@ -56,16 +56,16 @@ Deno.test("any host makes and revokes tokens through the one that has the cluste
   await using hosts = await AccessHosts.create();
   await using signer = await hosts.open({ isSigner: true });
   await using other = await hosts.open({ name: "virt2" });
-  const admission: { admittingHost?: string } = {};
+  const holders: string[] = [];
+  const ca = { signers: { any: () => holders[0] } } as CaUseCases;
   await using cluster = await ApiCluster.start(
     2,
-    (at) =>
-      at === 0 ? { access: signer.access } : { access: other.access, admission: admission as Admission },
+    (at) => at === 0 ? { access: signer.access } : { access: other.access, ca },
   );
   const [a, b] = [cluster.host(0), cluster.host(1)];
   assert.equal((await b.send("POST", "/tokens", request())).status, 503);
 
-  admission.admittingHost = a.uuid;
+  holders.push(a.uuid);
   const { token } = await (await b.send("POST", "/tokens", request())).json();
   assert.ok(other.access.userOf(token), "the host that was asked knows it at once");
   assert.equal((await (await a.send("GET", "/tokens")).json()).items[0].by, "anyone");
@@ -104,7 +104,7 @@ Deno.test("a host that is removed can no longer use its certificate, or the answ
   assert.equal(unsure.status, 204);
   assert.match(
     unsure.headers.get("warning") ?? "",
-    /can return with its certificate: .*no active host has the key/,
+    /can return with its certificate: .*no reachable host holds the cluster CA/,
   );
   const certain = await remove(signer.access);
   assert.equal(certain.headers.get("warning"), null);

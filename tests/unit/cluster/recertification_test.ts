@@ -5,13 +5,12 @@ import { Recertification } from "../../../lib/cluster/recertification.ts";
 import { silentLogger } from "../../../lib/diagnostics/log.ts";
 import { VirtxError } from "../../../lib/model/error.ts";
 import { certifyQemuAuthority, foundAuthority } from "../../../lib/pki/authority.ts";
-import { AuthorityFile } from "../../../lib/pki/authority_file.ts";
+import type { AuthorityFile } from "../../../lib/pki/authority_file.ts";
+import { trustedDuring } from "../../../lib/pki/authority_rotation.ts";
 import { follows, toCredentials } from "../../../lib/pki/credentials.ts";
-import { CurrentCredentials } from "../../../lib/pki/current_credentials.ts";
 import { pemBlocks } from "../../../lib/pki/pem.ts";
-import { TempDir } from "../../support/temp_dir.ts";
-import { numberedUuid } from "../../support/vm_info.ts";
-import { certifiedQemu, securedHost } from "../pki/support/credentials.ts";
+import { type CaHost, CaHosts } from "../access/support/ca_hosts.ts";
+import { securedHost } from "../pki/support/credentials.ts";
 
 const DAY_MS = 86_400_000;
 /** The steps at which virtxd ends: in long tests all, otherwise every third. */
@@ -20,39 +19,23 @@ const STRIDE = Deno.env.has("VIRTX_TEST_LONG") ? 1 : 3;
 /** The end of virtxd at some step. */
 class Crash extends Error {}
 
+function isCrash(error: unknown): boolean {
+  return error instanceof Crash || (error instanceof Error && isCrash(error.cause));
+}
+
 interface Host {
   readonly name: string;
-  readonly held: CurrentCredentials;
+  readonly real: CaHost;
   /** How many requests it still answers before it is away. */
   answers: number;
   /** Whether it runs a version that does not know these requests. */
   isEarlier: boolean;
-  /** Whether it has the authority as well. */
-  isSigner: boolean;
-}
-
-/**
- * The authority of each scene, and the credentials of its hosts. Scenes replace them and change none, so that
- * they are made only once.
- */
-let founded: ReturnType<typeof foundCluster> | undefined;
-
-async function foundCluster() {
-  const { authority } = await securedHost();
-  const qemu = await certifiedQemu(authority);
-  const hosts = await Promise.all([1, 2, 3].map(async (number) => {
-    const { credentials } = await securedHost({ authority, host: numberedUuid(number) });
-    return { ...credentials, qemu };
-  }));
-  return { authority, hosts };
 }
 
 /** A cluster of three hosts, the first of which has the authority. Its files are real. */
 class Scene implements AsyncDisposable {
   now = Date.now();
   hasNewcomer = false;
-  /** The authority that has signed who has access. */
-  signedBy: string | undefined;
   /** The step at which virtxd ends, if it does. */
   crashAt = Infinity;
   #steps = 0;
@@ -65,13 +48,15 @@ class Scene implements AsyncDisposable {
   readonly pausedBefore: string[] = [];
 
   private constructor(
-    readonly dir: TempDir,
-    readonly file: AuthorityFile,
-    readonly first: Host,
+    readonly all: CaHosts,
+    /** The leading holder. */
+    public first: Host,
     /** Without those that were removed. */
     readonly others: Host[],
   ) {
-    const { rotation } = file;
+    const { ca, file, file: { rotation } } = first.real;
+    const change = ca.change.bind(ca);
+    ca.change = (...args) => this.#between(() => change(...args));
     const [write, writeRotation, remove] = [
       file.write.bind(file),
       rotation.write.bind(rotation),
@@ -83,18 +68,32 @@ class Scene implements AsyncDisposable {
     this.#recertification = this.#start();
   }
 
-  static async create(): Promise<Scene> {
-    const dir = await TempDir.create();
-    const file = new AuthorityFile(dir.at("pki"));
-    const { authority, hosts: credentials } = await (founded ??= foundCluster());
-    await file.write(authority);
-    const hosts = credentials.map((each, at): Host => {
-      const held = new CurrentCredentials(each);
-      return { name: `virt${at + 1}`, held, answers: Infinity, isEarlier: false, isSigner: false };
-    });
-    const [first, ...others] = hosts;
+  static async create(cluster = CaHosts.create(3)): Promise<Scene> {
+    const all = await cluster;
+    const [first, ...others] = all.hosts.map((real) => ({
+      name: real.name,
+      real,
+      answers: Infinity,
+      isEarlier: false,
+    }));
     assert.ok(first);
-    return new Scene(dir, file, first, others);
+    return new Scene(all, first, others);
+  }
+
+  get file(): AuthorityFile {
+    return this.first.real.file;
+  }
+
+  /** The leader dies for good. The next holder removes it, and takes over. */
+  async loseLeader(): Promise<CaHost> {
+    await this.#renewals;
+    const dead = this.first.real;
+    dead.isUp = false;
+    this.crashAt = Infinity;
+    this.first = this.others.shift() ?? assert.fail();
+    await this.first.real.access.revokeHost(dead.uuid, Date.now());
+    this.#recertification = this.#start();
+    return dead;
   }
 
   /** Another host by its name. */
@@ -117,6 +116,11 @@ class Scene implements AsyncDisposable {
     return await this.#recertification.advance((authorities) => this.#adopt(this.first, authorities));
   }
 
+  /** As the daemon does when the leader's certificate is not from the CA that signs. */
+  async renewLeader(): Promise<void> {
+    await this.#adopt(this.first, this.first.real.ca.state?.signing ?? "");
+  }
+
   /** The phase, and the hosts that it waits for. */
   async state(): Promise<string> {
     const { phase, waiting } = await this.#recertification.state();
@@ -127,6 +131,8 @@ class Scene implements AsyncDisposable {
   async restart(): Promise<void> {
     await this.#renewals;
     this.crashAt = Infinity;
+    await this.first.real.start();
+    await this.first.real.follow();
     this.#recertification = this.#start();
   }
 
@@ -134,32 +140,33 @@ class Scene implements AsyncDisposable {
   async requireDone(): Promise<void> {
     const signing = await this.file.read();
     assert.ok(signing);
-    for (const { name, held } of [this.first, ...this.others]) {
+    for (const { name, real: { credentials: held } } of [this.first, ...this.others]) {
       assert.equal(held.current.trusted, signing.certificate, name);
       assert.ok(follows(held.current, signing.certificate), name);
     }
     assert.equal(await this.state(), "none");
+    assert.ok(this.first.real.access.list.isSignedBy(signing.certificate));
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
-    await this.dir[Symbol.asyncDispose]();
+    await this.all[Symbol.asyncDispose]();
   }
 
   #start(): Recertification {
     return new Recertification({
-      authority: this.file,
+      ca: this.first.real.ca,
       signer: {
         found: async (cluster) => {
           const authority = await foundAuthority(cluster, this.now);
           return { ...authority, qemu: await certifyQemuAuthority(authority, this.now) };
         },
       },
-      credentials: this.first.held,
+      credentials: this.first.real.credentials,
       others: () =>
-        this.others.map(({ name, held, answers, isSigner }) => {
-          const peer = { uuid: held.current.host, name, address: "192.0.2.1", port: 8080, prototype: false };
-          return { name, peer: answers > 0 ? { ...peer, isSigner } : undefined };
-        }),
+        this.others.map(({ name, real, answers }) => ({
+          name,
+          peer: answers > 0 ? real.member.peer : undefined,
+        })),
       hasNewcomer: () => this.hasNewcomer,
       adopt: async ({ name }, authorities) => {
         const host = this.host(name);
@@ -169,11 +176,6 @@ class Scene implements AsyncDisposable {
         this.#renewals = Promise.allSettled([this.#renewals, renewal]);
         await renewal;
       },
-      signAccess: () =>
-        this.#between(async () => {
-          this.signedBy = (await this.file.read())?.certificate;
-        }),
-      hasSignedAccess: (authority) => authority === this.signedBy,
       pause: async () => {
         this.pausedBefore.push(await this.state());
         return true;
@@ -184,13 +186,15 @@ class Scene implements AsyncDisposable {
   }
 
   /** Renews the certificate of a host as the host itself does. Nobody may be locked out by that. */
-  async #adopt({ held }: Host, authorities: string): Promise<void> {
+  async #adopt({ real, real: { credentials: held } }: Host, authorities: string): Promise<void> {
     await this.#between(async () => {
+      await real.follow();
       if (follows(held.current, authorities)) return;
-      const signing = await this.file.read();
+      const { ca } = real.isSigner ? real : this.first.real;
+      const signing = await ca.read();
       assert.ok(signing);
-      const trusted = await this.file.rotation.trusted(signing);
-      assert.equal(trusted?.hosts, authorities);
+      const trusted = trustedDuring(ca.state?.rotation, signing);
+      assert.equal(trusted?.hosts ?? signing.certificate, authorities);
       const { keys, credentials } = await securedHost({ authority: signing, host: held.current.host });
       toCredentials(held.current.trusted, credentials.certificate, keys); // else the host would refuse it
       const { qemu } = held.current;
@@ -202,8 +206,8 @@ class Scene implements AsyncDisposable {
   /** Makes sure that each host accepts each other one, also those that are away. */
   #requireTrust(): void {
     const hosts = [this.first, ...this.others];
-    for (const { name: here, held: { current: { trusted } } } of hosts) {
-      for (const { name: there, held: { current: { certificate } } } of hosts) {
+    for (const { name: here, real: { credentials: { current: { trusted } } } } of hosts) {
+      for (const { name: there, real: { credentials: { current: { certificate } } } } of hosts) {
         const accepted = pemBlocks(trusted).some((authority) => this.#isSigned(certificate, authority));
         assert.ok(accepted, `${here} does not accept ${there}`);
       }
@@ -238,7 +242,6 @@ Deno.test("all hosts get certificates of a new authority, and at no time one ref
   await scene.requireDone();
   const after = await scene.file.read();
   assert.notEqual(after?.certificate, before?.certificate);
-  assert.equal(scene.signedBy, after?.certificate);
   assert.deepEqual(
     scene.pausedBefore,
     ["renew", "forget"],
@@ -255,7 +258,7 @@ Deno.test("clients get a week to learn the new authority, unless it is urgent", 
       assert.ok(await scene.advance());
       assert.equal(await scene.state(), "trust");
       assert.equal((await scene.file.read())?.certificate, old?.certificate);
-      assert.equal(pemBlocks(scene.host("virt3").held.current.trusted).length, 2);
+      assert.equal(pemBlocks(scene.host("virt3").real.credentials.current.trusted).length, 2);
     };
     await isStillOld();
     scene.now += 6 * DAY_MS;
@@ -293,7 +296,7 @@ Deno.test("virtxd can end at any step, and goes on after its next start", async 
     await using scene = await Scene.create();
     scene.crashAt = at;
     hasEnded = await scene.begin(true).then(() => scene.advance()).then(() => false, (error) => {
-      if (error instanceof Crash) return true;
+      if (isCrash(error)) return true;
       throw error;
     });
     await scene.restart();
@@ -306,7 +309,7 @@ Deno.test("virtxd can end at any step, and goes on after its next start", async 
 
 Deno.test("a first host that is restored from a copy of its disk takes up the authority that the others know", async () => {
   await using scene = await Scene.create();
-  const { file, first: { held } } = scene;
+  const { file, first: { real: { credentials: held } } } = scene;
   await scene.begin(false);
   assert.ok(await scene.advance());
   const [authority, rotation, credentials] = [await file.read(), await file.rotation.read(), held.current];
@@ -318,23 +321,26 @@ Deno.test("a first host that is restored from a copy of its disk takes up the au
   await file.write(authority);
   await file.rotation.write(rotation);
   held.replace(credentials);
+  await scene.restart();
+  await scene.renewLeader();
   assert.ok(await scene.advance());
   await scene.requireDone();
   assert.notEqual((await file.read())?.certificate, authority.certificate);
 });
 
-Deno.test("nothing is begun while a host cannot take part, or a second one has the authority", async () => {
+Deno.test("nothing is begun while a host cannot take part, or an earlier version has the CA too", async () => {
   await using scene = await Scene.create();
   const host = scene.host("virt2");
   host.isEarlier = true;
   await assert.rejects(scene.begin(true), { code: "conflict", message: /: virt2 runs an earlier version/ });
-  Object.assign(host, { isEarlier: false, isSigner: true });
+  host.isEarlier = false;
+  Object.assign(host.real, { isSigner: true, canHold: false });
   scene.host("virt3").answers = 1;
   await assert.rejects(scene.begin(true), { code: "conflict", message: /: virt2 has the .* as well/ });
   assert.equal(scene.host("virt3").answers, 1, "it could hear something else from each of them");
   scene.host("virt3").answers = Infinity;
   assert.equal(await scene.file.rotation.read(), undefined);
-  host.isSigner = false;
+  host.real.isSigner = false;
   await scene.begin(true);
   scene.hasNewcomer = true;
   assert.equal(await scene.advance(), false);
@@ -346,4 +352,67 @@ Deno.test("only the host with the authority can replace it", async () => {
   await Deno.remove(scene.file.path);
   await assert.rejects(scene.begin(true), { code: "unavailable" });
   await assert.rejects(scene.state(), { code: "unavailable" });
+});
+
+Deno.test("if the leader dies at any step, the next holder ends up with a CA that it never knew", async () => {
+  for (let at = 1, hasEnded = true; hasEnded; at += 2 * STRIDE - 1) {
+    await using scene = await Scene.create(CaHosts.shared(3));
+    scene.crashAt = at;
+    hasEnded = !await scene.begin(true).then(() => scene.advance()).catch((error) =>
+      assert.ok(isCrash(error), error)
+    );
+    const dead = await scene.loseLeader();
+    assert.ok(await scene.advance(), `step ${at}`);
+    scene.now += 7 * DAY_MS;
+    assert.ok(await scene.advance(), `step ${at}`);
+    await scene.requireDone();
+    const { certificate } = await scene.file.read() ?? assert.fail();
+    assert.equal(await dead.ca.has(certificate), false, `step ${at}`);
+    assert.ok(await scene.host("virt3").real.ca.has(certificate));
+
+    const list = () => Deno.readTextFile(scene.all.dir.at("vms/.virtxd/access/latest.json"));
+    const before = await list();
+    await dead.start();
+    await assert.rejects(dead.access.allowDevices("*"), /probably removed/);
+    await assert.rejects(dead.access.list.sync(), /probably removed/);
+    assert.equal(await list(), before);
+  }
+});
+
+Deno.test("a new CA signs only once all holders have its key, which stays off the storage", async () => {
+  await using scene = await Scene.create(CaHosts.shared(2));
+  await scene.begin(true);
+  scene.first.real.isCutOff = true;
+  assert.equal(await scene.advance(), false);
+  assert.match(await scene.state(), /^trust; virt2: No reachable holder has sent/);
+  assert.doesNotMatch(await Deno.readTextFile(scene.all.dir.at("vms/.virtxd/access/latest.json")), /PRIVATE/);
+  scene.first.real.isCutOff = false;
+  await scene.file.rotation.remove(); // the only copy
+  await scene.advance();
+  assert.ok(await scene.advance());
+  await scene.requireDone();
+});
+
+Deno.test("a rotation that an earlier version has begun goes on", async () => {
+  let certificate = "";
+  await using scene = await Scene.create(CaHosts.create(2, async ({ file, credentials: { current } }) => {
+    const next = { ...await foundAuthority(current.cluster, Date.now()), qemu: "" };
+    certificate = next.certificate;
+    await file.rotation.write({ next, before: { hosts: current.trusted, qemu: "" }, signsFrom: 0 });
+  }));
+  assert.ok(await scene.advance());
+  await scene.requireDone();
+  assert.equal((await scene.file.read())?.certificate, certificate);
+});
+
+Deno.test("only an urgent rotation goes on with a host that would not re-sign its VMs", async () => {
+  await using scene = await Scene.create(CaHosts.create(2));
+  scene.host("virt2").real.canHold = false;
+  await scene.begin(false);
+  scene.now += 7 * DAY_MS;
+  assert.equal(await scene.advance(), false);
+  assert.equal(await scene.state(), "trust; virt2 has to be upgraded");
+  await scene.begin(true);
+  assert.ok(await scene.advance());
+  await scene.requireDone();
 });

@@ -121,7 +121,7 @@ Deno.test("a certificate that the other hosts refuse is explained", async () => 
   const storage = new Tree(hosts.dir.path, new LocalFiles());
   const problems = async (now: number, uuid = host) =>
     text(await credentialProblems(credentials, { uuid }, storage, now));
-  assert.match(await problems(issued + 31 * DAY_MS), /expired on .* -> type virtx host invite/);
+  assert.match(await problems(issued + 31 * DAY_MS), /expired on .* -> start virtxd.* virtx host invite/);
   assert.match(await problems(issued - DAY_MS), /valid only from .* -> timedatectl/);
   assert.match(await problems(issued, crypto.randomUUID()), /is that of host .*, but this is/);
   assert.equal(await problems(issued), "");

@@ -1,19 +1,19 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
-import { Invitations } from "../../../lib/pki/invitations.ts";
-import { TempDir } from "../../support/temp_dir.ts";
+import { Invitations, inviteLocally } from "../../../lib/pki/invitations.ts";
+import { CaHosts } from "../access/support/ca_hosts.ts";
 
 const MINUTE_MS = 60_000;
-const FIRST = { name: "virt2", request: "a" };
-const SECOND = { name: "virt3", request: "b" };
+const FIRST = { host: "2", name: "virt2", request: "a" };
+const SECOND = { host: "3", name: "virt3", request: "b" };
 const nothing = () => {};
 
 async function withInvitations(
-  test: (invitations: Invitations, sleep: (minutes: number) => void) => Promise<void>,
+  test: (invitations: Invitations, sleep: (minutes: number) => void, other: Invitations) => Promise<void>,
 ): Promise<void> {
-  await using dir = await TempDir.create();
-  let now = Date.now();
-  await test(new Invitations(dir.at("invitations"), () => now), (minutes) => now += minutes * MINUTE_MS);
+  await using all = await CaHosts.shared(2);
+  const at = (n: number) => new Invitations(all.host(n).ca, all.dir.at(`invitations${n}`), () => all.now);
+  await test(at(1), (minutes) => all.now += minutes * MINUTE_MS, at(2));
 }
 
 Deno.test("an invitation is for the host that uses it first, which may repeat its request", () =>
@@ -30,11 +30,11 @@ Deno.test("an invitation is for the host that uses it first, which may repeat it
     });
   }));
 
-Deno.test("one of two hosts that use an invitation at the same instant is refused", () =>
-  withInvitations(async (invitations) => {
+Deno.test("one of two hosts that use an invitation at different holders at once is refused", () =>
+  withInvitations(async (invitations, _, other) => {
     const secret = await invitations.create();
     const results = await Promise.allSettled(
-      [FIRST, SECOND].map((host) => invitations.use(secret, host, nothing)),
+      [invitations.use(secret, FIRST, nothing), other.use(secret, SECOND, nothing)],
     );
     assert.deepEqual(results.map(({ status }) => status).sort(), ["fulfilled", "rejected"]);
   }));
@@ -66,9 +66,21 @@ Deno.test("a host that must not join does not use up its invitation", () =>
     await invitations.use(secret, SECOND, nothing);
   }));
 
+Deno.test("any holder honours an invitation, and knows when that of virtxd init is used", () =>
+  withInvitations(async (invitations, _, other) => {
+    await other.use(await invitations.create(), FIRST, nothing);
+    const secret = await inviteLocally(invitations.directory, Date.now());
+    await invitations.use(secret, SECOND, nothing);
+    for (const at of [invitations, other]) {
+      await assert.rejects(at.use(secret, FIRST, nothing), /used by virt3/);
+    }
+  }));
+
 Deno.test("a guessed secret is refused, and the files do not have the secrets", () =>
   withInvitations(async (invitations) => {
-    const secret = await invitations.create();
+    const shared = (await invitations.create()).toHex();
+    assert.ok(!JSON.stringify(invitations.ca.state).includes(shared));
+    const secret = await inviteLocally(invitations.directory, Date.now());
     await assert.rejects(invitations.use(new Uint8Array(16), FIRST, nothing), { code: "denied" });
     const hex = Buffer.from(secret).toString("hex");
     for await (const { name } of Deno.readDir(invitations.directory)) {

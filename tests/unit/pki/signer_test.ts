@@ -15,6 +15,7 @@ import {
 import { pemBlocks } from "../../../lib/pki/pem.ts";
 import { requestCertificates, requirePossession } from "../../../lib/pki/proven_request.ts";
 import { IssuedCertificates } from "../../../lib/pki/issued_certificates.ts";
+import type { CaState } from "../../../lib/pki/ca_state.ts";
 import { Signer } from "../../../lib/pki/signer.ts";
 import { TempDir } from "../../support/temp_dir.ts";
 import { CLUSTER, HOST, securedHost } from "./support/credentials.ts";
@@ -22,9 +23,9 @@ import { CLUSTER, HOST, securedHost } from "./support/credentials.ts";
 const PROGRAM = new URL("../../../main.ts", import.meta.url);
 const NAMES = { host: HOST, names: ["virt2"], addresses: ["192.0.2.2"] };
 
-function signerFor(file: AuthorityFile): Signer {
+function signerFor(file: AuthorityFile, state?: CaState): Signer {
   return new Signer({
-    file,
+    ca: { read: () => file.read(), state },
     issued: new IssuedCertificates(file.path.slice(0, file.path.lastIndexOf("/")), Date.now),
     worker: () => new Worker(PROGRAM, { type: "module", name: "signer" }),
     clock: Date.now,
@@ -39,7 +40,7 @@ Deno.test("a Worker certifies hosts with the authority's key, and says why it ca
   const request = requestCertificates(NAMES, keys, "test");
   await assert.rejects(signer.certify(request), {
     code: "unavailable",
-    message: /authority.pem is not on this/,
+    message: /no reachable host holds the cluster CA/,
   });
 
   const { authority } = await securedHost();
@@ -78,10 +79,11 @@ Deno.test("while the authority is replaced, hosts and QEMU trust both, and the o
   const file = new AuthorityFile(dir.at("pki"));
   const store = new CredentialStore(dir.at("host"));
   const { authority: old } = await securedHost();
-  const signer = signerFor(file);
+  const state: CaState = { mode: "auto", holders: [HOST], former: {}, signing: old.certificate };
+  const signer = signerFor(file, state);
   const next = await signer.found(CLUSTER);
   const before = { hosts: old.certificate, qemu: await certifyQemuAuthority(old, Date.now()) };
-  await file.rotation.write({ next, before, signsFrom: 0 });
+  state.rotation = { next, before, signsFrom: 0 };
   const keys = { ...newHostKeys(), qemu: newTlsKey() };
   const request = requestCertificates(NAMES, keys, "test");
   const qemuKeys = new Set<string>();
@@ -107,7 +109,7 @@ Deno.test("while the authority is replaced, hosts and QEMU trust both, and the o
   }
   assert.equal(qemuKeys.size, 2, "QEMU trusts the same two each time");
 
-  await file.rotation.write({ next, signsFrom: 0 });
+  state.rotation = { next, signsFrom: 0 };
   const { trusted, qemu } = await signer.certify(request);
   assert.deepEqual([trusted, pemBlocks(qemu.trusted).length], [next.certificate, 1]);
   await file.write(old); // from a backup, for example

@@ -185,7 +185,7 @@ Deno.test("a new authority keeps the values, and all hosts get new keys", async 
     credentials.replace({ ...next, trusted: next.trusted + credentials.current.trusted });
   }
   cluster.hosts.authority = authority;
-  await one.access.signAgain();
+  await one.access.list.change("Cannot sign", (list) => ({ ...list }));
   await eventually("the intruder to be out", () => !one.secrets.readers.has(numberedUuid(66)));
   assert.deepEqual([await one.password(), await two.password()], [PASSWORD, PASSWORD]);
   for (const key of earlier) {

@@ -4,6 +4,7 @@ import { Admission } from "../../../lib/cluster/admission.ts";
 import type { HostMember } from "../../../lib/cluster/members/members.ts";
 import { silentLogger } from "../../../lib/diagnostics/log.ts";
 import { HostState } from "../../../lib/model/enums.ts";
+import { requestLateRenewal } from "../../../lib/peers/http_renewal.ts";
 import { type Authority, certifyHost, certifyQemu } from "../../../lib/pki/authority.ts";
 import { AuthorityFile } from "../../../lib/pki/authority_file.ts";
 import { newHostKeys, newTlsKey, toCredentials } from "../../../lib/pki/credentials.ts";
@@ -12,7 +13,7 @@ import { parseJoinToken } from "../../../lib/pki/join_token.ts";
 import { type KeysToCertify, RENEWAL, requestCertificates } from "../../../lib/pki/proven_request.ts";
 import { findAuthority, joinAddress, requestAdmission } from "../../../lib/setup/join_client.ts";
 import { apiFixture } from "../../support/api_fixture.ts";
-import { TempDir } from "../../support/temp_dir.ts";
+import { CaHosts } from "../access/support/ca_hosts.ts";
 import { numberedUuid } from "../../support/vm_info.ts";
 import { CLUSTER, HOST, securedHost } from "../pki/support/credentials.ts";
 
@@ -37,6 +38,7 @@ async function withCluster(
   test: (o: {
     readonly admission: Admission;
     readonly port: number;
+    readonly all: CaHosts;
     readonly members: HostMember[];
     /** When each host was removed. */
     readonly removed: Map<string, number>;
@@ -45,8 +47,9 @@ async function withCluster(
     readonly trust: (authority: Authority) => Promise<void>;
   }) => Promise<void>,
 ): Promise<void> {
-  await using dir = await TempDir.create();
-  const { authority, credentials } = await securedHost();
+  await using all = await CaHosts.create(1);
+  const { dir, authority } = all, { ca, credentials: held } = all.host(1);
+  const { credentials } = await securedHost({ authority });
   const file = new AuthorityFile(dir.at("pki"));
   await file.write(authority);
   const removed = new Map<string, number>();
@@ -57,7 +60,8 @@ async function withCluster(
   const admission = new Admission({
     cluster: { hosts: () => members, member: (uuid) => members.find(({ peer }) => peer.uuid === uuid) },
     self: HOST,
-    authority: file,
+    authority: { read: () => file.read(), renewing: ca.renewing.bind(ca) },
+    issuedElsewhere: () => Promise.resolve([]),
     signer: {
       remember: () => Promise.resolve(),
       revoke: () => Promise.reject(new Error("nobody was removed")),
@@ -66,8 +70,12 @@ async function withCluster(
         qemu: await certifyQemu(authority, { ...request, tlsKey: request.qemuKey }, now),
       }),
     },
-    isRevoked: ({ host, issued }) => issued <= (removed.get(host) ?? 0),
-    invitations: new Invitations(dir.at("invitations"), clock),
+    credentials: {
+      isRevoked: ({ host, issued }) => issued <= (removed.get(host) ?? 0),
+      isOut: (host) => removed.has(host),
+      certificatesOf: (host) => held.certificatesOf(host),
+    },
+    invitations: new Invitations(ca, dir.at("invitations"), clock),
     trusted: () => trusted,
     serfKeys: () => Promise.resolve(KEYS),
     log: silentLogger,
@@ -79,6 +87,7 @@ async function withCluster(
   );
   try {
     await test({
+      all,
       admission,
       port: server.addr.port,
       members,
@@ -145,6 +154,7 @@ Deno.test("an expired token and one of another cluster are refused", () =>
     sleep(16 * 60_000);
     await assert.rejects(join(port, token), { code: "denied", message: /expired 1 min ago/ });
     await withCluster(async (other) => {
+      await other.trust((await securedHost()).authority);
       const foreign = (await other.admission.invite()).token;
       await assert.rejects(join(port, foreign), {
         code: "denied",
@@ -298,3 +308,44 @@ Deno.test("a host that nobody listens at, or that is not secured, is named", asy
   assert.deepEqual(joinAddress("[::1]"), { hostname: "::1", port: 8080 });
   assert.deepEqual(joinAddress("virt1"), { hostname: "virt1", port: 8080 });
 });
+
+Deno.test("an expired certificate is renewed, but only for its own host while that is a member", () =>
+  withCluster(async ({ all, port, members, removed }) => {
+    const aged = async (days: number, o: Parameters<typeof securedHost>[0] = { authority: all.authority }) =>
+      (await securedHost({ host: NEW, now: Date.now() - days * 86_400_000, ...o })).credentials;
+    const own = await aged(90), keys = newKeys();
+    const holder = { ...member(HOST, "virt1", "127.0.0.1").peer, port, hostPort: 1, canHold: true };
+    const renew = (by = own, address = "127.0.0.2", to = holder) => {
+      const request = requestCertificates(
+        { host: NEW, names: ["virt2"], addresses: [address] },
+        keys,
+        RENEWAL,
+      );
+      return requestLateRenewal({ signers: { others: [to] } }, request, { ...by, trusted: own.trusted });
+    };
+    await assert.rejects(renew(), /Serf does not show/);
+    const back = member(NEW, "virt2", "127.0.0.2");
+    members.push({ ...back, peer: { ...back.peer, expired: own.validUntil } });
+
+    const older = await aged(120);
+    const strangers = [
+      await aged(90, {}),
+      await aged(90, { authority: all.authority, host: HOST }),
+      { ...own, privateSigningKey: older.privateSigningKey },
+      { ...own, certificate: "nonsense" },
+    ];
+    for (const stranger of strangers) await assert.rejects(renew(stranger), /not signed by that host/);
+    await assert.rejects(renew(older), /a later one/);
+    await assert.rejects(renew(await aged(1)), /check the clocks/);
+    await assert.rejects(renew(own, "127.0.0.9"), /another address/);
+    await assert.rejects(renew(own, "127.0.0.2", { ...holder, canHold: false }), /upgrade it/);
+    removed.set(NEW, Date.now() - 86_400_000);
+    await assert.rejects(renew(), /was removed from the cluster/);
+    removed.clear();
+
+    await renew(); // its answer is lost
+    const renewed = toCredentials(own.trusted, (await renew()).certificate, keys);
+    assert.ok(renewed.validUntil > Date.now());
+    all.host(1).credentials.meet(renewed);
+    await assert.rejects(renew(), /a later one/);
+  }));

@@ -145,7 +145,11 @@ Deno.test("a scoped token reaches only data that it made, that its VMs had, or t
           [],
           `${line} sends data`,
         );
-        assert.match(line, /^GET | \/(placement\/\w+|session|cluster\/hosts)$/, "a change without a check");
+        assert.match(
+          line,
+          /^GET | \/(placement\/\w+|session|cluster\/(hosts|certificates\/expired))$/,
+          "a change without a check",
+        );
         continue;
       }
       if (line.includes(" /uploads")) continue; // each user has their own

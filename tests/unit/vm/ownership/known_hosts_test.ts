@@ -53,10 +53,12 @@ class World implements AsyncDisposable {
       if (uuid !== self) inventory.setHostState(uuid, cstate ?? HostState.failed);
     };
     serf(self, name, HostState.active);
+    const silent = new Set<string>();
     const hosts = new KnownHosts({
       cluster: {
         member: (uuid) => members.get(uuid),
         hosts: () => members.values(),
+        conditionsOf: (uuid) => silent.has(uuid) ? [{ part: "virtxd", reason: "expired", since: 0 }] : [],
         hasTold: (uuid) => told.has(uuid),
         dismiss: (uuid) => {
           told.delete(uuid);
@@ -108,6 +110,7 @@ class World implements AsyncDisposable {
       vms,
       state,
       told,
+      silent,
     };
   }
 
@@ -347,4 +350,16 @@ Deno.test("while the storage or Serf is away nothing is concluded", async () => 
   late.state.joined = false;
   await late.look();
   assert.deepEqual(late.listed(), []);
+});
+
+Deno.test("a host that Serf reaches, but whose virtxd has never answered, is listed", async () => {
+  await using world = await World.create();
+  await world.host(TWO, "virt2").look(); // it records itself
+  const one = world.host(ONE, "virt1");
+  one.serf(TWO, "virt2", HostState.active);
+  await one.look();
+  assert.deepEqual(one.listed(), [], "it may be about to answer");
+  one.silent.add(TWO);
+  await one.look();
+  assert.deepEqual(one.listed(), [`virt2 ${HostState.active}`]);
 });
