@@ -101,7 +101,7 @@ export function sourceIn(ova: string, name: string): string {
 export function inOva(source: string): { readonly ova: string; readonly name: string } | undefined {
   const [, ova = "", name = ""] = /^(.*)\/([^/]+)$/.exec(source) ?? [], format = importFormat(ova);
   const isOurs = format !== "ova" && /\.(qcow2|raw)$/.test(name); // a disk of a VM named "x.vmx"
-  return format && !isOurs ? { ova, name } : undefined;
+  return format && (!isOurs || isBelow(ova, UPLOADS_ROOT)) ? { ova, name } : undefined;
 }
 
 /** Whether it is a CD whose file an import creates. Like any CD, it is not managed afterwards. */

@@ -123,6 +123,17 @@ Deno.test("operators bring their own files, within their quota", async (t) => {
     await blue("DELETE /uploads");
   });
 
+  await t.step("an uploaded folder may have disks that are named like ours", async () => {
+    const data = randomBytes(MIB);
+    await upload(red, "os.raw", data);
+    const ova = await upload(red, "b.ovf", Buffer.from(ovf().replace("os.vmdk", "os.raw")));
+    await red("POST /ova/import", {
+      ...defined("red3", { path: "/vms/ds/red3.raw", source: `${ova}/os.raw` }),
+      ova,
+    });
+    assert.ok(data.equals(await Deno.readFile(host.root.at("ds/red3.raw"))));
+  });
+
   await t.step("an imported CD escapes no quota, and poses as no image", async () => {
     const imported = async (user: typeof admin, name: string, path: string) => {
       await user("DELETE /uploads");
