@@ -89,7 +89,11 @@ export function openCa(
     const held = new DisposableStack();
     const keys = held.use(
       new Job(async () => {
-        await authority.follow().finally(announce);
+        try {
+          await authority.follow();
+        } finally {
+          await announce();
+        }
         health.clear(KEY_CAUSE);
         review.run();
       }, {

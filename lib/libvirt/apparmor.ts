@@ -26,7 +26,8 @@ export class GuestProfile {
    */
   async liftWriteDenials(overlay: string, written: readonly string[]): Promise<void> {
     const rules = await this.#read();
-    // Rules have symlinks resolved. The overlay's unique name finds the directory without touching the storage.
+    // Rules have symlinks resolved. The overlay's unique name finds the directory without touching the
+    // storage.
     const resolved = rules.map((rule) => rule.split('"')[1]).find((file) =>
       file?.endsWith(`/${basename(overlay)}`)
     );

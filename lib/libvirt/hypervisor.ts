@@ -487,7 +487,9 @@ export class Hypervisor implements AsyncDisposable {
     this.events.push({ kind: "ended", uuid, at: this.#clock() });
   }
 
-  /** Whether {@link destroy} has bypassed libvirt since the domain started. libvirt takes that for a crash. */
+  /**
+   * Whether {@link destroy} has bypassed libvirt since the domain started. libvirt takes that for a crash.
+   */
   wasKilled(uuid: string): boolean {
     return this.#ends.has(uuid);
   }

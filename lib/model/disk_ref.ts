@@ -94,7 +94,9 @@ function kindOf(path: string): DiskRef["kind"] {
   return path.startsWith("/") ? "hostFile" : "foreign";
 }
 
-/** Whether it is a file outside the pools, such as in /var/lib/libvirt/images, or a volume of a libvirt pool. */
+/**
+ * Whether it is a file outside the pools, such as in /var/lib/libvirt/images, or a volume of a libvirt pool.
+ */
 export function isHostFile(path: string = ""): boolean {
   return kindOf(path) === "hostFile" || /^(?!(nbd|rbd|iscsi|nvme|https?|ftps?|ssh):)[^/:]+:[^/]+$/.test(path);
 }

@@ -240,7 +240,9 @@ export class BackupStore {
     return { ...top, bases, physicalMiB, verify };
   }
 
-  /** The files of a disk, the latest first, for a program that follows their headers. Throws as {@link chain}. */
+  /**
+   * The files of a disk, the latest first, for a program that follows their headers. Throws as {@link chain}.
+   */
   async images(backup: StoredBackup, path: string): Promise<readonly string[]> {
     const chain = await this.#chainToRead(backup, path);
     for (const [at, { file }] of chain.entries()) {

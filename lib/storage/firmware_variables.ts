@@ -95,7 +95,9 @@ export class FirmwareVariables {
     return await this.#tree.files.lstat(this.#tree.at(nameBelowRoot(variablesPath(vm)))) !== undefined;
   }
 
-  /** The variables in a file of this host or of the storage. Undefined if there are none that can be copied. */
+  /**
+   * The variables in a file of this host or of the storage. Undefined if there are none that can be copied.
+   */
   async read(path: string): Promise<Uint8Array<ArrayBuffer> | undefined> {
     const content = isBelow(path, IMAGES_ROOT)
       ? await this.#tree.files.read(this.#tree.at(nameBelowRoot(path)), LIMIT_BYTES)

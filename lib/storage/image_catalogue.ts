@@ -212,12 +212,12 @@ export class ImageCatalogue {
           `it takes more than the ${quotaMiB} MiB that your quota has left`,
         );
       };
-      await qemuImg.convert(
-        content,
-        { path, format: content.isIso ? "raw" : "qcow2", maxMiB },
-        addition.signal,
-      )
-        .finally(requireQuota);
+      try {
+        const format = content.isIso ? "raw" : "qcow2";
+        await qemuImg.convert(content, { path, format, maxMiB }, addition.signal);
+      } finally {
+        await requireQuota();
+      }
       await requireUnlocked(files, file);
       await staging.requireUnchanged();
       await files.sync(path);

@@ -65,7 +65,9 @@ const TargetCheckSchema = z.object({
   platform: z.array(z.string().max(NEED_MAX)).max(NEEDS_MAX).optional(),
   /** The version of the TPM whose state a cold migration takes from the shared storage. */
   tpm: z.enum(["2.0", "1.2"]).optional(),
-  /** Set if this host is chosen and the migration follows. Only sent with `tpm`, or for a guest with volumes. */
+  /**
+   * Set if this host is chosen and the migration follows. Only sent with `tpm`, or for a guest with volumes.
+   */
   follows: z.literal(true).optional(),
   /** The id of the storage with its disks, if there is one and it is known. */
   storage: z.string().refine(isUuid, UUID_RULE).optional(),

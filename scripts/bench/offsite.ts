@@ -10,7 +10,9 @@ const SMALL_MIB = 100, LARGE_MIB = 10 * SMALL_MIB;
 /** Scattered writes of 64 KiB between two backups. */
 const WRITES = 128;
 
-/** What off-site backups of a running VM upload, with data that does not compress, and the daemon's memory. */
+/**
+ * What off-site backups of a running VM upload, with data that does not compress, and the daemon's memory.
+ */
 const bench: Bench = async ({ skip }) => {
   if (Deno.uid() !== 0) {
     skip("off-site backups", "a lab needs root");

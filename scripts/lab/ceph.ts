@@ -9,7 +9,10 @@ const PACKAGES = ["ceph-mon", "ceph-osd", "radosgw"];
 /** The gateway's account. Always pass its keys: S3 clients without any ask a cloud's metadata service. */
 export const S3_USER = { uid: "lab", accessKey: "labaccess", secretKey: "lab-secret-key" } as const;
 
-/** A Ceph cluster with cephx, one monitor and one OSD on a sparse file. It runs beside the labs, so it can outlive one. */
+/**
+ * A Ceph cluster with cephx, one monitor and one OSD on a sparse file. It runs beside the labs, so it can
+ * outlive one.
+ */
 export class Ceph implements AsyncDisposable {
   readonly #held = new AsyncDisposableStack();
 

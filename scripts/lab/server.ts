@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import { awaitedLater } from "../../lib/std/background.ts";
 import { until } from "./until.ts";
 
 /**
@@ -12,7 +13,7 @@ export async function startServer(
   const args = ["--pdeathsig", "KILL", ...argv];
   const child = new Deno.Command("setpriv", { args, stdin: "null", stdout: "null", stderr: "piped" }).spawn();
   let said: string | undefined;
-  const ended = child.output().then(({ stderr }) => said = new TextDecoder().decode(stderr));
+  const ended = awaitedLater(child.output().then(({ stderr }) => said = new TextDecoder().decode(stderr)));
   await using held = new AsyncDisposableStack();
   held.defer(async () => {
     if (said === undefined) child.kill("SIGKILL");

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-/** The real libguestfs, for the built daemon on libvirt's test driver. Lab hosts cannot build its appliance. */
+/**
+ * The real libguestfs, for the built daemon on libvirt's test driver. Lab hosts cannot build its appliance.
+ */
 import assert from "node:assert/strict";
 import { EXECUTABLE } from "../../scripts/executable.ts";
 import { kernelTree } from "../../scripts/kernel_guest/image.ts";

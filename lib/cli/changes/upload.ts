@@ -102,7 +102,10 @@ async function send(
   });
 }
 
-/** A file with its extents, or a VM's folder. Descriptors are untrusted, so they never choose what is uploaded. */
+/**
+ * A file with its extents, or a VM's folder. Descriptors are untrusted, so they never choose what is
+ * uploaded.
+ */
 async function filesAt(source: string): Promise<LocalFile[]> {
   const stat = (path: string) => Deno.stat(path).catch(unreadable(path));
   const { isDirectory, isFile } = await stat(source), paths = isFile ? [source] : [];

@@ -89,7 +89,9 @@ async function qcow2(image: Slice, { isQuick, mayHaveBase = false }: Probe): Pro
   return virtualBytes;
 }
 
-/** Whether the last cluster in use is in the file. That takes two reads, where the L2 tables take thousands. */
+/**
+ * Whether the last cluster in use is in the file. That takes two reads, where the L2 tables take thousands.
+ */
 async function hasAllClusters(image: Slice, header: Buffer): Promise<boolean> {
   const cluster = 2 ** header.readUInt32BE(20), width = 2 ** (header[7] === 3 ? header.readUInt32BE(96) : 4);
   const table = await image.exactly(Number(header.readBigUInt64BE(48)), cluster * header.readUInt32BE(56));

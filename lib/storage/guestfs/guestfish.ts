@@ -50,7 +50,9 @@ export class Guestfish implements AsyncDisposable {
     return this.#child.status;
   }
 
-  /** Runs a command, and returns its output. A failure ends the session, unless the command begins with "-". */
+  /**
+   * Runs a command, and returns its output. A failure ends the session, unless the command begins with "-".
+   */
   async ask(command: string, ...args: readonly string[]): Promise<string> {
     await this.#send(command, args, `echo ${this.#marker}`);
     let answer = "", tail = "";

@@ -56,7 +56,9 @@ export class Restic {
     }
   }
 
-  /** The output of a command that only reads. It takes no lock, so it works on a full or locked repository. */
+  /**
+   * The output of a command that only reads. It takes no lock, so it works on a full or locked repository.
+   */
   async read(...args: readonly string[]): Promise<string> {
     const lines: string[] = [];
     await this.#run(["--no-lock", "--json", ...args], (line) => lines.push(line));

@@ -157,7 +157,9 @@ export class BackupSchedule {
     }
   }
 
-  /** Reports and retries a failure. @param run returns when it is due again, or undefined if it is still due */
+  /**
+   * Reports and retries a failure. @param run returns when it is due again, or undefined if it is still due
+   */
   async #unlessQuiet(
     kind: Kind,
     { key, vm, rule }: { key: string; vm: string; rule: { everyMs?: number; name?: string } },

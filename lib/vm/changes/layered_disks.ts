@@ -32,7 +32,9 @@ export function layerObstacles(
   }));
 }
 
-/** The disks whose snapshots a restore gives up. It does so if a file is lost, since they cannot be merged. */
+/**
+ * The disks whose snapshots a restore gives up. It does so if a file is lost, since they cannot be merged.
+ */
 export async function abandonedDisks(
   paths: Pick<HostPaths, "modifiedAt">,
   xml: string,

@@ -64,7 +64,9 @@ export async function planRestore(
   });
 }
 
-/** After an update, returns the firmware to a backup too, unless a disk that may need the present one stays. */
+/**
+ * After an update, returns the firmware to a backup too, unless a disk that may need the present one stays.
+ */
 export async function finishInPlace(
   storage: Options["storage"],
   uuid: string,

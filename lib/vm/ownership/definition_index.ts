@@ -147,7 +147,9 @@ export class DefinitionIndex {
     if (text !== await registry.readIndex().catch(() => undefined)) await registry.writeIndex(text);
   }
 
-  /** The possible backing files of a local VM's image, as indexed before its pool hung. Undefined if unknown. */
+  /**
+   * The possible backing files of a local VM's image, as indexed before its pool hung. Undefined if unknown.
+   */
   async recallBases(image: string): Promise<readonly string[] | undefined> {
     const entries = Object.entries(this.#published.entries)
       .filter(([, { files }]) => files.some(({ path, kind }) => path === image && kind !== "raw"));
