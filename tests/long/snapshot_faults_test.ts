@@ -18,7 +18,7 @@ const CASES: readonly (readonly [string, boolean, string])[] = [
     true,
     "deleted.defined forget.done merging merged.done merged.defined merged remove.done",
   ],
-  ["delete b --yes", true, "merging pausing paused switched merged.defined merged resume.done"],
+  ["delete b --yes", true, "merging pausing paused switched resumed merged.defined merged resume.done"],
   ["delete a --yes", false, "merge.done merge.defined"],
   ["delete b --yes", false, "merge.done merge.defined"],
   ["revert a --yes", false, "created reverted.defined reverted variables.done remove.done"],
@@ -72,7 +72,7 @@ for (
   const [command, point] of [["create c", "taken"], ["delete b --yes", "merging"], [
     "delete b --yes",
     "switched",
-  ]]
+  ], ["delete b --yes", "resumed"]]
 ) {
   Deno.test(`the next host finishes what a host has left that died at ${point}`, async () => {
     await using lab = await TestLab.up({ hosts: 2 });

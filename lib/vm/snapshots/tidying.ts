@@ -8,6 +8,7 @@ import { VirtxError } from "../../model/error.ts";
 import { variablesPath } from "../../model/paths.ts";
 import * as trees from "../../model/snapshot_tree.ts";
 import { delay } from "../../std/delay.ts";
+import { isSameData } from "../../std/json.ts";
 import type { OperationControl } from "../operations/operation_handle.ts";
 import type { LayeredVm, LayeredVmOptions, LayerState } from "./layered_vm.ts";
 
@@ -43,7 +44,7 @@ export class Tidying {
     for (;;) {
       const state = await this.vm.read();
       const step = trees.nextStep(state.tree, state.chains);
-      // The guest is paused for this step, which touches no file: one write, after it, is enough.
+      // The guest may be paused for this step, which touches no file: one write, after it, is enough.
       const isPivot = step?.kind === "merged" && trees.childrenOf(state.tree, step.layer).length === 0;
       if (!isPivot) await this.vm.record(state.xml);
       if (step === undefined || !kinds.includes(step.kind)) return state;
@@ -57,7 +58,7 @@ export class Tidying {
   }
 
   async #take({ xml, live, tree, used }: LayerState, step: trees.TidyStep): Promise<void> {
-    const { hypervisor, storage: { layers, variables } } = this.o;
+    const { layers, variables } = this.o.storage;
     const { uuid } = this.vm;
     switch (step.kind) {
       case "merged": {
@@ -68,11 +69,8 @@ export class Tidying {
         for (const file of closed) if (await layers.find(file)) await layers.rebase(file, parent);
         return;
       }
-      case "resume": {
-        const { state, reason } = await hypervisor.state(uuid);
-        if (state === DomainState.paused && reason === PausedReason.user) await hypervisor.resume(uuid);
-        return;
-      }
+      case "resume":
+        return await this.#resume();
       case "variables": {
         const snapshot = tree.snapshots.find(({ id }) => id === tree.current);
         if (snapshot === undefined || live !== undefined || variablesFile(xml) !== variablesPath(uuid)) {
@@ -89,6 +87,12 @@ export class Tidying {
       default:
         return await layers.remove(trees.fileOf(step.layer));
     }
+  }
+
+  async #resume(): Promise<void> {
+    const { hypervisor } = this.o, { uuid } = this.vm;
+    const { state, reason } = await hypervisor.state(uuid);
+    if (state === DomainState.paused && reason === PausedReason.user) await hypervisor.resume(uuid);
   }
 
   async #merge(state: LayerState, layer: trees.Layer): Promise<void> {
@@ -132,7 +136,7 @@ export class Tidying {
       const live = await hypervisor.liveXml(uuid);
       if (!chainsIn(live).get(layer.disk)?.includes(file)) return;
       if (!exists) throw new VirtxError("storage", "QEMU has stopped merging: a pool is full or fails");
-      if (isTop && mirrorTo(live, parent)?.isReady) return await this.#switchOver(tree, target);
+      if (isTop && mirrorTo(live, parent)?.isReady) return await this.#switchOver(tree, layer, target);
       if (this.signal?.aborted) {
         await hypervisor.mirrors.cancel(uuid, target);
         throw new VirtxError("cancelled", "it was cancelled");
@@ -141,7 +145,7 @@ export class Tidying {
     }
   }
 
-  async #switchOver(tree: trees.SnapshotTree, target: string): Promise<void> {
+  async #switchOver(tree: trees.SnapshotTree, layer: trees.Layer, target: string): Promise<void> {
     const { hypervisor, fault } = this.o;
     const { uuid } = this.vm;
     // A guest that somebody else has paused stays so.
@@ -152,6 +156,14 @@ export class Tidying {
       await fault?.("snapshot.paused");
       await hypervisor.mirrors.switchOver(uuid, target);
       await fault?.("snapshot.switched");
+      // libvirt has usually put the parent into the definition. Then the tree can follow after the pause.
+      const xml = await hypervisor.definition(uuid);
+      if (!isRunning || !isSameData(chainsIn(xml).get(layer.disk), trees.chainOf(tree, layer).slice(1))) {
+        return;
+      }
+      await this.vm.record(xml);
+      await this.#resume();
+      await fault?.("snapshot.resumed");
     } finally {
       await this.run(URGENT);
     }
