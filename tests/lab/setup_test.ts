@@ -35,7 +35,8 @@ async function must(host: LabHost, ...argv: readonly string[]): Promise<string> 
 async function files(host: LabHost): Promise<string> {
   const places = "/etc/serf /etc/virtxd /etc/systemd /etc/pki /etc/libvirt /usr/local/bin /var/lib/virtxd " +
     "/vms/.virtxd/cluster.json";
-  const others = "! -name snapshot ! -name access.json ! -name storage.json ! -name 'seen-*'";
+  const others =
+    "! -name snapshot ! -name access.json ! -name issued.json ! -name storage.json ! -name 'seen-*'";
   const find = `find ${places} -type f -size -100k ${others} -exec sha256sum {} + 2>/dev/null | sort`;
   return await host.exec(["sh", "-c", find]);
 }
