@@ -63,12 +63,12 @@ export async function withHostFiles(
       const { source = "" } = disk;
       if (!isHostFile(source)) return disk;
       const staged = await onStorage(`Cannot move disk "${source}"`, async () => {
-        const file = await fileOf(hypervisor, xml, source), { kind } = diskRef(file);
+        const file = await fileOf(hypervisor, xml, source), { medium, inFilePool } = diskRef(file);
         const [{ format = "" } = {}, ...bases] = declaredChain(xml, source);
-        if (kind === "hostFile") return await storage.appliances.hostFile([{ file, format }, ...bases]);
-        if (kind !== "file") {
+        if (medium !== "file") {
           throw new VirtxError("invalid", "its libvirt pool is missing, or is no directory");
         }
+        if (!inFilePool) return await storage.appliances.hostFile([{ file, format }, ...bases]);
         if (file.endsWith(`.${format}`) && bases.length === 0) return await storage.layers.content([file]);
         throw new VirtxError(
           "invalid",

@@ -51,7 +51,7 @@ export const BROKEN_RULES: readonly BrokenRule[] = [
       },
       {
         file: "lib/vm/changes/updates.ts",
-        find: "editDomainXml(before, plan.def, context)",
+        find: "editDomainXml(pruned(before), plan.def, context)",
         put: "buildDomainXml(uuid, plan.def, context)",
       },
     ],

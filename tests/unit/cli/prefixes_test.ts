@@ -79,7 +79,7 @@ const WORDS: Readonly<Record<string, string>> = {
 
 Deno.test("no command harms an object that was only named by a prefix", async (t) => {
   await using daemon = await SecuredDaemon.start();
-  const file = daemon.root.at("line");
+  const file = daemon.root.at("line.ova"); // imports go by the extension
   await Deno.writeTextFile(file, "ssh-ed25519 AAAA\n");
   const env = {
     VIRTX_API_SERVER: `unix:${daemon.socket}`,

@@ -8,6 +8,7 @@ Deno.test("a binary body arrives as sent, and is refused if a client has encoded
       binaryBody(
         new Request("http://localhost/", { method: "PUT", body: '"a"', headers: { "content-type": type } }),
       ),
+      (chunk) => chunk.slice(), // freed at the next read
     );
   assert.deepEqual(await read("application/octet-stream"), [new TextEncoder().encode('"a"')]);
   await assert.rejects(read("application/json"), /not as JSON/);

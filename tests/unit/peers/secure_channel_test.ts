@@ -194,19 +194,22 @@ Deno.test("a host that was removed is asked nothing, also on connections that ar
 Deno.test("a host whose own certificate does not count any more says so, instead of blaming the others", async () => {
   using scene = await Scene.start();
   const { authority } = scene;
-  const ask = async (held: CurrentCredentials) => {
+  const ask = async (held: CurrentCredentials, says: RegExp) => {
     using client = new PeerClient({ credentials: held });
     for (const method of ["GET", "POST"]) {
       await assert.rejects(scene.ask(method, "/a", {}, client), (error) => {
         assert.ok(error instanceof VirtxError && error.kind === "unreachable");
-        assert.match(error.message, /this host .*virtxd join/);
+        assert.match(error.message, says);
         return true;
       });
     }
   };
-  await ask(new CurrentCredentials(await certified(authority, HERE, Date.now() - 40 * DAY_MS)));
+  await ask(
+    new CurrentCredentials(await certified(authority, HERE, Date.now() - 40 * DAY_MS)),
+    /this host has expired .* not renewed yet/,
+  );
   scene.here.revoke(new Map([[HERE, Date.now() + DAY_MS]]));
-  await ask(scene.here);
+  await ask(scene.here, /this host .*virtxd join/);
   assert.deepEqual(scene.heard, []);
 });
 
