@@ -139,7 +139,7 @@ export class EndLog implements AsyncDisposable {
     for (const [vm, run] of this.#runs) {
       const wasExpired = run.expired !== undefined;
       if (this.#inherited.has(run) || !(wasExpired || vms.has(vm))) continue;
-      if (wasExpired && !this.#hasQemu(vm)) await this.#end(vm, run, "crashed");
+      if (wasExpired && !this.hasQemu(vm)) await this.#end(vm, run, "crashed");
       else if (wasExpired !== vms.has(vm)) {
         run.expired = wasExpired ? undefined : this.#o.clock();
         this.#store();
@@ -180,7 +180,7 @@ export class EndLog implements AsyncDisposable {
       if (run?.rebooted && isActive(domain)) await this.#end(vm, run, "host_down");
       else if (run && isActive(domain)) this.#inherited.delete(run);
       if (isActive(domain) === this.#runs.has(vm) || domain.arriving) continue;
-      if (isActive(domain) && this.of(vm)?.cause === "lease_lost" && !this.#hasQemu(vm)) continue;
+      if (isActive(domain) && this.of(vm)?.cause === "lease_lost" && !this.hasQemu(vm)) continue;
       const before = this.#runs.get(vm);
       const told = await hypervisor.state(vm).catch(
         unlessDefect(log, "cannot read a domain's state", { vm }),
@@ -253,7 +253,7 @@ export class EndLog implements AsyncDisposable {
     return left === 0 || (this.#inherited.has(run) && leases.member?.joinedAt !== undefined);
   }
 
-  #hasQemu(vm: string): boolean {
+  hasQemu(vm: string): boolean {
     const xml = this.#o.monitor.domain(vm)?.xml;
     return this.#o.hypervisor.qemuPid(vm, xml && libvirtName(xml)) !== undefined;
   }

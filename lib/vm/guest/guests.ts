@@ -53,7 +53,7 @@ export interface GuestsOptions {
   readonly operationLog: OperationLog;
   readonly registrySync: RegistrySync;
   readonly powerOffs: PowerOffs;
-  readonly ends?: Pick<EndLog, "of" | "expecting" | "cancelRestart"> | undefined;
+  readonly ends?: Pick<EndLog, "of" | "expecting" | "cancelRestart" | "hasQemu"> | undefined;
   readonly inventory: Inventory;
   readonly runs: Pick<BackupRuns, "giveWay">;
   /** See Snapshots.continuing. */
@@ -104,7 +104,8 @@ export class Guests {
     const { ends, vms } = this.#o;
     if (ends?.of(uuid)?.restarts) {
       if (!mode.isDryRun) await ends.cancelRestart(uuid);
-      if (OFF.includes(vms.find(uuid, "stop").runstate)) return;
+      // libvirt may hang on the dead guest until the storage is back.
+      if (!ends.hasQemu(uuid) || OFF.includes(vms.find(uuid, "stop").runstate)) return;
     }
     const stop = () => this.#stop(uuid, force, mode);
     await (ends && !mode.isDryRun ? ends.expecting(uuid, force === 0 ? "stop" : "kill", stop) : stop());
