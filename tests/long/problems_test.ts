@@ -41,7 +41,7 @@ Deno.test("faults are listed on every host, and mailed", async (t) => {
     virtx notify test ops
     mkdir /vms/ds/small /vms/ds/far /tmp/far
     for vm in lost bare saved rotten; do
-      virtx vm create --name $vm --host virt3 --memory 64MiB --disk size=1MiB,path=/vms/ds/$vm.qcow2
+      virtx vm create -q --name $vm --host virt3 --memory 64MiB --disk size=1MiB,path=/vms/ds/$vm.qcow2 >$vm
     done
     virtx vm backup rotten`);
   const far = held.use(await FuseStorage.mount(ha.host(3), { from: "/tmp/far", at: "/vms/ds/far" }));
@@ -117,12 +117,12 @@ Deno.test("faults are listed on every host, and mailed", async (t) => {
     repair: "virtx vm update saved --backup-pool /vms",
   }, {
     title: "backup_damaged: cluster",
-    cause: "truncate -s 512 /vms/ds/.virtxd/backups/$(virsh domuuid rotten)/*/disk0.qcow2 && " +
+    cause: "truncate -s 512 /vms/ds/.virtxd/backups/$(cat rotten)/*/disk0.qcow2 && " +
       "! virtx backup verify rotten",
     repair: "virtx backup delete rotten --all --yes",
   }, {
     title: "vm_undefined: vm lost",
-    cause: "virsh dumpxml lost >lost.xml && virsh undefine lost --keep-nvram",
+    cause: "virsh dumpxml $(cat lost) >lost.xml && virsh undefine $(cat lost) --keep-nvram",
     repair: "virsh define lost.xml",
   }, {
     title: "disk_missing: host virt3",

@@ -112,7 +112,7 @@ trash list => 0.vmname 0.vmuuid
 trash restore copy => 0.vmuuid 0.files.0
 trash empty --all --yes => 0.uuid
 trash empty --all --yes => length=0
-image add raw /vms/ds/late.raw --dry-run => name=raw
+image add raw /vms/ds/late.raw --dry-run => 0.name=raw
 image add raw /vms/ds/late.raw => 0.name=raw
 image list => 0.name=base
 image dependents base => length=0
