@@ -32,6 +32,7 @@ function newSecret(bytes: number): string {
 /** Adds the keys of a host, which belong into its own directories for keys only. */
 async function addKeys(canaries: Canaries, host: LabHost): Promise<void> {
   const places = new RegExp(`^${host.name} (${STATE}/pki|/etc/pki)/`);
+  const holders = new RegExp(`^virt\\d ${STATE}/pki/authority\\.pem$`); // both hosts hold the CA
   for (const file of ["host.pem", "qemu.pem", "authority.pem"]) {
     const { code, stdout } = await host.run(["cat", `${STATE}/pki/${file}`]);
     if (code !== 0 && file === "authority.pem") continue; // only holders have it
@@ -41,7 +42,7 @@ async function addKeys(canaries: Canaries, host: LabHost): Promise<void> {
       canaries.add(
         `key ${at + 1} of ${host.name}'s ${file}`,
         second.startsWith("-") ? first : second,
-        places,
+        file === "authority.pem" ? holders : places,
       );
     }
   }
