@@ -346,7 +346,8 @@ export class Backups implements BackupUseCases {
           : await beginGuestBackup(this.#o, { ...plan, bandwidthMiB, isOffsite }, control);
         // A guest has a CPU of its host in the place of host-model.
         const definition = await hypervisor.definition(uuid);
-        await saveMachineState(storage, place, definition, original === undefined, control);
+        const save = () => saveMachineState(storage, place, definition, original === undefined, control);
+        await unlessPoolHangs(store, place.pool, signal, save);
         return { place, begun, xml: definition };
       });
     }, { signal });
@@ -397,7 +398,8 @@ export class Backups implements BackupUseCases {
     const contents = await this.#measured(original, place, paths);
     const files: string[] = [];
     for (const [index, { bytes }] of contents.entries()) {
-      files.push(await store.createImage(place, index, bytes));
+      const create = () => store.createImage(place, index, bytes);
+      files.push(await unlessPoolHangs(store, place.pool, undefined, create));
     }
     const disks = paths.map((path, index) => ({
       path,

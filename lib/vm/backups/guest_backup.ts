@@ -11,7 +11,7 @@ import type { Manifest } from "../../storage/backup_manifest.ts";
 import type { BackupPlace, BackupStore, StoredBackup } from "../../storage/backup_store.ts";
 import { type FreezeOptions, whileFrozen } from "../guest/freezes.ts";
 import type { OperationControl } from "../operations/operation_handle.ts";
-import { type Stage, stagingPools } from "./staging.ts";
+import { type Stage, stagingPools, unlessPoolHangs } from "./staging.ts";
 
 /** How often libvirt is asked whether the copy is ready: soon at first, because most are small. */
 const FIRST_LOOK_MS = 20, LOOK_MS = 250;
@@ -68,7 +68,12 @@ export async function beginGuestBackup(o: Options, plan: GuestBackupPlan, contro
     const parent = base === undefined
       ? undefined
       : previous && { name: previous.name, id: previous.manifest.id };
-    const file = await store.createImage(place, index, bytes, base);
+    const file = await unlessPoolHangs(
+      store,
+      place.pool,
+      undefined,
+      () => store.createImage(place, index, bytes, base),
+    );
     disks.push({ path, bytes, parent, why, tracked: disk.tracked });
     copied.push({ ...disk, file, since: parent && checkpointOf(parent.id) });
   }

@@ -56,7 +56,7 @@ export async function stagingPools(
 export async function unlessPoolHangs<T>(
   store: Pick<BackupStore, "probe">,
   pool: string,
-  signal: AbortSignal,
+  signal: AbortSignal | undefined,
   task: (signal: AbortSignal) => Promise<T>,
   lookMs: number = LOOK_MS,
 ): Promise<T> {
