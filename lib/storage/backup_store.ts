@@ -11,7 +11,10 @@ import { isUuid } from "../model/uuid.ts";
 import { AtomicDirectory } from "../posix/atomic_directory.ts";
 import { errnoCode } from "../posix/errno.ts";
 import type { Tree } from "../posix/tree.ts";
+import { awaitedLater } from "../std/background.ts";
 import { parseIfJson } from "../std/json.ts";
+import { alsoAbortedBy } from "../std/notices.ts";
+import { settlesWithin } from "../std/timeout.ts";
 import type { BackupAlerts } from "./backup_alerts.ts";
 import {
   decodeManifest,
@@ -35,7 +38,8 @@ export const MANIFEST = "backup.json", MANIFEST_MAX_BYTES = 1 << 20;
 /** Twice the largest UEFI variables. */
 const STATE_MAX_BYTES = 128 << 20;
 const TESTED = "drill.json";
-const SCRATCH = ".scratch";
+/** A write fails after so many probes in a row have found its pool hung. */
+const HUNG_PROBES = 10, PROBE_MS = 2_000;
 /** Markers that verification leaves: `<file>.damaged`, and the time of its last run. */
 export const DAMAGED = ".damaged", VERIFIED = "verified";
 /** `offsite.<repository ID>` marks a backup that an off-site target has. */
@@ -57,6 +61,22 @@ export interface StoredBackup extends BackupPlace {
   readonly damaged: readonly string[];
   /** The IDs of the repositories to which it was uploaded. */
   readonly uploaded?: readonly string[];
+}
+
+/** Where QEMU writes a disk before it is copied into its backup. Holes cost 32 times less if it is coarse. */
+export interface Stage {
+  readonly pool: string;
+  readonly isCoarse: boolean;
+}
+
+/** The image of a disk in a backup that is being made. */
+export interface NewBackupImage {
+  /** The real path that QEMU writes to: the stage, if there is one. */
+  readonly file: string;
+  /** Copies a disk that no guest has open into the image. */
+  fill(content: MeasuredContent, signal: AbortSignal, bandwidthMiB?: number): Promise<void>;
+  /** Moves the stage, if any, into the image. */
+  unstage(signal: AbortSignal, bandwidthMiB?: number): Promise<void>;
 }
 
 /** A file of a backup, by name and by real path. */
@@ -118,6 +138,26 @@ export class BackupStore {
       ),
     );
     return { answering: pools.filter((_, at) => !hangs[at]), hung: pools.filter((_, at) => hangs[at]) };
+  }
+
+  /**
+   * Runs a task that writes to a pool. Unlike reads, writes never time out. So if the pool hangs, this aborts
+   * the task and does not wait for its end. The store's own writes come through here.
+   */
+  async guard<T>(
+    { pool }: Pick<BackupPlace, "pool">,
+    task: (signal: AbortSignal) => Promise<T>,
+    signal?: AbortSignal,
+    probeMs: number = PROBE_MS,
+  ): Promise<T> {
+    const hung = new AbortController(), result = awaitedLater(task(alsoAbortedBy(signal, hung.signal)));
+    for (let probes = 0; !await settlesWithin(probeMs, result);) {
+      probes = (await this.probe([pool])).hung.length > 0 ? probes + 1 : 0;
+      if (probes < HUNG_PROBES) continue;
+      hung.abort(new VirtxError("storage_unavailable", `pool ${pool} has stopped answering`));
+      throw hung.signal.reason;
+    }
+    return await result;
   }
 
   /** Undefined if it is not complete, or of a later version. */
@@ -290,7 +330,11 @@ export class BackupStore {
 
   /** Writes a file beside the disks. */
   async writeState(place: BackupPlace, name: string, content: Uint8Array<ArrayBuffer>): Promise<void> {
-    await this.#o.tree.files.write(this.file(place, name), content, PRIVATE_FILE);
+    await this.guard(place, () => this.#o.tree.files.write(this.file(place, name), content, PRIVATE_FILE));
+  }
+
+  async removeState(place: BackupPlace, name: string): Promise<void> {
+    await this.guard(place, () => this.#o.tree.files.unlink(this.file(place, name)));
   }
 
   /**
@@ -303,14 +347,14 @@ export class BackupStore {
     now: number,
     hashing: Hashing,
   ): Promise<readonly StoredBackup[]> {
-    const { files } = this.#o.tree, results: StoredBackup[] = [];
+    const results: StoredBackup[] = [];
     for (const backup of backups) {
       const damaged: string[] = backup.damaged.filter((name) => name === MANIFEST);
       for (const one of this.#filesOf(backup)) {
         if (!await this.#matches(one, hashing)) {
           damaged.push(one.name);
           await this.#condemn(one);
-        } else if (backup.damaged.includes(one.name)) await files.unlink(one.file + DAMAGED);
+        } else if (backup.damaged.includes(one.name)) await this.removeState(backup, one.name + DAMAGED);
       }
       await this.#mark(backup, VERIFIED, String(now));
       results.push({ ...backup, damaged });
@@ -406,44 +450,62 @@ export class BackupStore {
   }
 
   /**
-   * Creates the empty image of a disk, and returns its real path.
+   * Creates the empty image of a disk, and its stage.
    * @param parent the backup and the file there on which it builds
    */
-  async createImage(place: BackupPlace, index: number, bytes: number, parent?: string): Promise<string> {
-    const { tree, qemuImg } = this.#o;
-    const file = this.file(place, diskFile(index));
-    await makeForGuests(tree, directoryOf(place));
-    await tree.files.create(file, PRIVATE_FILE);
-    await qemuImg.createOverlay(file, parent && `../${parent.split("/").slice(-2).join("/")}`, bytes, false);
-    return file;
-  }
-
-  /** Copies a disk that no guest has open into its image. */
-  async fill(
-    file: string,
-    content: MeasuredContent,
-    signal: AbortSignal,
-    bandwidthMiB?: number,
-  ): Promise<void> {
-    await this.#o.qemuImg.fill(
-      content,
-      { path: file, format: "qcow2", maxMiB: toMiB(content.bytes), bandwidthMiB },
-      signal,
-    );
-  }
-
-  /** Creates a temporary image for QEMU to write instead of `image`. Holes cost 32 times less in it. */
-  async createScratch(image: string, bytes: number): Promise<string> {
-    await this.#o.tree.files.create(image + SCRATCH, PRIVATE_FILE);
-    await this.#o.qemuImg.createCoarse(image + SCRATCH, bytes);
-    return image + SCRATCH;
-  }
-
-  /** Moves the data of that temporary image into `image`, without the holes. */
-  async compact(image: string, signal: AbortSignal, bandwidthMiB?: number): Promise<void> {
-    const { files } = this.#o.tree;
-    await this.fill(image, await contentOf(files, image + SCRATCH, "qcow2"), signal, bandwidthMiB);
-    await files.unlink(image + SCRATCH);
+  async createImage(
+    place: BackupPlace,
+    index: number,
+    bytes: number,
+    parent?: string,
+    stage?: Stage,
+  ): Promise<NewBackupImage> {
+    const { tree, tree: { files }, qemuImg } = this.#o, image = this.file(place, diskFile(index));
+    const file = !stage
+      ? image
+      : stage.pool === place.pool
+      ? `${image}.stage`
+      : tree.at(stageOf(stage.pool, place.vm, index));
+    await this.guard(place, async () => {
+      await makeForGuests(tree, directoryOf(place));
+      await files.create(image, PRIVATE_FILE);
+      await qemuImg.createOverlay(
+        image,
+        parent && `../${parent.split("/").slice(-2).join("/")}`,
+        bytes,
+        false,
+      );
+    });
+    if (stage) {
+      await this.guard(stage, async () => {
+        await makeForGuests(tree, rootIn(stage.pool));
+        await files.unlink(file);
+        await files.create(file, PRIVATE_FILE);
+        await (stage.isCoarse
+          ? qemuImg.createCoarse(file, bytes)
+          : qemuImg.createOverlay(file, undefined, bytes, false));
+      });
+    }
+    // An increment keeps its zeros, which hide data of its parent.
+    const fill: NewBackupImage["fill"] = (content, signal, bandwidthMiB) =>
+      this.guard(
+        place,
+        (signal) =>
+          parent
+            ? qemuImg.commit({ ...content, bases: [{ file: image, format: "qcow2" }] }, signal, bandwidthMiB)
+            : qemuImg.fill(
+              content,
+              { path: image, format: "qcow2", maxMiB: toMiB(bytes), bandwidthMiB },
+              signal,
+            ),
+        signal,
+      );
+    const unstage: NewBackupImage["unstage"] = async (signal, bandwidthMiB) => {
+      if (!stage) return;
+      await fill(await contentOf(files, file, "qcow2"), signal, bandwidthMiB);
+      await this.guard(stage, () => files.unlink(file));
+    };
+    return { file, fill, unstage };
   }
 
   /** The pool of a disk. /vms for one that is in no other. */
@@ -451,61 +513,18 @@ export class BackupStore {
     return this.#pools.findLast((pool) => isBelow(disk, pool)) ?? SHARED_ROOT;
   }
 
-  /** Creates a temporary image in another pool than the backup's, and returns its real path. */
-  async createStage(
-    pool: string,
-    vm: string,
-    index: number,
-    bytes: number,
-    isCoarse: boolean,
-  ): Promise<string> {
-    const { tree, qemuImg } = this.#o, file = tree.at(stageOf(pool, vm, index));
-    await makeForGuests(tree, rootIn(pool));
-    await tree.files.unlink(file);
-    await tree.files.create(file, PRIVATE_FILE);
-    await (isCoarse
-      ? qemuImg.createCoarse(file, bytes)
-      : qemuImg.createOverlay(file, undefined, bytes, false));
-    return file;
-  }
-
-  /** Copies it into the backup's image. An increment keeps its zeros, which hide data of its parent. */
-  async unstage(
-    stage: string,
-    image: string,
-    isIncrement: boolean,
-    signal: AbortSignal,
-    bandwidthMiB?: number,
+  /** @param pools that of each disk. It may be staged there, or in /vms */
+  async discardStages(
+    { vm, pool: target }: Omit<BackupPlace, "name">,
+    pools: readonly string[],
   ): Promise<void> {
-    const content = await contentOf(this.#o.tree.files, stage, "qcow2");
-    if (!isIncrement) return await this.fill(image, content, signal, bandwidthMiB);
-    await this.#o.qemuImg.commit(
-      { ...content, bases: [{ file: image, format: "qcow2" }] },
-      signal,
-      bandwidthMiB,
-    );
-  }
-
-  /** @param pools for each disk, where it may be staged */
-  async discardStages(vm: string, pools: readonly string[]): Promise<void> {
     const { tree } = this.#o;
-    for (const [index, pool] of pools.entries()) {
-      if (!this.#pools.includes(pool) || (await tree.missing(rootIn(pool))).length > 0) continue;
-      await tree.files.unlink(tree.at(stageOf(pool, vm, index)));
+    for (const [index, own] of pools.entries()) {
+      for (const pool of this.#pools.filter((pool) => pool !== target && [own, SHARED_ROOT].includes(pool))) {
+        if ((await tree.missing(rootIn(pool))).length > 0) continue;
+        await this.guard({ pool }, () => tree.files.unlink(tree.at(stageOf(pool, vm, index))));
+      }
     }
-  }
-
-  /** Rewrites a full image in the order of the disk. QEMU's own order varies, which defeats deduplication. */
-  async reorder(
-    place: BackupPlace,
-    index: number,
-    bytes: number,
-    signal: AbortSignal,
-    bandwidthMiB?: number,
-  ): Promise<void> {
-    const image = this.file(place, diskFile(index));
-    await this.#o.tree.files.rename(image, image + SCRATCH);
-    await this.compact(await this.createImage(place, index, bytes), signal, bandwidthMiB);
   }
 
   /** /vms/ds */
@@ -525,14 +544,15 @@ export class BackupStore {
     const measured: Manifest["disks"] = [];
     for (const [index, disk] of disks.entries()) {
       const file = this.file(place, diskFile(index));
-      await files.sync(file);
+      await this.guard(place, () => files.sync(file));
       const { physicalMiB } = await inspectImage(files, file, "qcow2", () => true);
       measured.push({ ...disk, length: (await files.lstat(file))?.size ?? 0, physical: physicalMiB });
     }
     const checksums: Record<string, Checksum> = {};
     for (const name of [...disks.map((_, index) => diskFile(index)), ...STATE_FILES]) {
       const file = this.file(place, name);
-      if (await files.lstat(file)) checksums[name] = await writeChecksums(files, file, { signal });
+      if (!await files.lstat(file)) continue;
+      checksums[name] = await this.guard(place, (signal) => writeChecksums(files, file, { signal }), signal);
     }
     const backup: StoredBackup = {
       ...place,
@@ -540,7 +560,8 @@ export class BackupStore {
       damaged: [],
     };
     for (const { path } of disks) await this.chain(backup, path); // a parent may have been deleted meanwhile
-    await this.#directory(place).write(MANIFEST, () => encodeManifest(backup.manifest), PRIVATE_FILE);
+    const content = encodeManifest(backup.manifest);
+    await this.guard(place, () => this.#directory(place).write(MANIFEST, () => content, PRIVATE_FILE));
     return backup;
   }
 
@@ -553,7 +574,7 @@ export class BackupStore {
     const child = (await this.list(backup.vm, [backup.pool])).find(needs);
     if (child) throw new VirtxError("conflict", `backup ${child.name} builds on it; delete that first`);
     if (isDryRun) return;
-    await this.#directory(backup).remove(MANIFEST);
+    await this.guard(backup, () => this.#directory(backup).remove(MANIFEST));
     await this.discard(backup);
     await this.review(backup.vm, backup.pool);
   }
@@ -564,9 +585,11 @@ export class BackupStore {
     if (!this.#pools.includes(place.pool) || (await tree.missing(directoryOf(place))).length > 0) return;
     const names = await tree.files.names(tree.at(directoryOf(place)));
     if (names.includes(MANIFEST)) return;
-    for (const name of names) await tree.files.unlink(this.file(place, name));
-    await tree.files.rmdirIfEmpty(tree.at(directoryOf(place)));
-    await tree.files.rmdirIfEmpty(tree.at(`${rootIn(place.pool)}/${place.vm}`));
+    await this.guard(place, async () => {
+      for (const name of names) await tree.files.unlink(this.file(place, name));
+      await tree.files.rmdirIfEmpty(tree.at(directoryOf(place)));
+      await tree.files.rmdirIfEmpty(tree.at(`${rootIn(place.pool)}/${place.vm}`));
+    });
   }
 
   /** The real path of a file of a backup. */
@@ -623,8 +646,8 @@ export class BackupStore {
 
   /** A failure is only logged: backups in a full or read-only pool can still be verified. */
   async #mark(backup: StoredBackup, name: string, text: string): Promise<void> {
-    const { tree, log } = this.#o, file = this.file(backup, name);
-    await tree.files.write(file, new TextEncoder().encode(text), PRIVATE_FILE).catch((error) =>
+    const { log } = this.#o, file = this.file(backup, name);
+    await this.writeState(backup, name, new TextEncoder().encode(text)).catch((error) =>
       logFailure(log, "warn", "cannot record the verification of a backup", error, { file })
     );
   }

@@ -35,6 +35,7 @@ export const JobSettingsSchema = z.object({
   parallel: int32("Backups at a time on each host", 16, 1),
   maxhosts: int32("Hosts that run it at a time; 0: all", 64),
   target: text("The off-site target that gets its backups, or empty"),
+  allowstall: flag("Back up without staging space, although a hung pool then stalls the guest").optional(),
   enabled: flag("Whether it runs"),
 });
 

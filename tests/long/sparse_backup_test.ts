@@ -22,7 +22,7 @@ Deno.test("a live backup of an almost empty 10 TiB disk takes the space of its d
     await vm.requireFiles([0, 1].map((n) => `${root}/${name}/disk${n}.qcow2`), vm.content, name);
     await desk.must(`qemu-img compare -U /vms/ds/big.qcow2 ${root}/${name}/disk2.qcow2`);
     assert.ok(disks.every(({ physical }) => physical <= 4), JSON.stringify(disks));
-    assert.equal(await desk.must(`find ${root} -name '*.scratch'`), "");
+    assert.equal(await desk.must(`find ${root} -name '*.stage'`), "");
     return disks.map(({ parent }) => parent !== "");
   };
 

@@ -34,8 +34,8 @@ const REVIEWED: Readonly<Record<string, readonly [calls: number, why: string]>> 
   "scheduler/drain/machine.ts": [1, "its own marker"],
   "storage/appliances.ts": [3, "files in its work directory"],
   "storage/backup_store.ts": [
-    8,
-    "new, staged and scratch files, verification markers, and a backup without a manifest",
+    6,
+    "new and staged files, verification markers, and a backup without a manifest",
   ],
   "storage/checksums.ts": [1, "the list of checksums that it has just created"],
   "storage/drivers/file/creation.ts": [3, "the file that it has just created, proven by its inode"],
@@ -59,7 +59,6 @@ const REVIEWED: Readonly<Record<string, readonly [calls: number, why: string]>> 
   "storage/drivers/lvm/volumes.ts": [2, "an unfinished volume, or one that is deleted on request"],
   "storage/workshop.ts": [2, "its work directories"],
   "vm/backups/backups.ts": [1, "an unfinished backup"],
-  "vm/backups/offsite.ts": [2, "its own markers"],
   "vm/changes/disk_removal.ts": [1, "to the trash, after requireTakes"],
   "vm/changes/libvirt_step.ts": [1, "keeps TPM state and UEFI variables while disks may need them"],
   "vm/guest/autostart.ts": [1, "its own marker"],

@@ -71,6 +71,8 @@ export const BACKUP_JOB_COMMANDS: readonly Command[] = [
       { name: "bandwidth", value: "<size>", summary: "Limit per second and backup; 0: unlimited" },
       { name: "parallel", value: "<n>", summary: "Backups at a time on each host (default: 1)" },
       { name: "max-hosts", value: "<n>", summary: "Hosts that run it at a time; 0: all" },
+      { name: "allow-stall", summary: "Run without staging space; a hung pool then stalls the guest" },
+      { name: "no-allow-stall", summary: "Fail instead (default)" },
       { name: "disable", summary: "Suspend the job" },
       { name: "enable", summary: "Resume it" },
     ],

@@ -30,6 +30,7 @@ export async function set(context: Context, input: Input): Promise<ExitCode> {
     target: input.string("target")?.replace(/^none$/, ""),
     parallel: countOf(input.string("parallel"), "--parallel"),
     maxhosts: countOf(input.string("max-hosts"), "--max-hosts"),
+    allowstall: eitherFlag(input, "allow-stall", "no-allow-stall"),
     enabled: eitherFlag(input, "enable", "disable"),
   };
   await cluster.call("PUT /backup-jobs/{name}", { name, body });

@@ -26,7 +26,7 @@ import { inBackground } from "../../std/background.ts";
 import type { Clock } from "../../std/clock.ts";
 import { parseIfJson } from "../../std/json.ts";
 import type { KeyedMutex } from "../../std/mutex.ts";
-import type { BackupPlace, BackupStore, StoredBackup } from "../../storage/backup_store.ts";
+import type { BackupPlace, BackupStore, NewBackupImage, StoredBackup } from "../../storage/backup_store.ts";
 import type { GuestFiles } from "../../storage/guestfs/guest_files.ts";
 import { toMiB } from "../../storage/image.ts";
 import { Original, type OriginalOptions } from "../changes/clones.ts";
@@ -37,7 +37,6 @@ import type { BackupRuns } from "../local/backup_runs.ts";
 import { beginGuestBackup, endGuestBackup, type PlannedBackupDisk } from "./guest_backup.ts";
 import { alsoAbortedBy } from "../../std/notices.ts";
 import { saveMachineState } from "../changes/machine_state.ts";
-import { unlessPoolHangs } from "./staging.ts";
 
 /** Dependencies of {@link Backups}. Fault points: `backup.` and `marked`, `begun`, `copied`, `finished`. */
 export type BackupsOptions = OriginalOptions & FreezeOptions & {
@@ -56,6 +55,7 @@ type Request = BackupOptions & {
   readonly job?: string | undefined;
   readonly bandwidthMiB?: number | undefined;
   readonly isOffsite?: boolean;
+  readonly mustStage?: boolean | undefined;
 };
 
 /** What the definition of a VM says of a backup that has begun. */
@@ -157,7 +157,7 @@ export class Backups implements BackupUseCases {
       const { answering } = await store.probe([mark.pool]);
       const isComplete = (await store.list(uuid, answering)).some(({ manifest }) => manifest.id === mark.id);
       await endGuestBackup(this.#o, uuid, mark, isComplete);
-      await store.discardStages(uuid, mark.stages);
+      await store.discardStages({ vm: uuid, pool: mark.pool }, mark.stages);
       for (const { pool, name } of [mark, ...mark.abandoned]) {
         await store.discard({ vm: uuid, pool, name }).catch((error) => {
           if (!abandoned || !isHung(error)) throw error;
@@ -337,22 +337,21 @@ export class Backups implements BackupUseCases {
         await vms.refresh(uuid);
         await fault?.("backup.marked");
         const chainMax = request.full ? 1 : Math.min(request.chainMax ?? Infinity, BACKUP_CHAIN_MAX);
-        const requireRoom = (mib: number, pool = place.pool) => this.#requireRoom({ ...place, pool }, mib);
+        const requireRoom = (mib: number, pool: string) => this.#requireRoom({ ...place, pool }, mib);
         const dataMiB = (disk: PlannedBackupDisk) => this.#dataMiB(xml, disk);
         const plan = { place, id, live: xml, paths, previous, chainMax, requireRoom, dataMiB };
         const { bandwidthMiB, isOffsite = this.#o.backupServices.backupTargets.cached.size > 0 } = request;
         const begun = original
           ? await this.#beginOffline(original, place, paths, bandwidthMiB)
-          : await beginGuestBackup(this.#o, { ...plan, bandwidthMiB, isOffsite }, control);
+          : await beginGuestBackup(this.#o, { ...request, ...plan, isOffsite }, control);
         // A guest has a CPU of its host in the place of host-model.
         const definition = await hypervisor.definition(uuid);
-        const save = () => saveMachineState(storage, place, definition, original === undefined, control);
-        await unlessPoolHangs(store, place.pool, signal, save);
+        await saveMachineState(storage, place, definition, original === undefined, control);
         return { place, begun, xml: definition };
       });
     }, { signal });
     const taken = clock();
-    const complete = async (signal: AbortSignal): Promise<StoredBackup> => {
+    return await onStorage(cannot, async () => {
       await fault?.("backup.begun");
       await begun.ended(signal).catch((error) => Promise.reject(signal.aborted ? signal.reason : error));
       await fault?.("backup.copied");
@@ -365,8 +364,7 @@ export class Backups implements BackupUseCases {
       );
       await fault?.("backup.finished");
       return backup;
-    };
-    return await onStorage(cannot, () => unlessPoolHangs(store, place.pool, signal, complete));
+    });
   }
 
   #requireRoom({ pool }: BackupPlace, mib: number): Promise<void> {
@@ -396,10 +394,9 @@ export class Backups implements BackupUseCases {
   ) {
     const { store } = this.#o;
     const contents = await this.#measured(original, place, paths);
-    const files: string[] = [];
+    const images: NewBackupImage[] = [];
     for (const [index, { bytes }] of contents.entries()) {
-      const create = () => store.createImage(place, index, bytes);
-      files.push(await unlessPoolHangs(store, place.pool, undefined, create));
+      images.push(await store.createImage(place, index, bytes));
     }
     const disks = paths.map((path, index) => ({
       path,
@@ -408,7 +405,7 @@ export class Backups implements BackupUseCases {
     }));
     const ended = async (signal: AbortSignal) => {
       for (const [index, content] of contents.entries()) {
-        await store.fill(files[index] ?? "", content, signal, bandwidthMiB);
+        await images[index]?.fill(content, signal, bandwidthMiB);
       }
       await original.requireUnchanged();
     };

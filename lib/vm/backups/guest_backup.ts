@@ -8,21 +8,15 @@ import { layersOver } from "../../domain_xml/disk_files.ts";
 import { VirtxError } from "../../model/error.ts";
 import { delay } from "../../std/delay.ts";
 import type { Manifest } from "../../storage/backup_manifest.ts";
-import type { BackupPlace, BackupStore, StoredBackup } from "../../storage/backup_store.ts";
+import type { BackupPlace, BackupStore, NewBackupImage, StoredBackup } from "../../storage/backup_store.ts";
 import { type FreezeOptions, whileFrozen } from "../guest/freezes.ts";
 import type { OperationControl } from "../operations/operation_handle.ts";
-import { type Stage, stagingPools, unlessPoolHangs } from "./staging.ts";
+import { planStages, type StagedDisk, type StagingRules } from "./staging.ts";
 
 /** How often libvirt is asked whether the copy is ready: soon at first, because most are small. */
 const FIRST_LOOK_MS = 20, LOOK_MS = 250;
-
-/**
- * QEMU records every hole of a full copy. That costs more than the data in a disk of at least this size, and
- * this many times its data. Pull mode could skip holes, but crashes QEMU 7.2 (platform-notes.md).
- */
-const SPARSE_MIN_MIB = 16_384, SPARSE_RATIO = 500;
-/** How much 64 KiB of scattered data grow in a scratch image. */
-const SCRATCH_GROWTH = 32;
+/** How often the free space beside the stages is checked. */
+const RESERVE_MS = 5_000;
 /** The least bytes per second of a limited disk, so that a small one beside a huge one still advances. */
 const SLOWEST = 2 ** 20;
 
@@ -31,8 +25,10 @@ type Options = FreezeOptions & { readonly hypervisor: Hypervisor; readonly store
 /** A disk as the manifest will have it, before its file is measured. */
 export type PlannedBackupDisk = Omit<Manifest["disks"][number], "length" | "physical">;
 
+type Source = StagedDisk & Omit<CopiedDisk, "file"> & { readonly base: string | undefined };
+
 /** What is to be copied. */
-export interface GuestBackupPlan {
+export interface GuestBackupPlan extends StagingRules {
   readonly place: BackupPlace;
   readonly id: string;
   readonly live: string;
@@ -43,10 +39,6 @@ export interface GuestBackupPlan {
   readonly chainMax: number;
   /** MiB/s for all disks together. */
   readonly bandwidthMiB?: number | undefined;
-  /** Whether it may be uploaded. */
-  readonly isOffsite: boolean;
-  /** By default in the backup's pool. @throws VirtxError no_space */
-  readonly requireRoom: (mib: number, pool?: string) => Promise<void>;
   readonly dataMiB: (disk: PlannedBackupDisk) => Promise<number>;
 }
 
@@ -59,8 +51,8 @@ function checkpointOf(id: string): string {
 export async function beginGuestBackup(o: Options, plan: GuestBackupPlan, control?: OperationControl) {
   const { hypervisor, store } = o;
   const { place, id, live, paths, previous } = plan;
-  const [disks, copied]: [PlannedBackupDisk[], CopiedDisk[]] = [[], []];
-  for (const [index, path] of paths.entries()) {
+  const disks: PlannedBackupDisk[] = [], sources: Source[] = [];
+  for (const path of paths) {
     const disk = guestDisks(live).find((one) => one.path === path);
     if (disk === undefined) throw new VirtxError("conflict", `the guest lacks disk "${path}"`);
     const bytes = await hypervisor.diskCapacity(place.vm, disk.target);
@@ -68,36 +60,22 @@ export async function beginGuestBackup(o: Options, plan: GuestBackupPlan, contro
     const parent = base === undefined
       ? undefined
       : previous && { name: previous.name, id: previous.manifest.id };
-    const file = await unlessPoolHangs(
-      store,
-      place.pool,
-      undefined,
-      () => store.createImage(place, index, bytes, base),
-    );
-    disks.push({ path, bytes, parent, why, tracked: disk.tracked });
-    copied.push({ ...disk, file, since: parent && checkpointOf(parent.id) });
+    const planned = { path, bytes, parent, why, tracked: disk.tracked };
+    const since = parent && checkpointOf(parent.id), pool = store.poolOf(path);
+    // An increment within one pool is never staged, so its size does not matter.
+    const changed = since === undefined
+      ? undefined
+      : pool === place.pool
+      ? 0
+      : await hypervisor.backups.changedBytes(place.vm, since, disk.target);
+    const mib = changed === undefined ? await plan.dataMiB(planned) : changed / 2 ** 20;
+    disks.push(planned);
+    sources.push({ ...disk, pool, bytes, mib, base, since, isFull: !parent });
   }
-  const sparse = await sparseDisks(plan, disks), scratched: string[] = [];
-  const stages = await stagesOf(o, plan, disks, sparse), staged: (readonly [string, CopiedDisk])[] = [];
-  const staging = await stagingPools(stages, plan.requireRoom, (text) => control?.warn(text));
-  for (const [index, disk] of copied.entries()) {
-    const { bytes } = sparse.find(({ path }) => path === disk.path) ?? {};
-    const pool = store.poolOf(disk.path);
-    if (staging.has(pool)) {
-      const file = await store.createStage(
-        pool,
-        place.vm,
-        index,
-        disks[index]?.bytes ?? 0,
-        bytes !== undefined,
-      );
-      copied[index] = { ...disk, file };
-      staged.push([file, disk]);
-      continue;
-    }
-    if (bytes === undefined) continue;
-    copied[index] = { ...disk, file: await store.createScratch(disk.file, bytes) };
-    scratched.push(disk.file);
+  const { stages, requireReserve } = await planStages(sources, plan, (text) => control?.warn(text));
+  const copied: (Source & NewBackupImage)[] = [];
+  for (const [index, disk] of sources.entries()) {
+    copied.push({ ...disk, ...await store.createImage(place, index, disk.bytes, disk.base, stages[index]) });
   }
   const checkpoint = { name: checkpointOf(id), disks: trackedTargets(copied) };
   const [since] = copied.flatMap(({ since: name, target: disk }) => name ? [{ name, disk }] : []);
@@ -106,24 +84,18 @@ export async function beginGuestBackup(o: Options, plan: GuestBackupPlan, contro
   const consistency = await whileFrozen(o, place.vm, begin, control);
   const ended = async (signal: AbortSignal) => {
     const share = (plan.bandwidthMiB ?? 0) * 2 ** 20 / disks.reduce((sum, { bytes }) => sum + bytes, 0);
-    for (const [index, { target }] of share > 0 ? copied.entries() : []) {
-      await hypervisor.backups.limit(place.vm, target, Math.max(SLOWEST, share * (disks[index]?.bytes ?? 0)));
+    for (const { target, bytes } of share > 0 ? copied : []) {
+      await hypervisor.backups.limit(place.vm, target, Math.max(SLOWEST, share * bytes));
     }
-    await jobEnded(hypervisor, place.vm, signal, control, staging.requireReserve);
+    await store.guard(
+      place,
+      (signal) => jobEnded(hypervisor, place.vm, signal, control, requireReserve),
+      signal,
+    );
     const job = await hypervisor.migrations.completed(place.vm);
     const isSameGuest = hypervisor.qemuPid(place.vm, libvirtName(live)) === pid;
     if (isSameGuest && job?.operation === JobOperation.backup && job.type === JobType.completed) {
-      for (const [stage, { file, since }] of staged) {
-        await store.unstage(stage, file, since !== undefined, signal, plan.bandwidthMiB);
-      }
-      for (const file of scratched) await store.compact(file, signal);
-      for (const [index, disk] of plan.isOffsite ? disks.entries() : []) {
-        const isOrdered = sparse.includes(disk) || staging.has(store.poolOf(disk.path));
-        if (disk.parent || isOrdered) continue;
-        if (await plan.requireRoom(await plan.dataMiB(disk)).then(() => true, () => false)) {
-          await store.reorder(place, index, disk.bytes, signal, plan.bandwidthMiB);
-        } else control?.warn(`the pool has no room to reorder ${disk.path}, so its upload will be larger`);
-      }
+      for (const disk of copied) await disk.unstage(signal, plan.bandwidthMiB);
       return;
     }
     throw new VirtxError(
@@ -152,48 +124,6 @@ export async function endGuestBackup(
   const targets = isActive ? trackedTargets(guestDisks(await hypervisor.liveXml(uuid))) : [];
   await hypervisor.backups.drop(uuid, checkpointOf(id), isComplete ? [] : targets);
   if (previous) await hypervisor.backups.drop(uuid, checkpointOf(previous), isComplete ? targets : []);
-}
-
-/**
- * Requires room for the full copies; how much has changed in other disks is not known. Returns those that
- * are almost empty, if their scratch images fit as well.
- */
-async function sparseDisks(
-  { dataMiB, requireRoom }: GuestBackupPlan,
-  disks: readonly PlannedBackupDisk[],
-): Promise<readonly PlannedBackupDisk[]> {
-  const sparse: PlannedBackupDisk[] = [];
-  let total = 0, scratch = 0;
-  for (const disk of disks.filter(({ parent }) => parent === undefined)) {
-    const mib = await dataMiB(disk);
-    total += mib;
-    if (disk.bytes / 2 ** 20 < Math.max(SPARSE_MIN_MIB, SPARSE_RATIO * mib)) continue;
-    sparse.push(disk);
-    scratch += SCRATCH_GROWTH * mib;
-  }
-  if (sparse.length > 0 && await requireRoom(total + scratch).then(() => true, () => false)) return sparse;
-  await requireRoom(total);
-  return [];
-}
-
-/** What staging would take for the disks outside the backup's pool. */
-async function stagesOf(
-  { hypervisor, store }: Options,
-  { place, live, dataMiB }: GuestBackupPlan,
-  disks: readonly PlannedBackupDisk[],
-  sparse: readonly PlannedBackupDisk[],
-): Promise<readonly Stage[]> {
-  const stages: Stage[] = [];
-  for (const { path, target } of guestDisks(live)) {
-    const disk = disks.find((one) => one.path === path), pool = store.poolOf(path);
-    if (disk === undefined || pool === place.pool) continue;
-    const changed = disk.parent &&
-      await hypervisor.backups.changedBytes(place.vm, checkpointOf(disk.parent.id), target);
-    const mib = changed === undefined ? await dataMiB(disk) : changed / 2 ** 20;
-    // The tables of qcow2 take up to 128 MiB for each TiB.
-    stages.push({ pool, mib: sparse.includes(disk) ? SCRATCH_GROWTH * mib : mib + disk.bytes / 2 ** 33 });
-  }
-  return stages;
 }
 
 /** The file on which the copy of a disk builds, or why it has to be complete. */
@@ -232,7 +162,7 @@ async function jobEnded(
   control?: OperationControl,
   check?: () => Promise<void>,
 ) {
-  for (let ms = FIRST_LOOK_MS;; ms = Math.min(2 * ms, LOOK_MS)) {
+  for (let ms = FIRST_LOOK_MS, checked = performance.now();; ms = Math.min(2 * ms, LOOK_MS)) {
     const job = await hypervisor.job(uuid).catch(async (error) => {
       throw await hypervisor.isActive(uuid) ? error : new VirtxError("conflict", "the guest has ended");
     });
@@ -246,7 +176,10 @@ async function jobEnded(
         ? signal.reason
         : new VirtxError("timeout", "its job does not end");
     }
-    await check?.();
+    if (performance.now() - checked >= RESERVE_MS) {
+      await check?.();
+      checked = performance.now();
+    }
     await delay(ms);
   }
 }

@@ -24,7 +24,6 @@ import { toMiB } from "../../storage/image.ts";
 import { type Restic, ResticError } from "../../storage/restic/restic.ts";
 import { type BackupSnapshot, listSnapshots, tagsOf } from "../../storage/restic/snapshots.ts";
 import { Staging } from "../../storage/restic/staging.ts";
-import { PRIVATE_FILE } from "../../storage/workshop.ts";
 import type { StoredTarget } from "../../wire/backup_targets.ts";
 import type { OperationControl } from "../operations/operation_handle.ts";
 import type { BackupsOptions } from "./backups.ts";
@@ -115,7 +114,7 @@ export class Offsite {
         log.info("backup uploaded", { ...transfer, ...result });
       }
       await this.#mark(place, UPLOADED + target.id);
-      await store.tree.files.unlink(store.file(place, UPLOADING + target.id));
+      await store.removeState(place, UPLOADING + target.id);
       return result;
     });
   }
@@ -277,8 +276,7 @@ export class Offsite {
   }
 
   async #mark(place: BackupPlace, name: string): Promise<void> {
-    const { store } = this.#o;
-    await store.tree.files.write(store.file(place, name), new Uint8Array(), PRIVATE_FILE);
+    await this.#o.store.writeState(place, name, new Uint8Array());
   }
 }
 

@@ -275,7 +275,11 @@ export class BackupSchedule {
       const options = { pool, full: false, exclude: [], deadline: BACKUP_DEADLINE_S };
       // Older hosts would prune a job's backups by the VM's own rule if they were marked as scheduled.
       const origin = { scheduled: !job, job: job?.name, isOffsite: !!job?.target };
-      const limits = { chainMax: keepTotal(keepOf(plan)), bandwidthMiB: job?.bandwidth };
+      const limits = {
+        chainMax: keepTotal(keepOf(plan)),
+        bandwidthMiB: job?.bandwidth,
+        mustStage: job && !job.allowstall,
+      };
       await track(
         "VmBackup",
         vm,

@@ -1,72 +1,93 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /**
- * Keeps a hung backup pool from the guest. QEMU holds a guest's write until the old data is in the backup,
- * and cannot give up a write that hangs. So it writes to the disk's own pool, and virtxd copies from there.
+ * Chooses where QEMU writes a backup first. It holds a guest's write until the old data is copied, and cannot
+ * give up a write that hangs, so the stage should be outside the backup's pool. Copying a stage also drops
+ * its holes and puts it in disk order.
  */
-import { errorMessage, VirtxError } from "../../model/error.ts";
-import { awaitedLater } from "../../std/background.ts";
-import { alsoAbortedBy } from "../../std/notices.ts";
-import { settlesWithin } from "../../std/timeout.ts";
-import type { BackupStore } from "../../storage/backup_store.ts";
+import { orRefusal, VirtxError } from "../../model/error.ts";
+import { SHARED_ROOT } from "../../model/paths.ts";
+import type { Stage } from "../../storage/backup_store.ts";
 
-/** A backup fails after so many looks in a row have found its pool hung. */
-const HUNG_LOOKS = 10, LOOK_MS = 2_000;
+/**
+ * QEMU records every hole of a full copy. That costs more than the data in a disk of at least this size, and
+ * this many times its data. Pull mode could skip holes, but crashes QEMU 7.2 (platform-notes.md).
+ */
+const SPARSE_MIN_MIB = 16_384, SPARSE_RATIO = 500;
+/** How much 64 KiB of scattered data grow in a coarse image. */
+const COARSE_GROWTH = 32;
 
-/** Where a disk would be staged, and the most that it would take there. */
-export interface Stage {
+/** A disk in `pool`, of which QEMU copies `mib`. */
+export interface StagedDisk {
+  readonly path: string;
   readonly pool: string;
+  readonly bytes: number;
   readonly mib: number;
+  readonly isFull: boolean;
+}
+
+export interface StagingRules {
+  readonly place: { readonly pool: string };
+  /** Whether it may be uploaded. QEMU's own order varies, which defeats deduplication. */
+  readonly isOffsite: boolean;
+  /** Fail rather than let a hung backup pool stall the guest. */
+  readonly mustStage?: boolean | undefined;
+  /** @throws VirtxError no_space */
+  readonly requireRoom: (mib: number, pool: string) => Promise<void>;
 }
 
 /**
- * Chooses the pools with room for twice their stages. A full pool would pause all of its guests.
+ * Requires room for the full copies, and chooses each disk's stage, if any. Other pools need room for twice
+ * their stages, because a full pool pauses all of its guests.
  * @returns `requireReserve` throws once others have taken most of that room
  */
-export async function stagingPools(
-  stages: readonly Stage[],
-  requireRoom: (mib: number, pool: string) => Promise<void>,
+export async function planStages(
+  disks: readonly StagedDisk[],
+  { place: { pool: target }, isOffsite, mustStage, requireRoom }: StagingRules,
   warn: (text: string) => void,
-): Promise<{ has(pool: string): boolean; requireReserve(): Promise<void> }> {
-  const needs = new Map<string, number>();
-  for (const [pool, there] of Map.groupBy(stages, ({ pool }) => pool)) {
-    const mib = Math.ceil(there.reduce((sum, { mib }) => sum + mib, 0));
-    await requireRoom(2 * mib, pool).then(
-      () => needs.set(pool, mib),
-      (error) =>
-        warn(
-          `a hung backup pool would stall the guest, because the backup cannot be staged in ${pool}: ${
-            errorMessage(error)
-          }`,
-        ),
-    );
-  }
-  return {
-    has: (pool) => needs.has(pool),
-    async requireReserve() {
-      for (const [pool, mib] of needs) {
-        await requireRoom(Math.ceil(mib / 2), pool).catch((error) => {
-          throw VirtxError.wrap(error, `it cannot go on staging in ${pool}`);
-        });
-      }
-    },
+): Promise<{ readonly stages: readonly (Stage | undefined)[]; requireReserve(): Promise<void> }> {
+  const needs = new Map<string, number>(), stages: (Stage | undefined)[] = [];
+  const reserve = async (pool: string, mib: number): Promise<void> => {
+    const sum = (needs.get(pool) ?? 0) + Math.ceil(mib) * (pool === target ? 1 : 2);
+    await requireRoom(sum, pool);
+    needs.set(pool, sum);
   };
-}
-
-/** Runs a task that writes to a pool. If that hangs, it aborts the task and does not wait for its end. */
-export async function unlessPoolHangs<T>(
-  store: Pick<BackupStore, "probe">,
-  pool: string,
-  signal: AbortSignal | undefined,
-  task: (signal: AbortSignal) => Promise<T>,
-  lookMs: number = LOOK_MS,
-): Promise<T> {
-  const hung = new AbortController();
-  const result = awaitedLater(task(alsoAbortedBy(signal, hung.signal)));
-  for (let looks = 0; !await settlesWithin(lookMs, result);) {
-    looks = (await store.probe([pool])).hung.length > 0 ? looks + 1 : 0;
-    if (looks < HUNG_LOOKS) continue;
-    hung.abort(new VirtxError("storage_unavailable", `pool ${pool} has stopped answering`));
-    throw hung.signal.reason;
+  await reserve(target, disks.reduce((sum, { mib, isFull }) => isFull ? sum + mib : sum, 0));
+  for (const { path, pool: own, bytes, mib, isFull } of disks) {
+    const isSparse = isFull && bytes / 2 ** 20 >= Math.max(SPARSE_MIN_MIB, SPARSE_RATIO * mib);
+    const outside = own === target ? [] : [...new Set([own, SHARED_ROOT])].filter((pool) => pool !== target);
+    const choices = [...outside, target].flatMap((pool): Stage[] => [
+      ...isSparse ? [{ pool, isCoarse: true }] : [],
+      ...pool !== target || isFull && isOffsite ? [{ pool, isCoarse: false }] : [],
+    ]);
+    let stage: Stage | undefined, why = "";
+    for (const choice of choices) {
+      // The tables of qcow2 take up to 128 MiB for each TiB.
+      const refusal = await orRefusal(
+        reserve(choice.pool, choice.isCoarse ? COARSE_GROWTH * mib : mib + bytes / 2 ** 33),
+      );
+      if (!(refusal instanceof VirtxError)) {
+        stage = choice;
+        break;
+      }
+      if (choice.pool === own) why = `${path} cannot be staged in ${own}: ${refusal.message}`;
+    }
+    if (own !== target && (stage?.pool ?? target) === target) {
+      const risk = `a hung backup pool would stall the guest, because ${why}`;
+      if (mustStage) throw new VirtxError("no_space", `${risk}; the job's --allow-stall accepts that`);
+      warn(risk);
+    }
+    if (!stage && isFull && isOffsite) {
+      warn(`there is no room to reorder ${path}, so its upload will be larger`);
+    }
+    stages.push(stage);
   }
-  return await result;
+  needs.delete(target);
+  const requireReserve = async (): Promise<void> => {
+    for (const [pool, mib] of needs) {
+      await requireRoom(Math.ceil(mib / 4), pool).catch((error) => {
+        throw VirtxError.wrap(error, `it cannot go on staging in ${pool}`);
+      });
+    }
+  };
+  return { stages, requireReserve };
 }

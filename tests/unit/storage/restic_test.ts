@@ -75,12 +75,16 @@ Deno.test("full backups of the same data are the same file after reordering, so 
   const store = await shared.storage().backups(), images: Uint8Array[] = [];
   for (const order of [[1, 2, 3], [3, 1, 2]]) {
     const place = await store.plan(crypto.randomUUID(), "/vms", 0),
-      image = await store.createImage(place, 0, 4 << 20);
-    const each = (verb: string) =>
-      run("qemu-io", "-f", "qcow2", ...order.flatMap((n) => ["-c", `${verb} -P ${n} ${n}M 64k`]), image);
-    await each("write");
-    await store.reorder(place, 0, 4 << 20, new AbortController().signal, 100);
-    await each("read");
+      { file, unstage } = await store.createImage(place, 0, 4 << 20, undefined, {
+        pool: "/vms",
+        isCoarse: false,
+      });
+    const image = store.file(place, "disk0.qcow2");
+    const each = (verb: string, path: string) =>
+      run("qemu-io", "-f", "qcow2", ...order.flatMap((n) => ["-c", `${verb} -P ${n} ${n}M 64k`]), path);
+    await each("write", file);
+    await unstage(new AbortController().signal, 100);
+    await each("read", image);
     images.push(await Deno.readFile(image));
   }
   assert.equal(new Set(images.map((bytes) => bytes.toHex())).size, 1);
