@@ -86,10 +86,13 @@ Deno.test("a dry run says what the host, its libvirt and its storage would say, 
   // A host looks at the records of hosts now and then, for which it makes a name and removes it.
   const left = ["-path", "/vms/.virtxd/hosts*", "-prune", "-o", "-path", "/vms/.virtxd/disks"];
   const listing = () => find(host, "/vms", ...left, "-o", "-print");
-  // The host publishes its platform in the background after its start.
-  const isPublished = async () => /\/platforms\/.*\/1\.json$/m.test(await listing()) || undefined;
-  await until("the platform record", isPublished, 60_000);
-  const before = await listing();
+  // After its start, the host publishes its platform and lists itself as a CA holder, in the background.
+  const before = await until("the host's own records", async () => {
+    const access = await host.run(["cat", "/vms/.virtxd/access/latest.json"]);
+    const files = await listing();
+    const isPublished = access.stdout.includes("holders") && /\/platforms\/.*\/1\.json$/m.test(files);
+    return isPublished && !/\.tmp$/m.test(files) ? files : undefined;
+  }, 60_000);
   const wrong =
     "virtx vm create --name a --cpu-model Westmeer --memory 900GiB --disk /vms/ds/missing.qcow2 " +
     "--disk size=64TiB,prov=thick --net bridge=br77 --net network=nonet";
