@@ -156,13 +156,15 @@ async function patiently(path: string, run: () => Promise<CommandOutput>): Promi
 }
 
 Deno.test("every example works as it stands, from top to bottom", async (t) => {
-  await using lab = await TestLab.up({ hosts: 2, certified: false }); // not yet tried with certificates
+  await using lab = await TestLab.up({ hosts: 2 });
   await using cluster = await LabCluster.start(lab);
   const desk = await CliHost.set(cluster);
   const guests: Record<string, string> = {
     web1: await desk.createGuest("web1", installButtonGuest),
     db1: await desk.createGuest("db1"), // with so much memory in use that it takes long to migrate
   };
+
+  const useLogin = await desk.logIn();
 
   const run = async (command: Command) => {
     const path = command.path.join(" ");
@@ -173,7 +175,8 @@ Deno.test("every example works as it stands, from top to bottom", async (t) => {
         else await desk.sh(line);
       }
       const line = example.command.replace("EDITOR=nano", "EDITOR=true") + (ENDINGS[path] ?? "");
-      const { code, stdout, stderr } = await patiently(path, () => desk.sh(`set -o pipefail\n${line}`));
+      const setUp = `set -o pipefail\n${line.includes("--addresses") ? useLogin : ""}`;
+      const { code, stdout, stderr } = await patiently(path, () => desk.sh(`${setUp}\n${line}`));
       assert.equal(code, 0, `${line}: exit code ${code}\n${stderr}${stdout}`);
       assert.ok(!(stdout + stderr).includes("\x1b"), `${line} paints on a pipe`);
     }

@@ -49,7 +49,7 @@ function tamer(): (request: DrawnRequest) => DrawnRequest | undefined {
 }
 
 Deno.test("5,000 random requests to the executable on a real host bring no defect and no stall", async () => {
-  await using lab = await TestLab.up({ hosts: 1, certified: false }); // the fuzzer speaks plain HTTP
+  await using lab = await TestLab.up({ hosts: 1 });
   const host = lab.host();
   await using daemon = await LabDaemon.start(host, { args: ["--log-level", "warn"] });
   const known = [host.record.uuid];
@@ -59,10 +59,11 @@ Deno.test("5,000 random requests to the executable on a real host bring no defec
       await daemon.json<string>("POST", "/vms", { vmdef: { ...SMALL_VMDEF, name, osdisk }, host: "" }),
     );
   }
+  using client = Deno.createHttpClient({ proxy: { transport: "unix", path: daemon.socket ?? "" } });
   const tally = await fuzzApi({
     // A redirection is an answer, too.
-    send: (request) => fetch(request, { redirect: "manual" }),
-    base: `http://${host.address}:8080`,
+    send: (request) => fetch(request, { redirect: "manual", client }),
+    base: "http://localhost",
     runs: 5_000,
     known,
     tame: tamer(),
