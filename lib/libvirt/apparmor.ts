@@ -20,11 +20,11 @@ export class GuestProfile {
   }
 
   /**
-   * Drops write denials, which by itself grants nothing.
+   * Drops write denials, which by itself grants nothing. Returns the dropped rules.
    * @param overlay a snapshot overlay of the disk
    * @param written the files beside it that QEMU must write to
    */
-  async liftWriteDenials(overlay: string, written: readonly string[]): Promise<void> {
+  async liftWriteDenials(overlay: string, written: readonly string[]): Promise<readonly string[]> {
     const rules = await this.#read();
     // Rules have symlinks resolved. The overlay's unique name finds the directory without touching the
     // storage.
@@ -35,6 +35,13 @@ export class GuestProfile {
     const denials = written.map((file) => `deny "${directory}${basename(file)}" w,`);
     const lifted = rules.filter((rule) => denials.includes(rule.trim()));
     if (lifted.length > 0) this.#write(rules.filter((rule) => !lifted.includes(rule)));
+    return lifted;
+  }
+
+  /** Puts lifted rules back, unless the guest has ended. */
+  async restore(lifted: readonly string[]): Promise<void> {
+    const rules = await this.#read();
+    if (rules.length > 0) this.#write([...lifted, ...rules]);
   }
 
   async #read(): Promise<readonly string[]> {

@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { checkpointXml } from "../domain_xml/backups.ts";
+import { checkpointXml, guestDisks } from "../domain_xml/backups.ts";
+import { layersOver } from "../domain_xml/disk_files.ts";
 import { VirtxError } from "../model/error.ts";
+import { GuestProfile } from "./apparmor.ts";
 import type { Domain } from "./domain.ts";
 import { cString, optionalCString, takeString } from "./memory.ts";
 import type { Scheduler } from "./scheduler.ts";
@@ -15,6 +17,8 @@ const REDEFINE = 1 << 0, VALIDATE = 1 << 2;
 const METADATA_ONLY = 1 << 1;
 /** virDomainCheckpointXMLFlags */
 const NO_DOMAIN = 1 << 1, SIZE = 1 << 2;
+/** VIR_MEMORY_PHYSICAL */
+const PHYSICAL = 1 << 1;
 
 /**
  * The calls for backups of running guests. The bitmaps of a checkpoint are in the images, and move with them.
@@ -89,14 +93,36 @@ export class GuestBackups {
 
   /** Removes what is left of a checkpoint: libvirt's record, and its bitmaps in these disks. */
   async drop(uuid: string, name: string, disks: readonly string[]): Promise<void> {
-    await this.#scheduler.change("remove a checkpoint of", uuid, async (domain) => {
+    await this.#scheduler.relabel("remove a checkpoint of", uuid, async (domain) => {
       await forget(domain, name);
       for (const disk of disks) {
+        await using _writable = await allowBackingWrites(domain, disk);
         await unlessRefused(redefine(domain, name, disk, 0).then(() => remove(domain, name, 0)));
         await forget(domain, name);
       }
     });
   }
+}
+
+/** A bitmap that is older than a snapshot is also in backing files, which AppArmor keeps read-only. */
+async function allowBackingWrites(domain: Domain, disk: string): Promise<AsyncDisposable | undefined> {
+  const profile = new GuestProfile(domain.uuid);
+  if (!await profile.exists()) return undefined;
+  const live = await domain.liveXml();
+  const path = guestDisks(live).find(({ target }) => target === disk)?.path ?? "";
+  const [top, ...lower] = layersOver(live, path);
+  if (top === undefined) return undefined;
+  const lifted = await profile.liftWriteDenials(top, [...lower, path]);
+  return {
+    async [Symbol.asyncDispose](): Promise<void> {
+      await profile.restore(lifted);
+      // virtxd may not load profiles. This harmless call makes libvirt do it, for a temporary file.
+      const byte = new Uint8Array(1);
+      await unlessRefused(
+        domain.call((libvirt, d) => libvirt.virDomainMemoryPeek(d, 0n, 1n, byte, PHYSICAL)),
+      );
+    },
+  };
 }
 
 /** virDomainCheckpointCreateXML */

@@ -458,6 +458,13 @@ const SYMBOLS = {
     result: "i32",
     nonblocking: true,
   },
+  // int virDomainMemoryPeek(virDomainPtr dom, unsigned long long start, size_t size, void *buffer,
+  //     unsigned int flags);
+  virDomainMemoryPeek: {
+    parameters: ["pointer", "u64", "usize", "buffer", "u32"],
+    result: "i32",
+    nonblocking: true,
+  },
   // int virDomainOpenGraphicsFD(virDomainPtr dom, unsigned int idx, unsigned int flags);
   virDomainOpenGraphicsFD: { parameters: ["pointer", "u32", "u32"], result: "i32", nonblocking: true },
   // char *virDomainScreenshot(virDomainPtr domain, virStreamPtr stream, unsigned int screen,

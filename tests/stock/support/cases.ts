@@ -15,8 +15,10 @@ export const CASES: Readonly<Record<string, (host: StockHost, other: StockHost) 
     }
     await vm.virtx("vm restart @ --force");
     await vm.virtx("snapshot delete @ a --yes");
-    assert.match(await vm.profile(), /deny ".*\/disk0\.qcow2" w,/, "the base is read-only again");
+    await vm.assertReadOnly("disk0.qcow2");
     await vm.backUp("incremental");
+    assert.equal(await vm.bitmaps(), 1, "the last backup's bitmap is gone from the backing files");
+    await vm.assertReadOnly("disk0.qcow2");
     await vm.virtx("snapshot delete @ c --yes");
     await vm.virtx("snapshot delete @ b --yes");
     await vm.write();

@@ -66,6 +66,20 @@ export class StockVm {
     for (let at = 0; at < this.#blocks; at++) assert.equal(image[at * BLOCK], at + 1);
   }
 
+  /** The number of backup bitmaps in all files of its disks. */
+  async bitmaps(): Promise<number> {
+    const nodes = await this.on.must(`virsh qemu-monitor-command ${this.uuid} query-named-block-nodes`);
+    const all: { "dirty-bitmaps"?: unknown[] }[] = JSON.parse(nodes).return;
+    return all.flatMap((node) => node["dirty-bitmaps"] ?? []).length;
+  }
+
+  /** Checks that the profile which the kernel has loaded lets QEMU only read one of the VM's files. */
+  async assertReadOnly(file: string): Promise<void> {
+    const path = `/vms/ds/${this.name}/${file}`;
+    const script = `true <${path} && echo read; true >>${path} && echo written; true`;
+    assert.equal(await this.on.must(`aa-exec -p libvirt-${this.uuid} -- sh -c '${script}'`), "read");
+  }
+
   /** The file rules of its AppArmor profile. */
   profile(): Promise<string> {
     return this.on.must(`cat /etc/apparmor.d/libvirt/libvirt-${this.uuid}.files`);

@@ -14,15 +14,17 @@ Deno.test("a commit lifts only the denials of its own files, also if /vms is a s
     await Deno.writeTextFile(dir.at("libvirt-1.files"), own + denial + shared);
     const profile = new GuestProfile("1", dir.path);
     assert.ok(await profile.exists());
-    await profile.liftWriteDenials(OVERLAY, [BASE]);
+    const lifted = await profile.liftWriteDenials(OVERLAY, [BASE]);
     assert.equal(await Deno.readTextFile(dir.at("libvirt-1.files")), own + shared);
+    await profile.restore(lifted);
+    assert.equal(await Deno.readTextFile(dir.at("libvirt-1.files")), denial + own + shared);
   }
 });
 
 Deno.test("a guest without an AppArmor profile gets none", async () => {
   await using dir = await TempDir.create();
   const profile = new GuestProfile("1", dir.path);
-  await profile.liftWriteDenials(OVERLAY, [BASE]);
+  await profile.restore(await profile.liftWriteDenials(OVERLAY, [BASE]));
   assert.ok(!await profile.exists());
   assert.deepEqual(await Array.fromAsync(Deno.readDir(dir.path)), []);
 });
