@@ -15,7 +15,7 @@ import { sendAnswer, sendRefusal, toRequest } from "./node_answer.ts";
 import type { OpenServer } from "./supervised_listener.ts";
 
 /** How long the TLS handshake may take, the head of a request, and all of it. */
-const HANDSHAKE_MS = 3_000;
+const HANDSHAKE_MS = 10_000;
 const HEAD_MS = 10_000;
 const REQUEST_MS = 60_000;
 /**

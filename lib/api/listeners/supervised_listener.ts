@@ -15,6 +15,8 @@ const LAST_RETRY_MS = 10_000;
 /** How often a listener is probed, and how long it may take to answer. */
 const PROBE_MS = 10_000;
 const ANSWER_MS = 5_000;
+/** That time is split over many timers, so a stall of this process uses up only one of them. */
+const ANSWER_TURNS = 50;
 /** A listener is opened again after this many failed probes. A single one may fail on a busy machine. */
 const DEAF_AFTER = 2;
 
@@ -227,7 +229,10 @@ export class SupervisedListener {
     };
     try {
       const asking = ask();
-      return await settlesWithin(this.#o.answerMs ?? ANSWER_MS, asking) && await asking;
+      for (let turn = 0; turn < ANSWER_TURNS; turn++) {
+        if (await settlesWithin((this.#o.answerMs ?? ANSWER_MS) / ANSWER_TURNS, asking)) return await asking;
+      }
+      return false;
     } catch (error) {
       // Without free descriptors no probe can be sent either.
       return ["EMFILE", "ENFILE"].includes(errnoCode(error) ?? "");

@@ -153,3 +153,19 @@ Deno.test("a unix socket that has gone deaf is replaced in its place, which is n
     PATIENCE_MS,
   );
 });
+
+Deno.test("a stall of the whole process does not make a listener deaf", async () => {
+  const lines: LogLine[] = [];
+  let probes = 0;
+  const fetch = async () => {
+    Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 300);
+    await new Promise((resolve) => setTimeout(resolve, 1));
+    probes++;
+    return new Response("ok");
+  };
+  const options = { log: recordingLogger(lines), probeMs: 10, answerMs: 250 };
+  const address = { hostname: "127.0.0.1", port: 0 };
+  await using _listeners = await Listeners.open({ ...apiFixture().app, fetch }, [address], options);
+  await until("three probes", () => probes >= 3 || undefined, PATIENCE_MS);
+  assert.deepEqual(lines, []);
+});
