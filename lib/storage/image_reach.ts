@@ -25,6 +25,8 @@ interface ReachedFile {
   readonly path: string;
   /** Whether libvirt finds its backing file by its header. */
   readonly readsHeader: boolean;
+  /** What the header of the image above calls it. */
+  readonly format?: string | undefined;
 }
 
 /**
@@ -49,12 +51,17 @@ export class ImageReach {
    * @throws VirtxError conflict; invalid: a header is forged
    */
   async requireContained(path: string, readsHeader: boolean): Promise<readonly string[]> {
-    const chain: string[] = [];
+    return (await this.chain(path, readsHeader)).map((file) => file.path);
+  }
+
+  /** Like {@link requireContained}, with the formats of the backing files. */
+  async chain(path: string, readsHeader: boolean): Promise<readonly ReachedFile[]> {
+    const chain: ReachedFile[] = [];
     const seen = new Set<string>();
     let next: ReachedFile | undefined = { path, readsHeader };
     while (next !== undefined) {
       const { path: at, readsHeader }: ReachedFile = next;
-      chain.push(at);
+      chain.push(next);
       if (!isBelow(at, IMAGES_ROOT)) break;
       // After a symbolic link, ".." leads elsewhere than the path says.
       const directory = await this.#realPath(dirname(at), at);
@@ -128,9 +135,9 @@ export class ImageReach {
     const isPath = !/^[^/]*:/.test(name); // and not a URL or options
     const base = name.startsWith("/") ? name : `${dirname(path)}/${name}`;
     if (isPath && isBelow(base, IMAGES_ROOT) && isBelow(normalize(base), IMAGES_ROOT)) {
-      return { path: base, readsHeader: !hasRawBase(start) };
+      return { path: base, readsHeader: !hasRawBase(start), format: formats[0] };
     }
-    if (isPath && this.#allowsDevice(name)) return { path: name, readsHeader: false };
+    if (isPath && this.#allowsDevice(name)) return { path: name, readsHeader: false, format: formats[0] };
     throw new VirtxError(
       "conflict",
       `"${path}" has the backing file "${reference}", which is not for guests; if it is meant to be, name it ` +

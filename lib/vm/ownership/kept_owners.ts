@@ -7,6 +7,7 @@ import {
   relabelledImages,
   withKeptOwners,
 } from "../../domain_xml/image_owners.ts";
+import { withWholeChains } from "../../domain_xml/whole_chains.ts";
 import type { Hypervisor } from "../../libvirt/hypervisor.ts";
 import { diskRef } from "../../model/disk_ref.ts";
 import { VirtxError } from "../../model/error.ts";
@@ -23,7 +24,7 @@ export interface KeptOwnersOptions {
   >;
   readonly storage: {
     readonly paths: Pick<HostPaths, "isOnNfs">;
-    readonly reach: Pick<ImageReach, "takeFromRoot">;
+    readonly reach: Pick<ImageReach, "chain" | "takeFromRoot">;
   };
   readonly log: Logger;
 }
@@ -35,7 +36,7 @@ export interface KeptOwnersOptions {
  *
  * So virtxd gives the images to QEMU's user itself, and tells libvirt to leave them alone. Only the guest has
  * that label, and takes it along when it migrates. The definition has it just during the start, because
- * earlier versions do not take a VM with a label over.
+ * earlier versions do not take a VM with a label over. The same goes for {@link withWholeChains}.
  *
  * @param chains those of the VM's files on the shared storage
  * @param what for messages: `start VM "web1"`
@@ -50,9 +51,14 @@ export async function startKeepingOwners(
   start = () => o.hypervisor.start(uuid),
 ): Promise<void> {
   const { hypervisor, log } = o;
-  if (!hasNfs(o, chains)) return await start();
+  const hasBase = (file: string): boolean => (chains.get(file)?.length ?? 0) > 1;
+  if (!hasNfs(o, chains) && !chains.keys().some(hasBase)) return await start();
   const before = await hypervisor.definitionWithSecrets(uuid);
-  const wanted = await onStorage(`Cannot ${what}`, () => keepingOwners(o, before, chains));
+  const wanted = await onStorage(`Cannot ${what}`, async () =>
+    await withWholeChains(
+      await keepingOwners(o, before, chains),
+      async (file) => hasBase(file) ? (await o.storage.reach.chain(file, true)).slice(1) : [],
+    ));
   if (wanted === before) return await start();
   if (await hypervisor.replaceDefinition(uuid, before, wanted) === undefined) {
     const why = "other tools have changed its definition meanwhile; try again";

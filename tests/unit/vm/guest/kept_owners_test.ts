@@ -113,3 +113,19 @@ Deno.test("the labels go after a failed start, and do no harm if they stay", AS_
   assert.deepEqual(await start(left), ["own.raw"]);
   assert.deepEqual([libvirt.started, ...owners("own.raw")], [left, QEMU]);
 });
+
+Deno.test("a linked clone with a snapshot starts with its whole chain, for AppArmor", AS_ROOT, async () => {
+  await using shared = await SharedStorage.create();
+  const { libvirt, overlay, start } = await fixture(shared, ["image.raw"]);
+  for (const [pool, base] of [["", "/vms/ds/image.raw"], ["ceph/", LUN]] as const) {
+    await overlay(`${pool}a.qcow2`, base);
+    const own = `<format type='qcow2'/><source file='/vms/ds/${pool}a.qcow2'/>`;
+    const xml = domain([disk(`${pool}a.layer-01234567.qcow2`, `<backingStore>${own}</backingStore>`)]);
+    await start(xml);
+    const [type, key] = base === LUN ? ["block", "dev"] : ["file", "file"];
+    const added = `<backingStore type='${type}'><format type='raw'/><source ${key}='${base}'/>`;
+    const started = libvirt.started.replaceAll('"', "'").replaceAll(/>\s+</g, "><");
+    assert.ok(started.includes(own + added), started);
+    assert.equal(libvirt.definition, xml);
+  }
+});
