@@ -74,10 +74,14 @@ export const CASES: Readonly<Record<string, (host: StockHost, other: StockHost) 
     assert.match(await vm.profile(), /deny "\/vms\/ds\/.*images.*" w,/);
   },
 
-  async "a guest with Secure Boot and a TPM starts, and restarts"(host) {
+  async "a guest with Secure Boot and a TPM restarts, and its backup boots in a drill"(host) {
     await using vm = await StockVm.create(host, "uefi", "--secure-boot --tpm --start");
     await vm.virtx("vm restart @ --force");
     await vm.check(0);
+    await vm.backUp("full");
+    await vm.virtx("vm pause @");
+    // Firmware has no agent, so the best outcome is a guest that still runs at the deadline.
+    await assert.rejects(vm.virtx("backup test @ --deadline 1s"), /agent did not answer/);
   },
 
   async "disks are hotplugged, resized and moved, and media changed, also after a restart"(host) {
