@@ -165,13 +165,11 @@ export class MigrationPlanner {
     }
     const away = virtxdAway(known.conditions);
     if (away) return refused("away", away.reason);
+    const limitMs = check.follows ? ACTIVATION_TIMEOUT_MS : CHECK_TIMEOUT_MS;
+    const limit = AbortSignal.timeout(limitMs);
     try {
       const [verdict, unreached] = await Promise.all([
-        peers.check(
-          host,
-          check,
-          AbortSignal.timeout(check.follows ? ACTIVATION_TIMEOUT_MS : CHECK_TIMEOUT_MS),
-        ),
+        peers.check(host, check, limit),
         this.#way(peers.address(host) ?? "", check.live),
       ]);
       return adding(verdict, [
@@ -180,7 +178,10 @@ export class MigrationPlanner {
       ]);
     } catch (error) {
       if (isDefect(error)) throw error;
-      return refused("unreachable", errorMessage(error));
+      const why = error === limit.reason
+        ? `it did not answer within ${limitMs / 1_000} s`
+        : errorMessage(error);
+      return refused("unreachable", why);
     }
   }
 
