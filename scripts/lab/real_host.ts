@@ -53,6 +53,9 @@ const NO_SESSIONS = "sed -i '/pam_systemd\\|pam_motd/d' /etc/pam.d/common-sessio
 /** libvirt recompiles a guest's profile for every file. This halves the time, and the policy is the same. */
 const QUICK_PROFILES = "echo Optimize=no-expr-simplify >>/etc/apparmor/parser.conf";
 
+/** On one emulated core, a booting guest would keep Serf and virtxd from answering in time. */
+const DAEMONS_FIRST = "systemctl set-property system.slice CPUWeight=400";
+
 /** With the lease time that the manual recommends. */
 const SERVE_NFS = `[ ! -d /srv/vms ] || exit 0
   mkdir -p /srv/vms/ds /etc/nfs.conf.d
@@ -81,7 +84,7 @@ export class RealHost extends LabHost {
       const { stdout } = await this.run(["systemctl", "is-system-running", "--wait"]);
       return /^(running|degraded)$/m.test(stdout) || undefined;
     }, PATIENCE_MS);
-    await this.exec(["sh", "-ec", `cat >/etc/hosts; ${NO_SESSIONS}; ${QUICK_PROFILES}`], {
+    await this.exec(["sh", "-ec", `cat >/etc/hosts; ${NO_SESSIONS}; ${QUICK_PROFILES}; ${DAEMONS_FIRST}`], {
       stdin: hostsFile(this.lab),
     });
     await this.#shareStorage();
