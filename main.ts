@@ -25,6 +25,10 @@ if ("WorkerGlobalScope" in globalThis) {
 } else if (Deno.args[0] === PROBE_ARGUMENT) {
   const { serveProbe } = await import("./lib/iscsi/probe.ts");
   await serveProbe();
+} else if (Deno.args[0] === "--network-agent") {
+  const { serveAgent } = await import("./lib/network/agent/agent.ts");
+  await serveAgent();
+  Deno.exit(0);
 } else if (Deno.args[0] === "--self-test") {
   const { selfTest } = await import("./lib/serve/self_test.ts");
   await selfTest();

@@ -4,6 +4,7 @@ import type { GossipKeys } from "../cluster/gossip_keys.ts";
 import { HostState } from "../model/enums.ts";
 import { VirtxError } from "../model/error.ts";
 import type { Inventory, VmEntry } from "../cluster/inventory/inventory.ts";
+import type { Networks } from "../network/networks.ts";
 import type { Clock } from "../std/clock.ts";
 import type { Logger } from "../diagnostics/log.ts";
 import { Metrics } from "../diagnostics/metrics.ts";
@@ -22,6 +23,7 @@ import type {
 import type { VolumePoolUseCases } from "../vm/interfaces/volume_pools.ts";
 import type { AuditTrail } from "../access/audit_trail.ts";
 import { addAuditOperations } from "./routes/audit.ts";
+import { addNetworkOperations } from "./routes/networks.ts";
 import { addPoolCheckOperations, type PoolChecking } from "./routes/pool_checks.ts";
 import { addCaOperations, type CaUseCases } from "./routes/ca.ts";
 import { addClusterOperations } from "./routes/cluster.ts";
@@ -164,6 +166,7 @@ export interface ApiOptions extends ServiceOptions {
   readonly secrets?: SecretUseCases | undefined;
   readonly problems?: ProblemUseCases;
   readonly notify?: NotifyUseCases;
+  readonly networks?: Networks;
   /** Without it, nothing is recorded. */
   readonly audit?: { readonly trail: AuditTrail; readonly auditing: Auditing };
   /** The operations of this host. */
@@ -290,6 +293,7 @@ export function createApp(o: ApiOptions): Api {
   }
   if (o.defaults) addDefaultsOperations(endpoints, o.defaults);
   for (const kind of o.objects ?? []) addObjectOperations(endpoints, kind, { ...o, forwarder });
+  if (o.networks) addNetworkOperations(endpoints, { ...o, networks: o.networks, forwarder });
   if (o.dump) addDumpOperation(endpoints, o.dump, tracking);
   if (o.usage) addUsageOperations(endpoints, { usage: o.usage, inventory });
   if (o.mappings) addMappingOperations(endpoints, o.mappings);

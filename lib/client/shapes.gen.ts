@@ -73,6 +73,11 @@ export const SHAPES: Readonly<Record<string, string | Readonly<Record<string, st
   FenceDeviceList: { items: "FenceDeviceListItem[]" },
   FenceDeviceListItem: { host: "string", address: "string", user: "string", system: "string", fingerprint: "string?", authority: "string?", poweron: "boolean" },
   FenceTest: { power: "string" },
+  FirewallGroup: { name: "string", rules: "FirewallGroupRule[]", tags: "string[]" },
+  FirewallGroupRule: { direction: "string", protocol: "string", ports: "string[]?", remote: "string?" },
+  FirewallListAnswer: { items: "FirewallGroup[]" },
+  FirewallObjectListAnswer: { items: "FirewallObjectListAnswerItem[]" },
+  FirewallObjectListAnswerItem: { name: "string", spec: "unknown{}" },
   GuestAddresses: { items: "GuestAddressesItem[]" },
   GuestAddressesItem: { uuid: "string", addresses: "string[]" },
   GuestEnd: { cause: "string", why: "string", at: "number", restarts: "boolean" },
@@ -116,7 +121,7 @@ export const SHAPES: Readonly<Record<string, string | Readonly<Record<string, st
   ImageList: { items: "Image[]" },
   ImportVerdict: { host: "string", name: "string", fits: "boolean", obstacles: "DefinitionIssue[]", warnings: "DefinitionIssue[]", steps: "EditStep[]?", vm: "string", vmname: "string", keeps: "string[]", changes: "string[]" },
   ImportedCd: { path: "string", device: "DiskDevice", bus: "DiskBus", man: "DiskManagement", prov: "DiskProvisioning", size: "number", iops: "number?", bandwidth: "number?", discard: "boolean?", cache: "string?", aio: "string?", iothread: "boolean?", readonly: "boolean?", detect_zeroes: "boolean?", serial: "string?", image: "string?", source: "string?", linked: "boolean?", backup: "string?" },
-  ImportedNic: { model: "NetModel", mac: "string", link: "string?", vlan: "number?", trunk: "number[]?", mtu: "number?", bandwidth: "number?", queues: "number?", network: "string" },
+  ImportedNic: { model: "NetModel", mac: "string", link: "string?", vlan: "number?", trunk: "number[]?", mtu: "number?", bandwidth: "number?", queues: "number?", ip: "string?", firewall: "string[]?", network: "string" },
   Invitation: { token: "string", address: "string", expires: "number" },
   IscsiDiscovery: { host: "string", initiator: "string", items: "IscsiDiscoveryItem[]", closed: "IscsiDiscoveryClosedItem[]", missing: "IscsiDiscoveryMissingItem[]" },
   IscsiDiscoveryClosedItem: { target: "string", reason: "string" },
@@ -133,6 +138,7 @@ export const SHAPES: Readonly<Record<string, string | Readonly<Record<string, st
   LibvirtDomains: { items: "LibvirtDomainsItem[]" },
   LibvirtDomainsItem: { uuid: "string", libvirtname: "string" },
   LogLevelOption: { level: "string" },
+  ManagedNetwork: { driver: "string", uplink: "string", uplinks: "string{}", vlan: "number", mtu: "number", subnet: "string", subnet6: "string", range: "string", gateways: "string[]", dns: "string[]", nat: "boolean", reach: "string[]", guard: "boolean", users: "string[]", name: "string", id: "number", isolated: "string[]", bridge: "string" },
   MappingList: { items: "MappingListItem[]" },
   MappingListItem: { name: "string", kind: "string", source: "string", identity: "string", problem: "string?" },
   MigrationInfo: { state: "MigrationState", progress: "MigrationInfoProgress", source: "string", target: "string", ts: "number", te: "number", reason: "string" },
@@ -145,7 +151,14 @@ export const SHAPES: Readonly<Record<string, string | Readonly<Record<string, st
   NetModel: "number",
   NetType: "number",
   Network: { name: "string", nettype: "NetType" },
+  NetworkAddresses: { items: "NetworkAddressesItem[]" },
+  NetworkAddressesItem: { vm: "string", name: "string", mac: "string", addresses: "string[]" },
+  NetworkCheck: { hosts: "number", findings: "NetworkCheckFinding[]" },
+  NetworkCheckFinding: { from: "string", to: "string", cause: "string", message: "string" },
   NetworkList: { items: "Network[]" },
+  NetworkListAnswer: { items: "ManagedNetwork[]" },
+  NetworkObjectListAnswer: { items: "NetworkObjectListAnswerItem[]" },
+  NetworkObjectListAnswerItem: { name: "string", spec: "unknown{}" },
   NotifyTarget: { name: "string", id: "string", created: "number", url: "string", to: "string[]", from: "string?", user: "string?", plaintext: "boolean?", ca: "string?", severity: "string", only: "string[]", except: "string[]" },
   NotifyTargetAdded: { key: "string?" },
   NotifyTargetList: { items: "NotifyTarget[]", senders: "string[]" },
@@ -266,6 +279,10 @@ export const ANSWERS: { readonly [Route in keyof api.Routes]?: string } = {
   "GET /hosts/{uuid}/drain": "Drain",
   "DELETE /hosts/{uuid}/drain": "Drain",
   "GET /defaults": "Defaults",
+  "GET /objects/networks": "NetworkObjectListAnswer",
+  "GET /objects/networks/{name}": "ClusterObject",
+  "GET /objects/firewalls": "FirewallObjectListAnswer",
+  "GET /objects/firewalls/{name}": "ClusterObject",
   "GET /objects/volume-pools": "VolumePoolObjectListAnswer",
   "GET /objects/volume-pools/{name}": "ClusterObject",
   "GET /objects/backup-jobs": "BackupJobObjectListAnswer",
@@ -276,6 +293,12 @@ export const ANSWERS: { readonly [Route in keyof api.Routes]?: string } = {
   "GET /objects/host-settings/{name}": "ClusterObject",
   "GET /objects/notify": "NotifyTargetObjectListAnswer",
   "GET /objects/notify/{name}": "ClusterObject",
+  "GET /networks": "NetworkListAnswer",
+  "GET /networks/{name}": "ManagedNetwork",
+  "GET /networks/{name}/addresses": "NetworkAddresses",
+  "POST /networks/{name}/check": "NetworkCheck",
+  "GET /firewalls": "FirewallListAnswer",
+  "GET /firewalls/{name}": "FirewallGroup",
   "GET /vms/{uuid}/samples": "Samples",
   "GET /hosts/{uuid}/samples": "Samples",
   "GET /hosts/{uuid}/figures": "HostFigures",
@@ -342,14 +365,14 @@ export interface Shapes {
   CaBackup: api.CaBackup; CaHolder: api.CaHolder; CaNextExpiry: api.CaNextExpiry; CaProblem: api.CaProblem; CaStatus: api.CaStatus; CapacityPlan: api.CapacityPlan; CapacityPlanHomeles: api.CapacityPlanHomeles; ChapBinding: api.ChapBinding; ClusterCpu: api.ClusterCpu; ClusterCpuHost: api.ClusterCpuHost; ClusterObject: api.ClusterObject; ClusterObjectHost: api.ClusterObjectHost; ClusterProblem: api.ClusterProblem; ClusterProblemHost: api.ClusterProblemHost; ClusterProblemList: api.ClusterProblemList; ClusterProblemSubject: api.ClusterProblemSubject; Consistency: api.Consistency; Cpuarch: api.Cpuarch;
   Death: api.Death; Defaults: api.Defaults; DefaultsPreset: api.DefaultsPreset; DefinitionIssue: api.DefinitionIssue; DefinitionVerdict: api.DefinitionVerdict; DiskBus: api.DiskBus; DiskDevice: api.DiskDevice; DiskManagement: api.DiskManagement; DiskProvisioning: api.DiskProvisioning; DiskUsage: api.DiskUsage; DiskUsageList: api.DiskUsageList; Drain: api.Drain; DrainSettings: api.DrainSettings; DrainVm: api.DrainVm;
   EditStep: api.EditStep; EmptiedTrash: api.EmptiedTrash; EmptiedTrashLeftItem: api.EmptiedTrashLeftItem; ErrorCode: api.ErrorCode; Extent: api.Extent; Extents: api.Extents;
-  FenceDeviceList: api.FenceDeviceList; FenceDeviceListItem: api.FenceDeviceListItem; FenceTest: api.FenceTest;
+  FenceDeviceList: api.FenceDeviceList; FenceDeviceListItem: api.FenceDeviceListItem; FenceTest: api.FenceTest; FirewallGroup: api.FirewallGroup; FirewallGroupRule: api.FirewallGroupRule; FirewallListAnswer: api.FirewallListAnswer; FirewallObjectListAnswer: api.FirewallObjectListAnswer; FirewallObjectListAnswerItem: api.FirewallObjectListAnswerItem;
   GuestAddresses: api.GuestAddresses; GuestAddressesItem: api.GuestAddressesItem; GuestEnd: api.GuestEnd; GuestFile: api.GuestFile; GuestFileSystem: api.GuestFileSystem; GuestInfo: api.GuestInfo; GuestInterface: api.GuestInterface;
   HaEviction: api.HaEviction; HaEvictionItem: api.HaEvictionItem; HaFreeze: api.HaFreeze; HaHost: api.HaHost; HaPolicy: api.HaPolicy; HaStatus: api.HaStatus; HaVm: api.HaVm; HaVmRestarted: api.HaVmRestarted; Health: api.Health; Host: api.Host; HostCertificates: api.HostCertificates; HostCertificatesQemu: api.HostCertificatesQemu; HostCondition: api.HostCondition; HostCpudef: api.HostCpudef; HostDrainAnswer: api.HostDrainAnswer; HostDrainAnswerVm: api.HostDrainAnswerVm; HostFigures: api.HostFigures; HostList: api.HostList; HostListFields: api.HostListFields; HostListItem: api.HostListItem; HostResources: api.HostResources; HostSettingsList: api.HostSettingsList; HostSettingsListItem: api.HostSettingsListItem; HostSettingsListItemMaintenance: api.HostSettingsListItemMaintenance; HostSettingsObjectListAnswer: api.HostSettingsObjectListAnswer; HostSettingsObjectListAnswerItem: api.HostSettingsObjectListAnswerItem; HostState: api.HostState; Hostdef: api.Hostdef; HostdefSysinfo: api.HostdefSysinfo; Hostresource: api.Hostresource;
   Image: api.Image; ImageDependents: api.ImageDependents; ImageDependentsItem: api.ImageDependentsItem; ImageList: api.ImageList; ImportVerdict: api.ImportVerdict; ImportedCd: api.ImportedCd; ImportedNic: api.ImportedNic; Invitation: api.Invitation; IscsiDiscovery: api.IscsiDiscovery; IscsiDiscoveryClosedItem: api.IscsiDiscoveryClosedItem; IscsiDiscoveryItem: api.IscsiDiscoveryItem; IscsiDiscoveryMissingItem: api.IscsiDiscoveryMissingItem; IssuedToken: api.IssuedToken;
   JoinAnswer: api.JoinAnswer; JoinAnswerQemu: api.JoinAnswerQemu;
   Lease: api.Lease; LeaseHost: api.LeaseHost; LeaseKeys: api.LeaseKeys; LeaseList: api.LeaseList; LeaseListTiming: api.LeaseListTiming; LibvirtDomains: api.LibvirtDomains; LibvirtDomainsItem: api.LibvirtDomainsItem; LogLevelOption: api.LogLevelOption;
-  MappingList: api.MappingList; MappingListItem: api.MappingListItem; MigrationInfo: api.MigrationInfo; MigrationInfoProgress: api.MigrationInfoProgress; MigrationState: api.MigrationState; MigrationVerdict: api.MigrationVerdict; MigrationVerdictObstacle: api.MigrationVerdictObstacle; Modernization: api.Modernization; ModernizationStep: api.ModernizationStep;
-  NetModel: api.NetModel; NetType: api.NetType; Network: api.Network; NetworkList: api.NetworkList; NotifyTarget: api.NotifyTarget; NotifyTargetAdded: api.NotifyTargetAdded; NotifyTargetList: api.NotifyTargetList; NotifyTargetObjectListAnswer: api.NotifyTargetObjectListAnswer; NotifyTargetObjectListAnswerItem: api.NotifyTargetObjectListAnswerItem; NotifyTargetTested: api.NotifyTargetTested;
+  ManagedNetwork: api.ManagedNetwork; MappingList: api.MappingList; MappingListItem: api.MappingListItem; MigrationInfo: api.MigrationInfo; MigrationInfoProgress: api.MigrationInfoProgress; MigrationState: api.MigrationState; MigrationVerdict: api.MigrationVerdict; MigrationVerdictObstacle: api.MigrationVerdictObstacle; Modernization: api.Modernization; ModernizationStep: api.ModernizationStep;
+  NetModel: api.NetModel; NetType: api.NetType; Network: api.Network; NetworkAddresses: api.NetworkAddresses; NetworkAddressesItem: api.NetworkAddressesItem; NetworkCheck: api.NetworkCheck; NetworkCheckFinding: api.NetworkCheckFinding; NetworkList: api.NetworkList; NetworkListAnswer: api.NetworkListAnswer; NetworkObjectListAnswer: api.NetworkObjectListAnswer; NetworkObjectListAnswerItem: api.NetworkObjectListAnswerItem; NotifyTarget: api.NotifyTarget; NotifyTargetAdded: api.NotifyTargetAdded; NotifyTargetList: api.NotifyTargetList; NotifyTargetObjectListAnswer: api.NotifyTargetObjectListAnswer; NotifyTargetObjectListAnswerItem: api.NotifyTargetObjectListAnswerItem; NotifyTargetTested: api.NotifyTargetTested;
   OffsiteBackup: api.OffsiteBackup; OffsiteBackupList: api.OffsiteBackupList; Oidc: api.Oidc; OidcClient: api.OidcClient; OidcRoles: api.OidcRoles; OpenApiAnswer: api.OpenApiAnswer; Operation: api.Operation; OperationList: api.OperationList; OperationListMissingItem: api.OperationListMissingItem; OperationProgress: api.OperationProgress; OvaProposal: api.OvaProposal; OvfProperties: api.OvfProperties; OvfProperty: api.OvfProperty;
   PendingChange: api.PendingChange; Pool: api.Pool; PoolAnswer: api.PoolAnswer; PoolAnswerMissingItem: api.PoolAnswerMissingItem; PoolAnswerVolume: api.PoolAnswerVolume; PoolAnswerWipe: api.PoolAnswerWipe; PoolCheck: api.PoolCheck; PoolList: api.PoolList; PoolListMissingItem: api.PoolListMissingItem; PoolListPausedItem: api.PoolListPausedItem; PoolOnHost: api.PoolOnHost; PoolVerdict: api.PoolVerdict; PoolVolume: api.PoolVolume; PoolWarning: api.PoolWarning; PoolWipe: api.PoolWipe; Problem: api.Problem; ProblemError: api.ProblemError; ProblemLibvirt: api.ProblemLibvirt; PrometheusTarget: api.PrometheusTarget; PrometheusTargetLabels: api.PrometheusTargetLabels;
   Ranking: api.Ranking; Ready: api.Ready; Rebalancing: api.Rebalancing; RebalancingMove: api.RebalancingMove; Recertification: api.Recertification; Rescan: api.Rescan; RescanItem: api.RescanItem; RestoredVm: api.RestoredVm; Role: api.Role; Runstate: api.Runstate;

@@ -93,7 +93,14 @@ export async function serveApi(
     fencing: parts.fencing,
     pools: new LocalPools({ watch: parts.poolWatch, monitor, storage: parts.storage }),
     defaults,
+    networks: parts.networks,
     objects: [
+      {
+        id: "NetworkObject",
+        objects: parts.objects.networks,
+        problemOf: async (name) => await (await parts.networks.host()).whyNot(name),
+      },
+      { id: "FirewallObject", objects: parts.objects.firewalls },
       { id: "VolumePoolObject", objects: volumePools, ...methodsOf(vms.volumePools.watch, "problemOf") },
       { id: "BackupJobObject", objects: parts.objects.backupJobs },
       { id: "BackupTargetObject", objects: parts.objects.backupTargets },

@@ -9,10 +9,11 @@ import { RemoteFiles } from "../posix/remote_files.ts";
 import { LookingFiles, ThriftyWorker } from "../posix/thrifty_worker.ts";
 import { Tree } from "../posix/tree.ts";
 import { BACKUP_JOBS, BACKUP_TARGETS, type BackupObjects } from "../registry/backup_objects.ts";
-import { ClusterObjects } from "../registry/cluster_objects.ts";
+import { ClusterObjects, type ObjectStore } from "../registry/cluster_objects.ts";
 import { DEFAULTS } from "../registry/defaults.ts";
 import { HOST_SETTINGS, type HostSettingsRecords } from "../registry/host_settings.ts";
 import { machineRecords } from "../registry/machine_record.ts";
+import { FIREWALLS, type NetworkObjects, NETWORKS } from "../registry/network_objects.ts";
 import { NOTIFY_TARGETS } from "../registry/notify_targets.ts";
 import { ObjectCache } from "../registry/object_cache.ts";
 import { VOLUME_POOLS, volumePoolRecords } from "../registry/volume_pool_record.ts";
@@ -45,8 +46,9 @@ export interface SharedStorage {
   readonly storage: Storage;
   readonly poolWatch: PoolWatch;
   readonly seals: RecordSeals | undefined;
+  readonly store: ObjectStore;
   /** Every kind of cluster object. */
-  readonly objects: BackupObjects & {
+  readonly objects: BackupObjects & NetworkObjects & {
     readonly volumePools: ClusterObjects<typeof VOLUME_POOLS.absent>;
     readonly notifyTargets: ClusterObjects<typeof NOTIFY_TARGETS.absent>;
     readonly hostSettings: HostSettingsRecords;
@@ -119,6 +121,8 @@ export async function openStorage(
     backupTargets: new ClusterObjects(BACKUP_TARGETS, store),
     volumePools: new ClusterObjects(VOLUME_POOLS, store),
     notifyTargets: new ClusterObjects(NOTIFY_TARGETS, store),
+    networks: new ClusterObjects(NETWORKS, store),
+    firewalls: new ClusterObjects(FIREWALLS, store),
     hostSettings: new ClusterObjects(HOST_SETTINGS, store),
     defaults: new ClusterObjects(DEFAULTS, store),
   };
@@ -144,7 +148,7 @@ export async function openStorage(
   const poolWatch = held.use(
     new PoolWatch({ libc, tree, pools, fault: () => mount.fault, clock, health, log }),
   );
-  return { files, tree, mount, identity, recovery, storage, poolWatch, seals, objects };
+  return { files, tree, mount, identity, recovery, storage, poolWatch, seals, store, objects };
 }
 
 /** Fails if there is no storage on a host that never had one. Otherwise StorageMount knows what to expect. */

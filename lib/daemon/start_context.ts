@@ -24,6 +24,10 @@ export class Directories {
     this.#testRoot = testRoot;
   }
 
+  get testRoot(): string | undefined {
+    return this.#testRoot;
+  }
+
   /** The shared storage. */
   get shared(): string {
     return this.#testRoot ?? SHARED_ROOT;

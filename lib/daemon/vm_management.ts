@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { ClusterPlatform } from "../host/cluster_platform.ts";
 import { Equipment } from "../host/equipment.ts";
+import { Networks } from "../network/networks.ts";
 import { HttpMigrationPeers } from "../peers/http_migrations.ts";
 import { unlessMissing } from "../posix/unless_missing.ts";
 import { baseRecords } from "../registry/base_record.ts";
@@ -39,6 +40,7 @@ import { EndLog } from "../vm/guest/end_log.ts";
 export interface VmManagement {
   readonly vms: VmService;
   readonly equipment: Equipment;
+  readonly networks: Networks;
   readonly platform: ClusterPlatform;
   readonly operations: Operations;
   readonly hosts: KnownHosts;
@@ -86,7 +88,13 @@ export async function openVms(
   const records = hostRecords(tree);
   const bases = baseRecords({ tree, log });
   const trashSecrets = new SecretDefinitions(directories.stateFile(hostUuid, "trash-secrets"));
+  let isUnsure = (): boolean => true;
+  const { testRoot } = directories;
+  const networks = held.use(
+    new Networks({ ...parts, ...parts.objects, registry, isUnsure: () => isUnsure(), testRoot, health, log }),
+  );
   const equipment = new Equipment({
+    whyNoNetwork: async (name, vm) => await (await networks.host()).whyNot(name, vm),
     libc: parts.libc,
     hypervisor,
     monitor,
@@ -116,6 +124,7 @@ export async function openVms(
     createVmService({
       ends,
       equipment,
+      networks,
       platform,
       hypervisor,
       monitor,
@@ -182,6 +191,7 @@ export async function openVms(
       log,
     }),
   );
+  isUnsure = () => (cluster.unsure ?? hosts.unsure) !== undefined;
   const deleted = new DeletedVms({
     hostUuid,
     trash: storage.trash,
@@ -213,6 +223,7 @@ export async function openVms(
   return {
     vms,
     equipment,
+    networks,
     platform,
     operations,
     hosts,

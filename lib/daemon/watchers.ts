@@ -37,6 +37,7 @@ export function startWatchers(
   held.use(followFaults(footingsOf(parts), (faults) => cluster.tellFaults(faults)));
   held.use(keepStorageTidy({ storage, deleted, records: ownership, log }));
   held.use(keepMemoryLow(libc));
+  parts.networks.wake(true);
   parts.autostart.start();
   held.use(new IdleDisks({ monitor, storage, log }));
   held.use(
@@ -105,6 +106,7 @@ export function startWatchers(
     const refresh = async () => await storage.refusal({ atGlance: true }) ?? await objects.refresh();
     every(15_000, `refresh ${objects.kind.called}`, refresh).run();
   }
+  every(5_000, "follow the networks", () => parts.networks.wake());
   // No hurry: definitions protect disks as well, unless two hosts want one disk at the same instant.
   every(300_000, "record the disks of VMs", () => unrecordedDisks.look());
 }

@@ -23,6 +23,7 @@ import { hypervisorProblems } from "./hypervisor_problems.ts";
 import { importAdvice } from "./import_advice.ts";
 import { leaseProblems } from "./lease_problems.ts";
 import { neighbourProblems } from "./neighbour_problems.ts";
+import { networkAdvice } from "./network_advice.ts";
 import { permissionProblems } from "./permission_problems.ts";
 import { serviceProblems } from "./service_problems.ts";
 import { startProblems } from "./start_problems.ts";
@@ -97,6 +98,7 @@ export async function diagnose(version: string): Promise<Diagnosis> {
       ...storageAdvice(libc),
       ...await importAdvice(),
       ...await guestfsAdvice(),
+      ...await networkAdvice(),
       ...await platformAdvice(libc),
     ],
   );

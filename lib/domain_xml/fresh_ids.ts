@@ -2,6 +2,7 @@
 import { serialLogPath } from "../model/paths.ts";
 import { XmlDocument } from "./document.ts";
 import { child, element, trimmedText } from "./element.ts";
+import { readNics, writeManagedNics } from "./managed_nics.ts";
 import { readXml } from "./read.ts";
 import { variablesFile, withVariablesFile } from "./variables.ts";
 
@@ -64,10 +65,12 @@ export function withFreshIds(xml: string, uuid: string, variables: string): stri
   }
   name?.setText(uuid);
   if (root.child("genid")) root.put(root.child("genid"), element("genid"));
+  const nics = readNics(root).map((nic) => ({ ...nic, ip: undefined }));
   for (const device of root.child("devices")?.children ?? []) {
     if (device.name === "interface") device.remove(device.child("mac"));
     if (device.child("log")?.attributes.get("file") === oldLog) device.remove(device.child("log"));
   }
+  writeManagedNics(root, nics);
   const fresh = document.print();
   return variablesFile(fresh) === undefined ? fresh : withVariablesFile(fresh, variables);
 }

@@ -12,11 +12,12 @@ import { readPolicy } from "./error_policy.ts";
 import { readGuestSystem } from "./guest_system.ts";
 import { readHardware } from "./hardware.ts";
 import { ifReadable } from "./if_readable.ts";
+import { readNics } from "./managed_nics.ts";
 import { readMaxMemory } from "./max_memory.ts";
 import { memoryMiB } from "./memory_size.ts";
 import { DEVICES_NAMESPACE, type KnownDevice, readMetadata } from "./metadata.ts";
 import { readOnlineCpus } from "./online_cpus.ts";
-import { parseDisks, parseInterface } from "./parse_devices.ts";
+import { parseDisks } from "./parse_devices.ts";
 import { readXml } from "./read.ts";
 import { type Parts, readParts } from "./read_parts.ts";
 import { readDescription } from "./settings.ts";
@@ -70,7 +71,7 @@ export function parseDomain(domain: XmlElement): ParsedDomain {
       numa: { placement: attribute(descend(domain, "numatune", "memory"), "placement") === "auto" },
       osdisk: withThreadSetting(osdisk, domain),
       disks: disks.map((disk) => withThreadSetting(disk, domain)),
-      nets: children(devices, "interface").map((entry) => parseInterface(entry, vlanid)),
+      nets: readNics(domain, vlanid),
       vlanid,
       firmware: parseFirmware(child(domain, "os")),
       genid: parseGenid(child(domain, "genid")) ?? attribute(metadata.asked, "genid") ?? "",

@@ -11,6 +11,7 @@ import { attribute, child, element, trimmedText, type XmlElement } from "./eleme
 import { writeGuestSystem } from "./guest_system.ts";
 import { writeHardware } from "./hardware.ts";
 import { writeInterruptRemapping, writeMachine } from "./machine.ts";
+import { writeManagedNics } from "./managed_nics.ts";
 import { writeMaxMemory } from "./max_memory.ts";
 import { readNetSettings, writeNetSettings, writePort } from "./net_settings.ts";
 import { hasForeignCpuList, readOnlineCpus, writeOnlineCpus } from "./online_cpus.ts";
@@ -49,6 +50,7 @@ export function writeSettings(domain: XmlNode, def: Vmdef, context: DomainContex
     const disk = allDisks(def).find(({ path }) => path !== "" && path === sourcePath(node));
     if (disk !== undefined) writeDiskSettings(node, disk);
   }
+  writeManagedNics(domain, def.nets);
   for (const [at, node] of devices.children.filter(({ name }) => name === "interface").entries()) {
     const net = def.nets[at];
     if (net === undefined) continue;

@@ -22,6 +22,8 @@ export interface EquipmentOptions {
   readonly mappingsFile: string;
   /** Returns the value of a secret for cloud-init, or undefined if there is none of that name. */
   readonly secretFor?: ((name: string) => Promise<string | undefined>) | undefined;
+  /** Why a managed network does not work here for a VM. */
+  readonly whyNoNetwork?: (name: string, vm: string) => Promise<string | undefined>;
   /** Where sysfs is mounted. */
   readonly sysfs?: string | undefined;
 }
@@ -125,6 +127,8 @@ export class Equipment {
         return await this.#whyNoPlatform(kind, value);
       case "mapping":
         return void await (await this.mappings()).resolve(value, vm);
+      case "network":
+        return await this.#o.whyNoNetwork?.(value, vm);
       case "secret":
         return void await this.secret(value);
       case "format":

@@ -93,6 +93,13 @@ export interface FenceDeviceList { readonly items: readonly FenceDeviceListItem[
 export interface FenceDeviceListItem { readonly host: string; readonly address: string; readonly user: string; readonly system: string; readonly fingerprint?: string | undefined; readonly authority?: string | undefined; readonly poweron: boolean }
 export interface FenceDeviceOptions { readonly address: string; readonly user: string; readonly password: string; readonly system?: string | undefined; readonly fingerprint?: string | undefined; readonly authority?: string | undefined; readonly poweron?: boolean | undefined }
 export interface FenceTest { readonly power: "on" | "off" | "changing" }
+export interface FirewallGroup { readonly name: string; readonly rules: readonly FirewallGroupRule[]; readonly tags: readonly string[] }
+export interface FirewallGroupRule { readonly direction: "in" | "out"; readonly protocol: "tcp" | "udp" | "icmp" | "any"; readonly ports?: readonly string[] | undefined; readonly remote?: string | undefined }
+export interface FirewallListAnswer { readonly items: readonly FirewallGroup[] }
+export interface FirewallObjectListAnswer { readonly items: readonly FirewallObjectListAnswerItem[] }
+export interface FirewallObjectListAnswerItem { readonly name: string; readonly spec: Readonly<Record<string, unknown>> }
+export interface FirewallOptions { readonly rules?: readonly FirewallOptionsRule[] | undefined; readonly tags?: readonly string[] | undefined }
+export interface FirewallOptionsRule { readonly direction: "in" | "out"; readonly protocol: "tcp" | "udp" | "icmp" | "any"; readonly ports?: readonly string[] | undefined; readonly remote?: string | undefined }
 export interface GuestAddresses { readonly items: readonly GuestAddressesItem[] }
 export interface GuestAddressesItem { readonly uuid: string; readonly addresses: readonly string[] }
 export interface GuestEnd { readonly cause: string; readonly why: string; readonly at: number; readonly restarts: boolean }
@@ -143,7 +150,7 @@ export interface ImageDependentsItem { readonly uuid: string; readonly name: str
 export interface ImageList { readonly items: readonly Image[] }
 export interface ImportVerdict { readonly host: string; readonly name: string; readonly fits: boolean; readonly obstacles: readonly DefinitionIssue[]; readonly warnings: readonly DefinitionIssue[]; readonly steps?: readonly EditStep[] | undefined; readonly vm: string; readonly vmname: string; readonly keeps: readonly string[]; readonly changes: readonly string[] }
 export interface ImportedCd { readonly path: string; readonly device: DiskDevice; readonly bus: DiskBus; readonly man: DiskManagement; readonly prov: DiskProvisioning; readonly size: number; readonly iops?: number | undefined; readonly bandwidth?: number | undefined; readonly discard?: boolean | undefined; readonly cache?: "none" | "directsync" | "writethrough" | "writeback" | undefined; readonly aio?: "auto" | "io_uring" | "native" | "threads" | undefined; readonly iothread?: boolean | undefined; readonly readonly?: boolean | undefined; readonly detect_zeroes?: boolean | undefined; readonly serial?: string | undefined; readonly image?: string | undefined; readonly source?: string | undefined; readonly linked?: boolean | undefined; readonly backup?: string | undefined }
-export interface ImportedNic { readonly model: NetModel; readonly mac: string; readonly link?: "up" | "down" | undefined; readonly vlan?: number | undefined; readonly trunk?: readonly number[] | undefined; readonly mtu?: number | undefined; readonly bandwidth?: number | undefined; readonly queues?: number | undefined; readonly network: string }
+export interface ImportedNic { readonly model: NetModel; readonly mac: string; readonly link?: "up" | "down" | undefined; readonly vlan?: number | undefined; readonly trunk?: readonly number[] | undefined; readonly mtu?: number | undefined; readonly bandwidth?: number | undefined; readonly queues?: number | undefined; readonly ip?: string | undefined; readonly firewall?: readonly string[] | undefined; readonly network: string }
 export interface Invitation { readonly token: string; readonly address: string; readonly expires: number }
 export interface IscsiDiscovery { readonly host: string; readonly initiator: string; readonly items: readonly IscsiDiscoveryItem[]; readonly closed: readonly IscsiDiscoveryClosedItem[]; readonly missing: readonly IscsiDiscoveryMissingItem[] }
 export interface IscsiDiscoveryClosedItem { readonly target: string; readonly reason: string }
@@ -166,6 +173,7 @@ export interface LeaseListTiming { readonly iotimeout: number; readonly firetime
 export interface LibvirtDomains { readonly items: readonly LibvirtDomainsItem[] }
 export interface LibvirtDomainsItem { readonly uuid: string; readonly libvirtname: string }
 export interface LogLevelOption { readonly level: "debug" | "info" | "warn" | "error" }
+export interface ManagedNetwork { readonly driver: "overlay" | "vlan" | "bridge"; readonly uplink: string; readonly uplinks: Readonly<Record<string, string>>; readonly vlan: number; readonly mtu: number; readonly subnet: string; readonly subnet6: string; readonly range: string; readonly gateways: readonly string[]; readonly dns: readonly string[]; readonly nat: boolean; readonly reach: readonly string[]; readonly guard: boolean; readonly users: readonly string[]; readonly name: string; readonly id: number; readonly isolated: readonly string[]; readonly bridge: string }
 export interface Mapping { readonly name: string; readonly kind: "pci" | "usb" | "mdev" | "directory"; readonly source: string }
 export interface MappingList { readonly items: readonly MappingListItem[] }
 export interface MappingListItem { readonly name: string; readonly kind: "pci" | "usb" | "mdev" | "directory"; readonly source: string; readonly identity: string; readonly problem?: string | undefined }
@@ -180,7 +188,15 @@ export interface ModernizationStep { readonly name: string; readonly what: strin
 export type NetModel = 0 | 1 | 2;
 export type NetType = 0 | 1;
 export interface Network { readonly name: string; readonly nettype: NetType }
+export interface NetworkAddresses { readonly items: readonly NetworkAddressesItem[] }
+export interface NetworkAddressesItem { readonly vm: string; readonly name: string; readonly mac: string; readonly addresses: readonly string[] }
+export interface NetworkCheck { readonly hosts: number; readonly findings: readonly NetworkCheckFinding[] }
+export interface NetworkCheckFinding { readonly from: string; readonly to: string; readonly cause: "host" | "blocked" | "vlan" | "link" | "mtu"; readonly message: string }
 export interface NetworkList { readonly items: readonly Network[] }
+export interface NetworkListAnswer { readonly items: readonly ManagedNetwork[] }
+export interface NetworkObjectListAnswer { readonly items: readonly NetworkObjectListAnswerItem[] }
+export interface NetworkObjectListAnswerItem { readonly name: string; readonly spec: Readonly<Record<string, unknown>> }
+export interface NetworkOptions { readonly driver?: "overlay" | "vlan" | "bridge" | undefined; readonly uplink?: string | undefined; readonly uplinks?: Readonly<Record<string, string>> | undefined; readonly vlan?: number | undefined; readonly mtu?: number | undefined; readonly subnet?: string | undefined; readonly subnet6?: string | undefined; readonly range?: string | undefined; readonly gateways?: readonly string[] | undefined; readonly dns?: readonly string[] | undefined; readonly nat?: boolean | undefined; readonly reach?: readonly string[] | undefined; readonly guard?: boolean | undefined; readonly users?: readonly string[] | undefined }
 export interface NotifyOptions { readonly name: string; readonly url: string; readonly to?: readonly string[] | undefined; readonly from?: string | undefined; readonly user?: string | undefined; readonly password?: string | undefined; readonly plaintext?: boolean | undefined; readonly ca?: string | undefined; readonly severity?: "critical" | "warning" | "info" | undefined; readonly only?: readonly string[] | undefined; readonly except?: readonly string[] | undefined }
 export interface NotifyTarget { readonly name: string; readonly id: string; readonly created: number; readonly url: string; readonly to: readonly string[]; readonly from?: string | undefined; readonly user?: string | undefined; readonly plaintext?: boolean | undefined; readonly ca?: string | undefined; readonly severity: "critical" | "warning" | "info"; readonly only: readonly string[]; readonly except: readonly string[] }
 export interface NotifyTargetAdded { readonly key?: string | undefined }
@@ -364,6 +380,10 @@ export interface Routes {
   "PUT /defaults/catalogue": { body: CatalogueOptions; answer: unknown };
   "PUT /defaults/offers/{name}": { name: string; answer: unknown };
   "DELETE /defaults/offers/{name}": { name: string; answer: unknown };
+  "GET /objects/networks": { answer: NetworkObjectListAnswer };
+  "GET /objects/networks/{name}": { name: string; answer: ClusterObject };
+  "GET /objects/firewalls": { answer: FirewallObjectListAnswer };
+  "GET /objects/firewalls/{name}": { name: string; answer: ClusterObject };
   "GET /objects/volume-pools": { answer: VolumePoolObjectListAnswer };
   "GET /objects/volume-pools/{name}": { name: string; answer: ClusterObject };
   "GET /objects/backup-jobs": { answer: BackupJobObjectListAnswer };
@@ -374,6 +394,18 @@ export interface Routes {
   "GET /objects/host-settings/{name}": { name: string; answer: ClusterObject };
   "GET /objects/notify": { answer: NotifyTargetObjectListAnswer };
   "GET /objects/notify/{name}": { name: string; answer: ClusterObject };
+  "GET /networks": { answer: NetworkListAnswer };
+  "GET /networks/{name}": { name: string; answer: ManagedNetwork };
+  "POST /networks/{name}": { name: string; body: NetworkOptions; answer: unknown };
+  "PUT /networks/{name}": { name: string; body: NetworkOptions; answer: unknown };
+  "DELETE /networks/{name}": { name: string; answer: unknown };
+  "GET /networks/{name}/addresses": { name: string; answer: NetworkAddresses };
+  "POST /networks/{name}/check": { name: string; answer: NetworkCheck };
+  "GET /firewalls": { answer: FirewallListAnswer };
+  "GET /firewalls/{name}": { name: string; answer: FirewallGroup };
+  "POST /firewalls/{name}": { name: string; body: FirewallOptions; answer: unknown };
+  "PUT /firewalls/{name}": { name: string; body: FirewallOptions; answer: unknown };
+  "DELETE /firewalls/{name}": { name: string; answer: unknown };
   "POST /vms/{uuid}/dump": { uuid: string; answer: unknown };
   "GET /vms/{uuid}/samples": { uuid: string; answer: Samples };
   "GET /hosts/{uuid}/samples": { uuid: string; answer: Samples };

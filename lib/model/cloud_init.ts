@@ -89,13 +89,13 @@ export function addressBits(cidr: string): string {
   return head.padEnd(128 - tail.length, "0") + tail;
 }
 
-function cidrFamily(cidr: string): number {
+export function cidrFamily(cidr: string): number {
   const [, host = "", prefix] = /^(.*)\/(\d{1,3})$/.exec(cidr) ?? [];
   return Number(prefix) <= (family(host) === 4 ? 32 : 128) ? family(host) : 0;
 }
 
 /** 4, 6, or 0 for a text that is no address. A zone only has a meaning on one machine. */
-function family(address: string): number {
+export function family(address: string): number {
   // Browsers run this as well, and have no node:net. A URL has an IPv4 address only in its usual form.
   if (/^\d+(\.\d+){3}$/.test(address)) return URL.parse(`http://${address}`)?.hostname === address ? 4 : 0;
   return /^[\da-f:.]+$/i.test(address) && URL.canParse(`http://[${address}]`) ? 6 : 0;

@@ -2,35 +2,40 @@
 import { createHash } from "node:crypto";
 import { parseBackupId } from "./backup.ts";
 import { type CloudInstance, gatewaysOf, isOutsideSubnets, staticAddresses } from "./cloud_init.ts";
-import type { CloudInit, CloudInitName, Vmdef } from "./vm.ts";
+import { type Assignment, networkOf } from "./network.ts";
+import type { CloudInit, CloudInitName, Net, Vmdef } from "./vm.ts";
 
 /** The NoCloud documents for the `cloud_init` of a definition, if it has one. JSON is YAML, too. */
 export function cloudInitDocuments(
   uuid: string,
   def: Vmdef,
   id = instanceId(uuid, def),
+  assigned: readonly Assignment[] = [],
 ): ReadonlyMap<CloudInitName, string> {
   if (def.cloud_init === undefined) return new Map();
   const documents = new Map<CloudInitName, string>([
     ["ci-metadata", json({ "instance-id": id, "local-hostname": hostName(def.name) })],
     ["ci-userdata", `#cloud-config\n${cloudConfig(def.cloud_init)}`],
   ]);
-  const mac = def.nets[0]?.mac;
-  return mac === undefined
+  return def.nets.length === 0
     ? documents
-    : documents.set("ci-networkconfig", networkConfig(def.cloud_init, mac));
+    : documents.set("ci-networkconfig", networkConfig(def.cloud_init, def.nets, assigned));
 }
 
 /**
  * cloud-init provisions a guest once for each instance ID, so the ID changes with the VM and its settings.
  * The hashed text is a stored format: changing it would provision every existing guest again.
  */
-export function instanceId(uuid: string, { cloud_init, nets: [nic] }: Vmdef): string {
+export function instanceId(uuid: string, { cloud_init, nets }: Vmdef): string {
   if (cloud_init === undefined) return uuid;
+  const [nic] = nets;
+  const managed = nets.some(networkOf) ? nets.filter(networkOf).map(({ name, ip }) => [name, ip]) : undefined;
   const network = nic && !isPlainDhcp(cloud_init)
     ? { version: 2, ethernets: { first: ethernet(cloud_init, nic.mac) } }
     : undefined;
-  const digest = createHash("sha256").update(cloudConfig(cloud_init) + json({ network })).digest("hex");
+  const digest = createHash("sha256").update(cloudConfig(cloud_init) + json({ network, managed })).digest(
+    "hex",
+  );
   return `${uuid}-${digest.slice(0, 8)}`;
 }
 
@@ -68,9 +73,29 @@ function ethernet(settings: CloudInit, macaddress: string) {
 }
 
 /** cloud-init's "Networking config Version 2". */
-function networkConfig(settings: CloudInit, mac: string): string {
+function networkConfig(settings: CloudInit, nets: readonly Net[], assigned: readonly Assignment[]): string {
+  const ethernets = nets.flatMap(({ mac }, at) => {
+    const given = assigned.find((one) => one.mac === mac), isFirst = at === 0;
+    // Without netplan, old versions of cloud-init take the key for the name of the device.
+    const key = isFirst && !isPlainDhcp(settings) ? "first" : `eth${at}`;
+    if (given === undefined) return isFirst ? [[key, nicConfig(settings, mac)]] : [];
+    const { addresses: [address, ...extra_addresses], hasDhcp, dns, mtu } = given;
+    // Only the first NIC gets default routes.
+    const [gateway, extra_gateway] = isFirst ? given.gateways : [];
+    const fixed = { address, extra_addresses, gateway, extra_gateway, ...dns.length > 0 && { dns } };
+    return [[key, {
+      ...nicConfig({ ...!hasDhcp && fixed, ...isFirst && settings }, mac),
+      ...hasDhcp && extra_addresses.length > 0 && { dhcp6: true },
+      ...hasDhcp && !isFirst && { "dhcp4-overrides": { "route-metric": 200 + at } },
+      mtu,
+    }]];
+  });
+  return json({ version: 2, ethernets: Object.fromEntries(ethernets) });
+}
+
+function nicConfig(settings: CloudInit, mac: string): object {
   const chosen = ethernet(settings, mac);
-  const nic = {
+  return {
     ...chosen,
     // systemd-networkd derives the client ID from /etc/machine-id, which a copy shares with its original.
     ...settings.address === undefined && { "dhcp-identifier": "mac" },
@@ -78,8 +103,6 @@ function networkConfig(settings: CloudInit, mac: string): string {
       isOutsideSubnets(route.via, settings) ? { ...route, "on-link": true } : route
     ),
   };
-  // Without netplan, old versions of cloud-init take the key for the name of the device.
-  return json({ version: 2, ethernets: { [isPlainDhcp(settings) ? "eth0" : "first"]: nic } });
 }
 
 /** The name of a VM with only the characters of RFC 1123 §2.1. */

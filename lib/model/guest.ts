@@ -6,7 +6,7 @@ import type { GuestAddressesItem, GuestInfo, GuestInterface } from "./api.gen.ts
 /** The answer of a guest's agent. Texts that it does not tell are empty. */
 export type AgentReport = Omit<GuestInfo, "noagent" | "source">;
 
-/** Who knows the addresses: the agent, or else the host's table of neighbours, or libvirt's DHCP server. */
+/** Who knows the addresses: the agent, or else the host's table of neighbours, or who assigned them. */
 export const ADDRESS_SOURCES = ["agent", "arp", "dhcp", "none"] as const;
 
 /** What an agent can be asked to do. */

@@ -4,6 +4,7 @@
  * hosts pass on kinds that they do not know. No host has a need of a kind that it does not know.
  */
 import { GIANT_PAGE_MIB } from "./hardware.ts";
+import { networkOf } from "./network.ts";
 import type { Vmdef } from "./vm.ts";
 
 /** The kinds: the field that asks for each, and the need in words. */
@@ -13,6 +14,7 @@ const KINDS = {
   pages: { field: "hugepage_size", words: (count: string) => `${count} free hugepages of 1 GiB` },
   mapping: { field: "mappings", words: (name: string) => `the mapping "${name}"` },
   secret: { field: "cloud_init_secret", words: (name: string) => `the secret "${name}"` },
+  network: { field: "nets", words: (name: string) => `the network "${name}"` },
   format: { field: "disks", words: (name: string) => `a virtxd that knows its ${name}` },
   // Platform needs. Nearly every VM has some, so they travel in a list that earlier versions ignore.
   accelerator: { field: "cpudef", words: (name: string) => name.toUpperCase() },
@@ -44,6 +46,7 @@ export function needsIn(def: Vmdef): readonly string[] {
     ...(def.cpu_features ?? []).filter((one) => one.startsWith("+")).map((one) => `feature:${one.slice(1)}`),
     ...def.hugepage_size ? [`pages:${Math.ceil(def.memory.total / GIANT_PAGE_MIB)}`] : [],
     ...(def.mappings ?? []).map((name) => `mapping:${name}`),
+    ...new Set(def.nets.filter(networkOf).map((net) => `network:${networkOf(net)}`)),
     ...def.cloud_init_secret ? [`secret:${def.cloud_init_secret}`] : [],
   ].slice(0, NEEDS_MAX).map((need) => need.slice(0, NEED_MAX)); // other tools know no limits
 }

@@ -44,6 +44,7 @@ export const PROBLEM_CODES = {
   libvirt_unavailable: ["critical", "Restart libvirtd on the host; guests keep running"],
   listener_failed: ["critical", "Check the host's addresses, and whether another program uses the port"],
   mount_unsafe: ["warning", "Remount with the options that virtxd doctor shows"],
+  network_failed: ["critical", "Fix the cause on the host, then run virtx network check"],
   notification_failing: ["warning", "Check the receiver with virtx notify test"],
   object_rejected: ["warning", "Review the setting, and set it again"],
   peer_data_invalid: ["warning", "Compare the hosts' versions, and see the log of virtxd"],

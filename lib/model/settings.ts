@@ -7,6 +7,7 @@
  */
 import { isSameData } from "../std/json.ts";
 import { NEUTRAL_HARDWARE } from "./hardware.ts";
+import { networkOf } from "./network.ts";
 import { matchDisks, surelySameNets } from "./same_devices.ts";
 import { allDisks, type Disk, type Net, vcpus, type Vmdef } from "./vm.ts";
 
@@ -33,7 +34,16 @@ const OF_DISK: Neutral<Disk> = {
   iothread: true,
 };
 /** The neutral `vlan` is the `vlanid` of the VM. */
-const OF_NET: Neutral<Net> = { link: "up", vlan: 0, trunk: [], mtu: 0, bandwidth: 0, queues: 0 };
+const OF_NET: Neutral<Net> = {
+  link: "up",
+  vlan: 0,
+  trunk: [],
+  mtu: 0,
+  bandwidth: 0,
+  queues: 0,
+  ip: "",
+  firewall: [],
+};
 
 /** Chooses the value of a setting, or undefined to leave it out. */
 type Choice = (wanted: unknown, before: unknown, neutral: unknown) => unknown;
@@ -73,6 +83,12 @@ export function isDeviceSetting(name: string): boolean {
   return Object.hasOwn(OF_DISK, name) || Object.hasOwn(OF_NET, name);
 }
 
+/** A NIC that moves loses its address. It keeps its firewall groups only on a managed network. */
+function keptOn(net: Net, before: Net | undefined): Net | undefined {
+  if (before === undefined || before.name === net.name) return before;
+  return { ...before, ip: undefined, firewall: networkOf(net) ? before.firewall : undefined };
+}
+
 function merged(def: Vmdef, old: Vmdef | undefined, choose: Choice): Vmdef {
   function merge<Part extends object>(part: Part, before: Part | undefined, neutral: Neutral<Part>): Part {
     const result: Partial<Record<keyof Part, unknown>> = { ...part };
@@ -100,7 +116,7 @@ function merged(def: Vmdef, old: Vmdef | undefined, choose: Choice): Vmdef {
     osdisk,
     disks,
     nets: def.nets.map((net, index) =>
-      merge(net, oldNets[netAt[index] ?? -1], { ...OF_NET, vlan: def.vlanid })
+      merge(net, keptOn(net, oldNets[netAt[index] ?? -1]), { ...OF_NET, vlan: def.vlanid })
     ),
   };
 }

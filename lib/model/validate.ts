@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { isSameData } from "../std/json.ts";
 import { backupRuleProblem } from "./backup.ts";
-import { validateCloudInit } from "./cloud_init.ts";
+import { family, validateCloudInit } from "./cloud_init.ts";
 import { DiskDevice, Firmware, NetModel, NetType } from "./enums.ts";
 import type { FieldIssue } from "./error.ts";
 import { HARDWARE_FIELDS } from "./hardware.ts";
@@ -25,6 +25,7 @@ import {
   VCPUS_MAX,
   VLAN_MAX,
 } from "./limits.ts";
+import { GROUP_NAME, networkOf, NIC_GROUPS_MAX } from "./network.ts";
 import { duplicates, Issues, nameProblem, textProblem, UNPRINTABLE } from "./rules.ts";
 import { isDeviceSetting, withoutSettings } from "./settings.ts";
 import { startRuleProblem } from "./start_order.ts";
@@ -233,10 +234,28 @@ function validateNetSettings(issues: Issues, at: string, net: Net, vlanid: numbe
     `${at}.trunk`,
     `must be different ids from 1 to ${VLAN_MAX}, without the VLAN of the NIC itself`,
   );
+  validateManagedNet(issues, at, net, ids.some(Boolean));
   if (mtu) issues.range(`${at}.mtu`, mtu, MTU_MIN, MTU_MAX);
   issues.range(`${at}.bandwidth`, bandwidth, 0, NET_RATE_MAX);
   issues.range(`${at}.queues`, queues, 0, QUEUES_MAX) &&
     issues.check(queues === 0 || net.model === NetModel.virtio, `${at}.queues`, "needs the model virtio");
+}
+
+function validateManagedNet(issues: Issues, at: string, net: Net, isTagged: boolean): void {
+  const { ip, firewall = [] } = net;
+  if (networkOf(net) === undefined) {
+    issues.check(!ip, `${at}.ip`, "needs a managed network");
+    issues.check(firewall.length === 0, `${at}.firewall`, "needs a managed network");
+    return;
+  }
+  issues.check(!isTagged, `${at}.vlan`, "must be 0 on a managed network, without a trunk");
+  issues.check(!net.mtu, `${at}.mtu`, "is set by the managed network");
+  issues.check(!ip || family(ip) === 4, `${at}.ip`, "must be an IPv4 address without a prefix length");
+  issues.check(
+    firewall.length <= NIC_GROUPS_MAX && firewall.every((name) => GROUP_NAME.test(name)),
+    `${at}.firewall`,
+    `must be at most ${NIC_GROUPS_MAX} names of firewall groups`,
+  );
 }
 
 /** The names that both Linux accepts for a network device and libvirt's schema for a bridge. */

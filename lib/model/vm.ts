@@ -101,6 +101,9 @@ export interface Net {
   readonly bandwidth?: number | undefined;
   /** How many CPUs of the guest can work on its packets. */
   readonly queues?: number | undefined;
+  /** On a managed network: a fixed IPv4 address, and the names of its firewall groups. */
+  readonly ip?: string | undefined;
+  readonly firewall?: readonly string[] | undefined;
 }
 
 /** Whether a guest tries to boot from its first interface, before or after its disks. */

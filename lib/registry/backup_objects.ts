@@ -4,7 +4,8 @@ import { type StoredJob, StoredJobSchema } from "../wire/backup_jobs.ts";
 import { type StoredTarget, StoredTargetSchema } from "../wire/backup_targets.ts";
 import type { ClusterObjects, ObjectKind } from "./cluster_objects.ts";
 
-const naming = {
+/** For kinds whose objects have a `name`. */
+export const naming = {
   keyOf: (name: string): string => createHash("md5").update(name).digest("hex"),
   nameOf: ({ name }: { readonly name: string }): string => name,
 };

@@ -26,7 +26,7 @@ export async function install(report: Report): Promise<void> {
   const program = await programPath();
   await examine(program);
   await allOrNothing(report, async (tools) => {
-    await renewUnit(tools, { unit: serviceUnit(program, { isAlone: true }) });
+    await renewUnit(tools, { program, unit: serviceUnit(program, { isAlone: true }) });
     if (await readIfAny(GROUP_FILE) === undefined) {
       await tools.files.write(GROUP_FILE, GROUP, READABLE);
       report.step("wrote", GROUP_FILE, "the group that may use virtxd");

@@ -7,6 +7,7 @@ import { DEFAULT_CONFIG_PATH } from "../daemon/settings.ts";
 import { STATE_DIRECTORY } from "../daemon/start_context.ts";
 import { HostState } from "../model/enums.ts";
 import { errorMessage, VirtxError } from "../model/error.ts";
+import { AGENT_SERVICE } from "../network/agent_paths.ts";
 import { AuthorityFile } from "../pki/authority_file.ts";
 import { NO_HOLDER } from "../pki/ca_state.ts";
 import { LibvirtFiles } from "../pki/libvirt_files.ts";
@@ -18,6 +19,7 @@ import { removeLeases } from "./lease_setup.ts";
 import { servingDaemon } from "./libvirt_setup.ts";
 import { GROUP_FILE, LEAVING, PKI_DIRECTORY, readCredentials } from "./membership.ts";
 import { wasUndone } from "./joint_change.ts";
+import { NETWORK_UNIT_PATH } from "./network_unit.ts";
 import type { Report } from "./report.ts";
 import { SERF_UNIT_PATH } from "./serf_unit.ts";
 import { isOurUnit, UNIT_PATH } from "./service_unit.ts";
@@ -121,7 +123,8 @@ async function askVirtxd(ask: (cluster: Cluster) => Promise<unknown>): Promise<v
 
 async function stopServices({ systemd, report, fault }: SetupTools): Promise<void> {
   if (systemd === undefined) return;
-  for (const service of ["virtxd", "serf"]) {
+  const agent = await systemd.isEnabled(AGENT_SERVICE) ? [AGENT_SERVICE] : [];
+  for (const service of ["virtxd", "serf", ...agent]) {
     await systemd.stop(service);
     report.step("stopped", service);
     await fault(service);
@@ -132,7 +135,7 @@ async function stopServices({ systemd, report, fault }: SetupTools): Promise<voi
 }
 
 async function removeFiles({ files, report, fault }: SetupTools): Promise<void> {
-  for (const path of [UNIT_PATH, SERF_UNIT_PATH]) {
+  for (const path of [UNIT_PATH, SERF_UNIT_PATH, NETWORK_UNIT_PATH]) {
     const unit = await readIfAny(path);
     if (unit !== undefined && isOurUnit(unit)) await files.remove(path);
   }

@@ -9,6 +9,7 @@ import { PRIVATE, READABLE } from "./changed_files.ts";
 import type { HostPlan } from "./examination.ts";
 import { servingDaemon, tcpSocket, writeLibvirtFiles } from "./libvirt_setup.ts";
 import { awaitListener, SERF_RPC } from "./listening.ts";
+import { renewNetworkUnit } from "./network_unit.ts";
 import { SERF_FILES, serfSettings } from "./serf_settings.ts";
 import { SERF_UNIT_PATH } from "./serf_unit.ts";
 import { isOurUnit, PACKAGED_UNIT_PATH, UNIT_PATH } from "./service_unit.ts";
@@ -73,6 +74,7 @@ export async function writeMembership(
   await write(DEFAULT_CONFIG_PATH, plan.settings, READABLE, "virtxd's settings");
   if (plan.unit !== undefined) await write(UNIT_PATH, plan.unit, READABLE, "virtxd's service");
   else if (await removeOwnUnit(tools)) changes++;
+  await renewNetworkUnit(tools, plan.program);
   await write(GROUP_FILE, GROUP, READABLE, "the group that may use virtxd");
   const link = await linkClient(tools, plan.program);
   if (link !== undefined) await note(true, link, "the command line");
@@ -113,7 +115,11 @@ export async function requireRestart({ files }: SetupTools): Promise<void> {
 }
 
 /** Writes virtxd's unit if it is missing, or if another version of virtxd has written it. */
-export async function renewUnit(tools: SetupTools, { unit }: Pick<HostPlan, "unit">): Promise<void> {
+export async function renewUnit(
+  tools: SetupTools,
+  { unit, program }: Pick<HostPlan, "unit" | "program">,
+): Promise<void> {
+  await renewNetworkUnit(tools, program);
   if (unit === undefined) return void await removeOwnUnit(tools);
   if (await readIfAny(UNIT_PATH) === unit) return;
   await requireRestart(tools);

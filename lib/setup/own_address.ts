@@ -3,7 +3,7 @@ import { VirtxError } from "../model/error.ts";
 import type { OwnAddress } from "../posix/this_machine.ts";
 
 /** Bridges that programs make for guests and containers. Their addresses are the same on every host. */
-const INTERNAL = /^(virbr|docker|podman|cni|lxcbr|lxdbr|incusbr)/;
+const INTERNAL = /^(virbr|docker|podman|cni|lxcbr|lxdbr|incusbr|vtx\.)/;
 
 /**
  * Chooses the address of this host in the cluster: the given one, or else the only one of the interface with

@@ -73,7 +73,7 @@ WantedBy=multi-user.target
 `;
 }
 
-const PACKAGED_MARK = "# Part of the package virtxd.";
+export const PACKAGED_MARK = "# Part of the package virtxd.";
 
 /** The unit of the package. Hosts of a cluster use it as it is, so that an upgrade renews it. */
 export const PACKAGED_UNIT = serviceUnit(PACKAGED_PROGRAM).replace(UNIT_MARK, PACKAGED_MARK);
@@ -104,7 +104,7 @@ export interface UnitPlan {
 }
 
 /** The paths by which the package's executable is found. /bin is a link to /usr/bin. */
-const PACKAGED_NAMES = [PACKAGED_PROGRAM, "/bin/virtxd"];
+export const PACKAGED_NAMES = [PACKAGED_PROGRAM, "/bin/virtxd"];
 
 /** In an administrator's unit. */
 const INSECURE = /^(ExecStart=.*)\s--insecure\b/m;

@@ -8,6 +8,7 @@ import type { Equipment } from "../host/equipment.ts";
 import type { HostMonitor } from "../host/monitor.ts";
 import type { Hypervisor } from "../libvirt/hypervisor.ts";
 import { DRY_RUN, type Mode } from "../model/dry_run.ts";
+import type { Networks } from "../network/networks.ts";
 import type { BaseRecords } from "../registry/base_record.ts";
 import type { HaRecords } from "../registry/ha_records.ts";
 import type { HostRecords } from "../registry/host_record.ts";
@@ -96,6 +97,7 @@ export interface VmServiceOptions {
   readonly hypervisor: Hypervisor;
   readonly monitor: HostMonitor;
   readonly equipment: Equipment;
+  readonly networks?: Networks | undefined;
   readonly platform: ClusterPlatform;
   readonly inventory: Inventory;
   readonly storage: Storage;

@@ -7,6 +7,7 @@ import type { MigrationVerdict } from "../model/vm.ts";
 import { isUnicastAddress } from "../std/address.ts";
 import { parse } from "./check.ts";
 import { flag, text, Uuid, UUID_RULE } from "./fields.ts";
+import { ManagedNicSchema } from "./networks.ts";
 import * as z from "./zod.ts";
 
 /** Messages between the two hosts of a migration. */
@@ -57,6 +58,8 @@ const TargetCheckSchema = z.object({
   objects: z.array(z.object({ kind: z.string().max(100), name: z.string().max(4_096) })).max(ITEMS_MAX)
     .optional(),
   nets: z.array(z.object({ name: z.string(), nettype: z.literal(Object.values(NetType)) })).max(ITEMS_MAX),
+  /** The NICs of a guest on managed networks. They come with a need for each network. */
+  nics: z.array(ManagedNicSchema).max(ITEMS_MAX).optional(),
   /** Whether it is guarded by leases. Earlier versions do not check it, nor confirm it in their verdict. */
   leases: z.literal(true).optional(),
   /** See model/needs.ts. Earlier versions do not check them, nor say `equipped` in their verdict. */
@@ -66,7 +69,7 @@ const TargetCheckSchema = z.object({
   /** The version of the TPM whose state a cold migration takes from the shared storage. */
   tpm: z.enum(["2.0", "1.2"]).optional(),
   /**
-   * Set if this host is chosen and the migration follows. Only sent with `tpm`, or for a guest with volumes.
+   * Set if this host is chosen and the migration follows. Only sent with `tpm`, `nics` or volumes.
    */
   follows: z.literal(true).optional(),
   /** The id of the storage with its disks, if there is one and it is known. */

@@ -14,6 +14,7 @@ export const RUNTIME_FLAGS: readonly string[] = [
   // nodes: CHAP secrets for open-iscsi; sanlock is asked whether it has a watchdog; rules.d: udev is kept
   // from the volumes of guests; log: the logs of serial consoles are limited and removed
   "--allow-write=/vms,/run/virtxd,/var/lib/virtxd,/var/lib/libvirt/qemu/nvram,/var/log/libvirt/qemu," +
+  "/run/virtxd-network,/var/lib/virtxd-network," +
   "/var/lib/libvirt/swtpm," + // TPM state of VMs that arrive or are restored
   "/etc/iscsi/nodes,/var/lib/iscsi/nodes,/run/sanlock/sanlock.sock,/run/udev/rules.d," +
   "/run/libvirt/libvirt-admin-sock,/run/libvirt/virtproxyd-admin-sock",
@@ -22,6 +23,7 @@ export const RUNTIME_FLAGS: readonly string[] = [
   "/usr/sbin/iscsiadm,/usr/sbin/lvm," +
   "/usr/bin/gzip,/usr/bin/xz,/usr/bin/zstd,/usr/bin/bzip2,/usr/bin/lzop," +
   "/usr/sbin/sanlock," +
+  "/usr/sbin/bridge,/usr/sbin/dnsmasq,/usr/sbin/ip,/usr/sbin/nft,/usr/sbin/sysctl," +
   "/usr/bin/restic,/usr/bin/systemctl,/proc/self/exe",
   "--unstable-net", // a listener with a new certificate takes over without a gap (SO_REUSEPORT)
   "--allow-env", // all of it, because finding a misspelt VIRTXD_ variable takes the list of all

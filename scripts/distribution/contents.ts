@@ -3,7 +3,13 @@ import { cp } from "node:fs/promises";
 import { dirname } from "node:path";
 import { gzipSync } from "node:zlib";
 import { GROUP } from "../../lib/setup/membership.ts";
-import { PACKAGED_PROGRAM, PACKAGED_UNIT, PACKAGED_UNIT_PATH } from "../../lib/setup/service_unit.ts";
+import { networkUnit, PACKAGED_NETWORK_UNIT_PATH } from "../../lib/setup/network_unit.ts";
+import {
+  PACKAGED_MARK,
+  PACKAGED_PROGRAM,
+  PACKAGED_UNIT,
+  PACKAGED_UNIT_PATH,
+} from "../../lib/setup/service_unit.ts";
 import { must } from "../command.ts";
 import { EXECUTABLE } from "../executable.ts";
 import { ROOT } from "../paths.ts";
@@ -47,10 +53,11 @@ const HAS_SYSTEMD = "[ -d /run/systemd/system ]";
 /** Shell commands for after an installation or upgrade. A restart of virtxd does not affect the guests. */
 export const AFTER_INSTALLATION =
   `if command -v systemd-sysusers >/dev/null; then systemd-sysusers virtxd.conf; fi
-if ${HAS_SYSTEMD}; then systemctl daemon-reload && systemctl try-restart virtxd.service || true; fi`;
+if ${HAS_SYSTEMD}; then systemctl daemon-reload && systemctl try-restart virtxd-network.service virtxd.service || true; fi`;
 
 /** Shell commands for before a removal. The keys, the settings and the VMs stay. */
-export const BEFORE_REMOVAL = `if ${HAS_SYSTEMD}; then systemctl disable --now virtxd.service || true; fi
+export const BEFORE_REMOVAL =
+  `if ${HAS_SYSTEMD}; then systemctl disable --now virtxd.service virtxd-network.service || true; fi
 rm -rf /var/cache/virtxd`;
 
 /** Writes the files of the package below a directory that stands for /. */
@@ -69,6 +76,10 @@ export async function layOut(root: string): Promise<void> {
   }
   await Deno.symlink("virtx.1.gz", await placeFor("/usr/share/man/man1/virtxd.1.gz"));
   await Deno.writeTextFile(await placeFor(PACKAGED_UNIT_PATH), PACKAGED_UNIT);
+  await Deno.writeTextFile(
+    await placeFor(PACKAGED_NETWORK_UNIT_PATH),
+    networkUnit(PACKAGED_PROGRAM, PACKAGED_MARK),
+  );
   await Deno.writeTextFile(await placeFor("/usr/lib/sysusers.d/virtxd.conf"), GROUP);
   await must(["chmod", "-R", "u=rwX,go=rX", root]); // whatever the umask is
 }

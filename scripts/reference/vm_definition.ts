@@ -21,7 +21,8 @@ const NOTES: Readonly<Record<string, string>> = {
   disks: "A disk with a `size` is created and managed by virtxd; give it a `path`, a `pool` (the pool's " +
     "path) or neither. A disk without a size must exist, and can be written as just its path. " +
     "An `.iso` is a CD-ROM. Without `osdisk`, the first disk that is not a CD-ROM is the OS disk.",
-  nets: "`bridge: br0` or `network: default` is short for `name` and `type`. The default model is virtio.",
+  nets:
+    "`managed: lan`, `bridge: br0` or `network: default` is short for `name` and `type`. The default model is virtio.",
   custom: "Custom fields can also be one table: `custom: {team: web}`.",
 };
 

@@ -77,6 +77,7 @@ const ELSEWHERE: ReadonlySet<string> = new Set([
   "backup test", // this and the next one: backup_drill_test.ts
   "backup screenshot",
   "backup files", // backup_files_test.ts
+  "network check", // networks_test.ts
   "lease break", // leases_test.ts
   "host confirm-dead", // this and the next four: fence_devices_test.ts
   "host fence set",

@@ -236,6 +236,12 @@ Deno.test("a dry run changes nothing, and is refused like its change", async (t)
     await fails(`DELETE ${far}`, null, /uses it/);
     await passesOnce(`DELETE ${job}`, null, /no backup job/);
     await passesOnce(`DELETE ${far}`, null, /no backup target/);
+    for (const path of ["/networks/lan", "/firewalls/web"]) {
+      await passesOnce(`POST ${path}`, {}, /it exists/);
+      await passes(`PUT ${path}`, {});
+      await passesOnce(`DELETE ${path}`, null, /There is no/);
+    }
+    await fails("POST /networks/lan/check", null, /There is no/);
     await passesOnce("DELETE /secrets/san", null, /there is none/);
     await using smtp = await SmtpServer.start({ address: await addressTowards(lab.host(1).address) });
     const target = { name: "ops", url: smtp.url, to: ["ops@example.org"], ca: smtp.ca, only: ["ha_restart"] };

@@ -16,8 +16,10 @@ import type { Auditing } from "../../lib/api/pipeline/auditing.ts";
 import type { Admission } from "../../lib/cluster/admission.ts";
 import type { HaUseCases } from "../../lib/ha/use_cases.ts";
 import type { OffsiteUseCases } from "../../lib/api/routes/backup_targets.ts";
+import type { Networks } from "../../lib/network/networks.ts";
 import { BACKUP_JOBS, BACKUP_TARGETS } from "../../lib/registry/backup_objects.ts";
 import { HOST_SETTINGS } from "../../lib/registry/host_settings.ts";
+import { FIREWALLS, NETWORKS } from "../../lib/registry/network_objects.ts";
 import { NOTIFY_TARGETS } from "../../lib/registry/notify_targets.ts";
 import { VOLUME_POOLS } from "../../lib/registry/volume_pool_record.ts";
 import type { ConsoleUseCases } from "../../lib/vm/guest/consoles.ts";
@@ -59,7 +61,10 @@ export const ALL_PARTS = {
   poolProbe: () => Promise.reject(new Error("no pool is checked")),
   mappings: () => Promise.reject(new Error("no mapping is read")),
   defaults: {} as DefaultsUseCases,
+  networks: {} as Networks,
   objects: [
+    { id: "NetworkObject", objects: { kind: NETWORKS } },
+    { id: "FirewallObject", objects: { kind: FIREWALLS } },
     { id: "VolumePoolObject", objects: { kind: VOLUME_POOLS } },
     { id: "BackupJobObject", objects: { kind: BACKUP_JOBS } },
     { id: "BackupTargetObject", objects: { kind: BACKUP_TARGETS } },

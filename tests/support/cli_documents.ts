@@ -75,6 +75,17 @@ backup job list => 0.keep.last=7 0.keep.weekly=4 0.selector.custom.value=prod 0.
 backup job uncovered => 0.uuid
 backup job run night => 0.name=night
 backup job delete night => 0.name=night
+network create lan --no-nat => 0.name=lan 0.warning
+network update lan --user ci => 0.name=lan
+network list => 0.driver=overlay 0.users.0=ci
+network get lan => bridge=vtx.lan addresses.length=0
+network check lan => exit=1 0.cause=host
+network delete lan => 0.name=lan
+firewall create web --in tcp:80 => 0.name=web
+firewall update web --remove-in tcp:80 --out any --tag a=b => 0.name=web
+firewall list => 0.rules.length=1
+firewall get web => rules.0.direction=out
+firewall delete web => 0.name=web
 backup target remove far --yes => 0.name=far
 backup delete web --all --yes => length=2 0.name
 backup delete web --all --yes => length=0

@@ -21,6 +21,7 @@ const LAYERS: readonly string[] = [
   "access",
   "secrets",
   "host",
+  "network",
   "vm",
   "ha",
   "scheduler",

@@ -50,6 +50,7 @@ const TAGS: Readonly<Record<Tag, string>> = {
   "Backups": "Copies of VMs, and their restoration",
   "Trash": "Deleted VMs and disks that can still be restored",
   "Storage": "Pools, LUNs and leases",
+  "Networks": "Managed networks and firewall groups",
   "High availability": "Restarts of VMs after a crash or the loss of their host",
   "Tokens": "Who may use the cluster",
   "Service": "The daemon that answers",

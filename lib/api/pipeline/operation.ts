@@ -27,6 +27,7 @@ export type Tag =
   | "Backups"
   | "Trash"
   | "Storage"
+  | "Networks"
   | "High availability"
   | "Service"
   | "Between hosts";

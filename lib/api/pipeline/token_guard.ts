@@ -2,11 +2,13 @@
 import type * as z from "zod";
 import type { VmEntry } from "../../cluster/inventory/inventory.ts";
 import { addWarning } from "../../http/warning.ts";
+import { staticAddresses } from "../../model/cloud_init.ts";
 import { isHostFile } from "../../model/disk_ref.ts";
 import { parseBackupId } from "../../model/backup.ts";
 import { DiskDevice } from "../../model/enums.ts";
 import { VirtxError } from "../../model/error.ts";
 import { imagePart, ISO_ROOT, isoNameIn } from "../../model/image.ts";
+import { networkOf } from "../../model/network.ts";
 import { isBelow } from "../../model/paths.ts";
 import type { User } from "../../model/principal.ts";
 import {
@@ -18,6 +20,7 @@ import {
   type Vmdef,
 } from "../../model/vm.ts";
 import { isInScope, matchesPattern, type Scoped, type VmScope } from "../../model/vm_scope.ts";
+import type { Networks } from "../../network/networks.ts";
 import { ALWAYS_RESPONSIVE, type Responsive } from "../../posix/files.ts";
 import type { StoredData } from "../../vm/ownership/stored_data.ts";
 import { onStorage } from "./on_storage.ts";
@@ -35,6 +38,7 @@ export interface TokenGuardOptions extends KnownObjects {
   /** Without it, data that has no VM is closed to scoped tokens. */
   readonly data?: StoredData | undefined;
   readonly storage?: Responsive | undefined;
+  readonly networks?: Pick<Networks, "objects">;
 }
 
 /**
@@ -138,6 +142,7 @@ export class TokenGuard {
     const from = clone_of ? this.#own(scope, inventory.vm(clone_of)) : vm;
     const before = from && await definitionOf(from);
     requireReservedKept(def, before);
+    await this.#checkNetworks(user, def, vm && before);
     const had = before ? allDisks(before) : [];
     // Logs and records of a deleted VM are found by its UUID.
     if (ova && revived) {
@@ -153,6 +158,24 @@ export class TokenGuard {
       return !isProvisioned(disk) && (isWritten(disk) || !readable.some(({ path }) => path === disk.path));
     });
     return { uuid, def, sizes: await this.#checkDisks(scope, attached, host || from?.host || hostUuid) };
+  }
+
+  /** A VM may keep the NICs that an administrator has given it, with their addresses. */
+  async #checkNetworks(user: User, { nets, cloud_init }: Vmdef, before?: Vmdef): Promise<void> {
+    const { networks, storage = ALWAYS_RESPONSIVE } = this.#o;
+    const wish = (settings: Vmdef["cloud_init"]): string => staticAddresses(settings).join();
+    const isReaddressed = wish(cloud_init ?? before?.cloud_init) !==
+      (nets[0]?.mac === before?.nets[0]?.mac ? wish(before?.cloud_init) : "");
+    for (const [at, net] of nets.entries()) {
+      const name = networkOf(net),
+        old = before?.nets.find((one) => one.mac === net.mac && networkOf(one) === name);
+      if (!name || old && (net.ip ?? old.ip) === old.ip && !(at === 0 && isReaddressed)) continue;
+      const network = networks &&
+        await onStorage(storage, "check what your token may use", () => networks.objects.networks.of(name));
+      if (network?.users.some((pattern) => matchesPattern(user.name, pattern))) continue;
+      const why = "is not given to your token; an administrator can do that with virtx network update --user";
+      throw new VirtxError("denied", `This is not allowed: network "${name}" ${why}`);
+    }
   }
 
   /** Also for restored CDs: the name of a deleted image may be somebody else's by now. */
@@ -217,6 +240,7 @@ export class TokenGuard {
     this.#own(scope, vm ?? entry?.owner);
     if (entry?.def === undefined) return undefined;
     await this.#checkImages(user, allDisks(entry.def));
+    await this.#checkNetworks(user, entry.def);
     // Disks that were not deleted with the VM may belong to others by now.
     const kept = allDisks(entry.def).filter((disk) => !isCd(disk) && !entry.sizes.has(disk.path));
     const sizes = new Map([...entry.sizes, ...await this.#checkDisks(scope, kept, host)]);

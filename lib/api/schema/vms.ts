@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import { NIC_GROUPS_MAX } from "../../model/network.ts";
 import { WipeModeSchema, WipeRateSchema } from "../../wire/luns.ts";
 import { GUARDS } from "../../model/lease.ts";
 import * as z from "../../wire/zod.ts";
@@ -128,7 +129,8 @@ export const Disk = z.strictObject({
 }).openapi("Disk", { description: "A disk, CD-ROM or LUN" });
 
 export const Net = z.strictObject({
-  name: text("Name of the libvirt network or of the bridge").openapi({ minLength: 1, maxLength: NAME_MAX }),
+  name: text("Name of the libvirt network or of the bridge; the managed network NAME is the bridge vtx.NAME")
+    .openapi({ minLength: 1, maxLength: NAME_MAX }),
   nettype: enumeration("NetType", "What a NIC connects to", NetType).optional(),
   model: enumeration("NetModel", "The network card that the guest sees", NetModel).optional(),
   mac: text("MAC address with colons; empty: one is chosen").optional()
@@ -141,6 +143,10 @@ export const Net = z.strictObject({
   mtu: int32(`The largest packet in bytes; 0: the usual one. ${KEPT}`).optional(),
   bandwidth: int32(`Bandwidth limit, MiB/s, in each direction; 0: no limit. ${KEPT}`).optional(),
   queues: int32(`How many CPUs can work on its packets; 0: the VM's default. ${KEPT}`).optional(),
+  ip: text(`On a managed network: a fixed IPv4 address; empty: any. ${KEPT}`).optional(),
+  firewall: z.array(z.string()).max(NIC_GROUPS_MAX).optional().openapi({
+    description: `On a managed network: its firewall groups. ${KEPT}`,
+  }),
 }).openapi("Net", { description: "A NIC" });
 
 export const NetworkListSchema = z.object({

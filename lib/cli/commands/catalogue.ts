@@ -14,6 +14,7 @@ import {
   HOST_MAINTENANCE_COMMANDS,
   PLACEMENT_COMMANDS,
 } from "./maintenance.ts";
+import { FIREWALL_COMMANDS, NETWORK_COMMANDS } from "./network.ts";
 import { OIDC_COMMANDS } from "./oidc.ts";
 import { OPERATION_COMMANDS } from "./operation.ts";
 import { PRESET_COMMANDS } from "./preset.ts";
@@ -54,6 +55,8 @@ const NOUNS: readonly Noun[] = [
     summary: "Storage pools and LUNs: capacity, health and usage",
     commands: STORAGE_COMMANDS,
   },
+  { name: "network", summary: "Managed networks: overlays, VLANs and bridges", commands: NETWORK_COMMANDS },
+  { name: "firewall", summary: "Firewall groups for VMs on managed networks", commands: FIREWALL_COMMANDS },
   {
     name: "snapshot",
     summary: "VM snapshots and rollback",

@@ -29,6 +29,12 @@ export const VM_GUEST_COMMANDS: readonly Command[] = [
     flags: [
       { ...USER, summary: "The account in the guest (default: the VM's cloud-init user, or ssh's default)" },
       { name: "identity", short: "i", value: "<file>", kind: "file", summary: "The private key" },
+      {
+        name: "jump",
+        short: "J",
+        value: "<host>",
+        summary: "ssh's jump host, or none (default on an overlay: the VM's host)",
+      },
     ],
     examples: [{ command: "virtx vm ssh web1 --user root -- uptime", summary: "Run one command in web1" }],
     load: () => import("../run/vm_ssh.ts"),

@@ -174,13 +174,15 @@ export function cachingWords(
 }
 
 /** The settings that an interface has, in words. */
-export function netSettingWords({ vlan, trunk, mtu, bandwidth, queues }: Partial<Net>): Words {
+export function netSettingWords({ vlan, trunk, mtu, bandwidth, queues, ip, firewall }: Partial<Net>): Words {
   return {
     ...(vlan !== undefined && { "vlan": vlan === 0 ? "no VLAN" : `VLAN ${vlan}` }),
     ...(trunk && { "trunk": `trunk ${trunk.join("+")}` }),
     ...(mtu && { "mtu": `MTU ${mtu}` }),
     ...(bandwidth && { "bandwidth": `${formatSize(bandwidth)}/s` }),
     ...(queues && { "queues": `${queues} queues` }),
+    ...(ip && { "ip": ip }),
+    ...(firewall && { "firewall": `firewall ${firewall.join("+")}` }),
   };
 }
 

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { isIscsi } from "../../model/iscsi.ts";
+import { NETWORK_NAME } from "../../model/network.ts";
 import type { Issues } from "../../model/rules.ts";
 
 /**
@@ -27,9 +28,14 @@ export function diskPairs(issues: Issues, flag: string, text: string): Readonly<
   return typed(pairs(issues, flag, key + text));
 }
 
-/** The same for an interface. The VLANs of a trunk are joined by "+": `trunk=10+20`. */
+/** The same for an interface. Lists are joined by "+": `trunk=10+20`. */
 export function netPairs(issues: Issues, flag: string, text: string): Readonly<Record<string, unknown>> {
-  return typed(pairs(issues, flag, text));
+  return typed(pairs(issues, flag, keyedNet(text)));
+}
+
+/** `lan,ip=…` is short for `managed=lan,ip=…`. */
+export function keyedNet(text: string): string {
+  return NETWORK_NAME.test(text.split(",")[0] ?? "") ? `managed=${text}` : text;
 }
 
 export const SWITCHES: ReadonlyMap<string, boolean> = new Map(
@@ -40,6 +46,7 @@ export const SWITCHES: ReadonlyMap<string, boolean> = new Map(
 function typed(table: Readonly<Record<string, string>>): Readonly<Record<string, unknown>> {
   const valueOf = (key: string, text: string) => {
     if (/^(discard|read-?only|linked|iothread|detect.zeroes)$/.test(key)) return SWITCHES.get(text) ?? text;
+    if (key === "firewall") return text === "none" ? [] : text.split("+");
     if (key === "trunk") return text === "none" ? [] : text.split("+").map(numeric);
     return ["iops", "vlan", "mtu", "queues"].includes(key) ? numeric(text) : text;
   };

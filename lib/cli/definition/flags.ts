@@ -3,6 +3,7 @@ import { DiskDevice, Firmware } from "../../model/enums.ts";
 import { VirtxError } from "../../model/error.ts";
 import { IMAGE_FIELD, imageNameProblem, isoPath } from "../../model/image.ts";
 import { MEMORY_MAX_MIB } from "../../model/limits.ts";
+import { networkOf } from "../../model/network.ts";
 import { normaliseCloudInit } from "../../model/normalise.ts";
 import { Issues } from "../../model/rules.ts";
 import { didYouMean } from "../../model/suggest.ts";
@@ -333,7 +334,7 @@ class FlagReader {
       "--remove-net",
       this.#base?.nets ?? [],
       removeNet,
-      ({ mac, name }) => [mac, name, mac.toUpperCase()],
+      (net) => [net.mac, net.name, net.mac.toUpperCase(), networkOf(net) ?? net.name],
     )
       .map((net) => ({ net, naming: (key = "name") => `${net.name} ${key}` }));
     for (const field of this.#fields("--net", net, netPairs)) {

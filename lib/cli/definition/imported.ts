@@ -6,7 +6,7 @@ import { IMAGES_ROOT } from "../../model/paths.ts";
 import { Issues } from "../../model/rules.ts";
 import { allDisks, type Vmdef } from "../../model/vm.ts";
 import { withOwnIdentity } from "./copy.ts";
-import { pairs } from "./flag_values.ts";
+import { keyedNet, pairs } from "./flag_values.ts";
 import { type DefinitionFlags, definitionFromFlags } from "./flags.ts";
 
 /** Applies flags to the proposal of an import. @throws VirtxError invalid */
@@ -53,7 +53,7 @@ function connect(
   { net: flags = [], vlan }: DefinitionFlags,
   keepsIds: boolean,
 ): { net: string[]; connected: ImportedNic[] } {
-  const issues = new Issues(), tables = flags.map((text) => pairs(issues, "--net", text));
+  const issues = new Issues(), tables = flags.map((text) => pairs(issues, "--net", keyedNet(text)));
   const networks = [...new Set(nics.map(({ network }) => network))];
   for (const [at, { from }] of tables.entries()) {
     if (from === undefined) continue;
@@ -65,7 +65,7 @@ function connect(
   }
   const positional = tables.filter(({ from }) => from === undefined), connected: ImportedNic[] = [];
   const completed = nics.flatMap((nic) => {
-    const { network, mac, model, trunk, ...settings } = nic;
+    const { network, mac, model, trunk, ip, firewall, ...settings } = nic;
     const table = tables.find(({ from }) => from === network) ?? positional.shift();
     if (!table) return [];
     connected.push(nic);
@@ -76,6 +76,9 @@ function connect(
       ...trunk?.length && { trunk: trunk.join("+") },
       ...settings.bandwidth && { bandwidth: `${settings.bandwidth}MiB` },
       ...keepsIds && mac && { mac },
+      // A managed network decides the VLAN and the MTU.
+      ...table.managed &&
+        { vlan: undefined, mtu: undefined, firewall: firewall?.join("+"), ...keepsIds && { ip } },
       ...table,
     };
   });

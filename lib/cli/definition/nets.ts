@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { NetModel, NetType } from "../../model/enums.ts";
 import { NET_RATE_MAX } from "../../model/limits.ts";
+import { bridgeOf, NETWORK_NAME, NETWORK_NAME_RULE } from "../../model/network.ts";
 import { LINK_STATES, type Net } from "../../model/vm.ts";
 import { given as givenOf } from "../../std/given.ts";
 import { readChoice } from "./choices.ts";
@@ -12,6 +13,7 @@ import type { Naming } from "./names.ts";
 const NET_KEYS = {
   bridge: [],
   network: [],
+  managed: [],
   name: [],
   type: ["nettype"],
   model: [],
@@ -22,6 +24,8 @@ const NET_KEYS = {
   mtu: [],
   bandwidth: [],
   queues: [],
+  ip: [],
+  firewall: [],
 } as const;
 
 /**
@@ -35,9 +39,13 @@ export function readNet(field: Field, sparse: boolean, known: readonly Net[]): {
   const mac = macOf(table?.get("mac")?.text() ?? "").toLowerCase();
   const model = table?.get("model")?.word(NetModel);
   const type = table?.get("type")?.word(NetType);
-  const given = (["bridge", "network", "name"] as const).filter((key) => table?.get(key) !== undefined);
+  const given = (["bridge", "network", "managed", "name"] as const).filter((key) =>
+    table?.get(key) !== undefined
+  );
   const [key] = given;
-  const name = key && table?.get(key)?.text();
+  const text = key && table?.get(key)?.text(), isManaged = key === "managed" && text !== undefined;
+  if (isManaged && !NETWORK_NAME.test(text)) table?.get(key)?.refuse(NETWORK_NAME_RULE);
+  const name = isManaged ? bridgeOf(text) : text;
   const meant = mac === "" ? undefined : known.find((net) => net.mac === mac);
   if (!field.faulty) {
     const typed = type !== undefined;
@@ -53,6 +61,9 @@ export function readNet(field: Field, sparse: boolean, known: readonly Net[]): {
   const bandwidth = readLimit(table?.get("bandwidth"), (one) => one.size(0, NET_RATE_MAX)) ??
     meant?.bandwidth;
   const trunk = table?.get("trunk")?.items()?.map((id) => id.count() ?? 0) ?? meant?.trunk;
+  const stays = name === undefined || name === meant?.name;
+  const ip = table?.get("ip")?.text() ?? (stays ? meant?.ip : undefined);
+  const firewall = table?.get("firewall")?.items()?.map((group) => group.text() ?? "") ?? meant?.firewall;
   const naming = table?.naming ?? field.naming;
   return {
     net: {
@@ -67,6 +78,8 @@ export function readNet(field: Field, sparse: boolean, known: readonly Net[]): {
         mtu: count("mtu") || undefined,
         bandwidth: bandwidth || undefined,
         queues: count("queues") || undefined,
+        ip: ip !== "auto" && ip || undefined,
+        firewall: firewall?.length ? firewall : undefined,
       }),
     },
     naming: (wanted) => naming(wanted === "name" ? key : wanted),
@@ -74,7 +87,12 @@ export function readNet(field: Field, sparse: boolean, known: readonly Net[]): {
 }
 
 /** The type that each key implies. */
-const TYPES = { bridge: NetType.bridge, network: NetType.network, name: NetType.network } as const;
+const TYPES = {
+  bridge: NetType.bridge,
+  managed: NetType.bridge,
+  network: NetType.network,
+  name: NetType.network,
+} as const;
 
 /** Converts the spellings of Windows, VirtualBox and Cisco to that of the API. Other text is kept. */
 export function macOf(text: string): string {

@@ -8,6 +8,7 @@ import {
   NetModel,
   NetType,
 } from "../../model/enums.ts";
+import { networkOf } from "../../model/network.ts";
 import { type Cpudef, type Disk, type Net, type Vmdef } from "../../model/vm.ts";
 import { wordOf } from "../../model/words.ts";
 import { given } from "../../std/given.ts";
@@ -117,12 +118,14 @@ function diskTree(disk: Disk): unknown {
   };
 }
 
-function netTree({ name, nettype, model, mac, link, vlan, trunk, mtu, bandwidth, queues }: Net): unknown {
+function netTree(net: Net): unknown {
+  const { name, nettype, model, mac, link, vlan, trunk, mtu, bandwidth, queues, ip, firewall } = net;
+  const managed = networkOf(net);
   return {
-    ...(nettype === NetType.bridge ? { bridge: name } : { network: name }),
+    ...(managed ? { managed } : nettype === NetType.bridge ? { bridge: name } : { network: name }),
     model: wordOf(NetModel, model),
     ...(mac !== "" && { mac }),
-    ...given({ link, vlan, trunk, mtu, queues }),
+    ...given({ link, vlan, trunk, mtu, queues, ip, firewall }),
     ...(bandwidth && { bandwidth: sizeText(bandwidth) }),
   };
 }

@@ -1,8 +1,13 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import type { Cluster } from "../../client/cluster.ts";
 import { findVm } from "../../client/directory.ts";
 import { VirtxError } from "../../model/error.ts";
 import { reachableAddresses } from "../../model/guest.ts";
+import { networkOf } from "../../model/network.ts";
 import { isUuid } from "../../model/uuid.ts";
+import type { Net } from "../../model/vm.ts";
+import { ownAddresses } from "../../posix/this_machine.ts";
+import { bracketed } from "../../std/address.ts";
 import { handOver } from "../console/hand_over.ts";
 import type { Context } from "../core/command.ts";
 import type { ExitCode } from "../core/exit_code.ts";
@@ -27,6 +32,9 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
     );
   }
   const [user, identity] = [input.string("user") ?? def.cloud_init?.user, input.string("identity")];
+  const mac = guest.interfaces.find(({ addresses }) => addresses.includes(address))?.mac;
+  const jump = input.string("jump") ??
+    await jumpHost(cluster, vm.host, def.nets.find((net) => net.mac === mac));
   context.printer.raw();
   return await handOver(context, [
     "ssh",
@@ -34,8 +42,21 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
     `-oHostKeyAlias=virtx-${vm.uuid}`,
     ...user === undefined ? [] : ["-l", user],
     ...identity === undefined ? [] : ["-i", identity],
+    ...jump === undefined ? [] : ["-J", jump],
     "--",
     address,
     ...input.words("command"),
   ]) as ExitCode;
+}
+
+/** Only its own host reaches a guest on an overlay. Undefined if no jump is needed. */
+async function jumpHost(cluster: Cluster, uuid: string, nic: Net | undefined): Promise<string | undefined> {
+  const name = nic && networkOf(nic);
+  if (!name || (await cluster.call("GET /networks/{name}", { name })).driver !== "overlay") return undefined;
+  const { api, def } = await cluster.call("GET /hosts/{uuid}", { uuid });
+  const host = URL.parse(api ?? "")?.hostname; // a host that is alone announces none
+  const isHere = ownAddresses().some(({ address, device }) =>
+    host ? bracketed(address) === host : device === nic.name
+  );
+  return isHere ? undefined : /^[\w[][\w.:\]-]*$/.exec(host ?? def.name)?.[0];
 }

@@ -2,6 +2,7 @@
 import { isDeepStrictEqual } from "node:util";
 import { NetModel } from "../../model/enums.ts";
 import { isKeptNet } from "../../model/kept.ts";
+import { networkOf } from "../../model/network.ts";
 import { attribute, child, children, printXml, type XmlElement } from "../element.ts";
 import { readNetSettings } from "../net_settings.ts";
 import { parseInterface } from "../parse_devices.ts";
@@ -60,7 +61,10 @@ export function* changedInterface(
     // libvirt refuses the whole change if it has another MTU, other queues, or a new port of Open vSwitch.
     const kept = ["mtu", "driver", ...isMoved ? [] : ["virtualport"]];
     const card = replacing(wanted, ["boot", "address", ...kept], ...kept.map((name) => child(live, name)));
-    const remedy = before.model === after.model
+    // Its tap would need another name.
+    const remedy = isMoved && [before, after].some(networkOf)
+      ? AT_START
+      : before.model === after.model
       ? [{ kind: "update", xml: printXml(card) }] as const
       : "a card cannot change its model while the guest runs";
     yield { key, field, what: `change NIC ${after.mac}: ${changes.join(", ")}`, remedy };

@@ -10,6 +10,7 @@ import { orRefusal, VirtxError } from "../../model/error.ts";
 import { vmLeaseKey } from "../../model/lease_key.ts";
 import { variablesPath } from "../../model/paths.ts";
 import type { MigrationVerdict } from "../../model/vm.ts";
+import type { Networks } from "../../network/networks.ts";
 import { onStorage } from "../../posix/storage_error.ts";
 import type { RecordedDefinition } from "../../registry/registry.ts";
 import type { Storage } from "../../storage/host/storage.ts";
@@ -54,6 +55,7 @@ export interface AttachmentsOptions extends ImageLocksOptions {
   readonly fences: LunFences;
   readonly guestVolumes: GuestVolumes;
   readonly guestLeases: GuestLeases;
+  readonly networks?: Networks | undefined;
 }
 
 /** What the caller adds to a start. */
@@ -97,6 +99,7 @@ export class Attachments {
       { check: (mode) => o.lunHosts.admit(domain, what, mode) },
       { check: (mode) => o.knownDevices.take(domain, mode) },
       { acquire: () => o.iscsiLogins.adopt(domain) },
+      { check: (mode) => o.networks?.admit(uuid, xml, cannot, mode) },
       // A real start checks the leases only after it has waited for the lockspace.
       { check: ({ isDryRun }) => isDryRun && o.guestLeases.requireFree(domain, what) },
       { hold: (rest) => o.guestLeases.start(domain, rest, how.control) },
@@ -177,7 +180,7 @@ export class Attachments {
     if (request.live) await o.lunGuests.expect(paths);
     let verdict = await check(), registered = false;
     const step = (
-      code: "away" | "disk_fence" | "disk_missing",
+      code: "away" | "disk_fence" | "disk_missing" | "network",
       acquire: () => Promise<unknown>,
     ): Attachment => ({
       async hold(rest) {
@@ -192,6 +195,12 @@ export class Attachments {
     }
     // A host that was fenced off and still has the VM does not fit, so it stays fenced off.
     await attach([
+      step(
+        "network",
+        async () =>
+          request.follows && request.nics &&
+          await (await o.networks?.host())?.receive(request.vm, request.nics),
+      ),
       step("away", () => o.iscsiLogins.provide(paths)),
       step("disk_fence", async () => registered = await o.fences.join(paths)),
       step("disk_missing", async () => request.follows && await o.guestVolumes.expect(request.vm, paths)),

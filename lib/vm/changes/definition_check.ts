@@ -14,8 +14,10 @@ import { countedMiB } from "../../model/hardware.ts";
 import { isKeptNet } from "../../model/kept.ts";
 import { chipsetOf, XAPIC_VCPUS_MAX } from "../../model/machine_type.ts";
 import { fieldOfNeed, needsIn } from "../../model/needs.ts";
+import { networkOf } from "../../model/network.ts";
 import { didYouMean } from "../../model/suggest.ts";
 import { allDisks, type DefinitionVerdict, namedDisks, vcpus, type Vmdef } from "../../model/vm.ts";
+import type { Networks } from "../../network/networks.ts";
 import type { DefinitionIndex } from "../ownership/definition_index.ts";
 import type { DiskPool } from "../../storage/drivers/driver.ts";
 import { namesOverlap } from "../../storage/drivers/lun/block_devices.ts";
@@ -34,6 +36,7 @@ export interface DefinitionCheckerOptions {
   readonly hypervisor: Pick<Hypervisor, "activeNetworks">;
   readonly monitor: Pick<HostMonitor, "uuid" | "context" | "domain" | "hasBridge" | "domains">;
   readonly equipment: Pick<Equipment, "lacks">;
+  readonly networks?: Networks | undefined;
   readonly inventory: Pick<Inventory, "host" | "vm" | "vms">;
   readonly index: Pick<DefinitionIndex, "search">;
   readonly storage: Pick<Storage, "disks" | "contents" | "files" | "paths">;
@@ -114,6 +117,7 @@ export class DefinitionChecker {
         ...isRestored ? [] : doubledLuns(this.#o.storage, def, gainedDisks(def, old, plan)),
         ...rooms.flatMap(({ obstacles }) => obstacles),
         ...this.#platform(def, old),
+        ...!isRestored && await this.#o.networks?.obstacles(vm, def, old) || [],
         ...isRestored ? [] : this.#machine(vm, def, old),
       ],
       misnamed,
@@ -364,6 +368,7 @@ export class DefinitionChecker {
     const active = named ? await hypervisor.activeNetworks() : [];
     return nets.flatMap((net, index) => {
       if (isKeptNet(net)) return []; // libvirt checks it when the VM starts
+      if (networkOf(net)) return []; // it is among the needs
       const { name, nettype } = net;
       const isBridge = nettype === NetType.bridge;
       const isTagged = (net.vlan ?? vlanid) !== 0 || Boolean(net.trunk?.length);

@@ -15,6 +15,7 @@ import { GUEST_LEASES_MAX } from "../../model/lease.ts";
 import { leaseKey } from "../../model/lease_key.ts";
 import type { ApplyMode, EditStep } from "../../model/live_edit.ts";
 import { allDisks, ownsStorage, type Vmdef } from "../../model/vm.ts";
+import type { Networks } from "../../network/networks.ts";
 import type { Storage } from "../../storage/host/storage.ts";
 import { readyToOpen } from "../ownership/kept_owners.ts";
 import { type ChangeOutcome, withWarning } from "../interfaces/use_cases.ts";
@@ -28,6 +29,7 @@ import { type DefinitionObstacle, requireNone } from "./obstacles.ts";
 export interface GuestEditOptions extends GuestStepsOptions {
   readonly hypervisor: Hypervisor;
   readonly storage: Storage;
+  readonly networks?: Networks | undefined;
   readonly attachments: {
     hotplug(
       vm: DefinedDomain,
@@ -199,6 +201,9 @@ export class GuestEdit {
     keys: readonly string[],
     mode?: Mode,
   ): Promise<string> {
+    if (steps.some(({ field, isRemoval }) => field === "nets" && !isRemoval)) {
+      await this.#o.networks?.admit(this.#domain.uuid, xml, `Cannot ${this.#what}`, mode);
+    }
     const paths = gainedFiles(steps);
     if (paths.length === 0) return xml;
     return await this.#o.attachments.hotplug(

@@ -53,6 +53,7 @@ export function withOwnSettings(json: string, isTrusted: boolean, vm: ForeignVm)
     nics: own.nets.map(({ name, nettype: _, ...net }) => ({
       ...own.vlanid && { vlan: own.vlanid },
       ...net,
+      ...!isTrusted && (net.ip || net.firewall) && { ip: undefined, firewall: undefined },
       network: name,
     })),
     dropped: [

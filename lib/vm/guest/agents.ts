@@ -7,11 +7,13 @@ import type { GuestInfo } from "../../model/api.gen.ts";
 import { Runstate } from "../../model/enums.ts";
 import { VirtxError } from "../../model/error.ts";
 import { type AgentReport, type AgentTask, NO_REPORT } from "../../model/guest.ts";
+import type { Networks } from "../../network/networks.ts";
 import { SingleFlight } from "../../std/single_flight.ts";
 import type { LocalVms } from "../local/local_vms.ts";
 
 /** Dependencies of {@link Agents}. */
 export interface AgentsOptions {
+  readonly networks?: Networks | undefined;
   readonly hypervisor: Pick<Hypervisor, "agents" | "liveXml">;
   readonly vms: Pick<LocalVms, "require" | "what">;
   readonly log: Logger;
@@ -89,12 +91,16 @@ export class Agents {
       },
     );
     if (told.interfaces.length > 0) return { ...told, source: "agent" };
+    const assigned = (await this.#o.networks?.assignments(uuid) ?? []).map(({ mac, addresses }) => (
+      { name: "", mac, addresses: addresses.map((cidr) => cidr.replace(/\/.*/, "")) }
+    ));
     for (const source of ["arp", "dhcp"] as const) {
       const interfaces = await agents.addresses(uuid, source)
         .catch(unlessDefect(log, "cannot find the addresses of a guest", { vm: uuid }));
-      if (interfaces?.length) return { ...told, interfaces, source };
+      const others = interfaces?.filter(({ mac }) => assigned.every((one) => one.mac !== mac));
+      if (others?.length) return { ...told, interfaces: [...assigned, ...others], source };
     }
-    return { ...told, source: "none" };
+    return { ...told, interfaces: assigned, source: assigned.length > 0 ? "dhcp" : "none" };
   }
 
   async #whySilent(uuid: string): Promise<string> {

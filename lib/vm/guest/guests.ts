@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { diskRef } from "../../model/disk_ref.ts";
 import type { Mode } from "../../model/dry_run.ts";
+import type { Networks } from "../../network/networks.ts";
 import type { Attachments, Start } from "../attach/attachments.ts";
 import type { Equipment } from "../../host/equipment.ts";
 import { adaptingAll, equip, equipConsoles } from "./equipping.ts";
@@ -53,6 +54,7 @@ export interface GuestsOptions {
   readonly operationLog: OperationLog;
   readonly registrySync: RegistrySync;
   readonly powerOffs: PowerOffs;
+  readonly networks?: Networks | undefined;
   readonly ends?: Pick<EndLog, "of" | "expecting" | "cancelRestart" | "hasQemu"> | undefined;
   readonly inventory: Inventory;
   readonly runs: Pick<BackupRuns, "giveWay">;
@@ -92,7 +94,10 @@ export class Guests {
     if (!isDryRun) await vms.endCrashed(domain);
     const { adapt: map, vendorData } = await equip(this.#o, domain, vms.what(uuid, "start"));
     const adapt = isDryRun ? undefined : adaptingAll(once, map, await equipConsoles(hypervisor, uuid));
-    const hold = (rest: Launch) => this.#seed.around(domain, { ...options, vendorData, control }, rest);
+    const hold = async (rest: Launch) => {
+      const assigned = await this.#o.networks?.assignments(uuid);
+      await this.#seed.around(domain, { ...options, vendorData, control, assigned }, rest);
+    };
     await attachments.start(domain, { hold }, continued ?? (() => hypervisor.start(uuid, adapt)), how);
   }
 

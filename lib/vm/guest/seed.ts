@@ -4,6 +4,7 @@ import { seedDeviceXml } from "../../domain_xml/seed.ts";
 import type { DefinedDomain } from "../../host/monitor.ts";
 import type { Hypervisor } from "../../libvirt/hypervisor.ts";
 import { showDomain } from "../../domain_xml/show.ts";
+import type { Assignment } from "../../model/network.ts";
 import { seedPath } from "../../model/paths.ts";
 import type { VmBootOptions } from "../../model/vm.ts";
 import { isSameData } from "../../std/json.ts";
@@ -36,7 +37,8 @@ export class Seed {
    */
   async around(
     domain: DefinedDomain,
-    { cloud_init, vendorData, control }: VmBootOptions & {
+    { cloud_init, vendorData, control, assigned }: VmBootOptions & {
+      readonly assigned?: readonly Assignment[] | undefined;
       readonly vendorData?: string | undefined;
       readonly control?: OperationControl | undefined;
     },
@@ -46,7 +48,7 @@ export class Seed {
     await this.detach(uuid, domain.xml);
     const { def } = showDomain(uuid, domain.xml), last = readCloudInstance(domain.xml);
     if ((def.cloud_init ?? last ?? cloud_init[0] ?? vendorData) === undefined) return await start();
-    const { files, instance, warnings } = await planSeed(uuid, def, last, cloud_init, vendorData);
+    const { files, instance, warnings } = await planSeed(uuid, def, last, cloud_init, vendorData, assigned);
     await this.#storage.seeds.write(uuid, files);
     const device = seedDeviceXml(uuid, domain.xml);
     await this.#hypervisor.attachDevice(uuid, device);

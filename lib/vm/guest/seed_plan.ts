@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { CloudInstance } from "../../model/cloud_init.ts";
 import { cloudInitDocuments, instanceId } from "../../model/cloud_init_documents.ts";
+import type { Assignment } from "../../model/network.ts";
 import type { VmBootOptions, Vmdef } from "../../model/vm.ts";
 import { vendorDataFor } from "./vendor_data.ts";
 
@@ -20,6 +21,7 @@ export async function planSeed(
   last: CloudInstance | undefined,
   request: VmBootOptions["cloud_init"],
   secret?: string,
+  assigned?: readonly Assignment[],
 ): Promise<SeedPlan> {
   const given = new Map(request.map(({ name, value }) => [name, value]));
   const derived = instanceId(vm, def);
@@ -29,7 +31,7 @@ export async function planSeed(
   const id = metaData !== undefined ? await idIn(metaData) : isSame ? last.id : derived;
   // Even without settings, a clone needs its own hostname and DHCP lease.
   const cloud_init = def.cloud_init ?? (isClone ? {} : undefined);
-  const documents = new Map([...cloudInitDocuments(vm, { ...def, cloud_init }, id), ...given]);
+  const documents = new Map([...cloudInitDocuments(vm, { ...def, cloud_init }, id, assigned), ...given]);
   const network = documents.get("ci-networkconfig");
   const { user, ssh_keys, packages, address, dns } = cloud_init ?? {};
   const [hasUserData, hasNetwork] = [given.has("ci-userdata"), given.has("ci-networkconfig")];

@@ -82,8 +82,8 @@ export class MigrationPlanner {
     const verdicts = await this.#ask(request, definition, options);
     const [best] = verdicts;
     if (best === undefined || !best.fits) throw this.#refusal(verb, verdicts, options);
-    const { live, disks, tpm } = request.check;
-    if (tpm || live && disks.some(({ path }) => diskRef(path).access === "activation")) {
+    const { live, disks, tpm, nics } = request.check;
+    if (tpm || nics || live && disks.some(({ path }) => diskRef(path).access === "activation")) {
       // All hosts were asked, but only this one may activate the volumes or take the TPM state.
       const ready = await this.#verdict(best.host, { ...request.check, follows: true });
       if (!ready.fits) throw this.#refusal(verb, [ready], options);

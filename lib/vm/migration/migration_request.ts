@@ -20,6 +20,7 @@ import { isKeptNet } from "../../model/kept.ts";
 import { seedPath } from "../../model/paths.ts";
 import { COPIES_NEED, isAboutQemu, TPM_NEED } from "../../model/needs.ts";
 import { allDisks, type LocalDisk, vcpus } from "../../model/vm.ts";
+import { managedNicsIn } from "../../network/nics.ts";
 import type { Storage } from "../../storage/host/storage.ts";
 import { Seed } from "../guest/seed.ts";
 import { localVariables } from "../../domain_xml/variables.ts";
@@ -90,6 +91,11 @@ export async function describeForTarget(
     ...new Set([...copied.length > 0 ? [COPIES_NEED] : [], ...ofGuest, ...needsInXml(definition)]),
   ];
   const described = platformNeedsInXml(xml);
+  // Firewall groups change without the guest, so only the definition has the current ones.
+  const nics = (live ? managedNicsIn(xml) : []).map((nic) => ({
+    ...nic,
+    firewall: managedNicsIn(definition).find(({ mac }) => mac === nic.mac)?.firewall ?? nic.firewall,
+  }));
   return {
     check: {
       vm: uuid,
@@ -110,6 +116,7 @@ export async function describeForTarget(
       devices: platform.devices,
       objects: platform.objects,
       nets: nets.filter((net) => !isKeptNet(net)).map(({ name, nettype }) => ({ name, nettype })),
+      ...(nics.length > 0 && { nics }),
       ...(isGuarded(xml) && { leases: true }),
       ...(tpm && { tpm }),
       ...(needs.length > 0 && { needs }),

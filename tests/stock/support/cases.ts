@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
 import { until } from "../../../scripts/lab/until.ts";
+import { managedNetworks } from "./networks.ts";
 import type { StockHost } from "./stock_host.ts";
 import { StockVm } from "./stock_vm.ts";
 
@@ -37,6 +38,8 @@ export const CASES: Readonly<Record<string, (host: StockHost, other: StockHost) 
     await vm.write();
     await vm.check(0);
   },
+
+  "the confined network agent sets up a VLAN and an overlay": managedNetworks,
 
   async "a guest gets a cloud-init seed, and gives a screenshot and a dump, also after a restore"(host) {
     await using vm = await StockVm.create(host, "seed", "--user me --start");

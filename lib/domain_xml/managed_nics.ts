@@ -1,0 +1,83 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+/** NICs on managed networks. Their rules exist before the guest does, so their taps have fixed names. */
+import { createHash } from "node:crypto";
+import { networkOf } from "../model/network.ts";
+import type { Net } from "../model/vm.ts";
+import { given } from "../std/given.ts";
+import { isSameData } from "../std/json.ts";
+import type { XmlNode } from "./document.ts";
+import { attribute, child, children, element, trimmedText, type XmlElement } from "./element.ts";
+import { localChildren, metadataEntry, putMetadata } from "./metadata.ts";
+import { parseInterface } from "./parse_devices.ts";
+import { readXml } from "./read.ts";
+
+const NAMESPACE = "virtxd-nics";
+export const TAP_PREFIX = "vtn-";
+
+export function tapOf(network: string, mac: string): string {
+  return TAP_PREFIX + BigInt(`0x${digest(`${network} ${mac}`)}`).toString(36).slice(-11);
+}
+
+/** All NICs, with the settings that the metadata has for those on managed networks. */
+export function readNics(domain: XmlElement, vlanid: number = 0): readonly Net[] {
+  const entry = metadataEntry(domain, NAMESPACE);
+  return children(child(domain, "devices"), "interface").map((node) => {
+    const net = parseInterface(node, vlanid);
+    const own = entry && localChildren(entry, "nic").find((nic) => attribute(nic, "mac") === net.mac);
+    if (!own || !networkOf(net)) return net;
+    return {
+      ...net,
+      ...given({ ip: attribute(own, "ip"), firewall: attribute(own, "firewall")?.split(" ") }),
+    };
+  });
+}
+
+/** Gives each managed NIC a MAC address, its tap and its settings. */
+export function writeManagedNics(domain: XmlNode, nets: readonly Net[]): void {
+  const nodes = domain.child("devices")?.children.filter(({ name }) => name === "interface") ?? [];
+  const entries = nodes.flatMap((node, at) => {
+    const net = nets[at], network = net && networkOf(net);
+    if (!net || !network) {
+      if (tapIn(node)?.startsWith(TAP_PREFIX)) node.remove(node.child("target"));
+      return [];
+    }
+    if (!macIn(node)) node.put(node.child("mac"), element("mac", { address: freeMac(domain, nodes) }));
+    const mac = macIn(node), dev = tapOf(network, mac), firewall = net.firewall?.join(" ");
+    if (tapIn(node) !== dev) node.put(node.child("target"), element("target", { dev }));
+    return net.ip || firewall ? [element("nic", { mac, ip: net.ip, firewall })] : [];
+  });
+  const fresh = entries.length > 0 ? element("data-nics", { xmlns: NAMESPACE }, entries) : undefined;
+  const content = (entry?: XmlElement): unknown => entry?.children.map(({ attributes }) => [...attributes]);
+  if (!isSameData(content(fresh), content(metadataEntry(domain, NAMESPACE)))) {
+    putMetadata(domain, NAMESPACE, fresh);
+  }
+}
+
+/** A managed NIC that no rule would match, because another tool has defined it. */
+export function unfilteredNic(xml: string): Net | undefined {
+  return children(child(readXml(xml, "domain", "kept"), "devices"), "interface").flatMap((node) => {
+    const net = parseInterface(node), network = networkOf(net);
+    return network && tapIn(node) !== tapOf(network, net.mac) ? [net] : [];
+  })[0];
+}
+
+/** Not random, because an update edits two copies of the XML. libvirt's 24 bits collide in large networks. */
+function freeMac(domain: XmlElement, nodes: readonly XmlElement[]): string {
+  for (let attempt = 0;; attempt++) {
+    const bits = digest(`${trimmedText(child(domain, "uuid"))} ${attempt}`).slice(0, 10);
+    const mac = `52${bits.replace(/../g, ":$&")}`;
+    if (nodes.every((node) => macIn(node) !== mac)) return mac;
+  }
+}
+
+function macIn(node: XmlElement): string {
+  return attribute(child(node, "mac"), "address")?.toLowerCase() ?? "";
+}
+
+function tapIn(node: XmlElement): string | undefined {
+  return attribute(child(node, "target"), "dev");
+}
+
+function digest(text: string): string {
+  return createHash("sha256").update(text).digest("hex");
+}

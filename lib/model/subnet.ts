@@ -1,0 +1,50 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import { addressBits, cidrFamily } from "./cloud_init.ts";
+
+/** A range of IPv4 or IPv6 addresses. */
+export class Subnet {
+  readonly family: 4 | 6;
+  readonly prefix: number;
+  readonly size: bigint;
+  /** Whether it was written without host bits. */
+  readonly isExact: boolean;
+  readonly #first: bigint;
+
+  /** @param text a valid CIDR, or a single address */
+  constructor(text: string) {
+    const bits = addressBits(text), value = BigInt(`0b${bits}`);
+    this.family = bits.length === 32 ? 4 : 6;
+    this.prefix = Number(text.split("/")[1] ?? bits.length);
+    this.size = 1n << BigInt(bits.length - this.prefix);
+    this.#first = value - value % this.size;
+    this.isExact = this.#first === value;
+  }
+
+  /** Undefined unless the text is a CIDR or an address. */
+  static parse(text: string): Subnet | undefined {
+    return cidrFamily(text.includes("/") ? text : `${text}/0`) === 0 ? undefined : new Subnet(text);
+  }
+
+  /** The address at an offset. */
+  at(index: number): string {
+    const value = this.#first + BigInt(index);
+    if (this.family === 4) return [24, 16, 8, 0].map((shift) => Number(value) >>> shift & 255).join(".");
+    const full = value.toString(16).padStart(32, "0").replace(/.{4}(?!$)/g, "$&:");
+    return new URL(`http://[${full}]`).hostname.slice(1, -1);
+  }
+
+  /** The offset of an address, or undefined if it is outside. */
+  indexOf(address: string): number | undefined {
+    const one = Subnet.parse(address);
+    return one?.size === 1n && this.overlaps(one) ? Number(one.#first - this.#first) : undefined;
+  }
+
+  overlaps(other: Subnet): boolean {
+    return this.family === other.family && this.#first < other.#first + other.size &&
+      other.#first < this.#first + this.size;
+  }
+
+  toString(): string {
+    return `${this.at(0)}/${this.prefix}`;
+  }
+}

@@ -1,0 +1,12 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+export const AGENT_SERVICE = "virtxd-network";
+
+/** Where the agent keeps its files. @param testRoot replaces the system's directories */
+export function agentPaths(testRoot?: string): Readonly<Record<"run" | "socket" | "plan", string>> {
+  const run = `${testRoot ?? "/run"}/${AGENT_SERVICE}`;
+  return {
+    run,
+    socket: `${run}/private/socket`,
+    plan: `${testRoot ?? "/var/lib"}/${AGENT_SERVICE}/plan.json`,
+  };
+}

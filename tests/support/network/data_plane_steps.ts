@@ -1,0 +1,258 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import assert from "node:assert/strict";
+import { parseRule } from "../../../lib/cli/changes/firewall_rules.ts";
+import { tapOf } from "../../../lib/domain_xml/managed_nics.ts";
+import type { Plan, Port } from "../../../lib/network/plan.ts";
+import { until } from "../../../scripts/lab/until.ts";
+import { network, port, type WiredHosts } from "./wired_hosts.ts";
+
+/** Checks paths such as "g2 10.77.0.3 80", or without a port by ping. A leading "!" means closed. */
+export async function paths(hosts: WiredHosts, ...lines: string[]): Promise<void> {
+  const found = await Promise.all(lines.map(async (line) => {
+    const path = line.replace("!", ""),
+      [from = "", to, port] = path.split(" "),
+      seconds = path === line ? 15 : 1;
+    const attempt = port ? `nc -w ${seconds} ${to} ${port} -e true` : `ping -c 1 -W ${seconds} ${to}`;
+    return await hosts.in(from, `busybox ${attempt} >&2 || echo !`) + path;
+  }));
+  assert.deepEqual(found, lines);
+}
+
+/** What real packets show of the agent's work. Kernels differ in how they track bridged connections. */
+export async function dataPlaneSteps(t: Deno.TestContext, hosts: WiredHosts): Promise<void> {
+  const lan = {
+    ...network("lan", { subnet: "10.77.0.0/24", subnet6: "fd77::/64" }),
+    names: [[3, "db"]] as const,
+  };
+  const far = network("far", { subnet: "10.78.0.0/24", nat: false });
+  const office = network("office", { driver: "bridge", uplink: "br0", subnet: "10.79.0.0/24" });
+  const groups = [
+    { name: "web", rules: ["tcp:80,70-90", "icmp@10.77.0.2"].map((text) => parseRule("in", text)) },
+    { name: "drop", rules: [parseRule("out", "tcp:22@10.77.0.0/24")] },
+  ];
+  const guests = [[1, lan, 2], [2, lan, 3], [2, lan, 4], [1, far, 5], [1, office, 6], [
+    2,
+    office,
+    7,
+  ]] as const;
+  const apply = async (changed: readonly Port[] = [], more: Partial<Plan> = {}): Promise<void> => {
+    const ports = guests.map(([, on, index]) =>
+      changed.find((one) => one.index === index) ?? port(on, index)
+    );
+    const plan = { networks: [lan, far, office], groups, ports, ...more };
+    assert.deepEqual(await Promise.all([1, 2].map((n) => hosts.apply(n, plan))), [{}, {}]);
+  };
+  const tap = (index: number): string => tapOf("lan", port(lan, index).mac);
+  const lease = (guest: string): Promise<string> =>
+    hosts.in(guest, "busybox udhcpc -nqf -t 10 -O mtu -s /run/lease");
+  const state = (): Promise<string> =>
+    hosts.in("h1", "ip -o link; ip -4 address; ip route; nft list ruleset");
+
+  await hosts.sh(`printf '#!/bin/sh\\necho $ip $router $dns $mtu $domain' >/run/lease; chmod +x /run/lease
+    for address in 203.0.113.1 192.168.50.1; do ip -n sw address add $address dev lo; done
+    ip netns exec h1 nft add table inet theirs`);
+  for (const namespace of ["sw", "h1", "h2"]) await hosts.serve(namespace);
+  const before = await state();
+  await apply();
+  for (const [n, on, index] of guests) await hosts.boot(n, on, index);
+
+  await t.step("guests get addresses and names, and reach each other across hosts", async () => {
+    assert.equal(await lease("g2"), "10.77.0.2 10.77.0.1 10.77.0.1 1450 lan.internal");
+    assert.equal(await lease("g5"), "10.78.0.5 10.78.0.1 1450 far.internal");
+    const answer = await hosts.in("g2", "busybox nslookup db.lan.internal 10.77.0.1");
+    for (const address of ["10.77.0.3", "fd77::3"]) assert.ok(answer.includes(address), answer);
+    await paths(
+      hosts,
+      "g2 10.77.0.3 80",
+      "g2 fd77::3 80",
+      "g6 10.79.0.7 80",
+      "h1 10.77.0.2 22",
+      "h2 fd77::3 22",
+    );
+  });
+
+  await t.step("NAT reaches the internet, but no host, private range or other network", async () => {
+    await paths(
+      hosts,
+      "g2 203.0.113.1 80",
+      "g3 203.0.113.1",
+      "g2 10.77.0.1",
+      "sw 198.18.0.1 22",
+      "h1 192.168.50.1 80",
+      ...[
+        "10.77.0.1",
+        "fd77::1",
+        "fe80::1%eth0",
+        "198.18.0.1",
+        "198.18.0.2",
+        "198.18.0.254",
+        "192.168.50.1",
+        "10.78.0.5",
+      ]
+        .map((address) => `!g2 ${address} 22`),
+      "!g5 203.0.113.1 80",
+    );
+    await apply([], { networks: [{ ...lan, reach: ["0.0.0.0/0"] }, far, office] });
+    await hosts.in("sw", "ip route add 10.77.0.0/24 via 198.18.0.1");
+    await paths(hosts, "g2 192.168.50.1 80", "!g2 198.18.0.2 22", "!g2 10.78.0.5 22", "!sw 10.77.0.2 22");
+    await hosts.in("sw", "ip route delete 10.77.0.0/24");
+  });
+
+  await t.step("groups allow only what they name, and replies", async () => {
+    await apply([port(lan, 3, "web"), port(lan, 4, "drop"), port(office, 7, "web")]);
+    await paths(
+      hosts,
+      ...[
+        "g2 10.77.0.3 80",
+        "g2 fd77::3 80",
+        "g2 10.77.0.3",
+        "g3 10.77.0.2 22",
+        "g3 fd77::2 22",
+        "g3 203.0.113.1 80",
+      ],
+      ...["!g2 10.77.0.3 22", "!g2 fd77::3 22", "!g2 fd77::3", "!h2 10.77.0.3 22", "h2 10.77.0.3 80"],
+      ...[
+        "g4 10.77.0.2 22",
+        "!g4 10.77.0.2 80",
+        "!g4 10.77.0.3 22",
+        "!g4 10.77.0.3 80",
+        "!g4 203.0.113.1 22",
+      ],
+      ...["g6 10.79.0.7 80", "!g6 10.79.0.7 22", "g7 10.79.0.6 22"],
+    );
+    const dhcp6 = "dhclient -6 -1 -D LL -sf /bin/true -lf /run/lease6 -pf /run/dhclient eth0 >/dev/null 2>&1";
+    assert.match(
+      await hosts.in("g4", `${dhcp6}; cat /run/lease6`),
+      /iaaddr fd77::4 [^]*name-servers fd77::1;/,
+    );
+    assert.match(await lease("g4"), /^10.77.0.4 /);
+    assert.match(await hosts.in("g4", "busybox nslookup db.lan.internal 10.77.0.1"), /10.77.0.3/);
+  });
+
+  await t.step("a connection survives a move, also if the other end speaks next", async () => {
+    await hosts.in(
+      "g4",
+      `mkfifo /run/said; exec 3<>/run/said; busybox nc -l -p 7 <&3 >/dev/null 2>&1 &
+      until ss -ltn | grep -q ':7 '; do sleep 0.1; done`,
+    );
+    await apply([port(lan, 3, "web")]);
+    await hosts.in("g3", "(sleep 900 | busybox nc 10.77.0.4 7) >/run/heard 2>&1 &");
+    const say = (word: string): Promise<string> =>
+      hosts.sh(
+        `echo ${word} >/run/said; timeout 60 sh -c 'until grep -q ${word} /run/heard; do sleep 0.1; done'`,
+      );
+    await say("before");
+    await apply([{ ...port(lan, 3, "web"), isNew: true }]);
+    for (const [from, to] of [[2, 1], [1, 2]]) {
+      await hosts.sh(
+        `ip -n h${from} link set ${tap(3)} netns h${to}; ip -n h${to} link set ${tap(3)} up master vtx.lan`,
+      );
+      await paths(hosts, "g3 10.77.0.4", "g3 10.77.0.2", "!g4 10.77.0.3 22");
+      await say(`on-${to}`);
+    }
+  });
+
+  await t.step("forged packets arrive only without the guard", async () => {
+    const kinds = {
+      mac: "ether saddr 52:54:00:00:00:99",
+      ip: "ip saddr 10.77.0.99",
+      arp: "arp saddr ip 10.77.0.99",
+      ip6: "ip6 saddr fd77::99",
+      dhcp: "ip saddr 10.77.0.4 udp dport 68",
+      advert: "ip6 saddr fd77::4 icmpv6 type nd-router-advert",
+    };
+    await hosts.in(
+      "g3",
+      `nft 'add table netdev seen; add chain netdev seen c { type filter hook ingress device eth0 priority 0; }
+      ${
+        Object.entries(kinds).map(([kind, match]) =>
+          `add rule netdev seen c ${match} counter comment "${kind}"`
+        ).join("\n")
+      }'`,
+    );
+    const forge = async (): Promise<string[]> => {
+      await paths(hosts, "g4 10.77.0.3", "g4 fd77::3");
+      await hosts.in(
+        "g4",
+        `ip address add 10.77.0.99 dev eth0; ip address add fd77::99 dev eth0 nodad
+        nft 'add table netdev forge; add chain netdev forge c { type filter hook egress device eth0 priority 0; }
+          add rule netdev forge c udp dport 9 ether saddr set 52:54:00:00:00:99
+          add rule netdev forge c icmpv6 type echo-request icmpv6 type set nd-router-advert'
+        bash -c 'echo >/dev/udp/10.77.0.3/9; echo >/dev/udp/10.77.0.3/68'
+        for pair in '10.77.0.99 10.77.0.3' 'fd77::4 fd77::3' 'fd77::99 fd77::3'; do busybox ping -c 1 -W 1 -I $pair & done
+        busybox arping -c 1 -w 1 -I eth0 -s 10.77.0.99 10.77.0.3 & wait
+        nft delete table netdev forge
+        ip address delete 10.77.0.99/32 dev eth0; ip address delete fd77::99/128 dev eth0`,
+      );
+      const counted = await hosts.in("g3", "nft list table netdev seen");
+      return Array.from(counted.matchAll(/packets [1-9].*"(\w+)"/g), ([, kind = ""]) => kind);
+    };
+    await apply();
+    assert.deepEqual(await forge(), []);
+    await apply([], { networks: [{ ...lan, guard: false }, far, office] });
+    assert.deepEqual(await forge(), Object.keys(kinds));
+  });
+
+  await t.step("a tap without rules is closed, and a running guest keeps its rules", async () => {
+    await apply();
+    await hosts.boot(1, lan, 8);
+    await apply([], { networks: [], ports: [], hosts: {}, isPartial: true });
+    await paths(hosts, "!g8 10.77.0.2", "!g8 10.77.0.1", "g2 10.77.0.3");
+  });
+
+  await t.step("a check names a small MTU, and a host that is no member is not heard", async () => {
+    await apply();
+    assert.deepEqual(await Promise.all([hosts.check(lan), hosts.check(office)]), [[], []]);
+    await hosts.in("sw", "ip link set p2 mtu 1400");
+    const found = await hosts.check(lan);
+    await hosts.in("sw", "ip link set p2 mtu 1500");
+    assert.deepEqual(found, ["h1 h2 mtu", "h2 h1 mtu"]);
+    const self = "00000000-0000-4000-8000-000000000001";
+    await hosts.apply(1, { networks: [lan], hosts: { [self]: "198.18.0.1" } });
+    assert.deepEqual(await hosts.check(lan), ["h1 h2 blocked", "h2 h1 blocked"]);
+  });
+
+  await t.step("traffic outlives the agent, which restores everything by itself", async () => {
+    await apply([port(lan, 3, "web")]);
+    const damage =
+      "ip link delete vtx.lan; ip link delete vtu.lan; ip link set vtp.office nomaster; nft flush ruleset";
+    const usual = ["g3 10.77.0.2 80", "!g4 10.77.0.3 22", "g6 10.79.0.7 80"];
+    await hosts.stopAgent(2);
+    await paths(hosts, ...usual);
+    await hosts.in("h2", damage);
+    await hosts.startAgent(2);
+    await paths(hosts, ...usual);
+    await hosts.in("h2", damage);
+    const isRepaired = "nft list table bridge virtxd && ip link show vtp.office | grep master";
+    await until("the repair", () => hosts.in("h2", isRepaired).catch(() => undefined), 300_000, 500);
+    await paths(hosts, ...usual);
+    assert.match(await lease("g3"), /^10.77.0.3 /);
+  });
+
+  await t.step("what does not fit a host is reported, and the host stays as it was", async () => {
+    await hosts.in(
+      "h1",
+      `ip link add vtx.taken type bridge
+      for tap in $(ip -o link | grep -o 'vtn-[a-z0-9]*'); do ip link delete $tap; done`,
+    );
+    const networks = [
+      network("taken"),
+      network("own", { subnet: "198.18.0.0/25" }),
+      network("none", { driver: "bridge", uplink: "br9" }),
+      network("big", { driver: "bridge", uplink: "br0", mtu: 9_000 }),
+      network("port", { driver: "vlan", uplink: "eth0", vlan: 20 }),
+    ];
+    assert.deepEqual(await hosts.apply(1, { networks }), {
+      taken: "the device vtx.taken exists, and virtxd did not create it",
+      own: "the subnet overlaps the host's route to 198.18.0.0/24",
+      none: "there is no device br9",
+      big: "br0 carries an MTU of at most 1500, not 9000",
+      port: "eth0 is a port of br0; use that as the uplink",
+    });
+    await paths(hosts, "h2 198.18.0.1 22");
+    await assert.rejects(hosts.apply(1, { networks: [{ ...office, uplink: "br0 down" }] }), /network device/);
+    await hosts.apply(1, {});
+    await hosts.in("h1", "ip link delete vtx.taken");
+    assert.equal(await state(), before);
+  });
+}
