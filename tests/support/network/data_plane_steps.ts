@@ -4,7 +4,7 @@ import { parseRule } from "../../../lib/cli/changes/firewall_rules.ts";
 import { tapOf } from "../../../lib/domain_xml/managed_nics.ts";
 import type { Plan, Port } from "../../../lib/network/plan.ts";
 import { until } from "../../../scripts/lab/until.ts";
-import { network, port, type WiredHosts } from "./wired_hosts.ts";
+import { network, port, UUIDS, type WiredHosts } from "./wired_hosts.ts";
 
 /** Checks paths such as "g2 10.77.0.3 80", or without a port by ping. A leading "!" means closed. */
 export async function paths(hosts: WiredHosts, ...lines: string[]): Promise<void> {
@@ -207,9 +207,24 @@ export async function dataPlaneSteps(t: Deno.TestContext, hosts: WiredHosts): Pr
     const found = await hosts.check(lan);
     await hosts.in("sw", "ip link set p2 mtu 1500");
     assert.deepEqual(found, ["h1 h2 mtu", "h2 h1 mtu"]);
-    const self = "00000000-0000-4000-8000-000000000001";
+    const [self = ""] = UUIDS;
     await hosts.apply(1, { networks: [lan], hosts: { [self]: "198.18.0.1" } });
     assert.deepEqual(await hosts.check(lan), ["h1 h2 blocked", "h2 h1 blocked"]);
+  });
+
+  await t.step("an overlay also works between IPv6 addresses", async () => {
+    const small = { ...lan, mtu: 1_430 };
+    for (const n of [1, 2]) await hosts.in(`h${n}`, `ip address add fd18::${n}/64 dev br0 nodad`);
+    const members = Object.fromEntries(UUIDS.map((uuid, at) => [uuid, `fd18::${at + 1}`]));
+    await apply([], { networks: [small, { ...far, mtu: 1_430 }, office], hosts: members });
+    await paths(hosts, "g2 10.77.0.3 80");
+    const device = await hosts.in("h1", "cat /sys/class/net/vtu.lan/ifindex");
+    assert.deepEqual(await hosts.check(small), []);
+    assert.equal(
+      await hosts.in("h1", "cat /sys/class/net/vtu.lan/ifindex"),
+      device,
+      "a repair replaces nothing",
+    );
   });
 
   await t.step("traffic outlives the agent, which restores everything by itself", async () => {

@@ -35,7 +35,7 @@ export function port({ name }: Network, index: number, ...groups: string[]): Por
   return { network: name, mac: `52:54:00:00:00:${`${index}`.padStart(2, "0")}`, index, groups, isNew: false };
 }
 
-const UUIDS = [1, 2].map((n) => `00000000-0000-4000-8000-00000000000${n}`);
+export const UUIDS: readonly string[] = [1, 2].map((n) => `00000000-0000-4000-8000-00000000000${n}`);
 
 /**
  * The namespaces h1 and h2 at 198.18.0.1 and 2, each with a real agent, on the switch and router `sw`. Guests

@@ -122,6 +122,18 @@ Deno.test("vm update with a file", async (t) => {
     for (const field of setFields(readDefinition(data, ""))) covered.add(field);
   });
 
+  await t.step("nor with NICs on a managed network", async () => {
+    await must("network create lan --subnet 198.51.100.0/24");
+    for (const group of ["web", "ssh"]) await must(`firewall create ${group}`);
+    const nets =
+      "nets: [{managed: lan, ip: 198.51.100.9, firewall: [web, ssh]}, {managed: lan, firewall: []}]";
+    await must(`vm create ${file("wired", [1], nets)} --host ${Deno.hostname()}`);
+    await unchanged(`wired ${file("wired", [1], nets)}`);
+    for (const field of setFields(await defOf("wired"))) if (field.startsWith(".nets")) covered.add(field);
+    await must(`vm update wired ${file("wired", [1], nets.replace("web, ", ""))}`);
+    assert.deepEqual((await defOf("wired")).nets.map(({ firewall }) => firewall), [["ssh"], undefined]);
+  });
+
   await t.step("those files had every field of the API's definition", () => {
     const merged = (fields: Iterable<string>) =>
       new Set([...fields].map((one) => one.replace("osdisk", "disks")));
