@@ -66,8 +66,8 @@ export interface Files {
   read(path: string, limitBytes: number): Promise<Uint8Array<ArrayBuffer> | undefined>;
   /** The first bytes of a file, or those from an offset on. Fewer if it ends before. */
   readStart(path: string, bytes: number, offset?: number): Promise<Uint8Array<ArrayBuffer>>;
-  /** The SHA-256 of each of `count` consecutive blocks. The file's last block may be shorter. */
-  digests(path: string, offset: number, blockBytes: number, count: number): Promise<ArrayBuffer[]>;
+  /** The block checksums (block_sums.ts) of a range. */
+  digests(path: string, offset: number, bytes: number): Promise<Uint8Array<ArrayBuffer>>;
   /** The names of the regular files in a directory. */
   names(directory: string): Promise<string[]>;
   /** The names of the directories in a directory. */

@@ -105,16 +105,11 @@ export class LocalFiles implements Files {
     return await readUpTo(file, bytes, bytes);
   }
 
-  async digests(path: string, offset: number, blockBytes: number, count: number): Promise<ArrayBuffer[]> {
+  async digests(path: string, offset: number, bytes: number): Promise<Uint8Array<ArrayBuffer>> {
     await this.#revalidate(path);
     using file = await Deno.open(path, { read: true });
     await file.seek(offset, Deno.SeekMode.Start);
-    const digests: Promise<ArrayBuffer>[] = [];
-    // The thread pool hashes one block while the next is read.
-    while (digests.length < count) {
-      digests.push(crypto.subtle.digest("SHA-256", await readUpTo(file, blockBytes, blockBytes)));
-    }
-    return await Promise.all(digests);
+    return await (await import("./block_sums.ts")).readBlockSums(file, bytes);
   }
 
   async names(directory: string): Promise<string[]> {

@@ -197,8 +197,8 @@ export class RemoteFiles implements Files, Responsive, Disposable {
     return this.#call("readStart", path, bytes, offset);
   }
 
-  digests(path: string, offset: number, blockBytes: number, count: number): Promise<ArrayBuffer[]> {
-    return this.#call("digests", path, offset, blockBytes, count);
+  digests(path: string, offset: number, bytes: number): Promise<Uint8Array<ArrayBuffer>> {
+    return this.#call("digests", path, offset, bytes);
   }
 
   names(directory: string): Promise<string[]> {

@@ -1,19 +1,20 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /**
- * Checksums of files that never change. `<file>.sums` holds the SHA-256 of each block, so that a range can be
+ * Checksums of files that never change. `<file>.sums` holds the CRC-32 of each block, so that a range can be
  * checked without reading the whole file.
  */
 import { Buffer } from "node:buffer";
 import { createHash } from "node:crypto";
 import { VirtxError } from "../model/error.ts";
+import { BLOCK_BYTES, blockSums, SUM_BYTES } from "../posix/block_sums.ts";
 import type { Files } from "../posix/files.ts";
 import { PRIVATE_FILE } from "./workshop.ts";
 
-const SUMS = ".sums", BLOCK_BYTES = 256 << 10, DIGEST_BYTES = 32;
+const SUMS = ".sums";
 /** Blocks per storage call. Short calls can be cancelled, and do not make a slow pool look hung. */
-const CALL_BLOCKS = 16;
+const CALL_BLOCKS = 64;
 /** Blocks per access to the list, since each write is synced. */
-const BATCH_BLOCKS = 4_096;
+const BATCH_BLOCKS = 16_384;
 
 /** A file's length, and the SHA-256 of its list of block checksums. */
 export interface Checksum {
@@ -64,11 +65,7 @@ export async function readChecked(
   const first = Math.floor(offset / BLOCK_BYTES), skipped = offset % BLOCK_BYTES;
   const count = Math.ceil((skipped + bytes) / BLOCK_BYTES);
   const data = await files.readStart(file, count * BLOCK_BYTES, first * BLOCK_BYTES);
-  const digests: Uint8Array[] = [];
-  for (let at = 0; at < data.length; at += BLOCK_BYTES) {
-    digests.push(new Uint8Array(await crypto.subtle.digest("SHA-256", data.subarray(at, at + BLOCK_BYTES))));
-  }
-  const isIntact = await isListed(files, file, first * DIGEST_BYTES, Buffer.concat(digests));
+  const isIntact = await isListed(files, file, first * SUM_BYTES, blockSums(data));
   return isIntact ? data.subarray(skipped, skipped + bytes) : undefined;
 }
 
@@ -85,7 +82,7 @@ async function* batches(
 ): AsyncGenerator<{ readonly at: number; readonly digests: Uint8Array<ArrayBuffer> }> {
   const blocks = Math.ceil(length / BLOCK_BYTES);
   for (let first = 0; first < blocks; first += BATCH_BLOCKS) {
-    const count = Math.min(BATCH_BLOCKS, blocks - first), digests = new Uint8Array(count * DIGEST_BYTES);
+    const count = Math.min(BATCH_BLOCKS, blocks - first), digests = new Uint8Array(count * SUM_BYTES);
     for (let done = 0; done < count; done += CALL_BLOCKS) {
       if (signal?.aborted) {
         throw signal.reason instanceof VirtxError
@@ -93,10 +90,10 @@ async function* batches(
           : new VirtxError("cancelled", "it was cancelled");
       }
       const offset = (first + done) * BLOCK_BYTES;
-      const found = await files.digests(file, offset, BLOCK_BYTES, Math.min(CALL_BLOCKS, count - done));
-      found.forEach((digest, index) => digests.set(new Uint8Array(digest), (done + index) * DIGEST_BYTES));
-      onRead?.(Math.min(CALL_BLOCKS * BLOCK_BYTES, length - offset));
+      const bytes = Math.min(CALL_BLOCKS * BLOCK_BYTES, length - offset);
+      digests.set(await files.digests(file, offset, bytes), done * SUM_BYTES);
+      onRead?.(bytes);
     }
-    yield { at: first * DIGEST_BYTES, digests };
+    yield { at: first * SUM_BYTES, digests };
   }
 }
