@@ -285,11 +285,13 @@ export class Backups implements BackupUseCases {
     });
   }
 
-  /** Whether a VM is off, and nothing has written to its disks since a backup. */
+  /** Whether a VM is off, and neither its disks nor its settings have changed since a backup. */
   async isUnchangedSince({ vm, manifest }: StoredBackup): Promise<boolean> {
     if (manifest.checksums?.[BACKUP_XML] === undefined) return false; // it lacks the TPM state, too
     if (manifest.stamp === undefined || await this.#o.hypervisor.isActive(vm)) return false;
-    return (await Original.read(this.#o, vm, "back up")).stamp === manifest.stamp;
+    const { stamp, xml } = await Original.read(this.#o, vm, "back up");
+    return stamp === manifest.stamp &&
+      JSON.stringify(storableDefinition(xml)) === JSON.stringify(manifest.vmdef);
   }
 
   async #withDisk<T>(

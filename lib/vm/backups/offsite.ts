@@ -93,16 +93,17 @@ export class Offsite {
       const place = await store.find(vm, name), chain = await this.#chainOf(place);
       let result = { snapshot: snapshots.findLast((one) => one.name === name)?.snapshot ?? "", bytes: 0 };
       if (isDryRun) return result;
-      if (result.snapshot === "") {
+      // An interrupted upload may have left a snapshot that lacks files.
+      const isResumed = await store.tree.files.lstat(store.file(place, UPLOADING + target.id));
+      if (result.snapshot === "" || isResumed) {
         const paths = chain.links.map((link) => this.#pathOf(link));
         const shared = (one: BackupSnapshot): number =>
           one.paths.filter((path) => paths.includes(path)).length;
         // restic skips the files that its parent has. It would look for one with the very same paths.
         const parent = snapshots.filter(shared).sort((a, b) => shared(a) - shared(b)).at(-1);
         await this.#verify(chain, target, parent, signal);
-        const begun = store.file(place, UPLOADING + target.id);
         // restic indexes its data only every ten minutes, and would send the rest again.
-        if (!target.appendonly && await store.tree.files.lstat(begun)) {
+        if (!target.appendonly && isResumed) {
           await restic.run(["rebuild-index"]).catch(unlessRefused);
         }
         await this.#mark(place, UPLOADING + target.id);
@@ -111,6 +112,7 @@ export class Offsite {
           `--limit-upload=${1_024 * target.bandwidth}`,
         ];
         result = await this.#send(restic, chain, options, control);
+        for (const one of snapshots) if (one.name === name) await disown(restic, vm, one.snapshot);
         log.info("backup uploaded", { ...transfer, ...result });
       }
       await this.#mark(place, UPLOADED + target.id);
@@ -257,16 +259,8 @@ export class Offsite {
       if (summary === undefined) throw new VirtxError("storage", "restic has reported no snapshot");
       return { snapshot: summary.snapshot_id, bytes: summary.data_added };
     } catch (error) {
-      // restic saves a snapshot even if files were unreadable. Unlike forget, a mark needs no exclusive lock
-      // and no right to delete.
-      if (summary) {
-        await restic.run([
-          "backup",
-          "--force",
-          ...tagsOf({ vm, incomplete: summary.snapshot_id }),
-          "/dev/null",
-        ]);
-      }
+      // restic saves a snapshot even if files were unreadable.
+      if (summary) await disown(restic, vm, summary.snapshot_id).catch(unlessRefused);
       throw error;
     }
   }
@@ -278,6 +272,11 @@ export class Offsite {
   async #mark(place: BackupPlace, name: string): Promise<void> {
     await this.#o.store.writeState(place, name, new Uint8Array());
   }
+}
+
+/** Marks a snapshot as incomplete. Unlike forget, that needs no exclusive lock and no right to delete. */
+async function disown(restic: Restic, vm: string, incomplete: string): Promise<void> {
+  await restic.run(["backup", "--force", ...tagsOf({ vm, incomplete }), "/dev/null"]);
 }
 
 /** MiB. */

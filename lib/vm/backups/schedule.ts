@@ -236,12 +236,13 @@ export class BackupSchedule {
   /** Updates a plan's status from its pool. Returns when to look again, or undefined if a backup is due. */
   async #survey(plan: PlanState): Promise<number | undefined> {
     const { clock, offsite } = this.#o, { rule } = plan, target = jobOf(plan)?.target;
+    plan.due ??= clock(); // so that the alert also fires if the pool cannot be read
     const { all, own, sound } = await this.#backupsOf(plan), now = clock();
     // A backup from the future, by a wrong clock, must not suspend the schedule.
     const horizon = now + ("everyMs" in rule ? rule.everyMs : RETRY_MS);
     const times = [plan.ran, own.at(-1)?.manifest.taken ?? 0];
     const last = Math.max(0, ...times.filter((time) => time < horizon));
-    if ("everyMs" in rule) plan.due = last ? last + rule.everyMs : Math.min(plan.due ?? now, now);
+    if ("everyMs" in rule) plan.due = last ? last + rule.everyMs : Math.min(plan.due, now);
     else {
       const { nextRun } = await import("../../model/calendar.ts"), after = last || plan.joined;
       const next = nextRun(rule, Math.max(after, rule.since < horizon ? rule.since : 0));

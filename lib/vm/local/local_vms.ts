@@ -148,6 +148,7 @@ function firstStep(verb: string, runstate: Runstate, allowed: readonly Runstate[
   const step = desired && stepTowards(desired, runstate);
   if (step === "stop") return "; stop it first";
   if (step === "start" && verb !== "stop") return "; start it first";
+  if (step === "resume" && verb === "back up") return "; resume it first";
   return step === "resume" && verb !== "pause" ? "; resume it first, or do it by force" : "";
 }
 

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
+import { VirtxError } from "../../../../lib/model/error.ts";
 import { WorkSlots } from "../../../../lib/registry/work_slots.ts";
 import type { Track } from "../../../../lib/vm/backups/plans.ts";
 import { jobSite, track } from "./job_site.ts";
@@ -90,4 +91,28 @@ Deno.test("a job keeps its limits of concurrency, and does not hold up another j
   go.resolve();
   await slow;
   assert.deepEqual([(await site.backups.list()).length, (await other.read(slot)).isTaken], [4, false]);
+});
+
+Deno.test("a VM that is off is backed up again if only its settings have changed", async () => {
+  await using site = await jobSite();
+  const vm = await site.create("web"), { vms } = site.host;
+  await site.setJob("all");
+  for (const day of [2, 3, 4]) {
+    if (day === 4) {
+      await vms.update(vm, { vmdef: { ...(await vms.get(vm)).def, name: "www" }, deletestorage: false });
+    }
+    site.pass(24);
+    await site.disks.backUp(track);
+  }
+  assert.equal(await site.list(vm), "02 all, 04 all");
+});
+
+Deno.test("a job whose pool cannot be read counts as due", async () => {
+  await using site = await jobSite();
+  await site.create("web");
+  (await site.host.storage.backups()).list = () =>
+    Promise.reject(new VirtxError("storage_unavailable", "hung"));
+  await site.setJob("all");
+  await site.disks.backUp(track);
+  assert.equal([...site.disks.backupPlans][0]?.due, site.now());
 });

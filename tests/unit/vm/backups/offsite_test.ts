@@ -61,6 +61,20 @@ Deno.test("backups reach a restic repository, and come back from it alone", asyn
     assert.deepEqual(await names(), [base, child]);
   });
 
+  await step("the snapshot of an interrupted upload is replaced", async () => {
+    const doubtful = (await offsite.list(target))[1]?.snapshot;
+    await store.writeState(
+      { vm, pool, name: child },
+      `uploading.${await targets.idOf(target)}`,
+      new Uint8Array(),
+    );
+    await offsite.upload({ target, vm, name: child });
+    assert.deepEqual((await offsite.list(target)).map(({ snapshot }) => snapshot === doubtful), [
+      false,
+      false,
+    ]);
+  });
+
   await step("the daily prune waits for another host, until that is silent", async () => {
     await using _held = await new WorkSlots(tree, "other").take(
       `backup target ${await targets.idOf(target)}`,
