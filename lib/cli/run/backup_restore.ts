@@ -5,7 +5,8 @@ import { backupsOf, having } from "../../client/directory.ts";
 import { ifAnswered } from "../../client/optional.ts";
 import { requestFor } from "../../client/routes.ts";
 import type { Backup } from "../../model/backup.ts";
-import { VirtxError } from "../../model/error.ts";
+import { HostState } from "../../model/enums.ts";
+import { isInvalid, VirtxError } from "../../model/error.ts";
 import { isKeptDisk, isKeptNet } from "../../model/kept.ts";
 import { allDisks, namedDisks, type VmCreateOptions, type Vmdef } from "../../model/vm.ts";
 import { createVm, placed, requireNewName } from "../changes/creation.ts";
@@ -21,6 +22,9 @@ import type { Input } from "../core/input.ts";
 import { restoredDefinition, withoutMedia, withRestoredDisks } from "../definition/restore.ts";
 import { reconnectedNets } from "../definition/restored_nets.ts";
 import { sanitize } from "../output/sanitize.ts";
+
+/** How many hosts are asked in search of an upgraded one. */
+const HOST_TRIES = 16;
 
 /** `backup restore`. */
 export async function run(context: Context, input: Input): Promise<ExitCode> {
@@ -49,10 +53,20 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
     const warn = (text: string): void => context.err.line(sanitize(`warning: ${text}`));
     const def = portable(restoredDefinition(backup, name, pool, exclude), backup, input, warn);
     requireNewName(def.name);
-    const { host, chosen } = await placed(def, cluster, input);
+    const { host, chosen, isOld } = await hostFor(def, backup, cluster, input);
+    if (isOld) {
+      warn("its host is not upgraded, so it gets a new UUID, no TPM state, and no checksums are compared");
+    }
     const vmdef = await withUsableMedia({ vmdef: def, host }, cluster, warn);
-    const identity = name === undefined && backup.includes ? { uuid: vm.uuid } : {};
+    const identity = name === undefined && backup.includes && !isOld ? { uuid: vm.uuid } : {};
     return await createVm({ vmdef, host, ...identity }, { context, cluster, input, chosen, typed: [] });
+  }
+  if ("cstate" in vm && vm.cstate !== HostState.active) {
+    throw new VirtxError(
+      "host_unavailable",
+      `Cannot restore VM "${vm.name}": its host is unreachable, and may still run it. Once that host is off, take ` +
+        `the VM over (virtx vm register ${vm.uuid} --host HOST) and restore again; or make a copy (--name)`,
+    );
   }
   if (input.strings("net").length + input.strings("remove-net").length > 0) {
     throw new VirtxError("invalid", "A restore in place keeps the VM's NICs; use --name, or virtx vm update");
@@ -69,6 +83,27 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
   const question = sanitize(`Replace the disks of ${vm.name} by those of backup ${backup.name}?`);
   if (!await confirm(context, question, input.flag("yes"))) return ExitCode.refused;
   return await changeEach({ context, input, cluster, vms: [vm] }, () => change);
+}
+
+/** Prefers a host that restores the whole machine. Older ones do not know `uuid`. */
+async function hostFor(
+  vmdef: Vmdef,
+  { vm: uuid, includes }: Backup,
+  cluster: Cluster,
+  input: Input,
+): Promise<{ readonly host: string; readonly chosen?: string | undefined; readonly isOld?: boolean }> {
+  const isOld = (host: string): Promise<boolean> =>
+    cluster.verdictOn(requestFor("POST /vms", { body: { vmdef, host, uuid } }))
+      .then(() => false, (error) => isInvalid(error) && /\buuid\b/.test(error.message));
+  const best = await placed(vmdef, cluster, input);
+  if (!includes || best.host === "" || !await isOld(best.host)) return best;
+  const ranking = best.chosen
+    ? await cluster.call("POST /placement/ranking", { body: { vmdef } })
+    : undefined;
+  for (const { host, name, fits } of ranking?.items.slice(0, HOST_TRIES) ?? []) {
+    if (fits && !await isOld(host)) return { host, chosen: name };
+  }
+  return { ...best, isOld: true };
 }
 
 /** Connects the NICs as the flags say, and leaves out what only virsh can give a VM. */

@@ -206,7 +206,12 @@ export class Creations {
   async #requireUnused(uuid: string | undefined, verb: string, ova: string | undefined): Promise<void> {
     if (uuid === undefined) return;
     const { imports, storage } = this.#o;
-    if (ova === undefined) return requireNone(await imports.clashes(uuid, undefined, "--name"), verb);
+    if (ova === undefined) {
+      return requireNone(
+        await imports.clashes(uuid, undefined, "virtx vm register takes it from a dead host, and --name"),
+        verb,
+      );
+    }
     requireNone(await imports.clashes(uuid), verb);
     await onStorage(`Cannot ${verb}`, async () => {
       const hasRemains = (await storage.trash.list()).some(({ info }) => info?.vm === uuid) ||
