@@ -1,10 +1,11 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { type ChapSecrets, noChapSecrets } from "../model/chap.ts";
-import { sendSecretKey } from "../peers/http_renewal.ts";
+import { requestTpmKey, sendSecretKey } from "../peers/http_renewal.ts";
 import { Registry } from "../registry/registry.ts";
 import { ChapLogins } from "../secrets/chap_logins.ts";
 import { ClusterSecrets } from "../secrets/cluster_secrets.ts";
 import { SecretService, type SecretServiceOptions } from "../secrets/secret_service.ts";
+import { tpmCipher } from "../secrets/tpm_cipher.ts";
 import type { AccessControl } from "../access/access_control.ts";
 import type { Ca } from "./ca.ts";
 import type { OtherHosts } from "./cluster.ts";
@@ -26,7 +27,7 @@ export interface Secrets {
 export function openSecrets(
   held: AsyncDisposableStack,
   { credentials, directories, clock, health, log }: StartContext,
-  { hostUuid, hypervisor, inventory, peers, tree }: LocalHost & OtherHosts & SharedStorage,
+  { hostUuid, hypervisor, inventory, peers, storage, tree }: LocalHost & OtherHosts & SharedStorage,
   access: AccessControl | undefined,
   search: SecretServiceOptions["search"],
   ca: Ca | undefined,
@@ -44,6 +45,13 @@ export function openSecrets(
       health,
       log,
     }),
+  );
+  storage.tpm.cipher = tpmCipher(
+    secrets,
+    async () =>
+      await ca.authority.read()
+        ? await secrets.writer.addTpmKey()
+        : await requestTpmKey({ signers: ca.signers, client: peers }),
   );
   const registry = new Registry({ tree, hostUuid });
   const isOut = (host: string) => credentials.isOut(host);

@@ -58,7 +58,10 @@ export const PROBLEM_CODES = {
   state_unwritable: ["warning", "Free space in /var/lib/virtxd on the host"],
   storage_mismatch: ["critical", "Mount the same storage at /vms on all hosts"],
   storage_unavailable: ["critical", "Check the storage server, and the mount at /vms"],
-  tpm_not_mirrored: ["warning", "Make sure that the host can write to /vms/.virtxd/tpm"],
+  tpm_not_mirrored: [
+    "warning",
+    "Make sure that the host can write to /vms/.virtxd/tpm and reach a CA holder",
+  ],
   trash_foreign_file: ["warning", "Restore or remove the entry; see virtx trash list"],
   vm_defined_twice: ["critical", "Remove the definition from the host that should not have the VM"],
   vm_io_error: ["critical", "Repair the storage or free space on it; see virtx vm get"],

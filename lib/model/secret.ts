@@ -48,3 +48,6 @@ export function secretFor<T extends SecretInfo>(secrets: readonly T[], peer: Cha
 
 /** How the secret of a backup target is named. No user's secret has a colon. */
 export const TARGET_SECRET = "backup-target:";
+
+/** The key that encrypts TPM state on shared storage. */
+export const TPM_SECRET = "tpm:key";

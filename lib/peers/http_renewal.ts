@@ -19,7 +19,7 @@ import {
   REVOCATIONS_PATH,
 } from "../wire/joining.ts";
 import { AUTHORITIES_PATH } from "../wire/recertification.ts";
-import { SECRET_KEY_PATH } from "../wire/secrets.ts";
+import { SECRET_KEY_PATH, TPM_KEY_PATH } from "../wire/secrets.ts";
 import { cannotAsk, type PeerClient, type PeerRequest, peerUrl } from "./peer_client.ts";
 import { CERTIFICATE_MS, postPublic } from "./public_request.ts";
 
@@ -106,6 +106,11 @@ export async function requestAdoption(client: PeerClient, peer: Peer, authoritie
  */
 export async function sendSecretKey(to: ToSigner, key: string): Promise<void> {
   await askSigner(to, { method: "PUT", path: SECRET_KEY_PATH, body: JSON.stringify({ key }) });
+}
+
+/** Has the key for TPM state added to the cluster's secrets. @throws VirtxError likewise */
+export async function requestTpmKey(to: ToSigner): Promise<void> {
+  await askSigner(to, { method: "PUT", path: TPM_KEY_PATH });
 }
 
 async function askSigner(to: ToSigner, request: PeerRequest): Promise<unknown> {

@@ -9,7 +9,7 @@ import type { Inventory } from "../cluster/inventory/inventory.ts";
 import type { Logger } from "../diagnostics/log.ts";
 import { HostState } from "../model/enums.ts";
 import { VirtxError } from "../model/error.ts";
-import { NOTIFY_SECRET, secretFor, type SecretInfo, TARGET_SECRET } from "../model/secret.ts";
+import { secretFor, type SecretInfo } from "../model/secret.ts";
 import type { RecordedDefinition, Registry } from "../registry/registry.ts";
 import type { Clock } from "../std/clock.ts";
 import { delay } from "../std/delay.ts";
@@ -43,9 +43,7 @@ export class SecretService {
 
   async list(): Promise<SecretList> {
     await this.#o.secrets.refresh();
-    const items = this.#o.secrets.items.filter(({ fence, name }) =>
-      !fence && !name.startsWith(TARGET_SECRET) && !name.startsWith(NOTIFY_SECRET)
-    );
+    const items = this.#o.secrets.items.filter(({ fence, name }) => !fence && !name.includes(":"));
     const users = await this.#users();
     return {
       items: items.map(({ name, chap, cloud_init, changed, by }) => ({
@@ -104,6 +102,10 @@ export class SecretService {
   /** See SecretWriter.addReader. */
   async addReader(host: string, key: string): Promise<void> {
     await this.#o.secrets.writer.addReader(host, key);
+  }
+
+  async addTpmKey(): Promise<void> {
+    await this.#o.secrets.writer.addTpmKey();
   }
 
   #lacking() {

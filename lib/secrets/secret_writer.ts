@@ -3,10 +3,10 @@ import type { AccessList } from "../access/signed_list.ts";
 import type { SharedList } from "../access/shared_list.ts";
 import type { Mode } from "../model/dry_run.ts";
 import { VirtxError } from "../model/error.ts";
-import { peerText, type SecretInfo } from "../model/secret.ts";
+import { peerText, type SecretInfo, TPM_SECRET } from "../model/secret.ts";
 import { RECORD_FORMATS } from "../model/versions.ts";
 import type { CurrentCredentials } from "../pki/current_credentials.ts";
-import { authorityKeyPair, decrypt, encrypt } from "./encryption.ts";
+import { authorityKeyPair, decrypt, encrypt, newKeyPair } from "./encryption.ts";
 import { epochOf, type HostKey } from "./host_key.ts";
 import { readersIn, removalOf, type SecretReader, secretsIn, type StoredSecret } from "./stored_secrets.ts";
 
@@ -60,8 +60,27 @@ export class SecretWriter {
       }
       const bindings = { chap: chap && { ...chap }, fence: fence && { ...fence } };
       const item = { ...secret, ...bindings, write: crypto.randomUUID() };
+      // Nobody can delete a lost TPM key by hand.
+      if (!values && items.every(({ name }) => name === TPM_SECRET)) {
+        return { items: [item], readers, values: new Map([[name, value]]) };
+      }
       return { items: [...others, item], readers, values: new Map(readable(values)).set(name, value) };
     }, mode);
+  }
+
+  /** Creates the key for TPM state, unless the cluster has one. */
+  async addTpmKey(): Promise<void> {
+    await this.#change("Cannot create the key for TPM state", (opened) => {
+      if (opened.items.some(({ name }) => name === TPM_SECRET)) return opened;
+      const items = [...opened.items, {
+        name: TPM_SECRET,
+        changed: 0,
+        by: "virtxd",
+        write: crypto.randomUUID(),
+      }];
+      const values = new Map(readable(opened.values)).set(TPM_SECRET, JSON.stringify(newKeyPair()));
+      return { ...opened, items, values };
+    });
   }
 
   /** @throws VirtxError not_found */

@@ -2,6 +2,8 @@
 import { Buffer } from "node:buffer";
 import type { Tpm } from "../domain_xml/left_behind.ts";
 import { isDrill } from "../model/drill.ts";
+import { VirtxError } from "../model/error.ts";
+import { isUuid } from "../model/uuid.ts";
 import { AtomicDirectory } from "../posix/atomic_directory.ts";
 import { parentOf } from "../posix/files.ts";
 import { LocalFiles } from "../posix/local_files.ts";
@@ -15,6 +17,14 @@ const LOCAL_ROOT = "/var/lib/libvirt/swtpm", SHARED_DIRECTORY = ".virtxd/tpm";
 const LOCAL_FILES = { "2.0": "tpm2/tpm2-00.permall", "1.2": "tpm1.2/tpm-00.permall" } as const;
 /** A full TPM has under 200 KiB. */
 const STATE_MAX_BYTES = 4 << 20;
+/** How an encrypted copy begins. swtpm's own files begin with a small version number. */
+const OPENING_BRACE = 0x7b;
+
+/** Protects the copies on shared storage. `decrypt` returns undefined if a copy does not fit key or VM. */
+export interface TpmCipher {
+  encrypt(vm: string, state: Uint8Array): Promise<Uint8Array<ArrayBuffer>>;
+  decrypt(vm: string, stored: Uint8Array<ArrayBuffer>): Promise<Uint8Array<ArrayBuffer> | undefined>;
+}
 
 /** A copy on shared storage. */
 interface Copy {
@@ -29,6 +39,8 @@ interface Copy {
  * The methods do nothing for a VM without a TPM.
  */
 export class TpmStates {
+  /** Set in a secured cluster. */
+  cipher: TpmCipher | undefined;
   readonly #local = new LocalFiles();
   readonly #turns = new KeyedMutex();
 
@@ -60,11 +72,11 @@ export class TpmStates {
     return await this.#withFile(tpm, async (tpm, path) => {
       const state = await this.#local.read(path, STATE_MAX_BYTES);
       if (!state?.length) return true;
+      const stored = await this.cipher?.encrypt(tpm.vm, state) ?? state;
       const [last, ...older] = await this.#copies(tpm), isMine = last?.host === this.host;
       if (isOwn && !await isOwn()) return false;
-      if (isMine && isSame(state, await this.#readCopy(tpm, last))) return true;
       const name = isMine ? last.name : `${(last?.epoch ?? 0) + 1}_${this.host}_${tpm.version}`;
-      await this.#directory(tpm).write(name, () => state, PRIVATE_FILE);
+      await this.#directory(tpm).write(name, () => stored, PRIVATE_FILE);
       if (!isMine) { for (const { name } of older) await this.#directory(tpm).remove(name); }
       return true;
     }) ?? true;
@@ -79,6 +91,7 @@ export class TpmStates {
       // swtpm does not sync, so a power failure can leave an empty file.
       const exists = Boolean((await this.#local.lstat(path))?.size);
       if (exists && when === "missing") return;
+      await this.#deleted.remove(tpm.vm);
       const [last] = await this.#copies(tpm);
       const state = exists && last?.host === this.host ? undefined : await this.#readCopy(tpm, last);
       if (state) await this.#write(path, state);
@@ -97,17 +110,38 @@ export class TpmStates {
       false;
   }
 
-  /** Removes the copies of a VM that is deleted permanently. libvirt removes the local state. */
-  async forget(tpm: Tpm | undefined): Promise<void> {
-    await this.#withFile(tpm, async (tpm) => {
-      for (const { name } of await this.#copies(tpm)) await this.#directory(tpm).remove(name);
-      await this.tree.files.rmdirIfEmpty(this.tree.at(`${SHARED_DIRECTORY}/${tpm.vm}`));
+  /** Decides about the state of a deleted VM: it stays, goes when the VM leaves the trash, or goes now. */
+  async retire(tpm: Tpm | undefined, until: "forever" | "trash" | "now"): Promise<void> {
+    await this.#withFile(tpm, async ({ vm }) => {
+      if (until === "now") await this.#forget(vm, this.host);
+      else if (until === "forever") await this.#deleted.remove(vm);
+      else await this.#deleted.write(vm, () => new TextEncoder().encode(this.host));
     });
+  }
+
+  /** Removes the state of deleted VMs. @param gone picks those that neither exist nor are in the trash */
+  async sweep(gone: (vms: readonly string[]) => Promise<readonly string[]>): Promise<void> {
+    const vms = (await this.#deleted.names()).filter(isUuid);
+    for (const vm of vms.length > 0 ? await gone(vms) : []) {
+      await this.#turns.run(vm, async () => {
+        const host = await this.#deleted.read(vm, STATE_MAX_BYTES); // a restore removes it first
+        if (host) await this.#forget(vm, new TextDecoder().decode(host));
+      });
+    }
   }
 
   /** Removes the local state of a restore drill. */
   async dropDrill(uuid: string): Promise<void> {
     if (isDrill(uuid)) await unlessMissing(Deno.remove(`${this.root}/${uuid}`, { recursive: true }));
+  }
+
+  /** @param host the VM's last one. The marker stays until that has removed its local state */
+  async #forget(vm: string, host: string): Promise<void> {
+    const directory = this.#directory({ vm });
+    for (const name of await directory.names()) await directory.remove(name);
+    await this.tree.files.rmdirIfEmpty(this.tree.at(`${SHARED_DIRECTORY}/${vm}`));
+    await unlessMissing(Deno.remove(`${this.root}/${vm}`, { recursive: true }));
+    if (host === this.host) await this.#deleted.remove(vm);
   }
 
   async #withFile<T>(
@@ -125,7 +159,7 @@ export class TpmStates {
   /** Keeps the old state, which may hold the only key of a disk. libvirt sets the owner at the start. */
   async #write(path: string, state: Uint8Array<ArrayBuffer>): Promise<void> {
     const files = this.#local, directory = parentOf(path), old = await files.read(path, STATE_MAX_BYTES);
-    if (isSame(state, old)) return;
+    if (old && Buffer.compare(state, old) === 0) return;
     for (const one of [this.root, parentOf(directory), directory]) {
       if (await files.mkdir(one, 0o711)) await files.setAccess(one, 0o711, undefined); // despite the umask
     }
@@ -144,14 +178,22 @@ export class TpmStates {
   }
 
   async #readCopy(tpm: Tpm, copy: Copy | undefined): Promise<Uint8Array<ArrayBuffer> | undefined> {
-    return copy && await this.#directory(tpm).read(copy.name, STATE_MAX_BYTES);
+    const stored = copy && await this.#directory(tpm).read(copy.name, STATE_MAX_BYTES);
+    if (stored?.[0] !== OPENING_BRACE) return stored;
+    const state = await this.cipher?.decrypt(tpm.vm, stored);
+    if (state) return state;
+    throw new VirtxError(
+      "conflict",
+      `/vms/${SHARED_DIRECTORY}/${tpm.vm} is damaged, or encrypted with a key that this cluster lacks; ` +
+        "move it away to go on without it, then restore a backup",
+    );
   }
 
-  #directory(tpm: Tpm): AtomicDirectory {
+  get #deleted(): AtomicDirectory {
+    return this.#directory({ vm: "deleted" });
+  }
+
+  #directory(tpm: Pick<Tpm, "vm">): AtomicDirectory {
     return new AtomicDirectory({ tree: this.tree, directory: `${SHARED_DIRECTORY}/${tpm.vm}` });
   }
-}
-
-function isSame(state: Uint8Array, other: Uint8Array | undefined): boolean {
-  return other !== undefined && Buffer.compare(state, other) === 0;
 }

@@ -4,7 +4,7 @@ import { text, timestamp } from "./fields.ts";
 import * as z from "./zod.ts";
 
 /** Where a host sends its key. */
-export const SECRET_KEY_PATH = "/cluster/secret-key";
+export const SECRET_KEY_PATH = "/cluster/secret-key", TPM_KEY_PATH = "/cluster/tpm-key";
 
 /** libiscsi cuts longer names and passwords. */
 const CHAP_MAX_BYTES = 255;

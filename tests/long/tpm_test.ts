@@ -47,7 +47,9 @@ Deno.test("a guest finds the contents of its TPM", async (t) => {
       await one.must("virtx vm migrate web1 --host virt2");
       await finds(two, "backup");
       await writeTpm(guest, "failover");
-      await two.shows(`grep -lr failover /vms/.virtxd/tpm/${guest.uuid}/*`, /_2\.0/);
+      const local = `/var/lib/libvirt/swtpm/${guest.uuid}/tpm2/tpm2-00.permall`;
+      await two.shows(`sleep 3; find /vms/.virtxd/tpm/${guest.uuid}/* -newer ${local}`, /_2\.0/);
+      await two.must(`grep -q failover ${local} && ! grep -r failover /vms/.virtxd/tpm`);
       await ha.host(2).crash();
       await one.shows(`virsh domstate ${guest.uuid}`, /running/);
       await finds(one, "failover");

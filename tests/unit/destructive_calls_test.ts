@@ -45,7 +45,7 @@ const REVIEWED: Readonly<Record<string, readonly [calls: number, why: string]>> 
   "storage/firmware_variables.ts": [2, "both write to new names"],
   "storage/image_catalogue.ts": [10, "new files, and an unused image on request"],
   "storage/formats/staging.ts": [1, "files in its work directory"],
-  "storage/tpm_states.ts": [4, "keeps the state that it replaces, except that of drills"],
+  "storage/tpm_states.ts": [5, "keeps replaced state; removes that of drills and of VMs deleted for good"],
   "storage/uploads.ts": [3, "copies of files that their user still has"],
   "storage/layers.ts": [2, "holes for zeros, and files of snapshots"],
   "storage/drivers/iscsi/open_iscsi.ts": [1, "its own node record"],

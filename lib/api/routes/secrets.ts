@@ -13,12 +13,13 @@ import {
   SecretKeySchema,
   SecretListSchema,
   SecretSetOptionsSchema,
+  TPM_KEY_PATH,
 } from "../../wire/secrets.ts";
 import * as z from "../../wire/zod.ts";
 import type { Endpoints } from "../pipeline/endpoints.ts";
 
 /** The part of {@link SecretService} that the API uses. */
-export type SecretUseCases = Pick<SecretService, "list" | "set" | "delete" | "addReader">;
+export type SecretUseCases = Pick<SecretService, "list" | "set" | "delete" | "addReader" | "addTpmKey">;
 
 const NAME = /^[A-Za-z0-9][A-Za-z0-9._-]{0,63}$/;
 
@@ -151,6 +152,20 @@ export function addSecretOperations(
     // The certificate of the connection names the host. No header does.
     if (principal?.kind !== "host") throw new VirtxError("denied", "Only a host can send its key");
     await secrets.addReader(principal.uuid, key);
+    return respondEmpty(204);
+  });
+
+  endpoints.add({
+    id: "TpmKeyAdd",
+    access: "peer",
+    method: "put",
+    path: TPM_KEY_PATH,
+    tag: "Between hosts",
+    summary: "Have the key for TPM state created",
+    answers: { 204: { description: "The secrets include it" } },
+    failures,
+  }, async () => {
+    await required("create a key").addTpmKey();
     return respondEmpty(204);
   });
 }

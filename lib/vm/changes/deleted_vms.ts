@@ -27,7 +27,7 @@ const HOUR_MS = 3_600_000;
 export interface DeletedVmsOptions {
   readonly hostUuid: string;
   readonly trash: Trash;
-  readonly tpm: Pick<TpmStates, "isMirroredBy">;
+  readonly tpm: Pick<TpmStates, "isMirroredBy" | "sweep">;
   readonly inventory: Inventory;
   readonly registry: Registry;
   /** Definitions with passwords of VMs that this host deleted, by entry. */
@@ -154,7 +154,12 @@ export class DeletedVms implements TrashUseCases {
   }
 
   async empty(id: string, options: { readonly force?: boolean | undefined }): Promise<void> {
-    await this.#o.trash.empty(id, { force: options.force === true });
+    await this.#empty(id, options.force === true);
+    await this.#sweepTpms();
+  }
+
+  async #empty(id: string, force: boolean): Promise<void> {
+    await this.#o.trash.empty(id, { force });
     await this.#forgetSecret(id);
     this.#o.log.info("the trash is emptied as asked", { entry: id });
   }
@@ -172,13 +177,14 @@ export class DeletedVms implements TrashUseCases {
     const left: { id: string; reason: string }[] = [];
     for (const { id } of await this.#o.trash.list()) {
       try {
-        await this.empty(id, {});
+        await this.#empty(id, false);
         emptied.push(id);
       } catch (error) {
         if (isDefect(error)) throw error;
         left.push({ id, reason: errorMessage(error) });
       }
     }
+    await this.#sweepTpms();
     return { emptied, left };
   }
 
@@ -205,6 +211,21 @@ export class DeletedVms implements TrashUseCases {
     await trash.tidy();
     const kept = (await trash.list()).map(({ id }) => id);
     await secrets.sweep(new Set([...kept, ...await openChanges()]));
+    await this.#sweepTpms();
+  }
+
+  /** If this fails, {@link tidy} repeats it. */
+  async #sweepTpms(): Promise<void> {
+    const { tpm, trash, registry, inventory, log } = this.#o;
+    await tpm.sweep(async (vms) => {
+      // The trash comes first: a restored VM is registered before its entry goes.
+      const entries = await trash.list(), gone: string[] = [];
+      for (const vm of vms) {
+        if (inventory.vm(vm) || entries.some(({ info }) => !info || info.vm === vm)) continue;
+        if ((await registry.everywhere(vm)).length === 0) gone.push(vm);
+      }
+      return gone;
+    }).catch((error) => logFailure(log, "warn", "cannot remove the TPM state of deleted VMs yet", error));
   }
 
   /** See {@link LinkedClones.damages}. A restore that has ended does not fail if this is not known. */

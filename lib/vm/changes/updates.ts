@@ -377,11 +377,10 @@ export class Updates {
         await using _leases = await holdEndingLeases(this.#o.storage, loss);
         outcome = withWarning(await changes.apply(plan), kept);
         await vms.refresh(uuid);
-        if (now && !plan.keepsFirmware) {
-          await this.#o.storage.tpm.forget(tpmOf(uuid, domain.xml)).catch((error) =>
-            logFailure(log, "warn", "cannot remove the TPM state of a deleted VM", error, { vm: uuid })
-          );
-        }
+        const until = plan.keepsFirmware ? "forever" : now ? "now" : kept ? "forever" : "trash";
+        await this.#o.storage.tpm.retire(tpmOf(uuid, domain.xml), until).catch((error) =>
+          logFailure(log, "warn", "cannot remove the TPM state of a deleted VM", error, { vm: uuid })
+        );
         log.info("VM deleted", { vm: uuid, name: def.name, storage: deletestorage, ms: clock() - started });
       };
       try {

@@ -20,6 +20,7 @@ VmMigrate VmMigrateAbort VmGuestPassword VmGuestKeys VmGuestTrim VmGuestTime Hos
 StorageAdd StorageForget StorageAssign StorageUnassign StorageFence StorageWipe StorageAddLun
 StorageDeleteVolume IscsiDiscover PoolStep ClusterSurvey VmDump HostMappingSet HostMappingDelete IscsiLogin
 IscsiRescan IscsiLogout LeaseBreak HaEnable HaEvict SessionBegin SecretKeyAdd HostConfirmDead ClusterStates
+TpmKeyAdd
 HostInvite HostJoin GossipKeyReplace HostCertificatesRenew AuthoritiesAdopt HostSecure MigrationCheck
 MigrationResume MigrationDiscard MigrationCopies
 NotifyAdd NotifyDelete NotifyTest

@@ -1,5 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
+import { tpmCipher } from "../../../lib/secrets/tpm_cipher.ts";
+import { TpmStates } from "../../../lib/storage/tpm_states.ts";
+import { SharedStorage } from "../../support/shared_storage.ts";
 import { until } from "../../../scripts/lab/until.ts";
 import { VirtxError } from "../../../lib/model/error.ts";
 import { canonicalPortal } from "../../../lib/model/secret.ts";
@@ -247,4 +250,35 @@ Deno.test("libvirt gets only the secrets that its guests need, and follows when 
   assert.deepEqual([...left?.keys() ?? []], ["other"]);
   await one.secrets.writer.delete("other");
   assert.equal(one.access.list.current.secrets, undefined);
+});
+
+Deno.test("TPM state on shared storage opens only in its cluster, and for its VM", async () => {
+  await using cluster = await secretHosts();
+  await using one = await cluster.open(1, true);
+  await using two = await cluster.open(2);
+  await using shared = await SharedStorage.create();
+  const at = (
+    name: string,
+    secrets?: ClusterSecrets,
+    create = () => one.secrets.writer.addTpmKey(),
+  ): TpmStates =>
+    Object.assign(new TpmStates(shared.tree, name, `${shared.root}/${name}`), {
+      cipher: secrets && tpmCipher(secrets, create),
+    });
+  const tpm = { vm: numberedUuid(7), version: "2.0" } as const, state = new TextEncoder().encode(PASSWORD);
+  const root = `${shared.root}/.virtxd/tpm`,
+    away = () => Promise.reject(new VirtxError("unavailable", "away"));
+  await at("a").install(tpm, state);
+  await assert.rejects(at("a", two.secrets, away).publish(tpm), /CA holder must create its key: away/);
+  assert.equal(await at("b").read(tpm), undefined);
+
+  await at("a").publish(tpm); // before the cluster was secured
+  assert.deepEqual(await at("b", one.secrets).read(tpm), state);
+  await at("a", two.secrets).publish(tpm);
+  assert.ok(JSON.parse(await Deno.readTextFile(`${root}/${tpm.vm}/1_a_2.0`)).ciphertext);
+  await one.secrets.writer.addTpmKey();
+  assert.deepEqual(await at("b", one.secrets).read(tpm), state);
+  await assert.rejects(at("b").fetch(tpm, "arriving"), /key that this cluster lacks/);
+  await Deno.rename(`${root}/${tpm.vm}`, `${root}/${numberedUuid(8)}`);
+  await assert.rejects(at("b", one.secrets).read({ ...tpm, vm: numberedUuid(8) }), /is damaged/);
 });

@@ -35,6 +35,6 @@ Deno.test("TPM state follows its VM, and a fenced host cannot roll it back", asy
   await Deno.truncate(b.path(TPM)); // by a power failure
   await b.publish(TPM);
   assert.equal(await fetched(b, "missing"), "two");
-  await b.forget(TPM);
+  await b.retire(TPM, "now");
   assert.equal(await host("d").read(TPM), undefined);
 });

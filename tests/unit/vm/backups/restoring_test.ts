@@ -69,7 +69,6 @@ Deno.test("a backup brings back the whole machine", async (t) => {
 
   await t.step("as itself, unless a file is damaged", async () => {
     await vms.delete(uuid, { deletestorage: true, now: true });
-    await Deno.remove(local.at(uuid), { recursive: true });
     assert.equal(await storage.tpm.read(tpm), undefined);
     for (const name of backup.includes ?? []) {
       const bytes = await Deno.readFile(file(name));

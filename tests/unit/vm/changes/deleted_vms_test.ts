@@ -17,6 +17,7 @@ import { writeLease } from "../../../support/sanlock_lease.ts";
 import { run } from "../../../support/run.ts";
 import { ScriptedPeers } from "../../../support/scripted_peers.ts";
 import { diskAt } from "../../../support/shared_storage.ts";
+import { TempDir } from "../../../support/temp_dir.ts";
 import { VmHost } from "../../../support/vm_host.ts";
 import { SMALL_VMDEF } from "../../../support/vmdef_examples.ts";
 import { hostEntry, numberedUuid, vmInfo } from "../../../support/vm_info.ts";
@@ -530,4 +531,27 @@ Deno.test("a disk that outlives its VM keeps the TPM state that may unlock it", 
   };
   await vms.delete(uuid, { deletestorage: true });
   assert.deepEqual(kept, [true, true]);
+});
+
+Deno.test("TPM state goes when the trash is emptied, unless the VM or its disks remain", async () => {
+  await using local = await TempDir.create();
+  await using host = await VmHost.start(undefined, undefined, undefined, undefined, {
+    storage: { tpmRoot: local.path },
+  });
+  const { vms, storage: { tpm: states } } = host, deleted = deletedOf(host);
+  for (const isRestored of [false, true]) {
+    const vm = await vms.create({ vmdef: { ...WEB, disks: [], tpm: true }, host: "" }),
+      tpm = { vm, version: "2.0" } as const;
+    await states.install(tpm, Uint8Array.of(1));
+    await states.publish(tpm);
+    await vms.delete(vm, { deletestorage: true });
+    await deleted.tidy();
+    assert.ok(await states.isMirroredBy(states.host, tpm));
+    if (isRestored) {
+      await deleted.restore((await deleted.list())[0]?.id ?? "");
+      await vms.delete(vm, { deletestorage: false });
+    }
+    await deleted.emptyAll();
+    assert.deepEqual(await states.read(tpm), isRestored ? Uint8Array.of(1) : undefined);
+  }
 });
