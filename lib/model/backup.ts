@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { BackupDisk, BackupTest } from "./api.gen.ts";
+import type { FieldIssue } from "./error.ts";
 import { IMAGES_ROOT, isBelow, SHARED_ROOT } from "./paths.ts";
 import { type Keep, retained } from "./retention.ts";
 import { pathProblem } from "./rules.ts";
@@ -125,6 +126,19 @@ export function intervalOf(
   return text === "none" ? undefined : parseInt(text) * (UNIT_MS[text.slice(-1)] ?? 0);
 }
 
+/** Warns if a VM gets a backup pool that its host lacks. */
+export function backupPoolWarnings(
+  def: Vmdef,
+  old: Vmdef | undefined,
+  pools: { mounted(): ReadonlyMap<string, unknown> },
+): readonly FieldIssue[] {
+  const [pool = SHARED_ROOT, before] = [def, old].map((one) =>
+    validValue(one?.custom ?? [], BACKUP_FIELDS.pool)
+  );
+  if (pool === SHARED_ROOT || pool === before || pools.mounted().has(pool)) return [];
+  return [{ field: "custom", message: `scheduled backups will fail: this host has no file pool at ${pool}` }];
+}
+
 function validValue(custom: readonly CustomField[], name: string): string | undefined {
   return custom.find((field) => field.name === name && !backupRuleProblem(field))?.value;
 }
@@ -142,7 +156,7 @@ export function backupRuleProblem({ name, value }: CustomField): string | undefi
   const isInterval = name === BACKUP_FIELDS.every || name === BACKUP_FIELDS.verify ||
     name === BACKUP_FIELDS.test;
   if (isInterval && !/^([1-9]\d{0,3}[mhd]|none)$/.test(value)) {
-    return "must be minutes, hours or days, such as 24h; or none";
+    return "must be minutes, hours or days, such as 24h; or none (for a time of day, use virtx backup job set)";
   }
   if (name === BACKUP_FIELDS.keep && !/^[1-9]\d{0,2}$/.test(value)) {
     return "must be a whole number from 1 to 999";

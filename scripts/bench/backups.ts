@@ -17,6 +17,7 @@ const bench: Bench = async ({ skip }) => {
     return [];
   }
   await using lab = await TestLab.up({ hosts: 1 });
+  await lab.host(1).exec(["sh", "-ec", "mkdir -p /vms/far /vms/ds/far; mount --bind /vms/far /vms/ds/far"]);
   await using cluster = await LabCluster.start(lab);
   const desk = await CliHost.set(cluster);
   const timed = async (line: string): Promise<number> =>
@@ -53,8 +54,11 @@ const bench: Bench = async ({ skip }) => {
     return { median, peakMiB: await residentMiB(pid, "VmHWM") };
   };
   const small = await measure(DATA_MIB / 10), { median, peakMiB } = await measure(DATA_MIB);
+  const staged = await timed(`virtx vm backup vm${DATA_MIB} --pool /vms/ds/far`);
   return [
     atMostTimes(1.4, `full backup of ${DATA_MIB} MiB`, "ms", median(0), "virsh backup-begin", median(1)),
+    // Staging writes the data twice.
+    atMostTimes(2 * 1.4, "the same, staged for another pool", "ms", staged, "virsh backup-begin", median(1)),
     atMostTimes(1.5, `restore of ${DATA_MIB} MiB`, "ms", median(2), "qemu-img convert", median(3)),
     atMostTimes(
       1.1,

@@ -7,6 +7,7 @@ import { platformNeeds } from "../../domain_xml/needs.ts";
 import type { Equipment } from "../../host/equipment.ts";
 import type { HostMonitor } from "../../host/monitor.ts";
 import type { Hypervisor } from "../../libvirt/hypervisor.ts";
+import { backupPoolWarnings } from "../../model/backup.ts";
 import { diskRef, needsLease } from "../../model/disk_ref.ts";
 import { DiskProvisioning, Firmware, NetType } from "../../model/enums.ts";
 import { type FieldIssue, VirtxError } from "../../model/error.ts";
@@ -39,7 +40,7 @@ export interface DefinitionCheckerOptions {
   readonly networks?: Networks | undefined;
   readonly inventory: Pick<Inventory, "host" | "vm" | "vms">;
   readonly index: Pick<DefinitionIndex, "search">;
-  readonly storage: Pick<Storage, "disks" | "contents" | "files" | "paths">;
+  readonly storage: Pick<Storage, "disks" | "contents" | "files" | "paths" | "pools">;
   readonly diskUsers: Pick<DiskUsers, "find">;
   readonly owners: Pick<DiskOwners, "recorded">;
   /** Whether the `prov` of a new LUN is honoured. */
@@ -125,6 +126,7 @@ export class DefinitionChecker {
         ...misnamed,
         ...this.#capacity(def, guestMiB),
         ...networks,
+        ...backupPoolWarnings(def, old, this.#o.storage.pools),
         ...await cloudInitWarnings(this.#o, vm, def, old),
         ...await this.#unequipped(vm, def, old),
         ...rooms.flatMap(({ warnings }) => warnings),

@@ -212,7 +212,7 @@ export class Updates {
         );
       }
       for (const { field, message } of checked.warnings) {
-        if (field === CLOUD_INIT_FIELD) control?.warn(message);
+        if (field === CLOUD_INIT_FIELD || field === "custom") control?.warn(message);
       }
       log.info("VM updated", { vm: uuid, name: vmdef.name, ms: clock() - started });
       const kept = new Set(allDisks(vmdef).map(({ path }) => path));

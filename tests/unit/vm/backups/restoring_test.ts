@@ -165,6 +165,13 @@ Deno.test("restores on bad days", async (t) => {
     assert.equal(await Deno.readTextFile(root.at("out/variables.fd")), entries);
   });
 
+  await t.step("a backup pool that does not exist is pointed out", async () => {
+    assert.match(
+      await must("vm update first --backup-pool /vms/ds/nopool"),
+      /no file pool at .vms.ds.nopool/,
+    );
+  });
+
   await t.step("one disk becomes a VM of its own", async () => {
     assert.doesNotMatch(
       await must("backup restore web --name one --disk disk1.qcow2 --net link=down"),
