@@ -111,7 +111,7 @@ export async function findVm(
 
 /**
  * Lists the backups of one VM or of all.
- * @param suffices whether a list without the hung pools will do. Otherwise these are an error
+ * @param suffices whether a list without the failing pools will do. Otherwise these are an error
  */
 export async function listBackups(
   cluster: Cluster,
@@ -123,7 +123,7 @@ export async function listBackups(
       ? cluster.call("GET /backups", { query })
       : cluster.call("GET /vms/{uuid}/backups", { uuid, query });
   const { items } = await list({}).catch(async (error) => {
-    if (!suffices || !isHung(error)) throw error;
+    if (!suffices || !(isHung(error) || error?.kind === "storage")) throw error;
     // Older hosts refuse the parameter.
     const part = await list({ partial: true }).catch((again) =>
       Promise.reject(isInvalid(again) ? error : again)

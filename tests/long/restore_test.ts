@@ -7,7 +7,7 @@ import { TestLab } from "../lab/support/test_lab.ts";
 import { TempDir } from "../support/temp_dir.ts";
 import { seededRandom } from "../support/virtual_time.ts";
 import { KnownVm } from "./support/known_vm.ts";
-import { ALERTS, unpackPrometheus } from "./support/prometheus.ts";
+import { ALERTS, promtool } from "./support/prometheus.ts";
 import { versionBefore } from "./support/version_before.ts";
 
 const CREATE = "virtx vm create --cpu-model maximum --memory 128MiB -q";
@@ -75,7 +75,7 @@ Deno.test("restores on bad days", async (t) => {
     await using dir = await TempDir.create();
     const job = "--all --schedule '0 0 29 2 *'";
     await one.must(`set -e; virtx backup target add far /vms/far <<< password; rm -r /vms/far
-      touch ${OTHER}/file; mkdir -p ${OTHER}/.virtxd; mv ${OTHER}/file ${OTHER}/.virtxd/backups
+      mkdir -p ${OTHER}/.virtxd; touch ${OTHER}/.virtxd/backups
       virtx backup job set late ${job} --pool ${OTHER}; virtx backup job set sent ${job} --target far
       virtx backup job run late; virtx backup job run sent`);
     for (const text of [/backup of job "late"/, /upload of job "sent"/]) {
@@ -83,6 +83,8 @@ Deno.test("restores on bad days", async (t) => {
     }
     const metrics = await (await cluster.daemon(1).fetch("/metrics")).text();
     await one.must("virtx backup job delete late; virtx backup job delete sent");
+    const listed = await one.must(`virtx backup list 2>&1; rm ${OTHER}/.virtxd/backups`);
+    assert.match(listed, /other does not answer[^]*known/);
     // Prometheus sees these values for a day. Its test clock starts at 0.
     const input_series = [...metrics.matchAll(/^(virtxd_backup_.*) (\S+)$/gm)].map((
       [, series = "", value],
@@ -102,7 +104,7 @@ Deno.test("restores on bad days", async (t) => {
       dir.at("test.yml"),
       JSON.stringify({ rule_files: [ALERTS], evaluation_interval: "5m", tests }),
     );
-    await must([`${await unpackPrometheus(dir.path)}/promtool`, "test", "rules", dir.at("test.yml")]);
+    await must([await promtool(), "test", "rules", dir.at("test.yml")]);
   });
 
   await cluster.startDaemon(2, before);

@@ -23,6 +23,7 @@ import { isUuid } from "../../model/uuid.ts";
 import { onStorage } from "../../posix/storage_error.ts";
 import type { BackupObjects } from "../../registry/backup_objects.ts";
 import { inBackground } from "../../std/background.ts";
+import { byName } from "../../std/by_name.ts";
 import type { Clock } from "../../std/clock.ts";
 import { parseIfJson } from "../../std/json.ts";
 import type { KeyedMutex } from "../../std/mutex.ts";
@@ -93,8 +94,11 @@ export class Backups implements BackupUseCases {
   async listPartly(vm?: string): ReturnType<BackupUseCases["listPartly"]> {
     const { store } = this.#o;
     return await onStorage("Cannot list the backups", async () => {
-      const { answering, hung } = await store.probe();
-      return { items: await store.describe(await store.list(vm, answering)), missing: hung };
+      const { answering, hung: missing } = await store.probe(), found: (readonly StoredBackup[])[] = [];
+      for (const pool of answering) {
+        await store.list(vm, [pool]).then((all) => found.push(all), () => missing.push(pool));
+      }
+      return { items: await store.describe(found.flat().sort(byName)), missing };
     });
   }
 
