@@ -24,6 +24,7 @@ import type { VolumePoolUseCases } from "../vm/interfaces/volume_pools.ts";
 import type { AuditTrail } from "../access/audit_trail.ts";
 import { addAuditOperations } from "./routes/audit.ts";
 import { addNetworkOperations } from "./routes/networks.ts";
+import { addNetworkPoolOperations } from "./routes/network_pools.ts";
 import { addPoolCheckOperations, type PoolChecking } from "./routes/pool_checks.ts";
 import { addCaOperations, type CaUseCases } from "./routes/ca.ts";
 import { addClusterOperations } from "./routes/cluster.ts";
@@ -76,7 +77,7 @@ import { addNotifyOperations, type NotifyUseCases } from "./routes/notify.ts";
 import { addPage } from "./routes/page.ts";
 import { addSessionOperations } from "./routes/sessions.ts";
 import { Sessions } from "./pipeline/sessions.ts";
-import { addStorageOperations } from "./routes/storage.ts";
+import { addStorageOperations, type NetworkPoolUseCases } from "./routes/storage.ts";
 import { type AccessUseCases, addTokenOperations } from "./routes/tokens.ts";
 import { TokenGuard } from "./pipeline/token_guard.ts";
 import type { StoredData } from "../vm/ownership/stored_data.ts";
@@ -132,6 +133,7 @@ export interface ApiOptions extends ServiceOptions {
   /** Without it, LUNs are only shown. */
   readonly luns?: LunUseCases;
   readonly volumePools?: VolumePoolUseCases;
+  readonly networkPools?: NetworkPoolUseCases;
   /** Without it, no pool can be added or checked. */
   readonly poolProbe?: PoolChecking["probe"];
   /** Without it, there are no presets and no catalogue. */
@@ -257,6 +259,7 @@ export function createApp(o: ApiOptions): Api {
   addOperationOperations(endpoints, { operations, inventory, hostUuid, forwarder, others });
   const { trash, storage } = o;
   const signer = () => o.ca?.signers.any();
+  const catchUp = async () => await o.access?.refresh();
   const firstSigner = () => o.ca?.signers.first;
   if (o.hosts) {
     const isActive = (host: string) => cluster?.member(host)?.cstate === HostState.active;
@@ -277,6 +280,7 @@ export function createApp(o: ApiOptions): Api {
       pools: o.pools,
       luns: o.luns,
       volumePools: o.volumePools,
+      networkPools: o.networkPools,
       inventory,
       hostUuid,
       forwarder,
@@ -285,7 +289,10 @@ export function createApp(o: ApiOptions): Api {
     if (o.luns) addLunOperations(endpoints, { ...lookup, luns: o.luns, tracking });
     if (o.volumePools) addVolumePoolOperations(endpoints, { ...lookup, volumePools: o.volumePools });
     addIscsiOperations(endpoints, lookup);
-    if (o.poolProbe) addPoolCheckOperations(endpoints, { ...lookup, probe: o.poolProbe });
+    if (o.networkPools) {
+      addNetworkPoolOperations(endpoints, { ...lookup, networkPools: o.networkPools, signer, catchUp });
+    }
+    if (o.poolProbe) addPoolCheckOperations(endpoints, { ...lookup, probe: o.poolProbe, signer, catchUp });
   }
   if (o.scheduling) {
     addPlacementOperations(endpoints, { ...o.scheduling, inventory, definitionOf });
@@ -321,7 +328,6 @@ export function createApp(o: ApiOptions): Api {
   addSessionOperations(endpoints, { sessions, access: o.access });
   addPage(endpoints);
   addOidcOperations(endpoints, { access: o.access, signer });
-  const catchUp = async () => await o.access?.refresh();
   addSecretOperations(endpoints, { secrets: o.secrets, signer, catchUp });
   if (o.backups) {
     // Jobs came with the version that keeps TPM state in a failover.

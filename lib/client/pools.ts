@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import { inNetworkPool } from "../model/disk_ref.ts";
 import { VirtxError } from "../model/error.ts";
+import { networkAddress } from "../model/network_pool.ts";
 import { IMAGES_ROOT } from "../model/paths.ts";
 import { volumePoolPath } from "../model/volume.ts";
 import type { Cluster } from "./cluster.ts";
@@ -8,7 +10,10 @@ import type { PoolItem } from "./storage.ts";
 
 /** The path that a user means by the name of a pool: "fast" and "/vms/ds/fast/" are /vms/ds/fast. */
 export function poolPath(name: string): string {
-  return (name.startsWith("/") ? name : `${IMAGES_ROOT}/${name}`).replace(/(?<=.)\/+$/, "");
+  return (name.startsWith("/") || inNetworkPool(name) ? name : `${IMAGES_ROOT}/${name}`).replace(
+    /(?<=.)\/+$/,
+    "",
+  );
 }
 
 /**
@@ -16,10 +21,16 @@ export function poolPath(name: string): string {
  * @throws VirtxError ambiguous_name: there are both
  */
 export function namedPool(name: string, pools: readonly PoolItem[]): PoolItem | undefined {
-  const paths = [poolPath(name), volumePoolPath(name)];
+  const remote = pools.map((pool) => pool.name).filter((path) =>
+    inNetworkPool(path) && networkAddress(path).pool === name
+  );
+  const paths = [poolPath(name), volumePoolPath(name), ...remote];
   const [found, other] = pools.filter((pool) => paths.includes(pool.name));
   if (other === undefined || other.name === found?.name) return found;
-  throw new VirtxError("ambiguous_name", `Two pools are called ${name}; write ${paths.join(" or ")}`);
+  throw new VirtxError(
+    "ambiguous_name",
+    `Two pools are called ${name}; write ${found?.name} or ${other.name}`,
+  );
 }
 
 /**
@@ -39,7 +50,7 @@ export function isOfFiles({ kind }: PoolItem): boolean {
 
 /** Whether new disks can be made in it: files or volumes. */
 export function isPool(pool: PoolItem): boolean {
-  return isOfFiles(pool) || pool.kind === "lvm";
+  return isOfFiles(pool) || pool.kind === "lvm" || inNetworkPool(pool.name);
 }
 
 /** The pools, or none if the host does not tell them, as one with an earlier version. */

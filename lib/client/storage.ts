@@ -18,11 +18,13 @@ export interface PoolList extends Pick<api.PoolList, "paused" | "missing"> {
   readonly items: readonly PoolItem[];
 }
 
-export function poolList({ items, lvm = [], luns = [], paused, missing }: api.PoolList): PoolList {
-  return { items: [...items, ...lvm, ...luns].map(poolItem), paused, missing };
+export function poolList(
+  { items, lvm = [], network = [], luns = [], paused, missing }: api.PoolList,
+): PoolList {
+  return { items: [...items, ...lvm, ...network, ...luns].map(poolItem), paused, missing };
 }
 
-function poolItem({ path, ...pool }: api.Pool): PoolItem {
+export function poolItem({ path, ...pool }: api.Pool): PoolItem {
   const hosts = pool.hosts.map(({ client: _, ...host }) => ({ ...host, warnings: host.warnings ?? [] }));
   return { ...pool, name: path, hosts };
 }

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { AccessControl } from "../access/access_control.ts";
 import { AuthorityFile } from "../pki/authority_file.ts";
+import { poolKeys } from "../secrets/pool_keys.ts";
 import type { SecretServiceOptions } from "../secrets/secret_service.ts";
 import { type Ca, openCa } from "./ca.ts";
 import type { OtherHosts } from "./cluster.ts";
@@ -45,5 +46,8 @@ export async function openAccess(
   await step(`can ${new AuthorityFile(directories.pki).path} be read?`, () => ca?.announce());
   const secrets = openSecrets(held, context, parts, access, search, ca);
   storage.iscsi.useSecrets(secrets.chap);
+  storage.network.useKeys(
+    secrets.stored && secrets.service && poolKeys(secrets.stored, secrets.service, parts.hypervisor.secrets),
+  );
   return { access, ca, secrets };
 }

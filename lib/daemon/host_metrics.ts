@@ -239,16 +239,27 @@ function addBackups({ metrics }: StartContext, { monitor, vms }: LocalHost & VmM
   ]);
 }
 
-function addPools({ metrics }: StartContext, { poolWatch }: SharedStorage): void {
-  const pools = () => poolWatch.list().map((pool) => [labelsText({ path: pool.path }), pool] as const);
+function addPools({ metrics }: StartContext, { poolWatch, vms }: SharedStorage & VmManagement): void {
+  const pools = () =>
+    [...poolWatch.list(), ...vms.networkPools.known].map((pool) =>
+      [labelsText({ path: pool.path }), pool] as const
+    );
   metrics.table("virtxd_pool", pools, [
-    ["up", "Whether this host can use a file pool", ({ fault }) => Number(fault === undefined)],
-    ["capacity_bytes", "Size of a file pool", ({ figures }) => figures && figures.capacity * MIB],
-    ["free_bytes", "Free space of a file pool", ({ figures }) => figures && figures.free * MIB],
+    ["up", "Whether this host can use a file or network pool", ({ fault }) => Number(fault === undefined)],
+    [
+      "capacity_bytes",
+      "Size of a file or network pool",
+      ({ figures }) => figures?.capacity && figures.capacity * MIB,
+    ],
+    [
+      "free_bytes",
+      "Free space of a file or network pool",
+      ({ figures }) => figures?.free && figures.free * MIB,
+    ],
     [
       "latency_seconds",
-      "Latency of the last probe of a file pool",
-      ({ figures }) => figures && figures.latency / 1000,
+      "Latency of the last probe of a file or network pool",
+      ({ figures }) => figures?.latency && figures.latency / 1000,
     ],
   ]);
 }

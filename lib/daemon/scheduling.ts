@@ -45,6 +45,7 @@ export function openScheduling(
     const { Scheduler } = await import("../scheduler/scheduler.ts");
     return loaded ??= new Scheduler({
       ...parts,
+      poolWatch: { list: () => [...parts.poolWatch.list(), ...parts.vms.networkPools.known] },
       others: askedHosts(parts),
       onStorage: (what, task) =>
         onStorage(files, what, async () => {

@@ -113,6 +113,7 @@ export async function serveApi(
     mappings: () => parts.equipment.mappings(),
     luns: vms.luns,
     volumePools: vms.volumePools,
+    networkPools: vms.networkPools,
     poolProbe: lazyPoolProbe(held, context, parts),
     iscsiSessions: new IscsiSessions({
       initiator: new OpenIscsi(parts.libc),

@@ -136,6 +136,7 @@ export async function openStorage(
     blockDevices: config.blockDevices,
     deviceWorker: () => new Worker(Deno.mainModule, { type: "module", name: "device" }),
     qemuImg: QEMU_IMG,
+    scratch: `${directories.run}/${hostUuid}.pools`,
     concurrency: config.provisionConcurrency,
     subclusters: config.subclusters,
     timeoutMs: config.provisionTimeout,
@@ -144,6 +145,7 @@ export async function openStorage(
     health,
     fault,
   });
+  held.use(storage.network.drivers);
   const { pools } = storage;
   const poolWatch = held.use(
     new PoolWatch({ libc, tree, pools, fault: () => mount.fault, clock, health, log }),

@@ -81,6 +81,11 @@ export class Reconciler<Spec extends { readonly name: string }, Status> implemen
     return [...this.#entries.values()];
   }
 
+  /** The last that is known, without asking. */
+  get known(): readonly { readonly spec: Spec; readonly status: Status }[] {
+    return [...this.#entries.values()];
+  }
+
   /** What is wrong with an object on this host now. */
   async problemOf(name: string): Promise<string | undefined> {
     const found = (await this.statuses()).find(({ spec }) => spec.name === name);

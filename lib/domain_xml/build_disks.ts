@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import { inNetworkPool } from "../model/disk_ref.ts";
 import { DiskBus, DiskDevice } from "../model/enums.ts";
 import type { IoErrorPolicy } from "../model/io_error_policy.ts";
 import { isIscsi, parseIscsi } from "../model/iscsi.ts";
@@ -8,6 +9,7 @@ import { CONTROLLERS, diskAlias } from "./alias.ts";
 import { element, type XmlElement } from "./element.ts";
 import { errorAttributes } from "./error_policy.ts";
 import { iscsiSource } from "./iscsi.ts";
+import { networkSource } from "./network_volumes.ts";
 
 /** The disks of a domain with the controllers and I/O threads that they need. */
 export interface DiskLayout {
@@ -75,7 +77,10 @@ export function diskElement(disk: Disk, place: DiskPlace, policy?: IoErrorPolicy
   const { type: bus } = CONTROLLERS[disk.bus];
   return element(
     "disk",
-    { type: isIscsi(disk.path) ? "network" : block ? "block" : "file", device: DEVICE_NAMES[disk.device] },
+    {
+      type: isIscsi(disk.path) || inNetworkPool(disk.path) ? "network" : block ? "block" : "file",
+      device: DEVICE_NAMES[disk.device],
+    },
     element("driver", {
       name: "qemu",
       type: disk.path.endsWith(".qcow2") && !block ? "qcow2" : "raw",
@@ -94,6 +99,7 @@ export function diskElement(disk: Disk, place: DiskPlace, policy?: IoErrorPolicy
 
 /** The `<source>` of a disk. */
 export function sourceElement({ path, device }: Disk): XmlElement {
+  if (inNetworkPool(path)) return networkSource(path);
   const address = parseIscsi(path);
   if (address !== undefined) return iscsiSource(address);
   const block = isBelow(path, DEVICES_ROOT);

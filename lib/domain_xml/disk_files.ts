@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /** What the XML of a VM says about the file of one disk. */
-import { isHostFile } from "../model/disk_ref.ts";
+import { diskRef, inNetworkPool, isHostFile } from "../model/disk_ref.ts";
 import { isWritten } from "../model/vm.ts";
+import { ownNetworkPath } from "./network_volumes.ts";
 import { parseAllDisks } from "./parse.ts";
 import { isImageFile } from "../model/image.ts";
 import { attribute, child, children, descend, element, printXml, type XmlElement } from "./element.ts";
@@ -18,7 +19,7 @@ export function plainImageProblem(xml: string, path: string): string | undefined
   if (disk === undefined) return "is no disk of the VM";
   const own = rootElement(disk);
   const format = attribute(child(own, "driver") ?? child(own, "format"), "type") ?? "raw";
-  if (!isHostFile(path) && !path.endsWith(`.${format}`)) {
+  if (inNetworkPool(path) ? format !== "raw" : !isHostFile(path) && !path.endsWith(`.${format}`)) {
     return `is read as ${format}, which is not what its name says`;
   }
   const source = child(disk, "source");
@@ -64,7 +65,10 @@ export interface Mirror {
 
 /** The copy into this file that is under way in a guest, if there is one. */
 export function mirrorTo(live: string, path: string): Mirror | undefined {
-  const disk = disksIn(live).find((one) => attribute(descend(one, "mirror", "source"), "file") === path);
+  const disk = disksIn(live).find((one) => {
+    const source = descend(one, "mirror", "source");
+    return (attribute(source, "file") ?? ownNetworkPath(source)) === path;
+  });
   return disk && {
     target: attribute(child(disk, "target"), "dev") ?? "",
     isReady: attribute(child(disk, "mirror"), "ready") === "yes",
@@ -75,7 +79,7 @@ export function mirrorTo(live: string, path: string): Mirror | undefined {
 export function mirrorXml(xml: string, path: string): string {
   const disk = disksIn(xml).find((one) => sourcePath(one) === path);
   const driver = element("driver", { type: attribute(child(disk, "driver"), "type") });
-  return printXml(element("disk", { type: "file" }, driver, child(disk, "source")));
+  return printXml(element("disk", { type: diskRef(path).medium }, driver, child(disk, "source")));
 }
 
 function disksIn(xml: string): readonly XmlElement[] {

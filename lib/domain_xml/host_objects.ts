@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { attribute, type XmlElement } from "./element.ts";
 import { isOwnSecret } from "./iscsi.ts";
+import { isPoolSecret } from "./network_volumes.ts";
 
 /**
  * Something that libvirt keeps on each host by itself, and that a domain refers to. Secrets have a UUID, or
@@ -28,7 +29,7 @@ function* references(of: XmlElement): Generator<HostObject> {
     if (inner.name === "filterref") yield* named("network filter", "filter");
     if (inner.name === "encryption") yield* named("secret", "secret"); // of a TPM
     // A host gives its libvirt the secrets of the cluster when they are needed.
-    if (inner.name === "secret" && !isOwnSecret(inner)) {
+    if (inner.name === "secret" && !isOwnSecret(inner) && !isPoolSecret(inner)) {
       const type = attribute(inner, "type") ?? "";
       yield* named("secret", "uuid");
       yield* named(`${type === "passphrase" ? "volume" : type} secret`, "usage");

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { type ChapLogin, USAGE_PREFIX } from "../model/chap.ts";
 import { chapUsage } from "../model/chap_usage.ts";
+import { inNetworkPool } from "../model/disk_ref.ts";
 import { ISCSI_PORT, type IscsiAddress, iscsiPath, parseIscsi } from "../model/iscsi.ts";
 import { bracketed, parseAddress } from "../std/address.ts";
 import { isOwnAlias } from "./alias.ts";
@@ -30,7 +31,7 @@ export function mayHaveIscsi(xml: string): boolean {
 
 /** A text that each definition with this disk contains. An iSCSI disk has its portal in another element. */
 export function textOfDisk(path: string): string {
-  return escapeXml(parseIscsi(path)?.target ?? path);
+  return escapeXml(inNetworkPool(path) ? path.replace(/^\w+:\/\//, "") : parseIscsi(path)?.target ?? path);
 }
 
 /** The `<source>` of an iSCSI disk. It gets its login from the host that starts it: {@link withLogins}. */

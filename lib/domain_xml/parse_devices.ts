@@ -9,6 +9,7 @@ import { attribute, child, children, descend, integer, trimmedText, type XmlElem
 import { iscsiPathOf, isOwnIscsiDisk } from "./iscsi.ts";
 import { rootElement } from "./layers.ts";
 import { readNetSettings } from "./net_settings.ts";
+import { ownNetworkPath } from "./network_volumes.ts";
 import { isSeed } from "./seed.ts";
 
 /** The OS disk of a domain that has none. A definition must have one. */
@@ -117,7 +118,7 @@ export function parseLimits(disk: XmlElement): Pick<Disk, "iops" | "bandwidth"> 
 export function sourcePath(disk: XmlElement): string {
   const source = child(rootElement(disk), "source");
   const path = attribute(source, "file") ?? attribute(source, "dev") ?? attribute(source, "dir") ??
-    (isOwnIscsiDisk(disk) ? iscsiPathOf(source) : undefined);
+    (isOwnIscsiDisk(disk) ? iscsiPathOf(source) : ownNetworkPath(source));
   if (path !== undefined) return path;
   const type = attribute(disk, "type") ?? "file";
   const kind = attribute(source, "protocol") ?? attribute(source, "pool") ??

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import { inNetworkPool } from "../model/disk_ref.ts";
 import { attribute, child, children, descend, trimmedText, type XmlElement } from "./element.ts";
 import { type HostObject, hostObjects } from "./host_objects.ts";
 import { isOwnIscsiDisk } from "./iscsi.ts";
@@ -61,7 +62,8 @@ export function parsePlatform(xml: string): Platform {
     devices: specialDevices(child(domain, "devices")),
     objects: hostObjects(child(domain, "devices")),
     networkDisks: children(child(domain, "devices"), "disk")
-      .filter((disk) => attribute(disk, "type") === "network" && !isOwnIscsiDisk(disk)).map(sourcePath),
+      .filter((disk) => attribute(disk, "type") === "network" && !isOwnIscsiDisk(disk)).map(sourcePath)
+      .filter((path) => !inNetworkPool(path)),
     volumes: poolVolumes(child(domain, "devices")),
     bound: boundParts(domain),
     unmovable: unmovableDevices(child(domain, "devices")),

@@ -2,6 +2,7 @@
 import { needsLease } from "../model/disk_ref.ts";
 import { attribute, child, children } from "./element.ts";
 import { mayHaveIscsi } from "./iscsi.ts";
+import { mayHaveNetworkVolumes } from "./network_volumes.ts";
 import { sourcePath } from "./parse_devices.ts";
 import { readXml } from "./read.ts";
 
@@ -23,5 +24,5 @@ export function rawLuns(xml: string): ReadonlyMap<string, string> {
 
 /** Whether libvirt's XML may have a disk for which {@link needsLease} holds. It does not parse the XML. */
 export function mayNeedLease(xml: string): boolean {
-  return xml.includes("dev='/dev/") || mayHaveIscsi(xml);
+  return xml.includes("dev='/dev/") || mayHaveIscsi(xml) || mayHaveNetworkVolumes(xml);
 }

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import { diskRef, inNetworkPool } from "../model/disk_ref.ts";
 import { VirtxError } from "../model/error.ts";
 import { variablesPath } from "../model/paths.ts";
 import { withRemovedSettings } from "../model/settings.ts";
@@ -10,6 +11,7 @@ import { XmlDocument } from "./document.ts";
 import { editDomainXml } from "./edit.ts";
 import { element } from "./element.ts";
 import { domainIds } from "./fresh_ids.ts";
+import { networkSource } from "./network_volumes.ts";
 import { parseDomainXml } from "./parse.ts";
 import { sourcePath } from "./parse_devices.ts";
 import { parsePlatform } from "./platform.ts";
@@ -67,9 +69,9 @@ function relocated(saved: string, { uuid, def, files }: RestoreTarget): string {
     for (const name of ["source", "backingStore", "auth", "encryption", "shareable"]) {
       disk.remove(disk.child(name));
     }
-    disk.set("type", "file");
+    disk.set("type", file === undefined ? "file" : diskRef(file).medium);
     if (file !== undefined) {
-      disk.append(element("source", { file }));
+      disk.append(inNetworkPool(file) ? networkSource(file) : element("source", { file }));
       (disk.child("driver") ?? disk.append(element("driver", { name: "qemu" })))
         .set("type", file.endsWith(".qcow2") ? "qcow2" : "raw");
     } else if (disk.attributes.get("device") !== "cdrom") devices?.remove(disk);

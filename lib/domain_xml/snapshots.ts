@@ -13,6 +13,7 @@ import {
   NO_SNAPSHOTS,
   type SnapshotTree,
   topOf,
+  volumesOf,
 } from "../model/snapshot_tree.ts";
 import { parseIfJson } from "../std/json.ts";
 import { XmlDocument, type XmlNode } from "./document.ts";
@@ -22,7 +23,8 @@ import { metadataEntry, putMetadata, WORK_NAMESPACES } from "./metadata.ts";
 import { readXml } from "./read.ts";
 
 const NAMESPACE = WORK_NAMESPACES.snapshots;
-const FORMAT = "1";
+/** Versions that would revert a VM without its volumes refuse the second format. */
+const FORMAT = "1", WITH_VOLUMES = "2";
 
 /** Ids become parts of file names. */
 const Id = z.string().regex(/^[0-9a-f]{8}$/), LayerId = Id.or(z.literal(""));
@@ -37,6 +39,7 @@ const StoredTree: z.ZodType<SnapshotTree> = z.looseObject({
     parent: Id.optional(),
     consistency: z.enum(CONSISTENCIES),
     layers: z.record(z.string(), LayerId),
+    volumes: z.array(z.string()).optional(),
   })),
   current: Id.optional(),
   isReverting: z.literal(true).optional(),
@@ -54,7 +57,7 @@ export function readTree(xml: string): SnapshotTree {
   if (entry === undefined || attribute(entry, "vm") !== trimmedText(child(domain, "uuid"))) {
     return NO_SNAPSHOTS;
   }
-  if (attribute(entry, "format") !== FORMAT) {
+  if (![FORMAT, WITH_VOLUMES].includes(attribute(entry, "format") ?? "")) {
     throw new VirtxError("conflict", "a later version of virtxd has made its snapshots");
   }
   const tree = StoredTree.safeParse(parseIfJson(entry.text)).data;
@@ -91,8 +94,9 @@ export function withTree(xml: string, tree: SnapshotTree): string {
     if (path in tree.disks) writeChain(disk, chainOf(tree, topOf(tree, path)));
   }
   const vm = trimmedText(child(root, "uuid"));
-  const attributes = { xmlns: NAMESPACE, format: FORMAT, vm, unfinished: nextStep(tree) && "yes" };
-  const isEmpty = Object.keys(tree.disks).length === 0;
+  const format = volumesOf(tree).length > 0 ? WITH_VOLUMES : FORMAT;
+  const attributes = { xmlns: NAMESPACE, format, vm, unfinished: nextStep(tree) && "yes" };
+  const isEmpty = Object.keys(tree.disks).length === 0 && format === FORMAT;
   putMetadata(
     root,
     NAMESPACE,

@@ -13,6 +13,7 @@ import { attribute, children, trimmedText, type XmlElement } from "./element.ts"
 import { isKeptOwner } from "./image_owners.ts";
 import { isMisplacedSecret } from "./iscsi.ts";
 import { isPlaceholder } from "./mappings.ts";
+import { isMisplacedPoolSecret } from "./network_volumes.ts";
 import { readXml } from "./read.ts";
 
 /** What a definition may use on this host. */
@@ -95,7 +96,7 @@ function* reachesOf(of: XmlElement, ancestors: readonly XmlElement[], reach: Rea
     yield `<${name} type="${type}"> belongs to the host`;
   }
   if (name === "backend" && type === "passthrough") yield `<backend type="passthrough"> belongs to the host`;
-  if (name === "secret" && isMisplacedSecret(of, ancestors)) {
+  if (name === "secret" && (isMisplacedSecret(of, ancestors) || isMisplacedPoolSecret(of, ancestors))) {
     yield "<secret> of the cluster is for another disk";
   }
   // virtxd would check the path, and QEMU would open a LUN that nobody has allowed.

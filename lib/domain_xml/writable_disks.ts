@@ -6,6 +6,7 @@ import { XmlDocument } from "./document.ts";
 import { attribute, child, children, descend, element, trimmedText, type XmlElement } from "./element.ts";
 import { iscsiPathOf, isOwnIscsiDisk, textOfDisk } from "./iscsi.ts";
 import { rootElement } from "./layers.ts";
+import { networkPathOf, ownNetworkPath } from "./network_volumes.ts";
 import { type Parts, readParts } from "./read_parts.ts";
 import { isSeed } from "./seed.ts";
 import { shownName } from "./summary.ts";
@@ -78,7 +79,7 @@ export function writableDisks(xml: string): readonly string[] {
   ]);
   const paths = sources.flatMap((source) => {
     const path = attribute(source, "file") ?? attribute(source, "dev");
-    return path === undefined ? iscsiPathOf(source) ?? [] : normalize(path);
+    return path === undefined ? iscsiPathOf(source) ?? ownNetworkPath(source) ?? [] : normalize(path);
   });
   return [...new Set(paths)];
 }
@@ -223,5 +224,7 @@ function sourceOf(element: XmlElement | undefined): string | PoolVolume | undefi
   const path = attribute(element, "file") ?? attribute(element, "dev") ?? attribute(element, "dir");
   if (path !== undefined) return normalize(path);
   const [pool, volume] = [attribute(element, "pool"), attribute(element, "volume")];
-  return pool === undefined || volume === undefined ? iscsiPathOf(element) : { pool, volume };
+  return pool === undefined || volume === undefined
+    ? iscsiPathOf(element) ?? networkPathOf(element)
+    : { pool, volume };
 }

@@ -8,8 +8,10 @@ import type { Scheduler } from "./scheduler.ts";
 /** VIR_CONNECT_LIST_SECRETS_EPHEMERAL */
 const LIST_EPHEMERAL = 1;
 
-/** A password of iSCSI for libvirt. */
-export interface IscsiSecret {
+/** A password or key of a disk, for libvirt. */
+export interface DiskSecret {
+  /** Default: iscsi. The value of a Ceph secret is base64. */
+  readonly type?: "iscsi" | "ceph" | undefined;
   /** By this the `<auth>` of a disk refers to it. */
   readonly usage: string;
   /** For people who look at it with virsh. */
@@ -18,7 +20,7 @@ export interface IscsiSecret {
 }
 
 /**
- * The iSCSI secrets of this host's libvirt. They are ephemeral, so libvirt writes them to no disk and forgets
+ * The disk secrets of this host's libvirt. They are ephemeral, so libvirt writes them to no disk and forgets
  * them when its daemon ends; virtsecretd does that when it is idle. They are private, so libvirt tells their
  * values only to QEMU.
  */
@@ -32,7 +34,7 @@ export class LibvirtSecrets {
   /**
    * virSecretDefineXML, virSecretSetValue: makes a secret, or replaces the value of the one with this usage.
    */
-  put({ usage, description, value }: IscsiSecret): Promise<void> {
+  put({ type = "iscsi", usage, description, value }: DiskSecret): Promise<void> {
     return this.#scheduler.ask("give a secret to libvirt", async (connection) => {
       const { libvirt } = connection;
       // libvirt refuses a second secret with the same usage, so one that is there keeps its UUID.
@@ -42,10 +44,10 @@ export class LibvirtSecrets {
         { ephemeral: "yes", private: "yes" },
         uuid === undefined ? undefined : element("uuid", {}, uuid),
         element("description", {}, description),
-        element("usage", { type: "iscsi" }, element("target", {}, usage)),
+        element("usage", { type }, element(type === "ceph" ? "name" : "target", {}, usage)),
       )));
       const secret = await connection.pointer((c) => libvirt.virSecretDefineXML(c, xml, 0));
-      const bytes = new TextEncoder().encode(value);
+      const bytes = type === "ceph" ? Uint8Array.fromBase64(value) : new TextEncoder().encode(value);
       try {
         await connection.int(() => libvirt.virSecretSetValue(secret, bytes, BigInt(bytes.length), 0));
       } finally {
@@ -73,7 +75,7 @@ export class LibvirtSecrets {
   }
 }
 
-/** virConnectListAllSecrets: calls back with each ephemeral secret of iSCSI. Returns their UUIDs by usage. */
+/** virConnectListAllSecrets: calls back with each ephemeral secret of disks. Returns their UUIDs by usage. */
 async function visit(
   connection: Connection,
   each: (secret: Deno.PointerObject, usage: string) => Promise<void>,
@@ -85,7 +87,8 @@ async function visit(
   const found = new Map<string, string>();
   try {
     for (const secret of secrets) {
-      if (libvirt.virSecretGetUsageType(secret) !== SecretUsage.iscsi) continue;
+      const type = libvirt.virSecretGetUsageType(secret);
+      if (type !== SecretUsage.iscsi && type !== SecretUsage.ceph) continue;
       const usage = borrowString(libvirt.virSecretGetUsageID(secret));
       const uuid = new Uint8Array(16);
       libvirt.virSecretGetUUID(secret, uuid);

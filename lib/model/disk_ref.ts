@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { iscsiProblem, isIscsi } from "./iscsi.ts";
+import { networkVolumeProblem } from "./network_pool.ts";
 import { DEVICES_ROOT, IMAGES_ROOT, isBelow } from "./paths.ts";
 import { pathProblem } from "./rules.ts";
 import { isVolume } from "./volume.ts";
@@ -81,8 +82,15 @@ export function needsLease(path: string): boolean {
   return diskRef(path).lock === "lease";
 }
 
+/** Whether it is a network pool or a volume in one. Its driver then has the parts of NativeDisks. */
+export function inNetworkPool(path: string): boolean {
+  const { medium, identity } = TRAITS[kindOf(path)];
+  return medium === "network" && identity === "path";
+}
+
 /** Why a text cannot be the path of a disk, or undefined if it can. */
 export function diskPathProblem(path: string): string | undefined {
+  if (inNetworkPool(path)) return networkVolumeProblem(path);
   return kindOf(path) === "iscsi" ? iscsiProblem(path) : pathProblem(path);
 }
 

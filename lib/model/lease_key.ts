@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { createHash } from "node:crypto";
+import { inNetworkPool } from "./disk_ref.ts";
 import { DiskManagement } from "./enums.ts";
 import { DEVICES_ROOT, IMAGES_ROOT, isBelow } from "./paths.ts";
 import { allDisks, type Vmdef } from "./vm.ts";
@@ -35,6 +36,7 @@ function md5(text: string): string {
 export function leaseKey(path: string): string | undefined {
   const image = imageKey(path);
   if (image !== undefined) return image;
+  if (inNetworkPool(path)) return lunLeaseKey(path);
   if (!isBelow(path, DEVICES_ROOT) || isVolume(path)) return undefined;
   const name = path.slice(path.lastIndexOf("/") + 1);
   const [prefix, instead] = BY_ID.find(([prefix]) => name.startsWith(prefix)) ?? [];

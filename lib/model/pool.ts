@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { v5 as namedUuid } from "uuid";
+import { inNetworkPool } from "./disk_ref.ts";
 import { IMAGES_ROOT, isBelow, isOwn } from "./paths.ts";
 
 /**
@@ -39,11 +40,12 @@ export interface PoolFault {
  * What needs attention in a pool that a host can use:
  * - `full`: next to no space is left.
  * - `slow`: it takes seconds to answer.
+ * - `degraded`: the storage reports trouble of its own.
  * - `long_lease`: its NFS server keeps the locks of a lost host for longer than advised.
  * - `same_client`: its NFS server may take this host and another one for the same client.
  */
 export interface PoolWarning {
-  readonly code: "full" | "slow" | "long_lease" | "same_client";
+  readonly code: "full" | "slow" | "degraded" | "long_lease" | "same_client";
   /** In words, with the path, and with what to do. */
   readonly message: string;
 }
@@ -105,7 +107,7 @@ export function isPoolPath(path: string): boolean {
 
 /** The id of a pool, which follows from its path: a UUID of version 5 for its file URL (RFC 9562 §5.5). */
 export function poolId(path: string): string {
-  return namedUuid(new URL(`file://${encodeURI(path)}`).href, namedUuid.URL);
+  return namedUuid(inNetworkPool(path) ? path : new URL(`file://${encodeURI(path)}`).href, namedUuid.URL);
 }
 
 /** The id of a LUN, which follows from its world-wide name. */

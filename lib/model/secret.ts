@@ -2,6 +2,7 @@
 import type { ChapPeer } from "./chap.ts";
 import type { FenceDevice } from "./fence.ts";
 import { parsePortal } from "./iscsi.ts";
+import type { NetworkPool } from "./network_pool.ts";
 
 /** The prefix of the secrets of notification targets. No name from a user has a colon. */
 export const NOTIFY_SECRET = "notify:";
@@ -18,6 +19,8 @@ export interface SecretInfo {
   readonly chap?: ChapBinding | undefined;
   /** The device whose password it is, if it is one. */
   readonly fence?: FenceDevice | undefined;
+  /** The network pool whose key it is, if it is one. */
+  readonly pool?: NetworkPool | undefined;
   /** Set if it is a document for cloud-init. No guest gets any other secret. */
   readonly cloud_init?: true | undefined;
   /** When its value was set, UTC milliseconds, and by whom. */

@@ -9,6 +9,7 @@
  * before they are made, and stay listed until they are gone. So the tree always says what is left to do after
  * a crash, and {@link nextStep} finds that on any host.
  */
+import { VARIABLES_ROOT } from "./paths.ts";
 import { type Consistency, snapshotFile } from "./snapshot.ts";
 
 /** The id of the layer that is the disk's own file. */
@@ -32,6 +33,8 @@ export interface SnapshotRecord {
   readonly consistency: Consistency;
   /** Its layers, by the path of the disk. */
   readonly layers: Readonly<Record<string, string>>;
+  /** The disks that keep it themselves, under its {@link nativeName}. */
+  readonly volumes?: readonly string[] | undefined;
 }
 
 export interface SnapshotTree {
@@ -40,7 +43,7 @@ export interface SnapshotTree {
   readonly snapshots: readonly SnapshotRecord[];
   /** The id of the snapshot from which the present state comes. */
   readonly current?: string | undefined;
-  /** Set while the UEFI variables of the current snapshot are still to be put back. */
+  /** Set while the UEFI variables and volumes of the current snapshot are still to be put back. */
   readonly isReverting?: true | undefined;
   /** Set while the guest may be paused for the end of a merge. */
   readonly isPaused?: true | undefined;
@@ -73,13 +76,22 @@ export function named({ snapshots }: SnapshotTree): readonly SnapshotRecord[] {
   return snapshots.filter(({ name }) => name !== "");
 }
 
+export function nativeName({ id }: SnapshotRecord): string {
+  return `virtxd-${id}`;
+}
+
+/** The disks that keep snapshots of the tree themselves. */
+export function volumesOf({ snapshots }: SnapshotTree): readonly string[] {
+  return snapshots.flatMap(({ volumes = [] }) => volumes);
+}
+
 export function fileOf({ disk, id }: Layer): string {
   return id === ROOT ? disk : snapshotFile(disk, id);
 }
 
 /** The file with the memory or the UEFI variables of a snapshot. It need not exist. */
-export function sideFile({ id, layers }: SnapshotRecord, kind: "memory" | "fd"): string {
-  return snapshotFile(Object.keys(layers)[0] ?? "", id, kind);
+export function sideFile({ id, layers, taken }: SnapshotRecord, kind: "memory" | "fd"): string {
+  return snapshotFile(Object.keys(layers)[0] ?? `${VARIABLES_ROOT}/${taken}`, id, kind);
 }
 
 /** All files that the tree may have, but the roots. */
@@ -101,7 +113,9 @@ export function filesOfDisk(tree: SnapshotTree, disk: string): readonly string[]
 export function withoutDisks(tree: SnapshotTree, gone: readonly string[]): SnapshotTree {
   const others = <T>(byDisk: Readonly<Record<string, T>>): Record<string, T> =>
     Object.fromEntries(Object.entries(byDisk).filter(([disk]) => !gone.includes(disk)));
-  const left = tree.snapshots.filter(({ layers }) => Object.keys(others(layers)).length > 0);
+  const left = tree.snapshots.filter(({ layers, volumes }) =>
+    volumes || Object.keys(others(layers)).length > 0
+  );
   const ifLeft = (id?: string): string | undefined => left.find((one) => one.id === id)?.id;
   const snapshots = left.map((one): SnapshotRecord => ({
     ...one,
@@ -215,9 +229,11 @@ export function isWellFormed({ disks, snapshots }: SnapshotTree): boolean {
   };
   return Object.entries(disks).every(([disk, { top, parents }]) =>
     [top, ...Object.keys(parents)].every((id) => leadsToRoot(disk, id))
-  ) && snapshots.map(({ layers }) =>
-    Object.entries(layers)
-  ).every((layers) => layers.length > 0 && layers.every(([disk, id]) => leadsToRoot(disk, id)));
+  ) && snapshots.every(({ layers, volumes = [] }) =>
+    Object.keys(layers).length + volumes.length > 0 && Object.entries(layers).every(([disk, id]) =>
+      leadsToRoot(disk, id)
+    )
+  );
 }
 
 /** The layer stays as a leaf, until its file is removed. */

@@ -1,10 +1,11 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { isHostFile } from "./disk_ref.ts";
+import { inNetworkPool, isHostFile, supports } from "./disk_ref.ts";
 import { DiskBus, DiskDevice, DiskManagement, DiskProvisioning } from "./enums.ts";
 import { parseBackupId } from "./backup.ts";
 import { imageNameProblem, imagePart, ISO_ROOT } from "./image.ts";
 import { iscsiProblem, isIscsi } from "./iscsi.ts";
 import { DISK_MAX_MIB, DISK_RATE_MAX } from "./limits.ts";
+import { networkVolumeProblem } from "./network_pool.ts";
 import { inOva, isImportedCd } from "./ova.ts";
 import { DEVICES_ROOT, IMAGES_ROOT, isBelow, isOwn, OWN_DIRECTORY, SEEDS_ROOT } from "./paths.ts";
 import { type Issues, pathProblem } from "./rules.ts";
@@ -54,6 +55,7 @@ export function validateDisk(issues: Issues, at: string, disk: Disk): void {
   // without a medium
   if (disk.path === "" && disk.device === DiskDevice.cdrom) return validateProvisioning(issues, at, disk);
   if (isIscsi(disk.path)) return validateIscsi(issues, at, disk);
+  if (inNetworkPool(disk.path)) return validateNetworkVolume(issues, at, disk);
   if (isVolume(disk.path)) return validateVolume(issues, at, disk);
   const sound = issues.report(`${at}.path`, pathProblem(disk.path));
   if (sound && validatePlace(issues, `${at}.path`, disk.path)) {
@@ -62,7 +64,7 @@ export function validateDisk(issues: Issues, at: string, disk: Disk): void {
   }
 }
 
-/** Only image files are copied, into files that virtxd creates. */
+/** Only image files and network volumes are copied, into ones that virtxd creates. */
 function validateCopy(issues: Issues, at: string, disk: Disk): void {
   const { image, source, path, prov, size } = disk;
   const isMovedIn = isHostFile(source) && disk.backup === undefined; // only its host knows its size
@@ -73,13 +75,15 @@ function validateCopy(issues: Issues, at: string, disk: Disk): void {
   );
   const field = `${at}.${image === undefined ? "source" : "image"}`;
   issues.check(image === undefined || source === undefined, field, "must not be given beside a source");
-  const isLinkable = image !== undefined && path.endsWith(".qcow2") && prov === DiskProvisioning.thin;
+  const isLinkable = image !== undefined && (path.endsWith(".qcow2") || inNetworkPool(path)) &&
+    prov === DiskProvisioning.thin;
   issues.check(!disk.linked || isLinkable, `${at}.linked`, "is only for a thin .qcow2 file with an image");
   if (disk.backup !== undefined) {
     const rule = "must be <uuid of a VM>/<name of its backup>/<position of the disk>, without an image";
     issues.check(parseBackupId(disk.backup) !== undefined && image === undefined, `${at}.backup`, rule);
   }
   if (image !== undefined) issues.report(field, imageNameProblem(imagePart(image).name));
+  else if (source !== undefined && inNetworkPool(source)) issues.report(field, networkVolumeProblem(source));
   else if (
     source !== undefined &&
     issues.report(field, pathProblem(isMovedIn ? source.replace(/^\/?/, "/") : source))
@@ -88,7 +92,7 @@ function validateCopy(issues: Issues, at: string, disk: Disk): void {
     issues.check(isImage || isMovedIn, field, `must be a .qcow2 or .raw file below ${IMAGES_ROOT}`);
   }
   issues.check(
-    ownsStorage(disk) && prov !== DiskProvisioning.none && isBelow(path, IMAGES_ROOT),
+    ownsStorage(disk) && prov !== DiskProvisioning.none && supports(path, "copy"),
     field,
     `is only for a managed disk that is provisioned as a file below ${IMAGES_ROOT}`,
   );
@@ -113,6 +117,17 @@ function validateVolume(issues: Issues, at: string, { path, device, man, prov }:
     `${at}.man`,
     "must be managed (1) for a disk that is to be provisioned",
   );
+}
+
+function validateNetworkVolume(issues: Issues, at: string, disk: Disk): void {
+  const where = "in a network pool";
+  issues.report(`${at}.path`, networkVolumeProblem(disk.path));
+  issues.check(disk.device === DiskDevice.disk, `${at}.device`, `must be disk (0) ${where}`);
+  issues.check(disk.prov !== DiskProvisioning.thick, `${at}.prov`, `must be thin ${where}`);
+  // qemu-img would parse a stranger's file while it has the network and the pool's key.
+  const isImported = disk.backup === undefined && inOva(disk.source ?? "") !== undefined;
+  issues.check(!isImported, `${at}.path`, "must be a file for an import; then use virtx vm move-disk");
+  validateProvisioning(issues, at, disk);
 }
 
 /** Checks that the bus supports the device. */

@@ -3,7 +3,7 @@ import type { Inventory } from "../cluster/inventory/inventory.ts";
 import { isDefect } from "../diagnostics/defect.ts";
 import { platformNeedsInXml } from "../domain_xml/needs.ts";
 import { OFF } from "../model/desired_state.ts";
-import { diskRef } from "../model/disk_ref.ts";
+import { diskRef, inNetworkPool } from "../model/disk_ref.ts";
 import { errorMessage, VirtxError } from "../model/error.ts";
 import { NEEDS_MAX } from "../model/needs.ts";
 import { isBelow } from "../model/paths.ts";
@@ -167,7 +167,9 @@ export class Reach {
     this.#needs = new Set([...question.needs ?? [], ...this.#platform]);
     this.#nets = new Set(question.nets.map(networkName));
     this.#disks = new Set(answers.flatMap(({ disks }) => disks)).intersection(new Set(question.disks));
-    this.#pools = [...pools].filter((path) => diskRef(path).inFilePool).sort((a, b) => b.length - a.length);
+    this.#pools = [...pools].filter((path) => diskRef(path).inFilePool || inNetworkPool(path)).sort((a, b) =>
+      b.length - a.length
+    );
   }
 
   host(host: PlacementHost): PlacementHost {

@@ -27,7 +27,7 @@ export interface OwnSurveyOptions {
   readonly hypervisor: Pick<Hypervisor, "activeNetworks">;
   readonly equipment: Pick<Equipment, "lacks">;
   readonly storage: Pick<Storage, "disks">;
-  readonly poolWatch: { list(): readonly PoolView[] };
+  readonly poolWatch: { list(): readonly Pick<PoolView, "path" | "fault">[] };
 }
 
 /** Tells what this host has, and what its VMs need. */

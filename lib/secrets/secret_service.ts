@@ -65,7 +65,7 @@ export class SecretService {
    */
   async set(
     name: string,
-    binding: Pick<SecretInfo, "chap" | "fence" | "cloud_init">,
+    binding: Pick<SecretInfo, "chap" | "fence" | "pool" | "cloud_init">,
     value: string,
     by: string,
     mode: Mode = {},

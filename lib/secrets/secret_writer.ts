@@ -44,7 +44,7 @@ export class SecretWriter {
    * @throws VirtxError conflict: another one is bound there, or there are too many
    */
   async set(secret: SecretInfo, value: string, mode?: Mode): Promise<void> {
-    const { name, chap, fence } = secret;
+    const { name, chap, fence, pool } = secret;
     await this.#change(`Cannot set secret "${name}"`, ({ items, readers, values }) => {
       const others = items.filter((other) => other.name !== name);
       const rival = chap && others.find((other) => other.chap && peerText(other.chap) === peerText(chap));
@@ -58,7 +58,7 @@ export class SecretWriter {
       if (others.filter((other) => !other.fence === !fence).length >= max) {
         throw new VirtxError("conflict", `there are ${max} ${called} already`);
       }
-      const bindings = { chap: chap && { ...chap }, fence: fence && { ...fence } };
+      const bindings = { chap: chap && { ...chap }, fence: fence && { ...fence }, pool: pool && { ...pool } };
       const item = { ...secret, ...bindings, write: crypto.randomUUID() };
       // Nobody can delete a lost TPM key by hand.
       if (!values && items.every(({ name }) => name === TPM_SECRET)) {

@@ -17,6 +17,12 @@ const Item = z.looseObject({
     authority: z.string().optional(),
     poweron: z.boolean(),
   }).optional(),
+  pool: z.looseObject({
+    path: z.string(),
+    servers: z.array(z.string()).readonly(),
+    user: z.string(),
+    id: z.string().optional(),
+  }).optional(),
   cloud_init: z.literal(true).optional(),
   changed: z.int(),
   by: z.string(),

@@ -1,12 +1,15 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { parseBackupId } from "../model/backup.ts";
+import { inNetworkPool } from "../model/disk_ref.ts";
 import { inOva } from "../model/ova.ts";
 import type { Disk } from "../model/vm.ts";
 import { onStorage } from "../posix/storage_error.ts";
 import type { Appliances } from "./appliances.ts";
 import type { BackupStore, StoredBackup } from "./backup_store.ts";
 import type { MeasuredContent } from "./content.ts";
+import type { Disks } from "./disks.ts";
 import type { NewDisk } from "./drivers/driver.ts";
+import type { HostPaths } from "./host_paths.ts";
 import type { ImageCatalogue } from "./image_catalogue.ts";
 import type { Layers } from "./layers.ts";
 import type { StoredVm } from "./stored_vmdef.ts";
@@ -15,6 +18,8 @@ interface ContentSources {
   readonly images: ImageCatalogue;
   readonly appliances: Appliances;
   readonly layers: Layers;
+  readonly disks: Pick<Disks, "native">;
+  readonly paths: Pick<HostPaths, "modifiedAt">;
   readonly backups: () => Promise<BackupStore>;
 }
 
@@ -44,10 +49,25 @@ export class DiskContents {
     if (source === undefined) return undefined;
     return await onStorage(`Cannot copy disk "${source}"`, async () => {
       const part = inOva(source);
-      return await (part
-        ? this.from.appliances.disk(part.ova, part.name)
-        : this.from.layers.content([...layers, source]));
+      return await (part ? this.from.appliances.disk(part.ova, part.name) : this.ofDisk(source, layers));
     });
+  }
+
+  /** What a guest would see of a disk. @param layers those of snapshots over it, the top first */
+  async ofDisk(path: string, layers: readonly string[]): Promise<MeasuredContent> {
+    const { from } = this;
+    return await (inNetworkPool(path)
+      ? (await from.disks.native(path)).content(path)
+      : from.layers.content([...layers, path]));
+  }
+
+  /** A text that changes if a guest has written to a file or volume. */
+  async stamp(path: string): Promise<string> {
+    if (!inNetworkPool(path)) return String(await this.from.paths.modifiedAt(path));
+    return await onStorage(
+      `Cannot use disk "${path}"`,
+      async () => (await this.from.disks.native(path)).stamp(path),
+    );
   }
 
   /** The template from which a new disk is made, if any. The file of its UEFI variables need not exist. */

@@ -20,6 +20,7 @@ import type {
   StorageDriver,
 } from "./drivers/driver.ts";
 import type { FileMark } from "./drivers/file_mark.ts";
+import type { NativeDisks } from "./drivers/native.ts";
 import { locateDisk } from "./location.ts";
 import type { PoolRoom } from "./pool_room.ts";
 
@@ -113,6 +114,11 @@ export class Disks {
       const message = `Cannot delete volume "${path}" yet: ${errorMessage(error)}`;
       throw new VirtxError("storage_unavailable", message, { cause: error });
     }
+  }
+
+  /** For a network pool or a volume in one. */
+  async native(path: string): Promise<NativeDisks> {
+    return (await this.driver(path)).native ?? never("in a network pool");
   }
 
   /** @param isFile whether the path may be a file that is no disk. The file driver then validates it */

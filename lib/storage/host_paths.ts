@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { dirname, resolve } from "node:path/posix";
-import { diskRef } from "../model/disk_ref.ts";
+import { diskRef, inNetworkPool } from "../model/disk_ref.ts";
 import { isIscsi } from "../model/iscsi.ts";
 import { DEVICES_ROOT, IMAGES_ROOT, isBelow } from "../model/paths.ts";
 import { isValidVolume } from "../model/volume.ts";
@@ -278,7 +278,7 @@ export class HostPaths {
 
   /** The path of a block device. An iSCSI disk has one if the kernel of this host is logged in to it, too. */
   async #deviceAt(path: string): Promise<string | undefined> {
-    if (!isIscsi(path)) return path;
+    if (!isIscsi(path)) return inNetworkPool(path) ? undefined : path;
     const name = this.worldWideName(path);
     return (await this.luns()).find((lun) => lun.name === name)?.path;
   }

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import type { Extent } from "../model/api.gen.ts";
 import { VirtxError } from "../model/error.ts";
 import { DISK_MAX_MIB } from "../model/limits.ts";
 import { awaitedLater, inBackground } from "../std/background.ts";
@@ -13,6 +14,8 @@ import type { ProgramLimits } from "../posix/confinement.ts";
 import type { Content, MeasuredContent } from "./content.ts";
 import type { ImageFormat } from "./location.ts";
 
+type Runner = Pick<Files, "run" | "stop" | "activity">;
+
 export interface QemuImgOptions {
   /** Name or path of the program. */
   readonly program: string;
@@ -25,7 +28,9 @@ export interface QemuImgOptions {
   /** Instead of {@link GRACE_MS}. */
   readonly graceMs?: number | undefined;
   /** The storage of the images. */
-  readonly files: Pick<Files, "run" | "stop" | "activity">;
+  readonly files: Runner;
+  /** Runs the jobs that have a volume on the network. */
+  readonly networked?: (() => Promise<Runner>) | undefined;
   readonly log: Logger;
 }
 
@@ -74,6 +79,10 @@ interface Job {
   /** What it copies. */
   readonly content?: Content & Partial<MeasuredContent>;
   readonly thick?: boolean;
+  /** Whether it needs the network, if not for its content. */
+  readonly isRemote?: boolean;
+  /** Another program than qemu-img. */
+  readonly program?: string;
   /** See FileProgram. */
   readonly others?: readonly string[];
   readonly literal?: readonly string[];
@@ -105,7 +114,8 @@ export class QemuImg {
   readonly #program: string;
   readonly #timeoutMs: number;
   readonly #graceMs: number;
-  readonly #files: Pick<Files, "run" | "stop" | "activity">;
+  readonly #files: Runner;
+  readonly #networked: QemuImgOptions["networked"];
   readonly #log: Logger;
   readonly #concurrency: number;
   readonly #queues = new Map<Queue, Semaphore>();
@@ -113,13 +123,15 @@ export class QemuImg {
   #stuck = 0;
 
   constructor(
-    { program, concurrency, timeoutMs, graceMs = GRACE_MS, files, log, subclusters = true }: QemuImgOptions,
+    { program, concurrency, timeoutMs, graceMs = GRACE_MS, files, networked, log, subclusters = true }:
+      QemuImgOptions,
   ) {
     this.#layout = subclusters ? SUBCLUSTERS : [];
     this.#program = program;
     this.#timeoutMs = timeoutMs;
     this.#graceMs = graceMs;
     this.#files = files;
+    this.#networked = networked;
     this.#log = log;
     this.#concurrency = concurrency;
   }
@@ -152,6 +164,40 @@ export class QemuImg {
     const how = ["-n", "--target-is-zero", ...isOffloaded ? ["-C"] : [], ...limitedTo(target.bandwidthMiB)];
     const args = ["convert", ...how, "-O", format, opened(content), THE_FILE];
     await this.#run({ path, args, maxMiB, content }, signal);
+  }
+
+  /** Writes content into a new volume on the network. Throws as {@link fill}. */
+  async fillVolume(content: MeasuredContent, volume: Content, signal?: AbortSignal): Promise<void> {
+    const args = [
+      "convert",
+      "-n",
+      "--target-is-zero",
+      "-W",
+      "-t",
+      "none",
+      "-O",
+      "raw",
+      opened(content),
+      opened(volume),
+    ];
+    await this.#run({ path: volume.file, args, maxMiB: 0, content, isRemote: true }, signal);
+  }
+
+  /**
+   * Copies ranges of content into a qcow2 image that lacks them, by copy-on-read. Zeros are recorded too, so
+   * they hide the data of the image's backing file. Throws as {@link fill}.
+   */
+  async copyRanges(
+    content: MeasuredContent,
+    path: string,
+    ranges: readonly Extent[],
+    signal?: AbortSignal,
+  ): Promise<void> {
+    const overlay = { ...content, file: path, format: "qcow2", remote: undefined, bases: [content] } as const;
+    const reads = ranges.flatMap(({ offset, length }) => ["-c", `read -q ${offset} ${length}`]);
+    const args = ["-C", "-t", "writeback", ...reads, "-c", "flush", opened(overlay)];
+    const program = this.#program.replace(/img$/, "io"), maxMiB = content.bytes / 2 ** 20;
+    await this.#run({ program, path, args, maxMiB, content: overlay, isRemote: !!content.remote }, signal);
   }
 
   /** Writes content in another format to an existing file of ours. Throws as {@link fill}. */
@@ -259,9 +305,13 @@ export class QemuImg {
 
   /** Resolves when the process has ended, also if it was killed. */
   async #start(
-    { path, maxMiB, args, literal, content, others = content && filesOf(content) }: Job,
+    { path, maxMiB, args, literal, content, others = content && filesOf(content), ...job }: Job,
     stop: AbortController,
   ): Promise<void> {
+    const files = (job.isRemote || content?.remote) && this.#networked
+      ? await this.#networked()
+      : this.#files;
+    stop.signal.throwIfAborted();
     const [id, killed, over] = [crypto.randomUUID(), stop.signal, new AbortController()];
     const copiedMiB = content ? Math.max(maxMiB, (content.bytes ?? 0) / 2 ** 20) : 0;
     const limits = {
@@ -270,9 +320,15 @@ export class QemuImg {
       cpuSeconds: Math.ceil(this.#timeoutMs / 1_000 + copiedMiB),
       fileBytes: (Math.ceil(maxMiB * 1.001) + METADATA_MIB) * (1 << 20),
     };
-    const ended = this.#files.run(path, id, { args, literal, others, program: this.#program, limits });
-    inBackground(this.#stopIfStalled(path, id, stop, over.signal));
-    const kill = () => inBackground(this.#kill(id, ended));
+    const ended = files.run(path, id, {
+      args,
+      literal,
+      others,
+      program: job.program ?? this.#program,
+      limits,
+    });
+    inBackground(this.#stopIfStalled(files, path, id, stop, over.signal));
+    const kill = () => inBackground(this.#kill(files, id, ended));
     killed.addEventListener("abort", kill);
     try {
       const end = await ended;
@@ -284,7 +340,13 @@ export class QemuImg {
     }
   }
 
-  async #stopIfStalled(path: string, id: string, stop: AbortController, over: AbortSignal): Promise<void> {
+  async #stopIfStalled(
+    files: Runner,
+    path: string,
+    id: string,
+    stop: AbortController,
+    over: AbortSignal,
+  ): Promise<void> {
     let last: string | undefined, isAsking = false, idle = 0;
     while (idle <= CHECKS) {
       await delay(this.#timeoutMs / CHECKS, over).catch(() => {});
@@ -293,7 +355,7 @@ export class QemuImg {
       if (isAsking) continue; // the storage hangs
       isAsking = true;
       inBackground(
-        this.#files.activity(path, id).catch(() => last).then((now) => {
+        files.activity(path, id).catch(() => last).then((now) => {
           if (now !== last) idle = 0;
           [last, isAsking] = [now, false];
         }),
@@ -308,8 +370,8 @@ export class QemuImg {
   }
 
   /** Tries to kill the process until it has ended, because requests fail while the storage hangs. */
-  async #kill(id: string, ended: Promise<unknown>): Promise<void> {
-    do await this.#files.stop(id).catch(() => {}); while (!await settlesWithin(KILL_AGAIN_MS, ended));
+  async #kill(files: Runner, id: string, ended: Promise<unknown>): Promise<void> {
+    do await files.stop(id).catch(() => {}); while (!await settlesWithin(KILL_AGAIN_MS, ended));
   }
 }
 
@@ -332,13 +394,16 @@ function sizeOf({ sizeMiB }: NewImage): string {
 
 /** Names an image with all that QEMU would otherwise take from its content (qemu-img(1), "json:"). */
 function opened(content: Content): string {
-  const node = [content, ...content.bases ?? []].reduceRight<object | null>((below, { format, part }, at) => {
-    const whole = { driver: "file", filename: theOther(at) };
-    const file = part ? { driver: "raw", offset: part.offset, size: part.size, file: whole } : whole;
-    // Otherwise QEMU takes the size of some VHDs from their geometry, which cuts off their end.
-    if (format === "vpc") return { driver: format, force_size_calc: "current_size", file };
-    return { driver: format, backing: format === "qcow2" || format === "vmdk" ? below : undefined, file };
-  }, null);
+  const node = [content, ...content.bases ?? []].reduceRight<object | null>(
+    (below, { format, part, remote }, at) => {
+      const whole = remote ?? { driver: "file", filename: theOther(at) };
+      const file = part ? { driver: "raw", offset: part.offset, size: part.size, file: whole } : whole;
+      // Otherwise QEMU takes the size of some VHDs from their geometry, which cuts off their end.
+      if (format === "vpc") return { driver: format, force_size_calc: "current_size", file };
+      return { driver: format, backing: format === "qcow2" || format === "vmdk" ? below : undefined, file };
+    },
+    null,
+  );
   return `json:${JSON.stringify(node)}`;
 }
 

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { logFailure } from "../diagnostics/defect.ts";
+import { inNetworkPool } from "../model/disk_ref.ts";
 import type { Mode } from "../model/dry_run.ts";
 import { errorMessage, isInvalid, VirtxError } from "../model/error.ts";
 import type { Clock } from "../std/clock.ts";
@@ -15,7 +16,7 @@ import { nameBelowRoot, splitName } from "./location.ts";
 import type { Pools } from "./pools.ts";
 import { backingName, QCOW2_START_BYTES } from "./formats/qcow2.ts";
 import { entryName, TRASH, TrashClaims } from "./trash_claims.ts";
-import { type Located, TrashEntries, type TrashEntry } from "./trash_entries.ts";
+import { type Located, type TrashedVolumes, TrashEntries, type TrashEntry } from "./trash_entries.ts";
 import type { TrashInfo } from "./trash_info.ts";
 import { type Removal, type RemovalOutcome, TrashRemoval } from "./trash_removal.ts";
 
@@ -39,6 +40,7 @@ export interface TrashOptions {
   /** /vms/ds */
   readonly tree: Tree;
   readonly pools: Pick<Pools, "requireRight" | "isLocal">;
+  readonly volumes?: TrashedVolumes;
   /** This host's UUID. */
   readonly hostUuid: string;
   /** How long deleted files can be restored, or 0 for not at all. */
@@ -74,7 +76,7 @@ export class Trash {
 
   constructor(options: TrashOptions) {
     this.#o = options;
-    this.#entries = new TrashEntries(options.tree, options.pools, options.hostUuid);
+    this.#entries = new TrashEntries(options.tree, options.pools, options.hostUuid, options.volumes);
     this.#images = new ImageFiles(options.tree);
     this.#claims = new TrashClaims(options);
     this.#removal = new TrashRemoval({
@@ -162,6 +164,10 @@ export class Trash {
       const linked: Located[] = [];
       try {
         for (const file of files) {
+          if (file.bin) {
+            if (await file.bin.restore(file)) linked.push(file);
+            continue;
+          }
           await this.#tree.make(splitName(nameBelowRoot(file.path)).directory, IMAGE_DIRECTORY_MODE);
           if (await this.#images.link(file.trashed, file.original)) linked.push(file);
           await this.#files.syncDirectory(parentOf(file.original));
@@ -172,7 +178,7 @@ export class Trash {
         await this.#takeBack(directory, linked);
         throw error;
       }
-      for (const { trashed } of files) await this.#files.unlink(trashed);
+      for (const { trashed, bin } of files) if (!bin) await this.#files.unlink(trashed);
       await this.#o.fault("emptied");
       await this.#forget(id, directory, info);
       return paths;
@@ -183,7 +189,7 @@ export class Trash {
   async #stayed({ files }: TrashInfo, taken: readonly string[]): Promise<readonly string[]> {
     const stayed: string[] = [];
     for (const { path, mark } of files.filter(({ path }) => !taken.includes(path))) {
-      const found = await this.#images.mark(path);
+      const found = await this.#entries.mark(path);
       if (found !== undefined && isSameFile(found, mark)) stayed.push(path);
     }
     return stayed;
@@ -197,7 +203,10 @@ export class Trash {
   async empty(id: string, { force = false } = {}): Promise<void> {
     await this.#claiming(id, "empty", async (directory) => {
       const { info, files, foreign } = await this.#emptiable(id, directory, force);
-      for (const file of files) if (!foreign.includes(file)) await this.#files.unlink(file.trashed);
+      for (const volume of info?.files ?? []) await (await this.#entries.binOf(volume.path))?.purge(volume);
+      for (const file of files) {
+        if (!foreign.includes(file) && !inNetworkPool(file.path)) await this.#files.unlink(file.trashed);
+      }
       await this.#o.fault("emptied");
       requireNoForeign(foreign);
       await this.#forget(id, directory, info);
@@ -278,6 +287,7 @@ export class Trash {
     for (const { id, info, busy, bytes, files } of await this.list()) {
       const isTakeable = info !== undefined && !busy && bytes > 0;
       if (!isTakeable || files.some(({ state }) => state === "foreign")) continue;
+      if (info.files.some(({ path }) => inNetworkPool(path))) continue; // its volumes would free nothing here
       if (!info.files.some((file, at) => file.pool === pool && files[at]?.state === "kept")) continue;
       if (removed.length > 0 && await enough()) break;
       if (await this.#emptyExpired(id, info, "the trash frees space for a new disk")) removed.push(info.name);
@@ -291,7 +301,12 @@ export class Trash {
    */
   async #requireFree(files: readonly Located[]): Promise<readonly string[]> {
     const free: string[] = [];
-    for (const { path, trashed, original } of files) {
+    for (const { path, mark, trashed, original, bin } of files) {
+      if (bin) {
+        if (await this.#entries.mark(path) === undefined) free.push(path);
+        else if (await bin.find({ path, mark }) !== "named") throw taken(path);
+        continue;
+      }
       const { directory } = imageAt(path);
       const isFree = (await this.#tree.missing(directory)).length > 0 || !await this.#files.lstat(original);
       if (isFree) free.push(path);
@@ -318,7 +333,7 @@ export class Trash {
     if (lacksVm) await vms.release(info.vm, files.map(({ path }) => path));
     // All files are back, and the VM is defined, before the first name in the trash is removed.
     if (back.length === files.length && !lacksVm) {
-      for (const { trashed } of files) await this.#files.unlink(trashed);
+      for (const { trashed, bin } of files) if (!bin) await this.#files.unlink(trashed);
       await this.#forget(id, directory, info);
       return true;
     }
@@ -334,7 +349,10 @@ export class Trash {
   async #takeBack(directory: string, files: readonly Located[]): Promise<void> {
     for (const file of files) {
       const isOurs = await this.#files.lstat(this.#tree.at(directory)) !== undefined;
-      if (!isOurs || !await this.#files.lstat(file.trashed) || !await this.#entries.isBack(file)) continue;
+      if (isOurs) await file.bin?.put(file);
+      if (
+        !isOurs || file.bin || !await this.#files.lstat(file.trashed) || !await this.#entries.isBack(file)
+      ) continue;
       await this.#files.unlink(file.original);
       await this.#images.prune(splitName(nameBelowRoot(file.path)).directory);
     }

@@ -1,11 +1,13 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import { inNetworkPool } from "../model/disk_ref.ts";
 import type { Mode } from "../model/dry_run.ts";
 import { errorMessage, VirtxError } from "../model/error.ts";
 import { AtomicDirectory } from "../posix/atomic_directory.ts";
 import { errnoCode, systemReason } from "../posix/errno.ts";
 import type { Files } from "../posix/files.ts";
 import type { Tree } from "../posix/tree.ts";
-import { isSameOrCopy } from "./drivers/file_mark.ts";
+import { type FileMark, isSameOrCopy } from "./drivers/file_mark.ts";
+import type { NativeTrash } from "./drivers/native.ts";
 import { imageAt, ImageFiles } from "./image_files.ts";
 import { pathOf, splitName } from "./location.ts";
 import type { Pools } from "./pools.ts";
@@ -50,11 +52,19 @@ export interface TrashEntry {
   readonly bytes: number;
 }
 
+/** Volumes of network pools are listed in entries like files, but stay in the trash of their pools. */
+export interface TrashedVolumes {
+  mark(path: string): Promise<FileMark | undefined>;
+  trash(path: string): Promise<NativeTrash>;
+}
+
 /** A file in the trash with its present and its original path, both absolute. */
 export interface Located extends TrashedFile {
   readonly trashed: string;
   readonly original: string;
   readonly isForeign: boolean;
+  /** Set for a volume, which has neither of these paths. */
+  readonly bin?: NativeTrash;
   readonly bytes: number;
 }
 
@@ -66,7 +76,12 @@ export class TrashEntries {
   readonly #images: ImageFiles;
 
   /** @param tree /vms/ds */
-  constructor(tree: Tree, pools: Pick<Pools, "requireRight" | "isLocal">, hostUuid: string) {
+  constructor(
+    tree: Tree,
+    pools: Pick<Pools, "requireRight" | "isLocal">,
+    hostUuid: string,
+    private readonly volumes?: TrashedVolumes,
+  ) {
     this.#host = hostUuid;
     this.#tree = tree;
     this.#pools = pools;
@@ -92,10 +107,27 @@ export class TrashEntries {
     }
   }
 
+  /** The trash of a volume's pool. Undefined for a file. */
+  async binOf(path: string): Promise<NativeTrash | undefined> {
+    return inNetworkPool(path) ? await this.volumes?.trash(path) : undefined;
+  }
+
+  /** Identifies the file or volume at a path, if there is one. */
+  async mark(path: string): Promise<FileMark | undefined> {
+    return await (inNetworkPool(path) && this.volumes || this.#images).mark(path);
+  }
+
   /** The files of an entry that are in the trash. */
   async there(id: string, directory: string, info: TrashInfo): Promise<Located[]> {
     const located: Located[] = [];
     for (const file of info.files) {
+      const bin = await this.binOf(file.path);
+      if (bin) {
+        if (await bin.find(file)) {
+          located.push({ ...file, bin, trashed: "", original: "", isForeign: false, bytes: 0 });
+        }
+        continue;
+      }
       const name = trashedName(id, directory, file);
       await this.#tree.missing(splitName(name).directory);
       const trashed = this.#tree.at(name);
@@ -165,6 +197,7 @@ export class TrashEntries {
     if (content === undefined) return undefined;
     const info = parseTrashInfo(content);
     for (const { path, pool } of info.files) {
+      if (inNetworkPool(path) && pool === "") continue;
       try {
         const { directory } = imageAt(path);
         if (pool === "" || directory === pool || directory.startsWith(`${pool}/`)) continue;
@@ -198,7 +231,8 @@ export class TrashEntries {
   }
 
   /** Whether a file in the trash also has its original name. */
-  async isBack({ path, trashed, original }: Located): Promise<boolean> {
+  async isBack({ path, mark, trashed, original, bin }: Located): Promise<boolean> {
+    if (bin) return await bin.find({ path, mark }) === "named";
     if ((await this.#tree.missing(imageAt(path).directory)).length > 0) return false;
     return await this.#files.lstat(original) !== undefined && await this.#images.isOne(trashed, original);
   }

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { logFailure } from "../diagnostics/defect.ts";
+import { inNetworkPool } from "../model/disk_ref.ts";
 import type { Mode } from "../model/dry_run.ts";
 import { errorMessage, isInvalid, VirtxError } from "../model/error.ts";
 import type { Clock } from "../std/clock.ts";
@@ -137,6 +138,8 @@ export class TrashRemoval {
     for (const file of files) {
       try {
         await onStorage(`Cannot delete disk "${file.path}"`, async () => {
+          const bin = await this.#entries.binOf(file.path);
+          if (bin) return await bin.put(file).then(() => info ? undefined : bin.purge(file));
           if (info === undefined) await this.#unlink(removal, file);
           else await this.#move(removal, file, isKept);
           await this.#images.prune(splitName(nameBelowRoot(file.path)).directory);
@@ -165,6 +168,11 @@ export class TrashRemoval {
   async #decided(removal: Removal, failures: string[]): Promise<TrashedFile[]> {
     const files: TrashedFile[] = [];
     for (const [n, { path, mark }] of removal.files.entries()) {
+      if (inNetworkPool(path)) {
+        // Its pool compares the mark. So the entry is complete even if the pool is away.
+        files.push({ n, path, sizeBytes: mark.bytes, mark, pool: "" });
+        continue;
+      }
       try {
         const found = await this.#images.mark(path);
         if (found === undefined) continue;

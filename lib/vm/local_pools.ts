@@ -4,7 +4,7 @@ import type { DomainSummary } from "../domain_xml/summary.ts";
 import { heldDisks } from "../domain_xml/writable_disks.ts";
 import type { IoPause } from "../host/io_errors.ts";
 import type { HostMonitor, LocalDomain } from "../host/monitor.ts";
-import { supports } from "../model/disk_ref.ts";
+import { inNetworkPool, supports } from "../model/disk_ref.ts";
 import { isBelow } from "../model/paths.ts";
 import type { PoolView } from "../model/pool.ts";
 import type { Storage } from "../storage/host/storage.ts";
@@ -67,7 +67,7 @@ export class LocalPools implements PoolUseCases {
   volumeUsers(): ReadonlyMap<string, string> {
     return new Map(
       [...this.#o.monitor.domains()].flatMap((domain) =>
-        this.#disksOf(domain).filter((path) => supports(path, "destroy"))
+        this.#disksOf(domain).filter((path) => supports(path, "destroy") || inNetworkPool(path))
           .map((path) => [path, domain.uuid] as const)
       ),
     );

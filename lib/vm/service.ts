@@ -26,6 +26,7 @@ import { methodsOf } from "../std/methods_of.ts";
 import { KeyedMutex } from "../std/mutex.ts";
 import type { Storage } from "../storage/host/storage.ts";
 import { Attachments } from "./attach/attachments.ts";
+import { PoolClients } from "./attach/pool_clients.ts";
 import { Changes } from "./changes/changes.ts";
 import { Creations } from "./changes/creations.ts";
 import { DefinitionChecker } from "./changes/definition_check.ts";
@@ -48,6 +49,7 @@ import { IscsiLogins } from "./attach/iscsi_logins.ts";
 import { PowerOffs } from "./guest/power_off.ts";
 import { Rescans } from "./guest/rescans.ts";
 import { DesiredStates } from "./guest/desired_states.ts";
+import { NetworkPoolService } from "./network_pools.ts";
 import { Restarts } from "./restarts.ts";
 import { GuestLeases } from "./leases/guest_leases.ts";
 import { LocalVms } from "./local/local_vms.ts";
@@ -133,6 +135,7 @@ const TURN_TIMEOUT_MS = 60_000;
 export interface VmService extends VmUseCases, MigrationTargetUseCases, AsyncDisposable {
   readonly luns: LunUseCases;
   readonly volumePools: VolumePoolService;
+  readonly networkPools: NetworkPoolService;
   readonly restarts: Restarts;
   readonly disks: DiskCare;
   readonly tpmMirror: TpmMirror;
@@ -228,8 +231,11 @@ export function createVmService(options: VmServiceOptions): VmService {
   const desired = new DesiredStates({ ...options, vms });
   const volumePools = new VolumePoolService({ ...options, owners, wipes, work });
   const guestVolumes = new GuestVolumes(options);
+  const poolClients = new PoolClients(options);
+  const networkPools = new NetworkPoolService({ ...options, owners, poolClients });
   const basics = {
     ...options,
+    poolClients,
     desired,
     guestVolumes,
     lunHosts,
@@ -330,6 +336,8 @@ export function createVmService(options: VmServiceOptions): VmService {
     { name: "secrets of changes", recover: async () => await secrets.sweep(new Set(await openChanges())) },
     { name: "wipes", recover: () => wipes.recover() },
     { name: "LVM pools", recover: () => volumePools.watch.start() },
+    { name: "guests of network pools", recover: () => poolClients.recover() },
+    { name: "network pools", recover: () => networkPools.start() },
     { name: "migrations", recover: () => migrations.recover() },
     { name: "operations", recover: () => interrupted.close() },
     { name: "live disks", recover: () => liveDisks.start() },
@@ -340,6 +348,7 @@ export function createVmService(options: VmServiceOptions): VmService {
   return {
     luns,
     volumePools,
+    networkPools,
     restarts,
     disks,
     tpmMirror: new TpmMirror(parts),
@@ -377,7 +386,9 @@ export function createVmService(options: VmServiceOptions): VmService {
     },
     async [Symbol.asyncDispose]() {
       const ended = work[Symbol.asyncDispose]();
-      for (const part of [wipes, volumePools.watch, settlement, interrupted]) part[Symbol.dispose]();
+      for (const part of [wipes, volumePools.watch, networkPools, settlement, interrupted]) {
+        part[Symbol.dispose]();
+      }
       await ended;
       for (const part of [liveDisks, registrySync, migrations]) await part[Symbol.asyncDispose]();
     },

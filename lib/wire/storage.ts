@@ -10,7 +10,7 @@ const health = z.enum(POOL_HEALTH);
 /** Something that needs attention. Later versions may add codes. */
 export const PoolWarningSchema = z.object({
   code: text(
-    "full; slow; long_lease: the NFS server keeps the locks of a lost host for more than 20 s; same_client: it " +
+    "full; slow; degraded; long_lease: the NFS server keeps the locks of a lost host for more than 20 s; same_client: it " +
       "may take two hosts for one. Later versions may have more",
   ),
   message: text("What is wrong, and what to do"),
@@ -64,7 +64,7 @@ const PoolSchema = z.object({
     name: text("Its name. Its path is that of the pool, a slash, and this"),
     size: int64("MiB"),
     vm: Uuid.optional().openapi({ description: "Missing if no VM of the hosts that have answered has it" }),
-  })).optional().openapi({ description: "Of a pool of the kind lvm, by name. Missing if unknown" }),
+  })).optional().openapi({ description: "Of an LVM or network pool, by name. Missing if unknown" }),
   hosts: z.array(PoolOnHostSchema),
   vms: z.array(Uuid).openapi({ description: "The VMs with disks there" }),
 }).openapi("Pool", { description: "A file system with the disks of VMs" });
@@ -86,6 +86,9 @@ export const PoolListSchema = z.object({
   // Earlier versions would refuse a list whose items have this kind.
   lvm: z.array(PoolSchema).default([]).openapi({
     description: "The LVM pools, by path. Their source is the WWN of their LUN",
+  }),
+  network: z.array(PoolSchema).default([]).openapi({
+    description: "The network pools, by path. Their source is their URL. Only StorageGet lists their volumes",
   }),
   paused: z.array(z.object({
     vm: Uuid,

@@ -13,6 +13,7 @@ import type { SchedulingUseCases } from "../../lib/api/routes/placement.ts";
 import type { RecertificationUseCases } from "../../lib/api/routes/recertifying.ts";
 import type { SecuringUseCases } from "../../lib/api/routes/securing.ts";
 import type { Auditing } from "../../lib/api/pipeline/auditing.ts";
+import type { NetworkPoolUseCases } from "../../lib/api/routes/storage.ts";
 import type { Admission } from "../../lib/cluster/admission.ts";
 import type { HaUseCases } from "../../lib/ha/use_cases.ts";
 import type { OffsiteUseCases } from "../../lib/api/routes/backup_targets.ts";
@@ -58,6 +59,7 @@ export const ALL_PARTS = {
   iscsiSessions: {} as IscsiSessionUseCases,
   luns: {} as LunUseCases,
   volumePools: {} as VolumePoolUseCases,
+  networkPools: { paths: [] as readonly string[] } as NetworkPoolUseCases,
   poolProbe: () => Promise.reject(new Error("no pool is checked")),
   mappings: () => Promise.reject(new Error("no mapping is read")),
   defaults: {} as DefaultsUseCases,

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { respondEmpty, respondJson } from "../../http/respond.ts";
+import { inNetworkPool } from "../../model/disk_ref.ts";
 import { DRY_RUN, type Mode } from "../../model/dry_run.ts";
 import { VirtxError } from "../../model/error.ts";
 import { SHARED_ROOT } from "../../model/paths.ts";
@@ -21,6 +22,7 @@ import * as z from "../../wire/zod.ts";
 import { askHosts } from "../pipeline/ask_hosts.ts";
 import type { Endpoints } from "../pipeline/endpoints.ts";
 import type { Exchange } from "../pipeline/exchange.ts";
+import { networkPoolAt, networkVerdicts, type SecretRouting } from "./network_pools.ts";
 import { collect, type PoolLookup } from "./storage.ts";
 import { forgetVolumePool } from "./volume_pools.ts";
 
@@ -43,7 +45,7 @@ export interface PoolChecking extends PoolLookup {
 }
 
 /** Operations that add, check and forget pools of files. */
-export function addPoolCheckOperations(endpoints: Endpoints, o: PoolChecking): void {
+export function addPoolCheckOperations(endpoints: Endpoints, o: PoolChecking & SecretRouting): void {
   endpoints.add({
     id: "StorageAdd",
     access: "admin",
@@ -75,8 +77,12 @@ export function addPoolCheckOperations(endpoints: Endpoints, o: PoolChecking): v
     answers: { 200: { description: "The verdict of each host, even if it is bad", schema: PoolCheckSchema } },
     failures: ["not_found"],
   }, async ({ uuid, exchange }) => {
-    const { pool: { path } } = find(await collect(o, exchange), uuid, "check");
-    return respondJson(200, { uuid, path, hosts: await check(o, path) });
+    const list = await collect(o, exchange), { pool: { path } } = find(list, uuid, "check");
+    return respondJson(200, {
+      uuid,
+      path,
+      hosts: inNetworkPool(path) ? networkVerdicts(o, list, path) : await check(o, path),
+    });
   });
 
   endpoints.add({
@@ -91,6 +97,8 @@ export function addPoolCheckOperations(endpoints: Endpoints, o: PoolChecking): v
       "directory from then on. No file of the pool is touched. An LVM pool must be empty, and becomes an " +
       "ordinary LUN.",
     query: ForgetQuery,
+    at: ({ uuid }) => networkPoolAt(o, uuid) && o.signer(),
+    catchUp: o.catchUp,
     answers: { 204: { description: "The pool was removed" } },
     failures: ["not_found", "conflict", "storage"],
     dryRun: ({ uuid, query, exchange }) => forget(o, exchange, uuid, query.force === "true", DRY_RUN),
@@ -154,7 +162,7 @@ async function forget(
   }
   const all = hostsOf(o);
   const mounted = hosts.filter(({ health }) => health !== "not_mounted");
-  if (mounted.length > 0) {
+  if (mounted.length > 0 && !inNetworkPool(path)) {
     const names = listed(mounted.map(({ host }) => all.names.get(host) ?? host).sort());
     throw refuse(`it is mounted on ${names}; unmount it there, and remove it from /etc/fstab`);
   }
@@ -162,6 +170,7 @@ async function forget(
     const names = listed(missing.map(({ name }) => name).sort());
     throw refuse(`it is not known whether ${names} uses it; try again later, or force it`);
   }
+  if (inNetworkPool(path)) return await o.networkPools?.forget(path, force, mode);
   if (mode.isDryRun) return;
   const step = { step: "forget", path, check: crypto.randomUUID() } as const;
   const [problem] = (await o.probe(step)).problems;
@@ -170,9 +179,9 @@ async function forget(
   await all.ask([...all.names.keys()].filter((host) => host !== o.hostUuid), step);
 }
 
-/** Finds a pool of files. @throws VirtxError no_such_pool */
-function find({ items, missing }: PoolListJson, uuid: string, verb: string) {
-  const pool = items.find((pool) => pool.uuid === uuid);
+/** Finds a file pool or a network pool. @throws VirtxError no_such_pool */
+function find({ items, network, missing }: PoolListJson, uuid: string, verb: string) {
+  const pool = [...items, ...network].find((pool) => pool.uuid === uuid);
   if (pool !== undefined) return { pool, missing };
   throw new VirtxError("no_such_pool", `Cannot ${verb} pool ${uuid}: no host has such a file pool`);
 }

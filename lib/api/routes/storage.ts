@@ -2,8 +2,16 @@
 import type { Inventory } from "../../cluster/inventory/inventory.ts";
 import { VirtxError } from "../../model/error.ts";
 import { isIscsi } from "../../model/iscsi.ts";
+import { networkAddress, poolUrl } from "../../model/network_pool.ts";
 import { isBelow } from "../../model/paths.ts";
-import { lunId, POOL_HEALTH, type PoolHealth, poolId } from "../../model/pool.ts";
+import {
+  lunId,
+  POOL_HEALTH,
+  POOL_KINDS,
+  type PoolFigures,
+  type PoolHealth,
+  poolId,
+} from "../../model/pool.ts";
 import { maySee } from "../../model/principal.ts";
 import { volumePoolPath } from "../../model/volume.ts";
 import { respondJson } from "../../http/respond.ts";
@@ -13,6 +21,7 @@ import { toMiB } from "../../storage/image.ts";
 import { sameClientWarnings } from "../../storage/nfs_client.ts";
 import type { LunUseCases, PoolUseCases, UsedLun, UsedPool } from "../../vm/interfaces/use_cases.ts";
 import type { VolumePoolUseCases, VolumePoolView } from "../../vm/interfaces/volume_pools.ts";
+import type { NetworkPoolService, NetworkPoolView } from "../../vm/network_pools.ts";
 import { Uuid } from "../../wire/fields.ts";
 import {
   PoolAnswerSchema,
@@ -33,11 +42,17 @@ const StorageListQuery = z.strictObject({
   path: z.string().optional().openapi({ description: "Part of the path" }),
 });
 
+export type NetworkPoolUseCases = Pick<
+  NetworkPoolService,
+  "paths" | "list" | "add" | "forget" | "volumes" | "deleteVolume"
+>;
+
 /** Dependencies of the operations below. */
 export interface PoolLookup {
   readonly pools: PoolUseCases;
   readonly luns?: LunUseCases | undefined;
   readonly volumePools?: VolumePoolUseCases | undefined;
+  readonly networkPools?: NetworkPoolUseCases | undefined;
   readonly inventory: Inventory;
   readonly hostUuid: string;
   readonly forwarder: Forwarder;
@@ -69,6 +84,7 @@ export function addStorageOperations(endpoints: Endpoints, o: PoolLookup): void 
       items: wanted(list.items),
       luns: wanted(list.luns),
       lvm: wanted(list.lvm),
+      network: wanted(list.network),
     });
   });
 
@@ -84,8 +100,13 @@ export function addStorageOperations(endpoints: Endpoints, o: PoolLookup): void 
     answers: { 200: { description: "The pool", schema: PoolAnswerSchema } },
     failures: ["not_found"],
   }, async ({ uuid, exchange }) => {
-    const { items, luns, lvm, missing } = await collect(o, exchange);
-    const pool = [...items, ...lvm, ...luns].find((pool) => pool.uuid === uuid);
+    const { items, luns, lvm, network, missing } = await collect(o, exchange);
+    const pool = [...items, ...lvm, ...network, ...luns].find((pool) => pool.uuid === uuid);
+    if (
+      pool && network.includes(pool) && pool.hosts.some((one) => one.host === o.hostUuid && isAllowed(one))
+    ) {
+      pool.volumes = await o.networkPools?.volumes(pool.path);
+    }
     if (pool !== undefined) return respondJson(200, { ...pool, missing });
     const names = missing.map(({ name }) => name).join(", ");
     const unsure = names === "" ? "" : `; it is not known what ${names} has`;
@@ -94,7 +115,10 @@ export function addStorageOperations(endpoints: Endpoints, o: PoolLookup): void 
 }
 
 /** The pools, LUNs and paused guests of this host. */
-async function ownList({ pools, luns, volumePools, hostUuid }: PoolLookup): Promise<PoolListJson> {
+async function ownList(
+  { pools, luns, volumePools, networkPools, hostUuid }: PoolLookup,
+): Promise<PoolListJson> {
+  const network = awaitedLater(networkPools?.list() ?? Promise.resolve([]));
   const ofVolumes = awaitedLater(volumePools?.list() ?? Promise.resolve([]));
   const found = (await pools.luns()).map((lun) => lunJson(lun, hostUuid));
   const stateOf = found.length === 0 ? undefined : await luns?.states();
@@ -102,12 +126,22 @@ async function ownList({ pools, luns, volumePools, hostUuid }: PoolLookup): Prom
     items: pools.list().map((pool) => toJson(pool, hostUuid)),
     luns: found.map((lun) => ({ ...lun, ...stateOf?.({ name: lun.source, vms: lun.vms }) })),
     lvm: (await ofVolumes).map((pool) => volumePoolJson(pool, hostUuid, pools.volumeUsers())),
+    network: (await network).map((pool) => networkPoolJson(pool, hostUuid, pools.volumeUsers())),
     paused: Array.from(pools.paused(), ([vm, { why, since }]) => ({ vm, host: hostUuid, why, since })),
     missing: [],
   };
 }
 
-function toJson(pool: UsedPool, host: string): PoolJson {
+function networkPoolJson(pool: NetworkPoolView, host: string, users: ReadonlyMap<string, string>): PoolJson {
+  const type = networkAddress(pool.path).protocol, kind = POOL_KINDS.find((one) => one === type) ?? "shared";
+  const vms = [...users].flatMap(([volume, vm]) => isBelow(volume, pool.path) ? [vm] : []);
+  return toJson({ ...pool, kind, type, source: poolUrl(pool), flaws: [], lease: undefined, vms }, host);
+}
+
+function toJson(
+  pool: Omit<UsedPool, "figures"> & { readonly figures?: Partial<PoolFigures> | undefined },
+  host: string,
+): PoolJson {
   const { path, kind, type, source, figures, fault, flaws, lease, vms, warnings = [], client } = pool;
   const health = fault?.health ?? "ok";
   const look = { latency: figures?.latency ?? 0, ts: figures?.ts ?? 0 };
@@ -211,9 +245,10 @@ export async function collect(
     },
     signal,
   });
-  const lvm = mergeVolumePools(lists);
+  const lvm = mergeVolumePools(lists, "lvm");
   return {
     lvm,
+    network: mergeVolumePools(lists, "network"),
     items: mergePools(lists).map((pool) => withSameClients(pool, inventory)),
     luns: mergeLuns([...lists.values()].flatMap(({ luns }) => luns))
       .filter(({ hosts, vms }) =>
@@ -250,10 +285,10 @@ function mergePools(
 }
 
 /** The same for pools of volumes. Each host only knows which volumes its own VMs have. */
-function mergeVolumePools(lists: ReadonlyMap<string, PoolListJson>): PoolJson[] {
+function mergeVolumePools(lists: ReadonlyMap<string, PoolListJson>, part: "lvm" | "network"): PoolJson[] {
   const reason = "it knows no such pool: it has an earlier version, or cannot read /vms";
   const pools = mergePools(
-    new Map(Array.from(lists, ([host, { lvm }]) => [host, { items: lvm }])),
+    new Map(Array.from(lists, ([host, list]) => [host, { items: list[part] }])),
     (path) => ({ ...unmounted(path), health: "unusable", reason }),
   );
   return pools.map((pool) => {

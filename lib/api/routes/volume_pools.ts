@@ -12,6 +12,7 @@ import { type HostVerdict, PoolCheckSchema } from "../../wire/pool_checks.ts";
 import type { PoolJson, PoolListJson } from "../../wire/storage.ts";
 import * as z from "../../wire/zod.ts";
 import type { Endpoints } from "../pipeline/endpoints.ts";
+import { networkPoolAt } from "./network_pools.ts";
 import { collect, type PoolLookup } from "./storage.ts";
 import { byName } from "../../std/by_name.ts";
 
@@ -90,6 +91,8 @@ async function addLun(
 }
 
 async function deleteVolume(o: VolumePooling, id: string, name: string, mode?: Mode): Promise<void> {
+  const network = networkPoolAt(o, id);
+  if (network !== undefined) return await o.networkPools?.deleteVolume(network, name, mode);
   const pool = (await o.volumePools.list()).find((each) => poolId(volumePoolPath(each.name)) === id);
   if (pool === undefined) {
     throw new VirtxError("no_such_pool", `Cannot delete a volume of pool ${id}: there is no such pool`);

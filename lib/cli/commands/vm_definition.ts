@@ -225,6 +225,7 @@ export const VM_DEFINITION_COMMANDS: readonly Command[] = [
         kind: "image",
         summary: "Clone this template, with its disks",
       },
+      { name: "pool", value: "<pool>", kind: "storage", summary: "The pool for the disks of the template" },
       { name: "linked", summary: "Linked clone: its disks are overlays on the image or template" },
       START,
       DUPLICATE_NAME,

@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { hostFileProblem, needsLease } from "../../model/disk_ref.ts";
+import { hostFileProblem, inNetworkPool, needsLease, supports } from "../../model/disk_ref.ts";
 import { DiskManagement, DiskProvisioning } from "../../model/enums.ts";
 import { VirtxError } from "../../model/error.ts";
+import { networkAddress } from "../../model/network_pool.ts";
 import { IMAGES_ROOT, isBelow } from "../../model/paths.ts";
 import { allDisks, type CloudInit, type Disk, isWritten, type Vmdef } from "../../model/vm.ts";
 import { isVolume, volumeAt, volumePoolPath } from "../../model/volume.ts";
@@ -53,7 +54,7 @@ export function cloneDefinition(def: Vmdef, name: string, pool?: string): Vmdef 
     const parts = disk.path.split("/").slice(0, -1);
     const isOwnDirectory = parts.at(-1) === def.name && isBelow(parts.join("/"), IMAGES_ROOT);
     const beside = (isOwnDirectory ? parts.slice(0, -1) : parts).join("/");
-    const path = isBelow(disk.path, IMAGES_ROOT) ? newPath(disk, name, taken, pool ?? beside) : undefined;
+    const path = supports(disk.path, "copy") ? newPath(disk, name, taken, pool ?? beside) : undefined;
     if (path === undefined) {
       const problem = hostFileProblem(disk.path) ?? "is no image file that can be read";
       const why = `disk ${disk.path} ${problem}; --remove-disk leaves it out`;
@@ -74,7 +75,7 @@ export function shared(disk: Disk): Disk {
 
 /** A new managed disk with the content and the settings of another one. */
 export function copyOfDisk(disk: Disk, path: string): Disk {
-  const prov = disk.prov === DiskProvisioning.none ? DiskProvisioning.thin : disk.prov;
+  const prov = disk.prov === DiskProvisioning.none || inNetworkPool(path) ? DiskProvisioning.thin : disk.prov;
   return { ...disk, path, source: disk.path, man: DiskManagement.managed, prov };
 }
 
@@ -97,6 +98,7 @@ export function withOwnIdentity({ cloud_init, ...def }: Vmdef, name: string, own
  */
 function copiedPath(disk: Disk, from: string, to: string, taken: ReadonlySet<string>): string | undefined {
   if (isVolume(disk.path)) return newPath(disk, to, taken, volumePoolPath(volumeAt(disk.path).pool));
+  if (inNetworkPool(disk.path)) return newPath(disk, to, taken, networkAddress(disk.path).poolPath);
   if (needsLease(disk.path)) return undefined;
   const old = `${IMAGES_ROOT}/${from}`;
   const fresh = newPath(disk, to, taken);

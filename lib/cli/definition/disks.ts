@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { needsLease } from "../../model/disk_ref.ts";
+import { inNetworkPool, needsLease, supports } from "../../model/disk_ref.ts";
 import { DiskBus, DiskDevice, DiskManagement, DiskProvisioning } from "../../model/enums.ts";
 import { AIO_MODES, DISK_CACHES } from "../../model/hardware.ts";
 import { normaliseIscsi } from "../../model/iscsi.ts";
@@ -92,7 +92,8 @@ function readPool(field: Field | undefined, path: string | undefined): string | 
   const pool = field?.text();
   if (
     pool === undefined ||
-    (path === undefined && (pool === SHARED_ROOT || isBelow(pool, IMAGES_ROOT) || isVolume(pool)))
+    (path === undefined &&
+      (pool === SHARED_ROOT || isBelow(pool, IMAGES_ROOT) || isVolume(pool) || inNetworkPool(pool)))
   ) {
     return pool;
   }
@@ -121,9 +122,9 @@ export function completeDisk(given: Partial<Disk> & { readonly path: string }): 
   const { path, size = 0, man } = given;
   const file = !needsLease(path);
   const device = given.device ?? (file && path.endsWith(".iso") ? DiskDevice.cdrom : DiskDevice.disk);
-  const made = size > 0 && (file || isVolume(path)) && device === DiskDevice.disk &&
+  const made = size > 0 && (file || supports(path, "create")) && device === DiskDevice.disk &&
     man !== DiskManagement.unmanaged;
-  const usual = file ? DiskProvisioning.thin : DiskProvisioning.thick;
+  const usual = file || inNetworkPool(path) ? DiskProvisioning.thin : DiskProvisioning.thick;
   const prov = given.prov ?? (made ? usual : DiskProvisioning.none);
   return {
     path,
@@ -217,7 +218,7 @@ export function newPath(
     return undefined;
   }
   for (let number = 0;; number++) {
-    const path = isVolume(pool)
+    const path = isVolume(pool) || inNetworkPool(pool)
       ? `${pool}/${volumeName(vmName, number)}`
       : `${directory}/disk${number}.qcow2`;
     if (!taken.has(path)) return path;

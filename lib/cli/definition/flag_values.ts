@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import { inNetworkPool } from "../../model/disk_ref.ts";
 import { isIscsi } from "../../model/iscsi.ts";
 import { NETWORK_NAME } from "../../model/network.ts";
 import type { Issues } from "../../model/rules.ts";
@@ -24,7 +25,11 @@ export function pairs(issues: Issues, flag: string, text: string): Readonly<Reco
  * The same for a disk. Its path or size can come first without a key: `20GiB`, `/vms/ds/x.qcow2,bus=sata`.
  */
 export function diskPairs(issues: Issues, flag: string, text: string): Readonly<Record<string, unknown>> {
-  const key = text.startsWith("/") || isIscsi(text) ? "path=" : /^\d/.test(text) ? "size=" : "";
+  const key = text.startsWith("/") || isIscsi(text) || inNetworkPool(text)
+    ? "path="
+    : /^\d/.test(text)
+    ? "size="
+    : "";
   return typed(pairs(issues, flag, key + text));
 }
 

@@ -2,11 +2,13 @@
 /** The definitions that bring back what a backup or a template has. */
 import type { BackupDisk } from "../../model/api.gen.ts";
 import type { Backup } from "../../model/backup.ts";
+import { inNetworkPool, supports } from "../../model/disk_ref.ts";
 import { DiskDevice, DiskManagement, DiskProvisioning } from "../../model/enums.ts";
 import { VirtxError } from "../../model/error.ts";
 import { type Image, IMAGE_FIELD } from "../../model/image.ts";
-import { IMAGES_ROOT, isBelow, SHARED_ROOT } from "../../model/paths.ts";
+import { SHARED_ROOT } from "../../model/paths.ts";
 import { allDisks, type Disk, isWritten, type Vmdef } from "../../model/vm.ts";
+import { volumeName } from "../../model/volume.ts";
 import { shared, withOwnIdentity } from "./copy.ts";
 import { completeDisk, directoryIn, newPath } from "./disks.ts";
 
@@ -59,7 +61,7 @@ export function withRestoredDisks(
     const disk = isAdded
       ? then.find(({ path }) => path === saved.path) ?? completeDisk({ path: saved.path })
       : disks[named];
-    const isFile = isBelow(disk?.path ?? "", IMAGES_ROOT);
+    const isFile = supports(disk?.path ?? "", "copy");
     if (disk === undefined || !isFile && !isAdded) {
       const why =
         `it is not clear which of its files is disk ${saved.path}; restore the backup as a new VM ` +
@@ -72,7 +74,12 @@ export function withRestoredDisks(
     const suffix = `restored-${crypto.randomUUID().slice(0, 4)}.${
       disk.path.endsWith(".raw") ? "raw" : "qcow2"
     }`;
-    const path = `${directory}/${stemOf(disk.path)}.${suffix}`;
+    const number = Number(/disk(\d+)(\.\w+)?$/.exec(disk.path)?.[1] ?? backup.disks.indexOf(saved));
+    const path = inNetworkPool(directory)
+      ? `${pool ?? directory}/${
+        volumeName(def.name, number).replace(/(?=disk\d+$)/, suffix.replace(/\w+$/, ""))
+      }`
+      : `${directory}/${stemOf(disk.path)}.${suffix}`;
     const copy = { ...restored(disk, backup, saved), path };
     if (isAdded) disks.push(copy);
     else disks[named] = { ...copy, source: disk.path };

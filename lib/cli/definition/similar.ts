@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { needsLease } from "../../model/disk_ref.ts";
+import { needsLease, supports } from "../../model/disk_ref.ts";
 import { DiskDevice, DiskManagement } from "../../model/enums.ts";
 import { IMAGE_FIELD } from "../../model/image.ts";
 import { isKeptNet } from "../../model/kept.ts";
@@ -60,5 +60,6 @@ export function unrepeatableDevices(original: Vmdef): readonly string[] {
 }
 
 function isRepeatable({ path, device, size, readonly = false }: Disk): boolean {
-  return device === DiskDevice.cdrom || readonly || size > 0 && (isVolume(path) || !needsLease(path));
+  return device === DiskDevice.cdrom || readonly ||
+    size > 0 && (supports(path, "create") || !needsLease(path));
 }

@@ -2,10 +2,12 @@
 import type { Cluster } from "../../client/cluster.ts";
 import { poolPath } from "../../client/pools.ts";
 import { VirtxError } from "../../model/error.ts";
+import { networkAddress, parsePoolUrl } from "../../model/network_pool.ts";
 import { IMAGES_ROOT } from "../../model/paths.ts";
 import { lunId } from "../../model/pool.ts";
 import { isUuid } from "../../model/uuid.ts";
 import { isPoolName, POOL_NAME_RULE, volumePoolPath } from "../../model/volume.ts";
+import { readPassword } from "../changes/password_input.ts";
 import type { Context } from "../core/command.ts";
 import { ExitCode } from "../core/exit_code.ts";
 import type { Input } from "../core/input.ts";
@@ -23,7 +25,11 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
   const cluster = await context.cluster();
   const isLun = input.string("name") !== undefined || LUN.test(ref) || isUuid(ref);
   const { path, name, verdicts } =
-    await (isLun ? ofVolumes(cluster, ref, input.string("name")) : ofFiles(cluster, ref));
+    await (ref.includes("://")
+      ? ofNetwork(context, input, cluster)
+      : isLun
+      ? ofVolumes(cluster, ref, input.string("name"))
+      : ofFiles(cluster, ref));
   await context.printer.list(VERDICT_VIEW, verdicts.map((verdict) => ({ ...verdict, path })));
   if (context.options.quiet) return ExitCode.ok;
   context.err.line(sanitize(`${path}: added; --disk size=20GiB,pool=${name} creates a disk there`));
@@ -49,4 +55,12 @@ async function ofVolumes(cluster: Cluster, ref: string, wanted: string | undefin
   const name = wanted ?? `lun-${source.replaceAll(/[^0-9a-z]/g, "").slice(-6)}`;
   const { hosts } = await cluster.call("POST /storage/{uuid}/pool", { uuid: lunId(source), body: { name } });
   return { path: volumePoolPath(name), name, verdicts: hosts };
+}
+
+async function ofNetwork(context: Context, input: Input, cluster: Cluster): ReturnType<typeof ofFiles> {
+  const url = input.required("path"), { path } = parsePoolUrl(url), file = input.string("file");
+  if (input.string("name") !== undefined) throw new VirtxError("invalid", "--name is only for LVM pools");
+  const key = await readPassword(context, file);
+  const { hosts } = await cluster.call("POST /network-pools", { body: { url, key }, timeoutMs: 120_000 });
+  return { path, name: networkAddress(path).pool, verdicts: hosts };
 }

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { findPool, isPool } from "../../client/pools.ts";
+import { inNetworkPool } from "../../model/disk_ref.ts";
 import type { Context } from "../core/command.ts";
 import { ExitCode } from "../core/exit_code.ts";
 import type { Input } from "../core/input.ts";
@@ -15,7 +16,9 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
   await cluster.call("DELETE /storage/{uuid}", { uuid, query: { force: input.flag("force") } });
   context.printer.done(
     { name, uuid },
-    `${name}: forgotten; it is an ordinary ${kind === "lvm" ? "LUN" : "directory"} now`,
+    inNetworkPool(name)
+      ? `${name}: forgotten; its volumes are untouched`
+      : `${name}: forgotten; it is an ordinary ${kind === "lvm" ? "LUN" : "directory"} now`,
   );
   return ExitCode.ok;
 }

@@ -2,6 +2,8 @@
 import { directoryOf } from "../../client/directory.ts";
 import { findPool } from "../../client/pools.ts";
 import { leaseKeys } from "../../client/leases.ts";
+import { poolItem } from "../../client/storage.ts";
+import { inNetworkPool } from "../../model/disk_ref.ts";
 import type { Context } from "../core/command.ts";
 import { ExitCode } from "../core/exit_code.ts";
 import type { Input } from "../core/input.ts";
@@ -15,7 +17,10 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
     directoryOf(cluster),
     cluster.storage(),
   ]);
-  const pool = await findPool(cluster, input.required("pool"), items);
+  const found = await findPool(cluster, input.required("pool"), items);
+  const pool = inNetworkPool(found.name)
+    ? poolItem(await cluster.call("GET /storage/{uuid}", { uuid: found.uuid }))
+    : found;
   printMissing(context, missing);
   const { printer } = context;
   const o = { ...directory, now: context.now() };

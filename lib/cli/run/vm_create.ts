@@ -4,6 +4,7 @@ import { VirtxError } from "../../model/error.ts";
 import { allDisks, type Vmdef } from "../../model/vm.ts";
 import { createVm, placed, requireNewName } from "../changes/creation.ts";
 import { definitionFlags, definitionReader, hasAny } from "../changes/definition_input.ts";
+import { pathOfPool } from "../changes/disk_pools.ts";
 import type { Context } from "../core/command.ts";
 import type { ExitCode } from "../core/exit_code.ts";
 import type { Input } from "../core/input.ts";
@@ -13,13 +14,19 @@ import { templateDefinition, withLinkedDisks } from "../definition/restore.ts";
 /** The definition that --template stands for. */
 async function fromTemplate(context: Context, input: Input): Promise<Vmdef | undefined> {
   const [template, name] = [input.string("template"), input.string("name")];
+  const pool = input.string("pool");
+  if (template === undefined && pool !== undefined) {
+    throw new VirtxError("invalid", "--pool needs --template; otherwise use --disk pool=");
+  }
   if (template === undefined) return undefined;
   if (name === undefined || (input.string("file") ?? input.argument("file") ?? input.string("image"))) {
     throw new VirtxError("invalid", "--template needs --name, and neither a file nor --image");
   }
   const { items } = await (await context.cluster()).call("GET /images");
   const image = items.find((one) => one.name === template);
-  if (image !== undefined) return templateDefinition(image, name);
+  if (image !== undefined) {
+    return templateDefinition(image, name, pool && await pathOfPool(pool, await context.cluster(), "--pool"));
+  }
   throw new VirtxError(
     "no_such_image",
     `There is no template ${JSON.stringify(template)}; virtx image list shows them`,

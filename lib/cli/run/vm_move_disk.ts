@@ -1,7 +1,9 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { findVm } from "../../client/directory.ts";
 import { notesIn } from "../../client/operations.ts";
+import { inNetworkPool } from "../../model/disk_ref.ts";
 import { VirtxError } from "../../model/error.ts";
+import { networkAddress } from "../../model/network_pool.ts";
 import { allDisks, ownsStorage } from "../../model/vm.ts";
 import { changeEach } from "../changes/bulk.ts";
 import { warningOf } from "../changes/change.ts";
@@ -12,7 +14,7 @@ import type { Context } from "../core/command.ts";
 import type { ExitCode } from "../core/exit_code.ts";
 import type { Input } from "../core/input.ts";
 import { copyOfDisk } from "../definition/copy.ts";
-import { directoryIn } from "../definition/disks.ts";
+import { directoryIn, newPath } from "../definition/disks.ts";
 
 /** `vm move-disk`. */
 export async function run(context: Context, input: Input): Promise<ExitCode> {
@@ -21,9 +23,13 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
   const read = await cluster.vm(vm.uuid);
   const [disk, to] = [namedDisk(read.def, input.required("disk")), input.required("to")];
   const name = fileName(disk.path).replace(/(?<!\.qcow2|\.raw)(\.img)?$/, ".qcow2");
-  const path = /\.(qcow2|raw)$/.test(to)
+  const isPath = /\.(qcow2|raw)$/.test(to) || networkAddress(to).name !== "";
+  const pool = isPath ? undefined : await pathOfPool(to, cluster, "Cannot move the disk");
+  const others = new Set(allDisks(read.def).filter((one) => one !== disk).map(({ path }) => path));
+  const path = pool === undefined
     ? to
-    : `${directoryIn(await pathOfPool(to, cluster, "Cannot move the disk"), read.def.name)}/${name}`;
+    : inNetworkPool(pool) && newPath({ size: 1 }, read.def.name, others, pool) ||
+      `${directoryIn(pool, read.def.name)}/${name}`;
   if (path === disk.path) throw new VirtxError("invalid", `The disk is at ${path} already`);
   const [osdisk = disk, ...disks] = allDisks(read.def).map((one) =>
     one === disk ? copyOfDisk(disk, path) : one

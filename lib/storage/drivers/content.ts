@@ -5,6 +5,8 @@ export interface Content {
   readonly file: string;
   /** The name of its format in QEMU. */
   readonly format: "qcow2" | "raw" | "vmdk" | "vhdx" | "vdi" | "vpc";
+  /** QEMU's options for a volume on the network. `file` is then the one with its login. */
+  readonly remote?: Readonly<Record<string, string>> | undefined;
   /** Where the image is in the file, if that is an archive. In bytes. */
   readonly part?: { readonly offset: number; readonly size: number } | undefined;
   /** The files below it, the nearest first. They are used instead of the one that a header names. */

@@ -4,6 +4,7 @@ import { DiskProvisioning } from "../../model/enums.ts";
 import type { Disk } from "../../model/vm.ts";
 import type { MeasuredContent } from "./content.ts";
 import type { FileMark } from "./file_mark.ts";
+import type { NativeDisks } from "./native.ts";
 
 /** Identifies a disk on every host that shares it. */
 export interface DiskIdentity {
@@ -34,6 +35,8 @@ export interface StorageDriver {
   identify(path: string, depth?: CheckDepth): Promise<DiskIdentity>;
   /** Creates disks of this kind. Undefined if only an administrator can do that. */
   readonly creator?: DiskCreator;
+  /** Only for network pools. */
+  readonly native?: NativeDisks;
   /** Enlarges a disk that no guest has open. That cannot be undone. @throws VirtxError no_space */
   resize?(disk: Disk, mode: Mode): Promise<void>;
   /** Permanently deletes the disk that was marked, and no later one of its name. May be repeated. */

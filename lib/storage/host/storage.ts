@@ -25,6 +25,7 @@ import { ImageFiles } from "../image_files.ts";
 import { ImageReach } from "../image_reach.ts";
 import { IscsiDisks, type IscsiDisksOptions } from "../drivers/iscsi/iscsi_disks.ts";
 import { ALWAYS_MOUNTED, type Mounted } from "../mount.ts";
+import { NetworkPools } from "../network_pools.ts";
 import { QemuImg } from "../qemu_img.ts";
 import { PoolRoom } from "../pool_room.ts";
 import { Pools } from "../pools.ts";
@@ -53,6 +54,8 @@ export interface StorageOptions {
   readonly deviceWorker?: (() => Worker) | undefined;
   /** Where libvirt keeps TPM state. Default: /var/lib/libvirt/swtpm. */
   readonly tpmRoot?: string | undefined;
+  /** A private directory in memory, for the logins that qemu-img reads. Default: /run/virtxd/pools. */
+  readonly scratch?: string | undefined;
   /** The qemu-img program. Default: "qemu-img". */
   readonly qemuImg?: string | undefined;
   /** Asks iSCSI targets. See {@link IscsiDisksOptions}. */
@@ -100,6 +103,7 @@ export class Storage {
   readonly volumePools: VolumePoolRecords;
   /** The volumes of those pools. Their code is loaded by the first call. */
   readonly volumes: () => Promise<Volumes>;
+  readonly network: NetworkPools = new NetworkPools();
   /** The images from which VMs are made. */
   readonly images: ImageCatalogue;
   readonly appliances: Appliances;
@@ -131,6 +135,10 @@ export class Storage {
       tree: this.#tree,
       pools: this.pools,
       hostUuid: options.hostUuid,
+      volumes: {
+        mark: (path) => this.disks.mark(path),
+        trash: async (path) => (await this.disks.native(path)).trash,
+      },
       graceMs: options.trashMs ?? 86_400_000,
       clock: options.clock ?? systemClock,
       log: options.log,
@@ -144,6 +152,9 @@ export class Storage {
       subclusters: options.subclusters,
       timeoutMs,
       files: tree.files,
+      networked: once(async () =>
+        (await import("../../posix/networked_programs.ts")).networkedPrograms(options.libc)
+      ),
       log: options.log,
     });
     this.workshop = new Workshop(this.#tree, options.hostUuid);

@@ -33,6 +33,7 @@ import { disksOf, writtenDevices } from "../ownership/registered_disks.ts";
 import type { VmHolders } from "../ownership/vm_holders.ts";
 import { ImageLocks, type ImageLocksOptions } from "./image_locks.ts";
 import type { IscsiLogins } from "./iscsi_logins.ts";
+import type { PoolClients } from "./pool_clients.ts";
 import { attach, type Attachment } from "./protocol.ts";
 import { regainImages } from "./regain_images.ts";
 import { resumeAfterIoError } from "./resumption.ts";
@@ -42,7 +43,7 @@ export interface AttachmentsOptions extends ImageLocksOptions {
   readonly hypervisor: Hypervisor;
   readonly storage: Pick<
     Storage,
-    "arriving" | "layers" | "leases" | "paths" | "pools" | "reach" | "tpm" | "variables"
+    "arriving" | "layers" | "leases" | "network" | "paths" | "pools" | "reach" | "tpm" | "variables"
   >;
   readonly desired: { requireCurrent(vm: string): Promise<void> };
   readonly owners: DiskOwners;
@@ -50,6 +51,7 @@ export interface AttachmentsOptions extends ImageLocksOptions {
   readonly cloneBases: CloneBases;
   readonly knownDevices: KnownDevices;
   readonly iscsiLogins: IscsiLogins;
+  readonly poolClients: PoolClients;
   readonly lunGuests: LunGuests;
   readonly lunHosts: LunHosts;
   readonly fences: LunFences;
@@ -98,8 +100,10 @@ export class Attachments {
       { check: () => onStorage(cannot, () => requireKnownLayers(layers, xml)) },
       { check: (mode) => o.lunHosts.admit(domain, what, mode) },
       { check: (mode) => o.knownDevices.take(domain, mode) },
+      { check: (mode) => o.poolClients.preflight(domain, cannot, mode) },
       { acquire: () => o.iscsiLogins.adopt(domain) },
       { check: (mode) => o.networks?.admit(uuid, xml, cannot, mode) },
+      { acquire: () => o.poolClients.adopt(domain, cannot) },
       // A real start checks the leases only after it has waited for the lockspace.
       { check: ({ isDryRun }) => isDryRun && o.guestLeases.requireFree(domain, what) },
       { hold: (rest) => o.guestLeases.start(domain, rest, how.control) },
@@ -110,6 +114,7 @@ export class Attachments {
       { acquire: () => o.storage.tpm.fetch(tpmOf(uuid, xml), "missing") },
       { acquire: how.lastCheck },
       { acquire: () => o.fences.seize(xml, what) },
+      { hold: (rest) => o.poolClients.start(domain, cannot, rest) },
       { hold: (rest) => o.guestVolumes.around(domain, what, rest) },
       { acquire: () => startKeepingOwners(o, uuid, chains, what, launch) },
     ], { isDryRun: how.isDryRun });
@@ -127,6 +132,7 @@ export class Attachments {
       ...afterError(
         ...this.#sameDevices(domain, "resume"),
         { check: () => o.guestVolumes.requireSame(domain, what) },
+        { check: () => o.poolClients.requireAdmitted(uuid, `Cannot ${what}`) },
         { hold: (resume) => resumeAfterIoError(hypervisor, uuid, { resume, what, hasNfs: hasNfs() }) },
       ),
       { check: (mode) => holders[requireGuest](uuid, "resume", mode) },
@@ -157,7 +163,10 @@ export class Attachments {
         ...paths.map((path) => ({ check: () => pools.requireRight(path) })),
         { acquire: async () => keys.length > 0 && await leases.create(keys, domain.uuid) },
         { check: () => keys.length > 0 && leases.requireFree(keys) },
-        { acquire: async () => xml = await keepingOwners(o, xml, chains) },
+        { acquire: () => o.poolClients.seize(domain.uuid, paths) },
+        {
+          acquire: async () => xml = await keepingOwners(o, await o.storage.network.withLogins(xml), chains),
+        },
       ], mode));
     return xml;
   }
@@ -202,6 +211,7 @@ export class Attachments {
           await (await o.networks?.host())?.receive(request.vm, request.nics),
       ),
       step("away", () => o.iscsiLogins.provide(paths)),
+      step("away", () => o.storage.network.provide(paths)),
       step("disk_fence", async () => registered = await o.fences.join(paths)),
       step("disk_missing", async () => request.follows && await o.guestVolumes.expect(request.vm, paths)),
     ], { isDryRun: !request.live || !verdict.fits });

@@ -2,7 +2,7 @@
 import { logFailure, unlessDefect } from "../../diagnostics/defect.ts";
 import type { Logger } from "../../diagnostics/log.ts";
 import type { Hypervisor } from "../../libvirt/hypervisor.ts";
-import { supports } from "../../model/disk_ref.ts";
+import { inNetworkPool, supports } from "../../model/disk_ref.ts";
 import { errorMessage, VirtxError } from "../../model/error.ts";
 import type { Change } from "../../registry/change.ts";
 import type { Journal } from "../../registry/journal.ts";
@@ -134,7 +134,9 @@ export class Changes {
       await this.#faultPoint(prepared, "registered");
       // Whoever deletes an image from now on finds this VM.
       for (const { disk } of plan.provision) {
-        if (disk.linked) await this.#o.storage.images.requireKept(disk.image ?? "");
+        if (disk.linked && !inNetworkPool(disk.path)) {
+          await this.#o.storage.images.requireKept(disk.image ?? "");
+        }
       }
       await plan.verify?.();
       await this.#libvirt.requireCopiesCurrent(plan, prepared);

@@ -8,7 +8,7 @@ import { variablesFile } from "../../domain_xml/variables.ts";
 import type { HostMonitor } from "../../host/monitor.ts";
 import type { Hypervisor } from "../../libvirt/hypervisor.ts";
 import { OFF } from "../../model/desired_state.ts";
-import { diskRef, hostFileProblem, supports } from "../../model/disk_ref.ts";
+import { hostFileProblem, supports } from "../../model/disk_ref.ts";
 import { type FieldIssue, VirtxError } from "../../model/error.ts";
 import { allDisks, type Vmdef } from "../../model/vm.ts";
 import { onStorage } from "../../posix/storage_error.ts";
@@ -20,7 +20,7 @@ import type { DiskOwners } from "../ownership/disk_owners.ts";
 import type { VmHolders } from "../ownership/vm_holders.ts";
 import type { ChangePlan } from "./change_plan.ts";
 import { watchSources } from "./copies.ts";
-import { requireKnownLayers } from "./layered_disks.ts";
+import { requireKnownLayers, requireRolledBack } from "./layered_disks.ts";
 import type { SharedDefinitions } from "./shared_definitions.ts";
 import type { VmWork } from "./work.ts";
 
@@ -70,12 +70,15 @@ export class Original {
           "it has a managed save image, so its disks are not complete; start it and shut it down first";
         throw new VirtxError("conflict", `Cannot ${what}: ${why}`);
       }
-      await onStorage(`Cannot ${what}`, () => requireKnownLayers(o.storage.layers, xml));
+      await onStorage(
+        `Cannot ${what}`,
+        () => requireKnownLayers(o.storage.layers, xml).then(() => requireRolledBack(xml)),
+      );
       const files = allDisks(readable({ ...domain, xml }, verb).def).map(({ path }) => path)
-        .filter((path) => diskRef(path).inFilePool).flatMap((path) => [...layersOver(xml, path), path]);
+        .filter((path) => supports(path, "copy")).flatMap((path) => [...layersOver(xml, path), path]);
       const check = await watchSources(o, uuid, files, what);
       const times = await Promise.all(
-        files.map(async (path) => `${path} ${await o.storage.paths.modifiedAt(path)}`),
+        files.map(async (path) => `${path} ${await o.storage.contents.stamp(path)}`),
       );
       return new Original(o, xml, check, times.join());
     }, { isDryRun });
@@ -89,7 +92,7 @@ export class Original {
         ? plainImageProblem(this.xml, path)
         : hostFileProblem(path) ?? "is no image file";
       if (problem !== undefined) throw new VirtxError("conflict", `disk "${path}" ${problem}`);
-      contents.push(await this.o.storage.layers.content([...layersOver(this.xml, path), path]));
+      contents.push(await this.o.storage.contents.ofDisk(path, layersOver(this.xml, path)));
     }
     return contents;
   }

@@ -89,13 +89,13 @@ export async function withHostFiles(
 export async function watchSources(
   { hypervisor, storage }: {
     readonly hypervisor: Pick<Hypervisor, "isActive">;
-    readonly storage: Pick<Storage, "paths">;
+    readonly storage: Pick<Storage, "contents">;
   },
   vm: string,
   paths: readonly string[],
   verb: string,
 ): Promise<() => Promise<undefined>> {
-  const times = async () => (await Promise.all(paths.map((path) => storage.paths.modifiedAt(path)))).join();
+  const times = async () => (await Promise.all(paths.map((path) => storage.contents.stamp(path)))).join();
   const before = await times();
   return async () => {
     if (!await hypervisor.isActive(vm) && await times() === before) return;

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { isDeepStrictEqual } from "node:util";
-import { diskRef, hostFileProblem } from "../../model/disk_ref.ts";
+import { diskRef, hostFileProblem, inNetworkPool } from "../../model/disk_ref.ts";
 import { DiskDevice, DiskManagement, DiskProvisioning } from "../../model/enums.ts";
 import { type ErrorKind, type FieldIssue, VirtxError } from "../../model/error.ts";
 import { isImportedCd } from "../../model/ova.ts";
@@ -114,7 +114,7 @@ export async function planDisks(
       }
       disks.push({ ...disk, prov, size: facts.sizeMiB });
     } catch (error) {
-      const isRemote = diskRef(disk.path).access === "login";
+      const isRemote = diskRef(disk.path).access === "login" || inNetworkPool(disk.path);
       // A target that is away concerns only its own disks.
       if (!(error instanceof VirtxError) || !(TELLING.includes(error.kind) || isRemote)) {
         throw error;

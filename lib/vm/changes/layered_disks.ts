@@ -1,11 +1,13 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /** What snapshots mean for changes of a definition. */
 import { layersOver } from "../../domain_xml/disk_files.ts";
-import { knowsLayer, readTree } from "../../domain_xml/snapshots.ts";
-import { supports } from "../../model/disk_ref.ts";
+import { mayHaveNetworkVolumes } from "../../domain_xml/network_volumes.ts";
+import { knowsLayer, mayBeUnfinished, readTree } from "../../domain_xml/snapshots.ts";
+import { inNetworkPool, supports } from "../../model/disk_ref.ts";
 import { DiskDevice } from "../../model/enums.ts";
 import { VirtxError } from "../../model/error.ts";
-import { filesOf } from "../../model/snapshot_tree.ts";
+import { isBelow, VARIABLES_ROOT } from "../../model/paths.ts";
+import { filesOf, volumesOf } from "../../model/snapshot_tree.ts";
 import { allDisks, type Disk, ownsStorage, type Vmdef } from "../../model/vm.ts";
 import type { HostPaths } from "../../storage/host_paths.ts";
 import type { Layers } from "../../storage/layers.ts";
@@ -22,7 +24,11 @@ export function layerObstacles(
 ): readonly DefinitionObstacle[] {
   const stays = ({ path }: Disk) =>
     allDisks(def).some((one) => one.path === path && one.device === DiskDevice.disk && !one.readonly);
-  return layeredDisks(xml, old).filter((disk) => !stays(disk) && !abandoned.includes(disk.path)).map((
+  const leaving = allDisks(old).filter((disk) => inNetworkPool(disk.path) && !stays(disk));
+  const native = leaving.filter(({ path }) => volumesOf(readTree(xml)).includes(path));
+  return [...layeredDisks(xml, old), ...native].filter((disk) =>
+    !stays(disk) && !abandoned.includes(disk.path)
+  ).map((
     { path },
   ) => ({
     code: "conflict",
@@ -62,8 +68,10 @@ export function snapshotFiles(xml: string, def: Vmdef, deleted: readonly string[
     const why = `disk "${kept.path}" would stay without its latest data; delete the snapshots first${way}`;
     throw new VirtxError("conflict", `Cannot delete VM "${def.name}": ${why}`);
   }
-  if (layered.length === 0) return [];
-  const isOwn = (file: string) => deleted.some((disk) => file.startsWith(disk.replace(/[^.]+$/, "layer-")));
+  if (layered.length === 0 && !deleted.some(inNetworkPool)) return [];
+  const isOwn = (file: string) =>
+    isBelow(file, VARIABLES_ROOT) ||
+    deleted.some((disk) => file.startsWith(disk.replace(/[^.]+$/, "layer-")));
   return [...new Set([...layered.flatMap(({ path }) => layersOver(xml, path)), ...filesOf(readTree(xml))])]
     .filter(isOwn);
 }
@@ -86,9 +94,15 @@ export async function requireKnownLayers(layers: Pick<Layers, "over">, xml: stri
   }
 }
 
+/** A volume has a mix of old and new data until its rollback ends. @throws VirtxError conflict */
+export function requireRolledBack(xml: string): void {
+  if (!mayBeUnfinished(xml) || !mayHaveNetworkVolumes(xml) || !readTree(xml).isReverting) return;
+  throw new VirtxError("conflict", "its revert to a snapshot is not complete; revert it again");
+}
+
 /** The disks of a definition that can have layers. */
 export function imageDisks(xml: string): readonly string[] {
-  return (disksOf(xml) ?? []).filter((path) => supports(path, "snapshot"));
+  return (disksOf(xml) ?? []).filter((path) => supports(path, "snapshot") && !inNetworkPool(path));
 }
 
 /** Tells each copy the layers over its source. @param xml the definition that has the sources */

@@ -16,7 +16,7 @@ import { requireKnownLayers } from "./layered_disks.ts";
 /** Dependencies of {@link OfflineEdit}. */
 interface Options {
   readonly hypervisor: Hypervisor;
-  readonly storage: Pick<Storage, "disks" | "layers" | "leases" | "paths">;
+  readonly storage: Pick<Storage, "disks" | "layers" | "leases" | "contents">;
   readonly owners: Pick<DiskOwners, "requireOwn">;
 }
 

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { knownDevicesOf } from "../../domain_xml/parse.ts";
-import { needsLease, supports } from "../../model/disk_ref.ts";
+import { inNetworkPool, needsLease, supports } from "../../model/disk_ref.ts";
 import { DiskDevice, DiskProvisioning } from "../../model/enums.ts";
 import { VirtxError } from "../../model/error.ts";
 import { allDisks, type Vmdef } from "../../model/vm.ts";
@@ -65,7 +65,7 @@ export function updateWipes(
  * @throws VirtxError invalid: it has a volume
  */
 export function deletionWipes(vm: string, { def, xml }: Defined, mode: WipeMode, rate = 0): WipeRequest {
-  const volume = allDisks(def).find(({ path }) => supports(path, "destroy"));
+  const volume = allDisks(def).find(({ path }) => supports(path, "destroy") || inNetworkPool(path));
   if (volume !== undefined) {
     const why = "volumes are not wiped when they are deleted, but before a VM gets their space";
     throw new VirtxError("invalid", `Cannot wipe "${volume.path}": ${why}; delete the VM without a wipe`);

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { Inventory } from "../../cluster/inventory/inventory.ts";
-import { diskRef } from "../../model/disk_ref.ts";
+import { diskRef, inNetworkPool } from "../../model/disk_ref.ts";
 import type { VmEvent } from "../../wire/records.ts";
 import { parseCapabilities } from "../../domain_xml/mod.ts";
 import type { RemoteLibvirt } from "../../libvirt/remote.ts";
@@ -70,6 +70,8 @@ export class MixedPeers implements MigrationPeers {
     });
     const hasIscsi = request.disks.some(({ path }) => diskRef(path).access === "login");
     obstacles.require(!hasIscsi, "disk_missing", "it runs openSUSE/virtx, which has no iSCSI disks");
+    const hasVolumes = request.disks.some(({ path }) => inNetworkPool(path));
+    obstacles.require(!hasVolumes, "disk_missing", "it runs openSUSE/virtx, which has no network pools");
     obstacles.warn("prototype", `it runs openSUSE/virtx, ${untold(request)}`);
     return verdictOf(inventory.host(host), host, request, obstacles);
   }

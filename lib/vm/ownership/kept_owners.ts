@@ -14,6 +14,7 @@ import { VirtxError } from "../../model/error.ts";
 import { onStorage } from "../../posix/storage_error.ts";
 import type { HostPaths } from "../../storage/host_paths.ts";
 import type { ImageReach } from "../../storage/image_reach.ts";
+import type { NetworkPools } from "../../storage/network_pools.ts";
 import { type ImageChains, requireContainedFiles } from "./contained_files.ts";
 
 /** Dependencies of {@link startKeepingOwners}. */
@@ -85,13 +86,16 @@ export async function keepingOwners(o: KeptOwnersOptions, xml: string, chains: I
 export async function readyToOpen(
   o: KeptOwnersOptions & {
     readonly hypervisor: Hypervisor;
-    readonly storage: { readonly reach: ImageReach };
+    readonly storage: { readonly reach: ImageReach; readonly network: NetworkPools };
   },
   vm: { readonly uuid: string; readonly xml: string },
   what: string,
 ): Promise<string> {
   const chains = await requireContainedFiles({ hypervisor: o.hypervisor, reach: o.storage.reach }, vm, what);
-  return await onStorage(what, () => keepingOwners(o, vm.xml, chains));
+  return await onStorage(
+    what,
+    async () => keepingOwners(o, await o.storage.network.withLogins(vm.xml), chains),
+  );
 }
 
 function hasNfs({ storage }: KeptOwnersOptions, chains: ImageChains): boolean {

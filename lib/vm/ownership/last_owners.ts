@@ -88,7 +88,7 @@ export class LastOwners {
       await (async () => {
         const owner = this.#seen.has(version) ? this.#seen.get(version) : (await records.read(key))?.value;
         seen.set(version, owner);
-        if (!owner || !matches(owner) || (needsLease(owner.path) && !supports(owner.path, "destroy"))) return;
+        if (!owner || !matches(owner) || (needsLease(owner.path) && !supports(owner.path, "create"))) return;
         if (await this.find(owner.path, hostUuid)) found.push(owner);
       })().catch(unlessDefect(log, "cannot read the last owner of a disk", { key }));
     });

@@ -17,7 +17,7 @@ import { tracedDuring, tracingOpens } from "../../support/traced.ts";
 /** Not counted: they need QEMU, sanlock, LUNs or a second host, or change no VM. */
 const UNCOUNTED = `
 VmMigrate VmMigrateAbort VmGuestPassword VmGuestKeys VmGuestTrim VmGuestTime HostRemove OperationCancel
-StorageAdd StorageForget StorageAssign StorageUnassign StorageFence StorageWipe StorageAddLun
+StorageAdd StorageForget StorageAssign StorageUnassign StorageFence StorageWipe StorageAddLun StorageAddNetwork
 StorageDeleteVolume IscsiDiscover PoolStep ClusterSurvey VmDump HostMappingSet HostMappingDelete IscsiLogin
 IscsiRescan IscsiLogout LeaseBreak HaEnable HaEvict SessionBegin SecretKeyAdd HostConfirmDead ClusterStates
 TpmKeyAdd

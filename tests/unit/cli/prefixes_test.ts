@@ -96,7 +96,14 @@ Deno.test("no command harms an object that was only named by a prefix", async (t
   const create = (name: string) =>
     must(`vm create --name ${name} --memory 64MiB --disk /vms/ds/${name}.qcow2,size=1MiB`);
   for (const name of ["web10", "old10"]) await create(name);
-  for (const line of ["vm backup web10", "snapshot create web10 x", "vm delete old10 -s -y"]) {
+  for (
+    const line of [
+      "vm template web10 golden",
+      "vm backup web10",
+      "snapshot create web10 x",
+      "vm delete old10 -s -y",
+    ]
+  ) {
     await must(line);
   }
   const names: Readonly<Record<string, string>> = {
@@ -139,6 +146,7 @@ Deno.test("no command harms an object that was only named by a prefix", async (t
             ),
           "value" in slot ? `--${slot.name} ${value}` : "",
           command === "backup restore" && slot.name === "host" ? "--name new --yes" : FLAGS[command] ?? "",
+          command === "vm create" && slot.name === "pool" ? "--template golden" : "",
           override,
         ].filter(Boolean).join(" ");
       const full = names[slot.kind ?? ""] ?? "";
