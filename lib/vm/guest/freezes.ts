@@ -1,16 +1,23 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { isDefect, logFailure } from "../../diagnostics/defect.ts";
 import type { Logger } from "../../diagnostics/log.ts";
-import { markChange } from "../../domain_xml/marks.ts";
+import { markChange, readMark } from "../../domain_xml/marks.ts";
 import { hasConnectedAgent } from "../../domain_xml/standard_devices.ts";
+import { DomainState, PausedReason } from "../../libvirt/constants.ts";
 import type { Hypervisor } from "../../libvirt/hypervisor.ts";
 import { errorMessage, VirtxError } from "../../model/error.ts";
 import type { FaultHook } from "../../std/fault.ts";
 import type { OperationControl } from "../operations/operation_handle.ts";
 
+/** The text of the mark while the guest may be paused, too. */
+const PAUSED = "paused";
+
 /** Dependencies of {@link whileFrozen}. */
 export interface FreezeOptions {
-  readonly hypervisor: Pick<Hypervisor, "agents" | "liveXml" | "setMetadata">;
+  readonly hypervisor: Pick<
+    Hypervisor,
+    "agents" | "definition" | "liveXml" | "setMetadata" | "state" | "suspend" | "resume"
+  >;
   readonly log: Logger;
   /** Fault point: `guest.frozen`. */
   readonly fault?: FaultHook | undefined;
@@ -51,9 +58,46 @@ export async function whileFrozen(
   }
 }
 
+/**
+ * Like {@link whileFrozen}, for a task that captures disks in steps. For more than one the guest is
+ * paused as well, so that all show the same instant.
+ */
+export function whileStill(
+  o: FreezeOptions,
+  uuid: string,
+  steps: number,
+  task: () => Promise<void>,
+  control?: OperationControl,
+): ReturnType<typeof whileFrozen> {
+  const { hypervisor, fault } = o;
+  return whileFrozen(
+    o,
+    uuid,
+    steps < 2 ? task : async () => {
+      const before = readMark(await hypervisor.definition(uuid), "frozen");
+      await hypervisor.setMetadata(uuid, markChange("frozen", PAUSED));
+      try {
+        await hypervisor.suspend(uuid);
+        await fault?.("guest.paused");
+        await task();
+      } finally {
+        await resume(o, uuid);
+        await hypervisor.setMetadata(uuid, markChange("frozen", before));
+      }
+    },
+    control,
+  );
+}
+
+async function resume({ hypervisor }: FreezeOptions, uuid: string): Promise<void> {
+  const { state, reason } = await hypervisor.state(uuid);
+  if (state === DomainState.paused && reason === PausedReason.user) await hypervisor.resume(uuid);
+}
+
 /** Thaws a guest that has the mark of {@link whileFrozen}. Needs the VM's lock. */
 export async function thaw(o: FreezeOptions, uuid: string): Promise<void> {
   const { hypervisor } = o;
+  if (readMark(await hypervisor.definition(uuid), "frozen") === PAUSED) await resume(o, uuid);
   if (hasConnectedAgent(await hypervisor.liveXml(uuid))) {
     await hypervisor.agents.run("thaw", uuid, { kind: "thaw" });
   }

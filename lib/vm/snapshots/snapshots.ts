@@ -23,6 +23,7 @@ import type { SnapshotUseCases } from "../interfaces/disk_use_cases.ts";
 import type { VmTurns } from "../local/turns.ts";
 import type { OperationControl } from "../operations/operation_handle.ts";
 import { LayeredVm, type LayeredVmOptions } from "./layered_vm.ts";
+import { requireNative } from "./native.ts";
 import { checkSnapshot, takeSnapshot, withNewTops } from "./taking.ts";
 import { ALL, QUICK, Tidying, URGENT } from "./tidying.ts";
 import { alsoAbortedBy } from "../../std/notices.ts";
@@ -67,7 +68,7 @@ export class Snapshots implements SnapshotUseCases {
           ...{ name, description, taken, consistency },
           parent: tree.snapshots.find((one) => one.id === snapshot.parent)?.name ?? "",
           current: id === tree.current,
-          disks: Object.keys(snapshot.layers),
+          disks: [...Object.keys(snapshot.layers), ...snapshot.volumes ?? []],
           physical: sizes.reduce((sum, mib) => sum + mib, 0),
         };
       });
@@ -91,6 +92,7 @@ export class Snapshots implements SnapshotUseCases {
       const { tree, xml } = await new Tidying(this.#o, vm).prepare(QUICK);
       const snapshot = find(tree, name);
       const below = Object.entries(snapshot.layers).map(([disk, id]) => ({ disk, id }));
+      await requireNative(this.#o, uuid, xml, snapshot);
       let failure: string | undefined;
       try {
         const reverted = await withNewTops(this.#o, vm, tree, below);
@@ -102,11 +104,14 @@ export class Snapshots implements SnapshotUseCases {
           "reverted",
           withNewGeneration,
         );
+        if (snapshot.volumes) await new Tidying(this.#o, vm).run(URGENT);
       } finally {
         failure = await this.#tidyOrLeave(vm, QUICK);
       }
       if (failure !== undefined) control?.warn(`the old files are removed later: ${failure}`);
-      const others = writtenDisks(xml).filter((disk) => !(disk in snapshot.layers));
+      const others = writtenDisks(xml).filter((disk) =>
+        !(disk in snapshot.layers) && !snapshot.volumes?.includes(disk)
+      );
       if (others.length > 0) control?.warn(`not in the snapshot, and left as they are: ${others.join(", ")}`);
       this.#o.log.info("VM reverted", { vm: uuid, name });
     });

@@ -6,17 +6,18 @@ import { parseDomainXml } from "../../domain_xml/parse.ts";
 import { switchXml } from "../../domain_xml/snapshots.ts";
 import { variablesFile, warnOfLocalVariables } from "../../domain_xml/variables.ts";
 import type { ClusterPlatform } from "../../host/cluster_platform.ts";
-import { hostFileProblem, supports } from "../../model/disk_ref.ts";
+import { hostFileProblem, inNetworkPool, supports } from "../../model/disk_ref.ts";
 import { VirtxError } from "../../model/error.ts";
 import { IMAGES_ROOT, variablesPath } from "../../model/paths.ts";
 import { type Consistency, type SnapshotOptions, SNAPSHOTS_MAX } from "../../model/snapshot.ts";
 import * as trees from "../../model/snapshot_tree.ts";
 import { nameBelowRoot } from "../../storage/location.ts";
 import type { Clock } from "../../std/clock.ts";
-import { whileFrozen } from "../guest/freezes.ts";
+import { whileFrozen, whileStill } from "../guest/freezes.ts";
 import type { OperationControl } from "../operations/operation_handle.ts";
 import { readyToOpen } from "../ownership/kept_owners.ts";
 import type { LayeredVm, LayeredVmOptions, LayerState } from "./layered_vm.ts";
+import { takeNative } from "./native.ts";
 
 type Options = LayeredVmOptions & {
   readonly clock: Clock;
@@ -37,7 +38,8 @@ export async function takeSnapshot(
 ): Promise<void> {
   const { hypervisor, storage: { layers, variables }, clock } = o;
   const { uuid } = vm;
-  const disks = await chosenDisks(o, uuid, state, options);
+  const chosen = await chosenDisks(o, uuid, state, options);
+  const disks = chosen.filter((path) => !inNetworkPool(path)), volumes = chosen.filter(inNetworkPool);
   const below = disks.map((disk) => trees.topOf(state.tree, disk));
   const snapshot: trees.SnapshotRecord = {
     id: newId(),
@@ -47,15 +49,17 @@ export async function takeSnapshot(
     parent: state.tree.current,
     consistency: "off",
     layers: Object.fromEntries(below.map(({ disk, id }) => [disk, id])),
+    ...volumes.length > 0 && { volumes },
   };
   const memory = options.memory ? trees.sideFile(snapshot, "memory") : undefined;
   if (memory) await layers.requireRoom(memory, parseDomainXml(state.live ?? "").def.memory.total);
   const listed = { ...state.tree, snapshots: [...state.tree.snapshots, snapshot] };
   const tree = await withNewTops(o, vm, listed, below);
-  await vm.save(tree, "topped");
+  if (disks.length > 0) await vm.save(tree, "topped");
+  if (state.live === undefined) await takeNative(o, volumes, trees.nativeName(snapshot));
   const consistency = state.live === undefined
     ? "off"
-    : await switchGuest(o, uuid, state, disks, memory, control);
+    : await switchGuest(o, uuid, state, snapshot, memory, control);
   if (state.live === undefined && await hypervisor.isActive(uuid)) {
     throw new VirtxError("conflict", "other tools have started it meanwhile; try again");
   }
@@ -98,18 +102,25 @@ async function switchGuest(
   o: Options,
   uuid: string,
   { live = "", used }: LayerState,
-  disks: readonly string[],
+  snapshot: trees.SnapshotRecord,
   memory: string | undefined,
   control?: OperationControl,
 ): Promise<Consistency> {
   const { hypervisor, storage, fault } = o;
+  const disks = Object.keys(snapshot.layers), { volumes = [] } = snapshot;
+  const takeVolumes = () => takeNative(o, volumes, trees.nativeName(snapshot));
+  if (volumes.length > 0 && !disks.some((disk) => used.has(disk))) {
+    return await whileStill(o, uuid, volumes.length, takeVolumes, control);
+  }
   const xml = await hypervisor.definition(uuid);
   const labelled = await readyToOpen(o, { uuid, xml }, "Cannot go on");
+
   const take = async (file?: string) => {
     await hypervisor.snapshots.take(uuid, switchXml(live, labelled, disks, file), { hasMemory: !!file });
     await fault?.("snapshot.taken");
   };
   if (memory) return await storage.layers.fill(memory, take).then(() => "memory");
+  if (volumes.length > 0) return await whileStill(o, uuid, 2, () => take().then(takeVolumes), control);
   return disks.some((disk) => used.has(disk)) ? await whileFrozen(o, uuid, take, control) : "off";
 }
 
@@ -147,6 +158,7 @@ async function chosenDisks(
     throw refuse(`a VM has at most ${SNAPSHOTS_MAX} snapshots; delete one first`);
   }
   if (!memory) return disks;
+  if (disks.some(inNetworkPool)) throw refuse("memory cannot be saved with disks in a network pool");
   if (live === undefined) throw new VirtxError("wrong_state", "it is off, so it has no memory to save");
   if (parseDomainXml(xml).def.mappings) {
     throw refuse("the state of its host's devices or directories cannot be saved");

@@ -11,6 +11,7 @@ import { delay } from "../../std/delay.ts";
 import { isSameData } from "../../std/json.ts";
 import type { OperationControl } from "../operations/operation_handle.ts";
 import type { LayeredVm, LayeredVmOptions, LayerState } from "./layered_vm.ts";
+import { deleteNative, rollBackNative } from "./native.ts";
 
 /** How often libvirt is asked whether a merge is ready: soon at first, because most are small. */
 const FIRST_LOOK_MS = 10, LOOK_MS = 250;
@@ -73,6 +74,7 @@ export class Tidying {
         return await this.#resume();
       case "variables": {
         const snapshot = tree.snapshots.find(({ id }) => id === tree.current);
+        if (snapshot && live === undefined) await rollBackNative(this.o, uuid, xml, snapshot);
         if (snapshot === undefined || live !== undefined || variablesFile(xml) !== variablesPath(uuid)) {
           return;
         }
@@ -80,6 +82,7 @@ export class Tidying {
         return file === undefined ? undefined : await variables.restore(uuid, file);
       }
       case "forget":
+        await deleteNative(this.o, xml, step.snapshot);
         for (const kind of ["memory", "fd"] as const) {
           await layers.remove(trees.sideFile(step.snapshot, kind));
         }
