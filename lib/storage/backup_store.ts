@@ -31,6 +31,7 @@ import { nameBelowRoot } from "./location.ts";
 import type { Pools } from "./pools.ts";
 import { Qcow2Reader, type ReadRange } from "./qcow2_reader.ts";
 import type { QemuImg } from "./qemu_img.ts";
+import { copyRanges } from "./range_copy.ts";
 import { storedVmdef } from "./stored_vmdef.ts";
 import { PRIVATE_FILE } from "./workshop.ts";
 
@@ -75,6 +76,13 @@ export interface NewBackupImage {
   readonly file: string;
   /** Copies a disk that no guest has open into the image. */
   fill(content: MeasuredContent, signal: AbortSignal, bandwidthMiB?: number): Promise<void>;
+  /** Copies only the clusters with these ranges, for an increment. */
+  fillRanges(
+    content: MeasuredContent,
+    ranges: AsyncIterable<readonly Extent[]>,
+    signal: AbortSignal,
+    bandwidthMiB?: number,
+  ): Promise<void>;
   /** Moves the stage, if any, into the image. */
   unstage(signal: AbortSignal, bandwidthMiB?: number): Promise<void>;
 }
@@ -461,6 +469,7 @@ export class BackupStore {
     stage?: Stage,
   ): Promise<NewBackupImage> {
     const { tree, tree: { files }, qemuImg } = this.#o, image = this.file(place, diskFile(index));
+    const base = parent && `../${parent.split("/").slice(-2).join("/")}`;
     const file = !stage
       ? image
       : stage.pool === place.pool
@@ -471,7 +480,7 @@ export class BackupStore {
       await files.create(image, PRIVATE_FILE);
       await qemuImg.createOverlay(
         image,
-        parent && `../${parent.split("/").slice(-2).join("/")}`,
+        base,
         bytes,
         false,
       );
@@ -505,7 +514,18 @@ export class BackupStore {
       await fill(await contentOf(files, file, "qcow2"), signal, bandwidthMiB);
       await this.guard(stage, () => files.unlink(file));
     };
-    return { file, fill, unstage };
+    const fillRanges: NewBackupImage["fillRanges"] = (content, ranges, signal, bandwidthMiB) =>
+      this.guard(
+        place,
+        async (signal) => {
+          // A backing file in the header would take the place of the content.
+          await qemuImg.createOverlay(image, undefined, bytes, false);
+          await copyRanges(qemuImg, content, image, ranges, signal, bandwidthMiB);
+          if (base) await qemuImg.rebase(image, base);
+        },
+        signal,
+      );
+    return { file, fill, fillRanges, unstage };
   }
 
   /** The pool of a disk. /vms for one that is in no other. */

@@ -35,9 +35,10 @@ import type { FreezeOptions } from "../guest/freezes.ts";
 import type { BackupUseCases } from "../interfaces/disk_use_cases.ts";
 import type { OperationControl } from "../operations/operation_handle.ts";
 import type { BackupRuns } from "../local/backup_runs.ts";
-import { beginGuestBackup, endGuestBackup, type PlannedBackupDisk } from "./guest_backup.ts";
+import { endGuestBackup, type PlannedBackupDisk } from "./guest_backup.ts";
 import { alsoAbortedBy } from "../../std/notices.ts";
 import { saveMachineState } from "../changes/machine_state.ts";
+import { beginLiveBackup, endNativeBackup } from "./native_backup.ts";
 
 /** Dependencies of {@link Backups}. Fault points: `backup.` and `marked`, `begun`, `copied`, `finished`. */
 export type BackupsOptions = OriginalOptions & FreezeOptions & {
@@ -168,6 +169,7 @@ export class Backups implements BackupUseCases {
           abandoned.push({ pool, name });
         });
       }
+      await endNativeBackup(this.#o, uuid, mark.pool, isComplete ? mark.id : mark.previous);
       if (abandoned?.length) return;
     }
     await hypervisor.setMetadata(uuid, markChange("backup", undefined));
@@ -349,7 +351,7 @@ export class Backups implements BackupUseCases {
         const { bandwidthMiB, isOffsite = this.#o.backupServices.backupTargets.cached.size > 0 } = request;
         const begun = original
           ? await this.#beginOffline(original, place, paths, bandwidthMiB)
-          : await beginGuestBackup(this.#o, { ...request, ...plan, isOffsite }, control);
+          : await beginLiveBackup(this.#o, { ...request, ...plan, isOffsite }, control);
         // A guest has a CPU of its host in the place of host-model.
         const definition = await hypervisor.definition(uuid);
         await saveMachineState(storage, place, definition, original === undefined, control);

@@ -39,6 +39,8 @@ export interface GuestBackupPlan extends StagingRules {
   readonly chainMax: number;
   /** MiB/s for all disks together. */
   readonly bandwidthMiB?: number | undefined;
+  /** Runs `begin` at the instant that the backup shows. Default: with the file systems frozen. */
+  readonly atInstant?: (begin: () => Promise<void>) => ReturnType<typeof whileFrozen>;
   readonly dataMiB: (disk: PlannedBackupDisk) => Promise<number>;
 }
 
@@ -56,7 +58,13 @@ export async function beginGuestBackup(o: Options, plan: GuestBackupPlan, contro
     const disk = guestDisks(live).find((one) => one.path === path);
     if (disk === undefined) throw new VirtxError("conflict", `the guest lacks disk "${path}"`);
     const bytes = await hypervisor.diskCapacity(place.vm, disk.target);
-    const { why = "", base } = await baseOf(o, plan, disk, bytes);
+    const { why = "", base } = await baseOf(
+      o,
+      plan,
+      disk,
+      bytes,
+      (id) => hypervisor.backups.hasTracked(place.vm, checkpointOf(id), disk.target),
+    );
     const parent = base === undefined
       ? undefined
       : previous && { name: previous.name, id: previous.manifest.id };
@@ -81,7 +89,7 @@ export async function beginGuestBackup(o: Options, plan: GuestBackupPlan, contro
   const [since] = copied.flatMap(({ since: name, target: disk }) => name ? [{ name, disk }] : []);
   const begin = () => hypervisor.backups.begin(place.vm, backupXml(copied), checkpoint, since);
   const pid = hypervisor.qemuPid(place.vm, libvirtName(live));
-  const consistency = await whileFrozen(o, place.vm, begin, control);
+  const consistency = await (plan.atInstant?.(begin) ?? whileFrozen(o, place.vm, begin, control));
   const ended = async (signal: AbortSignal) => {
     const share = (plan.bandwidthMiB ?? 0) * 2 ** 20 / disks.reduce((sum, { bytes }) => sum + bytes, 0);
     for (const { target, bytes } of share > 0 ? copied : []) {
@@ -126,12 +134,16 @@ export async function endGuestBackup(
   if (previous) await hypervisor.backups.drop(uuid, checkpointOf(previous), isComplete ? targets : []);
 }
 
-/** The file on which the copy of a disk builds, or why it has to be complete. */
-async function baseOf(
-  { hypervisor, store }: Options,
-  { place, live, previous, chainMax }: GuestBackupPlan,
-  { path, target, tracked }: GuestDisk,
+/**
+ * The file on which the copy of a disk builds, or why it has to be complete.
+ * @param knowsChanges since the backup with this id
+ */
+export async function baseOf(
+  { store }: Options,
+  { live, previous, chainMax }: GuestBackupPlan,
+  { path, tracked }: Omit<GuestDisk, "target">,
   bytes: number,
+  knowsChanges: (id: string) => Promise<boolean>,
 ): Promise<{ readonly why?: string; readonly base?: string }> {
   const before = previous?.manifest.disks.find((disk) => disk.path === path);
   if (chainMax === 1) return { why: "that was asked for" };
@@ -146,7 +158,7 @@ async function baseOf(
   try {
     const chain = await store.chain(previous, path);
     if (chain.length >= chainMax) return { why: `the last ${chain.length} backups build on each other` };
-    return await hypervisor.backups.hasTracked(place.vm, checkpointOf(previous.manifest.id), target)
+    return await knowsChanges(previous.manifest.id)
       ? { base: chain[0]?.file ?? "" }
       : { why: "its record of changes is lost, as after a crash or a snapshot" };
   } catch (error) {
