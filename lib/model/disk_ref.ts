@@ -6,7 +6,7 @@ import { pathProblem } from "./rules.ts";
 import { isVolume } from "./volume.ts";
 
 /** The kinds of disk that have a driver (adding-a-driver.md). */
-export type DriverKind = "file" | "lun" | "iscsi" | "lvm";
+export type DriverKind = "file" | "lun" | "iscsi" | "lvm" | "rbd";
 
 /** What virtxd can do with a disk. Whatever a kind does not list is refused. */
 type Capability =
@@ -63,6 +63,14 @@ const TRAITS: Readonly<Record<DiskRef["kind"], DiskTraits>> = {
     access: "activation",
     can: ["create", "destroy"],
   },
+  rbd: {
+    ...LEASED,
+    medium: "network",
+    isCommon: true,
+    identity: "path",
+    access: "direct",
+    can: ["create", "trash", "resize", "hotplug", "snapshot", "copy"],
+  },
   hostFile: { ...FILE, ...UNMANAGED },
   foreign: { ...UNMANAGED, medium: "network", identity: "unknown", lock: "unknown", access: "direct" },
 };
@@ -99,6 +107,7 @@ function kindOf(path: string): DiskRef["kind"] {
   if (isVolume(path)) return "lvm";
   if (isBelow(path, DEVICES_ROOT)) return "lun";
   if (isIscsi(path)) return "iscsi";
+  if (path.startsWith("rbd://")) return "rbd";
   return path.startsWith("/") ? "hostFile" : "foreign";
 }
 

@@ -7,7 +7,7 @@ import { VirtxError } from "./error.ts";
  */
 
 /** libvirt's type of secret, by libvirt's name of the protocol. */
-export const SECRET_TYPES: ReadonlyMap<string, "ceph"> = new Map();
+export const SECRET_TYPES: ReadonlyMap<string, "ceph"> = new Map([["rbd", "ceph"]]);
 
 /** Begins the name of a pool's cluster secret. No user's secret has a colon. */
 export const POOL_SECRET = "pool:";

@@ -11,7 +11,7 @@ import { IMAGES_ROOT, isBelow, isOwn } from "./paths.ts";
  *
  * A LUN is shown like a pool, with the kind `lun`. A pool of volumes on a LUN has the kind `lvm`.
  */
-export const POOL_KINDS = ["nfs", "shared", "local", "lun", "lvm"] as const;
+export const POOL_KINDS = ["nfs", "shared", "local", "lun", "lvm", "rbd"] as const;
 export type PoolKind = (typeof POOL_KINDS)[number];
 
 /** In which state a host finds a pool, the best one first. Only a LUN can be `not_allowed`. */

@@ -27,7 +27,7 @@ export const BACKUP_COMMANDS: readonly Command[] = [
     arguments: [OF_VM, LATEST],
     flags: [
       { name: "name", value: "<name>", summary: "The name of the new VM" },
-      { name: "pool", value: "<pool>", kind: "storage", summary: "Put its disks in this file pool" },
+      { name: "pool", value: "<pool>", kind: "storage", summary: "Put its disks in this file or Ceph pool" },
       {
         name: "host",
         value: "<host>",

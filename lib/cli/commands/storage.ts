@@ -46,23 +46,29 @@ export const STORAGE_COMMANDS: readonly Command[] = [
   },
   {
     path: ["storage", "add"],
-    summary: "Add a file system or a LUN as a pool for disks",
+    summary: "Add a file system, a LUN or a Ceph pool for disks",
     description:
       "Mount a file system on every host at the same directory below /vms/ds. It is checked as by virtx " +
       "storage check, and only added if no host fails. From then on no host takes the empty mount point, " +
       "or another file system, for the pool. Hosts that are off or have an earlier version are named, " +
       "and not checked.\n\n" +
       "A LUN must be allowed and empty. All hosts must reach it, use leases, and have lvm2. Each disk in " +
-      "it is an LVM volume, which is only active on the host where its VM runs.",
+      "it is an LVM volume, which is only active on the host where its VM runs.\n\n" +
+      "A Ceph pool is given as rbd://USER@MONITOR[,MONITOR…]/POOL, with the key of that user. Repeat " +
+      "the command to change the monitors or the key.",
     arguments: [{
       name: "path",
-      summary: "A mount point, where fast stands for /vms/ds/fast; or the path or WWN of a LUN",
+      summary: "A mount point, where fast stands for /vms/ds/fast; the path or WWN of a LUN; or a URL",
       kind: "word",
     }],
     flags: [{
       name: "name",
       value: "<name>",
       summary: "The name of an LVM pool. Default: lun- and the end of its WWN",
+    }, {
+      name: "file",
+      value: "<file>",
+      summary: "The key or keyring for a URL. Default: standard input, or a prompt",
     }],
     examples: [
       { command: "virtx storage add /vms/ds/fast", summary: "Then --disk pool=fast uses it" },

@@ -261,7 +261,7 @@ export const VM_DEFINITION_COMMANDS: readonly Command[] = [
       "cloud-init. Flags change it further. It fails if the original runs before its disks are copied.",
     arguments: [VM, { name: "name", summary: "The name of the clone", kind: "word" }],
     flags: [
-      { name: "pool", value: "<pool>", kind: "storage", summary: "Put its disks in this file pool" },
+      { name: "pool", value: "<pool>", kind: "storage", summary: "Put its disks in this file or Ceph pool" },
       ...DEFINITION_FLAGS.filter(({ name }) => name !== "name" && name !== "firmware"),
       ...REMOVAL_FLAGS,
       START,

@@ -201,6 +201,10 @@ export class Storage {
       lun: () => this.devices,
       iscsi: () => this.iscsi,
       lvm: this.volumes,
+      rbd: once(async () => {
+        const { RbdDriver } = await import("../drivers/rbd/rbd_driver.ts"), { network, contents } = this;
+        return network.drivers.use(new RbdDriver({ ...options, network, contents, qemuImg, fault }));
+      }),
     };
     this.disks = new Disks({ drivers, room: this.room, log: options.log });
     this.seeds = new Seeds(this.#tree, (point) => fault(`seed.${point}`));
