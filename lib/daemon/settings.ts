@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { LOG_LEVELS } from "../diagnostics/log.ts";
 import { COMPAT_VERSION } from "../model/compat.ts";
-import { LEASE_MODES } from "../model/lease.ts";
+import { DEFAULT_IO_TIMEOUT_S, LEASE_MODES } from "../model/lease.ts";
 import {
   absolutePath,
   choice,
@@ -155,7 +155,7 @@ export const SETTINGS = {
   leaseIoTimeout: setting({
     group: "storage",
     type: integer(1, 120),
-    default: 10,
+    default: DEFAULT_IO_TIMEOUT_S,
     help: "sanlock's io_timeout in seconds. The first host that uses leases sets it for the cluster.",
   }),
   haColdStart: setting({

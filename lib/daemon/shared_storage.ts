@@ -148,7 +148,16 @@ export async function openStorage(
   held.use(storage.network.drivers);
   const { pools } = storage;
   const poolWatch = held.use(
-    new PoolWatch({ libc, tree, pools, fault: () => mount.fault, clock, health, log }),
+    new PoolWatch({
+      libc,
+      tree,
+      pools,
+      fault: () => mount.fault,
+      leaseTimeoutS: () => leases.member?.timing.ioTimeoutS,
+      clock,
+      health,
+      log,
+    }),
   );
   return { files, tree, mount, identity, recovery, storage, poolWatch, seals, store, objects };
 }

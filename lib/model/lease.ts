@@ -35,6 +35,9 @@ export function leasePath(key: string): string {
   return `${SHARED_ROOT}/${leaseName(key)}`;
 }
 
+/** The default of the setting `lease-io-timeout`. */
+export const DEFAULT_IO_TIMEOUT_S = 10;
+
 /** The times of sanlock, in seconds. All hosts of a cluster have the same. */
 export interface LeaseTiming {
   /** How long one access to the storage may take: sanlock's io_timeout. */

@@ -1,11 +1,14 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { DEFAULT_CONFIG_PATH } from "../daemon/settings.ts";
 import { DEFAULT_FIRE_TIMEOUT_S, HostSetup } from "../lease/host_setup.ts";
-import { LOCK_DIRECTORY, timeIn, TIMING_FILE } from "../model/lease.ts";
+import { DEFAULT_IO_TIMEOUT_S, LOCK_DIRECTORY, timeIn, TIMING_FILE } from "../model/lease.ts";
 import { IMAGES_ROOT, SHARED_ROOT } from "../model/paths.ts";
 import { installCommand } from "../posix/distribution.ts";
+import { Libc } from "../posix/libc.ts";
+import { mountOf, MOUNTS_FILE } from "../posix/mounts.ts";
 import { readIfAny } from "../posix/read_if_any.ts";
 import { unlessMissing } from "../posix/unless_missing.ts";
+import { CEPHFS_IO_TIMEOUT_S, leaseTimingFlaw } from "../storage/mount_flaws.ts";
 import { valuesOf } from "./key_value_files.ts";
 import type { Problem } from "./problems.ts";
 import { hasFixedFireTimeout, SANLOCK } from "./sanlock_daemon.ts";
@@ -95,6 +98,7 @@ export async function leaseObstacles(fireTimeoutS: number | undefined): Promise<
       });
     }
   }
+  problems.push(...await timingObstacles());
   if (await squashesRoot()) {
     problems.push({
       what:
@@ -103,6 +107,24 @@ export async function leaseObstacles(fireTimeoutS: number | undefined): Promise<
     });
   }
   return problems;
+}
+
+/** Judges the cluster's I/O timeout, or else the one that this host would give it. */
+async function timingObstacles(): Promise<readonly Problem[]> {
+  using libc = Libc.open();
+  const fixed = timeIn(
+    await readShared(`${SHARED_ROOT}/${LOCK_DIRECTORY}/${TIMING_FILE}`) ?? "",
+    "ioTimeoutS",
+  );
+  const [own = DEFAULT_IO_TIMEOUT_S] = valuesOf(
+    await readIfAny(DEFAULT_CONFIG_PATH) ?? "",
+    "lease-io-timeout",
+  );
+  const what = leaseTimingFlaw(mountOf(SHARED_ROOT, libc.readKernelFile(MOUNTS_FILE)), fixed ?? Number(own));
+  const todo = fixed === undefined
+    ? `write lease-io-timeout = ${CEPHFS_IO_TIMEOUT_S} into ${DEFAULT_CONFIG_PATH}`
+    : `set ioTimeoutS to ${CEPHFS_IO_TIMEOUT_S} in ${SHARED_ROOT}/${LOCK_DIRECTORY}/${TIMING_FILE}, then drain and reboot each host`;
+  return what === undefined ? [] : [{ what, todo }];
 }
 
 /** What sanlock.conf needs in a cluster with this time. sanlock before 3.9 ignores it. */

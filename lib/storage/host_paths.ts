@@ -67,6 +67,12 @@ export class HostPaths {
     return mount !== undefined && isNfs(mount);
   }
 
+  /** The type of a file's FUSE mount, if libvirt takes that for local (virFileIsSharedFS). */
+  typeUnknownToLibvirt(path: string): string | undefined {
+    const { type = "" } = mountOf(this.#at(path), this.libc.readKernelFile(MOUNTS_FILE)) ?? {};
+    return /^fuse\.(?!glusterfs$|quobyte$)/.test(type) ? type : undefined;
+  }
+
   /** Like {@link isOnSharedMount}, for the file to which symbolic links lead from a path, if there is one. */
   async leadsToSharedMount(path: string): Promise<boolean> {
     return this.isOnSharedMount(path) ||

@@ -23,3 +23,22 @@ export function mountFlaws(mount: Mount): readonly string[] {
     return harm === undefined ? [] : [`${mount.path} is mounted with the option ${option}: ${harm}`];
   });
 }
+
+/** With Ceph's default session_timeout, a dead client is evicted within 80 s. Guests survive 6 timeouts. */
+export const CEPHFS_IO_TIMEOUT_S = 20;
+
+function isCephFs({ type }: Pick<Mount, "type">): boolean {
+  return type === "ceph" || type === "fuse.ceph-fuse";
+}
+
+/** Why leases with this I/O timeout cannot hold on a mount, or undefined if they can. */
+export function leaseTimingFlaw(
+  mount: Mount | undefined,
+  ioTimeoutS: number | undefined,
+): string | undefined {
+  if (!mount || !isCephFs(mount) || ioTimeoutS === undefined || ioTimeoutS >= CEPHFS_IO_TIMEOUT_S) {
+    return undefined;
+  }
+  return `${mount.path} is CephFS, which stalls for up to 80 s when a host dies: with lease-io-timeout = ` +
+    `${ioTimeoutS}, sanlock then kills the guests of healthy hosts. It must be at least ${CEPHFS_IO_TIMEOUT_S}`;
+}

@@ -29,7 +29,7 @@ import { inBackground } from "../std/background.ts";
 import type { Clock } from "../std/clock.ts";
 import { regularly } from "../std/regularly.ts";
 import { SingleFlight } from "../std/single_flight.ts";
-import { mountFlaws } from "./mount_flaws.ts";
+import { leaseTimingFlaw, mountFlaws } from "./mount_flaws.ts";
 import { leaseWarnings, nfsClientName } from "./nfs_client.ts";
 import type { Pools } from "./pools.ts";
 
@@ -46,6 +46,8 @@ export interface PoolWatchOptions {
   readonly pools: Pick<Pools, "mounted" | "intruderAt" | "recorded">;
   /** Why the storage at /vms itself cannot be used. */
   readonly fault: () => PoolFault | undefined;
+  /** sanlock's io_timeout, if this host uses leases. */
+  readonly leaseTimeoutS?: () => number | undefined;
   readonly clock: Clock;
   readonly health: Health;
   readonly log: Logger;
@@ -116,7 +118,7 @@ export class PoolWatch implements Disposable {
         source: mount?.source ?? "",
         figures,
         fault,
-        flaws: mount && pool.isMounted ? mountFlaws(mount) : [],
+        flaws: mount && pool.isMounted ? this.#flawsOf(path, mount) : [],
         lease,
         warnings: fault ? [] : [...this.#strainOf(path, pool), ...leaseWarnings(path, lease)],
         client: pool.isMounted && mount?.type === "nfs4" ? nfsClientName(this.#o.libc) : undefined,
@@ -159,7 +161,12 @@ export class PoolWatch implements Disposable {
       pool.isMounted = mounted.has(path);
       if (!pool.isMounted) this.#reportStrain(path, pool);
     }
-    this.#reportFlaws([...mounted.values()].flatMap(mountFlaws));
+    this.#reportFlaws([...mounted].flatMap(([path, mount]) => this.#flawsOf(path, mount)));
+  }
+
+  #flawsOf(path: string, mount: Mount): readonly string[] {
+    const timing = path === SHARED_ROOT && leaseTimingFlaw(mount, this.#o.leaseTimeoutS?.());
+    return [...mountFlaws(mount), ...timing ? [timing] : []];
   }
 
   /** Without this, a pool that no host could mount after a power cut would be in no list. */

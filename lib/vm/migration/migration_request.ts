@@ -19,8 +19,9 @@ import { countedMiB } from "../../model/hardware.ts";
 import { isKeptNet } from "../../model/kept.ts";
 import { seedPath } from "../../model/paths.ts";
 import { COPIES_NEED, isAboutQemu, TPM_NEED } from "../../model/needs.ts";
-import { allDisks, type LocalDisk, vcpus } from "../../model/vm.ts";
 import { managedNicsIn } from "../../network/nics.ts";
+import { allDisks, isWritten, type LocalDisk, vcpus } from "../../model/vm.ts";
+import { readIfAny } from "../../posix/read_if_any.ts";
 import type { Storage } from "../../storage/host/storage.ts";
 import { Seed } from "../guest/seed.ts";
 import { localVariables } from "../../domain_xml/variables.ts";
@@ -129,6 +130,12 @@ export async function describeForTarget(
       ...platform.bound,
       ...live ? platform.unmovable : platform.local,
       ...keptHere(kept),
+      ...live
+        ? await unsharedForLibvirt(
+          storage,
+          disks.filter(isWritten).map(({ path }) => path).filter((path) => named.has(path)),
+        )
+        : [],
       ...variables ? [variables] : [],
     ],
     unseen,
@@ -149,6 +156,17 @@ async function identities(storage: Storage, vm: string, paths: readonly string[]
   } catch (error) {
     throw VirtxError.wrap(error, `Cannot migrate VM "${vm}"`);
   }
+}
+
+/** The disks for which libvirt would refuse a live migration as unsafe, although both hosts have them. */
+async function unsharedForLibvirt({ paths }: Storage, disks: readonly string[]): Promise<readonly string[]> {
+  const reasons = disks.flatMap((path) => {
+    const type = diskRef(path).medium === "file" && paths.typeUnknownToLibvirt(path);
+    const way = "use the kernel's client, set shared_filesystems in qemu.conf, or stop it first";
+    return type ? `disk "${path}" on ${type}, which libvirt does not take for shared; ${way}` : [];
+  });
+  const settings = reasons.length > 0 && await readIfAny("/etc/libvirt/qemu.conf");
+  return /^\s*shared_filesystems\s*=/m.test(settings || "") ? [] : reasons;
 }
 
 /** Why the UEFI variables of a VM that is off cannot be moved, or undefined if they can. */
