@@ -9,6 +9,7 @@
  */
 import { parseArgs } from "node:util";
 import { guestImage } from "./guest/image.ts";
+import { Ceph } from "./lab/ceph.ts";
 import type { LabHost } from "./lab/host.ts";
 import { Lab, type LabOptions } from "./lab/lab.ts";
 import { RealHost } from "./lab/real_host.ts";
@@ -21,13 +22,14 @@ import { throughSudo } from "./root.ts";
 
 const USAGE = `deno task lab COMMAND [--name LAB]
 
-  up [--hosts N] [--insecure] [--real] [--sanlock] [--watchdog]
+  up [--hosts N] [--insecure] [--real] [--sanlock] [--watchdog] [--ceph]
                                       starts a lab, adds hosts to it, or repairs it. The hosts are a secure
                                       cluster of the virtxd that deno task build has made; with --insecure
                                       they have only libvirt and Serf, which let everybody in. With --real
                                       they are not namespaces but virtual machines with Debian's own kernel
                                       and systemd; without KVM they take minutes to boot. With --sanlock
-                                      they have sanlock, for leases; --watchdog adds an emulated watchdog
+                                      they have sanlock, for leases; --watchdog adds an emulated watchdog.
+                                      --ceph starts a Ceph cluster, and adds its pool rbd://vms
   page                                prints the address of a secure lab's web page and a token for it, and
                                       adds a small Linux as an image for new VMs
   down [--all]                        ends a lab, or all of them, and removes their files
@@ -61,10 +63,14 @@ async function inTerminal(argv: readonly string[]): Promise<number> {
   return (await new Deno.Command(program, options).spawn().status).code;
 }
 
-async function up(options: Omit<LabOptions, "progress">): Promise<void> {
+async function up(options: Omit<LabOptions, "progress">, hasCeph: boolean): Promise<void> {
   const begin = performance.now();
   await ensurePackages(printedProgress, options.real ? FRESH_ROOT_PACKAGES : []);
   const lab = await Lab.up({ ...options, progress: printedProgress });
+  if (hasCeph) {
+    const { url, key } = (await printedProgress.step("Ceph", () => Ceph.ofLab(lab.record))).login;
+    if (options.secure) await lab.host("virt1").exec(["virtx", "storage", "add", url], { stdin: key });
+  }
   print(
     `Lab ${lab.name} is up with ${lab.hosts.length} host(s) after ${seconds(performance.now() - begin)}\n`,
   );
@@ -141,6 +147,7 @@ async function main([command = "", ...args]: readonly string[]): Promise<void> {
       real: { type: "boolean", default: false },
       sanlock: { type: "boolean", default: false },
       watchdog: { type: "boolean", default: false },
+      ceph: { type: "boolean", default: false },
       all: { type: "boolean", default: false },
       lines: { type: "string", default: "40" },
       follow: { type: "boolean", default: false },
@@ -157,7 +164,7 @@ async function main([command = "", ...args]: readonly string[]): Promise<void> {
         real,
         sanlock,
         watchdog,
-      });
+      }, values.ceph);
     case "page":
       return await page(await theLab(name));
     case "down":

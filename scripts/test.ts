@@ -27,6 +27,7 @@ import { pathToFileURL } from "node:url";
 import { forEachConcurrently } from "../lib/std/concurrently.ts";
 import { must } from "./command.ts";
 import { guestImage } from "./guest/image.ts";
+import { CEPH_PACKAGES } from "./lab/ceph.ts";
 import { BROWSER_PACKAGES, ensurePackages, FRESH_ROOT_PACKAGES } from "./packages.ts";
 import { ROOT } from "./paths.ts";
 import { print, printedProgress as progress, seconds } from "./progress.ts";
@@ -228,7 +229,7 @@ async function joined(part: string, scratch: string): Promise<string> {
  * Tests that need nothing from outside; the others download packages. Those in a browser must not see the
  * machine's network: Chromium drops its connections whenever another lab adds an interface to it.
  */
-const NEED_NO_NETWORK = /^tests\/((unit|lab)\b|long\/page_)/;
+const NEED_NO_NETWORK = /^tests\/((unit|lab)\b|long\/(page|rbd)_)/;
 
 /** Types have been checked before. */
 async function runProcess(path: string, { printed } = { printed: true }): Promise<Outcome> {
@@ -359,6 +360,7 @@ async function script(): Promise<number> {
     await ensurePackages(progress, [
       ...fresh ? FRESH_ROOT_PACKAGES : ["git"],
       ...hasBrowser ? BROWSER_PACKAGES : [],
+      ...paths.some((path) => /^(lab|long)(\/(ceph|rbd)|\/?$)/.test(path)) ? CEPH_PACKAGES : [],
     ]);
     await asRoot([]); // sudo asks now, rather than when all is built
     try {

@@ -1,10 +1,20 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { must } from "../command.ts";
+import { exists } from "../files.ts";
 import { ensureOnly } from "../packages.ts";
 import { silentProgress } from "../progress.ts";
+import { Realm } from "./realm.ts";
 import { startServer } from "./server.ts";
+import { labDirectory, type LabRecord } from "./state.ts";
+import { until } from "./until.ts";
 
-const PACKAGES = ["ceph-mon", "ceph-osd", "radosgw"];
+export const CEPH_PACKAGES = ["ceph-mon", "ceph-osd", "ceph-mgr", "qemu-block-extra"] as const;
+
+/** The Ceph pool of {@link Ceph.addPool}, and its path in virtxd. */
+export const CEPH_POOL = "vms";
+export const RBD = `rbd://${CEPH_POOL}`;
+
+type Monitor = Required<Pick<Deno.ConnectOptions, "hostname" | "port">>;
 
 /** The gateway's account. Always pass its keys: S3 clients without any ask a cloud's metadata service. */
 export const S3_USER = { uid: "lab", accessKey: "labaccess", secretKey: "lab-secret-key" } as const;
@@ -16,20 +26,46 @@ export const S3_USER = { uid: "lab", accessKey: "labaccess", secretKey: "lab-sec
 export class Ceph implements AsyncDisposable {
   readonly #held = new AsyncDisposableStack();
 
-  private constructor(readonly directory: string) {
-    this.#held.defer(() => Deno.remove(directory, { recursive: true }));
+  /** @param realm if given, the daemons end with it instead of this process */
+  private constructor(
+    readonly directory: string,
+    readonly monitor: Monitor,
+    private readonly realm?: Realm,
+  ) {}
+
+  /** The cluster of a lab, which is started with a pool if need be. It ends with the lab. */
+  static async ofLab({ name, id, subnet }: LabRecord): Promise<Ceph> {
+    const ceph = new Ceph(
+      `${labDirectory(name)}/ceph`,
+      { hostname: `${subnet}.1`, port: 3300 },
+      await Realm.find(`${id}/switch`),
+    );
+    if (await exists(ceph.directory)) return ceph;
+    await Deno.mkdir(ceph.directory);
+    await ceph.#create();
+    await ceph.addPool();
+    return ceph;
   }
 
   /** @param monitor on loopback, or on a lab's uplink if its hosts are to be clients */
-  static async start(monitor: Required<Pick<Deno.ConnectOptions, "hostname" | "port">>): Promise<Ceph> {
-    await ensureOnly(silentProgress, PACKAGES);
+  static async start(monitor: Monitor): Promise<Ceph> {
     await using undo = new AsyncDisposableStack();
-    const ceph = undo.use(new Ceph(await Deno.makeTempDir({ dir: "/var/tmp", prefix: "virtxd-ceph-" })));
-    const { directory } = ceph, keyring = `${directory}/keyring`, map = `${directory}/monmap`;
+    const ceph = undo.use(
+      new Ceph(await Deno.makeTempDir({ dir: "/var/tmp", prefix: "virtxd-ceph-" }), monitor),
+    );
+    ceph.#held.defer(() => Deno.remove(ceph.directory, { recursive: true }));
+    await ceph.#create();
+    undo.move();
+    return ceph;
+  }
+
+  async #create(): Promise<void> {
+    await ensureOnly(silentProgress, CEPH_PACKAGES);
+    const { directory, monitor } = this, keyring = `${directory}/keyring`, map = `${directory}/monmap`;
     const [fsid, osd] = [crypto.randomUUID(), crypto.randomUUID()],
       address = `[v2:${monitor.hostname}:${monitor.port}]`;
     await Deno.writeTextFile(
-      ceph.config,
+      this.config,
       `[global]
 fsid = ${fsid}
 mon host = ${address}
@@ -48,8 +84,20 @@ osd pool default pg num = 4
 osd crush chooseleaf type = 0
 paxos propose interval = 0.05
 bluestore block size = 8589934592
+pid file = ${directory}/$name.pid
+mgr data = ${directory}
+mds data = ${directory}
+mgr module path = ${directory}/modules
+mgr initial modules =
+mgr stats period = 1
+mon mgr digest period = 1
+osd pool default pg autoscale mode = off
 rgw thread pool size = 16
 rgw bucket quota ttl = 0
+[mgr]
+public addr = ${monitor.hostname}
+[mds]
+public addr = ${monitor.hostname}
 [osd]
 public addr = ${monitor.hostname}
 cluster addr = ${monitor.hostname}
@@ -57,18 +105,71 @@ cluster addr = ${monitor.hostname}
     );
     await Deno.writeTextFile(keyring, "");
     const all = ["mon", "osd", "mds", "mgr"].flatMap((service) => ["--cap", service, "allow *"]);
-    for (const name of ["mon.", "client.admin", "osd.0"]) {
-      await ceph.run("ceph-authtool", keyring, "-g", "-n", name, ...all);
+    for (const name of ["mon.", "client.admin", "osd.0", "mgr.a", "mds.a"]) {
+      await this.run("ceph-authtool", keyring, "-g", "-n", name, ...all);
     }
-    await ceph.run("monmaptool", "--create", "--fsid", fsid, "--addv", "a", address, map);
-    await ceph.run("ceph-mon", "--mkfs", "-i", "a", "--monmap", map, "--keyring", keyring);
-    await ceph.daemon(["ceph-mon", "-i", "a"], monitor);
-    await ceph.run("ceph", "osd", "new", osd);
+    await this.run("monmaptool", "--create", "--fsid", fsid, "--addv", "a", address, map);
+    await this.run("ceph-mon", "--mkfs", "-i", "a", "--monmap", map, "--keyring", keyring);
+    await this.daemon(["ceph-mon", "-i", "a"], monitor);
+    await this.run("ceph", "osd", "new", osd);
     await Deno.mkdir(`${directory}/osd`);
-    await ceph.run("ceph-osd", "-i", "0", "--mkfs", "--osd-uuid", osd);
-    await ceph.daemon(["ceph-osd", "-i", "0"]);
-    undo.move();
-    return ceph;
+    await this.run("ceph-osd", "-i", "0", "--mkfs", "--osd-uuid", osd);
+    await this.daemon(["ceph-osd", "-i", "0"]);
+  }
+
+  /** Adds a manager, an RBD pool, and a user with the capabilities that the manual names. */
+  async addPool(): Promise<void> {
+    // Its Python modules take 200 MiB and many seconds, and the statistics need none.
+    await Deno.mkdir(`${this.directory}/modules`);
+    await this.daemon(["ceph-mgr", "-i", "a"]);
+    await this.run("ceph", "osd", "pool", "create", CEPH_POOL, "4");
+    const caps = [
+      "mon",
+      'profile rbd, allow command "osd blocklist"',
+      "osd",
+      `profile rbd pool=${CEPH_POOL}`,
+    ];
+    await this.run(
+      "ceph",
+      "auth",
+      "get-or-create-key",
+      "client.virtx",
+      ...caps,
+      "-o",
+      `${this.directory}/key`,
+    );
+    await this.run("ceph", "health", "mute", "MGR_MODULE_ERROR", "--sticky");
+    await this.run("rbd", "pool", "init", CEPH_POOL);
+  }
+
+  /** What `virtx storage add` takes for that pool. */
+  get login(): { readonly url: string; readonly key: string } {
+    const { hostname, port } = this.monitor;
+    return {
+      url: `rbd://virtx@${hostname}:${port}/${CEPH_POOL}`,
+      key: Deno.readTextFileSync(`${this.directory}/key`).trim(),
+    };
+  }
+
+  /** Adds a CephFS. */
+  async addFileSystem(): Promise<void> {
+    await ensureOnly(silentProgress, ["ceph-mds", "ceph-fuse"]);
+    for (const pool of ["meta", "data"]) await this.run("ceph", "osd", "pool", "create", pool, "4");
+    await this.run("ceph", "fs", "new", "vms", "meta", "data");
+    await this.daemon(["ceph-mds", "-i", "a"]);
+    await until(
+      "CephFS",
+      async () => (await this.run("ceph", "mds", "stat")).includes("up:active") || undefined,
+      300_000,
+      1_000,
+    );
+  }
+
+  /** Stops a daemon such as "mon.a" until the result is disposed. */
+  freeze(name: string): Disposable {
+    const pid = Number(Deno.readTextFileSync(`${this.directory}/${name}.pid`));
+    Deno.kill(pid, "SIGSTOP");
+    return { [Symbol.dispose]: () => Deno.kill(pid, "SIGCONT") };
   }
 
   get config(): string {
@@ -82,11 +183,19 @@ cluster addr = ${monitor.hostname}
 
   /** Starts a daemon. It ends with the cluster, or earlier if it is disposed. */
   async daemon(argv: readonly string[], listens?: Deno.ConnectOptions): Promise<AsyncDisposable> {
-    return this.#held.use(await startServer([...argv, "-f", "-c", this.config], listens));
+    if (this.realm === undefined) {
+      return this.#held.use(await startServer([...argv, "-f", "-c", this.config], listens));
+    }
+    await must(this.realm.beside(["setsid", ...argv, "-c", this.config]), {
+      discard: true,
+      timeoutMs: 300_000,
+    });
+    return new AsyncDisposableStack();
   }
 
   /** Serves S3 over HTTP for {@link S3_USER}. All gateways have the same buckets. */
   async gateway(hostname: string, port: number): Promise<AsyncDisposable> {
+    await ensureOnly(silentProgress, ["radosgw"]);
     const { uid, accessKey, secretKey } = S3_USER;
     if (!(await this.run("radosgw-admin", "user", "list")).includes(`"${uid}"`)) {
       const keys = [`--access-key=${accessKey}`, `--secret=${secretKey}`];

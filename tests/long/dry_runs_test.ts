@@ -189,6 +189,7 @@ Deno.test("a dry run changes nothing, and is refused like its change", async (t)
     await passes(`POST ${path}/wipe`, { mode: "zero" });
     // Pools on LUNs need device-mapper. Their dry runs pass in kernel_hosts_test.ts.
     await fails(`POST /storage/${nobody}/pool`, { name: "fast" }, /no_such_/);
+    await fails("POST /network-pools", { url: "rbd://vms", key: "" }, /invalid/);
     await fails(`DELETE ${pool}/volumes?name=none`, null, /no_such_pool/);
     await fails(`DELETE ${pool}`, null, /no_such_pool/);
     await fails("POST /storage", { path: "/vms/ds/none" }, /its check has failed/);

@@ -2,6 +2,7 @@
 import { existsSync } from "node:fs";
 import { silentLogger } from "../../lib/diagnostics/log.ts";
 import { type DriverKind, supports } from "../../lib/model/disk_ref.ts";
+import { parsePoolUrl } from "../../lib/model/network_pool.ts";
 import type { Libc } from "../../lib/posix/libc.ts";
 import { OpenDevice } from "../../lib/posix/open_device.ts";
 import type { FaultHook } from "../../lib/std/fault.ts";
@@ -10,6 +11,8 @@ import { type LogicalVolume, Lvm } from "../../lib/storage/drivers/lvm/lvm.ts";
 import { VolumeMappings } from "../../lib/storage/drivers/lvm/volume_mappings.ts";
 import { NO_VOLUME_POOLS } from "../../lib/storage/drivers/lvm/volume_pool_records.ts";
 import { Storage } from "../../lib/storage/host/storage.ts";
+import type { PoolKeys } from "../../lib/storage/network_pools.ts";
+import type { Ceph } from "../../scripts/lab/ceph.ts";
 import { deviceWorker } from "./device_worker.ts";
 import { localTree } from "./local_tree.ts";
 import { numberedUuid } from "./vm_info.ts";
@@ -23,6 +26,7 @@ export interface DriverSite {
   readonly root: string;
   /** A loop device of 16 MiB. */
   readonly device: string;
+  readonly login?: Ceph["login"] | undefined;
 }
 
 /** For each driver: the path of a disk of 16 MiB, which exists if the driver creates none, and of no disk. */
@@ -31,6 +35,7 @@ export function examplePaths({ kind, device }: DriverSite): readonly [disk: stri
     file: ["/vms/ds/new/deep/a.qcow2", "/vms/ds/b.qcow2"],
     lun: [device, "/dev/loop-none"],
     iscsi: ["iscsi://san/iqn.2026-01.test:disks/1", "iscsi://san/iqn.2026-01.test:disks/2"],
+    rbd: ["rbd://vms/a.disk0", "rbd://vms/b.disk0"],
     lvm: ["/dev/virtxd.san/a.disk0", "/dev/virtxd.san/b.disk0"],
   } as const)[kind];
 }
@@ -46,11 +51,24 @@ export function storageAt(site: DriverSite, libc: Libc, fault?: FaultHook): Stor
     blockDevices: ["/dev/loop*", "iscsi://san/*/*"],
     initiator: { ask: ({ luns }) => Promise.resolve({ targets: [], luns: luns?.includes(1) ? [lun] : [] }) },
     volumePools: { ...NO_VOLUME_POOLS, find: pool, change: pool },
+    scratch: `${site.root}/scratch`,
     log: silentLogger,
     fault,
   });
   if (site.kind === "lvm") simulateLvm(site, storage);
+  if (site.login) storage.network.useKeys(fixedKeys(site.login));
   return storage;
+}
+
+/** The keys of a cluster with one network pool, without its secrets and libvirt. */
+export function fixedKeys({ url, key }: Ceph["login"]): PoolKeys {
+  const done = () => Promise.resolve(undefined);
+  return {
+    all: () => [{ ...parsePoolUrl(url), revision: "1" }],
+    reveal: () => Promise.resolve(key),
+    watch: () => new DisposableStack(),
+    ...{ refresh: done, provide: done, set: done, delete: done },
+  };
 }
 
 /** The metadata of the simulated volume group. It is in a file, so it outlasts a killed process. */

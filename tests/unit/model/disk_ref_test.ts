@@ -33,6 +33,8 @@ Deno.test("the beginning of a path decides its kind", () => {
     ["/dev/virtxd.", "lvm", true],
     ["/devices", "hostFile", false],
     ["iscsi://", "iscsi", true],
+    ["rbd://", "rbd", true],
+    ["rbd:pool/", "foreign", false],
     ["nbd:", "foreign", false],
   ] as const;
   fc.assert(

@@ -12,6 +12,7 @@ const [point, step, json = ""] = Deno.args;
 const { site, created, mark }: { site: DriverSite; created: CreatedDisk; mark: FileMark } = JSON.parse(json);
 using libc = Libc.open();
 const storage = storageAt(site, libc, killAtPoint(Number(point)));
+await using _drivers = storage.network.drivers;
 if (step === "create") await storage.disks.provision(created, diskAt(created.path));
 else if (step === "commit" || step === "undo") await storage.disks[step](created);
 else await deleteDisk(storage, created.path, mark);

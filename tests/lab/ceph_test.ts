@@ -1,0 +1,34 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import assert from "node:assert/strict";
+import { awaitedLater } from "../../lib/std/background.ts";
+import { Ceph } from "../../scripts/lab/ceph.ts";
+import { CephDesk } from "./support/ceph_desk.ts";
+import { LabCluster } from "./support/lab_cluster.ts";
+import { TestLab } from "./support/test_lab.ts";
+
+Deno.test("a VM on Ceph is cloned, snapshotted, migrated, backed up, reverted and undeleted", async () => {
+  await using lab = await TestLab.up({ hosts: 2 });
+  const starting = awaitedLater(Ceph.ofLab(lab.lab.record));
+  await using cluster = await LabCluster.start(lab);
+  const desk = await CephDesk.set(cluster, await starting), { cli } = desk;
+  const vm = await desk.create("web", "--linked --start");
+  await desk.write(1, vm, 1);
+  await cli.must("virtx snapshot create web one && virtx vm backup web && virtx vm migrate web --host virt2");
+  await desk.write(2, vm, 2);
+  await cli.must("virtx vm backup web && virtx backup restore web --name copy --pool vms");
+  assert.deepEqual(await desk.increments(vm), [[false], [true]]);
+  await desk.has("copy.disk0", 2);
+
+  const places =
+    "/vms /var/log /var/lib/virtxd /etc/libvirt /run/libvirt /proc/[0-9]*/cmdline /proc/[0-9]*/environ";
+  for (const n of cluster.numbers) {
+    const { key } = desk.ceph.login;
+    assert.equal((await lab.host(n).run(["sh", "-c", `grep -rslFf - ${places}`], { stdin: key })).stdout, "");
+    assert.ok(!cluster.daemon(n).process.output.includes(key));
+  }
+
+  await cli.must("virtx vm kill web --yes && virtx vm delete web --storage --yes");
+  await cluster.agreed();
+  await cli.must("virtx trash restore web && virtx snapshot revert web one --yes");
+  await desk.has("web.disk0", 1);
+});

@@ -1,0 +1,162 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import assert from "node:assert/strict";
+import { awaitedLater } from "../../lib/std/background.ts";
+import { delay } from "../../lib/std/delay.ts";
+import { Ceph, RBD } from "../../scripts/lab/ceph.ts";
+import { partition } from "../../scripts/lab/faults/packets.ts";
+import { freeze } from "../../scripts/lab/faults/processes.ts";
+import { CephDesk } from "../lab/support/ceph_desk.ts";
+import { untilShown } from "../lab/support/ha_status.ts";
+import { LabCluster } from "../lab/support/lab_cluster.ts";
+import { untilJoined } from "../lab/support/leased_lab.ts";
+import { TestLab } from "../lab/support/test_lab.ts";
+
+Deno.test("disks on Ceph", async (t) => {
+  await using lab = await TestLab.up({ hosts: 2, sanlock: true });
+  const ceph = await Ceph.ofLab(lab.lab.record);
+  await using cluster = await LabCluster.start(lab);
+  const desk = await CephDesk.set(cluster, ceph), { cli } = desk;
+  await untilJoined(cluster);
+  const virtx = (...lines: string[]) => cli.must(lines.map((line) => `virtx ${line}`).join(" && "));
+  const size = async (image: string) =>
+    JSON.parse(await ceph.run("rbd", "info", `vms/${image}`, "--format=json")).size / 2 ** 20;
+
+  await t.step("a running guest gets, grows and loses disks", async () => {
+    const vm = await desk.create("plug", "--start"), disk = `${RBD}/plug.disk1`;
+    await virtx("vm update plug --disk size=16MiB,pool=vms", `vm update plug --disk ${disk},size=32MiB`);
+    await desk.write(1, vm, 1, 1);
+    assert.equal(await size("plug.disk1"), 32);
+    await desk.refuses(
+      `virtx vm create --name thief --host virt2 --memory 64MiB --disk ${disk}`,
+      /belongs to .*plug/,
+    );
+    await desk.refuses(`virtx storage delete ${disk} --yes`, /belongs to .*plug/);
+    await desk.refuses("virtx storage forget vms", /VMs have disks there/);
+    await virtx(
+      "vm migrate plug --host virt2",
+      "vm kill plug --yes",
+      `vm update plug --disk ${disk},size=48MiB`,
+      `vm update plug --remove-disk ${disk} --yes`,
+    );
+    await desk.has("plug.disk1", 1);
+    assert.match(await virtx("storage get vms"), /plug\.disk1 +48 MiB/);
+    await virtx(`storage delete ${disk} --yes`, "vm delete plug --storage --now --yes");
+    assert.doesNotMatch(
+      await ceph.run("rbd", "ls", "vms") + await ceph.run("rbd", "trash", "ls", "vms"),
+      /plug/,
+    );
+  });
+
+  await t.step("a disk moves to a file and back, live and off, and is cloned", async () => {
+    const vm = await desk.create("move", "--start");
+    await desk.write(1, vm, 2);
+    await virtx("vm move-disk move move.disk0 /vms", "vm move-disk move move.disk0.qcow2 vms");
+    await desk.has("move.disk0", 2);
+    await desk.write(1, vm, 3);
+    await virtx(
+      "vm migrate move --host virt2",
+      "vm kill move --yes",
+      `vm move-disk move move.disk0 ${RBD}/moved`,
+      "vm clone move twin",
+      "vm template move golden",
+    );
+    await virtx("vm create --name child --template golden --linked --pool vms");
+    for (const image of ["moved", "twin.disk0", "child.disk0"]) await desk.has(image, 3);
+  });
+
+  await t.step("snapshots and backups have files and volumes together", async () => {
+    const vm = await desk.create("mixed", "--disk 16MiB --disk size=16MiB,pool=vms --start");
+    const write = async (byte: number) => {
+      for (const disk of [0, 1, 2]) await desk.write(1, vm, byte, disk);
+    };
+    await write(4);
+    await virtx("snapshot create mixed four", "vm backup mixed");
+    await write(5);
+    await desk.refuses("virtx snapshot create mixed ram --memory", /memory cannot be saved/);
+    await desk.refuses("virtx vm move-disk mixed mixed.disk1 /vms", /has snapshots/);
+    await virtx(
+      "vm backup mixed",
+      "backup restore mixed --name five --pool vms",
+      "snapshot revert mixed four --yes",
+      "vm backup mixed",
+    );
+    assert.deepEqual(await desk.increments(vm), [false, true, false].map((one) => [one, one, one]));
+    for (const disk of [0, 1, 2]) await desk.has(`five.disk${disk}`, 5);
+    await desk.has("mixed.disk1", 4);
+    await virtx("snapshot delete mixed four --yes", "vm kill mixed --yes", "vm backup mixed");
+    assert.equal(await ceph.run("rbd", "snap", "ls", "vms/mixed.disk0"), "");
+    await virtx("backup restore mixed --yes");
+    await desk.has(/mixed\.restored-\w+\.disk1/.exec(await virtx("vm get mixed -o json"))?.[0] ?? "", 4);
+  });
+
+  await t.step("an evicted guest is a problem, and loses nothing", async () => {
+    const vm = await desk.create("evicted", "--start");
+    await desk.write(1, vm, 6);
+    const { watchers } = JSON.parse(await ceph.run("rbd", "status", "vms/evicted.disk0", "--format=json"));
+    await ceph.run("ceph", "osd", "blocklist", "add", watchers[0].address);
+    await cli.shows("virtx problem list -o json", /disk_evicted/);
+    await virtx("vm kill evicted --yes", "vm start evicted");
+    await desk.has("evicted.disk0", 6);
+    await cli.shows("virtx problem list -o json | grep -c disk_evicted", /^0/);
+  });
+
+  await t.step("without monitors, guests go on and other VMs work", async () => {
+    const vm = await desk.create("steady", "--start");
+    await desk.create("late");
+    {
+      using _away = ceph.freeze("mon.a");
+      await cli.shows("virtx problem list -o json", /pool rbd:..vms cannot be used/);
+      await desk.write(1, vm, 7);
+      await desk.refuses("virtx vm start late", /Ceph does not answer|no Ceph monitor answers/);
+      await virtx(
+        "vm create --name plain --cpu-model maximum --memory 64MiB --image small --start",
+        "vm kill plain --yes",
+      );
+    }
+    await cli.shows("virtx storage check vms && echo usable", /^usable$/m);
+    await desk.has("steady.disk0", 7);
+  });
+
+  await t.step("a guest that is paused for a snapshot goes on after virtxd is killed", async () => {
+    const vm = await desk.create("still", "--disk size=16MiB,pool=vms --start");
+    const daemon = await cluster.startDaemon(1, { env: { VIRTX_TEST_STOP_AT: "guest.paused" } });
+    const taking = awaitedLater(cli.sh("virtx snapshot create still one"));
+    await daemon.says("halted at a fault point");
+    await cluster.killDaemon(1);
+    await cluster.startDaemon(1);
+    await taking;
+    await cli.shows(`virsh domstate ${vm}`, /running/);
+    await virtx("snapshot create still one");
+  });
+});
+
+Deno.test("HA leaves a partitioned host alone, and a frozen guest cannot write after its restart", async () => {
+  await using lab = await TestLab.up({ hosts: 2, sanlock: true });
+  const ceph = await Ceph.ofLab(lab.lab.record), old = lab.host(2);
+  await using cluster = await LabCluster.start(lab, {
+    args: ["--lease-io-timeout", "4", "--ha-cold-start", "0s"],
+  });
+  const desk = await CephDesk.set(cluster, ceph);
+  await untilJoined(cluster);
+  const vm = await desk.create("web", "--start");
+  await desk.cli.must("virtx ha enable web --accept-no-watchdog && virtx vm migrate web --host virt2");
+  {
+    await using _apart = await partition([lab.host(1)], [old]);
+    await untilShown(cluster, 1, cluster.uuid(2), { state: "isolated" });
+    await desk.write(2, vm, 1);
+    await desk.has("web.disk0", 1);
+  }
+  await cluster.complete(240_000);
+  // These stay frozen, so that nothing but Ceph can stop the old guest.
+  using _daemon = cluster.freezeDaemon(2);
+  await using _sanlock = await freeze(old, "sanlock"), _serf = await freeze(old, "serf");
+  {
+    await using _guest = await freeze(old, { guest: vm });
+    await untilShown(cluster, 1, vm, { state: "running", host: cluster.uuid(1) });
+    await desk.has("web.disk0", 1);
+    await desk.write(1, vm, 2);
+  }
+  await desk.io(2, vm, ["aio_write -P 3 1M 1M"]);
+  await delay(15_000);
+  await desk.has("web.disk0", 2);
+});

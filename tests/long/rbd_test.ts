@@ -1,0 +1,270 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import assert from "node:assert/strict";
+import { DRY_RUN } from "../../lib/model/dry_run.ts";
+import { parsePoolUrl } from "../../lib/model/network_pool.ts";
+import { awaitedLater } from "../../lib/std/background.ts";
+import { forEachConcurrently } from "../../lib/std/concurrently.ts";
+import { delay } from "../../lib/std/delay.ts";
+import { once } from "../../lib/std/once.ts";
+import { settlesWithin } from "../../lib/std/timeout.ts";
+import type { NewDisk } from "../../lib/storage/drivers/driver.ts";
+import type { RbdFence } from "../../lib/storage/drivers/rbd/fence.ts";
+import { must } from "../../scripts/command.ts";
+import { Ceph, CEPH_POOL, RBD } from "../../scripts/lab/ceph.ts";
+import { until } from "../../scripts/lab/until.ts";
+import { driverContract } from "../support/driver_contract.ts";
+import { diskAt, SharedStorage } from "../support/shared_storage.ts";
+import { deleteDisk, fixedKeys } from "../support/storage_drivers.ts";
+import { seededRandom } from "../support/virtual_time.ts";
+import { numberedUuid } from "../support/vm_info.ts";
+import { RbdWriter } from "./support/rbd_writer.ts";
+
+/** The RBD driver on a real Ceph, without hosts. VIRTX_TEST_ROUNDS changes the number of take-overs. */
+const ROUNDS = Number(Deno.env.get("VIRTX_TEST_ROUNDS") ?? 200);
+const VM = numberedUuid(1);
+
+const cluster = once(async () => {
+  const ceph = await Ceph.start({ hostname: "127.0.0.1", port: 3300 });
+  await ceph.addPool();
+  return ceph;
+});
+Deno.test.afterAll(async () => await (await cluster())[Symbol.asyncDispose]());
+
+/** librbd and the cluster outlast each test. */
+function test(name: string, fn: (ceph: Ceph) => Promise<void>): void {
+  Deno.test(name, { sanitizeResources: false, sanitizeOps: false }, async () => await fn(await cluster()));
+}
+
+async function hostOn(ceph: Ceph, n = 1) {
+  const held = new AsyncDisposableStack(), shared = held.use(await SharedStorage.create());
+  const storage = shared.storage({
+      hostUuid: numberedUuid(n),
+      scratch: `${shared.root}/scratch`,
+      trashMs: 3_600_000,
+    }),
+    { disks } = storage;
+  storage.network.useKeys(fixedKeys(ceph.login));
+  held.use(storage.network.drivers);
+  const create = async (name: string, more: Partial<NewDisk> = {}): Promise<string> => {
+    const disk = { ...diskAt(`${RBD}/${name}`), ...more }, created = await disks.plan(disk, "tag");
+    await disks.provision(created, disk);
+    await disks.commit(created);
+    return disk.path;
+  };
+  return Object.assign(held, { shared, storage, create, native: await disks.native(RBD) });
+}
+
+driverContract("rbd", cluster);
+
+const FAULTS = ["frozen", "partitioned", "powered off"] as const;
+
+/** A guest is lost in the middle of a write, another host starts one, and the first comes back. */
+async function hasTwoWriters(
+  ceph: Ceph,
+  name: string,
+  fault: typeof FAULTS[number],
+  hasLock: boolean,
+  guards: { record(): Promise<unknown>; seize(): Promise<unknown> },
+): Promise<boolean> {
+  await using old = await RbdWriter.open(ceph, name);
+  await guards.record();
+  if (hasLock) assert.ok(await old.does("write -P 1 0 8k"));
+  await using away = new AsyncDisposableStack();
+  away.use(fault === "frozen" ? old.freeze() : await old.partition());
+  const late = awaitedLater(old.does("write -P 2 0 4k"));
+  await delay(50);
+  if (fault === "powered off") await old[Symbol.asyncDispose]();
+  await guards.seize();
+  await using next = await RbdWriter.open(ceph, name);
+  assert.ok(!hasLock || await next.does("read -P 1 4k 4k"), "an acknowledged write is lost");
+  assert.ok(await next.does("write -P 3 0 8k"));
+  await away.disposeAsync();
+  // An evicted client gets an error, or waits for the lock for ever.
+  const hasWritten = await settlesWithin(hasLock ? 60_000 : 8_000, late) && await late;
+  return hasWritten || !await next.does("read -P 3 0 8k");
+}
+
+test(`fence: one writer in ${ROUNDS} take-overs from frozen, partitioned and powered-off guests`, async (ceph) => {
+  await using one = await hostOn(ceph, 1), two = await hostOn(ceph, 2);
+  await forEachConcurrently(8, Array(ROUNDS).keys(), async (round) => {
+    const name = `round${round}`, path = await one.create(name), fault = FAULTS[round % 3] ?? "frozen";
+    const guards = {
+      record: () => one.native.fence.record(path, VM),
+      seize: () => two.native.fence.seize(path, VM),
+    };
+    assert.equal(await hasTwoWriters(ceph, name, fault, round % 4 !== 0, guards), false, `${name}: ${fault}`);
+  });
+});
+
+test("fence: a guest that Ceph has forgotten is evicted, and writes again if either guard is removed", async (ceph) => {
+  await using one = await hostOn(ceph, 1), two = await hostOn(ceph, 2);
+  const results = await Promise.all(["both", "record", "seize"].map(async (name) => {
+    const path = await one.create(name);
+    return await hasTwoWriters(ceph, name, "frozen", false, {
+      record: async () => name !== "seize" && await one.native.fence.record(path, VM),
+      async seize() {
+        const isUnseen = () =>
+          two.native.fence.seize(path, "another VM", DRY_RUN).then(() => true, () => undefined);
+        await until("its watch to expire", isUnseen, 120_000, 1_000);
+        if (name !== "record") await two.native.fence.seize(path, VM);
+      },
+    });
+  }));
+  assert.deepEqual(results, [false, true, true]);
+});
+
+test("fence: strangers are left alone, and an eviction lasts until its host has ended the guest", async (ceph) => {
+  await using one = await hostOn(ceph, 1), two = await hostOn(ceph, 2);
+  const path = await one.create("lasting");
+  await using guest = await RbdWriter.open(ceph, "lasting");
+  await assert.rejects(two.native.fence.seize(path, VM, DRY_RUN), /Ceph client 127.* has it open/);
+  const [client = ""] = await one.native.fence.record(path, VM);
+  await assert.rejects(two.native.fence.seize(path, numberedUuid(2), DRY_RUN), /has it open/);
+  assert.ok(await guest.does("write 0 4k"));
+  await ceph.run("ceph", "osd", "blocklist", "add", client); // for an hour
+  await two.native.fence.seize(path, VM);
+  await using next = await RbdWriter.open(ceph, "lasting");
+  assert.ok(await next.does("write 0 4k"));
+  assert.ok((await one.native.fence.evicted(RBD)).has(client));
+  const daysLeft = async (): Promise<number> => {
+    const [, end = ""] =
+      new RegExp(`${client} (\\S+)`).exec(await ceph.run("ceph", "osd", "blocklist", "ls")) ?? [];
+    return Math.round((Date.parse(end) - Date.now()) / 86_400_000);
+  };
+  await two.native.fence.release(path, VM, () => Promise.resolve(true));
+  await one.native.fence.release(path, VM, () => Promise.resolve(false));
+  const fence = one.native.fence as RbdFence, later = performance.now() + 7_200_000;
+  await fence.sweep(RBD, later);
+  assert.equal(await daysLeft(), 3_650);
+  await one.native.fence.release(path, VM, () => Promise.resolve(true));
+  await fence.sweep(RBD);
+  assert.ok((await fence.evicted(RBD)).has(client));
+  await fence.sweep(RBD, later);
+  assert.ok(!(await fence.evicted(RBD)).has(client));
+});
+
+test("data: copies, linked clones and increments have what the guest wrote and discarded", async (ceph) => {
+  await using host = await hostOn(ceph);
+  const { shared, storage, native: { snapshots, trash } } = host, file = shared.at("/vms/ds/data.raw");
+  await Deno.writeFile(file, new Uint8Array(16 << 20).fill(7));
+  const source = await host.create("copy", { source: "/vms/ds/data.raw" });
+  await host.create("", { source, path: "/vms/ds/back.raw" });
+  await must(["cmp", file, shared.at("/vms/ds/back.raw")]);
+  const staged = await storage.contents.ofDisk("/vms/ds/data.raw", []);
+  const path = await host.create("linked", { staged, image: "data", linked: true, size: 4_200 });
+  await using guest = await RbdWriter.open(ceph, "linked");
+  const store = await storage.backups(), random = seededRandom(1), { signal } = new AbortController();
+  let base: string | undefined;
+  for (let n = 0; n < 6; n++) {
+    await snapshots.take(path, `s${n}`);
+    const content = await snapshots.content(path, `s${n}`);
+    const image = await store.createImage(
+      { pool: "/vms", vm: VM, name: `20260101-00000${n}` },
+      0,
+      content.bytes,
+      base,
+    );
+    await (base
+      ? image.fillRanges(content, snapshots.changes(path, `s${n - 1}`, `s${n}`), signal)
+      : image.fill(content, signal));
+    await must([
+      "qemu-img",
+      "compare",
+      base = image.file,
+      `rbd:${CEPH_POOL}/linked@s${n}:conf=${ceph.config}`,
+    ], { timeoutMs: 600_000 });
+    // First objects that only the parent has: a whole one, an end, and a middle.
+    const commands = n === 0
+      ? ["discard 0 4M", "discard 6M 2M", "discard 9M 1M", "write 4095M 2M"]
+      : Array.from({ length: 8 }, (_, at) =>
+        `${["write -P " + (8 * n + at), "discard", "write -z -u"][Math.floor(3 * random())]} ${
+          512 * Math.floor(40_000 * random())
+        } ${512 << Math.floor(15 * random())}`);
+    for (const command of commands) assert.ok(await guest.does(command), command);
+  }
+  const parent = `${RBD}/${
+    (await host.native.volumes(RBD)).find(({ name }) => name.startsWith("_image.data."))?.name
+  }`;
+  await assert.rejects(
+    trash.put({ path: parent, mark: await storage.disks.mark(parent) ?? assert.fail() }),
+    /linked clones need it/,
+  );
+});
+
+test("data: the trash restores an image with its snapshots, never over another, and empties it", async (ceph) => {
+  await using host = await hostOn(ceph);
+  const { storage, native } = host, path = await host.create("deleted"), id = numberedUuid(1);
+  const marked = async () => ({ path, mark: await storage.disks.mark(path) ?? assert.fail() }),
+    first = await marked();
+  await native.snapshots.take(path, "kept");
+  await deleteDisk(storage, path, first.mark);
+  await ceph.run("rbd", "trash", "purge", CEPH_POOL);
+  await host.create("deleted");
+  await assert.rejects(storage.trash.restore(id), /exists/);
+  await native.trash.put(await marked());
+  await assert.rejects(
+    storage.trash.restore(id, () => Promise.reject(new Error("not defined"))),
+    /not defined/,
+  );
+  assert.equal(await native.trash.find(first), "trashed");
+  assert.deepEqual(await storage.trash.restore(id), [path]);
+  assert.deepEqual(await native.snapshots.list(path), ["kept"]);
+  await deleteDisk(storage, path, first.mark);
+  await storage.trash.empty(id);
+  assert.equal(await native.trash.find(first), undefined);
+});
+
+test("faults: each wrong login names its cause", async (ceph) => {
+  await using host = await hostOn(ceph);
+  const { native } = host, { url, key } = ceph.login, pool = parsePoolUrl(url);
+  const weak = (await ceph.run(
+    "ceph",
+    "auth",
+    "get-or-create-key",
+    "client.weak",
+    "mon",
+    "profile rbd",
+    "osd",
+    "allow rwx",
+  ))
+    .trim();
+  assert.match(await native.probe(pool, key), /^[0-9a-f-]{36}$/);
+  await assert.rejects(native.probe(pool, weak), /rejects the key of client.virtx/);
+  for (const bad of ["A".repeat(40), "/".repeat(40), key.slice(0, 20)]) {
+    await assert.rejects(native.probe(pool, bad), /key/);
+  }
+  await assert.rejects(native.probe({ ...pool, user: "weak" }, weak), /profile rbd/);
+  await assert.rejects(native.probe({ ...pool, path: "rbd://none" }, key), /has no pool "none"/);
+  await assert.rejects(native.probe({ ...pool, id: VM }, key), /belong to Ceph cluster/);
+});
+
+test("faults: it outlasts silent monitors, silent OSDs and a full pool", async (ceph) => {
+  await using host = await hostOn(ceph);
+  const { storage, native } = host, path = await host.create("filler");
+  const free = () => native.report(RBD).then(({ space }) => space?.free, () => undefined);
+  for (const daemon of ["mon.a", "osd.0"]) {
+    await until("the pool to answer", free, 120_000, 1_000);
+    using _away = ceph.freeze(daemon);
+    const asked = Array.from(
+      { length: 40 },
+      (_, at) => daemon === "osd.0" && at % 2 ? native.snapshots.take(path, `s${at}`) : native.report(RBD),
+    );
+    await Promise.all(asked.map((one) => assert.rejects(one, /does not answer|no Ceph monitor answers/)));
+  }
+  await until("the pool to answer", free, 120_000, 1_000);
+  assert.equal((await native.report(RBD)).trouble, undefined);
+  await ceph.run("ceph", "osd", "pool", "set-quota", CEPH_POOL, "max_bytes", "1");
+  await until(
+    "the pool to be full",
+    async () => (await ceph.run("ceph", "health")).includes("full") || undefined,
+    120_000,
+    1_000,
+  );
+  assert.equal(await free(), 0);
+  await assert.rejects(host.create("more"), /quota/);
+  await native.fence.seize(path, VM);
+  const mark = await storage.disks.mark(path) ?? assert.fail();
+  await deleteDisk(storage, path, mark);
+  await storage.trash.empty(numberedUuid(1));
+  assert.equal(await native.trash.find({ path, mark }), undefined);
+});
