@@ -9,7 +9,7 @@ import { ServingGuest } from "../lab/support/serving_guest.ts";
 import { TestLab } from "../lab/support/test_lab.ts";
 import { CREATE } from "./support/desk.ts";
 import { HaLab } from "./support/ha_lab.ts";
-import { setUpForNetworks } from "./support/network_lab.ts";
+import { confinedAgent, setUpForNetworks } from "./support/network_lab.ts";
 
 /** Configures a guest's NIC with nothing but what DHCP tells it. */
 async function lease(guest: ServingGuest, device: string = "eth0"): Promise<void> {
@@ -142,12 +142,10 @@ Deno.test("guests on a managed network, across two hosts", async (t) => {
   });
 });
 
-Deno.test("HA restarts a VM with its address and its rules", async () => {
+Deno.test("HA restarts a VM with its address and its rules, on a host with a confined agent", async () => {
   await using ha = await HaLab.up({ hosts: 2, writers: [], watchdog: false });
-  await using agents = new AsyncDisposableStack();
-  for (const n of [1, 2]) {
-    agents.use(await HostProcess.spawn(ha.host(n), ["virtxd", "--network-agent"], { log: "agent" }));
-  }
+  await using _lost = await HostProcess.spawn(ha.host(2), ["virtxd", "--network-agent"], { log: "agent" });
+  await using _confined = await confinedAgent(ha.host(1));
   const cli = await CliHost.set(ha.cluster, 1);
   await cli.must("virtx network create lan && virtx firewall create db --in tcp:5432");
   await cli.shows("virtx network check lan", /works on 2/);
@@ -166,4 +164,8 @@ Deno.test("HA restarts a VM with its address and its rules", async () => {
   );
   assert.ok(rules.includes("dport 5432") && rules.includes(`ip saddr ${address} accept`), rules);
   await cli.shows("virtx vm guest get db", new RegExp(address));
+
+  using _hung = ha.hang(1);
+  await cli.must("nft flush ruleset");
+  await cli.shows("nft list ruleset", /dport 5432/);
 });
