@@ -28,6 +28,11 @@ const STATES = { known: ["established,related", "0x00100000"], invalid: ["invali
 const TAPS = `"${TAP_PREFIX}*"`, UPLINKS = `"${UPLINK_PREFIX}*"`, BRIDGES = `"${BRIDGE_PREFIX}*"`;
 const DISCOVERY = "nd-neighbor-solicit, nd-neighbor-advert, nd-router-solicit";
 const LISTENERS = "mld-listener-query, mld-listener-report, mld2-listener-report";
+const DHCP_REQUESTS = [
+  "ip daddr 255.255.255.255 udp dport 67 accept",
+  "ip6 daddr ff02::1:2 udp dport 547 accept",
+];
+const DHCP_REPLIES = "udp sport . udp dport { 67 . 68, 547 . 546 } accept";
 /** QEMU announces a migrated guest by RARP. */
 const RARP = "0x8035";
 /** Behind NAT a guest has its host's address, which storage servers and BMCs trust. */
@@ -80,42 +85,37 @@ function guestChains({ networks, groups, ports }: Plan, tracking: Tracking): rea
       ...groups.filter((name) => rules.has(name)).map((name) => `jump ${direction}-${name}`),
       "drop",
     ]);
+  // All bridges pass these hooks, so the host's own packets leave at the first rule.
   const dispatch = (key: string, verdict: (tap: typeof taps[number]) => string): readonly string[] => [
+    `${key} != ${TAPS} accept`,
+    `meta protocol ${PROBE_TYPE} drop`,
     ...anyOf(`${key} vmap`, taps.map((one) => `"${one.tap}" : ${verdict(one)}`), ""),
-    `${key} ${TAPS} drop`,
+    "drop",
   ];
+  // A group that this host does not know might have outbound rules.
+  const isLimited = ({ groups }: Port): boolean =>
+    groups.some((name) => limitsOut.has(name) || !rules.has(name));
+  const guarded = dispatch(
+    "iifname",
+    ({ network, port, subnets }) => network.guard ? `jump ${chain(guard(port, subnets))}` : "accept",
+  );
+  const outbound = dispatch(
+    "iifname",
+    ({ port, network, subnets }) =>
+      !isLimited(port) ? "accept" : filter(port, "out", [
+        ...DHCP_REQUESTS,
+        ...network.driver === "overlay" ? subnets.map(gatewayServices) : [],
+      ]),
+  );
+  const inbound = dispatch(
+    "oifname",
+    ({ port }) => port.groups.length === 0 ? "accept" : filter(port, "in", [DHCP_REPLIES]),
+  );
   const hooks = [
-    hook("guard", "filter hook prerouting priority -300", [
-      `iifname ${TAPS} ether type ${PROBE_TYPE} drop`,
-      ...dispatch(
-        "iifname",
-        ({ network, port, subnets }) => network.guard ? `jump ${chain(guard(port, subnets))}` : "accept",
-      ),
-    ]),
+    hook("guard", "filter hook prerouting priority -300", guarded),
     // Both kinds of tracking have seen the packet by priority 10.
-    hook(
-      "from-guest",
-      "filter hook prerouting priority 10",
-      dispatch("iifname", ({ port, network, subnets }) =>
-        // A group that this host does not know might have outbound rules.
-        !port.groups.some((name) => limitsOut.has(name) || !rules.has(name))
-          ? "accept"
-          : filter(port, "out", [
-            "ip daddr 255.255.255.255 udp dport 67 accept",
-            "ip6 daddr ff02::1:2 udp dport 547 accept",
-            ...network.driver === "overlay" ? subnets.map(gatewayServices) : [],
-          ])),
-    ),
-    hook("to-guest", "filter hook postrouting priority 0", [
-      `oifname ${TAPS} ether type ${PROBE_TYPE} drop`,
-      ...dispatch(
-        "oifname",
-        ({ port }) =>
-          port.groups.length === 0
-            ? "accept"
-            : filter(port, "in", ["udp sport . udp dport { 67 . 68, 547 . 546 } accept"]),
-      ),
-    ]),
+    ...ports.some(isLimited) ? [hook("from-guest", "filter hook prerouting priority 10", outbound)] : [],
+    hook("to-guest", "filter hook postrouting priority 0", inbound),
     // Every host is the gateway, with the same addresses, so each may only talk to its own guests.
     hook("to-host", "filter hook input priority 0", [
       `iifname ${UPLINKS} ether type != ${PROBE_TYPE} drop`,
@@ -143,6 +143,8 @@ function guard({ mac, index }: Port, subnets: readonly Subnet[]): readonly strin
   const advert = "icmpv6 type nd-neighbor-advert";
   const target = (address: string): string => `0x${BigInt(`0b${addressBits(address)}`).toString(16)}`;
   return [
+    // The common case comes first.
+    ...v4 ? [`ether saddr ${mac} ether type ip ip saddr ${v4} ip protocol 6 accept`] : [],
     `ether saddr != ${mac} drop`,
     `ether type != { ip, ip6, arp, ${RARP} } drop`,
     "udp dport { 68, 546 } drop",
@@ -188,22 +190,26 @@ function hostChains(plan: Plan, routes: readonly string[], tracking: Tracking): 
     "meta mark set meta mark & 0xffcfffff",
     ...Object.values(STATES).map(([state, bit]) => `ct state ${state} meta mark set meta mark | ${bit}`),
   ];
+  const tunnelled = (key: string, verdict: string): readonly string[] =>
+    anyOf(
+      `${key} != ${BRIDGES} udp dport ${VXLAN_PORT} @th,96,24`,
+      overlays.map(({ id }) => `${id}`),
+      verdict,
+    );
   const translated = overlays.filter(({ nat }) => nat);
   return [
     block("chain from-member", [...ranges("saddr", hosts, "accept"), "drop"]),
     block("chain to-outside", [...ranges("daddr", [...PRIVATE, ...routes], "drop"), "accept"]),
+    // Each flow of a guest has its own source port, and would take two entries of the host's table.
+    hook("tunnel-in", "filter hook prerouting priority -300", tunnelled("iifname", "notrack")),
+    hook("tunnel-out", "filter hook output priority -300", tunnelled("oifname", "notrack")),
     hook("to-host", "filter hook input priority -10", [
-      ...anyOf(
-        `iifname != ${BRIDGES} udp dport ${VXLAN_PORT} @th,96,24`,
-        overlays.map(({ id }) => `${id}`),
-        "jump from-member",
-      ),
+      ...tunnelled("iifname", "jump from-member"),
       `iifname != ${BRIDGES} accept`,
       ...overlays.flatMap((network) =>
         [
           "ct direction reply accept",
-          "ip daddr 255.255.255.255 udp dport 67 accept",
-          "ip6 daddr ff02::1:2 udp dport 547 accept",
+          ...DHCP_REQUESTS,
           `icmpv6 type { ${DISCOVERY} } accept`,
           ...subnetsOf(network).flatMap((subnet) => [
             gatewayServices(subnet),
