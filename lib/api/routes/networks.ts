@@ -5,7 +5,6 @@ import { respondEmpty, respondJson } from "../../http/respond.ts";
 import { addWarning } from "../../http/warning.ts";
 import { orRefusal, VirtxError } from "../../model/error.ts";
 import { bridgeOf } from "../../model/network.ts";
-import { visibleHosts } from "../../model/principal.ts";
 import type { Administration, AskHosts, Change } from "../../network/administration.ts";
 import type { Networks } from "../../network/networks.ts";
 import { tagOf } from "../../registry/cluster_objects.ts";
@@ -118,16 +117,12 @@ export function addNetworkOperations(endpoints: Endpoints, o: NetworkRoutesOptio
   endpoints.add({
     ...reading,
     id: "NetworkGet",
-    isFiltered: true,
     path: "/networks/{name}",
     summary: "Get a managed network",
     answers: { 200: { description: "The network", schema: Shown, headers } },
-  }, async ({ name, exchange: { principal } }) => {
+  }, async ({ name }) => {
     const network = await administer((all) => all.network(name));
-    return tagged(
-      network,
-      shown(visibleHosts(principal) ? { ...network, uplinks: {}, isolated: [] } : network),
-    );
+    return tagged(network, shown(network));
   });
 
   endpoints.add(

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { Cluster } from "../../client/cluster.ts";
 import { findVm } from "../../client/directory.ts";
-import { VirtxError } from "../../model/error.ts";
+import { orRefusal, VirtxError } from "../../model/error.ts";
 import { reachableAddresses } from "../../model/guest.ts";
 import { networkOf } from "../../model/network.ts";
 import { isUuid } from "../../model/uuid.ts";
@@ -52,11 +52,13 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
 /** Only its own host reaches a guest on an overlay. Undefined if no jump is needed. */
 async function jumpHost(cluster: Cluster, uuid: string, nic: Net | undefined): Promise<string | undefined> {
   const name = nic && networkOf(nic);
-  if (!name || (await cluster.call("GET /networks/{name}", { name })).driver !== "overlay") return undefined;
+  // A token for certain hosts may not read networks.
+  const network = name && await orRefusal(cluster.call("GET /networks/{name}", { name }));
+  if (!network || network instanceof VirtxError || network.driver !== "overlay") return undefined;
   const { api, def } = await cluster.call("GET /hosts/{uuid}", { uuid });
   const host = URL.parse(api ?? "")?.hostname; // a host that is alone announces none
   const isHere = ownAddresses().some(({ address, device }) =>
-    host ? bracketed(address) === host : device === nic.name
+    host ? bracketed(address) === host : device === network.bridge
   );
   return isHere ? undefined : /^[\w[][\w.:\]-]*$/.exec(host ?? def.name)?.[0];
 }
