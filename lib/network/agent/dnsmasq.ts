@@ -3,6 +3,7 @@ import { VirtxError } from "../../model/error.ts";
 import { bridgeOf } from "../../model/network.ts";
 import { spawnTool } from "../../posix/run_tool.ts";
 import { bracketed } from "../../std/address.ts";
+import { awaitedLater } from "../../std/background.ts";
 import { isSameData } from "../../std/json.ts";
 import { GATEWAY_INDEX, type Plan, type Port, subnetsOf } from "../plan.ts";
 import { TOOLS } from "../tools.ts";
@@ -97,7 +98,7 @@ export class Dnsmasq implements AsyncDisposable {
       await child.status;
       return last.trim();
     };
-    this.#running = { child, ended: follow() };
+    this.#running = { child, ended: awaitedLater(follow()) };
     const failure = await Promise.race([started.promise, this.#running.ended]);
     if (failure !== undefined) throw new VirtxError("conflict", failure || "dnsmasq does not start");
   }
