@@ -78,6 +78,7 @@ import { addPage } from "./routes/page.ts";
 import { addSessionOperations } from "./routes/sessions.ts";
 import { Sessions } from "./pipeline/sessions.ts";
 import { addStorageOperations, type NetworkPoolUseCases } from "./routes/storage.ts";
+import { addStackOperations, type StackUseCases } from "./routes/stacks.ts";
 import { type AccessUseCases, addTokenOperations } from "./routes/tokens.ts";
 import { TokenGuard } from "./pipeline/token_guard.ts";
 import type { StoredData } from "../vm/ownership/stored_data.ts";
@@ -138,6 +139,7 @@ export interface ApiOptions extends ServiceOptions {
   readonly poolProbe?: PoolChecking["probe"];
   /** Without it, there are no presets and no catalogue. */
   readonly defaults?: DefaultsUseCases;
+  readonly stacks?: StackUseCases;
   readonly objects?: readonly ServedKind[];
   /** Without it, the memory of guests cannot be dumped. */
   readonly dump?: DumpUseCase;
@@ -301,6 +303,7 @@ export function createApp(o: ApiOptions): Api {
   if (o.defaults) addDefaultsOperations(endpoints, o.defaults);
   for (const kind of o.objects ?? []) addObjectOperations(endpoints, kind, { ...o, forwarder });
   if (o.networks) addNetworkOperations(endpoints, { ...o, networks: o.networks, forwarder });
+  if (o.stacks) addStackOperations(endpoints, o.stacks);
   if (o.dump) addDumpOperation(endpoints, o.dump, tracking);
   if (o.usage) addUsageOperations(endpoints, { usage: o.usage, inventory });
   if (o.mappings) addMappingOperations(endpoints, o.mappings);

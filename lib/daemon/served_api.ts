@@ -111,6 +111,7 @@ export async function serveApi(
     dump: (uuid, mode) =>
       vms.dump(uuid, { directory: directories.stateFile(hostUuid, "dumps"), libc: parts.libc }, mode),
     mappings: () => parts.equipment.mappings(),
+    stacks: parts.objects.stacks,
     luns: vms.luns,
     volumePools: vms.volumePools,
     networkPools: vms.networkPools,

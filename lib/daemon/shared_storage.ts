@@ -16,6 +16,7 @@ import { machineRecords } from "../registry/machine_record.ts";
 import { FIREWALLS, type NetworkObjects, NETWORKS } from "../registry/network_objects.ts";
 import { NOTIFY_TARGETS } from "../registry/notify_targets.ts";
 import { ObjectCache } from "../registry/object_cache.ts";
+import { STACKS } from "../registry/stacks.ts";
 import { VOLUME_POOLS, volumePoolRecords } from "../registry/volume_pool_record.ts";
 import { inBackground } from "../std/background.ts";
 import { StorageMount } from "../storage/mount.ts";
@@ -52,6 +53,7 @@ export interface SharedStorage {
     readonly volumePools: ClusterObjects<typeof VOLUME_POOLS.absent>;
     readonly notifyTargets: ClusterObjects<typeof NOTIFY_TARGETS.absent>;
     readonly hostSettings: HostSettingsRecords;
+    readonly stacks: ClusterObjects<typeof STACKS.absent>;
     readonly defaults: ClusterObjects<Defaults>;
   };
 }
@@ -124,6 +126,7 @@ export async function openStorage(
     networks: new ClusterObjects(NETWORKS, store),
     firewalls: new ClusterObjects(FIREWALLS, store),
     hostSettings: new ClusterObjects(HOST_SETTINGS, store),
+    stacks: new ClusterObjects(STACKS, store),
     defaults: new ClusterObjects(DEFAULTS, store),
   };
   const storage = new Storage({

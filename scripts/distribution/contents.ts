@@ -45,6 +45,7 @@ const PRINTED: Readonly<Record<string, readonly string[]>> = {
   "/usr/share/zsh/vendor-completions/_virtx": ["completion", "zsh"],
   "/usr/share/zsh/site-functions/_virtx": ["completion", "zsh"],
   "/usr/share/man/man1/virtx.1.gz": ["man"],
+  [`${SHARE}/apply.schema.json`]: ["schema"],
   [`${DOCUMENTS}/copyright`]: ["licences"],
 };
 

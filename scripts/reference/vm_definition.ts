@@ -4,7 +4,7 @@ import { hyphenated } from "../../lib/model/words.ts";
 import { code, page, table } from "./markdown.ts";
 
 /** API fields that definition files spell differently. */
-const FILE_KEYS: Readonly<Record<string, string>> = {
+export const FILE_KEYS: Readonly<Record<string, string>> = {
   cpudef: "cpus",
   vlanid: "vlan",
   total: "size",

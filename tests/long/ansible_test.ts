@@ -19,16 +19,16 @@ Deno.test("Ansible creates and starts a VM by the example, and then has it in it
   for (const name of ["vm.yml", "inventory.sh"]) {
     await host.install(`${ROOT}/scripts/distribution/ansible/${name}`, `/tmp/${name}`);
   }
-  await sh(`virtxd init --force; virtx token create ansible --role operator --quiet >token
-    curl -fs --unix-socket /run/virtxd/virtxd.sock http://localhost/cluster/authority >authority.pem`);
-  const play = (name: string) =>
-    sh(`VIRTX_TOKEN=$(cat token) ansible-playbook vm.yml -e api=https://${host.address}:8080 \
-      -e authority=authority.pem -e vm_name=${name}`);
+  await sh("virtxd init --force");
+  const play = (name: string) => sh(`ansible-playbook vm.yml -e vm_name=${name}`);
   await sh(
     `virtx vm create --name web10 --memory 64MiB --disk size=1MiB --custom role=web --custom 'note=${HOSTILE}'`,
   );
 
-  assert.match(await play("web1"), /changed=2 .* failed=0/);
+  assert.match(await play("web1 --check"), /\+ vm\/web1[^]*changed=1 .* failed=0/);
+  assert.match(await play("web1"), /\+ vm\/web1[^]*changed=1 .* failed=0/);
+  await sh("virtx vm update web1 --custom role=db");
+  assert.match(await play("web1"), /custom role[^]*changed=1 .* failed=0/);
   assert.match(await play("web1"), /changed=0 .* failed=0/);
   const listed = (pattern: string) => sh(`ansible -i inventory.sh --list-hosts '${pattern}'`);
   assert.deepEqual((await listed("custom_role_web")).match(/\w+$/gm), ["web1", "web10"]);

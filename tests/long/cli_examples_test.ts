@@ -21,6 +21,9 @@ const PREPARATIONS: Readonly<Record<string, readonly string[]>> = {
   "vm import": [
     `echo "<domain type='qemu'><name>old1</name><memory>65536</memory><os><type>hvm</type></os></domain>" > old1.xml`,
   ],
+  "apply": [
+    "echo '{name: applied, memory: 64MiB, cpus: {model: maximum}, disks: [{size: 1MiB}]}' > site.yaml",
+  ],
   "vm clone": ["virtx vm kill -y web2"],
   "vm move-disk": ["virtx vm move-disk web2 web2.qcow2 /vms/ds/web2/disk0.qcow2"],
   "vm sparsify": ["virtx vm kill -y web2"],

@@ -154,6 +154,7 @@ Deno.test("a dry run changes nothing, and is refused like its change", async (t)
     await passes("DELETE /uploads");
     await passesOnce("DELETE /images/plain", null, /no_such_image/);
     await passes("PUT /defaults/presets/big", { flags: { cpus: ["4"] } });
+    await passes("PUT /stack-members/preset%2Fbig", { stack: "shop" });
     await passesOnce("DELETE /defaults/presets/big", null, /there is none/);
     await passes("PUT /defaults/offers/%2Fvms%2Fds%2Fa.iso");
     await passesOnce("DELETE /defaults/offers/%2Fvms%2Fds%2Fa.iso", null, /no such offer/);

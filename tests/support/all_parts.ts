@@ -25,6 +25,7 @@ import { NOTIFY_TARGETS } from "../../lib/registry/notify_targets.ts";
 import { VOLUME_POOLS } from "../../lib/registry/volume_pool_record.ts";
 import type { ConsoleUseCases } from "../../lib/vm/guest/consoles.ts";
 import type { ScreenUseCases } from "../../lib/vm/guest/screens.ts";
+import type { StackUseCases } from "../../lib/api/routes/stacks.ts";
 import type { UsageUseCases } from "../../lib/api/routes/usage.ts";
 import type { DiskUseCases } from "../../lib/vm/interfaces/disk_use_cases.ts";
 import type {
@@ -77,6 +78,7 @@ export const ALL_PARTS = {
   hosts: {} as HostUseCases,
   arrivals: {} as MigrationTargetUseCases,
   consoles: {} as ConsoleUseCases,
+  stacks: {} as StackUseCases,
   usage: {} as UsageUseCases,
   screens: {} as ScreenUseCases,
   admission: {} as Admission,

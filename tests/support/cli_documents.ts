@@ -134,6 +134,14 @@ image catalogue list => 0.name=linux
 preset set small --cpus 2 => 0.flags.cpus.0=2
 storage offer /vms/ds/a.iso /vms/ds/b.iso => length=2
 storage offer --withdraw /vms/ds/a.iso => 0.path=/vms/ds/b.iso
+export --kind preset => 0.kind=preset 0.name=small
+export $dir/files --kind preset => 0.name
+apply $dir/files => length=0
+preset delete small => 0.name=small
+apply $dir/files --dry-run => exit=2 0.action=create 0.state=unbegun
+apply $dir/files => 0.kind=preset 0.state=completed
+preset set small --cpus 2 => 0.name=small
+schema => definitions
 preset list => 0.name=small
 preset delete small => 0.name=small
 host list => 0.uuid

@@ -3,6 +3,7 @@ import type { Inventory } from "../../cluster/inventory/inventory.ts";
 import { invalidRequest } from "../../http/body.ts";
 import { respondJson } from "../../http/respond.ts";
 import { BACKUP_FIELDS, backupRuleOf, backupRuleProblem, DEFAULT_KEEP } from "../../model/backup.ts";
+import { JOB_DEFAULTS } from "../../model/backup_job.ts";
 import { VirtxError } from "../../model/error.ts";
 import { SHARED_ROOT } from "../../model/paths.ts";
 import { LABEL, LABEL_RULE } from "../../model/placement_rules.ts";
@@ -22,18 +23,6 @@ import { int32, text, timestamp, Uuid } from "../../wire/fields.ts";
 import * as z from "../../wire/zod.ts";
 import type { Endpoints } from "../pipeline/endpoints.ts";
 import { addObjectChange } from "../pipeline/object_change.ts";
-
-const DEFAULTS = {
-  exclude: [],
-  timezone: "UTC",
-  pool: SHARED_ROOT,
-  bandwidth: 0,
-  parallel: 1,
-  maxhosts: 0,
-  target: "",
-  enabled: true,
-  requested: 0,
-} as const;
 
 /** Strict, because a misspelt key would delete backups. */
 export const RETENTION_FIELDS = {
@@ -115,7 +104,7 @@ export function addBackupJobOperations(
     },
   }, (now, { name, body }) => {
     const keep = now || body.keep ? { ...now?.keep, ...body.keep } : { last: DEFAULT_KEEP };
-    const job = { ...DEFAULTS, ...now, ...body, name, keep } as StoredJob;
+    const job = { ...JOB_DEFAULTS, requested: 0, ...now, ...body, name, keep } as StoredJob;
     if (!job.selector || !job.schedule) {
       throw new VirtxError("invalid", "A new backup job needs a schedule, and a selector or all VMs");
     }

@@ -81,7 +81,8 @@ function hardwareFlags(input: Input): HardwareFlags | undefined {
     : undefined;
 }
 
-function plainFlags(input: Input): DefinitionFlags {
+/** The flags that need neither the cluster nor a file. */
+export function plainFlags(input: Input): DefinitionFlags {
   const fields = startFields(input), names = fields.map((text) => text.replace(/=.*/s, ""));
   return {
     name: input.string("name"),

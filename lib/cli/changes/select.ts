@@ -43,10 +43,21 @@ export async function selectVms(context: Context, input: Input): Promise<Selecti
     }
     return { cluster, directory, vms: [...vms.values()] };
   }
-  const query = parseSelector(selector, (ref) => ref);
-  const vms = await cluster.vms({ ...query, host: query.host && (await directory.host(query.host)).uuid });
+  const vms = await cluster.vms(await selectorQuery(cluster, input, directory.hosts));
   if (vms.length === 0 && !context.options.quiet) context.err.line(`No VM matches --selector ${selector}.`);
   return { cluster, directory, vms };
+}
+
+/** The filters of VmList that --selector stands for. None without that flag. */
+export async function selectorQuery(
+  cluster: Cluster,
+  input: Input,
+  hosts?: Directory["hosts"],
+): Promise<Readonly<Record<string, string>>> {
+  const query = input.flag("selector")
+    ? parseSelector(input.strings("selector").join(","), (ref) => ref)
+    : {};
+  return query.host ? { ...query, host: (await cluster.findHost(query.host, hosts)).uuid } : query;
 }
 
 /** The most operations that can be listed. Older ones are only found by their whole id. */

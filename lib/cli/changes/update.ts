@@ -13,7 +13,7 @@ import type { Vmdef } from "../../model/vm.ts";
 import type { Context } from "../core/command.ts";
 import { ExitCode } from "../core/exit_code.ts";
 import type { Input } from "../core/input.ts";
-import { diffDefinitions } from "../definition/diff.ts";
+import { diffDefinitions, type Difference } from "../definition/diff.ts";
 import { takenPaths } from "../definition/free_paths.ts";
 import { instant, instantOrNull } from "../output/human.ts";
 import { sanitize } from "../output/sanitize.ts";
@@ -105,15 +105,19 @@ export async function showOtherChanges(
 export function showDifferences({ out, options }: Context, before: Vmdef, after: Vmdef): boolean {
   const differences = diffDefinitions(before, after);
   if (options.quiet) return differences.length > 0;
+  printDifferences(out, differences);
+  return differences.length > 0;
+}
+
+export function printDifferences(out: Context["out"], differences: readonly Difference[], indent = ""): void {
   const { colours } = out;
   for (const { field, before, after } of differences) {
     const from = colours.paint(sanitize(before), "red");
     const to = colours.paint(sanitize(after), "green");
-    if (before === "") out.line(`${sanitize(field)}: added (${to})`);
-    else if (after === "") out.line(`${sanitize(field)}: removed (${from})`);
-    else out.line(`${sanitize(field)}: ${from} → ${to}`);
+    if (before === "") out.line(`${indent}${sanitize(field)}: added (${to})`);
+    else if (after === "") out.line(`${indent}${sanitize(field)}: removed (${from})`);
+    else out.line(`${indent}${sanitize(field)}: ${from} → ${to}`);
   }
-  return differences.length > 0;
 }
 
 /** Tells programs that an update has nothing to do. */

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { Command } from "../core/command.ts";
+import { APPLY_COMMANDS } from "./apply.ts";
 import { PLAN_COMMAND } from "./maintenance.ts";
 
 export const CONFIG_COMMANDS: readonly Command[] = [
@@ -47,6 +48,7 @@ export const CONFIG_COMMANDS: readonly Command[] = [
 
 /** Commands that are named by one word. */
 export const GENERAL_COMMANDS: readonly Command[] = [
+  ...APPLY_COMMANDS,
   PLAN_COMMAND,
   {
     path: ["audit"],

@@ -1,6 +1,35 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { ROLES } from "../../model/principal.ts";
-import type { Command } from "../core/command.ts";
+import type { Command, Flag } from "../core/command.ts";
+import { SELECTOR_FLAG } from "./common.ts";
+
+export const SCOPE_FLAGS: readonly Flag[] = [
+  {
+    ...SELECTOR_FLAG,
+    summary: "The scope as a selector: custom.team=blue,host=virt1,name=<part of the name>",
+  },
+  {
+    name: "vms",
+    value: "<name>",
+    summary: "An operator may only change VMs with this name; * is a wildcard",
+  },
+  {
+    name: "custom",
+    value: "<name=value>",
+    summary: "An operator may only change VMs with this custom field; new VMs get it",
+  },
+  {
+    name: "host",
+    value: "<host>",
+    kind: "host",
+    repeat: true,
+    summary: "Restrict it to one host: other hosts' resources cannot be seen or changed; also for viewers",
+  },
+  { name: "max-vms", value: "<number>", summary: "Quota: number of VMs in its scope" },
+  { name: "max-vcpus", value: "<number>", summary: "Quota: total vCPUs of these VMs" },
+  { name: "max-memory", value: "<size>", summary: "Quota: total memory, such as 64GiB" },
+  { name: "max-disk", value: "<size>", summary: "Quota: total size of writable disks, such as 2TiB" },
+];
 
 export const TOKEN_COMMANDS: readonly Command[] = [
   {
@@ -17,28 +46,7 @@ export const TOKEN_COMMANDS: readonly Command[] = [
     arguments: [{ name: "name", summary: "Who will use it, for the log and the operations", kind: "word" }],
     flags: [
       { name: "role", value: "<role>", choices: ROLES, summary: "viewer (the default), operator or admin" },
-      {
-        name: "vms",
-        value: "<name>",
-        summary: "An operator may only change VMs with this name; * is a wildcard",
-      },
-      {
-        name: "custom",
-        value: "<name=value>",
-        summary: "An operator may only change VMs with this custom field; new VMs get it",
-      },
-      {
-        name: "host",
-        value: "<host>",
-        kind: "host",
-        repeat: true,
-        summary:
-          "Restrict it to one host: other hosts' resources cannot be seen or changed; also for viewers",
-      },
-      { name: "max-vms", value: "<number>", summary: "Quota: number of VMs in its scope" },
-      { name: "max-vcpus", value: "<number>", summary: "Quota: total vCPUs of these VMs" },
-      { name: "max-memory", value: "<size>", summary: "Quota: total memory, such as 64GiB" },
-      { name: "max-disk", value: "<size>", summary: "Quota: total size of writable disks, such as 2TiB" },
+      ...SCOPE_FLAGS,
       {
         name: "certificate",
         value: "<file>",

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { Command } from "../core/command.ts";
 import { RUNSTATE_SYNONYMS, RUNSTATES } from "../core/runstates.ts";
-import { VM } from "./common.ts";
+import { SELECTOR_FLAG, VM } from "./common.ts";
 import { VM_DEFINITION_COMMANDS } from "./vm_definition.ts";
 import { VM_GUEST_COMMANDS } from "./vm_guest.ts";
 import { VM_RUN_COMMANDS } from "./vm_run.ts";
@@ -15,6 +15,7 @@ const VM_VIEW_COMMANDS: readonly Command[] = [
       "Works with any server, even while some hosts are unreachable. If the host of a VM is unreachable, " +
       'the state of the VM is "unknown", and its last known state is shown beside it.',
     flags: [
+      { ...SELECTOR_FLAG }, // a copy, since a list needs no --dry-run
       { name: "name", short: "n", value: "<text>", summary: "Only VMs with this in their name" },
       { name: "host", value: "<host>", kind: "host", summary: "Only VMs on this host" },
       {

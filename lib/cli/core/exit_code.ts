@@ -6,6 +6,8 @@ export const ExitCode = {
   ok: 0,
   /** The cluster refused or failed, or some of several changes failed. */
   refused: 1,
+  /** `apply --dry-run` has found differences. */
+  drift: 2,
   /** There is no such VM, host or operation. */
   notFound: 4,
   /** The VM's state does not allow it, somebody else changed it, or a name is taken or ambiguous. */
@@ -63,6 +65,7 @@ const BY_KIND: Readonly<Record<ErrorKind, ExitCode>> = {
 export const EXIT_CODE_MEANINGS: readonly (readonly [code: string, meaning: string])[] = [
   ["0", "done"],
   ["1", "the cluster refused or could not do it; or some of several failed"],
+  ["2", "apply --dry-run: the cluster differs from the files"],
   ["4", "there is no such VM, host or operation"],
   [
     "5",

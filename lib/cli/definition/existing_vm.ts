@@ -4,6 +4,7 @@ import { IMAGE_FIELD } from "../../model/image.ts";
 import { isBelow } from "../../model/paths.ts";
 import { matchDevices } from "../../model/same_devices.ts";
 import { withKeptSettings } from "../../model/settings.ts";
+import { STACK_FIELD } from "../../model/stack.ts";
 import { allDisks, type Disk, type Net, ownsStorage, type Vmdef } from "../../model/vm.ts";
 import { withOwnIdentity } from "./copy.ts";
 import { completeDisk, type DiskDraft } from "./disks.ts";
@@ -90,14 +91,16 @@ export class ExistingVm {
   complete(file: Vmdef, fileName: string | undefined): Vmdef {
     const old = this.#old;
     const def = withKeptSettings(this.#isCopyOf(fileName) ? this.#asCopy(file) : file);
-    const origin = old.custom.filter(({ name }) => name === IMAGE_FIELD);
-    const hasOrigin = def.custom.some(({ name }) => name === IMAGE_FIELD);
-    const originAt = old.custom.findIndex(({ name }) => name === IMAGE_FIELD);
+    const custom = [...def.custom];
+    for (const [at, field] of old.custom.entries()) {
+      const isOrigin = field.name === IMAGE_FIELD || field.name === STACK_FIELD;
+      if (isOrigin && custom.every(({ name }) => name !== field.name)) custom.splice(at, 0, field);
+    }
     return {
       ...def,
       nets: this.#nets(def),
       genid: def.genid === "auto" ? old.genid || "auto" : def.genid,
-      custom: hasOrigin ? def.custom : def.custom.toSpliced(originAt, 0, ...origin),
+      custom,
       // A description that repeats the name is stored as none.
       ...def.description === def.name && { description: undefined },
     };

@@ -1,32 +1,38 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { isScalar, LineCounter, parseDocument, visit, type YAMLError } from "yaml";
-import { placeAt, placeOf, SyntaxMistake, WHOLE } from "./syntax.ts";
+import { type Document, isScalar, parseAllDocuments, parseDocument, visit, type YAMLError } from "yaml";
+import { placeAt, SyntaxMistake, WHOLE } from "./syntax.ts";
 
 /** The most nodes that all aliases together can stand for. It prevents "billion laughs" attacks. */
 const MAX_ALIASED = 100;
+
+const OPTIONS = {
+  version: "1.2",
+  schema: "core",
+  merge: false,
+  uniqueKeys: false, // the library's check takes quadratic time
+  stringKeys: true,
+  prettyErrors: false,
+  logLevel: "error",
+} as const;
 
 /**
  * Parses YAML 1.2 with its core schema, in which `no` is a text. Only one document is allowed, with unique
  * keys that are texts, and without custom tags and merge keys.
  */
 export function parseYaml(text: string): unknown {
-  const lines = new LineCounter();
-  const document = parseDocument(text, {
-    version: "1.2",
-    schema: "core",
-    merge: false,
-    uniqueKeys: false, // the library's check takes quadratic time
-    stringKeys: true,
-    prettyErrors: false,
-    logLevel: "error",
-    lineCounter: lines,
-  });
+  return yamlValue(parseDocument(text, OPTIONS), text);
+}
+
+/** The documents of a stream, for {@link yamlValue}. */
+export function yamlDocuments(text: string): readonly Document[] {
+  return parseAllDocuments(text, OPTIONS);
+}
+
+/** @param text that the document is from @throws SyntaxMistake */
+export function yamlValue(document: Document, text: string): unknown {
   // Unknown tags are only warnings for the library.
   const [mistake] = [...document.errors, ...document.warnings];
-  if (mistake !== undefined) {
-    const { line, col } = lines.linePos(mistake.pos[0]);
-    throw new SyntaxMistake(placeOf(Math.max(1, line), Math.max(1, col)), inWords(mistake));
-  }
+  if (mistake !== undefined) throw new SyntaxMistake(placeAt(text, mistake.pos[0]), inWords(mistake));
   visit(document, {
     Map(_, { items }) {
       const seen = new Set<unknown>();

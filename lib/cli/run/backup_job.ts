@@ -1,12 +1,9 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import type { Cluster } from "../../client/cluster.ts";
 import { directoryOf, findVm } from "../../client/directory.ts";
 import type { BackupJob } from "../../model/api.gen.ts";
-import { enumName, Runstate } from "../../model/enums.ts";
-import { VirtxError } from "../../model/error.ts";
 import { eitherFlag, keepText, sharedSettings } from "../changes/backup_flags.ts";
 import { pathOfPool } from "../changes/disk_pools.ts";
-import { parseSelector } from "../changes/selector.ts";
+import { selectorOf, selectorText } from "../changes/stored_selector.ts";
 import type { Context } from "../core/command.ts";
 import { ExitCode } from "../core/exit_code.ts";
 import type { Input } from "../core/input.ts";
@@ -21,7 +18,9 @@ export async function set(context: Context, input: Input): Promise<ExitCode> {
     excluded = input.strings("exclude").filter((vm) => vm !== "none");
   const body = {
     ...sharedSettings(input),
-    selector: isAll === false ? await selectorOf(cluster, input.strings("selector").join(",")) : isAll && {},
+    selector: isAll === false
+      ? await selectorOf(await directoryOf(cluster), input.strings("selector").join(","))
+      : isAll && {},
     exclude: input.flag("exclude")
       ? await Array.fromAsync(excluded, async (vm) => (await findVm(cluster, vm)).uuid)
       : undefined,
@@ -48,7 +47,7 @@ export async function list({ cluster, printer, err, options }: Context): Promise
     name: ({ name }) => name,
     columns: [
       { heading: "NAME", text: ({ name }) => name },
-      { heading: "SELECTOR", text: selectorText, spare: 2 },
+      { heading: "SELECTOR", text: coverage, spare: 2 },
       { heading: "VMS", text: ({ vms }) => String(vms), right: true },
       { heading: "SCHEDULE", text: ({ schedule, timezone }) => `${schedule} ${timezone}` },
       { heading: "NEXT", text: ({ next }) => next ? instant(next) : "disabled" },
@@ -95,32 +94,6 @@ export async function remove({ cluster, printer }: Context, input: Input): Promi
   return ExitCode.ok;
 }
 
-async function selectorOf(cluster: Cluster, text: string): Promise<BackupJob["selector"]> {
-  const query = parseSelector(text, (ref) => ref),
-    { "custom.name": field, "custom.value": value = "" } = query;
-  return {
-    name: query.name,
-    host: query.host && (await (await directoryOf(cluster)).host(query.host)).uuid,
-    runstate: stateOf(query.runstate),
-    lastrunstate: stateOf(query.lastrunstate),
-    vlanid: countOf(query.vlanid, "vlanid in --selector"),
-    custom: field === undefined ? undefined : { name: field, value },
-  };
-}
-
-function stateOf(word: string | undefined): Runstate | undefined {
-  if (word === undefined) return undefined;
-  if (Object.hasOwn(Runstate, word)) return Runstate[word as keyof typeof Runstate];
-  throw new VirtxError("invalid", `--selector: there is no state ${JSON.stringify(word)}`);
-}
-
-function selectorText({ selector: { custom, ...others }, exclude }: BackupJob): string {
-  const filters = Object.entries({ ...others, [`custom.${custom?.name}`]: custom?.value })
-    .filter(([, value]) => value !== undefined)
-    .map(([key, value]) =>
-      /^(last)?runstate$/.test(key)
-        ? `${key.replace("run", "")}=${enumName(Runstate, value as Runstate)}`
-        : `${key}=${value}`
-    );
-  return (filters.join(",") || "all") + (exclude.length > 0 ? ` except ${exclude.length}` : "");
+function coverage({ selector, exclude }: BackupJob): string {
+  return selectorText(selector) + (exclude.length > 0 ? ` except ${exclude.length}` : "");
 }

@@ -2,8 +2,7 @@
 import { fingerprintText } from "../../client/authority.ts";
 import type { Cluster } from "../../client/cluster.ts";
 import { HostState } from "../../model/enums.ts";
-import { VirtxError } from "../../model/error.ts";
-import type { VmScope } from "../../model/vm_scope.ts";
+import { scopeIn } from "../changes/scope_input.ts";
 import { readCertificate } from "../config/identity.ts";
 import type { Context } from "../core/command.ts";
 import { ExitCode } from "../core/exit_code.ts";
@@ -11,7 +10,7 @@ import type { Input } from "../core/input.ts";
 import { instant } from "../output/human.ts";
 import { isForPeople } from "../output/format.ts";
 import { sanitize } from "../output/sanitize.ts";
-import { parseDuration, sizeOf } from "../output/units.ts";
+import { parseDuration } from "../output/units.ts";
 import { tokenRecord } from "../views/token_list.ts";
 
 /** `token create`. Only the token goes to standard output. */
@@ -40,43 +39,6 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
     err.line(`  ${await loginCommand(cluster)}${file === undefined ? "" : " --certificate FILE --key FILE"}`);
   }
   return ExitCode.ok;
-}
-
-/** @throws VirtxError invalid; no_such_host */
-async function scopeIn(input: Input, cluster: Cluster): Promise<VmScope | undefined> {
-  const custom = input.string("custom");
-  const at = custom?.indexOf("=") ?? 0;
-  if (custom !== undefined && at < 1) {
-    throw new VirtxError("invalid", `--custom must be like team=blue, not ${JSON.stringify(custom)}`);
-  }
-  const refs = input.strings("host");
-  const known = refs.length > 0 ? await cluster.hosts() : [];
-  const scope: VmScope = {
-    name: input.string("vms"),
-    custom: custom === undefined ? undefined : { name: custom.slice(0, at), value: custom.slice(at + 1) },
-    hosts: refs.length > 0 ? (await cluster.findHosts(refs, known)).map(({ uuid }) => uuid) : undefined,
-    limits: limitsIn(input),
-  };
-  return Object.values(scope).every((part) => part === undefined) ? undefined : scope;
-}
-
-/** @throws VirtxError invalid */
-function limitsIn(input: Input): VmScope["limits"] {
-  const limits = {
-    vms: numberIn(input, "max-vms"),
-    vcpus: numberIn(input, "max-vcpus"),
-    memory: sizeOf(input.string("max-memory"), "--max-memory"),
-    disk: sizeOf(input.string("max-disk"), "--max-disk"),
-  };
-  return Object.values(limits).every((limit) => limit === undefined) ? undefined : limits;
-}
-
-/** @throws VirtxError invalid */
-function numberIn(input: Input, flag: string): number | undefined {
-  const text = input.string(flag);
-  if (text === undefined) return undefined;
-  if (/^\d{1,9}$/.test(text)) return Number(text);
-  throw new VirtxError("invalid", `--${flag} must be a number, not ${JSON.stringify(text)}`);
 }
 
 /** What somebody types to use the cluster from another machine. */

@@ -2,7 +2,11 @@
 import { addressesOf } from "../../client/guest.ts";
 import { hostNames } from "../../client/hosts.ts";
 import { leaseKeys } from "../../client/leases.ts";
+import { ifAnswered } from "../../client/optional.ts";
 import { pauseReasons } from "../../client/pause_reasons.ts";
+import { VirtxError } from "../../model/error.ts";
+import { given } from "../../std/given.ts";
+import { selectorQuery } from "../changes/select.ts";
 import type { Context } from "../core/command.ts";
 import { ExitCode } from "../core/exit_code.ts";
 import type { Input } from "../core/input.ts";
@@ -15,8 +19,9 @@ import { vmListView } from "../views/vm_list.ts";
 export async function run(context: Context, input: Input): Promise<ExitCode> {
   const cluster = await context.cluster();
   const wanted = input.string("host");
+  const selected = await selectorQuery(cluster, input);
   const hosts = cluster.hosts();
-  const vms = cluster.vms({
+  const filters = given({
     name: input.string("name"),
     host: wanted === undefined ? undefined : (await cluster.findHost(wanted, await hosts)).uuid,
     runstate: runstateQuery(input.string("state")),
@@ -26,6 +31,16 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
     sort: input.string("sort")?.replace("state", "runstate"),
     limit: input.string("limit"),
   });
+  const twice = Object.keys(selected).find((key) => key in filters);
+  if (twice !== undefined) {
+    await hosts;
+    throw new VirtxError("invalid", `Filter by ${twice} in --selector or by its flag, not both`);
+  }
+  const query = { ...filters, ...selected };
+  // Only the full list has all custom fields. Older hosts refuse it.
+  const vms = context.options.format.kind === "wide" && !input.flag("compat")
+    ? ifAnswered(cluster.vms({ ...query, fields: "full" })).then((full) => full ?? cluster.vms(query))
+    : cluster.vms(query);
   const [names, found] = await Promise.all([hosts.then(hostNames), vms]);
   const ip = input.string("ip")?.toLowerCase();
   const unknown = (host: string, why: string) =>

@@ -87,6 +87,8 @@ function stateText({ runstate, lastrunstate, cstate, managedsave }: VmItem): str
     : word;
 }
 
-function customText({ custom }: VmItem): string {
-  return custom === undefined ? "-" : `${custom.name}=${custom.value}`;
+/** The tags, without virtxd's own settings. */
+function customText({ custom, customs }: VmItem): string {
+  const tags = customs?.filter(({ name }) => !name.startsWith("virtx.")) ?? (custom ? [custom] : []);
+  return tags.map(({ name, value }) => `${name}=${value}`).join(",") || "-";
 }

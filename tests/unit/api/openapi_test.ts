@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { type OpenApiDocument, operationsOf, type Schema } from "../../../lib/api/docs/openapi.ts";
 import { clientFiles } from "../../../scripts/api_client.ts";
+import { applySchemaSource } from "../../../scripts/reference/apply_schema.ts";
 import { ALL_PARTS } from "../../support/all_parts.ts";
 import { ApiCluster } from "../../support/api_cluster.ts";
 import { fixture, golden } from "../../support/fixtures.ts";
@@ -15,7 +16,8 @@ Deno.test("the OpenAPI document and the client generated from it are as agreed, 
   assert.equal(text, JSON.stringify(document));
   const readable = JSON.stringify(document, null, 2) + "\n";
   assert.equal(readable, golden("api/openapi.json", readable));
-  for (const [path, source] of Object.entries(clientFiles(document))) {
+  const files = { ...clientFiles(document), "cli/apply/schema.gen.ts": applySchemaSource(document) };
+  for (const [path, source] of Object.entries(files)) {
     assert.equal(source, golden(`../../lib/${path}`, source));
   }
 });

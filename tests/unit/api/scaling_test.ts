@@ -59,6 +59,7 @@ const LINES = [
   "host resume $host",
   "token revoke ci",
   `PUT /defaults/catalogue {"url":"$issuer"}`,
+  `PUT /stack-members/a {"stack":"shop"}`,
   `PUT /loglevel {"level":"info"}`,
   `PUT /secrets/san {"value":"correct-horse-16","chap":{"portal":"127.0.0.1:3260","user":"virtx"}}`,
   "secret list",

@@ -1,0 +1,66 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import { doEach } from "../changes/bulk.ts";
+import type { ChangeOptions } from "../changes/change.ts";
+import { doInOrder } from "../changes/in_order.ts";
+import type { Outcome } from "../changes/outcome.ts";
+import { Detached } from "../changes/task.ts";
+import type { Context } from "../core/command.ts";
+import { ExitCode } from "../core/exit_code.ts";
+import { shortFailure } from "../core/failure.ts";
+import { Printer } from "../output/printer.ts";
+import { sanitize } from "../output/sanitize.ts";
+import { PHASES, type Site } from "./kind.ts";
+import type { Planned } from "./plan.ts";
+
+/** How far a step has come. */
+export type Progress = Pick<Outcome, "state" | "said" | "error">;
+
+/** Carries out a plan. If a step fails, its group is finished, and later groups do not begin. */
+export async function execute(
+  groups: readonly (readonly Planned[])[],
+  outer: Context,
+  { cluster, input, newVms }: Site,
+  progress: Map<Planned, Progress>,
+): Promise<ExitCode> {
+  // Programs get one entry for each step, so those for each phase are discarded.
+  const context = { ...outer, printer: new Printer(outer.out, outer.options.format, false) };
+  for (const group of groups) {
+    for (const phase of PHASES) {
+      const vms = group.filter((step) => step.phases[phase] && !progress.get(step)?.error)
+        .map((step) => ({
+          step,
+          name: `${step.kind}/${step.name}`,
+          uuid: step.uuid ?? newVms.get(step.name) ?? "",
+        }));
+      if (vms.length === 0) continue;
+      const act = async (vm: (typeof vms)[number], options: ChangeOptions): Promise<Outcome> => {
+        const { step } = vm, before = progress.get(step)?.said ?? "";
+        try {
+          const { said = "", operation } = await step.phases[phase]?.(options) ?? {};
+          const state = PHASES.findLast((one) => step.phases[one]) === phase ? "completed" : "cancelled";
+          progress.set(step, { state, said: before ? `${before}; ${said}` : said });
+          return { vm, said, operation, state: "completed" };
+        } catch (error) {
+          progress.set(step, {
+            said: before,
+            ...error instanceof Detached ? { state: "unknown" } : { state: "failed", error },
+          });
+          throw error;
+        }
+      };
+      // Each new VM is placed with those before it in view.
+      const bulk = { context, input, cluster, vms, ...phase === "create" && { parallel: 1 } };
+      const done = phase === "start" || phase === "stop" ? doInOrder(bulk, phase, act) : doEach(bulk, act);
+      const code = await done.catch((error) => {
+        // doEach throws the failure of a single step.
+        const failed = vms.find(({ step }) => progress.get(step)?.error === error);
+        if (!failed || context.signal.aborted) throw error;
+        context.err.line(`${sanitize(failed.name)}: ${shortFailure(error)}`);
+        return ExitCode.refused;
+      });
+      if (code !== ExitCode.ok && code !== ExitCode.refused) return code;
+    }
+    if (group.some((step) => progress.get(step)?.error)) return ExitCode.refused;
+  }
+  return ExitCode.ok;
+}

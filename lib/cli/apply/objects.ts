@@ -1,0 +1,150 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import { type ApiRequest, requestFor, type Route } from "../../client/routes.ts";
+import { VirtxError } from "../../model/error.ts";
+import { didYouMean } from "../../model/suggest.ts";
+import { carryOut, type ChangeOptions } from "../changes/change.ts";
+import type { Outcome } from "../changes/outcome.ts";
+import {
+  diffFields,
+  type Fields,
+  type Kind,
+  once,
+  requireNone,
+  type Site,
+  stackToJoin,
+  type Step,
+} from "./kind.ts";
+import { KIND_SCHEMAS } from "./schema.gen.ts";
+
+/** How the API handles a kind of named object. */
+export interface ObjectApi {
+  /** The objects as files write them. Fields that the JSON Schema lacks are ignored. */
+  readonly list: (site: Site) => Promise<readonly { readonly name: string }[]>;
+  /** Adds defaults to a file's fields, and spells them as `list` does. @throws VirtxError */
+  readonly complete?: (fields: Fields, site: Site, now: Fields | undefined) => Fields | Promise<Fields>;
+  /** Leaves secrets out of the diff. */
+  readonly shown?: (fields: Fields) => Fields;
+  readonly write: (name: string, fields: Fields, site: Site) => ApiRequest | Promise<ApiRequest>;
+  /** Missing for objects that hold data. They are never changed or pruned. */
+  readonly remove?: (name: string) => ApiRequest;
+}
+
+type Collection<R> = R extends `PUT ${infer Path}/{name}` ? Path : never;
+
+/** A cluster object that is listed at `path`, and set and deleted at `path/{name}`. */
+export function clusterObject(
+  name: string,
+  path: Collection<Route>,
+  { toBody = (fields) => fields, ...api }: Partial<ObjectApi> & {
+    readonly toBody?: (fields: Fields, site: Site) => Fields | Promise<Fields>;
+  } = {},
+): Kind {
+  // All such routes have the shape of this one.
+  const like = path as "/backup-jobs";
+  return {
+    put: `${path}/{name}`,
+    ...namedObject(name, {
+      list: async ({ cluster }) => (await cluster.call(`GET ${like}`)).items,
+      write: async (name, fields, site) =>
+        requestFor(`PUT ${like}/{name}`, { name, body: await toBody(fields, site) }),
+      remove: (name) => requestFor(`DELETE ${like}/{name}`, { name }),
+      ...api,
+    }),
+  };
+}
+
+export function namedObject(kind: string, api: ObjectApi): Kind {
+  const open: Kind["open"] = (site) => {
+    const { cluster } = site, keys = Object.keys(KIND_SCHEMAS[kind]?.properties ?? {});
+    const fieldsOf = (item: object): Fields =>
+      Object.fromEntries(
+        Object.entries(item).filter(([key, value]) =>
+          keys.includes(key) && value !== undefined && value !== null
+        ),
+      );
+    const all = once(async () => new Map((await api.list(site)).map((item) => [item.name, fieldsOf(item)])));
+    const owners = once(async () => {
+      const items = api.remove ? (await cluster.call("GET /stack-members")).items : [];
+      return new Map(
+        items.filter(({ name }) => name.startsWith(`${kind}/`))
+          .map(({ name, stack }) => [name.slice(kind.length + 1), stack]),
+      );
+    });
+    const setStack = (name: string, stack: string): Promise<unknown> =>
+      cluster.call("PUT /stack-members/{name}", { name: `${kind}/${name}`, body: { stack } });
+    const send = (
+      name: string,
+      request: ApiRequest,
+      said: string,
+      options: ChangeOptions,
+    ): Promise<Outcome> =>
+      carryOut({
+        ...request,
+        vm: { uuid: "", name },
+        title: `Applying ${kind}/${name}`,
+        done: (_, warning) => said + (warning && `; ${warning}`),
+        begun: "",
+      }, options);
+
+    async function plan(name: string, fields: Fields): Promise<Step> {
+      requireNone(
+        Object.keys(fields).filter((key) => !keys.includes(key))
+          .map((field) => ({ field, message: `is not known${didYouMean(field, keys)}` })),
+      );
+      const now = (await all()).get(name), owner = (await owners()).get(name);
+      const wanted = await api.complete?.(fieldsOf(fields), site, now) ?? fieldsOf(fields);
+      const changes = diffFields(now, api.shown?.(wanted) ?? wanted);
+      if (now && !api.remove) {
+        requireNone(
+          changes.map(({ field, before }) => ({ field, message: `is "${before}", and cannot be changed` })),
+        );
+      }
+      const stack = api.remove && stackToJoin(site, !now, owner);
+      if (stack) changes.push({ field: "stack", before: owner ?? "", after: stack });
+      if (now && changes.length === 0) return { action: "none", changes, phases: {} };
+      const request = await api.write(name, wanted, site);
+      const run = async (options: ChangeOptions): Promise<Outcome> => {
+        // Built again, since new VMs have their UUIDs by now.
+        const outcome = await send(
+          name,
+          await api.write(name, wanted, site),
+          now ? "changed" : "created",
+          options,
+        );
+        if (stack) await setStack(name, stack);
+        return outcome;
+      };
+      const check = (): Promise<unknown> => cluster.dryRun(request);
+      return { action: now ? "update" : "create", changes, check, phases: { create: run } };
+    }
+
+    async function planDeletion(name: string): Promise<Step> {
+      const now = (await all()).get(name), request = now && api.remove?.(name);
+      const change = async (options: ChangeOptions): Promise<Outcome> => {
+        if (request) await send(name, request, "deleted", options);
+        await setStack(name, "");
+        return { vm: { uuid: "", name }, said: "deleted", operation: undefined, state: "completed" };
+      };
+      return { action: "delete", changes: diffFields(now, undefined), phases: { change } };
+    }
+
+    async function members(): Promise<readonly string[]> {
+      try {
+        return [...await owners()].filter(([, stack]) => stack === site.stack).map(([name]) => name);
+      } catch (error) {
+        // A token for certain hosts can still prune its VMs.
+        if (error instanceof VirtxError && error.kind === "denied") return [];
+        throw error;
+      }
+    }
+
+    return {
+      names: async () => [...(await all()).keys()],
+      read: async (name) => (await all()).get(name) ?? {},
+      plan,
+      members,
+      planDeletion,
+    };
+  };
+  return { name: kind, open };
+}

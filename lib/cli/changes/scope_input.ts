@@ -1,0 +1,61 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import type { Cluster } from "../../client/cluster.ts";
+import { VirtxError } from "../../model/error.ts";
+import type { VmScope } from "../../model/vm_scope.ts";
+import type { Input } from "../core/input.ts";
+import { sizeOf } from "../output/units.ts";
+import { parseSelector } from "./selector.ts";
+
+/** The scope and quotas of a token or a group. @throws VirtxError invalid; no_such_host */
+export async function scopeIn(given: Input, cluster: Cluster): Promise<VmScope | undefined> {
+  const input = withSelector(given), custom = input.string("custom");
+  const at = custom?.indexOf("=") ?? 0;
+  if (custom !== undefined && at < 1) {
+    throw new VirtxError("invalid", `--custom must be like team=blue, not ${JSON.stringify(custom)}`);
+  }
+  const refs = input.strings("host");
+  const known = refs.length > 0 ? await cluster.hosts() : [];
+  const scope: VmScope = {
+    name: input.string("vms"),
+    custom: custom === undefined ? undefined : { name: custom.slice(0, at), value: custom.slice(at + 1) },
+    hosts: refs.length > 0 ? (await cluster.findHosts(refs, known)).map(({ uuid }) => uuid) : undefined,
+    limits: limitsIn(input),
+  };
+  return Object.values(scope).every((part) => part === undefined) ? undefined : scope;
+}
+
+/** @throws VirtxError invalid */
+function limitsIn(input: Input): VmScope["limits"] {
+  const limits = {
+    vms: numberIn(input, "max-vms"),
+    vcpus: numberIn(input, "max-vcpus"),
+    memory: sizeOf(input.string("max-memory"), "--max-memory"),
+    disk: sizeOf(input.string("max-disk"), "--max-disk"),
+  };
+  return Object.values(limits).every((limit) => limit === undefined) ? undefined : limits;
+}
+
+/** @throws VirtxError invalid */
+function numberIn(input: Input, flag: string): number | undefined {
+  const text = input.string(flag);
+  if (text === undefined) return undefined;
+  if (/^\d{1,9}$/.test(text)) return Number(text);
+  throw new VirtxError("invalid", `--${flag} must be a number, not ${JSON.stringify(text)}`);
+}
+
+/** Turns --selector into the flags that it stands for. */
+function withSelector(input: Input): Input {
+  if (!input.flag("selector")) return input;
+  const { name, host, "custom.name": field, "custom.value": value, ...others } = parseSelector(
+    input.strings("selector").join(","),
+    (ref) => ref,
+  );
+  if (Object.keys(others).length > 0 || name?.includes("*")) {
+    throw new VirtxError("invalid", "A scope's --selector takes custom.<name>, host, and name without *");
+  }
+  const flags = Object.entries({ vms: name && `*${name}*`, host, custom: value && `${field}=${value}` })
+    .flatMap(([flag, text]) => text ? [[flag, [text]] as const] : []);
+  const [twice] = flags.find(([flag]) => input.flag(flag)) ?? [];
+  if (twice) throw new VirtxError("invalid", `--selector already says what --${twice} does: use only one`);
+  return input.withDefaults(new Map(flags));
+}

@@ -1,0 +1,71 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import { directoryOf } from "../../client/directory.ts";
+import { VirtxError } from "../../model/error.ts";
+import { UserFiles } from "../../posix/user_files.ts";
+import { forEachConcurrently } from "../../std/concurrently.ts";
+import { type Fields, READS_AT_ONCE, type Site } from "../apply/kind.ts";
+import { KINDS } from "../apply/kinds.ts";
+import { selectorQuery } from "../changes/select.ts";
+import type { Context } from "../core/command.ts";
+import { ExitCode } from "../core/exit_code.ts";
+import type { Input } from "../core/input.ts";
+import { printYaml } from "../definition/print_yaml.ts";
+import { isForPeople } from "../output/format.ts";
+import { sanitize, sanitizeLines } from "../output/sanitize.ts";
+
+type Exported = Fields & { readonly kind: string; readonly name: string };
+
+/** `export`. */
+export async function run(context: Context, input: Input): Promise<ExitCode> {
+  const { printer, err } = context, cluster = await context.cluster(), target = input.argument("directory");
+  let code: ExitCode = ExitCode.ok;
+  const warn = (text: string): void => {
+    err.line(sanitize(text));
+    code = ExitCode.refused;
+  };
+  const site: Site = { cluster, input, directory: await directoryOf(cluster), newVms: new Map(), warn };
+  const objects = await exported(site);
+  if (target !== undefined) {
+    using files = UserFiles.open();
+    files.createDirectory(target);
+    for (const kind of new Set(objects.map(({ kind }) => kind))) files.createDirectory(`${target}/${kind}`);
+    for (const object of objects) {
+      // apply skips hidden files.
+      const file = object.name.replace(/^\.|[/%]/g, (char) => `%${char.charCodeAt(0).toString(16)}`);
+      const name = `${target}/${object.kind}/${file}.yaml`;
+      files.create(name, printYaml(object, false));
+      printer.done({ name }, `${name}: written`);
+    }
+  } else if (isForPeople(context.options.format)) {
+    const out = printer.raw(), text = objects.map((object) => printYaml(object, false)).join("---\n");
+    out.data(out.isTerminal ? sanitizeLines(text) : text);
+  } else {printer.collect({
+      name: ({ kind, name }) => `${kind}/${name}`,
+      record: (object) => object,
+    }, objects);}
+  return code;
+}
+
+async function exported(site: Site): Promise<Exported[]> {
+  const { cluster, input, warn } = site, known = KINDS.map(({ name }) => name);
+  const kinds = input.flag("kind") ? input.strings("kind") : input.flag("selector") ? ["vm"] : known;
+  if (kinds.some((kind) => !known.includes(kind))) {
+    throw new VirtxError("invalid", `--kind must be one of ${known.join(", ")}`);
+  }
+  const { items, incomplete } = await cluster.vmList(await selectorQuery(cluster, input));
+  if (incomplete !== undefined && kinds.includes("vm")) warn(`VMs may be missing: ${incomplete}`);
+  const selected = new Set(items.map(({ name }) => name)), found: Exported[][] = [];
+  for (const { name: kind, open } of KINDS.filter(({ name }) => kinds.includes(name))) {
+    const objects = open(site), first = found.length;
+    const names = (await objects.names()).filter((name) => kind !== "vm" || selected.has(name));
+    await forEachConcurrently(READS_AT_ONCE, names.entries(), async ([at, name]) => {
+      try {
+        found[first + at] = [{ kind, name, ...await objects.read(name) }];
+      } catch (error) {
+        if (!(error instanceof VirtxError) || error.kind === "timeout") throw error;
+        warn(`${kind}/${name} is left out: ${error.message}`);
+      }
+    });
+  }
+  return found.flat();
+}

@@ -1,0 +1,15 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import type { CustomField } from "./vm.ts";
+
+/** Marks a VM that `virtx apply` has created, as `STACK/VM`. A clone has another name, so it is no member. */
+export const STACK_FIELD = "virtx.stack";
+
+export function stackField(stack: string, vmName: string): CustomField {
+  return { name: STACK_FIELD, value: `${stack}/${vmName}` };
+}
+
+/** The stack that a VM belongs to. */
+export function stackOf(vmName: string, custom: readonly CustomField[]): string | undefined {
+  const [stack, member] = custom.find(({ name }) => name === STACK_FIELD)?.value.split(/\/(.*)/s) ?? [];
+  return member === vmName ? stack : undefined;
+}

@@ -1,0 +1,183 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import assert from "node:assert/strict";
+import { Validator } from "@cfworker/json-schema";
+import { parseAllDocuments } from "yaml";
+import { writeCredentials } from "../../../../lib/cli/config/credentials.ts";
+import { configPath } from "../../../../lib/cli/config/paths.ts";
+import { runInProcess } from "../../../support/cli_in_process.ts";
+import { fixture } from "../../../support/fixtures.ts";
+import { run } from "../../../support/run.ts";
+import { SecuredDaemon } from "../../../support/secured_daemon.ts";
+
+const EXAMPLE = /```yaml\n([^`]+)/.exec(fixture("../../lib/docs/cluster/apply.md"))?.[1] ?? "";
+const vm = (name: string, more = ""): string =>
+  `name: ${name}\nmemory: 64MiB\ndisks: [{size: 1MiB}]\n${more}\n`;
+const stack = (name: string): string => `kind: stack\nname: ${name}\n`;
+const job = (more: string): string => `kind: backup-job\nname: j\nselector: all\nschedule: 2:30\n${more}\n`;
+
+Deno.test("apply and export", async (t) => {
+  await using daemon = await SecuredDaemon.start();
+  const { root } = daemon, env = { VIRTX_API_SERVER: `unix:${daemon.socket}`, HOME: root.path };
+  const virtx = async (line: string, expected = 0): Promise<{ stdout: string; stderr: string }> => {
+    const { code, stdout, stderr } = await runInProcess(line, { env });
+    assert.equal(code, expected, `${line}: ${stderr}${stdout}`);
+    return { stdout, stderr: stderr.replaceAll(`${root.path}/`, "") };
+  };
+  const names = async (line: string): Promise<string> =>
+    (await virtx(`${line} -o name`)).stdout.trim().replaceAll("\n", " ");
+  const apply = async (documents: readonly string[], flags = "", code = 0) => {
+    await Deno.writeTextFile(root.at("a.yaml"), documents.join("---\n"));
+    const { stdout, stderr } = await virtx(`apply ${root.at("a.yaml")} -o json ${flags}`.trim(), code);
+    const steps: Record<string, string>[] = JSON.parse(stdout || "[]");
+    return {
+      stderr,
+      steps,
+      done: steps.map(({ action, kind, name }) => `${action} ${kind}/${name}`).join(", "),
+    };
+  };
+  /** Applies twice. Returns what the first run did. */
+  const converge = async (documents: readonly string[], flags = ""): Promise<string> => {
+    const { done } = await apply(documents, flags);
+    assert.deepEqual((await apply(documents, flags)).steps, []);
+    return done;
+  };
+  await run("qemu-img", "create", "-q", "-f", "qcow2", root.at("ds/debian.qcow2"), "1M");
+
+  await t.step("the manual's example is created in dependency order, whatever the file's order", async () => {
+    const files = EXAMPLE.split("---\n").toReversed();
+    const all = "create image/debian, create preset/small, create vm/web1, create backup-job/nightly";
+    assert.equal((await apply(files, "--dry-run", 2)).done, all);
+    assert.equal(await converge(files), all);
+    assert.equal(await names("vm list -l custom.tier=web,state=running"), "web1");
+    await apply(files, "--dry-run");
+  });
+
+  await t.step("drift is shown and corrected", async () => {
+    await virtx("vm kill web1 --yes");
+    await virtx("vm update web1 --memory 2GiB");
+    await virtx("backup job set nightly --keep-yearly 3 --disable");
+    const { stderr } = await apply([EXAMPLE], "--dry-run", 2);
+    for (
+      const line of [
+        /memory: 2 GiB \S+ 1 GiB/,
+        /state: poweroff \S+ running/,
+        /keep.yearly: removed/,
+        /enabled: false/,
+      ]
+    ) {
+      assert.match(stderr, line);
+    }
+    assert.equal(await converge([EXAMPLE]), "update vm/web1, update backup-job/nightly");
+    await virtx("vm pause web1");
+    assert.equal(await converge([EXAMPLE]), "update vm/web1");
+    assert.equal(await converge([EXAMPLE.replace("running", "stopped")]), "update vm/web1");
+  });
+
+  await t.step("all mistakes have their lines, and nothing changes", async () => {
+    const { stderr } = await apply(
+      [
+        vm("fine"),
+        vm("typo", "memroy: 1GiB\nstate: up"),
+        vm("fine"),
+        "kind: vms\nname: x\n",
+        job("parallel: 99"),
+        "name: lost\nmemory: 64MiB\ndisks:\n  - size: 1MiB\n  - /vms/ds/none.qcow2\n",
+        "kind: image\nname: debian\nfrom: /vms/ds/other.qcow2\n",
+        "kind: preset\nname: p\nflags: {memory: lots}\n",
+        ...["m1", "m2"].map((name) => vm(name, "nets: [{network: default, mac: '52:54:00:00:00:09'}]")),
+      ],
+      "",
+      64,
+    );
+    for (
+      const mistake of [
+        /a.yaml:9: vm\/typo: memroy is not known.*memory/,
+        /a.yaml:10: vm\/typo: state must be running or stopped/,
+        /a.yaml:12: vm\/fine is declared twice; see a.yaml:1$/m,
+        /a.yaml:17: kind must be stack, /,
+        /a.yaml:24: backup-job\/j: parallel /,
+        /a.yaml:30: vm\/lost: disks\[1\]/,
+        /a.yaml:34: image\/debian: from .* cannot be changed/,
+        /a.yaml:36: preset\/p: --memory/,
+        /vm\/m2: MAC address \S+ is also used by m1/,
+      ]
+    ) assert.match(stderr, mistake);
+    assert.equal(await names("vm list -l name=fine"), "");
+  });
+
+  await t.step("a failed step keeps later kinds from starting, and the next run continues", async () => {
+    const rest = [vm("b"), job("exclude: [b, a]")];
+    const { steps } = await apply([vm("a", "ha: true"), ...rest], "", 1);
+    assert.deepEqual(steps.map(({ state }) => state), ["failed", "completed", "unbegun"]);
+    assert.match(steps[0]?.error ?? "", /leases/);
+    assert.equal(await converge([vm("a", "ha: false"), ...rest]), "create backup-job/j");
+    assert.equal(await converge([job("exclude: [c]"), vm("c")]), "create vm/c, update backup-job/j");
+  });
+
+  await t.step("a disk is only detached on request, and never replaced", async () => {
+    await virtx("vm update a --disk size=2MiB");
+    assert.match((await apply([vm("a")], "", 64)).stderr, /Remove disk \S+disk1.qcow2 from vm\/a\?.*--yes/);
+    await converge([vm("a")], "--yes");
+    await Deno.stat(root.at("ds/a/disk1.qcow2"));
+    const replaced = vm("a").replace("{", "{path: /vms/ds/new.qcow2, ");
+    assert.match((await apply([replaced], "--yes", 64)).stderr, /would lose disk/);
+  });
+
+  await t.step("an export has no differences, and fits the JSON Schema", async () => {
+    await virtx("vm kill test --yes");
+    await virtx("vm delete test --yes");
+    await virtx("preset set secure --tpm --net bridge=br0");
+    await apply(["kind: preset\nname: secure\nflags: {tpm: true, net: bridge=br0}\n"], "--dry-run");
+    await virtx(`export ${root.at("out")}`);
+    const schema = (await virtx("schema")).stdout, validator = new Validator(JSON.parse(schema), "7");
+    await Deno.writeTextFile(root.at("out/apply.schema.json"), schema);
+    assert.match((await virtx(`apply ${root.at("out")} --dry-run`)).stdout, / 9 unchanged/);
+    const { stdout } = await virtx("export");
+    assert.doesNotMatch(stdout, /virtx.stack/);
+    for (const document of parseAllDocuments(`${stdout}---\n${EXAMPLE}`)) {
+      assert.deepEqual(validator.validate(document.toJS()).errors, []);
+      assert.equal(validator.validate({ ...document.toJS(), bogus: 1 }).valid, false);
+    }
+    assert.equal(await names("export -l custom.tier=web"), "vm/web1");
+  });
+
+  await t.step("prune deletes only what the stack has made, into the trash", async () => {
+    await virtx("vm clone web1 clone");
+    await virtx("vm start web1");
+    await converge([stack("other"), vm("theirs")]);
+    assert.equal(await converge([stack("shop"), vm("a"), job("exclude: [c]")]), "");
+    assert.match((await apply([stack("shop"), vm("theirs")], "", 64)).stderr, /belongs to stack "other"/);
+    assert.match((await apply([vm("a")], "--prune --yes", 64)).stderr, /kind: stack/);
+    await apply([stack("shop"), "name: [web1\n"], "--prune --yes", 64);
+    await apply([stack("shop")], "--prune", 64);
+    assert.equal(
+      await converge([stack("shop")], "--prune --yes"),
+      "delete backup-job/nightly, delete vm/web1, delete preset/small",
+    );
+    assert.equal(await names("vm list"), "a b c clone theirs");
+    await virtx("trash restore web1");
+    await converge([stack("third"), vm("theirs"), job("")], "--adopt");
+    assert.equal(await converge([stack("other")], "--prune"), "");
+    assert.equal(
+      (await apply([stack("third")], "--prune --dry-run", 2)).done,
+      "delete backup-job/j, delete vm/theirs",
+    );
+  });
+
+  await t.step("a team applies within its scope, and a viewer finds drift", async () => {
+    for (const [name, flags] of [["blue", "operator -l custom.team=blue"], ["watch", "viewer"]] as const) {
+      const token = await names(`token create ${name} --role ${flags}`);
+      await virtx(`config set ${name} ${daemon.url}`);
+      const config = configPath((name) => name === "HOME" ? root.path : undefined);
+      await writeCredentials(config, name, { token, authorities: daemon.authority.certificate }, undefined);
+    }
+    const files = [stack("blue"), vm("mine", "custom: {x: y}")];
+    await apply(files, "--profile watch --dry-run", 2);
+    await apply([...files, vm("a", "cpus: 2")], "--profile blue", 77);
+    assert.equal(await converge(files, "--profile blue --prune"), "create vm/mine");
+    assert.match(
+      (await virtx("vm list -l custom.team=blue -o wide --profile watch")).stdout,
+      / x=y,team=blue /,
+    );
+  });
+});

@@ -1,0 +1,54 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import assert from "node:assert/strict";
+import fc from "fast-check";
+import { stringify } from "yaml";
+import { parseEntries } from "../../../../lib/cli/apply/files.ts";
+import { diffFields } from "../../../../lib/cli/apply/kind.ts";
+
+const RUNS = { seed: 1, numRuns: 100 };
+
+Deno.test("a field has its line in each format", () => {
+  for (
+    const [file, text] of Object.entries({
+      "a.yaml": "\uFEFF---\r\n---\r\ndisks:\r\n  - size: 1\r\n  - size: 2\r\n",
+      "a.json": '{\n\t"disks": [\n\t\t{"size": 1},\n\t\t{\n\t\t"size": 2}]}',
+      "list": '[\n{"disks": [\n{"size": 1},\n\n{"size": 2}]}]',
+      "a.toml": "[[disks]]\nsize = 1\n\n[[disks]]\nsize = 2\n",
+    })
+  ) {
+    const found = parseEntries(file, text, []).map((
+      { value, at },
+    ) => [JSON.stringify(value), at("disks[1].size")]);
+    assert.deepEqual(found, [['{"disks":[{"size":1},{"size":2}]}', `${file}:5`]]);
+  }
+  const mistakes: string[] = [];
+  parseEntries("a.yaml", "name: a\n---\nname: b\nname: c\n", mistakes);
+  assert.deepEqual(mistakes, ["a.yaml:4:1: the key is given twice"]);
+});
+
+Deno.test("a stream is read whole, and a damaged one gives entries or mistakes with a place", () => {
+  const objects = fc.array(fc.record({ name: fc.string(), tags: fc.array(fc.string()) }), { minLength: 1 });
+  fc.assert(
+    fc.property(objects, fc.nat(50), fc.string(), (all, cut, noise) => {
+      const text = all.map((one) => stringify(one)).join("---\n"), mistakes: string[] = [];
+      assert.equal(
+        JSON.stringify(parseEntries("a.yaml", text, []).map(({ value }) => value)),
+        JSON.stringify(all),
+      );
+      const entries = parseEntries("a", text.slice(0, cut) + noise + text.slice(cut), mistakes);
+      for (const place of [...entries.map(({ at }) => at("tags[0]")), ...mistakes]) {
+        assert.match(place, /^a:/);
+      }
+    }),
+    RUNS,
+  );
+});
+
+Deno.test("an empty field equals a missing one, but an empty item does not", () => {
+  assert.deepEqual(diffFields({ a: 0, b: "", c: [], d: { e: false } }, {}), []);
+  assert.deepEqual(diffFields({ rules: [] }, { rules: [{}] }), [{
+    field: "rules[0]",
+    before: "",
+    after: "{}",
+  }]);
+});
