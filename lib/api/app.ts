@@ -195,6 +195,8 @@ export interface ApiOptions extends ServiceOptions {
   readonly bodies?: BodyOptions;
   /** Names of this host for browsers, beside localhost, IP addresses and the names of hosts. */
   readonly hostNames?: readonly string[];
+  /** Whether the site's certificate has a name. Browsers may use those too. */
+  readonly isSiteName?: (name: string) => boolean;
 }
 
 /** The REST API of protocol.md §1. */
@@ -355,7 +357,7 @@ export function createApp(o: ApiOptions): Api {
   if (o.consoles) addConsoleOperations(endpoints, gateway, o.consoles);
   if (o.screens) addScreenOperations(endpoints, gateway, o.screens);
   const pipeline = new RequestPipeline({
-    guard: new BrowserGuard(() => ownNames(o)),
+    guard: new BrowserGuard(() => ownNames(o), o.isSiteName),
     authentication,
     auditing: o.audit?.auditing,
     isInsecure: o.isInsecure,

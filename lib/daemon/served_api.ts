@@ -29,6 +29,7 @@ import { readiness } from "./readiness.ts";
 import { openScheduling } from "./scheduling.ts";
 import type { Config } from "./settings.ts";
 import type { SharedStorage } from "./shared_storage.ts";
+import { openSiteCertificate } from "./site_certificate.ts";
 import { socketGroup } from "./socket_group.ts";
 import type { StartContext } from "./start_context.ts";
 import { step } from "./start_failure.ts";
@@ -64,6 +65,7 @@ export async function serveApi(
   const problems = openProblems(held, context, parts);
   const isOpen = credentials === undefined && config.listen.length > 0;
   const { defaults, volumePools, hostSettings } = parts.objects;
+  const site = await openSiteCertificate(held, context);
   const api = createApp({
     audit: { trail, auditing },
     vms: landing.guard(config.compat === null ? vms : withDuplicateNames(vms)),
@@ -139,6 +141,7 @@ export async function serveApi(
     beforeScrape: () => problems.merged.update(1_000),
     notify: openNotifications(held, context, parts, problems),
     isInsecure: isOpen,
+    isSiteName: (name) => site?.pairFor(name) !== undefined,
     logLevel,
     clock,
     log,
@@ -161,7 +164,11 @@ export async function serveApi(
     "groupadd --system makes one, and usermod --append --groups puts users into it",
     () => socketGroup(config),
   );
-  const clients = { isStrict: config.tlsMinimum === "1.3", clientAuthorities: context.clientAuthorities };
+  const clients = {
+    isStrict: config.tlsMinimum === "1.3",
+    clientAuthorities: context.clientAuthorities,
+    site,
+  };
   const addresses = [
     ...config.listen.map((address) => credentials ? { ...address, tls: credentials, ...clients } : address),
     ...(config.socket === null ? [] : [{ path: config.socket, group }]),

@@ -63,6 +63,19 @@ export const SETTINGS = {
     help:
       "The lowest version of TLS at the addresses of --listen. With 1.3, requests there take more of the CPU.",
   }),
+  tlsCertificate: setting({
+    group: "listening",
+    type: optional(absolutePath),
+    default: null,
+    help: "A PEM file with your own certificate chain for --listen, for DNS names other than the host's. " +
+      "It is reloaded when it changes.",
+  }),
+  tlsKey: setting({
+    group: "listening",
+    type: optional(absolutePath),
+    default: null,
+    help: "The private key of --tls-certificate, unless that file has it.",
+  }),
   clientCa: setting({
     group: "listening",
     type: optional(absolutePath),

@@ -57,6 +57,7 @@ export const PROBLEM_CODES = {
   restic_missing: ["warning", "Install restic on the host, and restart virtxd"],
   secrets_unavailable: ["warning", "Make sure that the host can reach a host with the CA"],
   serf_unavailable: ["critical", "Start the host's Serf agent"],
+  site_certificate: ["warning", "Renew or correct the files of tls-certificate and tls-key"],
   state_unwritable: ["warning", "Free space in /var/lib/virtxd on the host"],
   storage_mismatch: ["critical", "Mount the same storage at /vms on all hosts"],
   storage_unavailable: ["critical", "Check the storage server, and the mount at /vms"],

@@ -6,6 +6,7 @@ import { type Logger, silentLogger } from "../../diagnostics/log.ts";
 import { ANYONE, LOCAL_USER, type Principal } from "../../model/principal.ts";
 import type { Credentials } from "../../pki/credentials.ts";
 import type { CurrentCredentials } from "../../pki/current_credentials.ts";
+import type { SiteCertificate } from "../../pki/site_certificate.ts";
 import type { TrustedAuthorities } from "../../pki/trusted_authorities.ts";
 import { reasonOf } from "../../posix/reason.ts";
 import type { SocketName } from "../../posix/socket_addresses.ts";
@@ -39,6 +40,8 @@ export interface SecureAddress extends SocketAddress {
   readonly isStrict?: boolean;
   /** Whose certificates clients may present instead of a token. That takes the same server. */
   readonly clientAuthorities?: TrustedAuthorities | undefined;
+  /** Presented for its names instead. That takes the same server. */
+  readonly site?: SiteCertificate | undefined;
 }
 
 type Address = PlainAddress | SecureAddress | HostAddress;
@@ -161,7 +164,7 @@ export class Listeners implements AsyncDisposable {
   #planFor(address: Address): ListenerPlan {
     if ("path" in address) return this.#unixPlan(address);
     if ("credentials" in address) return this.#hostPlan(address);
-    const isStrict = "tls" in address && (address.isStrict || address.clientAuthorities !== undefined);
+    const isStrict = "tls" in address && (address.isStrict || address.clientAuthorities || address.site);
     return isStrict ? this.#strictPlan(address) : this.#tcpPlan(address);
   }
 
@@ -224,8 +227,10 @@ export class Listeners implements AsyncDisposable {
     );
   }
 
-  /** Deno.serve cannot refuse TLS 1.2 either. */
-  #strictPlan({ hostname, port: wanted, tls, clientAuthorities }: SecureAddress): ListenerPlan {
+  /** Deno.serve cannot refuse TLS 1.2 either, or choose a certificate by name. */
+  #strictPlan(
+    { hostname, port: wanted, tls, clientAuthorities, site, isStrict }: SecureAddress,
+  ): ListenerPlan {
     const loopback = LOOPBACK.test(hostname);
     return this.#nodePlan(
       { hostname, port: wanted },
@@ -242,7 +247,7 @@ export class Listeners implements AsyncDisposable {
             certificate,
           );
           return this.#serve(request, connection, info);
-        });
+        }, { site, allowsTls12: !isStrict && !clientAuthorities });
       },
     );
   }

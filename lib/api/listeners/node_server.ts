@@ -4,9 +4,11 @@ import { type IncomingMessage, ServerResponse } from "node:http";
 import { createServer, type Server } from "node:https";
 import type { Socket } from "node:net";
 import type { Duplex } from "node:stream";
+import { createSecureContext } from "node:tls";
 import { AcceptedWebSocket } from "../../http/accepted_websocket.ts";
 import { SocketStream } from "../../http/socket_stream.ts";
 import type { CurrentCredentials } from "../../pki/current_credentials.ts";
+import type { SiteCertificate } from "../../pki/site_certificate.ts";
 import { tlsOptions } from "../../pki/tls_options.ts";
 import { formatAddress, type SocketAddress } from "../../std/address.ts";
 import { inBackground } from "../../std/background.ts";
@@ -49,6 +51,8 @@ export interface NodeServerOptions<Client> {
   readonly requestCert: boolean;
   /** Other authorities, as PEM. Clients are asked for a certificate of one of them, but need none. */
   readonly optionalAuthorities?: string | undefined;
+  readonly site?: SiteCertificate | undefined;
+  readonly allowsTls12?: boolean;
   /** Tells who is at the other end of a connection. Undefined if that is nobody who may ask. */
   readonly identify: (socket: Socket) => Client | undefined;
   /**
@@ -72,10 +76,20 @@ export class NodeServer<Client> implements OpenServer, Disposable {
 
   constructor(options: NodeServerOptions<Client>) {
     this.#o = options;
-    const { credentials, requestCert, optionalAuthorities: ca } = options;
-    const context = () => ({ ...tlsOptions(credentials.current), ...(ca !== undefined && { ca }) });
+    const { credentials, requestCert, optionalAuthorities: ca, site, allowsTls12 } = options;
+    const context = () => ({
+      ...tlsOptions(credentials.current),
+      ...(ca !== undefined && { ca }),
+      ...(allowsTls12 && { minVersion: "TLSv1.2" as const }),
+    });
     this.#server = createServer({
       ...context(),
+      ...site && {
+        SNICallback(name, use) {
+          const { cert, key } = site.pairFor(name) ?? context();
+          use(null, createSecureContext({ ...context(), cert, key }));
+        },
+      },
       requestCert: requestCert || ca !== undefined,
       rejectUnauthorized: requestCert,
       handshakeTimeout: HANDSHAKE_MS,

@@ -7,7 +7,7 @@ import type { CurrentCredentials } from "../../pki/current_credentials.ts";
 import { peerCertificate } from "../../pki/peer_certificate.ts";
 import type { TrustedAuthorities } from "../../pki/trusted_authorities.ts";
 import type { SocketAddress } from "../../std/address.ts";
-import { type NodeHandler, NodeServer } from "./node_server.ts";
+import { type NodeHandler, NodeServer, type NodeServerOptions } from "./node_server.ts";
 
 /** Everybody may connect. Who asks is decided for each request. */
 interface Anybody {
@@ -19,7 +19,7 @@ interface Anybody {
 const AUTHORITY = /^([\w.-]+|\[[0-9a-f:.]+\])(:\d{1,5})?$/i;
 
 /**
- * Opens a server for people and programs that speaks TLS 1.3 alone.
+ * Opens a server for people and programs that by default speaks TLS 1.3 alone.
  * @param clientAuthorities whose certificates clients may present. Undefined if they are not asked for any
  * @throws the system's error if the address cannot be had
  */
@@ -28,8 +28,10 @@ export async function openStrictServer(
   credentials: CurrentCredentials,
   clientAuthorities: TrustedAuthorities | undefined,
   handler: NodeHandler<Anybody>,
+  more: Pick<NodeServerOptions<Anybody>, "site" | "allowsTls12"> = {},
 ): Promise<{ readonly server: NodeServer<Anybody>; readonly port: number }> {
   const server = new NodeServer<Anybody>({
+    ...more,
     credentials,
     requestCert: false,
     optionalAuthorities: clientAuthorities?.pem,

@@ -44,9 +44,11 @@ export function isFromOwnPage(request: Request): boolean {
  */
 export class BrowserGuard {
   readonly #ownNames: () => Iterable<string>;
+  readonly #isSiteName: ((name: string) => boolean) | undefined;
 
   /** @param ownNames host names of this cluster, without port */
-  constructor(ownNames: () => Iterable<string>) {
+  constructor(ownNames: () => Iterable<string>, isSiteName?: (name: string) => boolean) {
+    this.#isSiteName = isSiteName;
     this.#ownNames = ownNames;
   }
 
@@ -72,6 +74,7 @@ export class BrowserGuard {
     const host = hostOf(request);
     if (UNFORGEABLE.test(host)) return;
     const name = host.replace(/:\d+$/, "").toLowerCase();
+    if (this.#isSiteName?.(name)) return;
     for (const own of this.#ownNames()) if (own.toLowerCase() === name) return;
     throw denied(`"${host}" is not known as a name of this host`);
   }
