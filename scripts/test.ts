@@ -32,6 +32,7 @@ import { BROWSER_PACKAGES, ensurePackages, FRESH_ROOT_PACKAGES } from "./package
 import { ROOT } from "./paths.ts";
 import { print, printedProgress as progress, seconds } from "./progress.ts";
 import { asRoot, handBack } from "./root.ts";
+import { keycloakArchive } from "./test/keycloak.ts";
 import { changedFiles, readSources, testsOf } from "./test/changed.ts";
 import { readCounts, skippedTests } from "./test/junit.ts";
 import { afterRetry, closingLines, NOTHING_RUN, type Outcome, sum } from "./test/outcome.ts";
@@ -362,6 +363,7 @@ async function script(): Promise<number> {
       ...hasBrowser ? BROWSER_PACKAGES : [],
       ...paths.some((path) => /^(lab|long)(\/(ceph|rbd)|\/?$)/.test(path)) ? CEPH_PACKAGES : [],
     ]);
+    if (paths.some((path) => /^long(\/page_sso|\/?$)/.test(path))) await keycloakArchive(progress);
     await asRoot([]); // sudo asks now, rather than when all is built
     try {
       return await main(paths, { changed });

@@ -219,6 +219,10 @@ export class AccessControl implements AsyncDisposable {
     }, mode);
   }
 
+  get logins(): Pick<People, "codeFlow" | "renew"> {
+    return this.#people;
+  }
+
   /** How people log in by OpenID Connect. Undefined if they cannot. */
   get oidc(): OidcSettings | undefined {
     return this.#list.current.oidc;
@@ -228,8 +232,15 @@ export class AccessControl implements AsyncDisposable {
    * Changes how people log in by OpenID Connect.
    * @throws VirtxError see SharedList.change
    */
-  async changeOidc(oidc: OidcSettings | undefined, mode?: Mode): Promise<void> {
-    await this.#list.change("Cannot change how users log in", (list) => ({ ...list, oidc }), mode);
+  async changeOidc(
+    next: OidcSettings | undefined | ((now: OidcSettings | undefined) => OidcSettings),
+    mode?: Mode,
+  ): Promise<void> {
+    await this.#list.change(
+      "Cannot change how users log in",
+      (list) => ({ ...list, oidc: typeof next === "function" ? next(list.oidc) : next }),
+      mode,
+    );
   }
 
   /** Patterns of the block devices that VMs may use on every host. */

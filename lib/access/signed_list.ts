@@ -91,6 +91,10 @@ const Oidc = z.object({
     operator: z.array(z.string()),
     admin: z.array(z.string()),
   }),
+  /** Apart from `roles`, so that a version that cannot enforce a scope gives no access. */
+  groups: z.array(z.object({ name: z.string(), role: z.enum(ROLES), scope: Scope })).optional().catch(
+    undefined,
+  ),
 });
 
 const List = z.object({

@@ -22,6 +22,7 @@ import type {
 } from "../vm/interfaces/use_cases.ts";
 import type { VolumePoolUseCases } from "../vm/interfaces/volume_pools.ts";
 import type { AuditTrail } from "../access/audit_trail.ts";
+import type { SessionStore } from "../access/session_store.ts";
 import { addAuditOperations } from "./routes/audit.ts";
 import { addNetworkOperations } from "./routes/networks.ts";
 import { addNetworkPoolOperations } from "./routes/network_pools.ts";
@@ -166,6 +167,10 @@ export interface ApiOptions extends ServiceOptions {
   readonly securing?: SecuringUseCases | undefined;
   /** Who has access. Undefined if the cluster is not secured: then nobody has to authenticate. */
   readonly access?: AccessUseCases | undefined;
+  /** Without it, sessions end with the process. */
+  readonly sessions?: SessionStore;
+  /** Where browsers reach this host. */
+  readonly origin?: () => string;
   /** Undefined if the cluster is not secured. */
   readonly secrets?: SecretUseCases | undefined;
   readonly problems?: ProblemUseCases;
@@ -225,7 +230,7 @@ export function createApp(o: ApiOptions): Api {
       ...(peer?.prototype ? { runs: "prototype" } : peer?.earlier && { runs: "earlier" }),
     };
   };
-  const sessions = new Sessions(o.clock);
+  const sessions = new Sessions(o.clock, o.sessions);
   const authentication = new Authentication(o.access, sessions);
   const definitionOf = async ({ uuid, host }: VmEntry) => {
     if (o.hosts?.hasAway(uuid)) return (await o.hosts.getAway(uuid)).def;
@@ -330,7 +335,7 @@ export function createApp(o: ApiOptions): Api {
   );
   if (o.audit) addAuditOperations(endpoints, { trail: o.audit.trail, hostUuid });
   addTokenOperations(endpoints, { access: o.access, signer, clock: o.clock });
-  addSessionOperations(endpoints, { sessions, access: o.access });
+  addSessionOperations(endpoints, { sessions, access: o.access, origin: o.origin });
   addPage(endpoints);
   addOidcOperations(endpoints, { access: o.access, signer });
   addSecretOperations(endpoints, { secrets: o.secrets, signer, catchUp });

@@ -1,15 +1,9 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { askIssuer } from "../access/oidc/ask_issuer.ts";
 import { VirtxError } from "../model/error.ts";
-import { isIssuerUrl } from "../model/oidc.ts";
+import { isIssuerUrl, SCOPES } from "../model/oidc.ts";
 
 const METADATA_PATH = "/.well-known/openid-configuration";
-
-/**
- * The scopes that virtx requests if the issuer supports them: `groups` decides the role, and `offline_access`
- * gives a refresh token, so that the login outlives its ID token.
- */
-const SCOPES = ["openid", "profile", "email", "groups", "offline_access"];
 
 /** The metadata that an issuer publishes (OpenID Connect Discovery). */
 export interface IssuerMetadata {

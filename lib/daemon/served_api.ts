@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { AuditTrail } from "../access/audit_trail.ts";
+import { SessionStore } from "../access/session_store.ts";
 import { createApp } from "../api/app.ts";
 import { Listeners } from "../api/listeners/listen.ts";
 import type { FencingUseCases } from "../api/routes/fencing.ts";
@@ -78,6 +79,9 @@ export async function serveApi(
     recertification: parts.certificates,
     securing: config.insecure ? context.securing : undefined,
     access: parts.access,
+    sessions: held.use(await SessionStore.open(directories.stateFile(hostUuid, "sessions.json"), log)),
+    origin: (): string =>
+      originOf(listeners.addresses.slice(0, config.listen.length), inventory.host(hostUuid)?.def.name),
     secrets: parts.secrets.service,
     ha: parts.ha,
     trash: landing.guardTrash(deleted),
@@ -174,10 +178,17 @@ export async function serveApi(
     ...(config.socket === null ? [] : [{ path: config.socket, group }]),
     ...(credentials ? hostAddresses(config).map((address) => ({ ...address, credentials })) : []),
   ];
-  return await step(
+  const listeners: Listeners = await step(
     `ss -ltnxp shows who listens where, ip address the addresses of this host; a socket has to be below ${directories.run}`,
     () => Listeners.open(api, addresses, { health, log }),
   );
+  return listeners;
+}
+
+/** The listener that a browser on another machine is most likely to reach. */
+function originOf(urls: readonly string[], hostName = "localhost"): string {
+  const url = urls.find((url) => !/\/\/(127\.|\[::1\]|localhost)/.test(url)) ?? urls[0] ?? "";
+  return url.replace(/(?<=\/\/)(0\.0\.0\.0|\[::\])/, hostName);
 }
 
 /** Loads the code that checks pools when a check needs it. */

@@ -14,3 +14,9 @@ const ISSUER_URL = new RegExp(ISSUER_URL_PATTERN);
 export function isIssuerUrl(url: string): boolean {
   return ISSUER_URL.test(url);
 }
+
+/**
+ * The scopes that virtx requests if the issuer supports them: `groups` decides the role, and `offline_access`
+ * gives a refresh token, so that the login outlives its ID token.
+ */
+export const SCOPES: readonly string[] = ["openid", "profile", "email", "groups", "offline_access"];

@@ -1,30 +1,37 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { useLayoutEffect, useState } from "preact/hooks";
-import { type ApiError, request } from "./live/api.ts";
-import { reconnect } from "./live/store.ts";
-import { useTitle } from "./parts/basics.tsx";
+import { type ApiError, ask, messageOf, request } from "./live/api.ts";
+import { place } from "./live/location.ts";
+import { useObserved } from "./live/observable.ts";
+import { arrive, enter, leaveForProvider } from "./live/sign_in.ts";
+import { Note, useTitle } from "./parts/basics.tsx";
 import { CommandLine } from "./parts/command_line.tsx";
 import { Field, Form } from "./parts/forms.tsx";
 
-/** Asks for a token, and exchanges it for a session. The page does not keep it. */
+/** Begins a session by single sign-on, a login link or a token. The page keeps none of them. */
 export function Login() {
   const [token, setToken] = useState("");
   const [problem, setProblem] = useState<string>();
+  const [provider, setProvider] = useState<string>();
+  const [failure, setFailure] = useState<string>();
+  const [isArriving, setArriving] = useState(false);
+  const fail = (error: unknown) => {
+    setArriving(false);
+    setFailure(messageOf(error));
+  };
   useTitle("Sign in");
+  useLayoutEffect(() => {
+    ask("GET /oidc/client").then(({ issuer }) => setProvider(new URL(issuer).hostname), () => {});
+  }, []);
+  useLayoutEffect(() => {
+    if (arrive()?.catch(fail)) setArriving(true);
+  }, [useObserved(place).hash]);
   useLayoutEffect(() => document.querySelector("input")?.focus(), []);
   const invalid = "This token is not valid. It may have expired, or was revoked.";
   const submit = () => {
     if (!/^[!-~]+$/.test(token.trim())) return setProblem(token === "" ? "Paste a token here." : invalid);
-    const begin = async () => {
-      await request("POST /session", { headers: { authorization: `Bearer ${token.trim()}` } });
-      await request("GET /whoami").catch(() => {
-        throw new Error("The browser has not kept the session. It needs https, and cookies.");
-      });
-    };
-    begin().then(
-      reconnect,
-      ({ status, message }: ApiError) => setProblem(status === 401 ? invalid : message),
-    );
+    enter(request("POST /session", { headers: { authorization: `Bearer ${token.trim()}` } }))
+      .catch(({ status, message }: ApiError) => setProblem(status === 401 ? invalid : message));
   };
   return (
     <main class="login">
@@ -32,8 +39,22 @@ export function Login() {
         <img src="/ui/files/icon.svg" alt="" width="44" height="44" />
         <div>
           <h1>Sign in to virtxd</h1>
-          <p class="muted">at {location.hostname}</p>
+          <p class="muted">{isArriving ? "Signing in…" : `at ${location.hostname}`}</p>
         </div>
+        {failure && <Note tone="bad">{failure}</Note>}
+        {provider && (
+          <>
+            <button
+              type="button"
+              class="primary"
+              title={provider}
+              onClick={() => leaveForProvider().catch(fail)}
+            >
+              Continue with single sign-on
+            </button>
+            <hr />
+          </>
+        )}
         <div aria-live="polite">
           <Field
             label="Token"
@@ -44,10 +65,10 @@ export function Login() {
             problem={problem}
           />
         </div>
-        <button type="submit" class="primary">Sign in</button>
+        <button type="submit" class={provider ? "" : "primary"}>Sign in</button>
         <hr />
-        <p class="muted">No token yet? This command on any host of the cluster prints one:</p>
-        <CommandLine words={["token", "create", "me", "--role", "operator"]} />
+        <p class="muted">No token? This command on a host prints a login link:</p>
+        <CommandLine words={["ui"]} />
       </Form>
     </main>
   );

@@ -31,6 +31,7 @@ const TIMEOUT_MS = 60_000;
 /** What belongs to the membership, beside the credentials and the files of libvirt. The audit trail stays. */
 const OURS = [
   "access.json",
+  "sessions.json",
   "objects.json",
   "notifications.json",
   "storage.json",

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { isIssuerUrl, ISSUER_URL_PATTERN } from "../model/oidc.ts";
 import { text } from "./fields.ts";
+import { OidcGroupSchema } from "./tokens.ts";
 import * as z from "./zod.ts";
 
 /** Every host reads the settings all the time, so they are kept small. */
@@ -25,8 +26,7 @@ export const OidcSchema = z.strictObject({
     "https://id.example.org/main",
   ),
   keys: issuerUrl(
-    "Where the identity provider has its public keys: `jwks_uri` in its metadata. Hosts connect to this " +
-      "URL alone",
+    "Where the identity provider has its public keys: `jwks_uri` in its metadata",
     "https://id.example.org/main/keys",
   ),
   client: short("The client id at the identity provider. Tokens must be issued for it", "virtx"),
@@ -35,6 +35,10 @@ export const OidcSchema = z.strictObject({
     viewer: valuesFor("viewer"),
     operator: valuesFor("operator"),
     admin: valuesFor("admin"),
+  }),
+  groups: z.array(OidcGroupSchema).max(VALUES_MAX).optional().openapi({
+    description:
+      "Values that give a role within a scope. If omitted, they are kept unless issuer or claim change",
   }),
 }).openapi("Oidc");
 

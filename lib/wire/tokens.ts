@@ -76,6 +76,11 @@ export const NewTokenSchema = z.object({
 
 export const TokenListSchema = z.object({ items: z.array(TokenSchema) }).openapi("TokenList");
 
+const SCOPE_RULE = {
+  path: ["scope"],
+  message: "is only for the role operator; a viewer can have hosts alone",
+};
+
 export const TokenCreateOptionsSchema = z.strictObject({
   name: Name,
   role: RoleSchema,
@@ -86,10 +91,23 @@ export const TokenCreateOptionsSchema = z.strictObject({
       "A client certificate, as PEM. Whoever has its key is the user, at hosts whose `client-ca` has " +
       "signed it. The token then has no text, and expires with the certificate at the latest",
   }),
-}).refine(({ role, scope }) => scope === undefined || role === "operator" || isForViewer(role, scope), {
-  path: ["scope"],
-  message: "is only for the role operator; a viewer can have hosts alone",
-}).openapi("TokenCreateOptions");
+}).refine(fitsRole, SCOPE_RULE).openapi("TokenCreateOptions");
+
+const GRANT = { role: RoleSchema, scope: Scope };
+
+export const OidcGroupOptionsSchema = z.strictObject(GRANT).refine(fitsRole, SCOPE_RULE).openapi(
+  "OidcGroupOptions",
+);
+
+export const OidcGroupSchema = z.strictObject({
+  name: text("The value of the claim").min(1).max(256),
+  ...GRANT,
+})
+  .refine(fitsRole, SCOPE_RULE).openapi("OidcGroup");
+
+function fitsRole({ role, scope }: { role: Role; scope?: z.output<typeof Scope> | undefined }): boolean {
+  return scope === undefined || role === "operator" || isForViewer(role, scope);
+}
 
 /** Whether a scope only restricts what can be seen, which it can do for viewers as well. */
 function isForViewer(role: Role, { hosts, ...changes }: z.output<typeof Scope>): boolean {

@@ -108,6 +108,9 @@ const ELSEWHERE: ReadonlySet<string> = new Set([
   "logout",
   "oidc set",
   "oidc show",
+  "oidc group set", // this and the next two: page_sso_test.ts
+  "oidc group remove",
+  "ui",
   "oidc remove",
   "notify add", // problems_test.ts
   "notify test",

@@ -214,6 +214,8 @@ Deno.test("a dry run changes nothing, and is refused like its change", async (t)
       claim: "groups",
       roles: { viewer: ["a"], operator: [], admin: [] },
     });
+    await passes("PUT /oidc/groups/blue", { role: "operator", scope: { name: "blue*" } });
+    await passesOnce("DELETE /oidc/groups/blue", null, /no group/);
     await passes("DELETE /oidc");
     const secret = { value: "correct-horse-16", chap: { portal: "192.0.2.5:3260", user: "virtx" } };
     await passes("PUT /secrets/san", secret);

@@ -174,7 +174,10 @@ whoami => name=local role=admin scope=null
 token list => 0.name=ci
 token revoke ci unknown => exit=4 length=1 0.name=ci
 oidc set $issuer --viewer staff => 0.keys
-oidc show => issuer
+oidc group set blue -l custom.team=blue --max-vms 2 => 0.scope.limits.vms=2
+oidc show => issuer groups.0.name=blue
+oidc group remove blue => 0.name=blue
+ui => url expires
 oidc remove => 0.state=completed
 cluster rebalance --apply --yes => length=0
 audit => 0.operation

@@ -113,8 +113,10 @@ export class OidcIssuer implements AsyncDisposable {
         return Response.json({
           issuer: url,
           jwks_uri: `${url}/keys`,
+          authorization_endpoint: `${url}/authorize`,
           token_endpoint: `${url}/token`,
           device_authorization_endpoint: `${url}/device`,
+          id_token_signing_alg_values_supported: [ALGORITHM],
           scopes_supported: ["openid", "address", "groups", "offline_access"],
         });
       case "/keys":

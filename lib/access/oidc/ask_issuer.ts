@@ -14,6 +14,7 @@ const MAX_BYTES = 512 * 1024;
 /** What an issuer answers. */
 export interface IssuerAnswer {
   readonly status: number;
+  readonly text: string;
   /** The JSON object in the answer. Without fields if the answer has none. */
   readonly body: Fields<undefined>;
 }
@@ -46,9 +47,9 @@ export async function askIssuer(
       ...(form !== undefined && { method: "POST", body: new URLSearchParams(form) }),
     });
     const { status } = response;
-    const body = looseFields(parseIfJson(await readText(response, what)));
+    const text = await readText(response, what), body = looseFields(parseIfJson(text));
     if (status >= 500) throw new VirtxError("unreachable", `${what}: it answers with status ${status}`);
-    return { status, body };
+    return { status, text, body };
   } catch (cause) {
     signal?.throwIfAborted();
     if (cause instanceof VirtxError) throw cause;

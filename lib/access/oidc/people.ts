@@ -5,6 +5,7 @@ import type { OidcSettings } from "../../model/oidc.ts";
 import type { User } from "../../model/principal.ts";
 import type { Clock } from "../../std/clock.ts";
 import { RateLimit } from "../../std/rate_limit.ts";
+import type { CodeFlow, Credential } from "./code_flow.ts";
 import { IssuerKeys } from "./issuer_keys.ts";
 import { personIn } from "./person.ts";
 
@@ -29,6 +30,7 @@ const JWT = /^[\w-]+\.[\w-]+\.[\w-]+$/;
 interface Issuer {
   readonly settings: OidcSettings;
   readonly keys: IssuerKeys;
+  flow?: CodeFlow;
 }
 
 interface KnownPerson {
@@ -81,6 +83,24 @@ export class People implements Disposable {
   keepsOpen(token: string): boolean {
     const known = this.#known.get(token);
     return known !== undefined && this.#clock() < known.closes;
+  }
+
+  /** How browsers log in. Undefined if there is no issuer. */
+  async codeFlow(): Promise<CodeFlow | undefined> {
+    const issuer = this.#issuer;
+    return issuer && (issuer.flow ??= new (await import("./code_flow.ts")).CodeFlow(issuer.settings));
+  }
+
+  /** Gets and checks the next ID token. Undefined if the login has ended; the same one during an outage. */
+  async renew(credential: Credential): Promise<Credential | undefined> {
+    try {
+      const next = await (await this.codeFlow())?.renew(credential);
+      if (next) await this.learn(next.token);
+      return next;
+    } catch (error) {
+      if (!this.#refusals.exceeded()) this.#log.warn("cannot renew a login", { reason: errorMessage(error) });
+      return credential;
+    }
   }
 
   /** Checks a token. Undefined if there is no need to wait. */

@@ -2,7 +2,7 @@
 import { createHash } from "node:crypto";
 import { VirtxError } from "../../model/error.ts";
 import type { OidcSettings } from "../../model/oidc.ts";
-import { type Role, ROLES, type User } from "../../model/principal.ts";
+import { ROLES, type User } from "../../model/principal.ts";
 
 /** What a token of an issuer says of a person, by the names of OpenID Connect Core. */
 type Claims = Readonly<Record<string, unknown>>;
@@ -17,8 +17,8 @@ const SUBJECT = /^[!-~]{1,87}$/;
  */
 export function personIn(claims: Claims, settings: OidcSettings): User {
   const name = personName(claims);
-  const role = roleIn(claims, settings);
-  if (role !== undefined) return { kind: "user", name, role };
+  const rights = rightsIn(claims, settings);
+  if (rights !== undefined) return { kind: "user", name, ...rights };
   const which = settings.claim === "email" ? "verified value" : "value";
   throw new VirtxError(
     "denied",
@@ -26,12 +26,19 @@ export function personIn(claims: Claims, settings: OidcSettings): User {
   );
 }
 
-/** The highest role that the claim gives. */
-function roleIn(claims: Claims, { claim, roles }: OidcSettings): Role | undefined {
+/** The highest role that the claim gives: without a scope if possible, or else with the first group's. */
+function rightsIn(
+  claims: Claims,
+  { claim, roles, groups }: OidcSettings,
+): Pick<User, "role" | "scope"> | undefined {
   // At some issuers people can enter any address.
   if (claim === "email" && claims.email_verified !== true) return undefined;
   const values = [claims[claim]].flat();
-  return ROLES.toReversed().find((role) => roles[role].some((value) => values.includes(value)));
+  for (const role of ROLES.toReversed()) {
+    if (roles[role].some((value) => values.includes(value))) return { role };
+    const group = groups?.find((group) => group.role === role && values.includes(group.name));
+    if (group) return { role, scope: group.scope };
+  }
 }
 
 /**

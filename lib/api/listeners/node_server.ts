@@ -4,7 +4,7 @@ import { type IncomingMessage, ServerResponse } from "node:http";
 import { createServer, type Server } from "node:https";
 import type { Socket } from "node:net";
 import type { Duplex } from "node:stream";
-import { createSecureContext } from "node:tls";
+import { createSecureContext, type SecureContext } from "node:tls";
 import { AcceptedWebSocket } from "../../http/accepted_websocket.ts";
 import { SocketStream } from "../../http/socket_stream.ts";
 import type { CurrentCredentials } from "../../pki/current_credentials.ts";
@@ -85,7 +85,7 @@ export class NodeServer<Client> implements OpenServer, Disposable {
     this.#server = createServer({
       ...context(),
       ...site && {
-        SNICallback(name, use) {
+        SNICallback(name: string, use: (error: null, context: SecureContext) => void): void {
           const { cert, key } = site.pairFor(name) ?? context();
           use(null, createSecureContext({ ...context(), cert, key }));
         },

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import type { People } from "../../access/oidc/people.ts";
 import { HEADERS } from "../../http/headers.ts";
 import type { User } from "../../model/principal.ts";
 import { parseUser } from "../../wire/principal.ts";
@@ -17,6 +18,7 @@ export interface TokenVerifier {
   holderOf(fingerprint: string): User | undefined;
   /** Finds out whether another host has just registered a client certificate. */
   learnHolders(): Promise<void>;
+  readonly logins: Pick<People, "renew">;
 }
 
 /** RFC 6750 §2.1. The scheme is case-insensitive (RFC 9110 §11.1). */
@@ -42,8 +44,12 @@ export class Authentication {
    */
   learn(request: Request, connection: Connection): Promise<void> | undefined {
     if (certificateFor(request, connection) !== undefined) return this.#tokens?.learnHolders();
-    const token = this.#tokenOf(request);
-    return token === undefined ? undefined : this.#tokens?.learn(token);
+    const token = this.#tokenOf(request), cookie = cookieIn(request), tokens = this.#tokens;
+    if (token === undefined || tokens === undefined) return undefined;
+    if (cookie === undefined) return tokens.learn(token);
+    return Promise.resolve(tokens.learn(token)).then(async () => {
+      if (!tokens.userOf(token)) await this.#sessions?.renew(cookie, (old) => tokens.logins.renew(old));
+    });
   }
 
   identify(request: Request, connection: Connection): Sender {
@@ -69,9 +75,15 @@ export class Authentication {
     }
     // Headers are not available after an upgrade to a WebSocket.
     const [token, cookie] = [tokenIn(request.headers), cookieIn(request)];
-    const keepsOpen = (token: string | undefined) => token !== undefined && !!this.#tokens?.keepsOpen(token);
-    if (token !== undefined) held?.hangUpUnless(token, () => keepsOpen(token));
-    if (cookie !== undefined) held?.hangUpUnless(cookie, () => keepsOpen(this.#sessions?.tokenOf(cookie)));
+    // A user of the identity provider can get fewer rights, and keep the token or the session.
+    const opener = JSON.stringify(this.#userOf(request, connection));
+    const keepsOpen = (token: string | undefined) =>
+      token !== undefined && !!this.#tokens?.keepsOpen(token) &&
+      (JSON.stringify(this.#tokens.userOf(token)) ?? opener) === opener;
+    if (token !== undefined) held?.hangUpUnless(token + opener, () => keepsOpen(token));
+    if (cookie !== undefined) {
+      held?.hangUpUnless(cookie + opener, () => keepsOpen(this.#sessions?.tokenOf(cookie)));
+    }
   }
 
   #userOf(request: Request, connection: Connection): User | undefined {

@@ -1,5 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { createHash } from "node:crypto";
+import type { Credential } from "../../access/oidc/code_flow.ts";
+import { seal, type Session, SessionStore, unseal } from "../../access/session_store.ts";
+import { inBackground } from "../../std/background.ts";
 import type { Clock } from "../../std/clock.ts";
 import { isFromOwnPage } from "./browser_guard.ts";
 
@@ -14,61 +17,99 @@ const IDLE_MS = 3_600_000;
 /** The most sessions of one user, and of all. A further one ends the oldest. */
 const SESSIONS_MAX_PER_USER = 16;
 const SESSIONS_MAX = 4_096;
-
-interface Session {
-  readonly token: string;
-  readonly user: string;
-  readonly began: number;
-  used: number;
-}
+/** How exactly the last use of a session is stored. */
+const SAVE_USE_MS = 300_000;
+/** The least time between two renewals of a session. */
+const RENEW_MS = 2_000;
+const LINK_MS = 300_000;
 
 /**
  * The sessions of browsers at this host. A browser cannot send a token with an image or a WebSocket, and
- * scripts should not keep one. So it gets a random cookie that stands for the token. Sessions are only in
- * memory, and the token decides at each request what is allowed.
+ * scripts should not keep one. So it gets a random cookie that stands for the token. The token decides at
+ * each request what is allowed.
  */
 export class Sessions {
-  /** By the hash of their cookie, so that the time of a search tells nothing of it. The oldest is first. */
-  readonly #sessions = new Map<string, Session>();
+  readonly #sessions: SessionStore;
+  /** By the hashes of their codes. They end with the process, so that none can work twice. */
+  readonly #links = new Map<
+    string,
+    { readonly user: string; readonly token: string; readonly expires: number }
+  >();
   readonly #clock: Clock;
 
-  constructor(clock: Clock) {
+  constructor(clock: Clock, store: SessionStore = new SessionStore()) {
     this.#clock = clock;
+    this.#sessions = store;
   }
 
   /** Begins a session for a valid token of a user. Returns the value of Set-Cookie. */
-  begin(token: string, user: string): string {
-    const theirs = [...this.#sessions].filter(([, session]) => session.user === user).map(([key]) => key);
-    const [oldest = ""] = theirs.length >= SESSIONS_MAX_PER_USER
-      ? theirs
-      : this.#sessions.size >= SESSIONS_MAX
-      ? this.#sessions.keys()
-      : [];
-    this.#sessions.delete(oldest);
-    const cookie = crypto.getRandomValues(new Uint8Array(32)).toHex();
-    const now = this.#clock();
-    this.#sessions.set(hashOf(cookie), { token, user, began: now, used: now });
+  async begin(credential: Credential, user: string): Promise<string> {
+    for (const [key, session] of this.#sessions) if (this.#hasEnded(session)) this.#sessions.delete(key);
+    const now = this.#clock(), cookie = newSecret(this.#sessions, user);
+    this.#sessions.set(hashOf(cookie), { user, began: now, used: now, sealed: seal(credential, cookie) });
+    await this.#sessions.save();
     return `${COOKIE}=${cookie}; ${ATTRIBUTES}`;
   }
 
   /** Ends the session of a request, if it has one. Returns the value of Set-Cookie. */
-  end(request: Request): string {
-    this.#sessions.delete(hashOf(cookieIn(request) ?? ""));
+  async end(request: Request): Promise<string> {
+    if (this.#sessions.delete(hashOf(cookieIn(request) ?? ""))) await this.#sessions.save();
     return `${COOKIE}=; Max-Age=0; ${ATTRIBUTES}`;
   }
 
   /** The token that a cookie stands for, or undefined if its session has ended. It counts as a use. */
   tokenOf(cookie: string): string | undefined {
-    const key = hashOf(cookie);
-    const session = this.#sessions.get(key);
-    if (session === undefined) return undefined;
-    const now = this.#clock();
-    if (now - session.began >= LIFE_MS || now - session.used >= IDLE_MS) {
-      return void this.#sessions.delete(key);
-    }
+    const key = hashOf(cookie), session = this.#sessions.get(key);
+    if (session === undefined || this.#hasEnded(session)) return void this.#sessions.delete(key);
+    const now = this.#clock(), isDue = session.used < now - now % SAVE_USE_MS;
     session.used = now;
-    return session.token;
+    if (isDue) inBackground(this.#sessions.save());
+    return (session.credential ??= unseal(session.sealed, cookie))?.token;
   }
+
+  /** Replaces an ID token. Requests share one attempt, because a refresh token may work only once. */
+  async renew(cookie: string, next: (old: Credential) => Promise<Credential | undefined>): Promise<void> {
+    const key = hashOf(cookie), session = this.#sessions.get(key), old = session?.credential;
+    if (!session || !old?.renewal) return;
+    if (session.renewal && this.#clock() < session.renewal.retryAt) return await session.renewal.done;
+    const done = next(old).then(async (credential) => {
+      if (credential) Object.assign(session, { credential, sealed: seal(credential, cookie) });
+      else this.#sessions.delete(key);
+      if (credential !== old) await this.#sessions.save();
+      renewal.retryAt = this.#clock() + RENEW_MS;
+    });
+    const renewal: NonNullable<Session["renewal"]> = session.renewal = { done, retryAt: Infinity };
+    await done;
+  }
+
+  /** Makes a code that {@link redeem} exchanges for the token, once. */
+  link(token: string, user: string): { readonly code: string; readonly expires: number } {
+    const code = newSecret(this.#links, user), expires = this.#clock() + LINK_MS;
+    this.#links.set(hashOf(code), { user, token, expires });
+    return { code, expires };
+  }
+
+  redeem(code: string): string | undefined {
+    const link = this.#links.get(hashOf(code));
+    this.#links.delete(hashOf(code));
+    return link && this.#clock() < link.expires ? link.token : undefined;
+  }
+
+  #hasEnded({ began, used }: Session): boolean {
+    return this.#clock() >= Math.min(began + LIFE_MS, used + IDLE_MS);
+  }
+}
+
+/** A new cookie or code. It displaces the oldest if there are too many. */
+function newSecret(all: Map<string, { readonly user: string }>, user: string): string {
+  const theirs = [...all].filter(([, one]) => one.user === user).map(([key]) => key);
+  const [oldest = ""] = theirs.length >= SESSIONS_MAX_PER_USER
+    ? theirs
+    : all.size >= SESSIONS_MAX
+    ? all.keys()
+    : [];
+  all.delete(oldest);
+  return crypto.getRandomValues(new Uint8Array(32)).toHex();
 }
 
 /**

@@ -1,9 +1,13 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { respondEmpty, respondJson } from "../../http/respond.ts";
-import { DRY_RUN } from "../../model/dry_run.ts";
+import type { OidcGroupOptions } from "../../model/api.gen.ts";
+import { DRY_RUN, type Mode } from "../../model/dry_run.ts";
 import { VirtxError } from "../../model/error.ts";
 import type { OidcSettings } from "../../model/oidc.ts";
+import { ROLES } from "../../model/principal.ts";
+import { byName } from "../../std/by_name.ts";
 import { OidcClientSchema, OidcSchema } from "../../wire/oidc.ts";
+import { OidcGroupOptionsSchema } from "../../wire/tokens.ts";
 import type { Endpoints } from "../pipeline/endpoints.ts";
 import { type AccessUseCases, requireSecured } from "./tokens.ts";
 
@@ -17,13 +21,22 @@ export function addOidcOperations(
     readonly signer: () => string | undefined;
   },
 ): void {
-  const settings = (): OidcSettings => {
-    if (o.access?.oidc) return o.access.oidc;
-    throw new VirtxError(
-      "not_found",
-      "The cluster has no OpenID Connect identity provider; virtx oidc set names one",
-    );
-  };
+  const settings = (): OidcSettings => existing(o.access?.oidc);
+  const change = (edit: (now: OidcSettings | undefined) => OidcSettings, mode?: Mode): Promise<void> =>
+    requireSecured(o.access, "let users log in").changeOidc((now) => checked(edit(now)), mode);
+  const set = (next: OidcSettings, mode?: Mode): Promise<void> =>
+    change((now) => {
+      const groups = now?.issuer === next.issuer && now.claim === next.claim ? now.groups : undefined;
+      return { ...groups && { groups }, ...next };
+    }, mode);
+  const setGroup = (name: string, grant: OidcGroupOptions | undefined, mode?: Mode): Promise<void> =>
+    change((now) => {
+      const { groups = [], ...rest } = existing(now), others = groups.filter((group) => group.name !== name);
+      if (!grant && others.length === groups.length) {
+        throw new VirtxError("not_found", `there is no group "${name}"`);
+      }
+      return { ...rest, groups: [...others, ...grant ? [{ name, ...grant }] : []].sort(byName) };
+    }, mode);
   const catchUp = async () => await o.access?.refresh();
 
   endpoints.add({
@@ -75,9 +88,9 @@ export function addOidcOperations(
     catchUp,
     target: ({ body }) => body.issuer,
     failures: ["unimplemented", "storage", "unavailable", "timeout"],
-    dryRun: ({ body }) => requireSecured(o.access, "let users log in").changeOidc(body, DRY_RUN),
+    dryRun: ({ body }) => set(body, DRY_RUN),
   }, async ({ body }) => {
-    await requireSecured(o.access, "let users log in").changeOidc(body);
+    await set(body);
     return respondEmpty(204);
   });
 
@@ -98,4 +111,52 @@ export function addOidcOperations(
     await requireSecured(o.access, "remove the identity provider").changeOidc(undefined);
     return respondEmpty(204);
   });
+
+  const group = {
+    access: "admin",
+    path: "/oidc/groups/{name}",
+    tag: "Tokens",
+    answers: { 204: { description: "All hosts enforce it within 5 s" } },
+    at: o.signer,
+    catchUp,
+    failures: ["not_found", "unimplemented", "storage", "unavailable", "timeout"],
+  } as const;
+
+  endpoints.add({
+    ...group,
+    id: "OidcGroupSet",
+    method: "put",
+    summary: "Give a group of the identity provider a scope and quotas",
+    body: { schema: OidcGroupOptionsSchema, example: { role: "operator", scope: { name: "web*" } } },
+    dryRun: ({ name, body }) => setGroup(name, body, DRY_RUN),
+  }, ({ name, body }) => setGroup(name, body).then(() => respondEmpty(204)));
+
+  endpoints.add({
+    ...group,
+    id: "OidcGroupRemove",
+    method: "delete",
+    summary: "Remove the access of a scoped group",
+    dryRun: ({ name }) => setGroup(name, undefined, DRY_RUN),
+  }, ({ name }) => setGroup(name, undefined).then(() => respondEmpty(204)));
+}
+
+function existing(settings: OidcSettings | undefined): OidcSettings {
+  if (settings) return settings;
+  throw new VirtxError(
+    "not_found",
+    "The cluster has no OpenID Connect identity provider; virtx oidc set names one",
+  );
+}
+
+/** @throws VirtxError invalid: there are too many groups, or a scope would have no effect */
+function checked(settings: OidcSettings): OidcSettings {
+  const [issue] = OidcSchema.safeParse(settings).error?.issues ?? [];
+  if (issue) throw new VirtxError("invalid", `${issue.path.join(".")}: ${issue.message}`);
+  for (const { name, role } of settings.groups ?? []) {
+    const wider = ROLES.slice(ROLES.indexOf(role)).find((role) => settings.roles[role].includes(name));
+    if (wider) {
+      throw new VirtxError("invalid", `"${name}" cannot have both a scope and the unscoped role ${wider}`);
+    }
+  }
+  return settings;
 }

@@ -37,6 +37,7 @@ export type AccessUseCases = Pick<
   | "registerCertificate"
   | "revokeToken"
   | "oidc"
+  | "logins"
   | "changeOidc"
   | "devices"
   | "allowDevices"

@@ -92,7 +92,10 @@ export function namedObject(kind: string, api: ObjectApi): Kind {
           .map((field) => ({ field, message: `is not known${didYouMean(field, keys)}` })),
       );
       const now = (await all()).get(name), owner = (await owners()).get(name);
-      const wanted = await api.complete?.(fieldsOf(fields), site, now) ?? fieldsOf(fields);
+      const wanted = {
+        ...emptied(now),
+        ...await api.complete?.(fieldsOf(fields), site, now) ?? fieldsOf(fields),
+      };
       const changes = diffFields(now, api.shown?.(wanted) ?? wanted);
       if (now && !api.remove) {
         requireNone(
@@ -147,4 +150,12 @@ export function namedObject(kind: string, api: ObjectApi): Kind {
     };
   };
   return { name: kind, open };
+}
+
+/** The API keeps what a request leaves out, so a field that a file has dropped is sent as empty. */
+function emptied(fields: Fields = {}): Fields {
+  const empty: Fields = { string: "", number: 0, boolean: false, object: {} };
+  return Object.fromEntries(
+    Object.entries(fields).map(([key, value]) => [key, Array.isArray(value) ? [] : empty[typeof value]]),
+  );
 }

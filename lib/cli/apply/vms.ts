@@ -3,6 +3,7 @@ import type { Named } from "../../client/resolve.ts";
 import { type ApiRequest, requestFor } from "../../client/routes.ts";
 import type { VmDetails } from "../../client/vms.ts";
 import { runstateWord } from "../../client/words.ts";
+import type { HaPolicy } from "../../model/api.gen.ts";
 import { OFF, stepTowards } from "../../model/desired_state.ts";
 import { Runstate } from "../../model/enums.ts";
 import { VirtxError } from "../../model/error.ts";
@@ -10,6 +11,7 @@ import { IMAGES_ROOT, isBelow } from "../../model/paths.ts";
 import { Issues } from "../../model/rules.ts";
 import { STACK_FIELD, stackOf } from "../../model/stack.ts";
 import { allDisks, ownsStorage } from "../../model/vm.ts";
+import { isSameData } from "../../std/json.ts";
 import { carryOut, type Change, type ChangeOptions, warningOf } from "../changes/change.ts";
 import { startSomewhere } from "../changes/host_choice.ts";
 import type { Outcome } from "../changes/outcome.ts";
@@ -35,9 +37,11 @@ export function openVms(site: Site): OpenKind {
       ? undefined
       : new Map((await cluster.call("GET /ha")).vms.map((vm) => [vm.uuid, vm]))
   );
-  const policyOf = async (uuid: string) => {
-    const all = await protectedVms();
-    return (all ? all.get(uuid) : await cluster.call("GET /vms/{uuid}/ha", { uuid }))?.policy;
+  // The list can lag behind other hosts, so a difference from what is wanted is confirmed.
+  const policyOf = async (uuid: string, wanted?: HaPolicy | false): Promise<HaPolicy | undefined> => {
+    const all = await protectedVms(), listed = all?.get(uuid)?.policy;
+    if (all && (wanted === undefined || isSameData(listed ?? false, wanted))) return listed;
+    return (await cluster.call("GET /vms/{uuid}/ha", { uuid }))?.policy;
   };
 
   async function details(name: string): Promise<VmDetails> {
@@ -90,7 +94,7 @@ export function openVms(site: Site): OpenKind {
       };
     }
 
-    const policy = now && ha !== undefined ? await policyOf(now.uuid) : undefined;
+    const policy = now && ha !== undefined ? await policyOf(now.uuid, ha) : undefined;
     const haChanges = diffFields(policy && policyFields(policy), ha ? policyFields(ha) : undefined, "ha");
     const protecting = (): Change =>
       ha

@@ -115,6 +115,20 @@ export const GENERAL_COMMANDS: readonly Command[] = [
     load: () => import("../run/login.ts"),
   },
   {
+    path: ["ui"],
+    summary: "Print a one-time login link for the web UI",
+    description:
+      "The link works once, within five minutes, and gives the browser your rights. On a host it " +
+      "creates an admin token ui-… for 12 hours, which virtx token revoke ends.",
+    flags: [{
+      name: "url",
+      value: "<url>",
+      summary: "How the browser reaches this same host, such as its DNS alias",
+    }],
+    examples: [{ command: "virtx ui", summary: "Open what it prints in a browser" }],
+    load: () => import("../run/ui.ts"),
+  },
+  {
     path: ["logout"],
     summary: "Remove a profile's credentials from this machine",
     description:

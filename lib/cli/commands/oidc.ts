@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { Command, Flag } from "../core/command.ts";
+import { SCOPE_FLAGS } from "./token.ts";
 
 const valueFor = (role: string): Flag => ({
   name: role,
@@ -13,8 +14,9 @@ export const OIDC_COMMANDS: readonly Command[] = [
     path: ["oidc", "set"],
     summary: "Set up single sign-on (SSO) with an OpenID Connect identity provider",
     description:
-      "First register virtx there, as a public client that may use the device flow. From then on virtx " +
-      "login sends users to the identity provider. A claim in its tokens decides the role, and users " +
+      "First register virtx there, as a public client that may use the device flow, with the redirect " +
+      "URI https://HOST:8080/ui/ for each host. From then on the web UI and virtx " +
+      "login send users to the identity provider. A claim in its tokens decides the role, and users " +
       "with none of the values get no access. This replaces earlier settings, on all hosts within 5 s. " +
       "Tokens of virtx token create stay valid.",
     arguments: [{ name: "issuer", summary: "Its URL", kind: "word" }],
@@ -36,6 +38,37 @@ export const OIDC_COMMANDS: readonly Command[] = [
       },
     ],
     load: () => import("../run/oidc_set.ts"),
+  },
+  {
+    path: ["oidc", "group", "set"],
+    summary: "Give a group a scope and quotas, as a token has them",
+    description: "Users get their highest role. For that role, no scope wins over a scope, and otherwise " +
+      "the first of their groups by name counts.",
+    arguments: [{ name: "group", summary: "A value of the claim", kind: "word" }],
+    flags: [
+      {
+        name: "role",
+        value: "<role>",
+        choices: ["viewer", "operator"],
+        summary: "operator (the default) or viewer",
+      },
+      ...SCOPE_FLAGS,
+    ],
+    examples: [{
+      command: "virtx oidc group set blue --selector custom.team=blue --max-vms 10",
+      summary: "A team",
+    }],
+    load: async () => ({ run: (await import("../run/oidc_group.ts")).set }),
+  },
+  {
+    path: ["oidc", "group", "remove"],
+    summary: "Remove the access of a scoped group",
+    arguments: [{ name: "group", summary: "A value of the claim", kind: "word" }],
+    examples: [{
+      command: "virtx oidc group remove blue",
+      summary: "Its members lose that access within 5 s",
+    }],
+    load: async () => ({ run: (await import("../run/oidc_group.ts")).remove }),
   },
   {
     path: ["oidc", "show"],

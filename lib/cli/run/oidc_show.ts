@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { ROLES } from "../../model/principal.ts";
+import { scopeText } from "../../model/vm_scope.ts";
 import type { Context } from "../core/command.ts";
 import { ExitCode } from "../core/exit_code.ts";
 import { renderDetails } from "../output/details.ts";
@@ -7,16 +8,19 @@ import { renderDetails } from "../output/details.ts";
 /** `oidc show`. */
 export async function run({ cluster, printer, out }: Context): Promise<ExitCode> {
   const settings = await (await cluster()).call("GET /oidc");
-  const { issuer, keys, client, claim, roles } = settings;
+  const { issuer, keys, client, claim, roles, groups = [] } = settings;
   await printer.one(
-    { name: () => issuer, record: () => ({ issuer, client, keys, claim, roles }) },
+    { name: () => issuer, record: () => ({ issuer, client, keys, claim, roles, groups }) },
     settings,
     () =>
       renderDetails([
         { lines: [["Issuer", issuer], ["Its keys", keys], ["Client id", client]] },
         {
           heading: `Roles by the claim ${claim}`,
-          lines: ROLES.map((role) => [role, roles[role].join(", ")] as const),
+          lines: [
+            ...ROLES.map((role) => [role, roles[role].join(", ")] as const),
+            ...groups.map(({ name, role, scope }) => [role, `${name}, for ${scopeText(scope)}`] as const),
+          ],
         },
       ], out.colours),
   );

@@ -26,7 +26,7 @@ export class Browser implements AsyncDisposable {
     // It resolves no names, so its own services reach nobody.
     const args = [
       "--no-proxy-server",
-      "--host-resolver-rules=MAP *.* ~NOTFOUND, EXCLUDE 198.*, EXCLUDE 127.*",
+      "--host-resolver-rules=MAP ui.test 127.0.0.1, MAP *.* ~NOTFOUND, EXCLUDE 198.*, EXCLUDE 127.*",
     ];
     // The certificates of a lab are those of its own authority, and workers get no exception by the context.
     args.push("--ignore-certificate-errors", "--disable-gpu");
@@ -35,8 +35,8 @@ export class Browser implements AsyncDisposable {
     );
   }
 
-  /** A person with cookies of their own, who only means to talk to this origin. */
-  async person(origin: string): Promise<BrowserContext> {
+  /** A person with cookies of their own, who only means to talk to this origin and identity provider. */
+  async person(origin: string, provider?: string): Promise<BrowserContext> {
     const context = await this.#chromium.newContext({
       baseURL: origin,
       viewport: WIDE,
@@ -49,7 +49,9 @@ export class Browser implements AsyncDisposable {
       if (/Content Security Policy|Trusted/.test(message.text())) this.#offences.push(message.text());
     });
     context.on("request", (request) => {
-      if (new URL(request.url()).origin !== origin) this.#offences.push(`request to ${request.url()}`);
+      if (![origin, provider].includes(new URL(request.url()).origin)) {
+        this.#offences.push(`request to ${request.url()}`);
+      }
     });
     return context;
   }

@@ -25,7 +25,14 @@ Deno.test("the OpenAPI document and the client generated from it are as agreed, 
 /** Operations that change nothing, and are a POST because their question is a body. */
 const QUESTIONS = ["PlacementRank", "PlacementPlan", "PlacementRebalancing"];
 /** These change nothing but the sender's own session. */
-const OF_SESSIONS = ["SessionBegin", "SessionEnd"];
+const OF_SESSIONS = [
+  "SessionBegin",
+  "SessionEnd",
+  "SessionLink",
+  "SessionRedeem",
+  "SessionAuthorize",
+  "SessionCallback",
+];
 
 Deno.test("every operation says whom it is meant for: viewers only read, and only hosts do what is between hosts", async () => {
   await using cluster = await ApiCluster.start(1, ALL_PARTS);
@@ -99,6 +106,10 @@ Deno.test("a change that has no dry run refuses the parameter, before anything i
       "PlacementRebalancing",
       "SessionBegin",
       "SessionEnd",
+      "SessionLink",
+      "SessionRedeem",
+      "SessionAuthorize",
+      "SessionCallback",
       "FenceDeviceTest",
       "HostJoin",
       "HostCertificatesRenewExpired",

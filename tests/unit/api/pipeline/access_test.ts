@@ -197,7 +197,10 @@ Deno.test("a token for another host is good for no operation that shows or chang
     for (const [path, item] of Object.entries<Record<string, Described>>(paths)) {
       for (const [method, { operationId, requestBody, "x-virtx-access": needed }] of Object.entries(item)) {
         // Images, presets and sessions belong to no host.
-        if (needed === "public" || ["ImageList", "DefaultsGet", "SessionBegin"].includes(operationId)) {
+        if (
+          needed === "public" ||
+          ["ImageList", "DefaultsGet", "SessionBegin", "SessionLink"].includes(operationId)
+        ) {
           continue;
         }
         const id = ids[path.split("/")[1] as keyof typeof ids] ?? "none";

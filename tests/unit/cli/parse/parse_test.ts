@@ -171,7 +171,7 @@ Deno.test("words and flags of other tools are answered by what they are here", (
     ["vm migrate web1 --offline", "--cold"],
     ["vm delete web1 --remove-all-storage", "--storage"],
     ["vm start --all", "--selector <filters>"],
-    ["vm list --all", "--state <state>"],
+    ["vm list --all", "--selector <filters>"],
     ["vm list --json", "--output json"],
     ["vm stop web1 --hard", "--force"],
   ];

@@ -1,0 +1,43 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import type { Cluster } from "../../client/cluster.ts";
+import { parseEndpoint } from "../../client/endpoint.ts";
+import { VirtxError } from "../../model/error.ts";
+import { ANYONE, LOCAL_USER } from "../../model/principal.ts";
+import type { Context } from "../core/command.ts";
+import { ExitCode } from "../core/exit_code.ts";
+import type { Input } from "../core/input.ts";
+import { instantOrNull } from "../output/human.ts";
+import { sanitize } from "../output/sanitize.ts";
+
+const TOKEN_MS = 12 * 3_600_000;
+
+/** `ui`. */
+export async function run(context: Context, input: Input): Promise<ExitCode> {
+  const given = input.string("url"), wanted = given && parseEndpoint(given.replace(/\/ui\/?$/, ""), "https");
+  const cluster = await context.cluster(), { name } = await cluster.call("GET /whoami");
+  const isLocal = name === LOCAL_USER.name;
+  // An ID token would end the session within minutes, so its user signs in at the provider.
+  const link = name === ANYONE.name || name.includes("#")
+    ? undefined
+    : await cluster.call("POST /session/link", {
+      headers: isLocal ? { authorization: `Bearer ${await newToken(cluster, context)}` } : {},
+    });
+  const origin = wanted || (isLocal ? link?.origin : cluster.server.endpoint);
+  if (!origin) throw new VirtxError("unavailable", "This host serves no web UI: it has no listen address");
+  const url = `${origin}/ui/${link ? `#login=${link.code}` : ""}`;
+  const record = () => ({ url, expires: instantOrNull(link?.expires ?? 0) });
+  await context.printer.one({ name: () => url, record }, url, () => `${sanitize(url)}\n`);
+  if (link && !context.options.quiet) context.err.line("It works once, within five minutes.");
+  return ExitCode.ok;
+}
+
+/** The socket has no token. One of its own makes the session revocable, and names it in the audit log. */
+async function newToken(cluster: Cluster, { env, now }: Context): Promise<string | undefined> {
+  const user = (env("SUDO_USER") ?? env("USER") ?? "local").replace(/[^\w.@-]/g, "_").slice(0, 32);
+  const body = {
+    name: `ui-${user}-${crypto.randomUUID().slice(0, 6)}`,
+    role: "admin",
+    expires: now() + TOKEN_MS,
+  };
+  return (await cluster.call("POST /tokens", { body })).token;
+}
