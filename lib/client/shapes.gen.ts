@@ -138,6 +138,8 @@ export const SHAPES: Readonly<Record<string, string | Readonly<Record<string, st
   LibvirtDomains: { items: "LibvirtDomainsItem[]" },
   LibvirtDomainsItem: { uuid: "string", libvirtname: "string" },
   LogLevelOption: { level: "string" },
+  LoginAttempt: { url: "string", state: "string", nonce: "string", verifier: "string" },
+  LoginLink: { origin: "string", code: "string", expires: "number" },
   ManagedNetwork: { driver: "string", uplink: "string", uplinks: "string{}", vlan: "number", mtu: "number", subnet: "string", subnet6: "string", range: "string", gateways: "string[]", dns: "string[]", nat: "boolean", reach: "string[]", guard: "boolean", users: "string[]", name: "string", id: "number", isolated: "string[]", bridge: "string" },
   MappingList: { items: "MappingListItem[]" },
   MappingListItem: { name: "string", kind: "string", source: "string", identity: "string", problem: "string?" },
@@ -167,8 +169,9 @@ export const SHAPES: Readonly<Record<string, string | Readonly<Record<string, st
   NotifyTargetTested: { sender: "string" },
   OffsiteBackup: { vm: "string", vmname: "string", name: "string", taken: "number", job: "string", size: "number", snapshot: "string" },
   OffsiteBackupList: { items: "OffsiteBackup[]" },
-  Oidc: { issuer: "string", keys: "string", client: "string", claim: "string", roles: "OidcRoles" },
+  Oidc: { issuer: "string", keys: "string", client: "string", claim: "string", roles: "OidcRoles", groups: "OidcGroup[]?" },
   OidcClient: { issuer: "string", client: "string" },
+  OidcGroup: { name: "string", role: "Role", scope: "TokenScope" },
   OidcRoles: { viewer: "string[]", operator: "string[]", admin: "string[]" },
   OpenApiAnswer: { openapi: "string" },
   Operation: { op: "string", ts: "number", te: "number", status: "string", msg: "string" },
@@ -215,6 +218,8 @@ export const SHAPES: Readonly<Record<string, string | Readonly<Record<string, st
   Snapshot: { name: "string", description: "string", taken: "number", parent: "string", current: "boolean", consistency: "Consistency", disks: "string[]", physical: "number" },
   SnapshotList: { items: "Snapshot[]", unfinished: "boolean" },
   Sparsified: { freed: "number" },
+  StackMembers: { items: "StackMembersItem[]" },
+  StackMembersItem: { name: "string", stack: "string" },
   Token: { id: "string", name: "string", role: "Role", created: "number", expires: "number", by: "string", scope: "TokenScope?", certificate: "string?" },
   TokenList: { items: "Token[]" },
   TokenScope: { name: "string?", custom: "TokenScopeCustom?", hosts: "string[]?", limits: "TokenScopeLimits?" },
@@ -300,6 +305,7 @@ export const ANSWERS: { readonly [Route in keyof api.Routes]?: string } = {
   "POST /networks/{name}/check": "NetworkCheck",
   "GET /firewalls": "FirewallListAnswer",
   "GET /firewalls/{name}": "FirewallGroup",
+  "GET /stack-members": "StackMembers",
   "GET /vms/{uuid}/samples": "Samples",
   "GET /hosts/{uuid}/samples": "Samples",
   "GET /hosts/{uuid}/figures": "HostFigures",
@@ -340,6 +346,8 @@ export const ANSWERS: { readonly [Route in keyof api.Routes]?: string } = {
   "POST /tokens": "IssuedToken",
   "GET /tokens": "TokenList",
   "GET /whoami": "Whoami",
+  "POST /session/link": "LoginLink",
+  "POST /session/authorize": "LoginAttempt",
   "GET /oidc/client": "OidcClient",
   "GET /oidc": "Oidc",
   "GET /secrets": "SecretList",
@@ -371,13 +379,13 @@ export interface Shapes {
   HaEviction: api.HaEviction; HaEvictionItem: api.HaEvictionItem; HaFreeze: api.HaFreeze; HaHost: api.HaHost; HaPolicy: api.HaPolicy; HaStatus: api.HaStatus; HaVm: api.HaVm; HaVmRestarted: api.HaVmRestarted; Health: api.Health; Host: api.Host; HostCertificates: api.HostCertificates; HostCertificatesQemu: api.HostCertificatesQemu; HostCondition: api.HostCondition; HostCpudef: api.HostCpudef; HostDrainAnswer: api.HostDrainAnswer; HostDrainAnswerVm: api.HostDrainAnswerVm; HostFigures: api.HostFigures; HostList: api.HostList; HostListFields: api.HostListFields; HostListItem: api.HostListItem; HostResources: api.HostResources; HostSettingsList: api.HostSettingsList; HostSettingsListItem: api.HostSettingsListItem; HostSettingsListItemMaintenance: api.HostSettingsListItemMaintenance; HostSettingsObjectListAnswer: api.HostSettingsObjectListAnswer; HostSettingsObjectListAnswerItem: api.HostSettingsObjectListAnswerItem; HostState: api.HostState; Hostdef: api.Hostdef; HostdefSysinfo: api.HostdefSysinfo; Hostresource: api.Hostresource;
   Image: api.Image; ImageDependents: api.ImageDependents; ImageDependentsItem: api.ImageDependentsItem; ImageList: api.ImageList; ImportVerdict: api.ImportVerdict; ImportedCd: api.ImportedCd; ImportedNic: api.ImportedNic; Invitation: api.Invitation; IscsiDiscovery: api.IscsiDiscovery; IscsiDiscoveryClosedItem: api.IscsiDiscoveryClosedItem; IscsiDiscoveryItem: api.IscsiDiscoveryItem; IscsiDiscoveryMissingItem: api.IscsiDiscoveryMissingItem; IssuedToken: api.IssuedToken;
   JoinAnswer: api.JoinAnswer; JoinAnswerQemu: api.JoinAnswerQemu;
-  Lease: api.Lease; LeaseHost: api.LeaseHost; LeaseKeys: api.LeaseKeys; LeaseList: api.LeaseList; LeaseListTiming: api.LeaseListTiming; LibvirtDomains: api.LibvirtDomains; LibvirtDomainsItem: api.LibvirtDomainsItem; LogLevelOption: api.LogLevelOption;
+  Lease: api.Lease; LeaseHost: api.LeaseHost; LeaseKeys: api.LeaseKeys; LeaseList: api.LeaseList; LeaseListTiming: api.LeaseListTiming; LibvirtDomains: api.LibvirtDomains; LibvirtDomainsItem: api.LibvirtDomainsItem; LogLevelOption: api.LogLevelOption; LoginAttempt: api.LoginAttempt; LoginLink: api.LoginLink;
   ManagedNetwork: api.ManagedNetwork; MappingList: api.MappingList; MappingListItem: api.MappingListItem; MigrationInfo: api.MigrationInfo; MigrationInfoProgress: api.MigrationInfoProgress; MigrationState: api.MigrationState; MigrationVerdict: api.MigrationVerdict; MigrationVerdictObstacle: api.MigrationVerdictObstacle; Modernization: api.Modernization; ModernizationStep: api.ModernizationStep;
   NetModel: api.NetModel; NetType: api.NetType; Network: api.Network; NetworkAddresses: api.NetworkAddresses; NetworkAddressesItem: api.NetworkAddressesItem; NetworkCheck: api.NetworkCheck; NetworkCheckFinding: api.NetworkCheckFinding; NetworkList: api.NetworkList; NetworkListAnswer: api.NetworkListAnswer; NetworkObjectListAnswer: api.NetworkObjectListAnswer; NetworkObjectListAnswerItem: api.NetworkObjectListAnswerItem; NotifyTarget: api.NotifyTarget; NotifyTargetAdded: api.NotifyTargetAdded; NotifyTargetList: api.NotifyTargetList; NotifyTargetObjectListAnswer: api.NotifyTargetObjectListAnswer; NotifyTargetObjectListAnswerItem: api.NotifyTargetObjectListAnswerItem; NotifyTargetTested: api.NotifyTargetTested;
-  OffsiteBackup: api.OffsiteBackup; OffsiteBackupList: api.OffsiteBackupList; Oidc: api.Oidc; OidcClient: api.OidcClient; OidcRoles: api.OidcRoles; OpenApiAnswer: api.OpenApiAnswer; Operation: api.Operation; OperationList: api.OperationList; OperationListMissingItem: api.OperationListMissingItem; OperationProgress: api.OperationProgress; OvaProposal: api.OvaProposal; OvfProperties: api.OvfProperties; OvfProperty: api.OvfProperty;
+  OffsiteBackup: api.OffsiteBackup; OffsiteBackupList: api.OffsiteBackupList; Oidc: api.Oidc; OidcClient: api.OidcClient; OidcGroup: api.OidcGroup; OidcRoles: api.OidcRoles; OpenApiAnswer: api.OpenApiAnswer; Operation: api.Operation; OperationList: api.OperationList; OperationListMissingItem: api.OperationListMissingItem; OperationProgress: api.OperationProgress; OvaProposal: api.OvaProposal; OvfProperties: api.OvfProperties; OvfProperty: api.OvfProperty;
   PendingChange: api.PendingChange; Pool: api.Pool; PoolAnswer: api.PoolAnswer; PoolAnswerMissingItem: api.PoolAnswerMissingItem; PoolAnswerVolume: api.PoolAnswerVolume; PoolAnswerWipe: api.PoolAnswerWipe; PoolCheck: api.PoolCheck; PoolList: api.PoolList; PoolListMissingItem: api.PoolListMissingItem; PoolListPausedItem: api.PoolListPausedItem; PoolOnHost: api.PoolOnHost; PoolVerdict: api.PoolVerdict; PoolVolume: api.PoolVolume; PoolWarning: api.PoolWarning; PoolWipe: api.PoolWipe; Problem: api.Problem; ProblemError: api.ProblemError; ProblemLibvirt: api.ProblemLibvirt; PrometheusTarget: api.PrometheusTarget; PrometheusTargetLabels: api.PrometheusTargetLabels;
   Ranking: api.Ranking; Ready: api.Ready; Rebalancing: api.Rebalancing; RebalancingMove: api.RebalancingMove; Recertification: api.Recertification; Rescan: api.Rescan; RescanItem: api.RescanItem; RestoredVm: api.RestoredVm; Role: api.Role; Runstate: api.Runstate;
-  Samples: api.Samples; SecretList: api.SecretList; SecretListItem: api.SecretListItem; SecureCheck: api.SecureCheck; Snapshot: api.Snapshot; SnapshotList: api.SnapshotList; Sparsified: api.Sparsified;
+  Samples: api.Samples; SecretList: api.SecretList; SecretListItem: api.SecretListItem; SecureCheck: api.SecureCheck; Snapshot: api.Snapshot; SnapshotList: api.SnapshotList; Sparsified: api.Sparsified; StackMembers: api.StackMembers; StackMembersItem: api.StackMembersItem;
   Token: api.Token; TokenList: api.TokenList; TokenScope: api.TokenScope; TokenScopeCustom: api.TokenScopeCustom; TokenScopeLimits: api.TokenScopeLimits; TrackedOperation: api.TrackedOperation; TrashList: api.TrashList; TrashedFile: api.TrashedFile; TrashedVm: api.TrashedVm;
   Upload: api.Upload; UploadedFile: api.UploadedFile; Usage: api.Usage;
   Vm: api.Vm; VmList: api.VmList; VmListFields: api.VmListFields; VmListFieldsCustom: api.VmListFieldsCustom; VmListItem: api.VmListItem; VmRunstate: api.VmRunstate; VmUsage: api.VmUsage; Vmruninfo: api.Vmruninfo; Vmstats: api.Vmstats; VmstatsOplog: api.VmstatsOplog; VolumePoolObjectListAnswer: api.VolumePoolObjectListAnswer; VolumePoolObjectListAnswerItem: api.VolumePoolObjectListAnswerItem;

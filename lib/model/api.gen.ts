@@ -173,6 +173,10 @@ export interface LeaseListTiming { readonly iotimeout: number; readonly firetime
 export interface LibvirtDomains { readonly items: readonly LibvirtDomainsItem[] }
 export interface LibvirtDomainsItem { readonly uuid: string; readonly libvirtname: string }
 export interface LogLevelOption { readonly level: "debug" | "info" | "warn" | "error" }
+export interface LoginAttempt { readonly url: string; readonly state: string; readonly nonce: string; readonly verifier: string }
+export interface LoginCallback { readonly query: string; readonly state: string; readonly nonce: string; readonly verifier: string }
+export interface LoginCode { readonly code: string }
+export interface LoginLink { readonly origin: string; readonly code: string; readonly expires: number }
 export interface ManagedNetwork { readonly driver: "overlay" | "vlan" | "bridge"; readonly uplink: string; readonly uplinks: Readonly<Record<string, string>>; readonly vlan: number; readonly mtu: number; readonly subnet: string; readonly subnet6: string; readonly range: string; readonly gateways: readonly string[]; readonly dns: readonly string[]; readonly nat: boolean; readonly reach: readonly string[]; readonly guard: boolean; readonly users: readonly string[]; readonly name: string; readonly id: number; readonly isolated: readonly string[]; readonly bridge: string }
 export interface Mapping { readonly name: string; readonly kind: "pci" | "usb" | "mdev" | "directory"; readonly source: string }
 export interface MappingList { readonly items: readonly MappingListItem[] }
@@ -207,8 +211,10 @@ export interface NotifyTargetObjectListAnswerItem { readonly name: string; reado
 export interface NotifyTargetTested { readonly sender: string }
 export interface OffsiteBackup { readonly vm: string; readonly vmname: string; readonly name: string; readonly taken: number; readonly job: string; readonly size: number; readonly snapshot: string }
 export interface OffsiteBackupList { readonly items: readonly OffsiteBackup[] }
-export interface Oidc { readonly issuer: string; readonly keys: string; readonly client: string; readonly claim: string; readonly roles: OidcRoles }
+export interface Oidc { readonly issuer: string; readonly keys: string; readonly client: string; readonly claim: string; readonly roles: OidcRoles; readonly groups?: readonly OidcGroup[] | undefined }
 export interface OidcClient { readonly issuer: string; readonly client: string }
+export interface OidcGroup { readonly name: string; readonly role: Role; readonly scope: TokenScope }
+export interface OidcGroupOptions { readonly role: Role; readonly scope: TokenScope }
 export interface OidcRoles { readonly viewer: readonly string[]; readonly operator: readonly string[]; readonly admin: readonly string[] }
 export interface OpenApiAnswer { readonly openapi: string }
 export interface Operation { readonly op: "VmBoot" | "VmMigrate" | "VmPause" | "VmResume" | "VmShutdown"; readonly ts: number; readonly te: number; readonly status: "started" | "failed" | "completed"; readonly msg: string }
@@ -267,6 +273,9 @@ export interface SnapshotList { readonly items: readonly Snapshot[]; readonly un
 export interface SnapshotName { readonly name: string }
 export interface SnapshotOptions { readonly name: string; readonly description?: string | undefined; readonly memory?: boolean | undefined; readonly exclude?: readonly string[] | undefined }
 export interface Sparsified { readonly freed: number }
+export interface StackMemberOptions { readonly stack: string }
+export interface StackMembers { readonly items: readonly StackMembersItem[] }
+export interface StackMembersItem { readonly name: string; readonly stack: string }
 export interface StorageAssignment { readonly host: string }
 export interface StorageFenceOptions { readonly fence: boolean; readonly host?: string | undefined }
 export interface StorageWipeOptions { readonly mode: "discard" | "zero"; readonly rate?: number | undefined; readonly partitioned?: boolean | undefined; readonly host?: string | undefined }
@@ -408,6 +417,8 @@ export interface Routes {
   "POST /firewalls/{name}": { name: string; body: FirewallOptions; answer: unknown };
   "PUT /firewalls/{name}": { name: string; body: FirewallOptions; answer: unknown };
   "DELETE /firewalls/{name}": { name: string; answer: unknown };
+  "GET /stack-members": { answer: StackMembers };
+  "PUT /stack-members/{name}": { name: string; body: StackMemberOptions; answer: unknown };
   "POST /vms/{uuid}/dump": { uuid: string; answer: unknown };
   "GET /vms/{uuid}/samples": { uuid: string; answer: Samples };
   "GET /hosts/{uuid}/samples": { uuid: string; answer: Samples };
@@ -490,10 +501,16 @@ export interface Routes {
   "GET /whoami": { answer: Whoami };
   "POST /session": { answer: unknown };
   "DELETE /session": { answer: unknown };
+  "POST /session/link": { answer: LoginLink };
+  "POST /session/redeem": { body: LoginCode; answer: unknown };
+  "POST /session/authorize": { answer: LoginAttempt };
+  "POST /session/callback": { body: LoginCallback; answer: unknown };
   "GET /oidc/client": { answer: OidcClient };
   "GET /oidc": { answer: Oidc };
   "PUT /oidc": { body: Oidc; answer: unknown };
   "DELETE /oidc": { answer: unknown };
+  "PUT /oidc/groups/{name}": { name: string; body: OidcGroupOptions; answer: unknown };
+  "DELETE /oidc/groups/{name}": { name: string; answer: unknown };
   "GET /secrets": { answer: SecretList };
   "PUT /secrets/{name}": { name: string; body: SecretSetOptions; answer: unknown };
   "DELETE /secrets/{name}": { name: string; query?: { force?: boolean }; answer: unknown };

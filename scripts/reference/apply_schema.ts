@@ -29,7 +29,14 @@ const SHORTHANDS: readonly (readonly [RegExp, (schema: Json) => Json])[] = [
   [/^vm\.ha$/, or("boolean")],
   [/^vm\.(osdisk|disks\[\])$/, (disk) => or("string")(plus({ pool: text("The path of a pool") })(disk))],
   [/^vm\..*\.bus$/, (bus) => ({ ...bus, enum: [bus.enum, "virtio"].flat() })],
-  [/^vm\.nets\[\]$/, plus({ bridge: text("A bridge of the host"), network: text("A network") })],
+  [
+    /^vm\.nets\[\]$/,
+    plus({
+      bridge: text("A bridge of the host"),
+      network: text("A libvirt network"),
+      managed: text("A managed network"),
+    }),
+  ],
   [/^vm\.custom$/, (list) => ({ ...or("object")(list), additionalProperties: { type: ["string", "null"] } })],
   [
     /^vm$/,
@@ -38,6 +45,7 @@ const SHORTHANDS: readonly (readonly [RegExp, (schema: Json) => Json])[] = [
       host: text("The host on which it is created"),
     }),
   ],
+  [/^firewall\..*ports(\[\])?$/, (ports) => ({ ...ports, type: ["array", "string", "integer"] })],
   [/^pool$/, plus({ lun: text("The world-wide name of the LUN of an LVM pool") })],
   [/^backup-job\.selector$/, () => text("all, or a selector such as custom.tier=db")],
   [/^backup-job\.exclude\[\]$/, () => text("The name of a VM")],

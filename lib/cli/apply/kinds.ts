@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { BACKUP_JOB } from "./backup_jobs.ts";
 import type { Kind } from "./kind.ts";
+import { FIREWALL, NETWORK } from "./networks.ts";
 import { clusterObject, namedObject } from "./objects.ts";
 import { PRESET } from "./presets.ts";
 import { IMAGE, POOL } from "./storage.ts";
@@ -10,6 +11,8 @@ import { openVms } from "./vms.ts";
 export const KINDS: readonly Kind[] = [
   namedObject("pool", POOL),
   namedObject("image", IMAGE),
+  clusterObject("network", "/networks", NETWORK),
+  clusterObject("firewall", "/firewalls", FIREWALL),
   clusterObject("preset", "/defaults/presets", PRESET),
   { name: "vm", open: openVms },
   clusterObject("backup-job", "/backup-jobs", BACKUP_JOB),

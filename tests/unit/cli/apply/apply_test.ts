@@ -9,7 +9,9 @@ import { fixture } from "../../../support/fixtures.ts";
 import { run } from "../../../support/run.ts";
 import { SecuredDaemon } from "../../../support/secured_daemon.ts";
 
-const EXAMPLE = /```yaml\n([^`]+)/.exec(fixture("../../lib/docs/cluster/apply.md"))?.[1] ?? "";
+const MANUAL = /```yaml\n([^`]+)/.exec(fixture("../../lib/docs/cluster/apply.md"))?.[1] ?? "";
+/** A guest on a managed network only starts on a real host. */
+const EXAMPLE = MANUAL.replace(/^nets:\n.*\n/m, "");
 const vm = (name: string, more = ""): string =>
   `name: ${name}\nmemory: 64MiB\ndisks: [{size: 1MiB}]\n${more}\n`;
 const stack = (name: string): string => `kind: stack\nname: ${name}\n`;
@@ -45,7 +47,8 @@ Deno.test("apply and export", async (t) => {
 
   await t.step("the manual's example is created in dependency order, whatever the file's order", async () => {
     const files = EXAMPLE.split("---\n").toReversed();
-    const all = "create image/debian, create preset/small, create vm/web1, create backup-job/nightly";
+    const all =
+      "create image/debian, create network/shop, create firewall/web, create preset/small, create vm/web1, create backup-job/nightly";
     assert.equal((await apply(files, "--dry-run", 2)).done, all);
     assert.equal(await converge(files), all);
     assert.equal(await names("vm list -l custom.tier=web,state=running"), "web1");
@@ -131,10 +134,10 @@ Deno.test("apply and export", async (t) => {
     await virtx(`export ${root.at("out")}`);
     const schema = (await virtx("schema")).stdout, validator = new Validator(JSON.parse(schema), "7");
     await Deno.writeTextFile(root.at("out/apply.schema.json"), schema);
-    assert.match((await virtx(`apply ${root.at("out")} --dry-run`)).stdout, / 9 unchanged/);
+    assert.match((await virtx(`apply ${root.at("out")} --dry-run`)).stdout, / 11 unchanged/);
     const { stdout } = await virtx("export");
     assert.doesNotMatch(stdout, /virtx.stack/);
-    for (const document of parseAllDocuments(`${stdout}---\n${EXAMPLE}`)) {
+    for (const document of parseAllDocuments(`${stdout}---\n${MANUAL}`)) {
       assert.deepEqual(validator.validate(document.toJS()).errors, []);
       assert.equal(validator.validate({ ...document.toJS(), bogus: 1 }).valid, false);
     }
@@ -152,7 +155,7 @@ Deno.test("apply and export", async (t) => {
     await apply([stack("shop")], "--prune", 64);
     assert.equal(
       await converge([stack("shop")], "--prune --yes"),
-      "delete backup-job/nightly, delete vm/web1, delete preset/small",
+      "delete backup-job/nightly, delete vm/web1, delete preset/small, delete firewall/web, delete network/shop",
     );
     assert.equal(await names("vm list"), "a b c clone theirs");
     await virtx("trash restore web1");
@@ -161,6 +164,29 @@ Deno.test("apply and export", async (t) => {
     assert.equal(
       (await apply([stack("third")], "--prune --dry-run", 2)).done,
       "delete backup-job/j, delete vm/theirs",
+    );
+  });
+
+  await t.step("a VM comes and goes with its network and firewall group", async () => {
+    const files = [
+      stack("net"),
+      vm("n1", "nets: [{managed: lan, firewall: [ssh]}]"),
+      "kind: network\nname: lan\n",
+      "kind: firewall\nname: ssh\nrules: [{direction: in, protocol: tcp, ports: 22}]\n",
+    ];
+    assert.match((await apply(files.slice(0, 2), "", 64)).stderr, /vm\/n1: .*lan/);
+    assert.equal(await converge(files), "create network/lan, create firewall/ssh, create vm/n1");
+    const others = files.with(2, `${files[2]}nat: false\ndns: [192.0.2.1]\n`).with(
+      3,
+      "kind: firewall\nname: ssh\n",
+    );
+    for (const next of [others, files]) {
+      assert.equal(await converge(next), "update network/lan, update firewall/ssh");
+    }
+    await apply([(await virtx("export")).stdout], "--dry-run");
+    assert.equal(
+      await converge([stack("net")], "--prune --yes"),
+      "delete vm/n1, delete firewall/ssh, delete network/lan",
     );
   });
 
