@@ -77,7 +77,7 @@ Deno.test("Chromium signs in by a link and at Keycloak, under the site's own nam
     await sso(ada, "ada", "/ui/vms?q=test");
     await ada.waitForURL("/ui/vms?q=test");
     await delay(TOKEN_S * 1_000);
-    assert.equal((await whoami(ada)).name, "ada#ada");
+    assert.equal((await whoami(ada)).name, "ada#ada", JSON.stringify(host.daemon.lines.slice(-20)));
     await host.daemon[Symbol.asyncDispose]();
     const again = [...args, "--socket", host.socket, "--host-port", String(freePort())];
     await Promise.all([

@@ -5,6 +5,8 @@ import { isIssuerUrl, type OidcSettings, SCOPES } from "../../model/oidc.ts";
 import { askIssuer } from "./ask_issuer.ts";
 
 const METADATA_MS = 300_000;
+/** Codes and refresh tokens work once, so giving up on a slow answer loses the login. */
+const GRANT_MS = 30_000;
 
 /** What a browser session stands for. */
 export interface Credential {
@@ -26,7 +28,10 @@ interface Attempt {
 const TRANSPORT = {
   [oauth.allowInsecureRequests]: true, // isIssuerUrl decides
   async [oauth.customFetch](url: string, { body }: { body: URLSearchParams | undefined }): Promise<Response> {
-    const { status, text } = await askIssuer(secure(url), { form: body && Object.fromEntries(body) });
+    const { status, text } = await askIssuer(
+      secure(url),
+      body && { form: Object.fromEntries(body), timeoutMs: GRANT_MS },
+    );
     return new Response(text || null, { status, headers: { "content-type": "application/json" } });
   },
 };

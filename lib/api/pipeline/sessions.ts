@@ -19,8 +19,8 @@ const SESSIONS_MAX_PER_USER = 16;
 const SESSIONS_MAX = 4_096;
 /** How exactly the last use of a session is stored. */
 const SAVE_USE_MS = 300_000;
-/** The least time between two renewals of a session. */
-const RENEW_MS = 2_000;
+/** The least time between two renewals of a session. During an outage, the login screen has to load. */
+const RENEW_MS = 2_000, OUTAGE_MS = 30_000;
 const LINK_MS = 300_000;
 
 /**
@@ -76,7 +76,7 @@ export class Sessions {
       if (credential) Object.assign(session, { credential, sealed: seal(credential, cookie) });
       else this.#sessions.delete(key);
       if (credential !== old) await this.#sessions.save();
-      renewal.retryAt = this.#clock() + RENEW_MS;
+      renewal.retryAt = this.#clock() + (credential === old ? OUTAGE_MS : RENEW_MS);
     });
     const renewal: NonNullable<Session["renewal"]> = session.renewal = { done, retryAt: Infinity };
     await done;
