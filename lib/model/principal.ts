@@ -15,6 +15,8 @@ export interface User {
    * The VMs that the user may change, and the hosts that the user may see. Undefined if there is no limit.
    */
   readonly scope?: VmScope | undefined;
+  /** The group of the identity provider that gives the scope. */
+  readonly group?: string;
 }
 
 /** Who sent a request: a user, or another host of the cluster. */

@@ -172,7 +172,9 @@ export class TokenGuard {
       if (!name || old && (net.ip ?? old.ip) === old.ip && !(at === 0 && isReaddressed)) continue;
       const network = networks &&
         await onStorage(storage, "check what your token may use", () => networks.objects.networks.of(name));
-      if (network?.users.some((pattern) => matchesPattern(user.name, pattern))) continue;
+      // Users may choose their own names at an identity provider.
+      const who = user.group === undefined ? user.name : `group:${user.group}`;
+      if (network?.users.some((pattern) => matchesPattern(who, pattern))) continue;
       const why = "is not given to your token; an administrator can do that with virtx network update --user";
       throw new VirtxError("denied", `This is not allowed: network "${name}" ${why}`);
     }

@@ -6,6 +6,7 @@ import { writeCredentials } from "../../../../lib/cli/config/credentials.ts";
 import { configPath } from "../../../../lib/cli/config/paths.ts";
 import { runInProcess } from "../../../support/cli_in_process.ts";
 import { fixture } from "../../../support/fixtures.ts";
+import { OidcIssuer } from "../../../support/oidc_issuer.ts";
 import { run } from "../../../support/run.ts";
 import { SecuredDaemon } from "../../../support/secured_daemon.ts";
 
@@ -205,5 +206,20 @@ Deno.test("apply and export", async (t) => {
       (await virtx("vm list -l custom.team=blue -o wide --profile watch")).stdout,
       / x=y,team=blue /,
     );
+  });
+
+  await t.step("a network is given to an SSO group, not to a name that a member may choose", async () => {
+    await using issuer = await OidcIssuer.start();
+    await virtx(`oidc set ${issuer.url} --admin ops`);
+    await virtx("oidc group set dev -l custom.team=dev");
+    const config = configPath((name) => name === "HOME" ? root.path : undefined);
+    await writeCredentials(config, "blue", {
+      token: await issuer.token(),
+      authorities: daemon.authority.certificate,
+    }, undefined);
+    for (const [user, code] of [["ada*", 77], ["group:dev", 0]] as const) {
+      await apply([`kind: network\nname: dev\nusers: ["${user}"]\n`]);
+      await apply([vm("dev1", "nets: [{managed: dev}]")], "--profile blue", code);
+    }
   });
 });
