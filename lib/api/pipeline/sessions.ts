@@ -73,9 +73,10 @@ export class Sessions {
     if (!session || !old?.renewal) return;
     if (session.renewal && this.#clock() < session.renewal.retryAt) return await session.renewal.done;
     const done = next(old).then(async (credential) => {
-      if (credential) Object.assign(session, { credential, sealed: seal(credential, cookie) });
+      if (credential) session.sealed = seal(credential, cookie);
       else this.#sessions.delete(key);
       if (credential !== old) await this.#sessions.save();
+      session.credential = credential; // only now would it survive a crash
       renewal.retryAt = this.#clock() + (credential === old ? OUTAGE_MS : RENEW_MS);
     });
     const renewal: NonNullable<Session["renewal"]> = session.renewal = { done, retryAt: Infinity };

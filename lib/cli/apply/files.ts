@@ -43,6 +43,8 @@ function filesAt(path: string, seen: Set<string>, isNamed: boolean): string[] {
 
 export function parseEntries(file: string, text: string, mistakes: string[]): Entry[] {
   const source = plainSource(text), format = formatOf(file, source);
+  // A generator that has failed leaves this, and its objects would be pruned.
+  if (source.trim() === "") mistakes.push(`${file}: the file is empty`);
   const entries = (value: unknown, offsetOf: (field: string) => number): Entry[] => {
     const at = (field: string): string => `${file}:${source.slice(0, offsetOf(field)).split("\n").length}`;
     if (!Array.isArray(value)) return value === null ? [] : [{ value, at }];

@@ -23,7 +23,8 @@ Deno.test("a field has its line in each format", () => {
   }
   const mistakes: string[] = [];
   parseEntries("a.yaml", "name: a\n---\nname: b\nname: c\n", mistakes);
-  assert.deepEqual(mistakes, ["a.yaml:4:1: the key is given twice"]);
+  parseEntries("b.yaml", "\n", mistakes);
+  assert.deepEqual(mistakes, ["a.yaml:4:1: the key is given twice", "b.yaml: the file is empty"]);
 });
 
 Deno.test("a stream is read whole, and a damaged one gives entries or mistakes with a place", () => {
