@@ -76,14 +76,21 @@ Deno.test("Chromium signs in by a link and at Keycloak, under the site's own nam
   await t.step("a login returns to its screen, and outlasts its ID token and a crash of virtxd", async () => {
     await sso(ada, "ada", "/ui/vms?q=test");
     await ada.waitForURL("/ui/vms?q=test");
+    // An open page could be renewing at the crash, and this realm accepts a refresh token only once.
+    await ada.goto("about:blank");
     await delay(TOKEN_S * 1_000);
-    assert.equal((await whoami(ada)).name, "ada#ada", JSON.stringify(host.daemon.lines.slice(-20)));
+    assert.equal(
+      (await (await ada.goto("/whoami"))?.json()).name,
+      "ada#ada",
+      JSON.stringify(host.daemon.lines.slice(-20)),
+    );
     await host.daemon[Symbol.asyncDispose]();
     const again = [...args, "--socket", host.socket, "--host-port", String(freePort())];
     await Promise.all([
       held.use(DaemonProcess.spawn(host.root, again, [], EXECUTABLE)).ready(),
       delay(TOKEN_S * 1_000),
     ]);
+    await ada.goto("/ui/");
     for (const page of [root, ada]) {
       await page.getByText("Live", { exact: true }).waitFor();
       assert.equal((await whoami(page)).role, "admin");

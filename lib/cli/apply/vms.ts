@@ -5,6 +5,7 @@ import type { VmDetails } from "../../client/vms.ts";
 import { runstateWord } from "../../client/words.ts";
 import type { HaPolicy } from "../../model/api.gen.ts";
 import { OFF, stepTowards } from "../../model/desired_state.ts";
+import { inNetworkPool } from "../../model/disk_ref.ts";
 import { Runstate } from "../../model/enums.ts";
 import { VirtxError } from "../../model/error.ts";
 import { IMAGES_ROOT, isBelow } from "../../model/paths.ts";
@@ -116,7 +117,9 @@ export function openVms(site: Site): OpenKind {
     const { uuid, def, host, runstate } = await details(name), vm = { uuid, name };
     const disks = allDisks(def).filter(ownsStorage).map(({ path }) => path);
     const { hours } = await cluster.call("GET /trash", { query: { host } });
-    const lost = hours > 0 ? disks.find((path) => !isBelow(path, IMAGES_ROOT)) : "anything";
+    const lost = hours > 0
+      ? disks.find((path) => !isBelow(path, IMAGES_ROOT) && !inNetworkPool(path))
+      : "anything";
     if (lost) throw new VirtxError("conflict", `the trash cannot hold ${lost}; use virtx vm delete`);
     const deleting: Change = {
       ...change(vm, requestFor("DELETE /vms/{uuid}", { uuid, body: { deletestorage: true } }), ""),
