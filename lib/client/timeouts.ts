@@ -56,4 +56,6 @@ export const TIMEOUTS_MS: { readonly [R in Route]?: number } = {
   "DELETE /secrets/{name}": CHANGE_MS,
   "POST /trash/{uuid}/restore": CHANGE_MS,
   "DELETE /trash/{uuid}": CHANGE_MS,
+  "DELETE /images/{name}": CHANGE_MS,
+  "DELETE /uploads": CHANGE_MS,
 };

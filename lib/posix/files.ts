@@ -107,8 +107,8 @@ export interface Files {
   rename(path: string, to: string): Promise<void>;
   /** link(2). Unlike rename(2), it never replaces a file. */
   link(path: string, to: string): Promise<void>;
-  /** unlink(2). Returns whether the name existed. */
-  unlink(path: string): Promise<boolean>;
+  /** unlink(2). Returns whether the name existed. Fails with EFBIG if it takes more than `limitBytes`. */
+  unlink(path: string, limitBytes?: number): Promise<boolean>;
   /** mkdir(2), durable. Returns whether the directory was missing. */
   mkdir(path: string, mode: number): Promise<boolean>;
   /**

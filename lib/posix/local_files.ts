@@ -223,8 +223,11 @@ export class LocalFiles implements Files {
     await Deno.link(path, to);
   }
 
-  async unlink(path: string): Promise<boolean> {
-    await this.#revalidate(path);
+  async unlink(path: string, limitBytes?: number): Promise<boolean> {
+    if (limitBytes === undefined) await this.#revalidate(path);
+    else if (512 * ((await this.lstat(path))?.blocks ?? 0) > limitBytes) {
+      throw new PosixError("EFBIG", `"${path}" is larger than ${limitBytes} bytes`, "storage");
+    }
     return await absentAs(false, Deno.remove(path).then(() => true));
   }
 

@@ -50,6 +50,8 @@ const PROBE_MS = 2_000;
 const HUNG_MS = 7_000;
 /** A single call that takes this long is reported, even if others are answered. */
 const SLOW_MS = 60_000;
+/** Healthy storage can take minutes to free a larger file, so that is a bulk write. */
+const QUICK_UNLINK_BYTES = 16 << 20;
 /** How long callers are told to wait before they retry. */
 const RETRY_AFTER_S = 10;
 
@@ -257,8 +259,11 @@ export class RemoteFiles implements Files, Responsive, Disposable {
     return this.#call("link", path, to);
   }
 
-  unlink(path: string): Promise<boolean> {
-    return this.#call("unlink", path);
+  unlink(path: string, limitBytes?: number): Promise<boolean> {
+    return this.#call("unlink", path, limitBytes ?? QUICK_UNLINK_BYTES).catch((error) => {
+      if (errnoCode(error) !== "EFBIG" || limitBytes !== undefined) throw error;
+      return this.#call("unlink", path);
+    });
   }
 
   mkdir(path: string, mode: number): Promise<boolean> {
@@ -313,7 +318,7 @@ export class RemoteFiles implements Files, Responsive, Disposable {
     call: C,
     ...args: Parameters<Files[C]>
   ): Promise<Awaited<ReturnType<Files[C]>>> {
-    const lane = this.#lanes[CALL_KINDS[call]];
+    const lane = this.#lanes[call === "unlink" && args.length === 1 ? "bulk" : CALL_KINDS[call]];
     const mount = this.#mountOf(args);
     const refusal = this.#refusalOf(lane.kind) ?? this.#refusalAt(mount, lane.kind);
     if (refusal) throw refusal;

@@ -8,6 +8,8 @@ import { silentLogger } from "../../../lib/diagnostics/log.ts";
 import { errnoCode } from "../../../lib/posix/errno.ts";
 import type { Files } from "../../../lib/posix/files.ts";
 import { THE_FILE } from "../../../lib/posix/file_programs.ts";
+import { type FileRequest, LISTENING } from "../../../lib/posix/files_port.ts";
+import { replyTo } from "../../../lib/posix/files_reply.ts";
 import { LocalFiles } from "../../../lib/posix/local_files.ts";
 import { RemoteFiles } from "../../../lib/posix/remote_files.ts";
 import { Libc } from "../../../lib/posix/libc.ts";
@@ -385,4 +387,27 @@ Deno.test("nothing is written if a file is no longer as it was found, except by 
   files.restrictWrites(refusal);
   assert.equal(await failure(files.unlink(dir.at("a"))), refusal);
   await files.writeOnce(path, content, 0o644);
+});
+
+Deno.test("deleting a large file may take long, unlike deleting a small one", async () => {
+  const slow = Promise.withResolvers<void>(), local = new LocalFiles();
+  await using share = await Share.create(() => {
+    const port = { onmessage: (_: unknown) => {}, terminate() {} };
+    const postMessage = async (request: FileRequest) => {
+      const data = await replyTo(local, request);
+      if (request.call === "unlink" && "value" in data) await slow.promise;
+      port.onmessage({ data });
+    };
+    queueMicrotask(() => port.onmessage({ data: LISTENING }));
+    return Object.assign(port, { postMessage }) as unknown as Worker;
+  });
+  const { files, dir } = share;
+  await run("sh", "-c", `cd ${dir.path}; fallocate -l 20M large; touch small`);
+  const large = files.unlink(dir.at("large"));
+  assert.equal(await settlesWithin(2 * HUNG_MS, large), false);
+  assert.equal(files.refusal(), undefined);
+  const small = files.unlink(dir.at("small"));
+  assert.match(await share.hangs(), /has not finished a write/);
+  slow.resolve();
+  assert.deepEqual([await large, await small, await local.names(dir.path)], [true, true, []]);
 });
