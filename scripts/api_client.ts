@@ -120,7 +120,7 @@ function routeType({ operation, answer }: Route): string {
         `${keyOf(name)}${required ? "" : "?"}: ${parameterType(schema)}`
       ).join("; ")
     } }`,
-    requestBody && !body && "body: Uint8Array",
+    requestBody && !body && "body: () => ReadableStream<Uint8Array>",
     body && `body${requestBody?.required ? "" : "?"}: ${typeOf(body)}`,
     `answer: ${answer ? typeOf(answer) + (mayBeEmpty(operation) ? " | undefined" : "") : "unknown"}`,
   ];

@@ -318,7 +318,7 @@ export function createApp(o: ApiOptions): Api {
   addDeviceOperations(endpoints, { access: o.access, signer });
   if (o.leases) addLeaseOperations(endpoints, o.leases);
   if (o.ha) addHaOperations(endpoints, o.ha);
-  addOvaOperations(endpoints, { vms, tracking, storage });
+  addOvaOperations(endpoints, { vms, tracking, storage, ha: o.ha });
   if (o.images) addImageOperations(endpoints, { images: o.images, tracking, storage });
   for (const add of [addSnapshotOperations, addBackupOperations, addTemplateOperations, addDiskOperations]) {
     if (o.disks) add(endpoints, { disks: o.disks, tracking, inventory });

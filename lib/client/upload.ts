@@ -1,8 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { AnswerOf, QueryOf } from "./routes.ts";
 
-const PART_MIN_BYTES = 256 << 10, PART_MS = 2_000;
-export const PART_MAX_BYTES = 64 << 20;
+const PART_MIN_BYTES = 256 << 10, PART_MS = 2_000, PART_MAX_BYTES = 64 << 20;
 /** More than a host writes at once. After a power failure, the last write may have left a hole. */
 const REPEATED_BYTES = 8 << 20;
 

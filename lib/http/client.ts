@@ -51,17 +51,18 @@ export class ApiClient implements Disposable {
   }
 
   /**
-   * Sends a request with a JSON body, or with bytes as they are.
+   * Sends a request with a JSON body, or with the stream that a function opens for each attempt.
    * @throws VirtxError the server's error; unreachable if there is no answer; timeout. An abort by the
    * caller's signal throws the signal's reason.
    */
   async request(method: string, path: string, body?: unknown, options: RequestOptions = {}): Promise<Reply> {
     const headers = new Headers({ ...this.#o.headers, ...options.headers });
-    const bytes = body instanceof Uint8Array ? body as Uint8Array<ArrayBuffer> : undefined;
-    if (body !== undefined) headers.set("content-type", bytes ? "application/octet-stream" : JSON_TYPE);
+    const stream: ReadableStream<Uint8Array> | undefined = typeof body === "function" ? body() : undefined;
+    if (body !== undefined) headers.set("content-type", stream ? "application/octet-stream" : JSON_TYPE);
     const outgoing: Outgoing = {
       ...this.#outgoing(method, path, headers, options.signal),
-      body: body === undefined ? undefined : bytes ?? JSON.stringify(body),
+      body: body === undefined || stream ? undefined : JSON.stringify(body),
+      stream,
       timeoutMs: options.timeoutMs ?? this.#o.timeoutMs ?? TIMEOUT_MS,
     };
     return await this.#transport.exchange(outgoing, async (response) => {

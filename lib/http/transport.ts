@@ -9,6 +9,8 @@ export interface Outgoing {
   readonly url: string;
   readonly headers: Headers;
   readonly body?: string | Uint8Array<ArrayBuffer> | undefined;
+  /** Instead of `body`, which fetch would copy twice. Only a Transport sends it. */
+  readonly stream?: ReadableStream<Uint8Array> | undefined;
   /** The time for the whole answer, in milliseconds. Undefined or Infinity for no limit. */
   readonly timeoutMs?: number;
   readonly signal?: AbortSignal | undefined;
@@ -31,6 +33,9 @@ const IDLE_MS = 60_000;
  */
 export class Transport implements Disposable {
   readonly #client: Deno.HttpClient;
+  readonly #options: Deno.CreateHttpClientOptions;
+  /** HTTP/2 takes nearly twice the CPU time for bulk data. */
+  #bulk: Deno.HttpClient | undefined;
   readonly #socket: string | undefined;
 
   /**
@@ -48,13 +53,14 @@ export class Transport implements Disposable {
   ) {
     this.#socket = socket;
     try {
-      this.#client = Deno.createHttpClient({
+      this.#options = {
         poolMaxIdlePerHost: IDLE_CONNECTIONS,
         poolIdleTimeout: IDLE_MS,
         ...(authorities !== undefined && { caCerts: [authorities] }),
         ...identity,
         ...(socket !== undefined && { proxy: { transport: "unix", path: socket } }),
-      });
+      };
+      this.#client = Deno.createHttpClient(this.#options);
     } catch (cause) {
       if (!(cause instanceof Deno.errors.NotCapable)) throw cause;
       throw new VirtxError("invalid", `Cannot use the socket ${socket}: it has to be below /run/virtxd`, {
@@ -65,6 +71,7 @@ export class Transport implements Disposable {
 
   [Symbol.dispose](): void {
     this.#client.close();
+    this.#bulk?.close();
   }
 
   /**
@@ -75,7 +82,7 @@ export class Transport implements Disposable {
     return await exchange(request, (signal) => this.#send(request, signal), read);
   }
 
-  async #send({ method, url, headers, body }: Outgoing, signal: AbortSignal): Promise<Response> {
+  async #send({ method, url, headers, body, stream }: Outgoing, signal: AbortSignal): Promise<Response> {
     if (method === "GET" && body !== undefined) {
       return await getWithBody({ url, headers, signal, socket: this.#socket }, body);
     }
@@ -83,9 +90,11 @@ export class Transport implements Disposable {
       method,
       headers,
       signal,
-      client: this.#client,
+      client: stream
+        ? this.#bulk ??= Deno.createHttpClient({ ...this.#options, http2: false })
+        : this.#client,
       redirect: "manual",
-      ...(body !== undefined && { body }),
+      body: stream ?? body ?? null,
     });
   }
 }

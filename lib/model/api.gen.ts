@@ -221,9 +221,9 @@ export interface Operation { readonly op: "VmBoot" | "VmMigrate" | "VmPause" | "
 export interface OperationList { readonly items: readonly TrackedOperation[]; readonly missing: readonly OperationListMissingItem[] }
 export interface OperationListMissingItem { readonly host: string; readonly name: string; readonly reason: string }
 export interface OperationProgress { readonly total: number; readonly done: number; readonly rate: number; readonly timeleft: number; readonly waitsfor?: string | undefined; readonly target?: string | undefined }
-export interface OvaExportOptions { readonly path: string }
-export interface OvaImportOptions { readonly ova: string; readonly uuid?: string | undefined; readonly environment?: OvfEnvironment | undefined; readonly reset_nvram?: boolean | undefined; readonly vmdef: Vmdef; readonly host?: string | undefined }
-export interface OvaProposal { readonly vmdef: Vmdef; readonly warnings: readonly string[]; readonly path?: string | undefined; readonly cds?: readonly ImportedCd[] | undefined; readonly nics?: readonly ImportedNic[] | undefined; readonly uuid?: string | undefined; readonly environment?: OvfProperties | undefined }
+export interface OvaExportOptions { readonly path: string; readonly tpm_state?: boolean | undefined }
+export interface OvaImportOptions { readonly ova: string; readonly uuid?: string | undefined; readonly environment?: OvfEnvironment | undefined; readonly restore_domain?: boolean | undefined; readonly reset_nvram?: boolean | undefined; readonly vmdef: Vmdef; readonly host?: string | undefined }
+export interface OvaProposal { readonly restore_domain?: boolean | undefined; readonly vmdef: Vmdef; readonly warnings: readonly string[]; readonly path?: string | undefined; readonly cds?: readonly ImportedCd[] | undefined; readonly nics?: readonly ImportedNic[] | undefined; readonly uuid?: string | undefined; readonly environment?: OvfProperties | undefined }
 export interface OvfEnvironment { readonly id: string; readonly properties: readonly OvfValue[] }
 export interface OvfProperties { readonly id: string; readonly iso: boolean; readonly properties: readonly OvfProperty[] }
 export interface OvfProperty { readonly key: string; readonly value: string; readonly label: string; readonly type: string; readonly qualifiers: string; readonly configurable: boolean; readonly password: boolean }
@@ -448,7 +448,7 @@ export interface Routes {
   "POST /ova/import?dry_run=true": { query?: { duplicate_name?: string }; body: OvaImportOptions; answer: DefinitionVerdict };
   "POST /vms/{uuid}/ova": { uuid: string; body: OvaExportOptions; answer: unknown };
   "GET /uploads/{name}": { name: string; answer: Upload };
-  "PUT /uploads/{name}": { name: string; query: { file: string; size: string; offset?: string }; body: Uint8Array; answer: unknown };
+  "PUT /uploads/{name}": { name: string; query: { file: string; size: string; offset?: string }; body: () => ReadableStream<Uint8Array>; answer: unknown };
   "DELETE /uploads/{name}": { name: string; answer: unknown };
   "DELETE /uploads": { answer: unknown };
   "GET /images": { answer: ImageList };

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { DiskDevice } from "./enums.ts";
+import type { HaVmState } from "./ha.ts";
 import { IMAGES_ROOT, isBelow, isOwn, OWN_DIRECTORY } from "./paths.ts";
 import { pathProblem } from "./rules.ts";
 import type { Disk, Net, Vmdef } from "./vm.ts";
@@ -18,6 +19,15 @@ export interface OvaProposal {
   readonly uuid?: string | undefined;
   /** Its OVF properties, if any. */
   readonly environment?: OvfEnvironment | undefined;
+  /** See VmCreateOptions. */
+  readonly restore_domain?: boolean | undefined;
+}
+
+export interface OvaExport {
+  readonly path: string;
+  /** Includes the TPM state, unencrypted. */
+  readonly tpm_state?: boolean | undefined;
+  readonly ha?: HaVmState["policy"] | undefined;
 }
 
 /** What an appliance reads to configure itself (DMTF DSP0243 §11). */
@@ -60,6 +70,8 @@ export interface OvaChoice {
   readonly size?: string | undefined;
   /** Takes all settings of an export of virtxd, also those that give access to something. */
   readonly trust?: boolean | undefined;
+  /** Only then does `trust` cover its domain XML and TPM state. */
+  readonly isAdmin?: boolean | undefined;
 }
 
 /** The warning of a proposal about a NIC. Clients omit it if they connect the NIC. */

@@ -272,6 +272,8 @@ export interface VmCreateOptions {
   } | undefined;
   /** With `ova`: leaves out its UEFI variables. */
   readonly reset_nvram?: boolean | undefined;
+  /** With `ova`: uses the domain XML and TPM state in an export of virtxd. */
+  readonly restore_domain?: boolean | undefined;
 }
 
 export interface VmUpdateOptions {

@@ -9,7 +9,7 @@ import { LocalFiles } from "./local_files.ts";
 /** The Worker's global scope, as far as it is needed. */
 export interface WorkerPort {
   onmessage: ((event: MessageEvent<FileRequest>) => void) | null;
-  postMessage(message: FileReply | typeof LISTENING): void;
+  postMessage(message: FileReply | typeof LISTENING, transfer?: ArrayBuffer[]): void;
 }
 
 /**
@@ -33,7 +33,12 @@ export function serveFiles(port: WorkerPort): void {
   let idle: ReturnType<typeof setTimeout> | undefined;
   let calls = GARBAGE_CALLS; // so that the garbage of the start is collected, too
   port.onmessage = ({ data }) => {
-    inBackground(replyTo(files, data).then((answer) => port.postMessage(answer)));
+    inBackground(
+      replyTo(files, data).then((answer) => {
+        const isBulk = data.call === "readStart" && "value" in answer;
+        port.postMessage(answer, isBulk ? [(answer.value as Uint8Array<ArrayBuffer>).buffer] : []);
+      }),
+    );
     clearTimeout(idle);
     if (++calls < GARBAGE_CALLS) return;
     idle = setTimeout(() => {

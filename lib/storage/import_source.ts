@@ -10,8 +10,8 @@ import { nameBelowRoot, splitName } from "./location.ts";
 import { isTar, tarEntries } from "./formats/tar.ts";
 import { Bundle, readText } from "./formats/bundle.ts";
 import { ForwardReader } from "./formats/compression.ts";
-import { diskIn, measureDisk } from "./formats/disks.ts";
-import { probeImage, rawContent } from "./formats/probe.ts";
+import { diskIn, measureDisk, verifiedBy } from "./formats/disks.ts";
+import { isIso, probeImage, rawContent } from "./formats/probe.ts";
 import { verifyManifest } from "./formats/manifest.ts";
 import { refuse, type Slice } from "./formats/slice.ts";
 import { isPacked, type Scratch, Staging, type StagingOptions } from "./formats/staging.ts";
@@ -21,7 +21,7 @@ const isOvf = (name: string): boolean => /\.ovf$/i.test(name);
 const VARIABLES_MAX_BYTES = 64 << 20; // aarch64
 const NO_OVA = "it is no tar archive, so it is no OVA";
 
-/** The files of a VM from another product. Only {@link stage} writes, or reads whole disks. */
+/** The files of a VM from another product. Only {@link stage} writes. */
 export class ImportSource implements AsyncDisposable {
   private constructor(
     readonly path: string,
@@ -87,7 +87,14 @@ export class ImportSource implements AsyncDisposable {
     return content.extents ? { ...content, physicalMiB: 0 } : content;
   }
 
-  /** Verifies and unpacks the sources of these disks. Returns their content by the path of the new disk. */
+  /** Compares the files with their manifest. That runs while the first disk is copied. */
+  readonly verify: () => Promise<void> = once(async () => {
+    if (this.format !== "ova" && this.format !== "ovf") return;
+    const stem = this.format === "ovf" ? this.file.name.slice(0, -4) : "";
+    await verifyManifest(this.staging, await this.#bundle(), stem);
+  });
+
+  /** Checks and unpacks the sources of these disks. Returns their content by the path of the new disk. */
   async stage(
     disks: readonly Disk[],
     environment?: Uint8Array,
@@ -102,25 +109,20 @@ export class ImportSource implements AsyncDisposable {
       for (const { name } of wanted) targets.set(name, await staging.scratch(name));
       await using reader = this.#reader();
       await extractVma(reader.read, await readVmaHeader(reader.read), targets);
-    } else if (format !== "vmx") {
-      await verifyManifest(
-        staging,
-        await this.#bundle(),
-        format === "ovf" ? this.file.name.slice(0, -4) : "",
-      );
     }
     for (const { name, path, device } of wanted) {
-      const content = await onStorage(`"${name}"`, async () => {
+      const content = onStorage(`"${name}"`, async () => {
         if (name === ENVIRONMENT_CD) {
           return rawContent(
             await this.#scratch(name, environment ?? refuse("the request has no environment")),
           );
         }
         const image = await (targets.get(name)?.close() ?? staging.unpack(...await this.#member(name)));
+        if (device === DiskDevice.cdrom) await isIso(image); // it refuses a truncated one
         if (format === "vma" || device === DiskDevice.cdrom) return rawContent(image);
         return await diskIn(staging, await this.#bundle(), image, { isDisk: true });
       });
-      contents.set(path, content);
+      contents.set(path, await verifiedBy(this.verify, content));
     }
     return contents;
   }

@@ -448,7 +448,7 @@ export function createVmService(options: VmServiceOptions): VmService {
         return await updates.checkDelete(uuid, ...others);
       },
       register: (uuid) => registration.check(uuid),
-      exportOva: (uuid, path) => creations.exportOva(uuid, path, undefined, DRY_RUN),
+      exportOva: (uuid, path) => creations.exportOva(uuid, { path }, undefined, DRY_RUN),
       abortMigration: (uuid) => migrationUseCases.abort(uuid, DRY_RUN),
     },
 

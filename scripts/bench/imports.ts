@@ -34,6 +34,10 @@ const bench: Bench = async ({ skip }) => {
   };
   await sh(`mkdir ds; ln -s ${EXECUTABLE} virtx; head -c 1G /dev/urandom > 1.raw; truncate -s 10G 10.raw
     openssl req -x509 -newkey rsa:2048 -nodes -subj /CN=bench -keyout key -out cert`);
+  await Deno.writeTextFile(dir.at("a.ovf"), ovf());
+  await sh(`base64 1.raw | head -c 1G > os.raw
+    qemu-img convert -O vmdk -o subformat=streamOptimized os.raw os.vmdk
+    sha256sum --tag a.ovf os.vmdk > a.mf; tar cf ds/a.ova a.ovf a.mf os.vmdk`);
   // The executable's test storage is in /run, which is memory.
   const under = [
     "unshare",
@@ -79,11 +83,6 @@ const bench: Bench = async ({ skip }) => {
     });
   }
 
-  await Deno.writeTextFile(dir.at("a.ovf"), ovf());
-  await sh(
-    `base64 1.raw | head -c 1G > os.raw; qemu-img convert -O vmdk -o subformat=streamOptimized os.raw os.vmdk
-    sha256sum --tag a.ovf os.vmdk > a.mf; tar cf ds/a.ova a.ovf a.mf os.vmdk`,
-  );
   const ours = await timed("./virtx vm import-ova /vms/ds/a.ova --size s");
   const theirs = await timed("qemu-img convert -t writeback -O qcow2 os.vmdk plain.qcow2");
   return [

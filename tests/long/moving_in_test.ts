@@ -105,7 +105,11 @@ Deno.test("VMs move in from libvirt, VMware and Proxmox", async (t) => {
     // The guest's kernel has no SATA driver.
     await desk.must(
       `virtx vm kill app --yes && virtx vm update app --disk /vms/ds/app/disk0.qcow2,bus=virtio-blk \\
-      --disk /vms/ds/app/ovf-env0.iso,bus=virtio-scsi && virtx vm export-ova app /vms/ds/app.ova`,
+      --disk /vms/ds/app/ovf-env0.iso,bus=virtio-scsi && virtx snapshot create app before`,
+    );
+    assert.match(
+      await desk.must("virtx vm export-ova app /vms/ds/app.ova"),
+      /snapshots are left out: before/,
     );
     const variables = await sh("cat nvram/*.fd | md5sum");
     await desk.must("virtx vm delete app --storage --yes && virtx vm import-ova /vms/ds/app.ova --trust");
@@ -113,6 +117,23 @@ Deno.test("VMs move in from libvirt, VMware and Proxmox", async (t) => {
     await desk.must("virtx vm start app");
     assert.match(await inGuest("app", "mount -r /dev/sr0 /seed; grep password /seed/ovf-env.xml"), /sesame/);
     await desk.must("virtx vm kill app --yes");
+  });
+
+  await t.step("an export keeps the TPM state and a device of virsh", async () => {
+    const uuidOf = async (name: string) =>
+      (await desk.must(`virtx vm get ${name} -o 'template={uuid}'`)).trim();
+    const state = async (name: string) =>
+      sh(`md5sum < /var/lib/libvirt/swtpm/${await uuidOf(name)}/tpm2/*.permall`);
+    await desk.must(
+      "virtx vm create --name key --memory 64MiB --disk 8MiB --cpu-model maximum --tpm --start",
+    );
+    await desk.must("virtx vm kill key --yes");
+    await sh(`virsh attach-device ${await uuidOf("key")} /dev/stdin --config`, "<sound model='ich6'/>");
+    await desk.must("virtx vm export-ova key /vms/ds/key.ova --tpm-state");
+    await desk.must("virtx vm import-ova /vms/ds/key.ova --trust --name key2");
+    assert.equal(await state("key2"), await state("key"));
+    await desk.must("virtx vm start key2 && virtx vm kill key2 --yes");
+    assert.match(await sh(`virsh dumpxml ${await uuidOf("key2")}`), /<sound/);
   });
 
   await t.step("guests boot from an ESXi folder and a Proxmox backup", async () => {

@@ -125,6 +125,8 @@ export interface Transfer {
   /** The size of a new image is unknown until it is unpacked, so the handler gets {@link Input.quotaMiB}. */
   readonly addsImage?: boolean;
   readonly deletesImage?: string;
+  /** It defines a VM from the domain XML in its source. */
+  readonly hasXml?: boolean | undefined;
 }
 
 export interface RequestHeader {

@@ -80,7 +80,8 @@ export class TokenGuard {
   }
 
   /** Other files have no owner, and a URL could reach into the hosts' network. */
-  async #checkTransfer({ name }: User, { source, deletesImage }: Transfer): Promise<void> {
+  async #checkTransfer({ name }: User, { source, deletesImage, hasXml }: Transfer): Promise<void> {
+    if (hasXml) throw new VirtxError("role_required", "Importing domain XML needs the role admin");
     if (source !== undefined && !source.startsWith(uploadsOf(name))) {
       const why =
         "Reading a URL or a file of the cluster needs the role admin; upload a file of your machine";

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import type { HaUseCases } from "../../ha/use_cases.ts";
 import { respondEmpty, respondJson } from "../../http/respond.ts";
 import { ENVIRONMENT_CD, isTransferPath, type OvaProposal } from "../../model/ova.ts";
 import { isOwn } from "../../model/paths.ts";
@@ -34,7 +35,11 @@ const xmlText = (what: string) =>
 const PROPERTY = { key: xmlText("With its class and instance"), value: xmlText("Its value") };
 const SystemId = xmlText("The id of the VirtualSystem");
 
+const RestoreDomain = z.boolean().optional()
+  .openapi({ description: "Use the domain XML and TPM state in an export of virtxd. Needs the role admin" });
+
 const ProposalSchema = z.object({
+  restore_domain: RestoreDomain,
   vmdef: VmdefSchema,
   warnings: z.array(text("What the archive has and the definition lacks")),
   path: text("The file that was read, for VmImportOva. For a folder, its descriptor").optional(),
@@ -64,7 +69,12 @@ const ProposalSchema = z.object({
 /** Operations on OVA files on the shared storage. Operators can only import their own uploads. */
 export function addOvaOperations(
   endpoints: Endpoints,
-  o: { readonly vms: VmUseCases; readonly tracking: Tracking; readonly storage?: Responsive | undefined },
+  o: {
+    readonly vms: VmUseCases;
+    readonly tracking: Tracking;
+    readonly storage?: Responsive | undefined;
+    readonly ha?: HaUseCases | undefined;
+  },
 ): void {
   const { vms, tracking, storage = ALWAYS_RESPONSIVE } = o;
   const failures = ["conflict", "refused", "storage", "unavailable", "timeout"] as const;
@@ -94,10 +104,11 @@ export function addOvaOperations(
       failures,
     },
     async ({ query: { path, trust, ...choice }, exchange: { principal: user } }) => {
+      const isAdmin = user?.kind !== "user" || user.role === "admin";
       const found = await onStorage(
         storage,
         "read an OVA",
-        () => vms.readOva(path, { ...choice, trust: trust === "true" }),
+        () => vms.readOva(path, { ...choice, trust: trust === "true", isAdmin }),
       );
       if (!found.uuid || user?.kind !== "user" || !user.scope) return respondJson(200, found);
       const warnings = [...found.warnings, "not imported: SMBIOS UUID, which a scoped token cannot choose"];
@@ -108,7 +119,7 @@ export function addOvaOperations(
   endpoints.add({
     id: "VmImportOva",
     access: "operator",
-    transfer: ({ body }) => ({ source: body.ova }),
+    transfer: ({ body }) => ({ source: body.ova, hasXml: body.restore_domain }),
     namedHost: ({ body }) => body.host,
     method: "post",
     path: "/ova/import",
@@ -125,6 +136,7 @@ export function addOvaOperations(
           id: SystemId,
           properties: z.array(z.strictObject(PROPERTY).openapi("OvfValue")),
         }).openapi("OvfEnvironment").optional(),
+        restore_domain: RestoreDomain,
         reset_nvram: z.boolean().optional().openapi({ description: "Leave out its UEFI variables" }),
         vmdef: VmdefSchema,
         host: hostWish("Host to create it on, or empty for the host that receives the request"),
@@ -151,7 +163,10 @@ export function addOvaOperations(
     summary: "Export a VM as an OVA",
     description: "The VM must be off. The archive has its disks, CDs, UEFI variables and settings.",
     body: {
-      schema: z.strictObject({ path: OvaPath }).openapi("OvaExportOptions"),
+      schema: z.strictObject({
+        path: OvaPath,
+        tpm_state: z.boolean().optional().openapi({ description: "Include its TPM state, unencrypted" }),
+      }).openapi("OvaExportOptions"),
       example: { path: EXAMPLE },
     },
     answers: { 204: { description: "The file is complete" } },
@@ -162,7 +177,10 @@ export function addOvaOperations(
     dryRun: ({ uuid, body }) => vms.check.exportOva(uuid, body.path),
   }, (input) =>
     tracking.answer(input, {
-      run: (uuid, control) => vms.exportOva(uuid, input.body.path, control),
+      run: async (uuid, control) => {
+        const ha = (await o.ha?.glance(uuid))?.vms.find((vm) => vm.uuid === uuid)?.policy;
+        await vms.exportOva(uuid, { ...input.body, ha }, control);
+      },
       needsStorage: true,
       answer: () => respondEmpty(204),
     }));

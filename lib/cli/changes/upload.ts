@@ -3,7 +3,7 @@ import { createHash } from "node:crypto";
 import { basename, dirname, join } from "node:path/posix";
 import type { Cluster } from "../../client/cluster.ts";
 import type { AnswerOf } from "../../client/routes.ts";
-import { PART_MAX_BYTES, sendFile } from "../../client/upload.ts";
+import { sendFile } from "../../client/upload.ts";
 import { VirtxError } from "../../model/error.ts";
 import { importFormat, UPLOAD_DAYS } from "../../model/ova.ts";
 import { IMAGES_ROOT, isBelow } from "../../model/paths.ts";
@@ -17,7 +17,8 @@ import { Tracker } from "./tracker.ts";
 
 const PART_TIMEOUT_MS = 3_600_000, MIB = 2 ** 20;
 /** What a VM's folder has beside logs and swap files. */
-const VM_FILES = /\.(ovf|vmx|mf|cert|vmdk|vdi|vhdx?|img|qcow2|raw|iso|flp|nvram|msg|json)(\.gz)?(\.\d{9})?$/i;
+const VM_FILES =
+  /\.(ovf|vmx|mf|cert|vmdk|vdi|vhdx?|img|qcow2|raw|iso|flp|nvram|msg|json|txt|png)(\.gz)?(\.\d{9})?$/i;
 const EXTENT = /^(.*)-(flat|[sf]\d{3,})\.vmdk$/i;
 
 interface LocalFile {
@@ -64,7 +65,9 @@ export async function withUpload(
   }
   let isDone = false;
   try {
-    if (nameFor(await filesAt(source)) !== name) throw changed(source);
+    if (nameFor(await filesAt(source)) !== name) {
+      throw new VirtxError("conflict", `${source} has changed during the upload`);
+    }
     const code = await use(
       isFile ? `${upload.path}/${basename(source)}` : upload.path,
     );
@@ -85,17 +88,24 @@ async function send(
   { path, size }: LocalFile,
   task: Task,
 ): Promise<void> {
-  const buffer = new Uint8Array(Math.min(size, PART_MAX_BYTES));
-  using file = await Deno.open(path).catch(unreadable(path));
-  await sendFile(upload, { name: basename(path), size }, async (query, start, end) => {
-    const body = buffer.subarray(0, end - start);
-    await file.seek(start, Deno.SeekMode.Start);
-    for (let rest = body; rest.length > 0;) {
-      const length = await file.read(rest).catch(unreadable(path));
-      if (!length) throw changed(path);
-      rest = rest.subarray(length);
+  let failure: unknown; // fetch would blame the server
+  async function* read(at: number, end: number): AsyncGenerator<Uint8Array> {
+    try {
+      using file = await Deno.open(path);
+      for (await file.seek(at, Deno.SeekMode.Start); at < end;) {
+        const piece = new Uint8Array(Math.min(MIB / 4, end - at)), length = file.readSync(piece);
+        if (!length) throw new Error("it has changed during the upload");
+        at += length;
+        yield piece.subarray(0, length);
+      }
+    } catch (error) {
+      failure = error;
     }
+  }
+  await sendFile(upload, { name: basename(path), size }, async (query, start, end) => {
+    const body = () => ReadableStream.from(read(start, end));
     await cluster.call("PUT /uploads/{name}", { name, query, body, timeoutMs: PART_TIMEOUT_MS });
+    if (failure) unreadable(path)(failure);
   }, (at, perMs) => {
     const [done, total] = [Math.floor(at / MIB), Math.ceil(size / MIB)];
     task.progress = { done, total, rate: 1_000 * perMs / MIB, timeleft: perMs && (size - at) / perMs };
@@ -124,7 +134,11 @@ async function filesAt(source: string): Promise<LocalFile[]> {
       if (isFile && EXTENT.exec(name)?.[1] === stem) paths.push(join(dirname(source), name));
     }
   }
-  if (!isFile && !paths.some((path) => /\.(ovf|vmx)$/i.test(path))) {
+  const descriptors = paths.filter((path) => /\/[^./][^/]*\.(ovf|vmx)$/i.test(path));
+  if (descriptors.length > 1) {
+    throw new VirtxError("invalid", `${source} has several .ovf or .vmx files; move all but one away`);
+  }
+  if (!isFile && descriptors.length === 0) {
     throw new VirtxError("invalid", `${source} is neither a file, nor a folder with an .ovf or .vmx file`);
   }
   return await Promise.all(
@@ -137,10 +151,6 @@ async function filesAt(source: string): Promise<LocalFile[]> {
 
 function nameFor(files: readonly LocalFile[]): string {
   return createHash("sha256").update(JSON.stringify(files)).digest("hex").slice(0, 32);
-}
-
-function changed(path: string): VirtxError {
-  return new VirtxError("conflict", `${path} has changed during the upload`);
 }
 
 function unreadable(path: string): (error: unknown) => never {

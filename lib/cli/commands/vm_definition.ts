@@ -404,10 +404,9 @@ export const VM_DEFINITION_COMMANDS: readonly Command[] = [
   {
     path: ["vm", "export-ova"],
     summary: "Export a stopped VM and its disks to an OVA",
-    description:
-      "The file has the disks, CDs, UEFI variables and settings. It lacks snapshots and TPM state.",
+    description: "The file has the disks, CDs, UEFI variables and settings. It lacks snapshots.",
     arguments: [VM, OVA],
-    flags: WAIT_FLAGS,
+    flags: [{ name: "tpm-state", summary: "Include the TPM's keys, unencrypted" }, ...WAIT_FLAGS],
     examples: [{
       command: "virtx vm export-ova web2 /vms/ds/web2.ova",
       summary: "For another cluster or product",
@@ -432,7 +431,7 @@ export const VM_DEFINITION_COMMANDS: readonly Command[] = [
         repeat: true,
         summary: "Set an OVF property; --dry-run lists them",
       },
-      { name: "trust", summary: "For your own export: keep networks, custom fields and host resources" },
+      { name: "trust", summary: "For your own export: keep networks, host resources, devices and TPM state" },
       { name: "reset-nvram", summary: "Leave out the UEFI variables of an export" },
       { name: "keep-ids", summary: "Keep MAC addresses, UUID and generation ID under another name" },
       { name: "new-ids", summary: "Give it new MAC addresses, UUID and generation ID" },

@@ -10,12 +10,12 @@ import type { Input } from "../core/input.ts";
 /** `vm export-ova`. */
 export async function run(context: Context, input: Input): Promise<ExitCode> {
   const cluster = await context.cluster();
-  const path = resolve(input.required("file"));
+  const path = resolve(input.required("file")), tpm_state = input.flag("tpm-state") || undefined;
   const vms = [await findVm(cluster, input.required("vm"))];
   return await changeEach({ context, input, cluster, vms }, (vm) => ({
     vm,
     title: `Exporting ${vm.name}`,
-    ...requestFor("POST /vms/{uuid}/ova", { uuid: vm.uuid, body: { path } }),
+    ...requestFor("POST /vms/{uuid}/ova", { uuid: vm.uuid, body: { path, tpm_state } }),
     done: (_, warning) => `exported to ${path}${warning && `; ${warning}`}`,
     details: () => ({ path }),
     begun: "exporting",

@@ -7,6 +7,7 @@ import { withUpload } from "../changes/upload.ts";
 import type { Context } from "../core/command.ts";
 import type { ExitCode } from "../core/exit_code.ts";
 import type { Input } from "../core/input.ts";
+import type { DefinitionFlags } from "../definition/flags.ts";
 import { importedDefinition } from "../definition/imported.ts";
 import { withProperties } from "../definition/ovf_properties.ts";
 import { sanitize } from "../output/sanitize.ts";
@@ -16,19 +17,19 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
   if (input.flag("keep-ids") && input.flag("new-ids")) {
     throw new VirtxError("invalid", "Give either --keep-ids or --new-ids");
   }
-  // A mistyped host must not cost a whole upload.
-  const host = input.string("host");
+  // A mistyped host or file must not cost a whole upload.
+  const host = input.string("host"), flags = await definitionFlags(input, context);
   if (host !== undefined) await (await context.cluster()).findHost(host);
-  return await withUpload(
-    context,
-    input,
-    resolve(input.required("file")),
-    (path) => create(context, input, path),
-    "vm",
-  );
+  const source = resolve(input.required("file"));
+  return await withUpload(context, input, source, (path) => create(context, input, path, flags), "vm");
 }
 
-async function create(context: Context, input: Input, path: string): Promise<ExitCode> {
+async function create(
+  context: Context,
+  input: Input,
+  path: string,
+  flags: DefinitionFlags,
+): Promise<ExitCode> {
   const cluster = await context.cluster();
   const query = {
     path,
@@ -38,7 +39,6 @@ async function create(context: Context, input: Input, path: string): Promise<Exi
   };
   const proposal = await cluster.call("GET /ova", { query });
   const { path: ova = path, uuid, vmdef: { name } } = proposal;
-  const flags = await definitionFlags(input, context);
   const isCopy = (flags.name ?? name) !== name || input.flag("duplicate-name") || input.flag("new-ids");
   const keepsIds = input.flag("keep-ids") || !isCopy;
   const imported = importedDefinition(proposal, flags, keepsIds);
@@ -56,6 +56,7 @@ async function create(context: Context, input: Input, path: string): Promise<Exi
     host,
     ova,
     environment,
+    restore_domain: proposal.restore_domain,
     reset_nvram: input.flag("reset-nvram") || undefined,
     ...keepsIds && { uuid },
   }, { context, cluster, input, chosen });

@@ -16,7 +16,7 @@ export async function uploadIso(file: File, say: (state: string) => void): Promi
     upload,
     file,
     async (query, start, end) => {
-      const { method, path } = requestFor("PUT /uploads/{name}", { name, query, body: new Uint8Array() });
+      const { method, path } = requestFor("PUT /uploads/{name}", { name, query, body: file.stream });
       const response = await fetch(path, { method, body: file.slice(start, end) }).catch(() => {
         throw new Error("The upload was interrupted; choose the file again to resume");
       });

@@ -19,8 +19,21 @@ export async function onlyDiskIn(staging: Staging, file: Slice): Promise<Measure
   await requireHonestName(file);
   const image = await staging.unpack(file), archive = await archiveIn(image);
   if (!archive) return await diskIn(staging, await Bundle.beside(staging, file), image, {});
-  await verifyManifest(staging, archive);
-  return await diskIn(staging, archive, await staging.unpack(await onlyMember(archive)), probeIn(archive));
+  return await verifiedBy(
+    () => verifyManifest(staging, archive),
+    diskIn(staging, archive, await staging.unpack(await onlyMember(archive)), probeIn(archive)),
+  );
+}
+
+/** Has a disk verified while it is copied. If it is refused, a wrong checksum is the better explanation. */
+export function verifiedBy(
+  verify: () => Promise<void>,
+  disk: Promise<MeasuredContent>,
+): Promise<MeasuredContent> {
+  return disk.then(
+    (content) => ({ ...content, verify }),
+    (error) => verify().then(() => Promise.reject(error)),
+  );
 }
 
 /** The dry run of {@link onlyDiskIn}. It unpacks nothing. */
@@ -55,10 +68,12 @@ export async function measureDisk(
       }
       if (type.toUpperCase() === "SPARSE") {
         if (extent.offset > 0) refuse("a split sparse VMDK is only read from a folder; unpack the archive");
+        const checked = `RW ${Number(sectors)} SPARSE "${extent.file}"`;
+        if (extents.includes(checked)) refuse("it is listed twice");
         if (await sparseExtent(extent, probe) !== size) {
           refuse("it has another size than its descriptor says");
         }
-        extents.push(`RW ${sectors} SPARSE "${extent.file}"`);
+        extents.push(checked);
       } else {
         const { offset } = extent.part({ name, offset: SECTOR * Number(skipped), size });
         extents.push(`RW ${sectors} FLAT "${extent.file}" ${offset / SECTOR}`);

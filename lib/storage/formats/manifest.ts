@@ -12,16 +12,16 @@ export async function verifyManifest(staging: Staging, bundle: Bundle, stem?: st
   const manifest = bundle.names.find((name) => /\.mf$/i.test(name) && (!stem || name.slice(0, -3) === stem));
   if (manifest === undefined) return;
   const text = await readText((await bundle.file(manifest))[0]), seen = new Set<string>();
-  for (const line of text.split("\n").map((line) => line.trim()).filter(Boolean)) {
+  for (const line of text.split(/[\r\n]/).map((line) => line.trim()).filter(Boolean)) {
     const { name, digest = "", bits = digest.length === 40 ? 1 : 4 * digest.length } =
       (TAGGED.exec(line) ?? PLAIN.exec(line))?.groups ?? {};
-    if (name === undefined) refuse("its manifest has a line that is no SHA-1, SHA-256 or SHA-512 of a file");
+    if (name === undefined) refuse("the manifest has a line that is no SHA-1, SHA-256 or SHA-512 of a file");
     const chunks = await bundle.file(name, manifest), key = `${chunks.length} ${chunks[0].name}`;
     // Otherwise a small manifest could have a large disk read a thousand times.
-    if (seen.has(key)) refuse(`its manifest names "${name}" twice`);
+    if (seen.has(key)) refuse(`the manifest names "${name}" twice`);
     seen.add(key);
-    if (await staging.digest(chunks, `sha${bits}`) !== digest.toLowerCase()) {
-      refuse(`its manifest has another checksum for "${name}", so that file is damaged`);
+    if (await staging.digest(chunks, `sha${bits}`, true) !== digest.toLowerCase()) {
+      refuse(`the manifest has another checksum for "${name}", so that file is damaged`);
     }
   }
 }

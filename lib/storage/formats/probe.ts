@@ -70,8 +70,9 @@ async function qcow2(image: Slice, { isQuick, mayHaveBase = false }: Probe): Pro
     table.readUIntBE(at + 1, 3) * 2 ** 32 + (table.readUInt32BE(at + 4) >>> 9) * SECTOR;
   if (isQuick || (!dirty && await hasAllClusters(image, header))) return virtualBytes;
   const l1 = await image.exactly(l1At, l1Bytes);
-  for (let i = 0; i < l1.length; i += 8) {
+  for (let i = 0, tables = 0; i < l1.length; i += 8) {
     if (offsetAt(l1, i) === 0) continue;
+    image.requireSize(++tables * cluster); // or a small file could have one table read for days
     const l2 = await image.exactly(offsetAt(l1, i), cluster);
     for (let at = 0; at < cluster; at += step) {
       if (l2.readUInt8(at) & 0x40) { // compressed: an offset, and a count of further sectors
@@ -127,8 +128,9 @@ export async function sparseExtent(image: Slice, { isQuick }: Probe): Promise<nu
   if (entries > 512 || directoryBytes > TABLE_MAX_BYTES) refuse("its VMDK header is damaged");
   const directory = await image.exactly(bytesAt(56), isQuick ? 0 : directoryBytes);
   let last = 0, used = 0;
-  for (let i = 0; i < directory.length; i += 4) {
+  for (let i = 0, tables = 0; i < directory.length; i += 4) {
     if (directory.readUInt32LE(i) <= 1) continue;
+    image.requireSize(++tables * SECTOR * Math.ceil(4 * entries / SECTOR)); // as for qcow2
     const table = await image.exactly(SECTOR * directory.readUInt32LE(i), 4 * entries);
     for (let at = 0; at < table.length; at += 4) {
       const offset = SECTOR * table.readUInt32LE(at);
@@ -188,7 +190,7 @@ async function vhdx(image: Slice): Promise<number> {
 }
 
 /** ISO 9660 or UDF. A hybrid ISO also boots as a disk, and is one if it is named so. */
-async function isIso(image: Slice): Promise<boolean> {
+export async function isIso(image: Slice): Promise<boolean> {
   const volume = await image.read(32_768, 132), magic = volume.toString("latin1", 0, 6);
   if (volume.length < 132 || !/^.(CD001|BEA01)/.test(magic)) return false;
   if (/\.(raw|img)$/.test(image.name) && (await image.read(510, 2)).readUInt16BE() === 0x55aa) return false;

@@ -69,9 +69,10 @@ export class Staging implements AsyncDisposable {
     return await this.files.readStart(file, bytes, offset);
   }
 
-  async digest(chunks: readonly Slice[], algorithm: string): Promise<string> {
+  /** @param isQuiet a copy reports the progress meanwhile */
+  async digest(chunks: readonly Slice[], algorithm: string, isQuiet = false): Promise<string> {
     const hash = createHash(algorithm);
-    for await (const piece of this.#pieces(chunks)) hash.update(piece);
+    for await (const piece of this.#pieces(chunks, isQuiet)) hash.update(piece);
     return hash.digest("hex");
   }
 
@@ -147,10 +148,10 @@ export class Staging implements AsyncDisposable {
     await this.files.writeAt(file, at, bytes);
   }
 
-  async *#pieces(chunks: readonly Slice[]): AsyncGenerator<Uint8Array> {
+  async *#pieces(chunks: readonly Slice[], isQuiet = false): AsyncGenerator<Uint8Array> {
     for (const { read, size } of chunks) {
       for (let at = 0; at < size; at += READ_BYTES) {
-        this.#o.progress?.(toMiB(at), toMiB(size));
+        if (!isQuiet) this.#o.progress?.(toMiB(at), toMiB(size));
         yield await read(at, READ_BYTES);
       }
     }

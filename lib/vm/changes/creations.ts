@@ -13,7 +13,7 @@ import { inheritedInstance } from "../../model/cloud_init_documents.ts";
 import type { Mode } from "../../model/dry_run.ts";
 import { Firmware } from "../../model/enums.ts";
 import { type FieldIssue, VirtxError } from "../../model/error.ts";
-import type { OvaChoice, OvaProposal } from "../../model/ova.ts";
+import type { OvaChoice, OvaExport, OvaProposal } from "../../model/ova.ts";
 import { SHARED_ROOT } from "../../model/paths.ts";
 import {
   allDisks,
@@ -108,9 +108,15 @@ export class Creations {
       await this.#requireUnused(kept, verb, ova); // staging can take hours
       const context = await platform.context(plan.def.firmware);
       const restore = await this.#restore(uuid, plan.def);
+      const own = await this.#exported(uuid, plan.def, { ...more, ova });
       const made = original?.plan(uuid, plan.def, context) ?? restore ??
-        await this.#inheriting(uuid, vmdef, buildDomainXml(uuid, plan.def, context), staged?.stored);
-      for (const warning of restore?.warnings ?? []) control?.warn(warning);
+        await this.#inheriting(
+          uuid,
+          vmdef,
+          own?.newXml ?? buildDomainXml(uuid, plan.def, context),
+          staged?.stored,
+        );
+      for (const warning of (restore ?? own)?.warnings ?? []) control?.warn(warning);
       if (this.#o.wipesLuns) await this.#o.wipes.wipe(provisioningWipes(uuid, vmdef), control);
       if (plan.def.firmware === Firmware.uefi) await storage.variables.prepare();
       await changes.apply({
@@ -122,7 +128,7 @@ export class Creations {
         provision: original ? withSourceLayers(plan.provision, original.xml) : plan.provision,
         ...staged && {
           provision: staged.provision,
-          complete: () => staged.requireUnchanged().then(made.complete),
+          complete: () => staged.requireUnchanged().then(own?.complete).then(made.complete),
         },
         remove: new Map(),
         confirm: () => this.#confirm(uuid, vmdef, checked, verb),
@@ -144,7 +150,9 @@ export class Creations {
   }
 
   async checkCreate(
-    { vmdef, host, clone_of, ova, uuid: kept, duplicateName }: VmCreateOptions & DefinitionPermissions,
+    { vmdef, host, clone_of, ova, uuid: kept, duplicateName, ...more }:
+      & VmCreateOptions
+      & DefinitionPermissions,
   ): Promise<DefinitionVerdict> {
     const verb = `create VM "${vmdef.name}"`;
     this.#requireHere(verb, host);
@@ -158,7 +166,8 @@ export class Creations {
       if (checked.obstacles.length === 0) original?.plan(uuid, checked.plan.def);
       const warnings = [...checked.warnings, ...original?.warnings(uuid) ?? []];
       const restore = checked.obstacles.length === 0
-        ? await this.#restore(uuid, checked.plan.def)
+        ? await this.#restore(uuid, checked.plan.def) ??
+          await this.#exported(uuid, checked.plan.def, { ...more, ova })
         : undefined;
       for (const message of restore?.warnings ?? []) warnings.push({ field: "vmdef", message });
       return this.#o.checker.verdict({ ...checked, warnings });
@@ -172,6 +181,12 @@ export class Creations {
     if (from === undefined || isWritten(def.osdisk) && !def.osdisk.backup) return undefined;
     const context = await this.#o.platform.context(def.firmware);
     return await (await import("./restoring.ts")).planRestore(this.#o, from, { uuid, def, context });
+  }
+
+  async #exported(uuid: string, def: Vmdef, o: Partial<VmCreateOptions>): Promise<RestorePlan | undefined> {
+    if (!o.ova || !o.restore_domain) return undefined;
+    const { storage, platform, shared: { reach } } = this.#o, context = await platform.context(def.firmware);
+    return (await import("./staged_import.ts")).planDomain(storage, o.ova, { uuid, def, context, reach });
   }
 
   /**
@@ -251,8 +266,8 @@ export class Creations {
   }
 
   /** See VmUseCases.exportOva. Few hosts ever need the code, so it is loaded late. */
-  async exportOva(uuid: string, path: string, control?: OperationControl, mode?: Mode): Promise<void> {
-    await (await import("./ova.ts")).exportOva(this.#o, uuid, path, control, mode);
+  async exportOva(uuid: string, to: OvaExport, control?: OperationControl, mode?: Mode): Promise<void> {
+    await (await import("./ova.ts")).exportOva(this.#o, uuid, to, control, mode);
   }
 
   async import(options: VmImportOptions, uuid: string, control?: OperationControl): Promise<string> {

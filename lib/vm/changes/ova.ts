@@ -2,14 +2,19 @@
 /** Turns VMs into OVA files. */
 import { printOvf } from "../../domain_xml/ovf.ts";
 import { storableDefinition } from "../../domain_xml/cloud_instance.ts";
+import { withoutPast } from "../../domain_xml/clone.ts";
+import { tpmOf } from "../../domain_xml/left_behind.ts";
+import { readTree } from "../../domain_xml/snapshots.ts";
 import { variablesFile } from "../../domain_xml/variables.ts";
 import { diskRef } from "../../model/disk_ref.ts";
 import { isInvalid } from "../../model/error.ts";
 import type { Mode } from "../../model/dry_run.ts";
 import { DiskDevice } from "../../model/enums.ts";
+import type { OvaExport } from "../../model/ova.ts";
 import { variablesPath } from "../../model/paths.ts";
 import { allDisks } from "../../model/vm.ts";
 import { onStorage } from "../../posix/storage_error.ts";
+import type { Extras } from "../foreign/own_export.ts";
 import type { OperationControl } from "../operations/operation_handle.ts";
 import { Original, type OriginalOptions } from "./clones.ts";
 
@@ -17,7 +22,7 @@ import { Original, type OriginalOptions } from "./clones.ts";
 export async function exportOva(
   o: OriginalOptions,
   uuid: string,
-  path: string,
+  { path, tpm_state, ha }: OvaExport,
   control?: OperationControl,
   { isDryRun }: Mode = {},
 ): Promise<void> {
@@ -35,9 +40,17 @@ export async function exportOva(
       if (content) cds.set(`cd${at}.iso`, content.file);
       else if (path) control?.warn(`CD "${path}" is left out: it is no file of a pool`);
     }
-    if (def.tpm) control?.warn("its TPM state is left out, because an OVA is not encrypted");
+    const state = await o.storage.tpm.read(tpm_state ? tpmOf(uuid, original.xml) : undefined);
+    if (def.tpm && !state) {
+      const why = tpm_state ? "there is none to copy" : "an OVA is not encrypted; --tpm-state includes it";
+      control?.warn(`its TPM state is left out, because ${why}`);
+    }
+    const snapshots = readTree(original.xml).snapshots.map(({ name }) => name);
+    if (snapshots.length > 0) control?.warn(`its snapshots are left out: ${snapshots.join(", ")}`);
+    const extras: Extras = { xml: withoutPast(original.xml, uuid), tpm: state?.toBase64(), snapshots, ha };
     const nvram = variablesFile(original.xml), { variables } = o.storage;
-    const describe = (files: Parameters<typeof printOvf>[1]) => printOvf(def, files);
+    const describe = (files: Parameters<typeof printOvf>[1]) =>
+      printOvf(Object.assign(def, { extras }), files);
     await o.storage.appliances.write(path, {
       disks,
       cds,

@@ -1,18 +1,23 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { DiskDevice, DiskProvisioning } from "../../model/enums.ts";
 import { onStorage } from "../../posix/storage_error.ts";
-import type { Appliances } from "../../storage/appliances.ts";
+import type { Storage } from "../../storage/host/storage.ts";
 import { toMiB } from "../../storage/image.ts";
 import { refuse } from "../../storage/formats/slice.ts";
 import type { PlannedDisk } from "./disks.ts";
 import type { OperationControl } from "../operations/operation_handle.ts";
 import { printEnvironment } from "../../domain_xml/ovf.ts";
-import { sourceName } from "../../model/ova.ts";
-import type { VmCreateOptions } from "../../model/vm.ts";
+import { tpmOf, tpmVersion } from "../../domain_xml/left_behind.ts";
+import { restoredXml, type RestoreTarget } from "../../domain_xml/restore.ts";
+import { lockedScreensWarning } from "../../domain_xml/secrets.ts";
+import { sourceIn, sourceName } from "../../model/ova.ts";
+import { allDisks, type VmCreateOptions } from "../../model/vm.ts";
 import { parseIfJson } from "../../std/json.ts";
 import { writeIso9660 } from "../../storage/iso9660.ts";
-import { type StoredVm, storedVm } from "../../storage/stored_vmdef.ts";
+import { type StoredVm, storedVm, storedVmdef } from "../../storage/stored_vmdef.ts";
 import { ownDefinition } from "../foreign/ovf.ts";
+import { extrasIn } from "../foreign/own_export.ts";
+import type { RestorePlan } from "./restoring.ts";
 
 /** Keep it until the disks are written: it owns the temporary files. */
 interface StagedImport extends AsyncDisposable {
@@ -22,9 +27,9 @@ interface StagedImport extends AsyncDisposable {
   requireUnchanged(): Promise<undefined>;
 }
 
-/** Verifies and unpacks a source, before anything of the VM exists. */
+/** Checks and unpacks a source, before anything of the VM exists. */
 export async function stageImport(
-  appliances: Appliances,
+  appliances: Storage["appliances"],
   { ova: path, environment, reset_nvram }: Partial<VmCreateOptions> & { readonly ova: string },
   planned: readonly PlannedDisk[],
   control?: OperationControl,
@@ -53,7 +58,40 @@ export async function stageImport(
       }
       return { ...one, disk, copiedMiB: staged.physicalMiB };
     });
-    const requireUnchanged = () => onStorage(what, () => source.staging.requireUnchanged());
+    const requireUnchanged = () =>
+      onStorage(what, () => source.verify().then(() => source.staging.requireUnchanged()));
     return Object.assign(stack.move(), { provision, stored, requireUnchanged });
+  });
+}
+
+/** Plans a VM from the domain XML and TPM state in our own export, with the checks of a restore. */
+export async function planDomain(
+  storage: Pick<Storage, "appliances" | "tpm">,
+  ova: string,
+  target: Omit<RestoreTarget, "files">,
+): Promise<RestorePlan> {
+  return await onStorage(`Cannot import "${sourceName(ova)}"`, async () => {
+    await using source = await storage.appliances.open(ova);
+    const stored = parseIfJson(ownDefinition(await source.descriptor())), files = new Map<string, string>();
+    const { xml: saved = refuse("it has no domain XML"), tpm: state } = extrasIn(stored);
+    let cds = 0, disks = 0;
+    for (const { path, device } of allDisks(storedVmdef(stored) ?? refuse("it has no definition"))) {
+      const name = device === DiskDevice.cdrom ? `cd${cds++}.iso` : `disk${disks++}.vmdk`;
+      const copy = allDisks(target.def).find(({ source }) => source === sourceIn(ova, name));
+      if (copy) files.set(path, copy.path);
+    }
+    const { xml, warnings } = restoredXml(saved, { ...target, files }), tpm = tpmOf(target.uuid, xml);
+    const fits = tpm?.version === tpmVersion(saved);
+    return {
+      newXml: xml,
+      warnings: [
+        ...warnings,
+        lockedScreensWarning(target.uuid, xml) ?? [],
+        state && !fits ? "not restored: TPM state, because the VM has no such TPM" : [],
+      ].flat(),
+      complete: async () => {
+        if (state && fits) await storage.tpm.install(tpm, Uint8Array.fromBase64(state));
+      },
+    };
   });
 }

@@ -15,9 +15,11 @@ export interface ForeignVm {
   /** Its SMBIOS UUID. */
   readonly uuid?: string | undefined;
   readonly environment?: OvfEnvironment | undefined;
-  /** Whether virtxd has exported it, and whether with UEFI variables. */
+  /** Whether virtxd has exported it, and with what. */
   readonly isOwn?: boolean;
   readonly hasVariables?: boolean;
+  readonly hasTpmState?: boolean;
+  readonly restoresDomain?: boolean;
   /** What it has and cannot be imported. */
   readonly dropped: readonly string[];
   /** Choices that were made for the user. */
@@ -40,7 +42,7 @@ export function topology(cpus: number, coresPerSocket: number): { sockets: numbe
 }
 
 export function guestSystem(description: string): Vmdef["os"] {
-  return /(?<!dar)win/i.test(description) ? "windows" : undefined;
+  return /(?<!dar)win|longhorn/i.test(description) ? "windows" : undefined;
 }
 
 /** A model that virtxd lacks becomes an Intel NIC of its time, for which guests have a driver. */

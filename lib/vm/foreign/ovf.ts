@@ -44,9 +44,14 @@ export function readOvf(xml: string, choice: OvaChoice = {}): ForeignVm {
     !known.includes(typeOf(item)) && !/vtpm|vmci/.test(text(item, "ResourceSubType")) &&
     (typeOf(item) !== FLOPPY || text(item, "HostResource"))
   ).map((item) => `device "${text(item, "ElementName") || text(item, "Caption") || typeOf(item)}"`);
+  if ([cpu, memory].some((item) => all(item, "Reservation", "Limit").some((one) => +trimmedText(one) > 0))) {
+    dropped.push("CPU or memory reservations and limits");
+  }
+  const keys = all(hardware, "ExtraConfig").map((one) => valueOf(one, "key"));
+  if (keys.some((key) => /^guestinfo\./i.test(key))) dropped.push("guestinfo variables");
   const properties = propertiesOf(envelope, system, size);
   const iso = /\biso\b/i.test(valueOf(hardware, "transport"));
-  return withOwnSettings(text(system, "VirtxdDefinition"), choice.trust ?? false, {
+  return withOwnSettings(text(system, "VirtxdDefinition"), choice, {
     def: {
       name: nameOf(system),
       description: text(system, "Annotation"),

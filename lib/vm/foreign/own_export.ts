@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import * as z from "zod";
 import { DiskDevice, DiskProvisioning } from "../../model/enums.ts";
 import { RESERVED_FIELDS } from "../../model/hardware.ts";
+import type { OvaChoice } from "../../model/ova.ts";
 import { isUuid } from "../../model/uuid.ts";
 import { allDisks } from "../../model/vm.ts";
 import { given } from "../../std/given.ts";
@@ -12,11 +14,35 @@ import type { ForeignVm } from "./foreign_vm.ts";
 /** Anybody can forge an export, so only a trusted one gets host resources, a team or placement rules. */
 const WITHHELD = [...RESERVED_FIELDS, "custom", "network_boot"] as const;
 
+const Extras = z.object({
+  xml: z.string(),
+  tpm: z.base64().optional(),
+  snapshots: z.array(z.string()),
+  ha: z.object({
+    class: z.enum(["anywhere", "home"]),
+    ...{ priority: z.int(), order: z.int(), maxRestarts: z.int(), maxHostLosses: z.int() },
+  }).optional(),
+});
+/** What an export has beside its definition. Of snapshots, only the names. */
+export type Extras = z.infer<typeof Extras>;
+
+/** @param stored the definition in an export. Earlier versions wrote no extras */
+export function extrasIn(stored: unknown): Partial<Extras> {
+  const { extras } = Object(stored);
+  return extras ? Extras.safeParse(extras).data ?? refuse("its virtxd definition is damaged") : {};
+}
+
 /** Adds the settings that OVF cannot express. @param json the definition in an export of virtxd, or empty */
-export function withOwnSettings(json: string, isTrusted: boolean, vm: ForeignVm): ForeignVm {
+export function withOwnSettings(
+  json: string,
+  { trust: isTrusted, isAdmin }: OvaChoice,
+  vm: ForeignVm,
+): ForeignVm {
   if (json === "") return vm;
   const stored = parseIfJson(json), uuid = String(Object(stored).uuid);
   const own = storedVmdef(stored) ?? refuse("its virtxd definition is damaged");
+  const { xml, tpm, snapshots = [], ha } = extrasIn(stored),
+    restoresDomain = Boolean(xml && isTrusted && isAdmin);
   const { user, ssh_keys, packages, ...network } = own.cloud_init ?? {};
   const cloudInit = given({ user, ssh_keys, packages });
   const withheld = isTrusted ? [] : [
@@ -29,6 +55,8 @@ export function withOwnSettings(json: string, isTrusted: boolean, vm: ForeignVm)
   return {
     ...vm,
     isOwn: true,
+    restoresDomain,
+    hasTpmState: Boolean(tpm),
     uuid: isUuid(uuid) ? uuid : undefined,
     def: {
       ...own,
@@ -59,6 +87,17 @@ export function withOwnSettings(json: string, isTrusted: boolean, vm: ForeignVm)
     dropped: [
       ...vm.dropped,
       ...withheld.length > 0 ? [`settings ${withheld.join(", ")}; --trust keeps them`] : [],
+      ...xml && !restoresDomain
+        ? [`${tpm ? "TPM state, " : ""}device addresses and any virsh edits; an admin's --trust keeps them`]
+        : [],
+      ...snapshots.length > 0 ? [`snapshots ${snapshots.join(", ")}`] : [],
+      // Whether this cluster can protect it is only known once it exists.
+      ...ha
+        ? [
+          `HA; run virtx ha enable VM --class ${ha.class} --priority ${ha.priority} --order ${ha.order} ` +
+          `--max-restarts ${ha.maxRestarts} --max-host-losses ${ha.maxHostLosses}`,
+        ]
+        : [],
       ...cds.includes(own.osdisk) && disks.length > 0 ? ["booting from its CD first"] : [],
       ...cds.filter(({ path }, at) => path && !fileOf(at)).map(({ path }) => `CD "${path}"`),
     ],

@@ -37,7 +37,7 @@ export async function propose(
     const vm = await read(source, choice), { def, nics, environment } = vm;
     // An export often returns to the cluster that has its original, or remains of it.
     const uuid = vm.isOwn && vm.uuid && !await isUnused(vm.uuid) ? undefined : vm.uuid;
-    const name = def.name?.replace(/[^\w.]+/g, "-").replace(/^[-.]+/, "").slice(0, NAME_MAX) || "appliance";
+    const name = nameOf(vm);
     const [osdisk = refuse("its VM has no disk"), ...disks] = await disksOf(source, vm, name);
     const vmdef = normaliseVmdef({
       ...def,
@@ -53,7 +53,7 @@ export async function propose(
       ...def.firmware === Firmware.uefi && !vm.hasVariables
         ? ["UEFI variables; the guest may need a new boot entry"]
         : [],
-      ...def.tpm ? ["TPM state; BitLocker will ask for its recovery key"] : [],
+      ...def.tpm && !vm.hasTpmState ? ["TPM state; BitLocker will ask for its recovery key"] : [],
     ];
     const lost = dropped.map((what) => `not imported: ${what}`);
     const cds = vmdef.disks.filter(isImportedCd);
@@ -64,9 +64,16 @@ export async function propose(
       nics,
       uuid,
       environment,
+      restore_domain: vm.restoresDomain || undefined,
       warnings: [...vm.notes ?? [], ...lost, ...nics.map(nicWarning)],
     };
   });
+}
+
+/** It is also the name of its disks' directory. */
+function nameOf({ def: { name }, isOwn }: ForeignVm): string {
+  const plain = name?.replace(isOwn ? /[/\p{Cc}]+/gu : /[^\p{L}\p{M}\p{N}_.]+/gu, "-").replace(/^[-.]+/, "");
+  return [...plain || "appliance"].slice(0, NAME_MAX).join("");
 }
 
 async function read(source: ImportSource, choice: OvaChoice): Promise<ForeignVm> {

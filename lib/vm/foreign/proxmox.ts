@@ -84,7 +84,8 @@ export function readProxmox(text: string, devices: readonly string[]): ForeignVm
     smbios: strings.length > 0 ? Object.fromEntries(strings) : undefined,
   };
   // Only the keys: a value may be a password.
-  const rest = [...unread].filter((key) => !IMPLIED.test(key) && values.get(key) !== "0");
+  const isDefault = (key: string) => values.get(key) === "0" && !/^(acpi|kvm|reboot|localtime)$/.test(key);
+  const rest = [...unread].filter((key) => !IMPLIED.test(key) && !isDefault(key));
   if (rest.length > 0) dropped.push(`settings ${rest.join(", ")}`);
   return { def, disks, nics, uuid: isUuid(uuid) ? uuid : undefined, dropped };
 }

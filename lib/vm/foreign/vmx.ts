@@ -13,16 +13,19 @@ import {
 
 /** Reads a .vmx file of ESXi, Workstation or Fusion. @throws VirtxError invalid */
 export function readVmx(text: string): ForeignVm {
-  const values = new Map<string, string>();
-  for (const [index, line] of text.split("\n").map((line) => line.trim()).entries()) {
+  const values = new Map<string, string>(), ambiguous = new Set<string>();
+  for (const [index, line] of text.split(/\r\n?|\n/).map((line) => line.trim()).entries()) {
     if (line === "" || line.startsWith("#")) continue;
-    const [, key = "", quoted, bare] = /^([^\s=]+)\s*=\s*(?:"([^"]*)"|([^\s#"]+)|$)/.exec(line) ??
+    const [, key = "", quoted, bare] = /^([^\s=]+)\s*=\s*(?:"([^"]*)"|([^\s#"]+)|$)\s*(?:#|$)/.exec(line) ??
       refuse(`line ${index + 1} is not key = "value"`);
     const unescape = (_: string, hex: string) => String.fromCharCode(parseInt(hex, 16));
-    values.set(key.toLowerCase(), (quoted ?? bare ?? "").replace(/\|([0-7][0-9a-f])/gi, unescape));
+    const value = (quoted ?? bare ?? "").replace(/\|([0-7][0-9a-f])/gi, unescape), name = key.toLowerCase();
+    if ((values.get(name) ?? value).toLowerCase() !== value.toLowerCase()) ambiguous.add(name);
+    values.set(name, value);
   }
-  const get = (key: string) => values.get(key) ?? "",
-    isOn = (key: string) => /^(true|yes|1)$/i.test(get(key));
+  const get = (key: string) =>
+    ambiguous.has(key) ? refuse(`it has two values for ${key}`) : values.get(key) ?? "";
+  const isOn = (key: string) => /^(true|yes|1)$/i.test(get(key));
   if (get("encryption.data") && !get("memsize")) refuse("it is encrypted; decrypt the VM in VMware first");
   const devices = [...values.keys()].filter((key) => key.endsWith(".present") && isOn(key))
     .map((key) => key.slice(0, -".present".length))
@@ -32,6 +35,12 @@ export function readVmx(text: string): ForeignVm {
   );
   if (get("checkpoint.vmstate")) dropped.push("suspended state");
   if (get("uuid.bios")) dropped.push("SMBIOS UUID");
+  const tuning =
+    /^(guestinfo\.(user|meta)data|sched\.(cpu|mem)\.(min|max|affinity)|vhv\.enable|.*\.sharing)$/;
+  const lost = [...values].filter(([key, value]) =>
+    tuning.test(key) && !/^(|0|false|all|none|unlimited)$/i.test(value)
+  );
+  if (lost.length > 0) dropped.push(`settings ${lost.map(([key]) => key).sort().join(", ")}`);
   const disks: ForeignDisk[] = [];
   for (const name of devices.filter((name) => /^(ide|nvme|sata|scsi)\d+:\d+$/.test(name))) {
     const path = get(`${name}.filename`), type = get(`${name}.devicetype`), isElsewhere = /[\\/]/.test(path);

@@ -26,7 +26,7 @@ import type {
 import type { IoPause } from "../../host/io_errors.ts";
 import type { AgentTask, VmAddresses } from "../../model/guest.ts";
 import type { GuestSignal } from "../../model/keys.ts";
-import type { OvaChoice, OvaProposal } from "../../model/ova.ts";
+import type { OvaChoice, OvaExport, OvaProposal } from "../../model/ova.ts";
 import type { PoolView } from "../../model/pool.ts";
 import type { WipeOptions } from "../../model/wipe.ts";
 import type { LunView } from "../../storage/drivers/lun/luns.ts";
@@ -106,7 +106,7 @@ export interface VmUseCases {
   /** The VM that an OVA on the shared storage describes. @throws VirtxError invalid */
   readOva(path: string, choice?: OvaChoice): Promise<OvaProposal>;
   /** Writes a VM that is off to a new OVA on the shared storage. */
-  exportOva(uuid: string, path: string, control?: OperationControl): Promise<void>;
+  exportOva(uuid: string, options: OvaExport, control?: OperationControl): Promise<void>;
   /** Tells what {@link create} would do, without doing it. */
   checkCreate(options: VmCreateOptions & DefinitionPermissions): Promise<DefinitionVerdict>;
   /** Tells what {@link update} would do, without doing it. */

@@ -94,6 +94,16 @@ export function testImportParsers(runs: Runs): void {
     }, runs);
   });
 
+  Deno.test("an image with more tables than it has room for is refused", async () => {
+    await using dir = await TempDir.create();
+    await run("sh", "-ec", `cd ${dir.path}; for f in qcow2 vmdk; do qemu-img create -f $f $f 16G; done`);
+    const qcow2 = Buffer.concat([await Deno.readFile(dir.at("qcow2"))], 5 << 16).fill(1, 79, 80); // dirty
+    qcow2.fill("0000000000040000", 3 << 16, 4 << 16, "hex");
+    const vmdk = Buffer.concat([(await Deno.readFile(dir.at("vmdk"))).subarray(0, 2_048)], 8_192);
+    vmdk.fill("08000000", 2_048, 4_096, "hex").writeUInt32LE(4, 56);
+    for (const image of [qcow2, vmdk]) await assert.rejects(probeImage(sliceOf(image)), /needs at least/);
+  });
+
   Deno.test("an image that lacks data is refused, and damaged images and archives break no parser", async () => {
     await using dir = await TempDir.create();
     await Deno.writeFile(dir.at("data"), Buffer.alloc(1 << 20, 0x5a));

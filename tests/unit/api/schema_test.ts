@@ -36,7 +36,7 @@ const SAME: readonly true[] = [
   true satisfies Same<z.input<typeof VmruninfoSchema>, model.Vmruninfo>,
   true satisfies Same<
     z.input<typeof VmCreateOptionsSchema>,
-    Omit<model.VmCreateOptions, "ova" | "environment" | "reset_nvram">
+    Omit<model.VmCreateOptions, "ova" | "environment" | "reset_nvram" | "restore_domain">
   >,
   true satisfies Same<z.input<typeof VmUpdateOptionsSchema>, model.VmUpdateOptions>,
   true satisfies Same<z.input<typeof VmDeleteOptionsSchema>, model.VmDeleteOptions>,

@@ -2,6 +2,10 @@
 import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
 import { randomBytes } from "node:crypto";
+import { readAs } from "../../../../lib/client/read.ts";
+import { requestFor } from "../../../../lib/client/routes.ts";
+import { sendFile } from "../../../../lib/client/upload.ts";
+import { ApiClient } from "../../../../lib/http/client.ts";
 import { gzipSync } from "node:zlib";
 import { DiskBus, DiskDevice } from "../../../../lib/model/enums.ts";
 import type { Disk } from "../../../../lib/model/vm.ts";
@@ -118,6 +122,7 @@ Deno.test("operators bring their own files, within their quota", async (t) => {
     await assert.rejects(imported("red2"), /your token is for the VMs/);
     await assert.rejects(imported("blue2", 1), /at least the 6 MiB/);
     await assert.rejects(imported("blue2", 6, { uuid: PROXMOX_UUID }), /cannot choose a UUID/);
+    await assert.rejects(imported("blue2", 6, { restore_domain: true }), /XML needs the role admin/);
     await imported("blue2");
     await assert.rejects(imported("blue3"), /other VMs have 6/);
     await blue("DELETE /uploads");
@@ -159,4 +164,20 @@ Deno.test("operators bring their own files, within their quota", async (t) => {
       /not offered/,
     );
   });
+});
+
+Deno.test("the client streams a file in parts", async () => {
+  await using host = await SecuredDaemon.start();
+  const headers = { authorization: `Bearer ${await host.createToken("me", "operator")}` };
+  using api = new ApiClient({ address: host.url, authorities: host.authority.certificate, headers });
+  const data = new Uint8Array(randomBytes(9 * MIB + 1));
+  const upload = readAs("Upload", (await api.request("GET", "/uploads/a")).body);
+  await sendFile(upload, { name: "a", size: data.length }, (query, start, end) => {
+    const body = () => new Blob([data.subarray(start, end)]).stream();
+    return api.request("PUT", requestFor("PUT /uploads/{name}", { name: "a", query, body }).path, body);
+  }, () => {});
+  assert.equal(
+    Buffer.compare(data, await Deno.readFile(host.root.at(`${upload.path.slice("/vms/".length)}/a`))),
+    0,
+  );
 });

@@ -123,10 +123,11 @@ Deno.test("a VM comes back from its OVA with its data, and an export replaces no
   await using scene = await withWeb();
   const { vms, vm } = scene;
   const ova = "/vms/ds/out/web.ova";
-  await vms.exportOva(vm, ova);
-  await assert.rejects(vms.exportOva(vm, ova), /that file exists/);
+  await vms.exportOva(vm, { path: ova });
+  await assert.rejects(vms.exportOva(vm, { path: ova }), /that file exists/);
   const { vmdef, warnings } = await vms.readOva(ova);
   assert.deepEqual([vmdef.name, vmdef.memory.total, vmdef.osdisk.size, warnings], ["web", 128, 4, [
+    "not imported: device addresses and any virsh edits; an admin's --trust keeps them",
     "not imported: UUID, which its original has in this cluster",
   ]]);
   const imported = await vms.create({ vmdef: { ...vmdef, name: "two" }, host: "", ova });
@@ -146,7 +147,7 @@ Deno.test("a disk outside the pools moves in as libvirt reads it, and no other f
   await assert.rejects(move(images.at("base")), /is no disk of the VM/);
   await over(`${shared.root}/data`);
   await assert.rejects(move(file), /it refers to/);
-  await assert.rejects(vms.exportOva(vm, "/vms/ds/a.ova"), /move-disk/);
+  await assert.rejects(vms.exportOva(vm, { path: "/vms/ds/a.ova" }), /move-disk/);
   await over("base");
   await move(file);
   await Deno.remove(images.at("base"));

@@ -3,8 +3,18 @@ import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
 import { importedDefinition } from "../../../../lib/cli/definition/imported.ts";
 import { DiskBus, DiskDevice, Firmware, NetModel, NetType } from "../../../../lib/model/enums.ts";
+import { DEFAULT_HA_POLICY } from "../../../../lib/model/ha_record.ts";
 import { nicWarning } from "../../../../lib/model/ova.ts";
-import { APPLIANCE, item, ovf, PROXMOX, PROXMOX_UUID, vma, VMX } from "../../../support/imports/samples.ts";
+import {
+  APPLIANCE,
+  emptyIso,
+  item,
+  ovf,
+  PROXMOX,
+  PROXMOX_UUID,
+  vma,
+  VMX,
+} from "../../../support/imports/samples.ts";
 import { run } from "../../../support/run.ts";
 import { VmHost } from "../../../support/vm_host.ts";
 import { disk, SMALL_VMDEF } from "../../../support/vmdef_examples.ts";
@@ -73,6 +83,8 @@ Deno.test("a CD is copied, and a descriptor reaches no file of another VM", asyn
     await assert.rejects(imported(host, "in/b.ovf", "thief"), /is outside|another VM|folder lacks/, href);
   }
   await assert.rejects(imported(host, "in", "two"), /name one of a.ovf, b.ovf/);
+  await Deno.writeFile(host.shared.at("/vms/ds/in/tools.iso"), emptyIso().subarray(0, -2_048));
+  await assert.rejects(imported(host, "in/a.ovf", "two"), /tools.iso.* truncated/);
 });
 
 Deno.test("a folder of an ESXi datastore imports, unless its disk is short or has a snapshot", async () => {
@@ -84,6 +96,11 @@ Deno.test("a folder of an ESXi datastore imports, unless its disk is short or ha
     printf '# Disk DescriptorFile\ncreateType="vmfs"\nRW 2048 VMFS "os-flat.vmdk"\n' > os.vmdk`,
   );
   await imported(host, "in", "mail");
+  await sh(
+    host,
+    "sed 's/UTF-8/Shift_JIS/; s/mail/日本 1/' in/a.vmx | iconv -f utf8 -t sjis > j; mv j in/a.vmx",
+  );
+  assert.equal((await host.vms.readOva("/vms/ds/in")).vmdef.name, "日本-1");
   await sh(host, "truncate -s -512 in/os-flat.vmdk");
   await assert.rejects(imported(host, "in", "two"), /os-flat.vmdk.* truncated/);
   await sh(host, `echo 'parentFileNameHint="base.vmdk"' >> in/os.vmdk`);
@@ -199,16 +216,17 @@ Deno.test("a trusted export is the same VM in another cluster", async () => {
     },
   });
   await sh(from, `cat d.raw > web/disk0.raw; printf '%40s_FVH%980s' a b > nvram/${vm}.fd`);
-  await from.vms.exportOva(vm, ova);
+  await from.vms.exportOva(vm, { path: ova });
   const { def } = await from.vms.get(vm);
   await sh(from, `cp -r * ${carried.path}`);
   await first.disposeAsync();
   await using to = await VmHost.start();
   await Deno.copyFile(carried.at("a.ova"), to.shared.at(ova));
-  const proposal = await to.vms.readOva(ova, { trust: true }), { uuid } = proposal;
+  const proposal = await to.vms.readOva(ova, { trust: true, isAdmin: true }),
+    { uuid, restore_domain } = proposal;
   const { vmdef, warnings } = importedDefinition(proposal, {}, true);
   assert.deepEqual([warnings, uuid], [[], vm]);
-  await to.vms.create({ vmdef, host: "", ova, uuid }, uuid);
+  await to.vms.create({ vmdef, host: "", ova, uuid, restore_domain }, uuid);
   assert.deepEqual((await to.vms.get(vm)).def, def);
   await sh(to, `for d in web nvram; do diff -r $d ${carried.path}/$d; done`);
 
@@ -219,4 +237,43 @@ Deno.test("a trusted export is the same VM in another cluster", async () => {
   );
   await assert.rejects(to.vms.create(copy), /virtxd.nvram.*backing file/);
   assert.ok(!await to.storage.variables.exist(await to.vms.create({ ...copy, reset_nvram: true })));
+});
+
+Deno.test("an export carries virsh's devices and the TPM state, and names what it lacks", async () => {
+  await using local = await TempDir.create();
+  await using host = await VmHost.start(undefined, undefined, undefined, undefined, {
+    storage: { tpmRoot: local.path },
+  });
+  const { vms, storage, host: { hypervisor, monitor } } = host;
+  const osdisk = diskAt("/vms/ds/a.qcow2", { size: 1 }), key = new TextEncoder().encode("key");
+  const vm = await vms.create({ vmdef: { ...SMALL_VMDEF, name: "a--b", tpm: true, osdisk }, host: "" });
+  const plain = await hypervisor.definition(vm);
+  const devices = "<sound model='ich6'/><filesystem><source dir='/srv'/><target dir='a'/></filesystem>";
+  await hypervisor.define(plain.replace("</devices>", `${devices}$&`), plain);
+  await monitor.refresh(vm);
+  await storage.tpm.install({ vm, version: "2.0" }, key);
+  const ha = { ...DEFAULT_HA_POLICY, priority: 7, class: "home", acceptsNoWatchdog: false } as const;
+  for (
+    const [name, tpm_state, isAdmin] of [["a", true, true], ["b", true, false], ["c", false, true]] as const
+  ) {
+    const ova = `/vms/ds/${name}.ova`;
+    await vms.exportOva(vm, { path: ova, tpm_state, ha });
+    const proposal = await vms.readOva(ova, { trust: true, isAdmin }), { restore_domain } = proposal;
+    assert.equal(proposal.vmdef.name, "a--b");
+    const { vmdef, warnings } = importedDefinition(proposal, { name }, false);
+    assert.match(warnings.join(), /ha enable VM --class home --priority 7/);
+    assert.equal(warnings.join().includes("TPM state"), name !== "a");
+    const request = { vmdef, host: "", ova, restore_domain };
+    assert.equal(
+      JSON.stringify(await vms.checkCreate(request)).includes("not restored: <filesystem>"),
+      isAdmin,
+    );
+    const copy = await vms.create(request), xml = await hypervisor.definition(copy);
+    assert.deepEqual(["<sound", "<filesystem", osdisk.path].map((text) => xml.includes(text)), [
+      isAdmin,
+      false,
+      false,
+    ]);
+    assert.deepEqual(await storage.tpm.read({ vm: copy, version: "2.0" }), name === "a" ? key : undefined);
+  }
 });

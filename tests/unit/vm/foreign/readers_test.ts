@@ -76,6 +76,8 @@ Deno.test("a .vmx file is read", () => {
   assert.deepEqual([disks, dropped], [[{ file: "os.vmdk" }], ['CD "/vmfs/volumes/iso/a.iso"']]);
   assert.deepEqual(nics, [{ network: "LAN", model: NetModel.e1000, mac: "00:0c:29:00:00:01" }]);
   assert.throws(() => readVmx(VMX.replace("os.vmdk", "/vmfs/two/os.vmdk")), /outside its folder/);
+  assert.throws(() => readVmx(VMX.replace('"128"', "4 096")), /line 4 is not/);
+  assert.throws(() => readVmx(`${VMX}memsize = "64"`), /two values for memsize/);
 });
 
 Deno.test("a Proxmox configuration is read without its snapshots", () => {
@@ -95,5 +97,16 @@ Deno.test("a Proxmox configuration is read without its snapshots", () => {
     'ide2 "local:iso/a.iso", which is not in the backup',
     "net0 firewall=1",
     "settings cipassword",
+  ]);
+});
+
+Deno.test("settings that change how a guest runs are not dropped silently", () => {
+  const vmx = `${VMX}sched.cpu.min = "0"\nvhv.enable = "TRUE"\nscsi0:0.sharing = "multi-writer"`;
+  assert.equal(readVmx(vmx).dropped[0], "settings scsi0:0.sharing, vhv.enable");
+  assert.deepEqual(readProxmox("acpi: 0\nnuma: 0", []).dropped, ["settings acpi"]);
+  const more = item(4, 2, { Reservation: 64 }, 'ovf:configuration="m"') + '<ExtraConfig key="guestinfo.a"/>';
+  assert.deepEqual(readOvf(ovf(more)).dropped, [
+    "CPU or memory reservations and limits",
+    "guestinfo variables",
   ]);
 });
