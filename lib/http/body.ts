@@ -107,7 +107,10 @@ export class BodyReader {
  * Streams a body of any size. A chunk is only valid until the next is requested.
  * @throws VirtxError invalid: it stalls or breaks off
  */
-export async function* binaryBody({ body, headers }: Request): AsyncGenerator<Uint8Array<ArrayBuffer>> {
+export async function* binaryBody(
+  { body, headers }: Request,
+  onRead?: (bytes: number) => void,
+): AsyncGenerator<Uint8Array<ArrayBuffer>> {
   // Some generated clients would send the bytes as a quoted string.
   if (JSON_CONTENT.test(headers.get("content-type") ?? "")) {
     throw new VirtxError("invalid", "send it as application/octet-stream, not as JSON");
@@ -125,6 +128,7 @@ export async function* binaryBody({ body, headers }: Request): AsyncGenerator<Ui
     if (!read) throw new VirtxError("invalid", "the client hung up");
     if (read.done) return;
     progress.seen();
+    onRead?.(read.value.length);
     yield read.value;
     read.value.buffer.transfer(0); // V8 would let tens of MiB pile up before it collects them
   }

@@ -123,7 +123,7 @@ Deno.test("VMs move in from libvirt, VMware and Proxmox", async (t) => {
     const uuidOf = async (name: string) =>
       (await desk.must(`virtx vm get ${name} -o 'template={uuid}'`)).trim();
     const state = async (name: string) =>
-      sh(`md5sum < /var/lib/libvirt/swtpm/${await uuidOf(name)}/tpm2/*.permall`);
+      sh(`md5sum < /var/lib/libvirt/swtpm/${await uuidOf(name)}/tpm2/tpm2-00.permall`);
     await desk.must(
       "virtx vm create --name key --memory 64MiB --disk 8MiB --cpu-model maximum --tpm --start",
     );

@@ -86,6 +86,8 @@ class Watched {
 /** The time between two passes, with the requests that arrived in it and are still being answered. */
 class Interval {
   begun = 0;
+  /** The bytes that uploads have taken from the unix socket. */
+  streamed = 0;
   open = 0;
 }
 
@@ -279,6 +281,10 @@ export class ConnectionKeeper implements Disposable {
     return new UnixRequest(this, this.#interval);
   }
 
+  streamedOnUnix(bytes: number): void {
+    this.#interval.streamed += bytes;
+  }
+
   /** Has the next pass take place, because something has happened on a connection. */
   stir(): void {
     this.#calmAt = undefined;
@@ -383,7 +389,7 @@ export class ConnectionKeeper implements Disposable {
     watched.fd = fd;
     watched.peer = peer;
     watched.seen = this.#passes;
-    if ((received ?? 0) > UNIX_FLOOD) watched.endMs = this.#now;
+    if ((received ?? 0) > UNIX_FLOOD + this.#interval.streamed) watched.endMs = this.#now;
     const isBusy = watched.isBusy;
     if (received === undefined ? this.#interval.begun > 0 : received > 0) {
       watched.askedMs = this.#now;
@@ -508,6 +514,10 @@ class UnixRequest implements RequestsOfConnection {
 
   hangUpUnless(): void {
     // users of the socket need no credentials that could become invalid
+  }
+
+  streamed(bytes: number): void {
+    this.#keeper.streamedOnUnix(bytes);
   }
 
   /** Not known for a single connection. But a flood on any connection of the socket is noticed in time. */

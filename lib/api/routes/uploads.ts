@@ -68,7 +68,8 @@ export function addUploadOperations(
     }),
     dryRun: (input) => uploads.write(pathOf(input), partOf(input.query)),
   }, async (input) => {
-    const write = () => uploads.write(pathOf(input), partOf(input.query), binaryBody(input.request));
+    const body = binaryBody(input.request, (bytes) => input.exchange.connection.held?.streamed?.(bytes));
+    const write = () => uploads.write(pathOf(input), partOf(input.query), body);
     await endpoints.onStorage("upload a file", write);
     return respondEmpty(204);
   });

@@ -166,11 +166,10 @@ Deno.test("operators bring their own files, within their quota", async (t) => {
   });
 });
 
-Deno.test("the client streams a file in parts", async () => {
+Deno.test("the client streams a file in parts, and the socket does not take it for a flood", async () => {
   await using host = await SecuredDaemon.start();
-  const headers = { authorization: `Bearer ${await host.createToken("me", "operator")}` };
-  using api = new ApiClient({ address: host.url, authorities: host.authority.certificate, headers });
-  const data = new Uint8Array(randomBytes(9 * MIB + 1));
+  using api = new ApiClient({ address: `unix:${host.socket}` });
+  const data = Buffer.alloc(128 * MIB + 1, randomBytes(1_001));
   const upload = readAs("Upload", (await api.request("GET", "/uploads/a")).body);
   await sendFile(upload, { name: "a", size: data.length }, (query, start, end) => {
     const body = () => new Blob([data.subarray(start, end)]).stream();
