@@ -7,12 +7,13 @@ import { onStorage } from "../posix/storage_error.ts";
 import { once } from "../std/once.ts";
 import type { MeasuredContent } from "./content.ts";
 import { nameBelowRoot, splitName } from "./location.ts";
-import { isTar, tarEntries } from "./formats/tar.ts";
+import { isTar, TAR_BLOCK, tarEntries } from "./formats/tar.ts";
 import { Bundle, readText } from "./formats/bundle.ts";
 import { ForwardReader } from "./formats/compression.ts";
 import { diskIn, measureDisk, verifiedBy } from "./formats/disks.ts";
 import { isIso, probeImage, rawContent } from "./formats/probe.ts";
 import { verifyManifest } from "./formats/manifest.ts";
+import { kindOf } from "./formats/signatures.ts";
 import { refuse, type Slice } from "./formats/slice.ts";
 import { isPacked, type Scratch, Staging, type StagingOptions } from "./formats/staging.ts";
 import { extractVma, readVmaHeader, type VmaHeader } from "./formats/vma.ts";
@@ -53,6 +54,8 @@ export class ImportSource implements AsyncDisposable {
     if (this.format !== "ova") return await readText(this.file);
     await using reader = this.#reader();
     const { read, size } = await isPacked(this.file) ? { read: reader.read, size: Infinity } : this.file;
+    const kind = size < Infinity && kindOf(await read(0, TAR_BLOCK));
+    if (kind && !isTar(await read(0, TAR_BLOCK))) refuse(`it is ${kind.what}`);
     const checked: Slice["read"] = async (at, length) => {
       const bytes = await read(at, length);
       return at > 0 || isTar(bytes) ? bytes : refuse(NO_OVA);

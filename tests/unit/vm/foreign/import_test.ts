@@ -61,7 +61,8 @@ Deno.test("an OVF imports in each usual packing", async () => {
     const { def } = await host.vms.get(await imported(host, file, `vm${at}`));
     assert.deepEqual([def.osdisk.size, def.disks[0]?.size], [2, 3], file);
   }
-  assert.equal(await sh(host, "find .virtxd/work -type f"), "");
+  assert.equal(await sh(host, "find .virtxd/work -type f; echo '<html>404' > page.ova"), "");
+  await assert.rejects(imported(host, "page.ova", "page"), /error page/);
 });
 
 Deno.test("a CD is copied, and a descriptor reaches no file of another VM", async () => {
