@@ -172,7 +172,11 @@ export class Updates {
       );
       const { plan } = checked;
       if (deletestorage && plan.dropped.length > 0) await holders.requireSole(uuid);
-      const { remove, kept: keptDisks } = await this.#deletable(uuid, deletestorage ? plan.dropped : []);
+      const { remove, kept: keptDisks } = await this.#deletable(
+        uuid,
+        deletestorage ? plan.dropped : [],
+        restoredFrom(vmdef) !== undefined,
+      );
       await this.#requireTrash(uuid, "update", [...remove.keys()]);
       if (this.#o.wipesLuns) {
         await this.#o.wipes.wipe(updateWipes(uuid, vmdef, { def: old, xml }, this.#o.storage), control);
@@ -496,6 +500,7 @@ export class Updates {
   async #deletable(
     uuid: string,
     disks: readonly Disk[],
+    isRestore = false,
   ): Promise<{ readonly remove: Removal; readonly kept: string | undefined }> {
     const { log, storage, owners } = this.#o;
     const paths = disks.filter(({ readonly }) => !readonly).map(({ path }) => path);
@@ -515,7 +520,9 @@ export class Updates {
       try {
         remove.set(path, await storage.disks.mark(path));
       } catch (error) {
-        if (!isInvalid(error)) throw error;
+        // A lost pool must not prevent the restore of its disks.
+        const isLost = isRestore && error instanceof VirtxError && error.kind === "storage";
+        if (!isInvalid(error) && !isLost) throw error;
         logFailure(log, "warn", "keeping a disk that is not a file", error, { vm: uuid, path });
         kept.push(`disk "${path}" is kept: ${errorMessage(error)}`);
       }
