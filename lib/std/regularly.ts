@@ -5,8 +5,8 @@ import { jittered, systemTimers, type Timers } from "./timers.ts";
 export interface Schedule {
   /** A fixed rate, see {@link onBeat}. A turn is skipped while the task still runs. */
   readonly everyMs?: number;
-  /** The pause after each run. */
-  readonly pauseMs?: () => number;
+  /** The pause after each run. After undefined, the job rests until it is asked to run. */
+  readonly pauseMs?: () => number | undefined;
   /** The pause after a failed run instead. It doubles with each failure in a row. */
   readonly backoff?: { readonly firstMs: number; readonly maxMs: number };
   /** Pauses vary by this share, so that hosts do not act in step. */

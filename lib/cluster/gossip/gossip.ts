@@ -18,6 +18,7 @@ import {
   RECORD_NAMES,
 } from "../../wire/records.ts";
 import type { Seal } from "../../pki/seal.ts";
+import { Job } from "../../std/regularly.ts";
 import { jittered, type Random, type Timers } from "../../std/timers.ts";
 
 /** The usual size of an encoded event, to estimate how long many of them take. */
@@ -69,17 +70,25 @@ export class Gossip implements Disposable {
   readonly #o: GossipOptions;
   readonly #watch: Disposable;
   #silent = true;
-  /** The timer that collects simultaneous changes. */
-  #look: Disposable | undefined;
-  /** The timer until the budget allows the next record. */
-  #turn: Disposable | undefined;
+  /** Collects simultaneous changes. */
+  readonly #changes: Job;
+  /** Sends what is pending, and again when the budget allows the next record. */
+  readonly #sending: Job;
+  /** Sends the host's record, and again after a silence. */
+  readonly #announcing: Job;
   /** Whether the host's record has to be sent. */
   #hostDue = false;
-  #reminder: Disposable | undefined;
   #hostSent: { readonly info: HostInfo; readonly total: number; readonly at: number } | undefined;
 
   constructor(options: GossipOptions) {
-    this.#o = options;
+    const { timers, random, members } = this.#o = options;
+    const silenceMs = (): number => Math.max(SILENCE_MS, members() * SILENCE_MS_PER_MEMBER);
+    this.#changes = new Job(() => this.#sending.run(), { timers });
+    this.#sending = new Job(() => this.#sendPending(), { timers });
+    this.#announcing = new Job(() => this.#sendHost(), {
+      timers,
+      pauseMs: () => this.#silent ? undefined : jittered(silenceMs(), 0.5, random),
+    });
     this.#watch = options.inventory.watch({
       host: (uuid, entry) => {
         if (uuid === options.origin.uuid && entry) this.#considerHost(entry);
@@ -96,7 +105,7 @@ export class Gossip implements Disposable {
 
   /** Sends the host's record. */
   announce(): void {
-    this.#sendHost();
+    this.#announcing.run();
   }
 
   /** Sends the host's record, with the changed report, as soon as the budget allows. */
@@ -108,13 +117,12 @@ export class Gossip implements Disposable {
   /** Stops broadcasting. Changes are published for hosts that request them. */
   pause(): void {
     this.#silent = true;
-    this.#reminder?.[Symbol.dispose]();
     this.vmChanged();
   }
 
   /** Sends pending changes of VMs. Simultaneous changes are handled together. */
   vmChanged(): void {
-    this.#look ??= this.#o.timers.after(0, () => this.#sendPending());
+    this.#changes.runIn(0);
   }
 
   /**
@@ -124,7 +132,7 @@ export class Gossip implements Disposable {
   flush(): void {
     const { origin } = this.#o;
     if (origin.pending.size === 0) return;
-    this.#sendPending();
+    this.#sending.run();
     if (origin.pending.size === 0) return;
     origin.publishAll();
     this.#hostDue = true;
@@ -133,15 +141,11 @@ export class Gossip implements Disposable {
   [Symbol.dispose](): void {
     this.#silent = true;
     this.#watch[Symbol.dispose]();
-    this.#look?.[Symbol.dispose]();
-    this.#turn?.[Symbol.dispose]();
-    this.#reminder?.[Symbol.dispose]();
+    for (const job of [this.#changes, this.#sending, this.#announcing]) job[Symbol.dispose]();
   }
 
   #sendPending(): void {
     const { origin, budget } = this.#o;
-    this.#turn?.[Symbol.dispose]();
-    this.#turn = this.#look = undefined;
     if (this.#silent) return origin.publishAll();
     const { size } = origin.pending;
     if (size > 0 && budget.waitMs(size * USUAL_EVENT_BYTES) > PATIENCE_MS) {
@@ -154,13 +158,13 @@ export class Gossip implements Disposable {
       const publication = origin.publish(uuid);
       if (publication && !this.#sendVm(publication)) this.#hostDue = true; // too long to send
     }
-    if (this.#hostDue && !this.#mustWait(USUAL_HOST_BYTES)) this.#sendHost();
+    if (this.#hostDue && !this.#mustWait(USUAL_HOST_BYTES)) this.announce();
   }
 
   /** Whether the budget is exhausted. If so, plans the next attempt. */
   #mustWait(bytes: number): boolean {
     const waitMs = this.#o.budget.waitMs(bytes);
-    if (waitMs > 0) this.#turn = this.#o.timers.after(waitMs, () => this.#sendPending());
+    if (waitMs > 0) this.#sending.runIn(waitMs);
     return waitMs > 0;
   }
 
@@ -199,11 +203,11 @@ export class Gossip implements Disposable {
     );
     const sinceMs = this.#o.timers.now() - at;
     const figuresMs = Math.max(FIGURES_MS, this.#o.members() * FIGURES_MS_PER_MEMBER);
-    if (isOther || (moved >= NOTICEABLE * total && sinceMs >= figuresMs)) this.#sendHost();
+    if (isOther || (moved >= NOTICEABLE * total && sinceMs >= figuresMs)) this.announce();
   }
 
   #sendHost(): void {
-    const { origin, inventory, timers, random, members } = this.#o;
+    const { origin, inventory, timers } = this.#o;
     const host = inventory.host(origin.uuid);
     if (!host || this.#silent) return;
     this.#hostDue = false;
@@ -211,18 +215,10 @@ export class Gossip implements Disposable {
     const info = hostInfoOf(host);
     const { memory, hp } = host.resources;
     this.#hostSent = { info, total: Math.max(1, memory.total + hp.total), at: timers.now() };
-    try {
-      const { stamp } = origin;
-      const isSent = this.#send(RECORD_NAMES.host, encodeHostInfo(info, stamp, this.#o.report?.())) ||
-        this.#send(RECORD_NAMES.host, encodeHostInfo(info, stamp));
-      if (!isSent) {
-        this.#o.onUnsent?.("this host's record is too long");
-      }
-    } finally { // a defect must not silence this host
-      const silenceMs = Math.max(SILENCE_MS, members() * SILENCE_MS_PER_MEMBER);
-      this.#reminder?.[Symbol.dispose]();
-      this.#reminder = timers.after(jittered(silenceMs, 0.5, random), () => this.#sendHost());
-    }
+    const { stamp } = origin;
+    const isSent = this.#send(RECORD_NAMES.host, encodeHostInfo(info, stamp, this.#o.report?.())) ||
+      this.#send(RECORD_NAMES.host, encodeHostInfo(info, stamp));
+    if (!isSent) this.#o.onUnsent?.("this host's record is too long");
   }
 
   /** Returns false if the record, with its signature, does not fit into an event. */

@@ -5,6 +5,7 @@ import { clusterBytesPerSecond } from "./budget.ts";
 import { isSettled, toVmInfo, type VmEntry } from "../inventory/claims.ts";
 import type { Inventory } from "../inventory/inventory.ts";
 import { encodeHostInfo, encodeVmInfo, hostInfoOf, RECORD_NAMES } from "../../wire/records.ts";
+import { Job } from "../../std/regularly.ts";
 import type { Timers } from "../../std/timers.ts";
 
 /** The prototype expects a repetition of everything after this time (protocol.md §2). */
@@ -33,7 +34,10 @@ export interface PrototypeRebroadcastOptions {
  */
 export class PrototypeRebroadcast implements Disposable {
   readonly #o: PrototypeRebroadcastOptions;
-  #timer: Disposable | undefined;
+  #job: Job | undefined;
+  /** The VMs that this cycle has yet to send. */
+  #rest: string[] = [];
+  #stepMs = CYCLE_MS;
 
   constructor(options: PrototypeRebroadcastOptions) {
     this.#o = options;
@@ -41,37 +45,34 @@ export class PrototypeRebroadcast implements Disposable {
 
   /** Starts or stops the repetition. */
   set active(active: boolean) {
-    if (active === (this.#timer !== undefined)) return;
+    if (active === (this.#job !== undefined)) return;
     this[Symbol.dispose]();
-    if (active) this.#timer = this.#o.timers.after(CYCLE_MS, () => this.#beginCycle());
+    if (!active) return;
+    this.#job = new Job(() => this.#step(), { timers: this.#o.timers, pauseMs: () => this.#stepMs })
+      .runIn(CYCLE_MS);
   }
 
   [Symbol.dispose](): void {
-    this.#timer?.[Symbol.dispose]();
-    this.#timer = undefined;
+    this.#job?.[Symbol.dispose]();
+    this.#job = undefined;
+    this.#rest = [];
   }
 
   #beginCycle(): void {
     const { inventory, self, members } = this.#o;
     const host = inventory.host(self);
     if (host) this.#send(RECORD_NAMES.host, encodeHostInfo(hostInfoOf(host)));
-    const vms = Array.from(inventory.claimsOf(self).values(), toVmInfo);
+    const vms = this.#rest = [...inventory.claimsOf(self).keys()];
     const bytesPerSecond = SHARE * clusterBytesPerSecond(members()) / members();
     const shareMs = vms.length * USUAL_VI_BYTES / bytesPerSecond * 1000;
-    this.#step(vms, Math.max(CYCLE_MS, shareMs) / (vms.length + 1));
+    this.#stepMs = Math.max(CYCLE_MS, shareMs) / (vms.length + 1);
   }
 
-  #step(rest: VmInfo[], ms: number): void {
-    this.#timer = this.#o.timers.after(ms, () => {
-      const vm = rest.pop();
-      if (!vm) return this.#beginCycle();
-      const now = this.#o.inventory.claimsOf(this.#o.self).get(vm.uuid);
-      try {
-        if (now) this.#send(RECORD_NAMES.vm, encodeVmInfo(this.#confirmed(now)));
-      } finally { // a record that cannot be sent must not end the cycle
-        this.#step(rest, ms);
-      }
-    });
+  #step(): void {
+    const vm = this.#rest.pop();
+    if (!vm) return this.#beginCycle();
+    const now = this.#o.inventory.claimsOf(this.#o.self).get(vm);
+    if (now) this.#send(RECORD_NAMES.vm, encodeVmInfo(this.#confirmed(now)));
   }
 
   /**

@@ -15,10 +15,10 @@ import { inStartOrder, type StartRule, startRuleOf } from "../../model/start_ord
 import { unlessMissing } from "../../posix/unless_missing.ts";
 import type { VmRecords } from "../../registry/ownership.ts";
 import { inBackground } from "../../std/background.ts";
+import { Job } from "../../std/regularly.ts";
 import type { Timers } from "../../std/timers.ts";
 import type { Storage } from "../../storage/host/storage.ts";
 import type { EndLog } from "./end_log.ts";
-import { SingleFlight } from "../../std/single_flight.ts";
 
 /** How often to look whether the host is ready. It is also the first pause after a failed start. */
 const LOOK_MS = 2_000;
@@ -72,12 +72,19 @@ export class Autostart implements Disposable {
   readonly #o: AutostartOptions;
   /** The VMs that are not dealt with yet. */
   readonly #waiting = new Map<string, Turn>();
-  readonly #starts = new SingleFlight(() => this.#startAll());
-  #timer: Disposable | undefined;
+  readonly #job: Job;
+  /** Whether the file `due` is still to be removed. */
+  #isDue = false;
   #isDisposed = false;
 
   constructor(options: AutostartOptions) {
     this.#o = options;
+    this.#job = new Job(() => this.#look(), {
+      timers: options.timers,
+      pauseMs: () => this.#waiting.size > 0 ? LOOK_MS : undefined,
+      backoff: { firstMs: LOOK_MS, maxMs: 10 * LOOK_MS },
+      onFailure: (error) => logFailure(options.log, "warn", "cannot start waiting VMs yet", error),
+    });
   }
 
   /** Begins in the background, unless an earlier virtxd has done it since the boot. */
@@ -91,20 +98,17 @@ export class Autostart implements Disposable {
 
   /** Starts these VMs once the storage and the lockspace are back. May be repeated. */
   restart(vms: readonly string[]): void {
-    const { monitor, log } = this.#o;
+    const { monitor } = this.#o;
     for (const vm of vms.filter((vm) => !this.#waiting.get(vm)?.isRestart)) {
       const rule = startRuleOf(monitor.domain(vm)?.summary.custom ?? []);
       this.#waiting.set(vm, { rule, isRestart: true, attempts: 0, notBefore: 0 });
     }
-    if (vms.length === 0 || this.#starts.running) return;
-    inBackground(
-      this.#starts.run().catch((error) => logFailure(log, "warn", "cannot restart VMs yet", error)),
-    );
+    if (vms.length > 0) this.#job.runIn(LOOK_MS);
   }
 
   [Symbol.dispose](): void {
     this.#isDisposed = true;
-    this.#timer?.[Symbol.dispose]();
+    this.#job[Symbol.dispose]();
   }
 
   async #begin(): Promise<void> {
@@ -116,17 +120,16 @@ export class Autostart implements Disposable {
       const needsVirtxd = isGuarded(xml) || ifReadable(() => iscsiDisks(xml))?.some(({ isOwn }) => isOwn);
       if (needsVirtxd || rule.autostart) this.#waiting.set(uuid, { rule, attempts: 0, notBefore: 0 });
     }
-    await this.#starts.run();
-    if (!this.#isDisposed) await unlessMissing(Deno.remove(due));
+    this.#isDue = true;
+    if (this.#waiting.size > 0) this.#job.runIn(LOOK_MS);
+    else this.#job.run();
   }
 
-  async #startAll(): Promise<void> {
-    const { timers } = this.#o;
-    while (this.#waiting.size > 0) {
-      if (this.#isDisposed) return;
-      await new Promise<void>((resolve) => this.#timer = timers.after(LOOK_MS, resolve));
-      if (await this.#isReady()) await this.#startWaiting();
-    }
+  async #look(): Promise<void> {
+    if (this.#waiting.size > 0 && await this.#isReady()) await this.#startWaiting();
+    if (!this.#isDue || this.#waiting.size > 0 || this.#isDisposed) return;
+    await unlessMissing(Deno.remove(this.#o.due));
+    this.#isDue = false;
   }
 
   /** A start would wait for the lockspace, too, but would keep others from the VM meanwhile. */

@@ -7,7 +7,7 @@ import type { HostMonitor } from "../../host/monitor.ts";
 import { errorMessage, isInvalid } from "../../model/error.ts";
 import { isBelow } from "../../model/paths.ts";
 import type { PoolView } from "../../model/pool.ts";
-import { inBackground } from "../../std/background.ts";
+import { Job } from "../../std/regularly.ts";
 import type { Timers } from "../../std/timers.ts";
 import type { Disks } from "../../storage/disks.ts";
 import type { Storage } from "../../storage/host/storage.ts";
@@ -41,7 +41,7 @@ interface Followed {
   seenAt: number;
   /** What the log has last told that it waits for. */
   awaited?: string | undefined;
-  timer?: Disposable;
+  readonly job: Job;
 }
 
 /**
@@ -62,31 +62,25 @@ export class IoRecovery implements Disposable {
 
   [Symbol.dispose](): void {
     this.#watch[Symbol.dispose]();
-    for (const { timer } of this.#followed.values()) timer?.[Symbol.dispose]();
+    for (const { job } of this.#followed.values()) job[Symbol.dispose]();
     this.#followed.clear();
   }
 
   #follow(vm: string): void {
     if (this.#followed.has(vm)) return;
-    const followed = { attempts: 0, notBefore: 0, seenAt: this.#o.timers.now() };
+    const { timers } = this.#o;
+    const job = new Job(() => this.#look(vm, followed), { timers, pauseMs: () => LOOK_MS }).runIn(LOOK_MS);
+    const followed: Followed = { job, attempts: 0, notBefore: 0, seenAt: timers.now() };
     this.#followed.set(vm, followed);
-    this.#lookLater(vm, followed);
-  }
-
-  #lookLater(vm: string, followed: Followed): void {
-    if (this.#followed.get(vm) !== followed) return;
-    followed.timer = this.#o.timers.after(
-      LOOK_MS,
-      () => inBackground(this.#look(vm, followed).finally(() => this.#lookLater(vm, followed))),
-    );
   }
 
   async #look(vm: string, followed: Followed): Promise<void> {
     const { monitor, recover, timers, log } = this.#o;
     const pause = monitor.ioPauses.get(vm);
     if (pause === undefined) {
-      if (timers.now() - followed.seenAt > RETRY_MAX_MS) this.#followed.delete(vm);
-      return;
+      if (timers.now() - followed.seenAt <= RETRY_MAX_MS) return;
+      this.#followed.delete(vm);
+      return followed.job[Symbol.dispose]();
     }
     followed.seenAt = timers.now();
     const xml = monitor.domain(vm)?.xml;
