@@ -16,7 +16,7 @@ const TIDY_MS = 600_000;
 
 /** What to tidy up. */
 export interface TidyStorageOptions {
-  readonly storage: Storage;
+  readonly storage: Pick<Storage, "pools" | "refusal">;
   readonly deleted: DeletedVms;
   /** Records that accumulate. */
   readonly records: readonly { sweep(): Promise<void> }[];

@@ -32,7 +32,7 @@ const SETTLED_AT_ONCE = 8;
 /** Dependencies of {@link Changes}. */
 export interface ChangesOptions {
   readonly hypervisor: Hypervisor;
-  readonly storage: Storage;
+  readonly storage: Pick<Storage, "disks" | "files" | "images" | "leases" | "seeds" | "variables">;
   readonly shared: SharedDefinitions;
   readonly registry: Registry;
   readonly journal: Journal;

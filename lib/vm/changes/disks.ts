@@ -159,7 +159,7 @@ export function unwiped(disks: readonly Disk[]): string | undefined {
 
 /** How much of the thick disks and copies has been written, or undefined if there are none. */
 export async function provisioned(
-  storage: Storage,
+  storage: Pick<Storage, "disks">,
   planned: readonly PlannedDisk[],
 ): Promise<OperationProgress | undefined> {
   const slow = planned.filter((one) => initialMiB(one) > 0);

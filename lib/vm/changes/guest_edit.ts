@@ -28,8 +28,8 @@ import { type DefinitionObstacle, requireNone } from "./obstacles.ts";
 /** Dependencies of {@link GuestEdit}. */
 export interface GuestEditOptions extends GuestStepsOptions {
   readonly hypervisor: Hypervisor;
-  readonly storage: Storage;
   readonly networks?: Networks | undefined;
+  readonly storage: Pick<Storage, "disks" | "leases" | "network" | "paths" | "reach">;
   readonly attachments: {
     hotplug(
       vm: DefinedDomain,

@@ -32,6 +32,7 @@ import {
 } from "../../model/vm.ts";
 import { isWipedWithVm } from "../../model/wipe.ts";
 import { onStorage } from "../../posix/storage_error.ts";
+import type { Storage } from "../../storage/host/storage.ts";
 import type { Clock } from "../../std/clock.ts";
 import type { FileMark } from "../../storage/drivers/file_mark.ts";
 import type { PendingChanges } from "../local/pending_changes.ts";
@@ -66,6 +67,9 @@ import type { Variables } from "./variables.ts";
 
 /** Dependencies of {@link Updates}. */
 export interface UpdatesOptions extends GuestEditOptions {
+  readonly storage:
+    & GuestEditOptions["storage"]
+    & Pick<Storage, "appliances" | "backups" | "contents" | "layers" | "tpm" | "trash" | "variables">;
   readonly monitor: HostMonitor;
   readonly platform: ClusterPlatform;
   readonly pending: Pick<PendingChanges, "forget">;

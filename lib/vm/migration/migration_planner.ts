@@ -24,7 +24,7 @@ export interface MigrationPlannerOptions {
   readonly hypervisor: Hypervisor;
   readonly monitor: HostMonitor;
   readonly inventory: Inventory;
-  readonly storage: Storage;
+  readonly storage: Pick<Storage, "disks" | "id" | "layers" | "paths" | "pools" | "variables">;
   readonly peers: MigrationPeers;
   readonly ranking: TargetRanking;
   readonly fences: Pick<LunFences, "fenced">;

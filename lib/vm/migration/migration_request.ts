@@ -55,7 +55,10 @@ export interface MigrationRequest {
  * @throws VirtxError the error of libvirt or of the storage: a VM whose disks this host cannot read stays
  */
 export async function describeForTarget(
-  o: { readonly hypervisor: Hypervisor; readonly storage: Storage },
+  o: {
+    readonly hypervisor: Hypervisor;
+    readonly storage: Pick<Storage, "disks" | "id" | "layers" | "paths" | "pools" | "variables">;
+  },
   uuid: string,
   definition: string,
   live: boolean,
@@ -150,7 +153,11 @@ export async function describeForTarget(
 }
 
 /** Identifies the disks of a VM for other hosts. The errors name the VM, which the storage does not know. */
-async function identities(storage: Storage, vm: string, paths: readonly string[]) {
+async function identities(
+  storage: Pick<Storage, "disks" | "variables">,
+  vm: string,
+  paths: readonly string[],
+) {
   try {
     return await Promise.all(paths.map(async (path) => ({ path, ...await storage.disks.identify(path) })));
   } catch (error) {
@@ -159,7 +166,10 @@ async function identities(storage: Storage, vm: string, paths: readonly string[]
 }
 
 /** The disks for which libvirt would refuse a live migration as unsafe, although both hosts have them. */
-async function unsharedForLibvirt({ paths }: Storage, disks: readonly string[]): Promise<readonly string[]> {
+async function unsharedForLibvirt(
+  { paths }: Pick<Storage, "paths">,
+  disks: readonly string[],
+): Promise<readonly string[]> {
   const reasons = disks.flatMap((path) => {
     const type = diskRef(path).medium === "file" && paths.typeUnknownToLibvirt(path);
     const way = "use the kernel's client, set shared_filesystems in qemu.conf, or stop it first";
@@ -170,7 +180,7 @@ async function unsharedForLibvirt({ paths }: Storage, disks: readonly string[]):
 }
 
 /** Why the UEFI variables of a VM that is off cannot be moved, or undefined if they can. */
-async function tiedVariables(storage: Storage, xml: string): Promise<string | undefined> {
+async function tiedVariables(storage: Pick<Storage, "variables">, xml: string): Promise<string | undefined> {
   const file = localVariables(xml);
   return file === undefined ? undefined : await storage.variables.objection(file);
 }

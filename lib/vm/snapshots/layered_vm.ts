@@ -26,7 +26,10 @@ const REPEATABLE_STEPS: readonly string[] = ["pausing", "resume", "forget", "rem
 /** Dependencies of {@link LayeredVm}. */
 export interface LayeredVmOptions {
   readonly hypervisor: Hypervisor;
-  readonly storage: Storage;
+  readonly storage: Pick<
+    Storage,
+    "disks" | "layers" | "leases" | "network" | "paths" | "reach" | "variables"
+  >;
   readonly registry: Pick<Registry, "write">;
   readonly vms: LocalVms;
   readonly holders: Pick<VmHolders, "require" | "requireIdle">;
