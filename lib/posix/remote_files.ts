@@ -4,17 +4,7 @@ import { isBelow } from "../model/paths.ts";
 import type { Health } from "../diagnostics/health.ts";
 import type { Logger } from "../diagnostics/log.ts";
 import { errnoCode } from "./errno.ts";
-import {
-  CALL_KINDS,
-  type CallKind,
-  type FileCall,
-  type FileFacts,
-  type Files,
-  type FileUse,
-  type Responsive,
-  type Taken,
-} from "./files.ts";
-import type { FileProgram, ProgramEnd } from "./file_programs.ts";
+import { CALL_KINDS, type CallKind, type FileCall, type Files, type Responsive } from "./files.ts";
 import {
   type FileReply,
   type FileRequest,
@@ -24,9 +14,7 @@ import {
   type WriteGuard,
 } from "./files_port.ts";
 import { Lane, OWN, type PendingCall } from "./lane.ts";
-import type { FileIdentity, MountedFile } from "./libc.ts";
 import type { Mount } from "./mounts.ts";
-import type { FileSystemFacts } from "./structs.ts";
 import { regularly } from "../std/regularly.ts";
 
 /**
@@ -71,6 +59,9 @@ export interface RemoteFilesOptions {
   readonly hungMs?: number | undefined;
 }
 
+/** Each call of {@link CALL_KINDS} is forwarded as it is, unless the class has a method for it. */
+export interface RemoteFiles extends Files {}
+
 /**
  * The files of one storage, accessed in a separate Worker. An isolate has 32 threads for everything that
  * blocks, and closing a file even blocks its main thread. So if this storage hangs, neither libvirt nor HTTP
@@ -87,7 +78,7 @@ export interface RemoteFilesOptions {
  * All methods throw the errors of {@link Files}, and VirtxError `unavailable` if the storage hangs or is
  * overloaded.
  */
-export class RemoteFiles implements Files, Responsive, Disposable {
+export class RemoteFiles implements Responsive, Disposable {
   readonly #o: RemoteFilesOptions;
   readonly #hungMs: number;
   readonly #lanes: Readonly<Record<CallKind, Lane>> = {
@@ -174,12 +165,15 @@ export class RemoteFiles implements Files, Responsive, Disposable {
     if (!(to instanceof VirtxError)) this.#known = to;
   }
 
-  lstat(path: string): Promise<FileFacts | undefined> {
-    return this.#call("lstat", path);
-  }
-
-  lstatDown(paths: readonly string[]): Promise<(FileFacts | undefined)[]> {
-    return this.#call("lstatDown", paths);
+  static {
+    for (const call of Object.keys(CALL_KINDS) as FileCall[]) {
+      (this.prototype as Record<FileCall, unknown>)[call] ??= function (
+        this: RemoteFiles,
+        ...args: Parameters<Files[FileCall]>
+      ): Promise<unknown> {
+        return this.#call(call, ...args);
+      };
+    }
   }
 
   async stamps(paths: readonly string[]): Promise<string[]> {
@@ -191,127 +185,11 @@ export class RemoteFiles implements Files, Responsive, Disposable {
     return stamps;
   }
 
-  read(path: string, limitBytes: number): Promise<Uint8Array<ArrayBuffer> | undefined> {
-    return this.#call("read", path, limitBytes);
-  }
-
-  readStart(path: string, bytes: number, offset?: number): Promise<Uint8Array<ArrayBuffer>> {
-    return this.#call("readStart", path, bytes, offset);
-  }
-
-  digests(path: string, offset: number, bytes: number): Promise<Uint8Array<ArrayBuffer>> {
-    return this.#call("digests", path, offset, bytes);
-  }
-
-  names(directory: string): Promise<string[]> {
-    return this.#call("names", directory);
-  }
-
-  directories(directory: string): Promise<string[]> {
-    return this.#call("directories", directory);
-  }
-
-  realPath(path: string): Promise<string | undefined> {
-    return this.#call("realPath", path);
-  }
-
-  identity(path: string, options?: { readonly follow?: boolean }): Promise<FileIdentity | undefined> {
-    return this.#call("identity", path, options);
-  }
-
-  mountedFile(path: string): Promise<MountedFile | undefined> {
-    return this.#call("mountedFile", path);
-  }
-
-  fileSystem(path: string): Promise<FileSystemFacts | undefined> {
-    return this.#call("fileSystem", path);
-  }
-
-  create(path: string, mode: number): Promise<void> {
-    return this.#call("create", path, mode);
-  }
-
-  write(path: string, content: Uint8Array<ArrayBuffer>, mode: number): Promise<void> {
-    return this.#call("write", path, content, mode);
-  }
-
-  writeOnce(path: string, content: Uint8Array<ArrayBuffer>, mode: number): Promise<void> {
-    return this.#call("writeOnce", path, content, mode);
-  }
-
-  writeAt(path: string, offset: number, content: Uint8Array<ArrayBuffer>, consume?: boolean): Promise<void> {
-    return this.#call("writeAt", path, offset, content, consume);
-  }
-
-  setAccess(path: string, mode: number, group: number | undefined): Promise<void> {
-    return this.#call("setAccess", path, mode, group);
-  }
-
-  takeFromRoot(path: string, uid: number, gid: number, use: FileUse): Promise<Taken> {
-    return this.#call("takeFromRoot", path, uid, gid, use);
-  }
-
-  rename(path: string, to: string): Promise<void> {
-    return this.#call("rename", path, to);
-  }
-
-  link(path: string, to: string): Promise<void> {
-    return this.#call("link", path, to);
-  }
-
   unlink(path: string, limitBytes?: number): Promise<boolean> {
     return this.#call("unlink", path, limitBytes ?? QUICK_UNLINK_BYTES).catch((error) => {
       if (errnoCode(error) !== "EFBIG" || limitBytes !== undefined) throw error;
       return this.#call("unlink", path);
     });
-  }
-
-  mkdir(path: string, mode: number): Promise<boolean> {
-    return this.#call("mkdir", path, mode);
-  }
-
-  rmdirIfEmpty(path: string): Promise<boolean> {
-    return this.#call("rmdirIfEmpty", path);
-  }
-
-  syncDirectory(path: string): Promise<void> {
-    return this.#call("syncDirectory", path);
-  }
-
-  syncDirectoryIfAny(path: string): Promise<void> {
-    return this.#call("syncDirectoryIfAny", path);
-  }
-
-  sync(path: string): Promise<void> {
-    return this.#call("sync", path);
-  }
-
-  lock(path: string): Promise<number | undefined> {
-    return this.#call("lock", path);
-  }
-
-  unlock(path: string, descriptor: number): Promise<void> {
-    return this.#call("unlock", path, descriptor);
-  }
-
-  punchZeros(path: string, descriptor: number, from: number): Promise<number | undefined> {
-    return this.#call("punchZeros", path, descriptor, from);
-  }
-
-  isLocked(path: string): Promise<boolean | undefined> {
-    return this.#call("isLocked", path);
-  }
-
-  run(path: string, id: string, program: FileProgram): Promise<ProgramEnd> {
-    return this.#call("run", path, id, program);
-  }
-
-  activity(path: string, id: string): Promise<string> {
-    return this.#call("activity", path, id);
-  }
-
-  stop(id: string): Promise<void> {
-    return this.#call("stop", id);
   }
 
   async #call<C extends FileCall>(

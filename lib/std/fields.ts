@@ -60,41 +60,25 @@ export class Fields<R extends undefined = never> {
     return read(this.#fields[name]) ?? this.#refuse(this.#what, name, expected);
   }
 
-  #getOr<T, A>(name: string, shape: Shape<T>, absent: A): T | A | R {
-    return this.#fields[name] === undefined ? absent : this.get(name, shape);
-  }
-
   text(name: string): string | R {
     return this.get(name, TEXT);
   }
 
   /** Returns `absent` if the field is missing, as from earlier versions. */
   textOr<A>(name: string, absent: A): string | A | R {
-    return this.#getOr(name, TEXT, absent);
+    return this.#fields[name] === undefined ? absent : this.text(name);
   }
 
   number(name: string): number | R {
     return this.get(name, NUMBER);
   }
 
-  numberOr<A>(name: string, absent: A): number | A | R {
-    return this.#getOr(name, NUMBER, absent);
-  }
-
   flag(name: string): boolean | R {
     return this.get(name, FLAG);
   }
 
-  flagOr<A>(name: string, absent: A): boolean | A | R {
-    return this.#getOr(name, FLAG, absent);
-  }
-
   texts(name: string): readonly string[] | R {
     return this.get(name, TEXTS);
-  }
-
-  textsOr<A>(name: string, absent: A): readonly string[] | A | R {
-    return this.#getOr(name, TEXTS, absent);
   }
 
   object(name: string): Fields<R> {
