@@ -323,6 +323,21 @@ export class Libc implements Disposable {
   }
 
   /**
+   * Returns a function that tells a file's stamp (see Files.stamps), or undefined if statx(2) fails. Its
+   * calls must not overlap: they share their buffers, which cost more to allocate than the system call.
+   * @param revalidates as {@link revalidate} does
+   */
+  stamper(revalidates: boolean): (path: string) => Promise<string | undefined> {
+    const name = Buffer.alloc(2 * PATH_MAX), buffer = new Uint8Array(STATX_SIZE), found = new Statx(buffer);
+    const flags = AT_SYMLINK_NOFOLLOW | (revalidates ? AT_STATX_FORCE_SYNC : 0);
+    return async (path) => {
+      if (path.includes("\0") || name.write(`${path}\0`) > PATH_MAX) return undefined;
+      const failed = await this.#library.symbols.statxOnPool(AT_FDCWD, name, flags, STATX_BASIC, buffer);
+      return failed ? undefined : found.stamp;
+    };
+  }
+
+  /**
    * Locks a file exclusively, with the kind of lock that QEMU uses (F_OFD_SETLK of fcntl(2)).
    * @returns the descriptor that holds the lock until {@link close}, or undefined if it was not granted
    */

@@ -13,7 +13,14 @@ type Told =
   & Partial<
     Pick<
       Libc,
-      "hasNfsClient" | "revalidate" | "readUndelegated" | "lock" | "isLocked" | "close" | "findKernelFile"
+      | "hasNfsClient"
+      | "revalidate"
+      | "stamper"
+      | "readUndelegated"
+      | "lock"
+      | "isLocked"
+      | "close"
+      | "findKernelFile"
     >
   >;
 
@@ -64,13 +71,20 @@ export class LocalFiles implements Files {
   }
 
   async stamps(paths: readonly string[]): Promise<string[]> {
-    const stamps: string[] = [], isCached = this.#libc.hasNfsClient?.();
+    const stamps: string[] = [], isCached = this.#libc.hasNfsClient?.() ?? false;
+    const stampOf = this.#libc.stamper?.(isCached);
     let directory: string | undefined;
     for (const path of paths) {
-      if (isCached) {
-        await (parentOf(path) === directory ? this.#libc.revalidate?.(path) : this.#revalidate(path));
+      if (isCached && parentOf(path) !== directory) {
+        directory = parentOf(path);
+        if (!await stampOf?.(`${directory}/.`)) await this.#revalidate(path);
       }
-      directory = parentOf(path);
+      const stamp = await stampOf?.(path);
+      if (stamp !== undefined) {
+        stamps.push(stamp);
+        continue;
+      }
+      // Only Deno's call tells a missing file from a failure.
       const info = await absentAs(undefined, Deno.lstat(path));
       if (info === undefined) stamps.push("-");
       else if (!(info.isFile || info.isDirectory) || !Number.isSafeInteger(info.ino)) stamps.push("");

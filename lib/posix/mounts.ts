@@ -67,12 +67,13 @@ export function mountsParser(): (mounts: string) => readonly Mount[] {
  * @param mounts the text of {@link MOUNTS_FILE}, or what {@link mountsIn} has made of it
  */
 export function mountOf(file: string, mounts: string | readonly Mount[]): Mount | undefined {
-  return (typeof mounts === "string" ? mountsIn(mounts) : mounts)
-    .filter(({ path }) => path === "/" || file === path || file.startsWith(`${path}/`))
-    .reduce<Mount | undefined>(
-      (best, mount) => mount.path.length >= (best?.path.length ?? 0) ? mount : best,
-      undefined,
-    );
+  let best: Mount | undefined;
+  for (const mount of typeof mounts === "string" ? mountsIn(mounts) : mounts) {
+    const { path } = mount;
+    const leadsThere = path === "/" || (file[path.length] ?? "/") === "/" && file.startsWith(path);
+    if (leadsThere && path.length >= (best?.path.length ?? 0)) best = mount;
+  }
+  return best;
 }
 
 /** Whether it is a mount of an NFS server. */

@@ -18,7 +18,7 @@ export const STATVFS_SIZE = 112;
 const ST_RDONLY = 1n;
 
 const S_IFMT = 0o170000;
-const S_IFBLK = 0o060000;
+const S_IFDIR = 0o040000, S_IFBLK = 0o060000, S_IFREG = 0o100000;
 
 /** The fields of struct statx that are needed. */
 export class Statx {
@@ -78,6 +78,14 @@ export class Statx {
   /** stx_dev_major:stx_dev_minor, the file system that contains the file. */
   get fileSystem(): string {
     return `${this.#view.getUint32(136, true)}:${this.#view.getUint32(140, true)}`;
+  }
+
+  /** See Files.stamps. */
+  get stamp(): string {
+    const type = this.#view.getUint16(28, true) & S_IFMT;
+    if (type !== S_IFREG && type !== S_IFDIR) return "";
+    const changed = this.#view.getBigInt64(96, true) * 1_000n; // stx_ctime in whole seconds, as Deno has it
+    return `${this.inode} ${this.bytes} ${this.modified / 1_000_000n} ${changed}`;
   }
 
   /** struct statx_timestamp { __s64 tv_sec; __u32 tv_nsec; … }. */

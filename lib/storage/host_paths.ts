@@ -9,10 +9,11 @@ import type { Libc } from "../posix/libc.ts";
 import {
   isForSeveralHosts,
   isNfs,
+  type Mount,
   MOUNT_STATS_FILE,
   mountOf,
   MOUNTS_FILE,
-  mountsIn,
+  mountsParser,
   nfsLeaseSeconds,
 } from "../posix/mounts.ts";
 import { onStorage } from "../posix/storage_error.ts";
@@ -39,6 +40,8 @@ export interface BackingFile {
 
 /** Tells where the paths of disks lead on this host: to which file, file system or device. */
 export class HostPaths {
+  readonly #mountsIn = mountsParser();
+
   /** @param tree /vms/ds */
   constructor(
     private readonly libc: Libc,
@@ -57,13 +60,13 @@ export class HostPaths {
    * not follow links, and does not wait for the file system.
    */
   isOnSharedMount(path: string): boolean {
-    const mount = mountOf(path, this.libc.readKernelFile(MOUNTS_FILE));
+    const mount = mountOf(path, this.#mounts());
     return mount !== undefined && isForSeveralHosts(mount);
   }
 
   /** Does the same for NFS alone. */
   isOnNfs(path: string): boolean {
-    const mount = mountOf(path, this.libc.readKernelFile(MOUNTS_FILE));
+    const mount = mountOf(path, this.#mounts());
     return mount !== undefined && isNfs(mount);
   }
 
@@ -87,13 +90,13 @@ export class HostPaths {
    * not known. It does not wait for the file system.
    */
   lockLease(path: string): number | undefined {
-    const mount = mountOf(path, this.libc.readKernelFile(MOUNTS_FILE));
+    const mount = mountOf(path, this.#mounts());
     return mount && nfsLeaseSeconds(mount.path, this.libc.findKernelFile(MOUNT_STATS_FILE) ?? "");
   }
 
   /** Why QEMU's lock on a file might not keep out a second writer. It does not wait for the file system. */
   lockFlaw(path: string): string | undefined {
-    const mount = mountOf(this.#at(path), this.libc.readKernelFile(MOUNTS_FILE));
+    const mount = mountOf(this.#at(path), this.#mounts());
     if (mount === undefined) return undefined;
     if (
       isNfs(mount) &&
@@ -188,7 +191,7 @@ export class HostPaths {
       }
       const same: { path: string; other: string }[] = [];
       if (files.size === 0) return same;
-      const mounts = mountsIn(this.libc.readKernelFile(MOUNTS_FILE));
+      const mounts = this.#mounts();
       const systems = new Set(
         [this.tree.root, ...paths.map((path) => this.#at(path))].map((path) => mountOf(path, mounts)?.device),
       );
@@ -227,7 +230,7 @@ export class HostPaths {
   async stamps(paths: readonly string[], near?: readonly string[]): Promise<ReadonlyMap<string, string>> {
     const stamps = new Map<string, string>();
     if (paths.length === 0) return stamps;
-    const mounts = mountsIn(this.libc.readKernelFile(MOUNTS_FILE));
+    const mounts = this.#mounts();
     const systems = near &&
       [this.tree.root, ...near.map((path) => this.#at(path))].map((path) => mountOf(path, mounts)?.device);
     for (const [mount, files] of Map.groupBy(paths, (path) => mountOf(this.#at(path), mounts))) {
@@ -248,7 +251,7 @@ export class HostPaths {
   async commonPath(name: string): Promise<string | undefined> {
     const path = this.devices.backingFile(name) ?? name;
     if (path.includes("\0") || isBelow(path, DEVICES_ROOT)) return undefined;
-    const mounts = mountsIn(this.libc.readKernelFile(MOUNTS_FILE));
+    const mounts = this.#mounts();
     const [mount, storage] = [path, this.tree.root].map((file) => mountOf(file, mounts));
     if (mount && isForSeveralHosts(mount) && mount.device !== storage?.device) return undefined;
     return await onStorage(`Cannot find out where "${path}" is`, async () => {
@@ -280,6 +283,10 @@ export class HostPaths {
         ? undefined
         : { path: resolve(dirname(path), name), isRaw: hasRawBase(start) };
     });
+  }
+
+  #mounts(): readonly Mount[] {
+    return this.#mountsIn(this.libc.readKernelFile(MOUNTS_FILE));
   }
 
   /** The path of a block device. An iSCSI disk has one if the kernel of this host is logged in to it, too. */

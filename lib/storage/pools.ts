@@ -6,7 +6,7 @@ import { IMAGES_ROOT, isBelow, OWN_DIRECTORY, SHARED_ROOT } from "../model/paths
 import { isPoolPath } from "../model/pool.ts";
 import { errnoCode } from "../posix/errno.ts";
 import type { Libc } from "../posix/libc.ts";
-import { isForSeveralHosts, type Mount, mountOf, MOUNTS_FILE, mountsIn } from "../posix/mounts.ts";
+import { isForSeveralHosts, type Mount, mountOf, MOUNTS_FILE, mountsParser } from "../posix/mounts.ts";
 import type { Tree } from "../posix/tree.ts";
 import type { FaultHook } from "../std/fault.ts";
 import { decodeStorageId, encodeStorageId, ID_FILE, type StorageId } from "./storage_id.ts";
@@ -37,6 +37,7 @@ export interface PoolsOptions {
  */
 export class Pools {
   readonly #o: PoolsOptions;
+  readonly #mountsIn = mountsParser();
   /** What this host has mounted, by the mount point. All are recorded. */
   #mounted: ReadonlyMap<string, Mount> = new Map();
 
@@ -48,7 +49,7 @@ export class Pools {
    * What this host has mounted below /vms/ds now, by the path there.
    * @param all everything that it has mounted, for callers that know it already
    */
-  mounted(all = mountsIn(this.#o.libc.readKernelFile(MOUNTS_FILE))): ReadonlyMap<string, Mount> {
+  mounted(all = this.#mountsIn(this.#o.libc.readKernelFile(MOUNTS_FILE))): ReadonlyMap<string, Mount> {
     const root = `${this.#o.tree.root}/ds`;
     const mounts = all.filter(({ path }) => isBelow(path, root));
     return new Map(mounts.map((mount) => [`${IMAGES_ROOT}${mount.path.slice(root.length)}`, mount]));
@@ -65,7 +66,7 @@ export class Pools {
    * @param from a real path, as `to` is
    */
   copiesItself(from: string, to: string): boolean {
-    const mounts = mountsIn(this.#o.libc.readKernelFile(MOUNTS_FILE));
+    const mounts = this.#mountsIn(this.#o.libc.readKernelFile(MOUNTS_FILE));
     const [source, target] = [mountOf(from, mounts), mountOf(to, mounts)];
     if (source === undefined || source.device !== target?.device) return false;
     return /^(xfs|btrfs|zfs|ocfs2|ceph|cifs|smb3)$/.test(source.type) || source.options.includes("vers=4.2");

@@ -50,3 +50,24 @@ Deno.test("with NFS, files are read without a delegation, or as usual where that
   libc.readUndelegated = () => Promise.resolve(new TextEncoder().encode("fresh"));
   assert.deepEqual(await texts(), ["fresh", "fresh", "fresh"]);
 });
+
+Deno.test("stamps are those that earlier versions publish, and NFS revalidates each directory once", async () => {
+  using libc = Libc.open();
+  await using directory = await TempDir.create();
+  for (const name of ["a longer name", "é"]) await Deno.writeTextFile(directory.at(name), name);
+  await Deno.utime(directory.at("é"), 1, 1.9996);
+  await Deno.symlink("é", directory.at("link"));
+  const paths = ["a longer name", "missing", "é", "link"].map((name) => directory.at(name));
+  const files = new LocalFiles(libc), stamper = libc.stamper.bind(libc), asked: string[] = [];
+  libc.stamper = (revalidates) => {
+    const stampOf = stamper(revalidates);
+    return (path) => (revalidates && asked.push(path), stampOf(path));
+  };
+  for (const hasNfs of [false, true]) {
+    libc.hasNfsClient = () => hasNfs;
+    assert.deepEqual(await files.stamps(paths), await new LocalFiles().stamps(paths));
+    assert.deepEqual(asked, hasNfs ? [directory.at("."), ...paths] : []);
+  }
+  await assert.rejects(files.stamps([directory.at("é/below")]), { code: "ENOTDIR" });
+  for (const end of ["\0", "/.".repeat(5_000)]) await assert.rejects(files.stamps([directory.path + end]));
+});
