@@ -31,6 +31,8 @@ export class SecuredDaemon implements AsyncDisposable {
     readonly url: string,
     /** The unix socket. */
     readonly socket: string,
+    /** Where other hosts reach it. */
+    readonly hostPort: number,
   ) {}
 
   static async start(
@@ -43,18 +45,18 @@ export class SecuredDaemon implements AsyncDisposable {
     await new CredentialStore(root.at("pki")).write(credentials);
     await new AuthorityFile(root.at("pki")).write(authority);
     await prepare?.(root.path, authority);
-    const socket = root.at("run/virtxd.sock");
+    const socket = root.at("run/virtxd.sock"), hostPort = freePort();
     const daemon = held.use(
       DaemonProcess.spawn(
         root,
-        ["--socket", socket, "--host-port", String(freePort()), ...args],
+        ["--socket", socket, "--host-port", String(hostPort), ...args],
         under,
         executable,
       ),
     );
     const url = await daemon.ready();
     held.move();
-    return new SecuredDaemon(root, daemon, authority, url, socket);
+    return new SecuredDaemon(root, daemon, authority, url, socket, hostPort);
   }
 
   /** Makes a token that is valid for an hour. */

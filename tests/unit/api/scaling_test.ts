@@ -13,25 +13,54 @@ import { SecuredDaemon } from "../../support/secured_daemon.ts";
 import { TempDir } from "../../support/temp_dir.ts";
 import { testDomainXml } from "../../support/test_driver.ts";
 import { tracedDuring, tracingOpens } from "../../support/traced.ts";
+import { numberedUuid } from "../../support/vm_info.ts";
+import { securedHost } from "../pki/support/credentials.ts";
 
-/** Not counted: they need QEMU, sanlock, LUNs or a second host, or change no VM. */
-const UNCOUNTED = `
-VmMigrate VmMigrateAbort VmGuestPassword VmGuestKeys VmGuestTrim VmGuestTime HostRemove OperationCancel
-StorageAdd StorageForget StorageAssign StorageUnassign StorageFence StorageWipe StorageAddLun StorageAddNetwork
-StorageDeleteVolume IscsiDiscover PoolStep ClusterSurvey VmDump HostMappingSet HostMappingDelete IscsiLogin
-IscsiRescan IscsiLogout LeaseBreak HaEnable HaEvict SessionBegin SecretKeyAdd HostConfirmDead ClusterStates
-TpmKeyAdd
-HostInvite HostJoin GossipKeyReplace HostCertificatesRenew AuthoritiesAdopt HostSecure MigrationCheck
-MigrationResume MigrationDiscard MigrationCopies
-NotifyAdd NotifyDelete NotifyTest
-NetworkCreate NetworkSet NetworkDelete NetworkCheck NetworkStep FirewallCreate FirewallSet FirewallDelete
-SessionLink SessionRedeem SessionAuthorize SessionCallback
-CaHoldersSet CaBackupRecord CaKeyFetch HostCertificatesRenewExpired
-BackupTargetAdd BackupTargetSet BackupTargetRemove BackupTargetCheck BackupUpload BackupFetch
-OffsiteBackupDelete BackupJobSet BackupJobRun BackupJobDelete BackupTest
-`.trim().split(/\s+/);
+/** The routes that cannot succeed here, or not quickly, by the reason. */
+const UNCOUNTED = Object.values({
+  "need a real guest": "VmGuestPassword VmGuestKeys VmGuestTrim VmGuestTime VmDump BackupTest",
+  "need a migration between two libvirts": "VmMigrate VmMigrateAbort MigrationCopies OperationCancel",
+  "need a host device or a directory in /srv": "HostMappingSet HostMappingDelete",
+  "change the machine's bridges and nftables": `NetworkCreate NetworkSet NetworkDelete NetworkCheck
+    NetworkStep FirewallCreate FirewallSet FirewallDelete`,
+  "needs Ceph": "StorageAddNetwork",
+  "only sign a browser in": "SessionLink SessionRedeem SessionAuthorize SessionCallback",
+  "need sanlock": "LeaseBreak HaEnable HaEvict HostConfirmDead",
+  "need a mount, a LUN or a portal": `StorageAdd StorageForget StorageAssign StorageUnassign StorageFence
+    StorageWipe StorageAddLun StorageDeleteVolume PoolStep IscsiDiscover IscsiLogin IscsiRescan IscsiLogout`,
+  "only exchange keys and certificates": `SecretKeyAdd HostInvite HostJoin HostSecure TpmKeyAdd
+    GossipKeyReplace HostCertificatesRenew HostCertificatesRenewExpired AuthoritiesAdopt CaKeyFetch`,
+  "need restic, whose key derivation is slow by design": `BackupTargetAdd BackupTargetSet
+    BackupTargetRemove BackupTargetCheck BackupUpload BackupFetch OffsiteBackupDelete`,
+}).flatMap((routes) => routes.split(/\s+/));
 /** These have a line below, but leave no entry in the audit log. */
-const UNAUDITED = ["PlacementRank", "PlacementPlan", "PlacementRebalancing", "SessionEnd", "FenceDeviceTest"];
+const UNAUDITED = [
+  "PlacementRank",
+  "PlacementPlan",
+  "PlacementRebalancing",
+  "SessionEnd",
+  "FenceDeviceTest",
+  "ClusterSurvey",
+  "ClusterStates",
+  "MigrationCheck",
+];
+
+const ARRIVAL = {
+  vm: numberedUuid(1),
+  live: false,
+  arch: "i686",
+  domainType: "test",
+  machine: "",
+  emulator: "",
+  cpu: "",
+  qemuVersion: 0,
+  uefi: false,
+  vcpus: 1,
+  memoryMiB: 64,
+  hugepages: false,
+  nets: [],
+  disks: [{ path: "/vms/ds/late.raw", identity: "1", sizeMiB: 1 }],
+};
 
 const LINES = [
   ...DRIVER_CASES.filter(({ line, checks }) =>
@@ -48,6 +77,11 @@ const LINES = [
   "vm start $lost",
   "POST /vms/$lost/runstate/nmi",
   "vm rescan $lost",
+  "POST /cluster/migrations/$lost",
+  `DELETE /cluster/migrations/${numberedUuid(1)}`,
+  `POST /cluster/migration-check ${JSON.stringify(ARRIVAL)}`,
+  `POST /cluster/survey {"vms":true,"nets":[],"disks":["/vms/ds/late.raw"]}`,
+  `POST /cluster/states [{"uuid":"$host"}]`,
   "vm kill $lost --yes",
   "ha disable $lost",
   "image add sent $dir/sent.raw",
@@ -65,6 +99,16 @@ const LINES = [
   `PUT /secrets/san {"value":"correct-horse-16","chap":{"portal":"127.0.0.1:3260","user":"virtx"}}`,
   "secret list",
   "secret delete san",
+  "notify add ops $hook",
+  "notify test ops",
+  "notify delete ops",
+  "backup job set night --selector name=none --schedule 2:30",
+  "backup job run night",
+  "backup job delete night",
+  "ca set --auto",
+  `PUT /cluster/ca/backup {"certificate":$authority}`,
+  "DELETE /hosts/$gone?force=true",
+  "POST /session",
   "DELETE /session",
   "cluster recertify",
 ];
@@ -79,11 +123,20 @@ Deno.test("changing routes do not scan the VMs of other hosts", async () => {
   let hosts: readonly string[] = [];
   await using daemon = await SecuredDaemon.start({
     under: tracingOpens(log),
-    prepare: async (root, authority) => void (hosts = await addAbsentHosts(root, [2, 20, 1], authority)),
+    prepare: async (root, authority) => void (hosts = await addAbsentHosts(root, [2, 20, 2], authority)),
   });
   const env = { VIRTX_API_SERVER: `unix:${daemon.socket}`, HOME: dir.path };
   const host = String((await daemon.daemon.line("monitoring")).host);
   using api = new ApiClient({ address: env.VIRTX_API_SERVER });
+  const { authority } = daemon, authorities = authority.certificate;
+  const { credentials } = await securedHost({ authority });
+  using peer = new ApiClient({
+    address: `https://127.0.0.1:${daemon.hostPort}`,
+    authorities,
+    identity: { cert: credentials.certificate, key: credentials.key },
+  });
+  const headers = { authorization: `Bearer ${await daemon.createToken("browser", "admin")}` };
+  await using hook = Deno.serve({ hostname: "127.0.0.1", port: 0, onListen() {} }, () => new Response());
   await using bmc = await RedfishBmc.start([emptyMachine(host)]);
   await using issuer = await OidcIssuer.start();
   await Deno.writeTextFile(dir.at("password"), BMC_PASSWORD);
@@ -95,13 +148,20 @@ Deno.test("changing routes do not scan the VMs of other hosts", async () => {
     dir: dir.path,
     host,
     lost: lost?.name.replace(".xml", ""),
+    gone: hosts[2],
+    authority: JSON.stringify(authorities),
+    hook: `http://127.0.0.1:${hook.addr.port}`,
     issuer: issuer.url,
     bmc: `${bmc.address} --user ${BMC_USER} --fingerprint ${bmc.fingerprint}`,
   };
   const virtx = async (line: string): Promise<Record<string, string>[]> => {
     const filled = line.replace(/\$(\w+)/g, (_, key) => String(values[key]));
-    const [method = "", path = "", body] = filled.split(" ");
-    if (path.startsWith("/")) return await api.request(method, path, body && JSON.parse(body)).then(() => []);
+    const [, method, path, body] = /^([A-Z]+) (\S+) ?(.+)?/.exec(filled) ?? [];
+    if (method && path) {
+      const client = /^\/cluster\/(migration|survey|states)/.test(path) ? peer : api;
+      await client.request(method, path, body && JSON.parse(body), path === "/session" ? { headers } : {});
+      return [];
+    }
     const { code, stdout, stderr } = await runInProcess(`${filled} -o json`, { env });
     assert.equal(code, 0, `${line}: ${stderr}`);
     const document = JSON.parse(stdout);
