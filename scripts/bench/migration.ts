@@ -2,13 +2,12 @@
 import { remoteUri } from "../../lib/libvirt/uri.ts";
 import { delay } from "../../lib/std/delay.ts";
 import { MigrationCluster, Traveller } from "../../tests/lab/support/migration_cluster.ts";
-import type { Bench } from "./row.ts";
+import { atMostTimes, type Bench, type BenchRow } from "./row.ts";
 import { isBuilt } from "./support/executable.ts";
 import { percentile } from "./support/stall.ts";
 
 /** How many times each of the two programs moves the guest there and back. */
 const ROUNDS = 5;
-const MOST = 1.1;
 /** Each question takes CPU time from the migration, which virsh does not lose. */
 const POLL_MS = 20;
 
@@ -23,8 +22,17 @@ const bench: Bench = async ({ skip }) => {
     return [];
   }
   await using up = await MigrationCluster.up(2);
+  const tiny = await Traveller.idle(up.cluster, "tiny");
+  await tiny.start();
+  const fixedCost = await compare(1.3, "live migration of a guest without a system, p50", tiny);
+  await tiny.powerOff();
   const traveller = await Traveller.create(up.cluster, "traveller");
   await traveller.boot();
+  return [fixedCost, await compare(1.1, "live migration, p50", traveller)];
+};
+export default bench;
+
+async function compare(most: number, name: string, traveller: Traveller): Promise<BenchRow> {
   const virtxd: number[] = [];
   const virsh: number[] = [];
   for (let round = 0; round < ROUNDS; round++) {
@@ -35,19 +43,15 @@ const bench: Bench = async ({ skip }) => {
       }
     }
   }
-  const [value, comparedValue] = [percentile(virtxd, 0.5), percentile(virsh, 0.5)];
-  return [{
-    name: "live migration, p50",
-    value,
-    unit: "ms",
-    comparedTo: "virsh migrate --tls",
-    comparedValue,
-    ratio: value / comparedValue,
-    target: `≤ ${MOST} ×`,
-    ok: value / comparedValue <= MOST,
-  }];
-};
-export default bench;
+  return atMostTimes(
+    most,
+    name,
+    "ms",
+    percentile(virtxd, 0.5),
+    "virsh migrate --tls",
+    percentile(virsh, 0.5),
+  );
+}
 
 async function byVirtxd(traveller: Traveller, from: number, to: number): Promise<number> {
   const began = performance.now();
