@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { Mode } from "../model/dry_run.ts";
 import { VirtxError } from "../model/error.ts";
-import type { OidcSettings } from "../model/oidc.ts";
-import type { Role, User } from "../model/principal.ts";
-import type { VmScope } from "../model/vm_scope.ts";
+import type { OidcSettings } from "../model/access/oidc.ts";
+import type { Role, User } from "../model/access/principal.ts";
+import type { VmScope } from "../model/access/vm_scope.ts";
 import { withoutHolder } from "../pki/ca_state.ts";
 import type { ClientCertificate } from "../pki/client_certificate.ts";
 import type { CurrentCredentials } from "../pki/current_credentials.ts";

@@ -2,11 +2,11 @@
 import { sign, verify, X509Certificate } from "node:crypto";
 import * as z from "zod";
 import { VirtxError } from "../model/error.ts";
-import type { OidcSettings } from "../model/oidc.ts";
-import { ROLES } from "../model/principal.ts";
+import type { OidcSettings } from "../model/access/oidc.ts";
+import { ROLES } from "../model/access/principal.ts";
 import { isUuid } from "../model/uuid.ts";
-import type { VmScope } from "../model/vm_scope.ts";
-import { RECORD_FORMATS } from "../model/versions.ts";
+import type { VmScope } from "../model/access/vm_scope.ts";
+import { RECORD_FORMATS } from "../model/cluster/versions.ts";
 import { CaState } from "../pki/ca_state.ts";
 import type { Credentials } from "../pki/credentials.ts";
 import { pemBlocks } from "../pki/pem.ts";

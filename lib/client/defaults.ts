@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { PRESET_FLAGS } from "../model/defaults.ts";
+import { PRESET_FLAGS } from "../model/definition/defaults.ts";
 import { VirtxError } from "../model/error.ts";
 import { didYouMean } from "../model/suggest.ts";
 import type { Cluster } from "./cluster.ts";

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { BackupList } from "../model/api.gen.ts";
-import type { Backup } from "../model/backup.ts";
+import type { Backup } from "../model/storage/backup.ts";
 import { HostState } from "../model/enums.ts";
 import { isHung, isInvalid, isNotFound, VirtxError } from "../model/error.ts";
 import type { Cluster } from "./cluster.ts";

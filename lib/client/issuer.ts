@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { askIssuer } from "../access/oidc/ask_issuer.ts";
 import { VirtxError } from "../model/error.ts";
-import { isIssuerUrl, SCOPES } from "../model/oidc.ts";
+import { isIssuerUrl, SCOPES } from "../model/access/oidc.ts";
 
 const METADATA_PATH = "/.well-known/openid-configuration";
 

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import type { HostSettings } from "../model/host_settings.ts";
+import type { HostSettings } from "../model/cluster/host_settings.ts";
 import type { Cluster } from "./cluster.ts";
 import { ifAnswered } from "./optional.ts";
 

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { inNetworkPool } from "../model/disk_ref.ts";
+import { inNetworkPool } from "../model/storage/disk_ref.ts";
 import { VirtxError } from "../model/error.ts";
 import { networkAddress } from "../model/network_pool.ts";
 import { IMAGES_ROOT } from "../model/paths.ts";
-import { volumePoolPath } from "../model/volume.ts";
+import { volumePoolPath } from "../model/storage/volume.ts";
 import type { Cluster } from "./cluster.ts";
 import { ASIDE_MS, ifKnown } from "./optional.ts";
 import type { PoolItem } from "./storage.ts";

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { fieldBeyondPrototype } from "../model/beyond_prototype.ts";
+import { fieldBeyondPrototype } from "../model/definition/beyond_prototype.ts";
 import { AnswerError } from "../http/answer_error.ts";
 import { HostState, Runstate } from "../model/enums.ts";
 import { VirtxError } from "../model/error.ts";

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { VirtxError } from "../model/error.ts";
-import { normaliseVmdef } from "../model/normalise.ts";
+import { normaliseVmdef } from "../model/definition/normalise.ts";
 import { Fields, FLAG, LIST, NUMBER, OBJECT, type Shape, TEXT } from "../std/fields.ts";
 import { mapValues } from "../std/map_values.ts";
 import type { AnswerOf, Route } from "./routes.ts";

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /** Reads a catalogue of images in simplestreams form, as Ubuntu and Incus publish them. It is not trusted. */
 import { readBytes } from "../http/read_bytes.ts";
-import { catalogueProblem } from "../model/defaults.ts";
+import { catalogueProblem } from "../model/definition/defaults.ts";
 import { VirtxError } from "../model/error.ts";
-import { parseChecksum } from "../model/image.ts";
+import { parseChecksum } from "../model/storage/image.ts";
 import { outsideClient } from "../posix/outside_client.ts";
 import { reasonOf } from "../posix/reason.ts";
 import { byName } from "../std/by_name.ts";

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { HostState, Runstate } from "../model/enums.ts";
 import { ADDRESS_SOURCES } from "../model/guest.ts";
-import { CONSISTENCIES } from "../model/snapshot.ts";
+import { CONSISTENCIES } from "../model/storage/snapshot.ts";
 import type { Shapes } from "./shapes.gen.ts";
 
 /** How answers of other versions differ from today's schemas. */

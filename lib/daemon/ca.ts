@@ -3,7 +3,7 @@ import type { AccessControl } from "../access/access_control.ts";
 import { CaHolders } from "../access/ca_holders.ts";
 import { caStatus } from "../access/ca_status.ts";
 import { SharedAuthority } from "../access/shared_authority.ts";
-import type { CaUseCases } from "../api/routes/ca.ts";
+import type { CaUseCases } from "../api/routes/cluster/ca.ts";
 import type { Cluster } from "../cluster/cluster.ts";
 import { Signers } from "../cluster/signers.ts";
 import { logFailure } from "../diagnostics/defect.ts";

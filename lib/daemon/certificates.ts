@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import type { RecertificationUseCases } from "../api/routes/recertifying.ts";
+import type { RecertificationUseCases } from "../api/routes/cluster/recertifying.ts";
 import type { GossipKeys } from "../cluster/gossip_keys.ts";
 import { logFailure } from "../diagnostics/defect.ts";
 import { LibvirtCertificates } from "../host/libvirt_certificates.ts";

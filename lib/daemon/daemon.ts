@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { Listeners } from "../api/listeners/listen.ts";
-import type { SecuringUseCases } from "../api/routes/securing.ts";
+import type { SecuringUseCases } from "../api/routes/cluster/securing.ts";
 import type { Readiness } from "../api/routes/service.ts";
 import type { Health } from "../diagnostics/health.ts";
 import type { Logger } from "../diagnostics/log.ts";

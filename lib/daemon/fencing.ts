@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import type { FencingUseCases } from "../api/routes/fencing.ts";
+import type { FencingUseCases } from "../api/routes/cluster/fencing.ts";
 import { FenceDevices } from "../fence/devices.ts";
 import type { Presence } from "../fence/ports.ts";
 import { HostState } from "../model/enums.ts";

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { isGuarded } from "../domain_xml/leases.ts";
+import { isGuarded } from "../domain_xml/devices/leases.ts";
 import { libvirtName } from "../domain_xml/libvirt_name.ts";
 import { HostSetup } from "../lease/host_setup.ts";
 import { Leases } from "../lease/leases.ts";

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import type { HostFault } from "../model/host_condition.ts";
+import type { HostFault } from "../model/cluster/host_condition.ts";
 import { regularly } from "../std/regularly.ts";
 import type { LocalHost } from "./local_host.ts";
 import type { SharedStorage } from "./shared_storage.ts";

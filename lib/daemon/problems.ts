@@ -2,7 +2,7 @@
 import type { ProblemUseCases } from "../api/routes/problems.ts";
 import { HostState } from "../model/enums.ts";
 import { VirtxError } from "../model/error.ts";
-import { virtxdAway } from "../model/host_condition.ts";
+import { virtxdAway } from "../model/cluster/host_condition.ts";
 import { LocalProblems } from "../problems/local_problems.ts";
 import { type HostView, ProblemList } from "../problems/problem_list.ts";
 import { once } from "../std/once.ts";

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import type { SecuringUseCases } from "../api/routes/securing.ts";
+import type { SecuringUseCases } from "../api/routes/cluster/securing.ts";
 import { inBackground } from "../std/background.ts";
 import { systemClock } from "../std/clock.ts";
 import type { ErrorKind } from "../model/error.ts";

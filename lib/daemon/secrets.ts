@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { type ChapSecrets, noChapSecrets } from "../model/chap.ts";
+import { type ChapSecrets, noChapSecrets } from "../model/storage/chap.ts";
 import { requestTpmKey, sendSecretKey } from "../peers/http_renewal.ts";
 import { Registry } from "../registry/registry.ts";
 import { ChapLogins } from "../secrets/chap_logins.ts";

@@ -3,7 +3,7 @@ import { AuditTrail } from "../access/audit_trail.ts";
 import { SessionStore } from "../access/session_store.ts";
 import { createApp } from "../api/app.ts";
 import { Listeners } from "../api/listeners/listen.ts";
-import type { FencingUseCases } from "../api/routes/fencing.ts";
+import type { FencingUseCases } from "../api/routes/cluster/fencing.ts";
 import type { SocketAddress } from "../std/address.ts";
 import { Auditing } from "../api/pipeline/auditing.ts";
 import { methodsOf } from "../std/methods_of.ts";

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import type { SecuringUseCases } from "../api/routes/securing.ts";
+import type { SecuringUseCases } from "../api/routes/cluster/securing.ts";
 import type { Health } from "../diagnostics/health.ts";
 import type { Logger } from "../diagnostics/log.ts";
 import type { Metrics } from "../diagnostics/metrics.ts";

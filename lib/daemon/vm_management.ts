@@ -33,7 +33,7 @@ import type { SharedStorage } from "./shared_storage.ts";
 import type { StartContext } from "./start_context.ts";
 import { step } from "./start_failure.ts";
 import { END_OPERATION } from "../model/guest_end.ts";
-import { newIdOfHost } from "../model/host_id.ts";
+import { newIdOfHost } from "../model/cluster/host_id.ts";
 import { EndLog } from "../vm/guest/end_log.ts";
 
 /** The use cases, and the records on which they are based. */

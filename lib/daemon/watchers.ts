@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { logPeriodicFailure } from "../diagnostics/defect.ts";
-import { newIdOfHost } from "../model/host_id.ts";
+import { newIdOfHost } from "../model/cluster/host_id.ts";
 import { inBackground } from "../std/background.ts";
 import { regularly } from "../std/regularly.ts";
 import type { Track } from "../vm/backups/schedule.ts";

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { ifReadable } from "../domain_xml/if_readable.ts";
-import { isGuarded } from "../domain_xml/leases.ts";
+import { ifReadable } from "../domain_xml/xml/if_readable.ts";
+import { isGuarded } from "../domain_xml/devices/leases.ts";
 import { parseDomainXml } from "../domain_xml/parse.ts";
 import type { Hypervisor } from "../libvirt/hypervisor.ts";
 import type { Problem } from "../setup/problems.ts";

@@ -1,15 +1,15 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { Config } from "../daemon/settings.ts";
 import { machineType } from "../domain_xml/build.ts";
-import { parseCapabilities } from "../domain_xml/capabilities.ts";
-import { parseDomainCapabilities } from "../domain_xml/domain_capabilities.ts";
-import { platformNeedsInXml } from "../domain_xml/needs.ts";
+import { parseCapabilities } from "../domain_xml/host/capabilities.ts";
+import { parseDomainCapabilities } from "../domain_xml/host/domain_capabilities.ts";
+import { platformNeedsInXml } from "../domain_xml/checks/needs.ts";
 import { usedDisks } from "../domain_xml/writable_disks.ts";
 import { whyNoModel } from "../host/cpu_support.ts";
 import { domainTypeOf } from "../host/local_host.ts";
 import type { Hypervisor } from "../libvirt/hypervisor.ts";
 import { Firmware } from "../model/enums.ts";
-import { needText, parseNeed } from "../model/needs.ts";
+import { needText, parseNeed } from "../model/definition/needs.ts";
 import type { Problem } from "../setup/problems.ts";
 
 /** The VMs whose named CPU model this host lacks. Earlier versions started them with fewer features. */

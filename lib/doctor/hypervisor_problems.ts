@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { Config } from "../daemon/settings.ts";
 import { silentLogger } from "../diagnostics/log.ts";
-import { parseCapabilities } from "../domain_xml/capabilities.ts";
+import { parseCapabilities } from "../domain_xml/host/capabilities.ts";
 import { machineType } from "../domain_xml/build.ts";
-import { parseDomainCapabilities } from "../domain_xml/domain_capabilities.ts";
+import { parseDomainCapabilities } from "../domain_xml/host/domain_capabilities.ts";
 import { domainTypeOf } from "../host/local_host.ts";
 import { Hypervisor } from "../libvirt/hypervisor.ts";
 import { VirtxError } from "../model/error.ts";

@@ -2,8 +2,8 @@
 import { readAuthorities } from "../client/authority.ts";
 import type { HostItem } from "../client/hosts.ts";
 import { CLOCK_DIFFERENCE_MS } from "../cluster/watch/clock_comparison.ts";
-import { isLetThrough } from "../libvirt/reach.ts";
-import { knockWithTls } from "../libvirt/tls_reach.ts";
+import { isLetThrough } from "../libvirt/migration/reach.ts";
+import { knockWithTls } from "../libvirt/migration/tls_reach.ts";
 import { HostState } from "../model/enums.ts";
 import { errorMessage, VirtxError } from "../model/error.ts";
 import type { Credentials } from "../pki/credentials.ts";

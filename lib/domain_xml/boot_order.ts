@@ -2,9 +2,9 @@
 /** What a guest boots from (libvirt's formatdomain, "BIOS bootloader" and `<boot>` of devices). */
 import { VirtxError } from "../model/error.ts";
 import type { BootDevice, Vmdef } from "../model/vm.ts";
-import { XmlDocument, type XmlNode } from "./document.ts";
+import { XmlDocument, type XmlNode } from "./xml/document.ts";
 import { refusal } from "./editing.ts";
-import { attribute, child, children, element, integer, type XmlElement } from "./element.ts";
+import { attribute, child, children, element, integer, type XmlElement } from "./xml/element.ts";
 import { isSeed } from "./seed.ts";
 
 /** The place of a device in the boot order, or undefined if it has none. */

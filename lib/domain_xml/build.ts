@@ -1,24 +1,24 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { DiskBus, Firmware, NetModel, NetType } from "../model/enums.ts";
 import { VirtxError } from "../model/error.ts";
-import { chipsetOf, resolveMachine, XAPIC_VCPUS_MAX } from "../model/machine_type.ts";
+import { chipsetOf, resolveMachine, XAPIC_VCPUS_MAX } from "../model/cluster/machine_type.ts";
 import type { Operation } from "../model/operation.ts";
 import { variablesPath } from "../model/paths.ts";
-import { withKeptSettings } from "../model/settings.ts";
+import { withKeptSettings } from "../model/definition/settings.ts";
 import { allDisks, type Net, vcpus, type Vmdef } from "../model/vm.ts";
 import { cpuElement, effectiveCpuModel } from "./build_cpu.ts";
 import { layOutDisks } from "./build_disks.ts";
 import type { DomainContext } from "./context.ts";
-import { XmlDocument } from "./document.ts";
-import { element, printXml, type XmlElement } from "./element.ts";
+import { XmlDocument } from "./xml/document.ts";
+import { element, printXml, type XmlElement } from "./xml/element.ts";
 import { policyElement } from "./error_policy.ts";
 import { type Asked, metadataElement } from "./metadata.ts";
-import { vlanElement } from "./net_settings.ts";
+import { vlanElement } from "./devices/net_settings.ts";
 import { firmwareElement } from "./trusted_boot.ts";
-import { rootPorts, SPARE_PORTS } from "./pci.ts";
-import { NO_LISTENER } from "./screens.ts";
+import { rootPorts, SPARE_PORTS } from "./devices/pci.ts";
+import { NO_LISTENER } from "./devices/screens.ts";
 import { writeSettings } from "./settings.ts";
-import { STANDARD_DEVICES } from "./standard_devices.ts";
+import { STANDARD_DEVICES } from "./devices/standard_devices.ts";
 import { writeTuning } from "./tuning.ts";
 import { watchdogElement } from "./watchdog.ts";
 

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { type Cpudef, vcpus, type Vmdef } from "../model/vm.ts";
 import { type DomainContext, libvirtAtLeast } from "./context.ts";
-import { element, type XmlElement } from "./element.ts";
+import { element, type XmlElement } from "./xml/element.ts";
 import { MEMORY_SLOTS } from "./max_memory.ts";
 
 /** The CPU models of a definition that are libvirt's modes. Any other is a named model. */

@@ -1,14 +1,14 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { inNetworkPool } from "../model/disk_ref.ts";
+import { inNetworkPool } from "../model/storage/disk_ref.ts";
 import { DiskBus, DiskDevice } from "../model/enums.ts";
 import type { IoErrorPolicy } from "../model/io_error_policy.ts";
-import { isIscsi, parseIscsi } from "../model/iscsi.ts";
+import { isIscsi, parseIscsi } from "../model/storage/iscsi.ts";
 import { DEVICES_ROOT, isBelow } from "../model/paths.ts";
 import { allDisks, type Disk, type Vmdef } from "../model/vm.ts";
-import { CONTROLLERS, diskAlias } from "./alias.ts";
-import { element, type XmlElement } from "./element.ts";
+import { CONTROLLERS, diskAlias } from "./devices/alias.ts";
+import { element, type XmlElement } from "./xml/element.ts";
 import { errorAttributes } from "./error_policy.ts";
-import { iscsiSource } from "./iscsi.ts";
+import { iscsiSource } from "./devices/iscsi.ts";
 import { networkSource } from "./network_volumes.ts";
 
 /** The disks of a domain with the controllers and I/O threads that they need. */

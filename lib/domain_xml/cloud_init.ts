@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /** The `cloud_init` of a definition, in the metadata. */
 import { isDeepStrictEqual } from "node:util";
-import { normaliseCloudInit } from "../model/normalise.ts";
+import { normaliseCloudInit } from "../model/definition/normalise.ts";
 import type { CloudInit } from "../model/vm.ts";
-import type { XmlNode } from "./document.ts";
-import { attribute, element, type XmlElement } from "./element.ts";
+import type { XmlNode } from "./xml/document.ts";
+import { attribute, element, type XmlElement } from "./xml/element.ts";
 import { localChildren, metadataEntry, putMetadata } from "./metadata.ts";
 
 /** Namespace of `data-cloud-init`, which only virtxd uses. */

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import type { DomainCapabilities } from "./domain_capabilities.ts";
+import type { DomainCapabilities } from "./host/domain_capabilities.ts";
 
 /** The hypervisor of a domain: hardware virtualisation, QEMU's emulation (TCG), or libvirt's test driver. */
 export type DomainType = "kvm" | "qemu" | "test";

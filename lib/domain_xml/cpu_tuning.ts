@@ -3,9 +3,9 @@
 import { isDeepStrictEqual } from "node:util";
 import type { Hardware } from "../model/hardware.ts";
 import { given } from "../std/given.ts";
-import type { XmlNode } from "./document.ts";
-import { attribute, child, children, descend, element, integer, trimmedText } from "./element.ts";
-import type { XmlElement } from "./element.ts";
+import type { XmlNode } from "./xml/document.ts";
+import { attribute, child, children, descend, element, integer, trimmedText } from "./xml/element.ts";
+import type { XmlElement } from "./xml/element.ts";
 import { metadataEntry, putMetadata } from "./metadata.ts";
 
 type CpuTuning = Pick<Hardware, "cpu_pin" | "cpu_shares" | "cpu_quota" | "cpu_features">;

@@ -2,8 +2,8 @@
 import { type FieldIssue, VirtxError } from "../model/error.ts";
 import type { Vmdef } from "../model/vm.ts";
 import type { DomainContext } from "./context.ts";
-import type { XmlNode } from "./document.ts";
-import { integer, trimmedText } from "./element.ts";
+import type { XmlNode } from "./xml/document.ts";
+import { integer, trimmedText } from "./xml/element.ts";
 
 /** A definition that is being changed. */
 export interface Edit {

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { IO_ERROR_POLICIES, type IoErrorPolicy } from "../model/io_error_policy.ts";
 import type { Edit } from "./editing.ts";
-import { attribute, child, element, namespaceOf, type XmlElement } from "./element.ts";
+import { attribute, child, element, namespaceOf, type XmlElement } from "./xml/element.ts";
 
 /** Namespace of `data-errors`, which only virtxd uses. */
 const NAMESPACE = "virtxd-errors";

@@ -2,10 +2,10 @@
 /** What a guest's operating system needs of its machine. */
 import { GUEST_SYSTEMS, type GuestSystem } from "../model/vm.ts";
 import type { DomainContext } from "./context.ts";
-import type { XmlNode } from "./document.ts";
-import { attribute, element, type XmlElement } from "./element.ts";
+import type { XmlNode } from "./xml/document.ts";
+import { attribute, element, type XmlElement } from "./xml/element.ts";
 import { metadataEntry, putMetadata } from "./metadata.ts";
-import { tabletElement } from "./standard_devices.ts";
+import { tabletElement } from "./devices/standard_devices.ts";
 
 /** Namespace of `data-os`, which only virtxd uses. */
 const NAMESPACE = "virtxd-os";

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { attribute, type XmlElement } from "./element.ts";
-import { isOwnSecret } from "./iscsi.ts";
+import { attribute, type XmlElement } from "./xml/element.ts";
+import { isOwnSecret } from "./devices/iscsi.ts";
 import { isPoolSecret } from "./network_volumes.ts";
 
 /**

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { XmlDocument } from "./document.ts";
+import { XmlDocument } from "./xml/document.ts";
 import { DEVICES_NAMESPACE, devicesElement, type KnownDevice, putMetadata } from "./metadata.ts";
 
 /** Gives a definition exactly these known devices. All other metadata stays. */

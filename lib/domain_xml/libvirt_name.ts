@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { unescapeXml } from "./element.ts";
+import { unescapeXml } from "./xml/element.ts";
 
 /**
  * libvirt's name for the domain of a definition. For VMs that virtxd created it is the UUID, for those of

@@ -1,11 +1,11 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /** The machine type of a domain, and what it needs for many vCPUs. */
-import { chipsetOf, resolveMachine, XAPIC_VCPUS_MAX } from "../model/machine_type.ts";
+import { chipsetOf, resolveMachine, XAPIC_VCPUS_MAX } from "../model/cluster/machine_type.ts";
 import { vcpus, type Vmdef } from "../model/vm.ts";
 import type { DomainContext } from "./context.ts";
-import { XmlDocument, type XmlNode } from "./document.ts";
+import { XmlDocument, type XmlNode } from "./xml/document.ts";
 import { refusal } from "./editing.ts";
-import { attribute, descend, element, type XmlElement } from "./element.ts";
+import { attribute, descend, element, type XmlElement } from "./xml/element.ts";
 import { metadataEntry, putMetadata } from "./metadata.ts";
 
 /** Namespace of `data-machine`. Every domain has a type, so only this tells that a user chose it. */

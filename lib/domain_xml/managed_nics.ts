@@ -5,11 +5,11 @@ import { networkOf } from "../model/network.ts";
 import type { Net } from "../model/vm.ts";
 import { given } from "../std/given.ts";
 import { isSameData } from "../std/json.ts";
-import type { XmlNode } from "./document.ts";
-import { attribute, child, children, element, trimmedText, type XmlElement } from "./element.ts";
+import type { XmlNode } from "./xml/document.ts";
+import { attribute, child, children, element, trimmedText, type XmlElement } from "./xml/element.ts";
 import { localChildren, metadataEntry, putMetadata } from "./metadata.ts";
 import { parseInterface } from "./parse_devices.ts";
-import { readXml } from "./read.ts";
+import { readXml } from "./xml/read.ts";
 
 const NAMESPACE = "virtxd-nics";
 export const TAP_PREFIX = "vtn-";

@@ -1,17 +1,17 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /**
- * The mappings of a VM (model/mapping.ts). Its definition only has their names, so it gives nothing of a host
- * to whoever can write one. The devices are added to the XML of each start.
+ * The mappings of a VM (model/cluster/mapping.ts). Its definition only has their names, so it gives nothing
+ * of a host to whoever can write one. The devices are added to the XML of each start.
  */
 import { isDeepStrictEqual } from "node:util";
 import { addressBitsOf } from "./build_cpu.ts";
 import { type DomainContext, libvirtAtLeast } from "./context.ts";
-import { XmlDocument, type XmlNode } from "./document.ts";
-import { attribute, child, children, descend, element, type XmlElement } from "./element.ts";
+import { XmlDocument, type XmlNode } from "./xml/document.ts";
+import { attribute, child, children, descend, element, type XmlElement } from "./xml/element.ts";
 import { readMaxMemory } from "./max_memory.ts";
 import { memoryMiB } from "./memory_size.ts";
 import { localChildren, metadataEntry, putMetadata } from "./metadata.ts";
-import { readXml } from "./read.ts";
+import { readXml } from "./xml/read.ts";
 
 /** Namespace of `data-mappings`, which only virtxd uses. */
 const NAMESPACE = "virtxd-mappings";

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /** Marks in the metadata of a VM for work that must be ended, also after a crash or on another host. */
-import { element, printXml } from "./element.ts";
+import { element, printXml } from "./xml/element.ts";
 import { metadataEntry, WORK_NAMESPACES } from "./metadata.ts";
-import { readXml } from "./read.ts";
+import { readXml } from "./xml/read.ts";
 
 /**
  * `frozen`: the guest's file systems may be frozen. `backup`: a backup has begun. `forgotten` stays: it has

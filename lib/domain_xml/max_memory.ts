@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /** The room for memory that is plugged into a running guest (libvirt's formatdomain, "Memory Allocation"). */
 import { vcpus, type Vmdef } from "../model/vm.ts";
-import type { XmlNode } from "./document.ts";
-import { child, element, type XmlElement } from "./element.ts";
+import type { XmlNode } from "./xml/document.ts";
+import { child, element, type XmlElement } from "./xml/element.ts";
 import { memoryMiB } from "./memory_size.ts";
 
 /** How often memory can be plugged in between two starts. */

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { attribute, integer, trimmedText, type XmlElement } from "./element.ts";
+import { attribute, integer, trimmedText, type XmlElement } from "./xml/element.ts";
 
 /**
  * Bytes per unit of libvirt's scaled integers (formatdomain, "memory"). The XML that libvirt prints only uses

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { type Operation, type OperationStatus, RECORDED_OPERATIONS } from "../model/operation.ts";
 import type { CustomField } from "../model/vm.ts";
-import type { XmlNode } from "./document.ts";
-import { attribute, child, element, namespaceOf, printXml, trimmedText } from "./element.ts";
-import type { XmlElement } from "./element.ts";
+import type { XmlNode } from "./xml/document.ts";
+import { attribute, child, element, namespaceOf, printXml, trimmedText } from "./xml/element.ts";
+import type { XmlElement } from "./xml/element.ts";
 
 /** Namespace of `data-vm`, which has the custom fields (domain-xml.md). */
 export const VM_NAMESPACE = "virtx-vm";

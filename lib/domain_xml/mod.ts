@@ -9,15 +9,15 @@ export {
   type GuestCapabilities,
   type HostCapabilities,
   parseCapabilities,
-} from "./capabilities.ts";
+} from "./host/capabilities.ts";
 export type { DomainContext, DomainType } from "./context.ts";
 export {
   type DomainCapabilities,
   parseDomainCapabilities,
   parseOfferedDevices,
-} from "./domain_capabilities.ts";
+} from "./host/domain_capabilities.ts";
 export { showDomain } from "./show.ts";
 export { parseDomainXml } from "./parse.ts";
 export { parsePlatform, type Platform } from "./platform.ts";
 export { type DomainSummary, outlinedSummary, parseSummary } from "./summary.ts";
-export { parseSysinfo, type Sysinfo } from "./sysinfo.ts";
+export { parseSysinfo, type Sysinfo } from "./host/sysinfo.ts";

@@ -8,8 +8,8 @@ import {
   poolUsage,
   SECRET_TYPES,
 } from "../model/network_pool.ts";
-import { XmlDocument } from "./document.ts";
-import { attribute, child, descend, element, type XmlElement } from "./element.ts";
+import { XmlDocument } from "./xml/document.ts";
+import { attribute, child, descend, element, type XmlElement } from "./xml/element.ts";
 
 /** Whether a definition may have a volume of a network pool. This is far cheaper than parsing. */
 export function mayHaveNetworkVolumes(xml: string): boolean {

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /** How many processors of a guest are plugged in (libvirt's formatdomain, "CPU Allocation"). */
-import type { XmlNode } from "./document.ts";
-import { attribute, child, children, element, integer, trimmedText, type XmlElement } from "./element.ts";
+import type { XmlNode } from "./xml/document.ts";
+import { attribute, child, children, element, integer, trimmedText, type XmlElement } from "./xml/element.ts";
 
 /** Undefined if all are plugged in, and none can be unplugged. */
 export function readOnlineCpus(domain: XmlElement): number | undefined {

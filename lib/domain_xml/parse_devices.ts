@@ -1,14 +1,14 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { DiskBus, DiskDevice, DiskManagement, DiskProvisioning, NetModel, NetType } from "../model/enums.ts";
 import { DISK_CACHES } from "../model/hardware.ts";
-import { isKeptNet } from "../model/kept.ts";
+import { isKeptNet } from "../model/definition/kept.ts";
 import type { Disk, Net } from "../model/vm.ts";
 import { given } from "../std/given.ts";
-import { CONTROLLERS, parseDiskAlias } from "./alias.ts";
-import { attribute, child, children, descend, integer, trimmedText, type XmlElement } from "./element.ts";
-import { iscsiPathOf, isOwnIscsiDisk } from "./iscsi.ts";
-import { rootElement } from "./layers.ts";
-import { readNetSettings } from "./net_settings.ts";
+import { CONTROLLERS, parseDiskAlias } from "./devices/alias.ts";
+import { attribute, child, children, descend, integer, trimmedText, type XmlElement } from "./xml/element.ts";
+import { iscsiPathOf, isOwnIscsiDisk } from "./devices/iscsi.ts";
+import { rootElement } from "./devices/layers.ts";
+import { readNetSettings } from "./devices/net_settings.ts";
 import { ownNetworkPath } from "./network_volumes.ts";
 import { isSeed } from "./seed.ts";
 

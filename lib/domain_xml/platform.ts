@@ -1,14 +1,14 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { inNetworkPool } from "../model/disk_ref.ts";
-import { attribute, child, children, descend, trimmedText, type XmlElement } from "./element.ts";
+import { inNetworkPool } from "../model/storage/disk_ref.ts";
+import { attribute, child, children, descend, trimmedText, type XmlElement } from "./xml/element.ts";
 import { type HostObject, hostObjects } from "./host_objects.ts";
-import { isOwnIscsiDisk } from "./iscsi.ts";
+import { isOwnIscsiDisk } from "./devices/iscsi.ts";
 import { isPlaceholder, mappingOf } from "./mappings.ts";
 import { sourcePath } from "./parse_devices.ts";
-import { readXml } from "./read.ts";
+import { readXml } from "./xml/read.ts";
 import type { PoolVolume } from "./writable_disks.ts";
 import { isBelow, SHARED_ROOT } from "../model/paths.ts";
-import { markupOf } from "./scan.ts";
+import { markupOf } from "./xml/scan.ts";
 
 /** The parts of a domain's XML that decide on which hosts it can run. */
 export interface Platform {

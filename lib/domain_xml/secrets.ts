@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { XmlDocument, type XmlNode } from "./document.ts";
-import { attribute, children } from "./element.ts";
-import { readXml } from "./read.ts";
-import { UnreadableXml } from "./unreadable_xml.ts";
+import { XmlDocument, type XmlNode } from "./xml/document.ts";
+import { attribute, children } from "./xml/element.ts";
+import { readXml } from "./xml/read.ts";
+import { UnreadableXml } from "./xml/unreadable_xml.ts";
 
 /** Replaces a password. It cannot be used to log in, because its validity has already ended. */
 const WITHHELD = { passwd: "withheld", passwdValidTo: "1970-01-01T00:00:01" } as const;

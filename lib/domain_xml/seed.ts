@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { isBelow, seedPath, SEEDS_ROOT } from "../model/paths.ts";
 import { driveAddress } from "./build_disks.ts";
-import { attribute, child, descend, element, printXml, type XmlElement } from "./element.ts";
-import { ifReadable } from "./if_readable.ts";
-import { readXml } from "./read.ts";
+import { attribute, child, descend, element, printXml, type XmlElement } from "./xml/element.ts";
+import { ifReadable } from "./xml/if_readable.ts";
+import { readXml } from "./xml/read.ts";
 
 /** A place for a drive on a controller with index 0. */
 interface Place {

@@ -1,19 +1,19 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-/** Writes the settings of a definition (model/settings.ts), for new VMs and for updates alike. */
-import { isKeptNet } from "../model/kept.ts";
+/** Writes the settings of a definition (model/definition/settings.ts), for new VMs and for updates alike. */
+import { isKeptNet } from "../model/definition/kept.ts";
 import { allDisks, type Disk, type Vmdef } from "../model/vm.ts";
 import { writeNetworkBoot } from "./boot_order.ts";
 import { writeCloudInit } from "./cloud_init.ts";
 import type { DomainContext } from "./context.ts";
-import type { XmlNode } from "./document.ts";
+import type { XmlNode } from "./xml/document.ts";
 import { refusal } from "./editing.ts";
-import { attribute, child, element, trimmedText, type XmlElement } from "./element.ts";
+import { attribute, child, element, trimmedText, type XmlElement } from "./xml/element.ts";
 import { writeGuestSystem } from "./guest_system.ts";
 import { writeHardware } from "./hardware.ts";
 import { writeInterruptRemapping, writeMachine } from "./machine.ts";
 import { writeManagedNics } from "./managed_nics.ts";
 import { writeMaxMemory } from "./max_memory.ts";
-import { readNetSettings, writeNetSettings, writePort } from "./net_settings.ts";
+import { readNetSettings, writeNetSettings, writePort } from "./devices/net_settings.ts";
 import { hasForeignCpuList, readOnlineCpus, writeOnlineCpus } from "./online_cpus.ts";
 import { diskElements, isReadOnly, MIB, parseCaching, parseLimits, sourcePath } from "./parse_devices.ts";
 import { shownName } from "./summary.ts";

@@ -1,11 +1,11 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { Firmware } from "../model/enums.ts";
 import { VirtxError } from "../model/error.ts";
-import { unescapeXml } from "./element.ts";
+import { unescapeXml } from "./xml/element.ts";
 import { type ParsedDomain, parseDomainXml } from "./parse.ts";
 import { NO_DISK } from "./parse_devices.ts";
 import { outlinedSummary } from "./summary.ts";
-import { markupOf } from "./scan.ts";
+import { markupOf } from "./xml/scan.ts";
 
 /**
  * Describes a definition as well as possible, even if it cannot be read. Never fails. The result is only for

@@ -2,9 +2,9 @@
 /** The SMBIOS strings of a guest (libvirt's formatdomain, "SMBIOS System Information"). */
 import { isDeepStrictEqual } from "node:util";
 import { type Smbios, SMBIOS_FIELDS } from "../model/hardware.ts";
-import { normaliseHardware } from "../model/normalise.ts";
-import type { XmlNode } from "./document.ts";
-import { attribute, child, children, descend, element, trimmedText, type XmlElement } from "./element.ts";
+import { normaliseHardware } from "../model/definition/normalise.ts";
+import type { XmlNode } from "./xml/document.ts";
+import { attribute, child, children, descend, element, trimmedText, type XmlElement } from "./xml/element.ts";
 
 /** Undefined if the guest gets none of these strings. */
 export function readSmbios(domain: XmlElement): Smbios | undefined {

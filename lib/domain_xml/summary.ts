@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { CustomField } from "../model/vm.ts";
-import { attribute, child, children, descend, integer, trimmedText, type XmlElement } from "./element.ts";
+import { attribute, child, children, descend, integer, trimmedText, type XmlElement } from "./xml/element.ts";
 import {
   CUSTOM_FIELDS_MAX,
   CUSTOM_NAME_MAX,
@@ -10,7 +10,7 @@ import {
 } from "../model/limits.ts";
 import { UNPRINTABLE } from "../model/rules.ts";
 import { type Metadata, readMetadata } from "./metadata.ts";
-import { type Parts, readParts } from "./read_parts.ts";
+import { type Parts, readParts } from "./xml/read_parts.ts";
 
 /** The part of a definition that the inventory stores. */
 export interface DomainSummary {

@@ -6,8 +6,8 @@
 import { isDeepStrictEqual } from "node:util";
 import { DiskBus } from "../model/enums.ts";
 import type { Disk } from "../model/vm.ts";
-import type { XmlNode } from "./document.ts";
-import { attribute, element, type XmlElement } from "./element.ts";
+import type { XmlNode } from "./xml/document.ts";
+import { attribute, element, type XmlElement } from "./xml/element.ts";
 import { localChildren, metadataEntry, putMetadata } from "./metadata.ts";
 
 /** Namespace of `data-threadless`, which only virtxd uses. */

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /** The TPM and Secure Boot (libvirt's formatdomain, "TPM device", and its kbase "Secure Boot"). */
 import type { DomainContext } from "./context.ts";
-import type { XmlNode } from "./document.ts";
-import { attribute, child, children, element, type XmlElement } from "./element.ts";
+import type { XmlNode } from "./xml/document.ts";
+import { attribute, child, children, element, type XmlElement } from "./xml/element.ts";
 
 /** Whether the guest has an emulated TPM. One of the host does not count. */
 export function hasTpm(devices: XmlElement | undefined): boolean {

@@ -5,11 +5,11 @@
  */
 import { NetModel } from "../model/enums.ts";
 import { AIO_MODES } from "../model/hardware.ts";
-import { isKeptNet } from "../model/kept.ts";
+import { isKeptNet } from "../model/definition/kept.ts";
 import { allDisks, type Disk, type Net, vcpus, type Vmdef } from "../model/vm.ts";
 import { type DomainContext, libvirtAtLeast } from "./context.ts";
-import type { XmlNode } from "./document.ts";
-import { attribute, child, children, descend, element, integer, type XmlElement } from "./element.ts";
+import type { XmlNode } from "./xml/document.ts";
+import { attribute, child, children, descend, element, integer, type XmlElement } from "./xml/element.ts";
 import { writeEnlightenments } from "./guest_system.ts";
 import { localChildren, metadataEntry, putMetadata } from "./metadata.ts";
 import { diskElements, sourcePath } from "./parse_devices.ts";

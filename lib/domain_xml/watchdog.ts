@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { WATCHDOG_ACTIONS, type WatchdogAction } from "../model/guest_watchdog.ts";
 import type { Edit } from "./editing.ts";
-import { attribute, children, element, type XmlElement } from "./element.ts";
+import { attribute, children, element, type XmlElement } from "./xml/element.ts";
 
 /** The action of a `<watchdog>` that names none. */
 const DEFAULT_ACTION = "reset";

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { XmlDocument, type XmlNode } from "./document.ts";
-import { element } from "./element.ts";
-import { fileIn } from "./layers.ts";
+import { XmlDocument, type XmlNode } from "./xml/document.ts";
+import { element } from "./xml/element.ts";
+import { fileIn } from "./devices/layers.ts";
 
 type BasesOf = (
   file: string,

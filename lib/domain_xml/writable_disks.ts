@@ -1,13 +1,13 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { normalize } from "node:path/posix";
-import { isImageFile } from "../model/image.ts";
-import { isIscsi } from "../model/iscsi.ts";
-import { XmlDocument } from "./document.ts";
-import { attribute, child, children, descend, element, trimmedText, type XmlElement } from "./element.ts";
-import { iscsiPathOf, isOwnIscsiDisk, textOfDisk } from "./iscsi.ts";
-import { rootElement } from "./layers.ts";
+import { isImageFile } from "../model/storage/image.ts";
+import { isIscsi } from "../model/storage/iscsi.ts";
+import { XmlDocument } from "./xml/document.ts";
+import { attribute, child, children, descend, element, trimmedText, type XmlElement } from "./xml/element.ts";
+import { iscsiPathOf, isOwnIscsiDisk, textOfDisk } from "./devices/iscsi.ts";
+import { rootElement } from "./devices/layers.ts";
 import { networkPathOf, ownNetworkPath } from "./network_volumes.ts";
-import { type Parts, readParts } from "./read_parts.ts";
+import { type Parts, readParts } from "./xml/read_parts.ts";
 import { isSeed } from "./seed.ts";
 import { shownName } from "./summary.ts";
 

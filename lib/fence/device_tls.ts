@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { TLSSocket } from "node:tls";
 import { VirtxError } from "../model/error.ts";
-import type { FenceDevice } from "../model/fence.ts";
+import type { FenceDevice } from "../model/cluster/fence.ts";
 import { connectTls, isVersion3, peerCertificate } from "../pki/peer_certificate.ts";
 import { NO_TLS, reasonOf } from "../posix/reason.ts";
 import type { SocketAddress } from "../std/address.ts";

@@ -2,7 +2,7 @@
 import { X509Certificate } from "node:crypto";
 import type { Mode } from "../model/dry_run.ts";
 import { VirtxError } from "../model/error.ts";
-import { type FenceDevice, isSystem, type PowerState } from "../model/fence.ts";
+import { type FenceDevice, isSystem, type PowerState } from "../model/cluster/fence.ts";
 import { pemBlocks } from "../pki/pem.ts";
 import type { ClusterSecrets } from "../secrets/cluster_secrets.ts";
 import type { SecretService } from "../secrets/secret_service.ts";

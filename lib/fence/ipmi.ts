@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { VirtxError } from "../model/error.ts";
-import { type FenceDevice, isSystem, type PowerState } from "../model/fence.ts";
+import { type FenceDevice, isSystem, type PowerState } from "../model/cluster/fence.ts";
 import { runTool, type Tool, type ToolEnd } from "../posix/run_tool.ts";
 import type { SocketAddress } from "../std/address.ts";
 import { otherMachine } from "./other_machine.ts";

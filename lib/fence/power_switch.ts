@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { VirtxError } from "../model/error.ts";
-import { deviceAddress, type FenceDevice, type PowerState } from "../model/fence.ts";
+import { deviceAddress, type FenceDevice, type PowerState } from "../model/cluster/fence.ts";
 
 /**
  * The power of one machine. Each call first makes sure that the device belongs to that machine. All throw

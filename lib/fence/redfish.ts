@@ -2,7 +2,7 @@
 import { sendRequest } from "../http/node_messages.ts";
 import { readBytes } from "../http/read_bytes.ts";
 import { VirtxError } from "../model/error.ts";
-import { type FenceDevice, isSystem, type PowerState } from "../model/fence.ts";
+import { type FenceDevice, isSystem, type PowerState } from "../model/cluster/fence.ts";
 import { isUuid } from "../model/uuid.ts";
 import { reasonOf } from "../posix/reason.ts";
 import { formatAddress, type SocketAddress } from "../std/address.ts";

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { OFF } from "../model/desired_state.ts";
+import { OFF } from "../model/cluster/desired_state.ts";
 import type { Mode } from "../model/dry_run.ts";
 import { VirtxError } from "../model/error.ts";
-import { DEFAULT_OWNER_POLICY, type HaPolicyChange, type OwnerPolicy } from "../model/ha.ts";
-import { firstRecord } from "../model/ha_record.ts";
+import { DEFAULT_OWNER_POLICY, type HaPolicyChange, type OwnerPolicy } from "../model/cluster/ha.ts";
+import { firstRecord } from "../model/cluster/ha_record.ts";
 import { onStorage } from "../posix/storage_error.ts";
 import type { StoredHaRecord } from "../registry/ha_records.ts";
 import { declinesLeases, planLeases } from "../vm/leases/lease_plan.ts";

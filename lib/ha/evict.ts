@@ -2,7 +2,7 @@
 import type { Mode } from "../model/dry_run.ts";
 import { VirtxError } from "../model/error.ts";
 import { unknownHost } from "../model/error_texts.ts";
-import type { EvictedVm } from "../model/ha.ts";
+import type { EvictedVm } from "../model/cluster/ha.ts";
 import { byName } from "../std/by_name.ts";
 import { Hosts } from "./decide/hosts.ts";
 import { byPriority } from "./decide/step.ts";

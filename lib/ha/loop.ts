@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { logFailure } from "../diagnostics/defect.ts";
-import type { HaEvent, HaStatus } from "../model/ha.ts";
+import type { HaEvent, HaStatus } from "../model/cluster/ha.ts";
 import { inBackground } from "../std/background.ts";
 import { Coalescer } from "../std/coalescer.ts";
 import { regularly } from "../std/regularly.ts";

@@ -7,8 +7,8 @@ import {
   type HaStatus,
   type HaVmState,
   type OwnerPolicy,
-} from "../model/ha.ts";
-import { HA_HOST_STATES, HA_VM_STATES, type Verdict } from "../model/ha_status.ts";
+} from "../model/cluster/ha.ts";
+import { HA_HOST_STATES, HA_VM_STATES, type Verdict } from "../model/cluster/ha_status.ts";
 import { deadAfterS } from "../model/lease.ts";
 import type { State } from "./decide/types.ts";
 import type { Sight } from "./observe/observer.ts";

@@ -3,7 +3,7 @@ import { logPeriodicFailure } from "../diagnostics/defect.ts";
 import type { HaFreeze } from "../model/api.gen.ts";
 import type { Mode } from "../model/dry_run.ts";
 import { VirtxError } from "../model/error.ts";
-import type { EvictedVm, HaEvent, HaPolicyChange, HaStatus } from "../model/ha.ts";
+import type { EvictedVm, HaEvent, HaPolicyChange, HaStatus } from "../model/cluster/ha.ts";
 import { regularly } from "../std/regularly.ts";
 import type { CheckDepth } from "../storage/drivers/driver.ts";
 import type { HaLoop } from "./loop.ts";

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { HaFreeze } from "../model/api.gen.ts";
 import type { Mode } from "../model/dry_run.ts";
-import type { EvictedVm, HaEvent, HaPolicyChange, HaStatus } from "../model/ha.ts";
+import type { EvictedVm, HaEvent, HaPolicyChange, HaStatus } from "../model/cluster/ha.ts";
 
 /** An administrator's request to an isolated host. `seconds` is how long its guests have to shut down. */
 export interface EvictionOrder {

@@ -1,15 +1,15 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { Inventory } from "../cluster/inventory/inventory.ts";
 import type { DomainContext } from "../domain_xml/context.ts";
-import { readCpuModel, UNPROMISED_FEATURES } from "../domain_xml/cpu_model.ts";
-import { element, printXml } from "../domain_xml/element.ts";
-import { readXml } from "../domain_xml/read.ts";
+import { readCpuModel, UNPROMISED_FEATURES } from "../domain_xml/host/cpu_model.ts";
+import { element, printXml } from "../domain_xml/xml/element.ts";
+import { readXml } from "../domain_xml/xml/read.ts";
 import type { Hypervisor } from "../libvirt/hypervisor.ts";
 import type { ClusterCpu } from "../model/api.gen.ts";
-import { CLUSTER_CPU, withClusterCpu } from "../model/cluster_cpu.ts";
+import { CLUSTER_CPU, withClusterCpu } from "../model/cluster/cluster_cpu.ts";
 import { Firmware } from "../model/enums.ts";
 import { isAway, VirtxError } from "../model/error.ts";
-import { machineVersion, resolveMachine } from "../model/machine_type.ts";
+import { machineVersion, resolveMachine } from "../model/cluster/machine_type.ts";
 import type { Vmdef } from "../model/vm.ts";
 import type { Libc } from "../posix/libc.ts";
 import type { PlatformRecord, PlatformRecords } from "../registry/platform_record.ts";

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /** Why this host cannot give a guest a CPU model or feature. Undefined if it can. */
 import type { DomainContext } from "../domain_xml/context.ts";
-import { type CpuModel, cpuModelXml, UNPROMISED_FEATURES } from "../domain_xml/cpu_model.ts";
+import { type CpuModel, cpuModelXml, UNPROMISED_FEATURES } from "../domain_xml/host/cpu_model.ts";
 import type { Hypervisor } from "../libvirt/hypervisor.ts";
 import { isAway, VirtxError } from "../model/error.ts";
 

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { type DomainSummary, outlinedSummary, parseSummary, showDomain } from "../domain_xml/mod.ts";
-import type { DomainGlimpse } from "../libvirt/domain.ts";
+import type { DomainGlimpse } from "../libvirt/bindings/domain.ts";
 import { errorMessage, VirtxError } from "../model/error.ts";
 import { vcpus } from "../model/vm.ts";
-import { markupOf } from "../domain_xml/scan.ts";
+import { markupOf } from "../domain_xml/xml/scan.ts";
 
 /** What the figures of a VM depend on in its definition. */
 export interface DomainHardware {

@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { basename, dirname } from "node:path/posix";
-import { type GuestCapabilities, parseCapabilities } from "../domain_xml/capabilities.ts";
+import { type GuestCapabilities, parseCapabilities } from "../domain_xml/host/capabilities.ts";
 import { type MappedSource, withMappedDevices } from "../domain_xml/mappings.ts";
 import type { Hypervisor } from "../libvirt/hypervisor.ts";
-import { cpusIn } from "../model/cpu_list.ts";
+import { cpusIn } from "../model/definition/cpu_list.ts";
 import { Firmware } from "../model/enums.ts";
 import { VirtxError } from "../model/error.ts";
-import { COPIES_NEED, needText, parseNeed, SNAPSHOTS_NEED, TPM_NEED } from "../model/needs.ts";
+import { COPIES_NEED, needText, parseNeed, SNAPSHOTS_NEED, TPM_NEED } from "../model/definition/needs.ts";
 import type { Libc } from "../posix/libc.ts";
 import { once } from "../std/once.ts";
 import { fastAioModes } from "./aio_modes.ts";
@@ -43,7 +43,7 @@ export interface Lack {
   readonly message: string;
 }
 
-/** What this host has for the needs of VMs (model/needs.ts). Each answer is about this moment. */
+/** What this host has for the needs of VMs (model/definition/needs.ts). Each answer is about this moment. */
 export class Equipment {
   readonly #o: EquipmentOptions;
   readonly #sysfs: string;

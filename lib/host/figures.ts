@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { Hostresource } from "../model/api.gen.ts";
-import type { Hostresources } from "../model/host.ts";
+import type { Hostresources } from "../model/cluster/host.ts";
 import { counterDelta } from "./counter.ts";
 import type { CpuTimes, MemoryFigures } from "./proc.ts";
 

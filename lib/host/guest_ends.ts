@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { LifecycleEvent, StoppedDetail } from "../libvirt/constants.ts";
+import { LifecycleEvent, StoppedDetail } from "../libvirt/bindings/constants.ts";
 import { tellsSignal } from "./runstate.ts";
 
 /** How long it is remembered that somebody has stopped a guest. Its domain may be gone for good. */

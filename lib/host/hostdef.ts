@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { HostCapabilities, Sysinfo } from "../domain_xml/mod.ts";
-import type { NodeInfo } from "../libvirt/node.ts";
-import type { Hostdef } from "../model/host.ts";
+import type { NodeInfo } from "../libvirt/bindings/node.ts";
+import type { Hostdef } from "../model/cluster/host.ts";
 import type { HostCapacity } from "./figures.ts";
 
 /** The sources of a host's description. */

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { logFailure } from "../diagnostics/defect.ts";
 import type { Logger } from "../diagnostics/log.ts";
-import { layersOver } from "../domain_xml/disk_files.ts";
+import { layersOver } from "../domain_xml/checks/disk_files.ts";
 import { parseAllDisks } from "../domain_xml/parse.ts";
 import { DiskDevice } from "../model/enums.ts";
 import { isAway, type VirtxError } from "../model/error.ts";

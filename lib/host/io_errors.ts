@@ -2,7 +2,7 @@
 import { logFailure } from "../diagnostics/defect.ts";
 import type { Health } from "../diagnostics/health.ts";
 import type { Logger } from "../diagnostics/log.ts";
-import type { DiskError } from "../libvirt/domain.ts";
+import type { DiskError } from "../libvirt/bindings/domain.ts";
 import { inBackground } from "../std/background.ts";
 import type { Clock } from "../std/clock.ts";
 import { listed } from "../std/listed.ts";

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { Inventory } from "../cluster/inventory/inventory.ts";
 import type { DomainSummary } from "../domain_xml/mod.ts";
-import type { DomainStats } from "../libvirt/stats.ts";
+import type { DomainStats } from "../libvirt/bindings/stats.ts";
 import { Runstate } from "../model/enums.ts";
 import { INT32_MAX } from "../model/limits.ts";
 import type { VmInfo } from "../model/vm.ts";

@@ -13,7 +13,7 @@ import {
 import type { Hypervisor } from "../libvirt/hypervisor.ts";
 import { Firmware } from "../model/enums.ts";
 import { VirtxError } from "../model/error.ts";
-import type { Hostdef } from "../model/host.ts";
+import type { Hostdef } from "../model/cluster/host.ts";
 import type { Libc } from "../posix/libc.ts";
 import { v5 as namedUuid } from "uuid";
 import type { HostCapacity } from "./figures.ts";

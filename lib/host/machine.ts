@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { v5 as namedUuid } from "uuid";
-import type { Machine } from "../model/machine.ts";
+import type { Machine } from "../model/cluster/machine.ts";
 import type { Libc } from "../posix/libc.ts";
 
 /** Namespace of the ids derived from machine-id(5), which itself must stay confidential. */

@@ -1,21 +1,21 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { Inventory } from "../cluster/inventory/inventory.ts";
-import { ifReadable } from "../domain_xml/if_readable.ts";
+import { ifReadable } from "../domain_xml/xml/if_readable.ts";
 import type { DomainContext } from "../domain_xml/mod.ts";
 import { pathOfDisk } from "../domain_xml/writable_disks.ts";
-import { LifecycleEvent, StoppedDetail } from "../libvirt/constants.ts";
-import type { DomainEvent, HypervisorEvent } from "../libvirt/events.ts";
+import { LifecycleEvent, StoppedDetail } from "../libvirt/bindings/constants.ts";
+import type { DomainEvent, HypervisorEvent } from "../libvirt/bindings/events.ts";
 import type { Hypervisor } from "../libvirt/hypervisor.ts";
-import type { DomainStats } from "../libvirt/stats.ts";
-import { isArriving } from "../libvirt/printing.ts";
-import { isDrill } from "../model/drill.ts";
+import type { DomainStats } from "../libvirt/bindings/stats.ts";
+import { isArriving } from "../libvirt/calls/printing.ts";
+import { isDrill } from "../model/storage/drill.ts";
 import { delay } from "../std/delay.ts";
 import { inBackground } from "../std/background.ts";
 import type { Clock } from "../std/clock.ts";
 import { logFailure } from "../diagnostics/defect.ts";
 import { enumName, type Firmware, HostState } from "../model/enums.ts";
 import { isAway, isNotFound, VirtxError } from "../model/error.ts";
-import type { Host } from "../model/host.ts";
+import type { Host } from "../model/cluster/host.ts";
 import { Health } from "../diagnostics/health.ts";
 import type { Logger } from "../diagnostics/log.ts";
 import { Mutex } from "../std/mutex.ts";

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { DomainState, LifecycleEvent, ShutoffReason, StoppedDetail } from "../libvirt/constants.ts";
+import { DomainState, LifecycleEvent, ShutoffReason, StoppedDetail } from "../libvirt/bindings/constants.ts";
 import { Runstate } from "../model/enums.ts";
 
 /** The values of virDomainPausedReason that matter here. */

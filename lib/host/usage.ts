@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import type { BlockStats, DomainStats, NetStats } from "../libvirt/stats.ts";
+import type { BlockStats, DomainStats, NetStats } from "../libvirt/bindings/stats.ts";
 import type { HostFigures } from "../model/api.gen.ts";
 import { byFigure, type Samples, type Usage } from "../model/usage.ts";
 import type { Clock } from "../std/clock.ts";

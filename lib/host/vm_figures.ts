@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import type { BlockStats, DomainStats } from "../libvirt/stats.ts";
+import type { BlockStats, DomainStats } from "../libvirt/bindings/stats.ts";
 import type { Vmstats } from "../model/vm.ts";
 import { counterDelta } from "./counter.ts";
 import type { DomainHardware } from "./definition.ts";

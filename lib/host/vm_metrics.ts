@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { type Column, type Labelled, type Labels, labelsText, type Metrics } from "../diagnostics/metrics.ts";
-import type { BlockStats, NetStats } from "../libvirt/stats.ts";
+import type { BlockStats, NetStats } from "../libvirt/bindings/stats.ts";
 import { Runstate } from "../model/enums.ts";
 import type { HostMonitor, LocalDomain } from "./monitor.ts";
 import type { GuestCounters } from "./usage.ts";

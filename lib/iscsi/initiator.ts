@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { errorMessage, VirtxError } from "../model/error.ts";
-import { isIscsiName } from "../model/iscsi.ts";
+import { isIscsiName } from "../model/storage/iscsi.ts";
 import { installCommand } from "../posix/distribution.ts";
 import { parseAddress } from "../std/address.ts";
 import { Fields } from "../std/fields.ts";

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { isIscsiName } from "../model/iscsi.ts";
+import { isIscsiName } from "../model/storage/iscsi.ts";
 import { readIfAny } from "../posix/read_if_any.ts";
 
 /** Where open-iscsi keeps the name of a host. */

@@ -53,9 +53,10 @@ export interface LeasesOptions {
 }
 
 /**
- * The leases of VMs and disks (on-disk-format.md; model/lease_key.ts has their keys). libvirt takes those of
- * a guest for its QEMU. virtxd creates and removes them, tells who holds them, and takes them for its own
- * work. A host that is not in the lockspace takes none, but it does not touch what another host holds.
+ * The leases of VMs and disks (on-disk-format.md; model/storage/lease_key.ts has their keys). libvirt takes
+ * those of a guest for its QEMU. virtxd creates and removes them, tells who holds them, and takes them for
+ * its own work. A host that is not in the lockspace takes none, but it does not touch what another host
+ * holds.
  *
  * The messages of errors only give the reason: callers put what has failed in front of it.
  */

@@ -9,7 +9,7 @@ import {
   timeIn,
   TIMING_FILE,
 } from "../model/lease.ts";
-import { isLeaseKey } from "../model/lease_key.ts";
+import { isLeaseKey } from "../model/storage/lease_key.ts";
 import { isUuid } from "../model/uuid.ts";
 import { errnoCode } from "../posix/errno.ts";
 import { parentOf } from "../posix/files.ts";

@@ -1,11 +1,11 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { checkpointXml, guestDisks } from "../domain_xml/backups.ts";
-import { layersOver } from "../domain_xml/disk_files.ts";
+import { checkpointXml, guestDisks } from "../domain_xml/copies/backups.ts";
+import { layersOver } from "../domain_xml/checks/disk_files.ts";
 import { VirtxError } from "../model/error.ts";
 import { GuestProfile } from "./apparmor.ts";
-import type { Domain } from "./domain.ts";
-import { cString, optionalCString, takeString } from "./memory.ts";
-import type { Scheduler } from "./scheduler.ts";
+import type { Domain } from "./bindings/domain.ts";
+import { cString, optionalCString, takeString } from "./bindings/memory.ts";
+import type { Scheduler } from "./calls/scheduler.ts";
 
 /** VIR_DOMAIN_BACKUP_BEGIN_REUSE_EXTERNAL */
 const REUSE = 1 << 0;

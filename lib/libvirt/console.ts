@@ -4,7 +4,7 @@ import { Mutex } from "../std/mutex.ts";
 import { VirtxError } from "../model/error.ts";
 import type { Semaphore } from "../std/semaphore.ts";
 import { settlesWithin } from "../std/timeout.ts";
-import type { Stream } from "./stream.ts";
+import type { Stream } from "./bindings/stream.ts";
 
 /**
  * Why a console ended:

@@ -2,15 +2,15 @@
 import { VirtxError } from "../model/error.ts";
 import { KeyedMutex, Mutex } from "../std/mutex.ts";
 import { Semaphore } from "../std/semaphore.ts";
-import type { Connection } from "./connection.ts";
+import type { Connection } from "./bindings/connection.ts";
 import { Console, type ConsoleEnd } from "./console.ts";
-import { ConsoleFlag, ErrorCode } from "./constants.ts";
+import { ConsoleFlag, ErrorCode } from "./bindings/constants.ts";
 import { delay } from "../std/delay.ts";
 import { Pending } from "../std/pending.ts";
 import { settlesWithin } from "../std/timeout.ts";
-import { withDomain } from "./domain.ts";
-import type { Runtime } from "./runtime.ts";
-import { Stream, StreamEvents } from "./stream.ts";
+import { withDomain } from "./bindings/domain.ts";
+import type { Runtime } from "./bindings/runtime.ts";
+import { Stream, StreamEvents } from "./bindings/stream.ts";
 
 /** How many consoles can be open at a time. Each has its own connection to libvirtd. */
 const CONSOLES_MAX = 64;

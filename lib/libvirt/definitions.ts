@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import type { Connection } from "./connection.ts";
+import type { Connection } from "./bindings/connection.ts";
 import { settlesWithin } from "../std/timeout.ts";
-import { type Domain, listDomains, withDomain } from "./domain.ts";
-import { libvirtAway } from "./error.ts";
+import { type Domain, listDomains, withDomain } from "./bindings/domain.ts";
+import { libvirtAway } from "./bindings/error.ts";
 import { ignoreNotFound } from "./ignore_not_found.ts";
-import { printUnlessOccupied } from "./printing.ts";
+import { printUnlessOccupied } from "./calls/printing.ts";
 
 /** From this number on, one list of all domains is cheaper than separate look-ups. */
 const BULK = 32;

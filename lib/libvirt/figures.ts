@@ -3,13 +3,13 @@ import type { Health } from "../diagnostics/health.ts";
 import type { Logger } from "../diagnostics/log.ts";
 import { VirtxError } from "../model/error.ts";
 import { settlesWithin } from "../std/timeout.ts";
-import type { Connection } from "./connection.ts";
-import { withDomain } from "./domain.ts";
-import type { DomainCalls } from "./domain_calls.ts";
+import type { Connection } from "./bindings/connection.ts";
+import { withDomain } from "./bindings/domain.ts";
+import type { DomainCalls } from "./calls/domain_calls.ts";
 import type { ForcedEnds } from "./forced_ends.ts";
-import type { Link } from "./link.ts";
-import type { Scheduler } from "./scheduler.ts";
-import { allDomainStats, type DomainStats, figureless } from "./stats.ts";
+import type { Link } from "./calls/link.ts";
+import type { Scheduler } from "./calls/scheduler.ts";
+import { allDomainStats, type DomainStats, figureless } from "./bindings/stats.ts";
 
 /** After this share of `patienceMs`, {@link Figures.read} falls back to the figures that need no QEMU. */
 const FIGURES_SHARE = 1 / 2;

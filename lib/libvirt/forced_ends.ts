@@ -4,9 +4,9 @@ import type { Logger } from "../diagnostics/log.ts";
 import { isAway, VirtxError } from "../model/error.ts";
 import { awaitedLater } from "../std/background.ts";
 import { settlesWithin } from "../std/timeout.ts";
-import { DomainState, ShutoffReason } from "./constants.ts";
-import type { StateReason } from "./domain.ts";
-import { endQemu, findQemu, type Qemu } from "./qemu_process.ts";
+import { DomainState, ShutoffReason } from "./bindings/constants.ts";
+import type { StateReason } from "./bindings/domain.ts";
+import { endQemu, findQemu, type Qemu } from "./calls/qemu_process.ts";
 
 /** Options of {@link ForcedEnds}. */
 export interface ForcedEndsOptions {

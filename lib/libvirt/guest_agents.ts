@@ -3,13 +3,19 @@ import type { GuestInterface } from "../model/api.gen.ts";
 import { VirtxError } from "../model/error.ts";
 import type { AgentReport, AgentTask } from "../model/guest.ts";
 import { KeyedMutex } from "../std/mutex.ts";
-import { AddressSource, AGENT_WAITS_FOREVER, ErrorCode, ShutdownFlag, SshKeysFlag } from "./constants.ts";
-import { type Domain, withDomain } from "./domain.ts";
-import type { Libvirt } from "./ffi.ts";
+import {
+  AddressSource,
+  AGENT_WAITS_FOREVER,
+  ErrorCode,
+  ShutdownFlag,
+  SshKeysFlag,
+} from "./bindings/constants.ts";
+import { type Domain, withDomain } from "./bindings/domain.ts";
+import type { Libvirt } from "./bindings/ffi.ts";
 import { checkedInterfaces, readAgentReport } from "./guest_report.ts";
-import { borrowString, cString, cStrings, OutPointer, readPointers, takeString } from "./memory.ts";
-import type { Scheduler } from "./scheduler.ts";
-import { TypedParameters } from "./typed_params.ts";
+import { borrowString, cString, cStrings, OutPointer, readPointers, takeString } from "./bindings/memory.ts";
+import type { Scheduler } from "./calls/scheduler.ts";
+import { TypedParameters } from "./bindings/typed_params.ts";
 
 /** How long an agent may take for one command, in seconds. */
 const COMMAND_S = 5, WRITING_S = 20;

@@ -4,7 +4,7 @@ import { isIP } from "node:net";
 import type { GuestInterface } from "../model/api.gen.ts";
 import type { AgentReport } from "../model/guest.ts";
 import { UNPRINTABLE } from "../model/rules.ts";
-import type { TypedParameters } from "./typed_params.ts";
+import type { TypedParameters } from "./bindings/typed_params.ts";
 
 const TEXT_MAX = 255, ITEMS_MAX = 64, ADDRESSES_MAX = 16;
 

@@ -11,11 +11,11 @@ import { Queue } from "../std/queue.ts";
 import { GuestBackups } from "./backups.ts";
 import type { Console } from "./console.ts";
 import { Consoles } from "./consoles.ts";
-import { compareCpu, type CpuComparison, expandCpu } from "./cpu.ts";
-import { LifecycleEvent, ShutdownFlag } from "./constants.ts";
+import { compareCpu, type CpuComparison, expandCpu } from "./bindings/cpu.ts";
+import { LifecycleEvent, ShutdownFlag } from "./bindings/constants.ts";
 import { settlesWithin } from "../std/timeout.ts";
 import { type Definitions, DefinitionsJob } from "./definitions.ts";
-import { DomainCalls } from "./domain_calls.ts";
+import { DomainCalls } from "./calls/domain_calls.ts";
 import {
   createDomain,
   defineDomain,
@@ -30,33 +30,33 @@ import {
   undefineFlags,
   type UndefineOptions,
   withDomain,
-} from "./domain.ts";
-import { libvirtAway } from "./error.ts";
-import type { HypervisorEvent } from "./events.ts";
+} from "./bindings/domain.ts";
+import { libvirtAway } from "./bindings/error.ts";
+import type { HypervisorEvent } from "./bindings/events.ts";
 import { Figures } from "./figures.ts";
 import { ForcedEnds } from "./forced_ends.ts";
 import { GuestAgents } from "./guest_agents.ts";
-import { requireObject } from "./host_objects.ts";
-import type { DomainJob } from "./job.ts";
-import { Link } from "./link.ts";
+import { requireObject } from "./bindings/host_objects.ts";
+import type { DomainJob } from "./bindings/job.ts";
+import { Link } from "./calls/link.ts";
 import { carryOut } from "./live_actions.ts";
-import { MigrationJobs } from "./migration_jobs.ts";
+import { MigrationJobs } from "./migration/migration_jobs.ts";
 import { Mirrors } from "./mirrors.ts";
-import { activeNetworks } from "./network.ts";
-import * as node from "./node.ts";
-import { Remotes } from "./remotes.ts";
-import { Runtime } from "./runtime.ts";
-import { Scheduler } from "./scheduler.ts";
+import { activeNetworks } from "./bindings/network.ts";
+import * as node from "./bindings/node.ts";
+import { Remotes } from "./migration/remotes.ts";
+import { Runtime } from "./bindings/runtime.ts";
+import { Scheduler } from "./calls/scheduler.ts";
 import { Screens } from "./screens.ts";
 import { LibvirtSecrets } from "./secrets.ts";
 import { GuestSnapshots } from "./snapshots.ts";
 import { PoolDirectories } from "./storage_pool.ts";
-import type { DomainStats } from "./stats.ts";
-import { updateTlsFiles } from "./tls_files.ts";
-import { type Identity, qemuProblem } from "./tls_reach.ts";
+import type { DomainStats } from "./bindings/stats.ts";
+import { updateTlsFiles } from "./migration/tls_files.ts";
+import { type Identity, qemuProblem } from "./migration/tls_reach.ts";
 import { describePhantom } from "./phantom.ts";
-import { findQemu } from "./qemu_process.ts";
-import { pidFile, socketDirectory, statusFile } from "./uri.ts";
+import { findQemu } from "./calls/qemu_process.ts";
+import { pidFile, socketDirectory, statusFile } from "./calls/uri.ts";
 
 /** Options of a {@link Hypervisor}. */
 export interface HypervisorOptions {

@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { LiveAction } from "../domain_xml/live/difference.ts";
 import { VirtxError } from "../model/error.ts";
-import { Affect, ErrorCode, MetadataType, TypedParameterType } from "./constants.ts";
-import type { Domain } from "./domain.ts";
-import { cString } from "./memory.ts";
-import { encodeTypedParameters } from "./typed_params_encode.ts";
+import { Affect, ErrorCode, MetadataType, TypedParameterType } from "./bindings/constants.ts";
+import type { Domain } from "./bindings/domain.ts";
+import { cString } from "./bindings/memory.ts";
+import { encodeTypedParameters } from "./bindings/typed_params_encode.ts";
 
 /**
  * Changes a running guest, and leaves its definition as it is. libvirt waits up to 5 s for a guest to give a

@@ -1,11 +1,11 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { guestDisks } from "../domain_xml/backups.ts";
+import { guestDisks } from "../domain_xml/copies/backups.ts";
 import { GuestProfile } from "./apparmor.ts";
-import { BlockCopyFlag, PIVOT } from "./constants.ts";
-import type { Domain } from "./domain.ts";
-import type { Libvirt } from "./ffi.ts";
-import { cString } from "./memory.ts";
-import type { Scheduler } from "./scheduler.ts";
+import { BlockCopyFlag, PIVOT } from "./bindings/constants.ts";
+import type { Domain } from "./bindings/domain.ts";
+import type { Libvirt } from "./bindings/ffi.ts";
+import { cString } from "./bindings/memory.ts";
+import type { Scheduler } from "./calls/scheduler.ts";
 
 // struct _virDomainBlockJobInfo { int type; unsigned long bandwidth; unsigned long long cur, end; }
 const INFO_WORDS = 4, DONE = 2, TOTAL = 3;

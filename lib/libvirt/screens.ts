@@ -5,11 +5,11 @@ import { ByteBuffer } from "../std/bytes.ts";
 import { nodeNet } from "../std/node_network.ts";
 import { Semaphore } from "../std/semaphore.ts";
 import { GuestProfile } from "./apparmor.ts";
-import { JobOperation } from "./constants.ts";
-import type { Domain } from "./domain.ts";
-import { takeString } from "./memory.ts";
+import { JobOperation } from "./bindings/constants.ts";
+import type { Domain } from "./bindings/domain.ts";
+import { takeString } from "./bindings/memory.ts";
 import { isCommitting } from "./mirrors.ts";
-import type { Scheduler } from "./scheduler.ts";
+import type { Scheduler } from "./calls/scheduler.ts";
 
 /** VIR_DOMAIN_OPEN_GRAPHICS_SKIPAUTH: virtxd has checked who asks. */
 const SKIP_AUTHENTICATION = 1;

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { element, printXml } from "../domain_xml/element.ts";
-import type { Connection } from "./connection.ts";
-import { SecretUsage } from "./constants.ts";
-import { borrowString, cString, OutPointer, readPointers } from "./memory.ts";
-import type { Scheduler } from "./scheduler.ts";
+import { element, printXml } from "../domain_xml/xml/element.ts";
+import type { Connection } from "./bindings/connection.ts";
+import { SecretUsage } from "./bindings/constants.ts";
+import { borrowString, cString, OutPointer, readPointers } from "./bindings/memory.ts";
+import type { Scheduler } from "./calls/scheduler.ts";
 
 /** VIR_CONNECT_LIST_SECRETS_EPHEMERAL */
 const LIST_EPHEMERAL = 1;

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { type Domain, withDomain } from "./domain.ts";
-import { cString, takeString } from "./memory.ts";
-import type { Scheduler } from "./scheduler.ts";
+import { type Domain, withDomain } from "./bindings/domain.ts";
+import { cString, takeString } from "./bindings/memory.ts";
+import type { Scheduler } from "./calls/scheduler.ts";
 
 /** virDomainSnapshotCreateFlags */
 const NO_METADATA = 1 << 2, DISK_ONLY = 1 << 4, REUSE_EXT = 1 << 5, ATOMIC = 1 << 7;

@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { child, trimmedText } from "../domain_xml/element.ts";
-import { readXml } from "../domain_xml/read.ts";
+import { child, trimmedText } from "../domain_xml/xml/element.ts";
+import { readXml } from "../domain_xml/xml/read.ts";
 import { VirtxError } from "../model/error.ts";
-import type { Connection } from "./connection.ts";
-import { cString, takeString } from "./memory.ts";
-import type { Scheduler } from "./scheduler.ts";
+import type { Connection } from "./bindings/connection.ts";
+import { cString, takeString } from "./bindings/memory.ts";
+import type { Scheduler } from "./calls/scheduler.ts";
 
 /**
  * How many storage pools may hang, each with a call that stays open. The remaining places are needed for

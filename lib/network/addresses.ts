@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import * as z from "zod";
 import { VirtxError } from "../model/error.ts";
-import { Subnet } from "../model/subnet.ts";
+import { Subnet } from "../model/definition/subnet.ts";
 import { naming } from "../registry/backup_objects.ts";
 import { ClusterObjects, type ObjectKind, type ObjectStore } from "../registry/cluster_objects.ts";
 import { isSameData } from "../std/json.ts";

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import * as z from "zod";
 import { bridgeOf } from "../model/network.ts";
-import { Subnet } from "../model/subnet.ts";
+import { Subnet } from "../model/definition/subnet.ts";
 import type { Network } from "../wire/networks.ts";
 import { DEVICE_GROUP, PEER_PREFIX, subnetsOf, UPLINK_PREFIX } from "./plan.ts";
 import { output, TOOLS } from "./tools.ts";

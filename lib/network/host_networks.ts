@@ -11,7 +11,7 @@ import type { HostMonitor, LocalDomain } from "../host/monitor.ts";
 import type { Mode } from "../model/dry_run.ts";
 import { type ErrorCode, type FieldIssue, orRefusal, VirtxError } from "../model/error.ts";
 import { type Assignment, bridgeOf } from "../model/network.ts";
-import { Subnet } from "../model/subnet.ts";
+import { Subnet } from "../model/definition/subnet.ts";
 import type { Vmdef } from "../model/vm.ts";
 import type { Libc } from "../posix/libc.ts";
 import type { ObjectStore } from "../registry/cluster_objects.ts";

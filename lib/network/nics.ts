@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { showDomain } from "../domain_xml/show.ts";
-import { staticAddresses } from "../model/cloud_init.ts";
+import { staticAddresses } from "../model/definition/cloud_init.ts";
 import { BRIDGE_PREFIX, networkOf } from "../model/network.ts";
 import type { Vmdef } from "../model/vm.ts";
 import type { ManagedNic } from "../wire/networks.ts";

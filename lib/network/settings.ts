@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { randomBytes, randomInt } from "node:crypto";
 import { VirtxError } from "../model/error.ts";
-import { Subnet } from "../model/subnet.ts";
+import { Subnet } from "../model/definition/subnet.ts";
 import { given } from "../std/given.ts";
 import type { Network, NetworkSettings } from "../wire/networks.ts";
 import { rangeOf } from "./addresses.ts";

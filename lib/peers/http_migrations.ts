@@ -14,7 +14,7 @@ import type { MigrationPeers } from "../vm/interfaces/migration_peers.ts";
 import { cannotAsk, type PeerClient } from "./peer_client.ts";
 import { LONG_WORK_MS } from "../model/limits.ts";
 
-/** The paths for migrations; see api/routes/migrations.ts. */
+/** The paths for migrations; see api/routes/vms/migrations.ts. */
 export const CHECK_PATH = "/cluster/migration-check";
 export const ARRIVAL_PATH = "/cluster/migrations/{uuid}";
 export const COPIES_PATH = `${ARRIVAL_PATH}/disks`;

@@ -6,7 +6,7 @@ import { type OriginState, parseVector, type Vector, type Want } from "../wire/o
 import { StateReader } from "../wire/state_lines.ts";
 import { type PeerClient, PROBE_PATH } from "./peer_client.ts";
 
-/** The paths for the repair of inventories; see api/routes/cluster.ts. */
+/** The paths for the repair of inventories; see api/routes/cluster/cluster.ts. */
 export const VECTOR_PATH = "/cluster/vector";
 export const STATES_PATH = "/cluster/states";
 

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import type { Hostresources } from "../model/host.ts";
+import type { Hostresources } from "../model/cluster/host.ts";
 import type { PlacementRules } from "../model/placement_rules.ts";
 import type { MigrationObstacle } from "../model/vm.ts";
 
@@ -34,7 +34,7 @@ export interface PlacementHost {
   readonly networks?: readonly string[] | undefined;
   /** The pools and LUNs that it is known not to reach, by the names that VMs have in `storage`. */
   readonly lacksStorage?: readonly string[] | undefined;
-  /** The needs of VMs that it meets now, see model/needs.ts. */
+  /** The needs of VMs that it meets now, see model/definition/needs.ts. */
   readonly meets?: readonly string[] | undefined;
 }
 

@@ -2,9 +2,9 @@
 import type { HostCondition } from "../model/api.gen.ts";
 import { enumName, HostState, NetType } from "../model/enums.ts";
 import { countedMiB } from "../model/hardware.ts";
-import type { Host } from "../model/host.ts";
-import { type HostSettings, maintenanceReason } from "../model/host_settings.ts";
-import { isKeptNet } from "../model/kept.ts";
+import type { Host } from "../model/cluster/host.ts";
+import { type HostSettings, maintenanceReason } from "../model/cluster/host_settings.ts";
+import { isKeptNet } from "../model/definition/kept.ts";
 import { NO_RULES, rulesOf } from "../model/placement_rules.ts";
 import { type MigrationObstacle, type Net, vcpus, type Vmdef, type VmInfo } from "../model/vm.ts";
 import type { PlacementHost, PlacementVm, Resident } from "./facts.ts";

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { needText } from "../model/needs.ts";
+import { needText } from "../model/definition/needs.ts";
 import { NO_RULES } from "../model/placement_rules.ts";
 import type { MigrationObstacle, MigrationVerdict } from "../model/vm.ts";
 import type { PlacementHost, PlacementVm, Resident } from "./facts.ts";

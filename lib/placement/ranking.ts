@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { Ranking } from "../model/api.gen.ts";
-import type { Hostresources } from "../model/host.ts";
+import type { Hostresources } from "../model/cluster/host.ts";
 import type { MigrationObstacle, MigrationVerdict } from "../model/vm.ts";
 import { listed } from "../std/listed.ts";
 import type { Demand } from "./facts.ts";

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { Rebalancing, RebalancingMove } from "../model/api.gen.ts";
-import type { RebalancingLimits } from "../model/capacity.ts";
+import type { RebalancingLimits } from "../model/cluster/capacity.ts";
 import { NO_RULES } from "../model/placement_rules.ts";
 import { isRule, type PlacementHost, type PlacementVm } from "./facts.ts";
 import { Placement } from "./placement.ts";

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { CapacityPlan } from "../model/api.gen.ts";
-import type { AddedVms, HomelessVm, WhatIf } from "../model/capacity.ts";
+import type { AddedVms, HomelessVm, WhatIf } from "../model/cluster/capacity.ts";
 import { NO_RULES } from "../model/placement_rules.ts";
 import type { PlacementHost, PlacementVm } from "./facts.ts";
 import { memoryOf, placeAll, SEARCH_STEPS } from "./place_all.ts";

@@ -2,9 +2,9 @@
 import { loadConfig } from "../daemon/config.ts";
 import { STATE_DIRECTORY } from "../daemon/start_context.ts";
 import { silentLogger } from "../diagnostics/log.ts";
-import { parseCapabilities } from "../domain_xml/capabilities.ts";
-import { ifReadable } from "../domain_xml/if_readable.ts";
-import { reachesOut } from "../domain_xml/trust.ts";
+import { parseCapabilities } from "../domain_xml/host/capabilities.ts";
+import { ifReadable } from "../domain_xml/xml/if_readable.ts";
+import { reachesOut } from "../domain_xml/checks/trust.ts";
 import { Hypervisor } from "../libvirt/hypervisor.ts";
 import type { Credentials } from "../pki/credentials.ts";
 import { CurrentCredentials } from "../pki/current_credentials.ts";

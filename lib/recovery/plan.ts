@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import * as z from "zod";
 import { VirtxError } from "../model/error.ts";
-import { HA_CLASSES } from "../model/ha.ts";
+import { HA_CLASSES } from "../model/cluster/ha.ts";
 import { isUuid } from "../model/uuid.ts";
 import { AtomicDirectory } from "../posix/atomic_directory.ts";
 import type { Tree } from "../posix/tree.ts";

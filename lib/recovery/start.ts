@@ -3,7 +3,7 @@ import type { Cluster } from "../client/cluster.ts";
 
 import { requestFor } from "../client/routes.ts";
 import { HEADERS } from "../http/headers.ts";
-import { OFF } from "../model/desired_state.ts";
+import { OFF } from "../model/cluster/desired_state.ts";
 import { MigrationType } from "../model/enums.ts";
 import { VirtxError } from "../model/error.ts";
 import { delay } from "../std/delay.ts";

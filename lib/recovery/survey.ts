@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { ifReadable } from "../domain_xml/if_readable.ts";
+import { ifReadable } from "../domain_xml/xml/if_readable.ts";
 import { parseSummary } from "../domain_xml/summary.ts";
 import { Leases } from "../lease/leases.ts";
 import { VirtxError } from "../model/error.ts";
 import { mayHold } from "../model/lease.ts";
-import { vmLeaseKey } from "../model/lease_key.ts";
+import { vmLeaseKey } from "../model/storage/lease_key.ts";
 import { isBelow, SHARED_ROOT } from "../model/paths.ts";
 import { isUuid } from "../model/uuid.ts";
 import type { Tree } from "../posix/tree.ts";

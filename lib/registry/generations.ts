@@ -3,7 +3,7 @@ import * as z from "zod";
 import { VirtxError } from "../model/error.ts";
 import { type FaultHook, noFault } from "../std/fault.ts";
 import { isUuid } from "../model/uuid.ts";
-import { RECORD_FORMATS } from "../model/versions.ts";
+import { RECORD_FORMATS } from "../model/cluster/versions.ts";
 import { errnoCode } from "../posix/errno.ts";
 import type { Files } from "../posix/files.ts";
 import { onStorage } from "../posix/storage_error.ts";

@@ -2,8 +2,8 @@
 import * as z from "zod";
 import type { HaFreeze } from "../model/api.gen.ts";
 import { errorMessage, VirtxError } from "../model/error.ts";
-import { HA_CLASSES, type HaRestart, type OwnerPolicy } from "../model/ha.ts";
-import { HA_PHASES, type HaRecord } from "../model/ha_record.ts";
+import { HA_CLASSES, type HaRestart, type OwnerPolicy } from "../model/cluster/ha.ts";
+import { HA_PHASES, type HaRecord } from "../model/cluster/ha_record.ts";
 import { isUuid } from "../model/uuid.ts";
 import type { Tree } from "../posix/tree.ts";
 import { forEachConcurrently } from "../std/concurrently.ts";

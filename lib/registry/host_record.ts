@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import * as z from "zod";
-import type { Hostdef } from "../model/host.ts";
+import type { Hostdef } from "../model/cluster/host.ts";
 import { INT16_MAX } from "../model/limits.ts";
 import type { Tree } from "../posix/tree.ts";
 import { isUuid } from "../model/uuid.ts";

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import * as z from "zod";
-import type { HostSettings } from "../model/host_settings.ts";
+import type { HostSettings } from "../model/cluster/host_settings.ts";
 import type { ClusterObjects, ObjectKind } from "./cluster_objects.ts";
 
 export type HostSettingsRecords = ClusterObjects<HostSettings>;

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import * as z from "zod";
 import { noFault } from "../std/fault.ts";
-import type { Machine } from "../model/machine.ts";
+import type { Machine } from "../model/cluster/machine.ts";
 import type { Logger } from "../diagnostics/log.ts";
 import { isUuid } from "../model/uuid.ts";
 import type { Tree } from "../posix/tree.ts";

@@ -5,7 +5,7 @@ import type { FaultHook } from "../std/fault.ts";
 import type { Health } from "../diagnostics/health.ts";
 import type { Logger } from "../diagnostics/log.ts";
 import { isUuid } from "../model/uuid.ts";
-import { RECORD_FORMATS } from "../model/versions.ts";
+import { RECORD_FORMATS } from "../model/cluster/versions.ts";
 import { AtomicDirectory } from "../posix/atomic_directory.ts";
 import { errnoCode } from "../posix/errno.ts";
 import { onStorage } from "../posix/storage_error.ts";

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import * as z from "zod";
-import { poolId } from "../model/pool.ts";
+import { poolId } from "../model/storage/pool.ts";
 import { isUuid } from "../model/uuid.ts";
-import { isPoolName, volumePoolPath } from "../model/volume.ts";
+import { isPoolName, volumePoolPath } from "../model/storage/volume.ts";
 import type { VolumePoolRecord, VolumePoolRecords } from "../storage/drivers/lvm/volume_pool_records.ts";
 import type { ClusterObjects, ObjectKind } from "./cluster_objects.ts";
 

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { Inventory } from "../cluster/inventory/inventory.ts";
 import type { CapacityPlan, Rebalancing } from "../model/api.gen.ts";
-import type { RebalancingLimits, WhatIf } from "../model/capacity.ts";
+import type { RebalancingLimits, WhatIf } from "../model/cluster/capacity.ts";
 import { VirtxError } from "../model/error.ts";
 import type { MigrationVerdict, Vmdef } from "../model/vm.ts";
 import { placementVm, residentsOf } from "../placement/from_inventory.ts";

@@ -1,11 +1,11 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { Inventory } from "../cluster/inventory/inventory.ts";
 import { isDefect } from "../diagnostics/defect.ts";
-import { platformNeedsInXml } from "../domain_xml/needs.ts";
-import { OFF } from "../model/desired_state.ts";
-import { diskRef, inNetworkPool } from "../model/disk_ref.ts";
+import { platformNeedsInXml } from "../domain_xml/checks/needs.ts";
+import { OFF } from "../model/cluster/desired_state.ts";
+import { diskRef, inNetworkPool } from "../model/storage/disk_ref.ts";
 import { errorMessage, VirtxError } from "../model/error.ts";
-import { NEEDS_MAX } from "../model/needs.ts";
+import { NEEDS_MAX } from "../model/definition/needs.ts";
 import { isBelow } from "../model/paths.ts";
 import { rulesOf } from "../model/placement_rules.ts";
 import type { VmInfo } from "../model/vm.ts";

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { Inventory } from "../cluster/inventory/inventory.ts";
-import { OFF } from "../model/desired_state.ts";
+import { OFF } from "../model/cluster/desired_state.ts";
 import { VirtxError } from "../model/error.ts";
-import { maintenanceReason } from "../model/host_settings.ts";
+import { maintenanceReason } from "../model/cluster/host_settings.ts";
 import { NO_RULES, rulesOf } from "../model/placement_rules.ts";
 import type { CustomField } from "../model/vm.ts";
 import { isRule } from "../placement/facts.ts";

@@ -1,21 +1,21 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { Inventory } from "../cluster/inventory/inventory.ts";
-import { ifReadable } from "../domain_xml/if_readable.ts";
-import { needsInXml, platformNeeds, platformNeedsInXml } from "../domain_xml/needs.ts";
+import { ifReadable } from "../domain_xml/xml/if_readable.ts";
+import { needsInXml, platformNeeds, platformNeedsInXml } from "../domain_xml/checks/needs.ts";
 import { parsePlatform } from "../domain_xml/platform.ts";
 import { showDomain } from "../domain_xml/show.ts";
 import type { DomainSummary } from "../domain_xml/summary.ts";
 import type { Equipment } from "../host/equipment.ts";
 import type { HostMonitor, LocalDomain } from "../host/monitor.ts";
 import type { Hypervisor } from "../libvirt/hypervisor.ts";
-import { diskRef } from "../model/disk_ref.ts";
+import { diskRef } from "../model/storage/disk_ref.ts";
 import { NetType } from "../model/enums.ts";
 import { VirtxError } from "../model/error.ts";
 import { countedMiB } from "../model/hardware.ts";
-import { isKeptDisk, isKeptNet } from "../model/kept.ts";
+import { isKeptDisk, isKeptNet } from "../model/definition/kept.ts";
 import { TOLD_TEXT_MAX } from "../model/limits.ts";
-import { needsIn } from "../model/needs.ts";
-import type { PoolView } from "../model/pool.ts";
+import { needsIn } from "../model/definition/needs.ts";
+import type { PoolView } from "../model/storage/pool.ts";
 import { allDisks, vcpus, type Vmdef } from "../model/vm.ts";
 import type { Storage } from "../storage/host/storage.ts";
 import type { Survey, SurveyQuestion, VmNeeds } from "../wire/surveys.ts";

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import type { DrainedVm, DrainOptions } from "../model/drain.ts";
+import type { DrainedVm, DrainOptions } from "../model/cluster/drain.ts";
 import type { HostSettingsRecords } from "../registry/host_settings.ts";
 import { Advisor } from "./advisor.ts";
 import { ClusterFacts, type ClusterFactsOptions } from "./cluster_facts.ts";

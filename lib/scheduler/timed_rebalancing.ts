@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { logFailure } from "../diagnostics/defect.ts";
-import { DEFAULT_REBALANCING, migrationFor } from "../model/capacity.ts";
+import { DEFAULT_REBALANCING, migrationFor } from "../model/cluster/capacity.ts";
 import type { Advisor } from "./advisor.ts";
 import type { DrainedHost } from "./drain/ports.ts";
 

@@ -2,10 +2,10 @@
 import { logFailure } from "../diagnostics/defect.ts";
 import type { Logger } from "../diagnostics/log.ts";
 import type { LibvirtSecrets } from "../libvirt/secrets.ts";
-import type { ChapLogin, ChapPeer, ChapSecrets } from "../model/chap.ts";
-import { USAGE_PREFIX } from "../model/chap.ts";
-import { chapUsage } from "../model/chap_usage.ts";
-import { peerText, secretFor, type SecretInfo } from "../model/secret.ts";
+import type { ChapLogin, ChapPeer, ChapSecrets } from "../model/storage/chap.ts";
+import { USAGE_PREFIX } from "../model/storage/chap.ts";
+import { chapUsage } from "../model/access/chap_usage.ts";
+import { peerText, secretFor, type SecretInfo } from "../model/access/secret.ts";
 import { inBackground } from "../std/background.ts";
 import { Mutex } from "../std/mutex.ts";
 import type { ClusterSecrets } from "./cluster_secrets.ts";

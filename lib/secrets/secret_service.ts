@@ -1,15 +1,15 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { showDomain } from "../domain_xml/show.ts";
-import { ifReadable } from "../domain_xml/if_readable.ts";
-import { iscsiDisks } from "../domain_xml/iscsi.ts";
+import { ifReadable } from "../domain_xml/xml/if_readable.ts";
+import { iscsiDisks } from "../domain_xml/devices/iscsi.ts";
 import type { SecretList } from "../model/api.gen.ts";
 import type { Mode } from "../model/dry_run.ts";
-import { parseIscsi } from "../model/iscsi.ts";
+import { parseIscsi } from "../model/storage/iscsi.ts";
 import type { Inventory } from "../cluster/inventory/inventory.ts";
 import type { Logger } from "../diagnostics/log.ts";
 import { HostState } from "../model/enums.ts";
 import { VirtxError } from "../model/error.ts";
-import { secretFor, type SecretInfo } from "../model/secret.ts";
+import { secretFor, type SecretInfo } from "../model/access/secret.ts";
 import type { RecordedDefinition, Registry } from "../registry/registry.ts";
 import type { Clock } from "../std/clock.ts";
 import { delay } from "../std/delay.ts";

@@ -2,7 +2,7 @@
 import * as z from "zod";
 import type { AccessList } from "../access/signed_list.ts";
 import { VirtxError } from "../model/error.ts";
-import { RECORD_FORMATS } from "../model/versions.ts";
+import { RECORD_FORMATS } from "../model/cluster/versions.ts";
 
 /** Fields of later versions are kept. */
 const Item = z.looseObject({

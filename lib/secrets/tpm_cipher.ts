@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { Buffer } from "node:buffer";
 import { VirtxError } from "../model/error.ts";
-import { TPM_SECRET } from "../model/secret.ts";
+import { TPM_SECRET } from "../model/access/secret.ts";
 import { parseIfJson } from "../std/json.ts";
 import type { TpmCipher } from "../storage/tpm_states.ts";
 import type { ClusterSecrets } from "./cluster_secrets.ts";

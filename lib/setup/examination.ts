@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { DEFAULT_CONFIG_PATH } from "../daemon/settings.ts";
 import { silentLogger } from "../diagnostics/log.ts";
-import { parseCapabilities } from "../domain_xml/capabilities.ts";
+import { parseCapabilities } from "../domain_xml/host/capabilities.ts";
 import { Hypervisor } from "../libvirt/hypervisor.ts";
 import { VirtxError } from "../model/error.ts";
 import { IMAGES_ROOT } from "../model/paths.ts";

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import type { SecuringUseCases } from "../api/routes/securing.ts";
+import type { SecuringUseCases } from "../api/routes/cluster/securing.ts";
 import { VirtxError } from "../model/error.ts";
 
 /** The unit that runs virtxd join while virtxd is restarted: journalctl -u shows its output. */

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { isDefect } from "../diagnostics/defect.ts";
 import type { Logger } from "../diagnostics/log.ts";
-import { diskRef, type DriverKind } from "../model/disk_ref.ts";
+import { diskRef, type DriverKind } from "../model/storage/disk_ref.ts";
 import type { Mode } from "../model/dry_run.ts";
 import { DiskProvisioning, enumName } from "../model/enums.ts";
 import { errorMessage, VirtxError } from "../model/error.ts";

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { dirname, resolve } from "node:path/posix";
-import { diskRef, inNetworkPool } from "../model/disk_ref.ts";
-import { isIscsi } from "../model/iscsi.ts";
+import { diskRef, inNetworkPool } from "../model/storage/disk_ref.ts";
+import { isIscsi } from "../model/storage/iscsi.ts";
 import { DEVICES_ROOT, IMAGES_ROOT, isBelow } from "../model/paths.ts";
-import { isValidVolume } from "../model/volume.ts";
+import { isValidVolume } from "../model/storage/volume.ts";
 import { errnoCode } from "../posix/errno.ts";
 import type { Libc } from "../posix/libc.ts";
 import {

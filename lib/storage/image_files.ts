@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { VirtxError } from "../model/error.ts";
 import { isBelow, OWN_DIRECTORY, VARIABLES_ROOT } from "../model/paths.ts";
-import { isSnapshotFile } from "../model/snapshot.ts";
+import { isSnapshotFile } from "../model/storage/snapshot.ts";
 import { errnoCode } from "../posix/errno.ts";
 import type { Files } from "../posix/files.ts";
 import type { Tree } from "../posix/tree.ts";

@@ -2,7 +2,7 @@
 import { basename, dirname, normalize } from "node:path/posix";
 import { VirtxError } from "../model/error.ts";
 import { IMAGES_ROOT, isBelow } from "../model/paths.ts";
-import { isSnapshotFile } from "../model/snapshot.ts";
+import { isSnapshotFile } from "../model/storage/snapshot.ts";
 import type { FileUse, Taken } from "../posix/files.ts";
 import type { Tree } from "../posix/tree.ts";
 import {

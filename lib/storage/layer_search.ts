@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { dirname } from "node:path/posix";
 import { isInvalid } from "../model/error.ts";
-import { layerId, snapshotFile, SNAPSHOTS_MAX } from "../model/snapshot.ts";
+import { layerId, snapshotFile, SNAPSHOTS_MAX } from "../model/storage/snapshot.ts";
 import { errnoCode } from "../posix/errno.ts";
 import type { Tree } from "../posix/tree.ts";
 import { nameBelowRoot } from "./location.ts";

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { VirtxError } from "../model/error.ts";
-import { isImageFile } from "../model/image.ts";
-import { isSnapshotFile } from "../model/snapshot.ts";
+import { isImageFile } from "../model/storage/image.ts";
+import { isSnapshotFile } from "../model/storage/snapshot.ts";
 import { type Files, parentOf } from "../posix/files.ts";
 import { PUNCH_STEP_BYTES } from "../posix/holes.ts";
 import type { Tree } from "../posix/tree.ts";

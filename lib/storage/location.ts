@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { diskRef, type DriverKind } from "../model/disk_ref.ts";
+import { diskRef, type DriverKind } from "../model/storage/disk_ref.ts";
 import { VirtxError } from "../model/error.ts";
 import { isOwn, OWN_DIRECTORY } from "../model/paths.ts";
 

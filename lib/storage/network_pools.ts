@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { mayHaveNetworkVolumes, withPoolLogins } from "../domain_xml/network_volumes.ts";
 import { parseAllDisks } from "../domain_xml/parse.ts";
-import { inNetworkPool } from "../model/disk_ref.ts";
+import { inNetworkPool } from "../model/storage/disk_ref.ts";
 import type { Mode } from "../model/dry_run.ts";
 import { VirtxError } from "../model/error.ts";
 import { networkAddress, type NetworkPool } from "../model/network_pool.ts";

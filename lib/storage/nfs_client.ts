@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import type { PoolWarning } from "../model/pool.ts";
+import type { PoolWarning } from "../model/storage/pool.ts";
 import type { Libc } from "../posix/libc.ts";
 
 /** With a longer lease time, the VMs of a lost host stay down for longer than they need to. */

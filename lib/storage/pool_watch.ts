@@ -12,7 +12,7 @@ import {
   type PoolFigures,
   type PoolView,
   type PoolWarning,
-} from "../model/pool.ts";
+} from "../model/storage/pool.ts";
 import type { Libc } from "../posix/libc.ts";
 import {
   isForSeveralHosts,

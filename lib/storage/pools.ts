@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { dirname } from "node:path/posix";
 import { VirtxError } from "../model/error.ts";
-import { imageKey } from "../model/lease_key.ts";
+import { imageKey } from "../model/storage/lease_key.ts";
 import { IMAGES_ROOT, isBelow, OWN_DIRECTORY, SHARED_ROOT } from "../model/paths.ts";
-import { isPoolPath } from "../model/pool.ts";
+import { isPoolPath } from "../model/storage/pool.ts";
 import { errnoCode } from "../posix/errno.ts";
 import type { Libc } from "../posix/libc.ts";
 import { isForSeveralHosts, type Mount, mountOf, MOUNTS_FILE, mountsParser } from "../posix/mounts.ts";

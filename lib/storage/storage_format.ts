@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { STORAGE_FORMAT } from "../model/versions.ts";
+import { STORAGE_FORMAT } from "../model/cluster/versions.ts";
 
 /**
  * A file on the storage with the lowest format that a host must be able to write, a whole number. No version

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import * as z from "zod";
 import { isUuid } from "../model/uuid.ts";
-import { RECORD_FORMATS } from "../model/versions.ts";
+import { RECORD_FORMATS } from "../model/cluster/versions.ts";
 import { parseIfJson } from "../std/json.ts";
 
 /** The file on the storage that identifies it. Written once, and never changed. */

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import * as z from "zod";
 import { errorMessage, VirtxError } from "../model/error.ts";
-import { isSameMachine, type Machine } from "../model/machine.ts";
+import { isSameMachine, type Machine } from "../model/cluster/machine.ts";
 import { isUuid } from "../model/uuid.ts";
 import { replacePrivateFile } from "../posix/private_file.ts";
 import { readIfAny } from "../posix/read_if_any.ts";

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import * as z from "zod";
-import type { CloudInstance } from "../model/cloud_init.ts";
-import { type Loose, normaliseVmdef } from "../model/normalise.ts";
-import { validateVmdef } from "../model/validate.ts";
+import type { CloudInstance } from "../model/definition/cloud_init.ts";
+import { type Loose, normaliseVmdef } from "../model/definition/normalise.ts";
+import { validateVmdef } from "../model/definition/validate.ts";
 import type { Vmdef } from "../model/vm.ts";
 
 /** The name of the file with the UEFI variables in a backup or a template. */

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { Buffer } from "node:buffer";
-import type { Tpm } from "../domain_xml/left_behind.ts";
-import { isDrill } from "../model/drill.ts";
+import type { Tpm } from "../domain_xml/copies/left_behind.ts";
+import { isDrill } from "../model/storage/drill.ts";
 import { VirtxError } from "../model/error.ts";
 import { isUuid } from "../model/uuid.ts";
 import { AtomicDirectory } from "../posix/atomic_directory.ts";

@@ -2,7 +2,7 @@
 import { logFailure } from "../diagnostics/defect.ts";
 import { VirtxError } from "../model/error.ts";
 import type { FaultHook } from "../std/fault.ts";
-import { hostOfId, newIdOfHost } from "../model/host_id.ts";
+import { hostOfId, newIdOfHost } from "../model/cluster/host_id.ts";
 import type { Logger } from "../diagnostics/log.ts";
 import { OWN_DIRECTORY } from "../model/paths.ts";
 import { isUuid } from "../model/uuid.ts";

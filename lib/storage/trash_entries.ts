@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { inNetworkPool } from "../model/disk_ref.ts";
+import { inNetworkPool } from "../model/storage/disk_ref.ts";
 import type { Mode } from "../model/dry_run.ts";
 import { errorMessage, VirtxError } from "../model/error.ts";
 import { AtomicDirectory } from "../posix/atomic_directory.ts";

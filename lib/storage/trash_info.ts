@@ -2,7 +2,7 @@
 import * as z from "zod";
 import { VirtxError } from "../model/error.ts";
 import { isUuid } from "../model/uuid.ts";
-import { RECORD_FORMATS } from "../model/versions.ts";
+import { RECORD_FORMATS } from "../model/cluster/versions.ts";
 import { FileMark } from "./drivers/file_mark.ts";
 
 /** Enough for a definition with every character escaped, and for many files. */

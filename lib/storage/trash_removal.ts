@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { logFailure } from "../diagnostics/defect.ts";
-import { inNetworkPool } from "../model/disk_ref.ts";
+import { inNetworkPool } from "../model/storage/disk_ref.ts";
 import type { Mode } from "../model/dry_run.ts";
 import { errorMessage, isInvalid, VirtxError } from "../model/error.ts";
 import type { Clock } from "../std/clock.ts";

@@ -1,14 +1,14 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { plainImageProblem } from "../domain_xml/disk_files.ts";
+import { plainImageProblem } from "../domain_xml/checks/disk_files.ts";
 import { parseAllDisks } from "../domain_xml/parse.ts";
-import { readTree } from "../domain_xml/snapshots.ts";
+import { readTree } from "../domain_xml/copies/snapshots.ts";
 import type { DiskUsage } from "../model/api.gen.ts";
-import { OFF } from "../model/desired_state.ts";
-import { supports } from "../model/disk_ref.ts";
+import { OFF } from "../model/cluster/desired_state.ts";
+import { supports } from "../model/storage/disk_ref.ts";
 import type { Mode } from "../model/dry_run.ts";
 import { DiskDevice, DiskProvisioning } from "../model/enums.ts";
 import { VirtxError } from "../model/error.ts";
-import { filesOfDisk } from "../model/snapshot_tree.ts";
+import { filesOfDisk } from "../model/storage/snapshot_tree.ts";
 import { isWritten } from "../model/vm.ts";
 import { onStorage } from "../posix/storage_error.ts";
 import { toMiB } from "../storage/image.ts";

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { ifReadable } from "../domain_xml/if_readable.ts";
-import { iscsiDisks } from "../domain_xml/iscsi.ts";
+import { ifReadable } from "../domain_xml/xml/if_readable.ts";
+import { iscsiDisks } from "../domain_xml/devices/iscsi.ts";
 import type { KnownDevice } from "../domain_xml/metadata.ts";
 import { knownDevicesOf } from "../domain_xml/parse.ts";
 import type { HostMonitor } from "../host/monitor.ts";

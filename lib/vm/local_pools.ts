@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { ifReadable } from "../domain_xml/if_readable.ts";
+import { ifReadable } from "../domain_xml/xml/if_readable.ts";
 import type { DomainSummary } from "../domain_xml/summary.ts";
 import { heldDisks } from "../domain_xml/writable_disks.ts";
 import type { IoPause } from "../host/io_errors.ts";
 import type { HostMonitor, LocalDomain } from "../host/monitor.ts";
-import { inNetworkPool, supports } from "../model/disk_ref.ts";
+import { inNetworkPool, supports } from "../model/storage/disk_ref.ts";
 import { isBelow } from "../model/paths.ts";
-import type { PoolView } from "../model/pool.ts";
+import type { PoolView } from "../model/storage/pool.ts";
 import type { Storage } from "../storage/host/storage.ts";
 import type { IscsiDiscovery, PoolUseCases, UsedLun, UsedPool } from "./interfaces/use_cases.ts";
 import { IscsiLuns } from "./iscsi_luns.ts";

@@ -5,7 +5,7 @@ import type { Logger } from "../diagnostics/log.ts";
 import { Reconciler } from "../diagnostics/reconciler.ts";
 import type { Mode } from "../model/dry_run.ts";
 import { errorMessage, isAway, VirtxError } from "../model/error.ts";
-import { deviceKey } from "../model/lease_key.ts";
+import { deviceKey } from "../model/storage/lease_key.ts";
 import { parsePoolKey, parsePoolUrl } from "../model/network_pool.ts";
 import { isBelow } from "../model/paths.ts";
 import {
@@ -16,7 +16,7 @@ import {
   type PoolFigures,
   poolId,
   type PoolWarning,
-} from "../model/pool.ts";
+} from "../model/storage/pool.ts";
 import { onStorage } from "../posix/storage_error.ts";
 import type { DiskRecords } from "../registry/ownership.ts";
 import { inBackground } from "../std/background.ts";

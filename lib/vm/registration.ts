@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { logFailure } from "../diagnostics/defect.ts";
 import type { Logger } from "../diagnostics/log.ts";
-import { leftBehind, tpmOf } from "../domain_xml/left_behind.ts";
+import { leftBehind, tpmOf } from "../domain_xml/copies/left_behind.ts";
 import { lockedScreensWarning } from "../domain_xml/secrets.ts";
 import type { HostMonitor } from "../host/monitor.ts";
 import type { Hypervisor } from "../libvirt/hypervisor.ts";

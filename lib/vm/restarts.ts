@@ -2,7 +2,7 @@
 import type { Logger } from "../diagnostics/log.ts";
 import { libvirtName } from "../domain_xml/libvirt_name.ts";
 import type { HostMonitor } from "../host/monitor.ts";
-import { DomainState } from "../libvirt/constants.ts";
+import { DomainState } from "../libvirt/bindings/constants.ts";
 import type { Hypervisor } from "../libvirt/hypervisor.ts";
 import { ignoreNotFound } from "../libvirt/ignore_not_found.ts";
 import type { Mode } from "../model/dry_run.ts";

@@ -6,7 +6,7 @@ import {
   DRAIN_PURPOSES,
   DRAIN_STATES,
   type DrainOptions,
-} from "../model/drain.ts";
+} from "../model/cluster/drain.ts";
 import { flag, int16, int32, text, timestamp, Uuid } from "./fields.ts";
 import * as z from "./zod.ts";
 

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import * as z from "zod";
-import type { HostFault } from "../model/host_condition.ts";
+import type { HostFault } from "../model/cluster/host_condition.ts";
 import { isUuid } from "../model/uuid.ts";
 import type { ByteReader, ByteWriter } from "./bytes.ts";
 

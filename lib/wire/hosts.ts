@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { HostState } from "../model/enums.ts";
-import type * as model from "../model/host.ts";
+import type * as model from "../model/cluster/host.ts";
 import { INT32_MAX, TOLD_TEXT_MAX } from "../model/limits.ts";
 import { enumeration, int16, int32, int64, text, timestamp, Uuid } from "./fields.ts";
 import * as z from "./zod.ts";

@@ -104,7 +104,7 @@ export const SecureRequestSchema = z.object({
 }).openapi("SecureRequest");
 export type SecureRequest = z.DataOf<typeof SecureRequestSchema>;
 
-/** The paths of the operations; see api/routes/joining.ts and securing.ts. */
+/** The paths of the operations; see api/routes/cluster/joining.ts and securing.ts. */
 export const AUTHORITY_PATH = "/cluster/authority";
 export const JOIN_PATH = "/cluster/hosts";
 export const INVITATIONS_PATH = "/cluster/invitations";

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { NetType } from "../model/enums.ts";
-import { isIscsiName } from "../model/iscsi.ts";
-import { NEED_MAX, NEEDS_MAX } from "../model/needs.ts";
+import { isIscsiName } from "../model/storage/iscsi.ts";
+import { NEED_MAX, NEEDS_MAX } from "../model/definition/needs.ts";
 import { isUuid } from "../model/uuid.ts";
 import type { MigrationVerdict } from "../model/vm.ts";
 import { isUnicastAddress } from "../std/address.ts";
@@ -62,7 +62,9 @@ const TargetCheckSchema = z.object({
   nics: z.array(ManagedNicSchema).max(ITEMS_MAX).optional(),
   /** Whether it is guarded by leases. Earlier versions do not check it, nor confirm it in their verdict. */
   leases: z.literal(true).optional(),
-  /** See model/needs.ts. Earlier versions do not check them, nor say `equipped` in their verdict. */
+  /**
+   * See model/definition/needs.ts. Earlier versions do not check them, nor say `equipped` in their verdict.
+   */
   needs: z.array(z.string().max(NEED_MAX)).max(NEEDS_MAX).optional(),
   /** The platform needs of its definition that no other field tells. Earlier versions ignore them. */
   platform: z.array(z.string().max(NEED_MAX)).max(NEEDS_MAX).optional(),

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { family } from "../model/cloud_init.ts";
+import { family } from "../model/definition/cloud_init.ts";
 import { MTU_MAX, VLAN_MAX } from "../model/limits.ts";
 import {
   GROUP_NAME,
@@ -8,7 +8,7 @@ import {
   NETWORK_NAME_RULE,
   NIC_GROUPS_MAX,
 } from "../model/network.ts";
-import { Subnet } from "../model/subnet.ts";
+import { Subnet } from "../model/definition/subnet.ts";
 import { flag, int32, text, Uuid } from "./fields.ts";
 import * as z from "./zod.ts";
 

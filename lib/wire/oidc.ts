@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { isIssuerUrl, ISSUER_URL_PATTERN } from "../model/oidc.ts";
+import { isIssuerUrl, ISSUER_URL_PATTERN } from "../model/access/oidc.ts";
 import { text } from "./fields.ts";
 import { OidcGroupSchema } from "./tokens.ts";
 import * as z from "./zod.ts";

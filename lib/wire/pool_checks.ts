@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { SHARED_ROOT } from "../model/paths.ts";
-import { isPoolPath, POOL_PATH_RULE } from "../model/pool.ts";
+import { isPoolPath, POOL_PATH_RULE } from "../model/storage/pool.ts";
 import { int64, text, Uuid } from "./fields.ts";
 import { PoolWarningSchema } from "./storage.ts";
 import * as z from "./zod.ts";

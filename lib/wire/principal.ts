@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { ROLES, type User } from "../model/principal.ts";
+import { ROLES, type User } from "../model/access/principal.ts";
 
 /** Names have no space, so that they can follow a role. */
 const USER = new RegExp(`^(${ROLES.join("|")}) ([!-~]{1,128})$`);

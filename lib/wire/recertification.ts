@@ -27,6 +27,6 @@ export const AuthoritiesSchema = z.object({
   }),
 }).openapi("Authorities");
 
-/** The paths of the operations; see api/routes/recertifying.ts. */
+/** The paths of the operations; see api/routes/cluster/recertifying.ts. */
 export const RECERTIFICATION_PATH = "/cluster/recertification";
 export const AUTHORITIES_PATH = "/cluster/authorities";

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { HostState, Runstate } from "../model/enums.ts";
-import type { Host } from "../model/host.ts";
+import type { Host } from "../model/cluster/host.ts";
 import { INT16_MAX, TOLD_FIELDS_MAX, TOLD_TEXT_MAX, VLAN_MAX } from "../model/limits.ts";
 import { VirtxError } from "../model/error.ts";
 import { isUuid } from "../model/uuid.ts";

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { canonicalPortal } from "../model/secret.ts";
+import { canonicalPortal } from "../model/access/secret.ts";
 import { text, timestamp } from "./fields.ts";
 import * as z from "./zod.ts";
 

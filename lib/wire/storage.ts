@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { POOL_HEALTH, POOL_KINDS } from "../model/pool.ts";
+import { POOL_HEALTH, POOL_KINDS } from "../model/storage/pool.ts";
 import { int32, int64, text, timestamp, Uuid } from "./fields.ts";
 import * as z from "./zod.ts";
 

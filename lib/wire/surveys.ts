@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { NetType } from "../model/enums.ts";
 import { HOST_VMS_MAX, INT32_MAX, PATH_MAX_BYTES, TOLD_TEXT_MAX } from "../model/limits.ts";
-import { NEED_MAX, NEEDS_MAX } from "../model/needs.ts";
+import { NEED_MAX, NEEDS_MAX } from "../model/definition/needs.ts";
 import { enumeration, Uuid } from "./fields.ts";
 import * as z from "./zod.ts";
 
@@ -19,7 +19,7 @@ const Net = z.object({
   name: Text,
   nettype: enumeration("NetType", "What a NIC connects to", NetType),
 });
-/** See model/needs.ts. Earlier versions neither send nor answer them. */
+/** See model/definition/needs.ts. Earlier versions neither send nor answer them. */
 const Needs = z.array(z.string().max(NEED_MAX)).max(NEEDS_MAX).optional();
 
 export const SurveyQuestionSchema = z.object({

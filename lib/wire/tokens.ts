@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { type Role, ROLES } from "../model/principal.ts";
+import { type Role, ROLES } from "../model/access/principal.ts";
 import { text, timestamp, Uuid } from "./fields.ts";
 import * as z from "./zod.ts";
 

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import type { Backup } from "../../lib/model/backup.ts";
+import type { Backup } from "../../lib/model/storage/backup.ts";
 import { CliHost } from "../../tests/lab/support/cli_host.ts";
 import { LabCluster } from "../../tests/lab/support/lab_cluster.ts";
 import { TestLab } from "../../tests/lab/support/test_lab.ts";

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { remoteUri } from "../../lib/libvirt/uri.ts";
+import { remoteUri } from "../../lib/libvirt/calls/uri.ts";
 import { delay } from "../../lib/std/delay.ts";
 import { MigrationCluster, Traveller } from "../../tests/lab/support/migration_cluster.ts";
 import { atMostTimes, type Bench, type BenchRow } from "./row.ts";

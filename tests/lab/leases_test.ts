@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
-import { withLeases } from "../../lib/domain_xml/leases.ts";
+import { withLeases } from "../../lib/domain_xml/devices/leases.ts";
 import { HostState, MigrationState, MigrationType } from "../../lib/model/enums.ts";
-import { leaseKey } from "../../lib/model/lease_key.ts";
+import { leaseKey } from "../../lib/model/storage/lease_key.ts";
 import { partition } from "../../scripts/lab/faults/packets.ts";
 import { startLibvirtd } from "../../scripts/lab/services.ts";
 import { until } from "../../scripts/lab/until.ts";

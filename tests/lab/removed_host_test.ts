@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
-import { knockWithTls } from "../../lib/libvirt/tls_reach.ts";
+import { knockWithTls } from "../../lib/libvirt/migration/tls_reach.ts";
 import { CredentialStore } from "../../lib/pki/credentials.ts";
 import { secureCluster } from "../../scripts/lab/bare_host.ts";
 import type { LabHost } from "../../scripts/lab/host.ts";

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /** The disk of a guest that writes is moved under leases, while virtxd, libvirt or the guest's host fails. */
 import assert from "node:assert/strict";
-import { leaseKey } from "../../lib/model/lease_key.ts";
+import { leaseKey } from "../../lib/model/storage/lease_key.ts";
 import { ageRecords } from "../lab/support/age_records.ts";
 import { CliHost } from "../lab/support/cli_host.ts";
 import { LabCluster } from "../lab/support/lab_cluster.ts";

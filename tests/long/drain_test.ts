@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
-import type { DrainReport } from "../../lib/model/drain.ts";
+import type { DrainReport } from "../../lib/model/cluster/drain.ts";
 import { until } from "../../scripts/lab/until.ts";
 import { installButtonGuest } from "../lab/support/button_guest.ts";
 import { CliHost } from "../lab/support/cli_host.ts";

@@ -2,7 +2,7 @@
 /** Each request is sent as a dry run, which must change nothing, and then for real, with the same outcome. */
 import assert from "node:assert/strict";
 import { DiskManagement, DiskProvisioning } from "../../lib/model/enums.ts";
-import { poolId } from "../../lib/model/pool.ts";
+import { poolId } from "../../lib/model/storage/pool.ts";
 import { until } from "../../scripts/lab/until.ts";
 import { LabCluster } from "../lab/support/lab_cluster.ts";
 import { untilJoined } from "../lab/support/leased_lab.ts";

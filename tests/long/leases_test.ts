@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { HostState } from "../../lib/model/enums.ts";
 import type { Lease } from "../../lib/model/lease.ts";
-import { leaseKey } from "../../lib/model/lease_key.ts";
+import { leaseKey } from "../../lib/model/storage/lease_key.ts";
 import type { Vm } from "../../lib/model/vm.ts";
 import { kill } from "../../scripts/lab/faults/processes.ts";
 import { until } from "../../scripts/lab/until.ts";

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
-import { JobOperation, JobType } from "../../lib/libvirt/constants.ts";
-import type { DomainJob } from "../../lib/libvirt/job.ts";
+import { JobOperation, JobType } from "../../lib/libvirt/bindings/constants.ts";
+import type { DomainJob } from "../../lib/libvirt/bindings/job.ts";
 import { VirtxError } from "../../lib/model/error.ts";
 import { GuestConsole } from "../../scripts/lab/guest_console.ts";
 import { until } from "../../scripts/lab/until.ts";

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
 import { DiskManagement, DiskProvisioning, Firmware, NetType, Runstate } from "../../lib/model/enums.ts";
-import type { Host } from "../../lib/model/host.ts";
+import type { Host } from "../../lib/model/cluster/host.ts";
 import type { Vm, Vmdef } from "../../lib/model/vm.ts";
 import { disk, SMALL_VMDEF } from "../support/vmdef_examples.ts";
 import { GuestConsole } from "../../scripts/lab/guest_console.ts";

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /** A running guest is changed under leases, moves with what it has got, and outlives kills of virtxd. */
 import assert from "node:assert/strict";
-import { leaseKey } from "../../lib/model/lease_key.ts";
+import { leaseKey } from "../../lib/model/storage/lease_key.ts";
 import { CliHost } from "../lab/support/cli_host.ts";
 import { LabCluster } from "../lab/support/lab_cluster.ts";
 import { heldLeases, untilJoined } from "../lab/support/leased_lab.ts";

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
 import { LOCKSPACE } from "../../lib/model/lease.ts";
-import { imageKey } from "../../lib/model/lease_key.ts";
+import { imageKey } from "../../lib/model/storage/lease_key.ts";
 import type { Vm } from "../../lib/model/vm.ts";
 import { kill } from "../../scripts/lab/faults/processes.ts";
 import { LabCluster } from "../lab/support/lab_cluster.ts";

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
-import { knockWithTls } from "../../lib/libvirt/tls_reach.ts";
+import { knockWithTls } from "../../lib/libvirt/migration/tls_reach.ts";
 import { AuthorityFile } from "../../lib/pki/authority_file.ts";
 import { certifyHost } from "../../lib/pki/authority.ts";
 import { CredentialStore, toCredentials } from "../../lib/pki/credentials.ts";

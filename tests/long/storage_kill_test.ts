@@ -2,7 +2,7 @@
 /** kill -9 at every step of the changes that kill_test.ts lacks: LUNs, iSCSI, leases, pools and secrets. */
 import assert from "node:assert/strict";
 import { DiskManagement, DiskProvisioning } from "../../lib/model/enums.ts";
-import { poolId } from "../../lib/model/pool.ts";
+import { poolId } from "../../lib/model/storage/pool.ts";
 import type { Vmdef } from "../../lib/model/vm.ts";
 import { IscsiTarget } from "../../scripts/lab/iscsi_target.ts";
 import { FuseStorage } from "../lab/support/fuse_storage.ts";

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
 import { fileURLToPath } from "node:url";
-import { diskRef, type DriverKind, inNetworkPool, supports } from "../../lib/model/disk_ref.ts";
+import { diskRef, type DriverKind, inNetworkPool, supports } from "../../lib/model/storage/disk_ref.ts";
 import { DRY_RUN } from "../../lib/model/dry_run.ts";
 import { VirtxError } from "../../lib/model/error.ts";
 import { type Ceph, RBD } from "../../scripts/lab/ceph.ts";

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import type { DomainStats } from "../../lib/libvirt/stats.ts";
+import type { DomainStats } from "../../lib/libvirt/bindings/stats.ts";
 
 /** What libvirt tells of a guest with two disks and two interfaces, each of which has moved so many bytes. */
 export function guestStats(uuid: string, bytes: number): DomainStats {

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { Connection } from "../../lib/libvirt/connection.ts";
-import { Runtime } from "../../lib/libvirt/runtime.ts";
+import { Connection } from "../../lib/libvirt/bindings/connection.ts";
+import { Runtime } from "../../lib/libvirt/bindings/runtime.ts";
 import { silentLogger } from "../../lib/diagnostics/log.ts";
 import { VirtxError } from "../../lib/model/error.ts";
 

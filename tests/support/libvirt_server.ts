@@ -1,5 +1,10 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { ErrorCode, STATS_ACTIVE, StatsGroup, TypedParameterType } from "../../lib/libvirt/constants.ts";
+import {
+  ErrorCode,
+  STATS_ACTIVE,
+  StatsGroup,
+  TypedParameterType,
+} from "../../lib/libvirt/bindings/constants.ts";
 import { inBackground } from "../../lib/std/background.ts";
 import { formatUuid } from "../../lib/model/uuid.ts";
 import { ServedConsole, STREAM } from "./libvirt_served_console.ts";

@@ -8,7 +8,7 @@ import {
   type JWTPayload,
   SignJWT,
 } from "jose";
-import type { OidcSettings } from "../../lib/model/oidc.ts";
+import type { OidcSettings } from "../../lib/model/access/oidc.ts";
 
 const ALGORITHM = "ES256";
 const HOUR_S = 3_600;

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { leaseKey } from "../../lib/model/lease_key.ts";
+import { leaseKey } from "../../lib/model/storage/lease_key.ts";
 import type { SharedStorage } from "./shared_storage.ts";
 
 /**

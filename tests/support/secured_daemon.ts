@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { readAs } from "../../lib/client/read.ts";
 import { ApiClient } from "../../lib/http/client.ts";
-import type { Role } from "../../lib/model/principal.ts";
+import type { Role } from "../../lib/model/access/principal.ts";
 import { type Authority, foundAuthority } from "../../lib/pki/authority.ts";
 import { AuthorityFile } from "../../lib/pki/authority_file.ts";
 import { CredentialStore } from "../../lib/pki/credentials.ts";

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { existsSync } from "node:fs";
 import { silentLogger } from "../../lib/diagnostics/log.ts";
-import { type DriverKind, supports } from "../../lib/model/disk_ref.ts";
+import { type DriverKind, supports } from "../../lib/model/storage/disk_ref.ts";
 import { parsePoolUrl } from "../../lib/model/network_pool.ts";
 import type { Libc } from "../../lib/posix/libc.ts";
 import { OpenDevice } from "../../lib/posix/open_device.ts";

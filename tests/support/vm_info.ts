@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import type { Host } from "../../lib/model/host.ts";
+import type { Host } from "../../lib/model/cluster/host.ts";
 import { HostState, Runstate } from "../../lib/model/enums.ts";
 import type { VmInfo } from "../../lib/model/vm.ts";
 

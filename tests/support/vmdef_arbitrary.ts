@@ -11,7 +11,7 @@ import {
   VLAN_MAX,
 } from "../../lib/model/limits.ts";
 import { nameProblem, textProblem } from "../../lib/model/rules.ts";
-import { newNameProblem } from "../../lib/model/validate.ts";
+import { newNameProblem } from "../../lib/model/definition/validate.ts";
 import type { Cpudef, CustomField, Disk, Net, Vmdef } from "../../lib/model/vm.ts";
 
 /** Any of an enumeration's values. */

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import project from "../../deno.json" with { type: "json" };
 import { SETTING_NAMES, spellings } from "../../lib/daemon/settings.ts";
-import { CLUSTER_PROTOCOL, STORAGE_FORMAT } from "../../lib/model/versions.ts";
+import { CLUSTER_PROTOCOL, STORAGE_FORMAT } from "../../lib/model/cluster/versions.ts";
 import { run } from "../../scripts/command.ts";
 import { VIRTXD } from "../support/program.ts";
 import { TempDir } from "../support/temp_dir.ts";

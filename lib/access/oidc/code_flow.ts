@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import * as oauth from "oauth4webapi";
 import { errorMessage, VirtxError } from "../../model/error.ts";
-import { isIssuerUrl, type OidcSettings, SCOPES } from "../../model/oidc.ts";
+import { isIssuerUrl, type OidcSettings, SCOPES } from "../../model/access/oidc.ts";
 import { askIssuer } from "./ask_issuer.ts";
 
 const METADATA_MS = 300_000;

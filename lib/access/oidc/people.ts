@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { Logger } from "../../diagnostics/log.ts";
 import { errorMessage, VirtxError } from "../../model/error.ts";
-import type { OidcSettings } from "../../model/oidc.ts";
-import type { User } from "../../model/principal.ts";
+import type { OidcSettings } from "../../model/access/oidc.ts";
+import type { User } from "../../model/access/principal.ts";
 import type { Clock } from "../../std/clock.ts";
 import { RateLimit } from "../../std/rate_limit.ts";
 import type { CodeFlow, Credential } from "./code_flow.ts";

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { createHash } from "node:crypto";
 import { VirtxError } from "../../model/error.ts";
-import type { OidcSettings } from "../../model/oidc.ts";
-import { ROLES, type User } from "../../model/principal.ts";
+import type { OidcSettings } from "../../model/access/oidc.ts";
+import { ROLES, type User } from "../../model/access/principal.ts";
 
 /** What a token of an issuer says of a person, by the names of OpenID Connect Core. */
 type Claims = Readonly<Record<string, unknown>>;

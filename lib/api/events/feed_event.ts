@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { HostEntry, Inventory, VmEntry } from "../../cluster/inventory/inventory.ts";
-import type { HaEvent } from "../../model/ha.ts";
+import type { HaEvent } from "../../model/cluster/ha.ts";
 import type { OperationProgress } from "../../vm/operations/operation_handle.ts";
 import type { TrackedOperation } from "../../vm/operations/operation_record.ts";
 import type { TrackedOperationJson } from "../../wire/operations.ts";

@@ -3,7 +3,7 @@ import { VirtxError } from "../../model/error.ts";
 import { logFailure } from "../../diagnostics/defect.ts";
 import { Health } from "../../diagnostics/health.ts";
 import { type Logger, silentLogger } from "../../diagnostics/log.ts";
-import { ANYONE, LOCAL_USER, type Principal } from "../../model/principal.ts";
+import { ANYONE, LOCAL_USER, type Principal } from "../../model/access/principal.ts";
 import type { Credentials } from "../../pki/credentials.ts";
 import type { CurrentCredentials } from "../../pki/current_credentials.ts";
 import type { SiteCertificate } from "../../pki/site_certificate.ts";

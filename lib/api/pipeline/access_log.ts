@@ -2,7 +2,7 @@
 import { isDefect } from "../../diagnostics/defect.ts";
 import type { LogFields, Logger } from "../../diagnostics/log.ts";
 import { HttpError } from "../../http/problem.ts";
-import { nameOf } from "../../model/principal.ts";
+import { nameOf } from "../../model/access/principal.ts";
 import type { Exchange } from "./exchange.ts";
 
 /**

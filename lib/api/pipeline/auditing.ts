@@ -4,7 +4,7 @@ import type { Health } from "../../diagnostics/health.ts";
 import type { Logger } from "../../diagnostics/log.ts";
 import type { Metrics } from "../../diagnostics/metrics.ts";
 import { errorMessage, VirtxError } from "../../model/error.ts";
-import { nameOf } from "../../model/principal.ts";
+import { nameOf } from "../../model/access/principal.ts";
 import { inBackground } from "../../std/background.ts";
 import { RateLimit } from "../../std/rate_limit.ts";
 import { settlesWithin } from "../../std/timeout.ts";

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { People } from "../../access/oidc/people.ts";
 import { HEADERS } from "../../http/headers.ts";
-import type { User } from "../../model/principal.ts";
+import type { User } from "../../model/access/principal.ts";
 import { parseUser } from "../../wire/principal.ts";
 import type { Connection, Sender } from "./exchange.ts";
 import { cookieIn, type Sessions } from "./sessions.ts";

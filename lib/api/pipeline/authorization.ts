@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { VirtxError } from "../../model/error.ts";
-import { nameOf, type Principal, type Role, ROLES } from "../../model/principal.ts";
+import { nameOf, type Principal, type Role, ROLES } from "../../model/access/principal.ts";
 import type { Exchange, Sender } from "./exchange.ts";
 import type { Access } from "./operation.ts";
 

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { ServerWebSocket } from "../../http/accepted_websocket.ts";
-import type { Principal } from "../../model/principal.ts";
+import type { Principal } from "../../model/access/principal.ts";
 
 /** Why an operation should no longer be used. It stays for two releases: see api.md. */
 export interface Deprecation {

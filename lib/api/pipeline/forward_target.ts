@@ -4,8 +4,8 @@ import type { HostEntry, Inventory } from "../../cluster/inventory/inventory.ts"
 import type { Peer } from "../../cluster/members/ports.ts";
 import { enumName, HostState } from "../../model/enums.ts";
 import { VirtxError } from "../../model/error.ts";
-import { virtxdAway } from "../../model/host_condition.ts";
-import type { Principal } from "../../model/principal.ts";
+import { virtxdAway } from "../../model/cluster/host_condition.ts";
+import type { Principal } from "../../model/access/principal.ts";
 import type { PeerClient } from "../../peers/peer_client.ts";
 import { unlessUnsure, type Unsure } from "./unsure.ts";
 

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { VirtxError } from "../../model/error.ts";
-import { ANYONE, LOCAL_USER } from "../../model/principal.ts";
+import { ANYONE, LOCAL_USER } from "../../model/access/principal.ts";
 import { RateLimit } from "../../std/rate_limit.ts";
 import type { Exchange } from "./exchange.ts";
 

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type * as z from "zod";
 import type { ErrorKind, FieldIssue } from "../../model/error.ts";
-import type { User } from "../../model/principal.ts";
+import type { User } from "../../model/access/principal.ts";
 import type { Deprecation, Exchange } from "./exchange.ts";
 import type { FilterFields } from "../../wire/filter_body.ts";
 import type { TimeoutClass } from "./forwarder.ts";

@@ -4,7 +4,7 @@ import type { Histogram, Metrics } from "../../diagnostics/metrics.ts";
 import { Compression } from "../../http/compression.ts";
 import { HEADERS } from "../../http/headers.ts";
 import { problemResponse } from "../../http/problem.ts";
-import { LOCAL_USER } from "../../model/principal.ts";
+import { LOCAL_USER } from "../../model/access/principal.ts";
 import { moment } from "../../peers/arrival.ts";
 import type { Clock } from "../../std/clock.ts";
 import { logRequest } from "./access_log.ts";

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { HEADERS } from "../../http/headers.ts";
 import { headerText } from "../../http/respond.ts";
-import type { Principal } from "../../model/principal.ts";
+import type { Principal } from "../../model/access/principal.ts";
 import type { Clock } from "../../std/clock.ts";
 import type { Unsure } from "./unsure.ts";
 

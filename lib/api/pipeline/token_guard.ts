@@ -2,15 +2,15 @@
 import type * as z from "zod";
 import type { VmEntry } from "../../cluster/inventory/inventory.ts";
 import { addWarning } from "../../http/warning.ts";
-import { staticAddresses } from "../../model/cloud_init.ts";
-import { isHostFile } from "../../model/disk_ref.ts";
-import { parseBackupId } from "../../model/backup.ts";
+import { staticAddresses } from "../../model/definition/cloud_init.ts";
+import { isHostFile } from "../../model/storage/disk_ref.ts";
+import { parseBackupId } from "../../model/storage/backup.ts";
 import { DiskDevice } from "../../model/enums.ts";
 import { VirtxError } from "../../model/error.ts";
-import { imagePart, ISO_ROOT, isoNameIn } from "../../model/image.ts";
+import { imagePart, ISO_ROOT, isoNameIn } from "../../model/storage/image.ts";
 import { networkOf } from "../../model/network.ts";
 import { isBelow } from "../../model/paths.ts";
-import type { User } from "../../model/principal.ts";
+import type { User } from "../../model/access/principal.ts";
 import {
   allDisks,
   type Disk,
@@ -19,7 +19,7 @@ import {
   type VmCreateOptions,
   type Vmdef,
 } from "../../model/vm.ts";
-import { isInScope, matchesPattern, type Scoped, type VmScope } from "../../model/vm_scope.ts";
+import { isInScope, matchesPattern, type Scoped, type VmScope } from "../../model/access/vm_scope.ts";
 import type { Networks } from "../../network/networks.ts";
 import { ALWAYS_RESPONSIVE, type Responsive } from "../../posix/files.ts";
 import type { StoredData } from "../../vm/ownership/stored_data.ts";
@@ -28,8 +28,8 @@ import type { Input, Operation, OperationHandler, Transfer } from "./operation.t
 import { requireReservedKept } from "./reserved_settings.ts";
 import { type DefinedVm, TokenLimits } from "./token_limits.ts";
 import { definitionIn, isVisible, type KnownObjects, outOfScope, withScopeField } from "./token_scope.ts";
-import { inOva, isEnvironmentFile, isImportedCd } from "../../model/ova.ts";
-import { uploadsOf } from "../../storage/uploads.ts";
+import { inOva, isEnvironmentFile, isImportedCd } from "../../model/storage/ova.ts";
+import { uploadsOf } from "../../storage/images/uploads.ts";
 
 /** Dependencies of {@link TokenGuard}. */
 export interface TokenGuardOptions extends KnownObjects {

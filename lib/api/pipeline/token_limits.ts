@@ -3,10 +3,10 @@ import { dirname } from "node:path/posix";
 import { isDeepStrictEqual } from "node:util";
 import type * as z from "zod";
 import type { VmEntry } from "../../cluster/inventory/inventory.ts";
-import { backupRuleOf } from "../../model/backup.ts";
+import { backupRuleOf } from "../../model/storage/backup.ts";
 import { DiskManagement } from "../../model/enums.ts";
 import { isNotFound, VirtxError } from "../../model/error.ts";
-import { ENVIRONMENT_CD, isImportedCd } from "../../model/ova.ts";
+import { ENVIRONMENT_CD, isImportedCd } from "../../model/storage/ova.ts";
 import {
   allDisks,
   type Disk,
@@ -16,7 +16,7 @@ import {
   type Vmdef,
   type VmUpdateOptions,
 } from "../../model/vm.ts";
-import { isInScope, LIMITED, type VmAmounts, type VmScope } from "../../model/vm_scope.ts";
+import { isInScope, LIMITED, type VmAmounts, type VmScope } from "../../model/access/vm_scope.ts";
 import { forEachConcurrently } from "../../std/concurrently.ts";
 import { KeyedMutex } from "../../std/mutex.ts";
 import type { Input, Operation, OperationHandler, Transfer } from "./operation.ts";

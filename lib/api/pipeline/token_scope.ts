@@ -3,7 +3,7 @@ import type * as z from "zod";
 import type { HostEntry, VmEntry } from "../../cluster/inventory/inventory.ts";
 import { invalidRequest } from "../../http/body.ts";
 import { VirtxError } from "../../model/error.ts";
-import { scopeText, type VmScope } from "../../model/vm_scope.ts";
+import { scopeText, type VmScope } from "../../model/access/vm_scope.ts";
 import type { Vmdef } from "../../model/vm.ts";
 import type { Input, Operation } from "./operation.ts";
 

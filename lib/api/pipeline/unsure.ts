@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { isNotFound, VirtxError } from "../../model/error.ts";
-import { type Principal, visibleHosts } from "../../model/principal.ts";
+import { type Principal, visibleHosts } from "../../model/access/principal.ts";
 
 /**
  * Why this host may not know all VMs yet, or undefined if it does.

@@ -2,7 +2,7 @@
 import { invalidRequest } from "../../http/body.ts";
 import { respondJson } from "../../http/respond.ts";
 import type { Defaults } from "../../model/api.gen.ts";
-import { catalogueProblem, PRESET_FLAGS } from "../../model/defaults.ts";
+import { catalogueProblem, PRESET_FLAGS } from "../../model/definition/defaults.ts";
 import { type FieldIssue, VirtxError } from "../../model/error.ts";
 import { IMAGES_ROOT, isBelow } from "../../model/paths.ts";
 import { LABEL, LABEL_RULE } from "../../model/placement_rules.ts";

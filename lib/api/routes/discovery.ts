@@ -2,7 +2,7 @@
 import type { Inventory } from "../../cluster/inventory/inventory.ts";
 import { respondJson } from "../../http/respond.ts";
 import { HostState } from "../../model/enums.ts";
-import { maySee } from "../../model/principal.ts";
+import { maySee } from "../../model/access/principal.ts";
 import { text } from "../../wire/fields.ts";
 import * as z from "../../wire/zod.ts";
 import type { MemberOf } from "../lists/list_items.ts";

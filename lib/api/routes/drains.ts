@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { respondJson } from "../../http/respond.ts";
-import { ANYONE, nameOf } from "../../model/principal.ts";
+import { ANYONE, nameOf } from "../../model/access/principal.ts";
 import { DrainOptionsSchema, DrainSchema } from "../../wire/drains.ts";
 import { text } from "../../wire/fields.ts";
 import * as z from "../../wire/zod.ts";

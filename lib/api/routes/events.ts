@@ -5,7 +5,7 @@ import { hostHeader } from "../pipeline/exchange.ts";
 import type { EventFeed } from "../events/event_feed.ts";
 import { EVENT_TYPES, type EventType } from "../events/feed_event.ts";
 import { HEADERS } from "../../http/headers.ts";
-import { visibleHosts } from "../../model/principal.ts";
+import { visibleHosts } from "../../model/access/principal.ts";
 import { respond } from "../../http/respond.ts";
 import { VmFieldsParameter } from "../schema/queries.ts";
 import { text, Uuid } from "../../wire/fields.ts";

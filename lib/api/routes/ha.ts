@@ -3,7 +3,7 @@ import type { HaUseCases } from "../../ha/use_cases.ts";
 import { respondEmpty, respondJson } from "../../http/respond.ts";
 import { addWarning } from "../../http/warning.ts";
 import { DRY_RUN } from "../../model/dry_run.ts";
-import { nameOf } from "../../model/principal.ts";
+import { nameOf } from "../../model/access/principal.ts";
 import type { Endpoints } from "../pipeline/endpoints.ts";
 import {
   HaEvictionSchema,

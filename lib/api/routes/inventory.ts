@@ -5,7 +5,7 @@ import type { Clock } from "../../std/clock.ts";
 import { settlesWithin } from "../../std/timeout.ts";
 import type { LeaseUseCases } from "./leases.ts";
 import { unknownHost, unknownVm } from "../../model/error_texts.ts";
-import { visibleHosts } from "../../model/principal.ts";
+import { visibleHosts } from "../../model/access/principal.ts";
 import type { Endpoints } from "../pipeline/endpoints.ts";
 import { HOST_FILTER, VM_FILTER } from "../../wire/filter_body.ts";
 import { addressesOf, type AddressSources } from "../lists/list_addresses.ts";

@@ -4,7 +4,7 @@ import { respondJson } from "../../http/respond.ts";
 import type { Leases } from "../../lease/leases.ts";
 import { DRY_RUN, type Mode } from "../../model/dry_run.ts";
 import { deadAfterS } from "../../model/lease.ts";
-import { isLeaseKey } from "../../model/lease_key.ts";
+import { isLeaseKey } from "../../model/storage/lease_key.ts";
 import { onStorage as explained } from "../../posix/storage_error.ts";
 import type { Endpoints } from "../pipeline/endpoints.ts";
 import {

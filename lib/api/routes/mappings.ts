@@ -2,7 +2,12 @@
 import type { Mappings } from "../../host/mappings.ts";
 import { respondEmpty, respondJson } from "../../http/respond.ts";
 import { DRY_RUN } from "../../model/dry_run.ts";
-import { MAPPING_KINDS, MAPPING_NAME, MAPPING_NAME_RULE, sourceProblem } from "../../model/mapping.ts";
+import {
+  MAPPING_KINDS,
+  MAPPING_NAME,
+  MAPPING_NAME_RULE,
+  sourceProblem,
+} from "../../model/cluster/mapping.ts";
 import { text } from "../../wire/fields.ts";
 import * as z from "../../wire/zod.ts";
 import type { Endpoints } from "../pipeline/endpoints.ts";

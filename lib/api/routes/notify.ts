@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { respondEmpty, respondJson } from "../../http/respond.ts";
 import { DRY_RUN } from "../../model/dry_run.ts";
-import { nameOf } from "../../model/principal.ts";
+import { nameOf } from "../../model/access/principal.ts";
 import type { Targets } from "../../problems/notify/targets.ts";
 import { text } from "../../wire/fields.ts";
 import {

@@ -3,7 +3,7 @@ import type { Inventory, VmEntry } from "../../cluster/inventory/inventory.ts";
 import type { ClusterPlatform } from "../../host/cluster_platform.ts";
 import { respondJson } from "../../http/respond.ts";
 import { VirtxError } from "../../model/error.ts";
-import { maySee } from "../../model/principal.ts";
+import { maySee } from "../../model/access/principal.ts";
 import type { Vmdef } from "../../model/vm.ts";
 import type { HostSettingsRecords } from "../../registry/host_settings.ts";
 import type { Scheduler } from "../../scheduler/scheduler.ts";

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { respondJson } from "../../http/respond.ts";
-import { visibleHosts } from "../../model/principal.ts";
+import { visibleHosts } from "../../model/access/principal.ts";
 import {
   type ClusterProblem,
   ClusterProblemSchema,

@@ -2,7 +2,7 @@
 import { ONLY_THE_REQUEST } from "../pipeline/dry_run.ts";
 import * as z from "../../wire/zod.ts";
 import { VirtxError } from "../../model/error.ts";
-import { visibleHosts } from "../../model/principal.ts";
+import { visibleHosts } from "../../model/access/principal.ts";
 import { LOG_LEVELS, type LogLevel } from "../../diagnostics/log.ts";
 import { type Metrics, METRICS_TYPE } from "../../diagnostics/metrics.ts";
 import { respondFile } from "../browser/files.ts";

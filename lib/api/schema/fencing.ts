@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { FieldIssue } from "../../model/error.ts";
-import { deviceAddress, POWER_STATES } from "../../model/fence.ts";
+import { deviceAddress, POWER_STATES } from "../../model/cluster/fence.ts";
 import { flag, int64, text, Uuid } from "../../wire/fields.ts";
 import * as z from "../../wire/zod.ts";
 

@@ -8,8 +8,8 @@ import {
   type HaPolicyChange,
   type HaStatus,
   type HaVmState,
-} from "../../model/ha.ts";
-import { HA_HOST_STATES, HA_VM_STATES } from "../../model/ha_status.ts";
+} from "../../model/cluster/ha.ts";
+import { HA_HOST_STATES, HA_VM_STATES } from "../../model/cluster/ha_status.ts";
 import { flag, int16, int32, text, timestamp, Uuid } from "../../wire/fields.ts";
 import * as z from "../../wire/zod.ts";
 

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { CPU_LIST_MAX } from "../../model/cpu_list.ts";
+import { CPU_LIST_MAX } from "../../model/definition/cpu_list.ts";
 import { HARDWARE_ITEMS_MAX, VIDEO_MODELS } from "../../model/hardware.ts";
 import { flag, int32, text } from "../../wire/fields.ts";
 import * as z from "../../wire/zod.ts";

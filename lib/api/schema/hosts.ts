@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { HOST_PARTS } from "../../model/host_condition.ts";
+import { HOST_PARTS } from "../../model/cluster/host_condition.ts";
 import { flag, int64, text, timestamp, Uuid } from "../../wire/fields.ts";
 import { CpuarchSchema, figure, HostCpudefSchema, HostSchema, HostStateSchema } from "../../wire/hosts.ts";
 import * as z from "../../wire/zod.ts";

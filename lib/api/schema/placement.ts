@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { DEFAULT_REBALANCING, type WhatIf } from "../../model/capacity.ts";
+import { DEFAULT_REBALANCING, type WhatIf } from "../../model/cluster/capacity.ts";
 import { MEMORY_MAX_MIB, VCPUS_MAX } from "../../model/limits.ts";
 import { LABEL, LABEL_RULE } from "../../model/placement_rules.ts";
 import { isUnicastAddress } from "../../std/address.ts";

@@ -28,12 +28,12 @@ import {
   VCPUS_MAX,
   VLAN_MAX,
 } from "../../model/limits.ts";
-import { CLOUD_INIT_ITEMS_MAX } from "../../model/cloud_init.ts";
+import { CLOUD_INIT_ITEMS_MAX } from "../../model/definition/cloud_init.ts";
 import { WATCHDOG_ACTIONS } from "../../model/guest_watchdog.ts";
 import { AIO_MODES, DISK_CACHES } from "../../model/hardware.ts";
 import { IO_ERROR_POLICIES } from "../../model/io_error_policy.ts";
 import { APPLY_MODES } from "../../model/live_edit.ts";
-import { normaliseVmdef } from "../../model/normalise.ts";
+import { normaliseVmdef } from "../../model/definition/normalise.ts";
 import { RECORDED_OPERATIONS } from "../../model/operation.ts";
 import * as model from "../../model/vm.ts";
 import { HostStateSchema } from "../../wire/hosts.ts";
@@ -60,7 +60,7 @@ import { END_CAUSES } from "../../model/guest_end.ts";
 
 const RunstateSchema = enumeration("Runstate", "State of a VM", Runstate);
 
-/** See model/settings.ts. */
+/** See model/definition/settings.ts. */
 const KEPT = "An update without this field keeps it";
 
 const Cpudef = z.strictObject({

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { poolPath } from "../../client/pools.ts";
 import type { BackupJob } from "../../model/api.gen.ts";
-import { DEFAULT_KEEP } from "../../model/backup.ts";
-import { JOB_DEFAULTS } from "../../model/backup_job.ts";
+import { DEFAULT_KEEP } from "../../model/storage/backup.ts";
+import { JOB_DEFAULTS } from "../../model/storage/backup_job.ts";
 import { isAway, VirtxError } from "../../model/error.ts";
 import { isUuid } from "../../model/uuid.ts";
 import { selectorOf, selectorText } from "../changes/stored_selector.ts";

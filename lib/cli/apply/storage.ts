@@ -2,8 +2,8 @@
 import { isOfFiles, poolPath } from "../../client/pools.ts";
 import { requestFor } from "../../client/routes.ts";
 import { IMAGES_ROOT, isBelow } from "../../model/paths.ts";
-import { lunId } from "../../model/pool.ts";
-import { volumeAt } from "../../model/volume.ts";
+import { lunId } from "../../model/storage/pool.ts";
+import { volumeAt } from "../../model/storage/volume.ts";
 import { selectLun } from "../changes/select_lun.ts";
 import { requireNone } from "./kind.ts";
 import type { ObjectApi } from "./objects.ts";

@@ -3,7 +3,7 @@
 import { type ApiRequest, requestFor } from "../../client/routes.ts";
 import type { VmDetails } from "../../client/vms.ts";
 import type { ClusterCpu, Whoami } from "../../model/api.gen.ts";
-import { CLUSTER_CPU, withClusterCpu } from "../../model/cluster_cpu.ts";
+import { CLUSTER_CPU, withClusterCpu } from "../../model/cluster/cluster_cpu.ts";
 import { type FieldIssue, VirtxError } from "../../model/error.ts";
 import { STACK_FIELD, stackField, stackOf } from "../../model/stack.ts";
 import { allDisks, type CustomField, isWritten, type Vmdef } from "../../model/vm.ts";

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /** What a file says of a VM beside its definition: its run state, HA, and its first host. */
 import type { HaPolicy } from "../../model/api.gen.ts";
-import type { DesiredState } from "../../model/desired_state.ts";
-import { DEFAULT_OWNER_POLICY as USUAL, HA_CLASSES, HA_NUMBER_MAX } from "../../model/ha.ts";
+import type { DesiredState } from "../../model/cluster/desired_state.ts";
+import { DEFAULT_OWNER_POLICY as USUAL, HA_CLASSES, HA_NUMBER_MAX } from "../../model/cluster/ha.ts";
 import type { Issues } from "../../model/rules.ts";
 import { readChoice } from "../definition/choices.ts";
 import { Field } from "../definition/field.ts";

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { VirtxError } from "../../model/error.ts";
-import { type Keep, KEEP_PERIODS } from "../../model/retention.ts";
+import { type Keep, KEEP_PERIODS } from "../../model/storage/retention.ts";
 import type { Input } from "../core/input.ts";
 import { countOf, sizeOf } from "../output/units.ts";
 

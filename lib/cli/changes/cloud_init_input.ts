@@ -28,7 +28,7 @@ export async function cloudInitFiles(
     if (path === undefined) continue;
     const value = await readText(path, { flag: `--${flag}` });
     const isYaml = name !== "ci-userdata" || /^\s*#cloud-config\s/i.test(value);
-    const { parseCloudYaml } = await import("../../model/cloud_init_yaml.ts");
+    const { parseCloudYaml } = await import("../../model/definition/cloud_init_yaml.ts");
     const problem = isYaml ? parseCloudYaml(value).problem : formatProblem(value);
     if (problem !== undefined) warn(`--${flag}: cloud-init cannot use ${JSON.stringify(path)}: ${problem}`);
     documents.push({ name, value });

@@ -3,7 +3,7 @@ import type { Cluster } from "../../client/cluster.ts";
 import { ifAnswered } from "../../client/optional.ts";
 import { type ApiRequest, requestFor } from "../../client/routes.ts";
 import { VirtxError } from "../../model/error.ts";
-import { newNameProblem } from "../../model/validate.ts";
+import { newNameProblem } from "../../model/definition/validate.ts";
 import type { VmCreateOptions, Vmdef } from "../../model/vm.ts";
 import type { Context } from "../core/command.ts";
 import { ExitCode } from "../core/exit_code.ts";

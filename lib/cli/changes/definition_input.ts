@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { BACKUP_FIELDS } from "../../model/backup.ts";
+import { BACKUP_FIELDS } from "../../model/storage/backup.ts";
 import { VirtxError } from "../../model/error.ts";
-import { START_FIELDS } from "../../model/start_order.ts";
+import { START_FIELDS } from "../../model/definition/start_order.ts";
 import type { CloudInit, Vmdef } from "../../model/vm.ts";
 import { given } from "../../std/given.ts";
 import type { Context } from "../core/command.ts";

@@ -3,7 +3,7 @@ import type { Cluster } from "../../client/cluster.ts";
 import type { Directory } from "../../client/directory.ts";
 import type { Named } from "../../client/resolve.ts";
 import type { Drain } from "../../model/api.gen.ts";
-import { DEFAULT_DRAIN, type DrainOptions, isOutcome } from "../../model/drain.ts";
+import { DEFAULT_DRAIN, type DrainOptions, isOutcome } from "../../model/cluster/drain.ts";
 import { isAway, VirtxError } from "../../model/error.ts";
 import { delay } from "../../std/delay.ts";
 import type { Context } from "../core/command.ts";

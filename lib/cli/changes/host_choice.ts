@@ -4,7 +4,7 @@ import type { Directory } from "../../client/directory.ts";
 import { ifAnswered } from "../../client/optional.ts";
 import type { VmItem } from "../../client/vms.ts";
 import type { MigrationVerdict } from "../../model/api.gen.ts";
-import { OFF } from "../../model/desired_state.ts";
+import { OFF } from "../../model/cluster/desired_state.ts";
 import { VirtxError } from "../../model/error.ts";
 import { COLD_MIGRATION, type Vmdef } from "../../model/vm.ts";
 import { isRule } from "../../placement/facts.ts";

@@ -1,7 +1,12 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { Cluster } from "../../client/cluster.ts";
 import type { Named } from "../../client/resolve.ts";
-import { inStartOrder, START_FIELDS, type StartRule, startRuleOf } from "../../model/start_order.ts";
+import {
+  inStartOrder,
+  START_FIELDS,
+  type StartRule,
+  startRuleOf,
+} from "../../model/definition/start_order.ts";
 import { delay } from "../../std/delay.ts";
 import type { ExitCode } from "../core/exit_code.ts";
 import { type BulkOptions, doEach } from "./bulk.ts";

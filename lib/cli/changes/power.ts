@@ -3,7 +3,7 @@ import type { Cluster } from "../../client/cluster.ts";
 import type { Named } from "../../client/resolve.ts";
 import { requestFor } from "../../client/routes.ts";
 import { waitForState } from "../../client/wait_for_state.ts";
-import { OFF } from "../../model/desired_state.ts";
+import { OFF } from "../../model/cluster/desired_state.ts";
 import { VirtxError } from "../../model/error.ts";
 import type { VmBootOptions, VmShutdownOptions } from "../../model/vm.ts";
 import type { Input } from "../core/input.ts";

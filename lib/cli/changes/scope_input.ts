@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { Cluster } from "../../client/cluster.ts";
 import { VirtxError } from "../../model/error.ts";
-import type { VmScope } from "../../model/vm_scope.ts";
+import type { VmScope } from "../../model/access/vm_scope.ts";
 import type { Input } from "../core/input.ts";
 import { sizeOf } from "../output/units.ts";
 import { parseSelector } from "./selector.ts";

@@ -2,8 +2,8 @@
 import type { Cluster } from "../../client/cluster.ts";
 import { resolve } from "../../client/resolve.ts";
 import type { PoolItem } from "../../client/storage.ts";
-import { devicePattern } from "../../model/device_pattern.ts";
-import { lunId } from "../../model/pool.ts";
+import { devicePattern } from "../../model/storage/device_pattern.ts";
+import { lunId } from "../../model/storage/pool.ts";
 
 /**
  * Finds a LUN by its world-wide name, its path or its UUID. The beginning of a path or name is not enough: a

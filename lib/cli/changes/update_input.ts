@@ -2,7 +2,7 @@
 import { ifAnswered } from "../../client/optional.ts";
 import type { Named } from "../../client/resolve.ts";
 import type { VmDetails } from "../../client/vms.ts";
-import { CLUSTER_CPU, withClusterCpu } from "../../model/cluster_cpu.ts";
+import { CLUSTER_CPU, withClusterCpu } from "../../model/cluster/cluster_cpu.ts";
 import { VirtxError } from "../../model/error.ts";
 import type { Vmdef } from "../../model/vm.ts";
 import type { Context } from "../core/command.ts";

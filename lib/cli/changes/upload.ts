@@ -5,7 +5,7 @@ import type { Cluster } from "../../client/cluster.ts";
 import type { AnswerOf } from "../../client/routes.ts";
 import { sendFile } from "../../client/upload.ts";
 import { VirtxError } from "../../model/error.ts";
-import { importFormat, UPLOAD_DAYS } from "../../model/ova.ts";
+import { importFormat, UPLOAD_DAYS } from "../../model/storage/ova.ts";
 import { IMAGES_ROOT, isBelow } from "../../model/paths.ts";
 import { systemReason } from "../../posix/errno.ts";
 import type { Context } from "../core/command.ts";

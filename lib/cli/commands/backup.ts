@@ -14,7 +14,7 @@ export const BACKUP_COMMANDS: readonly Command[] = [
     description: "virtx vm backup makes one. vm update --backup-every makes them regularly.",
     arguments: [{ ...OF_VM, optional: true }],
     examples: [{ command: "virtx backup list", summary: "All backups, the oldest first" }],
-    load: () => import("../run/backup_list.ts"),
+    load: () => import("../run/backup/backup_list.ts"),
   },
   {
     path: ["backup", "restore"],
@@ -57,7 +57,7 @@ export const BACKUP_COMMANDS: readonly Command[] = [
       command: "virtx backup restore web2 --name web8",
       summary: "The latest one, as a second VM",
     }],
-    load: () => import("../run/backup_restore.ts"),
+    load: () => import("../run/backup/backup_restore.ts"),
   },
   {
     path: ["backup", "download"],
@@ -67,7 +67,7 @@ export const BACKUP_COMMANDS: readonly Command[] = [
       "the UEFI variables and, for administrators, the TPM state. Only the parts with data are sent.",
     arguments: [OF_VM, { name: "directory", summary: "It must not exist", kind: "file" }, LATEST],
     examples: [{ command: "virtx backup download web2 web2-backup", summary: "The latest one" }],
-    load: () => import("../run/backup_download.ts"),
+    load: () => import("../run/backup/backup_download.ts"),
   },
   {
     path: ["backup", "verify"],
@@ -81,7 +81,7 @@ export const BACKUP_COMMANDS: readonly Command[] = [
       ...WAIT_FLAGS,
     ],
     examples: [{ command: "virtx backup verify web2", summary: "All backups of one VM" }],
-    load: () => import("../run/backup_verify.ts"),
+    load: () => import("../run/backup/backup_verify.ts"),
   },
   {
     path: ["backup", "test"],
@@ -97,14 +97,14 @@ export const BACKUP_COMMANDS: readonly Command[] = [
       ...WAIT_FLAGS,
     ],
     examples: [{ command: "virtx backup test web2", summary: "The latest one" }],
-    load: () => import("../run/backup_drill.ts"),
+    load: () => import("../run/backup/backup_drill.ts"),
   },
   {
     path: ["backup", "screenshot"],
     summary: "Save the screenshot from a backup's test",
     arguments: [OF_VM, { name: "file", summary: "A new PNG file", kind: "file" }, LATEST],
     examples: [{ command: "virtx backup screenshot web2 web2.png", summary: "See why the test failed" }],
-    load: () => import("../run/backup_screenshot.ts"),
+    load: () => import("../run/backup/backup_screenshot.ts"),
   },
   {
     path: ["backup", "files"],
@@ -127,7 +127,7 @@ export const BACKUP_COMMANDS: readonly Command[] = [
       },
     ],
     examples: [{ command: "virtx backup files web2 /etc/fstab --to fstab", summary: "Fetch one file" }],
-    load: () => import("../run/backup_files.ts"),
+    load: () => import("../run/backup/backup_files.ts"),
   },
   {
     path: ["backup", "delete"],
@@ -136,6 +136,6 @@ export const BACKUP_COMMANDS: readonly Command[] = [
     arguments: [OF_VM, { ...BACKUP, many: true, optional: true }],
     flags: [{ name: "all", summary: "All backups of the VM" }, YES_FLAG],
     examples: [{ command: "virtx backup delete web2 --all --yes", summary: "Without asking" }],
-    load: () => import("../run/backup_delete.ts"),
+    load: () => import("../run/backup/backup_delete.ts"),
   },
 ];

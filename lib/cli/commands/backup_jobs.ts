@@ -37,13 +37,13 @@ const TARGET_SETTINGS: readonly Flag[] = [
 ];
 
 const job = (name: "set" | "list" | "uncovered" | "start" | "remove"): Command["load"] => async () => ({
-  run: (await import("../run/backup_job.ts"))[name],
+  run: (await import("../run/backup/backup_job.ts"))[name],
 });
 const target = (name: "add" | "set" | "list" | "remove" | "check"): Command["load"] => async () => ({
-  run: (await import("../run/backup_target.ts"))[name],
+  run: (await import("../run/backup/backup_target.ts"))[name],
 });
 const offsite = (name: "list" | "forget" | "upload" | "fetchBackups"): Command["load"] => async () => ({
-  run: (await import("../run/backup_offsite.ts"))[name],
+  run: (await import("../run/backup/backup_offsite.ts"))[name],
 });
 
 /** Backup jobs, and off-site targets. */

@@ -7,7 +7,7 @@ export const CA_COMMANDS: readonly Command[] = [
     summary: "Show the CA's holders, expiry and backup",
     description: "Works on any host of a secure cluster, also while no holder is up.",
     examples: [{ command: "virtx ca status", summary: "Who can sign, and for how long" }],
-    load: () => import("../run/ca_status.ts"),
+    load: () => import("../run/cluster/ca_status.ts"),
   },
   {
     path: ["ca", "set"],
@@ -24,6 +24,6 @@ export const CA_COMMANDS: readonly Command[] = [
       { command: "virtx ca set --auto", summary: "Once, for a cluster that an earlier version created" },
       { command: "virtx ca set virt1 virt2", summary: "Exactly these hosts" },
     ],
-    load: () => import("../run/ca_set.ts"),
+    load: () => import("../run/cluster/ca_set.ts"),
   },
 ];

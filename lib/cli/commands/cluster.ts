@@ -15,7 +15,7 @@ export const CLUSTER_COMMANDS: readonly Command[] = [
       { command: "virtx cluster status", summary: "The whole cluster" },
       { command: "virtx cluster status -o json", summary: "For monitoring" },
     ],
-    load: () => import("../run/cluster_status.ts"),
+    load: () => import("../run/cluster/cluster_status.ts"),
   },
   {
     path: ["cluster", "cpu"],
@@ -24,7 +24,7 @@ export const CLUSTER_COMMANDS: readonly Command[] = [
       "A VM with --cpu-model cluster gets this model, so it can migrate live to any host. Also shows the " +
       "machine types of new VMs. Hosts that are down count until they are removed.",
     examples: [{ command: "virtx cluster cpu", summary: "The common model, and that of each host" }],
-    load: () => import("../run/cluster_cpu.ts"),
+    load: () => import("../run/cluster/cluster_cpu.ts"),
   },
   {
     path: ["cluster", "verify"],
@@ -51,7 +51,7 @@ export const CLUSTER_COMMANDS: readonly Command[] = [
         summary: "Compare two hosts",
       },
     ],
-    load: () => import("../run/cluster_verify.ts"),
+    load: () => import("../run/cluster/cluster_verify.ts"),
   },
   {
     path: ["cluster", "backup"],
@@ -61,7 +61,7 @@ export const CLUSTER_COMMANDS: readonly Command[] = [
       "prompted for. virtxd init --restore uses it on another host.",
     arguments: [{ name: "file", summary: "A new file, or - for standard output", kind: "file" }],
     examples: [{ command: "virtx cluster backup cluster.backup", summary: "Asks for a passphrase" }],
-    load: () => import("../run/cluster_backup.ts"),
+    load: () => import("../run/cluster/cluster_backup.ts"),
   },
   {
     path: ["cluster", "secure"],
@@ -72,7 +72,7 @@ export const CLUSTER_COMMANDS: readonly Command[] = [
       "back. openSUSE/virtx hosts must leave first.",
     flags: [YES_FLAG],
     examples: [{ command: "virtx cluster secure", summary: "After virtxd was upgraded on all hosts" }],
-    load: () => import("../run/cluster_secure.ts"),
+    load: () => import("../run/cluster/cluster_secure.ts"),
   },
   {
     path: ["cluster", "rekey"],
@@ -81,7 +81,7 @@ export const CLUSTER_COMMANDS: readonly Command[] = [
       "For a secure cluster. This happens automatically after a host was removed. All hosts have to be " +
       "active.",
     examples: [{ command: "virtx cluster rekey", summary: "Every host gets a new key" }],
-    load: () => import("../run/cluster_rekey.ts"),
+    load: () => import("../run/cluster/cluster_rekey.ts"),
   },
   {
     path: ["cluster", "recertify"],
@@ -104,7 +104,7 @@ export const CLUSTER_COMMANDS: readonly Command[] = [
       },
       { command: "virtx cluster recertify --now", summary: "Also speeds up a rotation in progress" },
     ],
-    load: () => import("../run/cluster_recertify.ts"),
+    load: () => import("../run/cluster/cluster_recertify.ts"),
   },
 ];
 

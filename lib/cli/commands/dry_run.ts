@@ -12,7 +12,7 @@ export function withDryRun(command: Command): Command {
     load: () =>
       Promise.resolve({
         async run(context, input) {
-          const runner = await (input.flag("dry-run") ? import("../run/vm_selection.ts") : load());
+          const runner = await (input.flag("dry-run") ? import("../run/vm/vm_selection.ts") : load());
           return await runner.run(context, input);
         },
       }),

@@ -19,7 +19,7 @@ export const FENCING_COMMANDS: readonly Command[] = [
       command: "virtx host confirm-dead virt2",
       summary: "After you have cut the power of virt2",
     }],
-    load: () => import("../run/host_confirm_dead.ts"),
+    load: () => import("../run/host/host_confirm_dead.ts"),
   },
   {
     path: ["host", "fence", "set"],
@@ -55,13 +55,13 @@ export const FENCING_COMMANDS: readonly Command[] = [
       },
       { command: "virtx host fence set virt2 ipmi://192.0.2.12 --user virtx", summary: "By IPMI" },
     ],
-    load: () => import("../run/host_fence_set.ts"),
+    load: () => import("../run/host/host_fence_set.ts"),
   },
   {
     path: ["host", "fence", "list"],
     summary: "List the fence devices",
     examples: [{ command: "virtx host fence list", summary: "All of them, without their passwords" }],
-    load: () => import("../run/host_fence_list.ts"),
+    load: () => import("../run/host/host_fence_list.ts"),
   },
   {
     path: ["host", "fence", "test"],
@@ -71,13 +71,13 @@ export const FENCING_COMMANDS: readonly Command[] = [
       "Nothing is switched.",
     arguments: [{ ...HOST, optional: true, summary: "Only the device of this host" }],
     examples: [{ command: "virtx host fence test virt2", summary: "The device of virt2" }],
-    load: () => import("../run/host_fence_check.ts"),
+    load: () => import("../run/host/host_fence_check.ts"),
   },
   {
     path: ["host", "fence", "remove"],
     summary: "Remove a host's fence device",
     arguments: [HOST],
     examples: [{ command: "virtx host fence remove virt2", summary: "Its VMs wait for their leases again" }],
-    load: () => import("../run/host_fence_remove.ts"),
+    load: () => import("../run/host/host_fence_remove.ts"),
   },
 ];

@@ -74,7 +74,7 @@ export const GENERAL_COMMANDS: readonly Command[] = [
         summary: "All deletions, and whether the logs are intact",
       },
     ],
-    load: () => import("../run/audit.ts"),
+    load: () => import("../run/access/audit.ts"),
   },
   {
     path: ["login"],
@@ -112,7 +112,7 @@ export const GENERAL_COMMANDS: readonly Command[] = [
       { command: "virtx login virt1", summary: "Log in interactively" },
       { command: 'cat token | virtx login virt1 --fingerprint "$FINGERPRINT"', summary: "In scripts" },
     ],
-    load: () => import("../run/login.ts"),
+    load: () => import("../run/access/login.ts"),
   },
   {
     path: ["ui"],
@@ -135,13 +135,13 @@ export const GENERAL_COMMANDS: readonly Command[] = [
       "The profile keeps its servers and the CA certificate, for the next login. The token is not " +
       "revoked: use token revoke for that.",
     examples: [{ command: "virtx logout", summary: "Log out of the default profile" }],
-    load: () => import("../run/logout.ts"),
+    load: () => import("../run/access/logout.ts"),
   },
   {
     path: ["whoami"],
     summary: "Show your name, role and scope, as the server sees them",
     examples: [{ command: "virtx whoami", summary: "Check your login" }],
-    load: () => import("../run/whoami.ts"),
+    load: () => import("../run/access/whoami.ts"),
   },
   {
     path: ["simulate"],

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { HA_CLASSES } from "../../model/ha.ts";
+import { HA_CLASSES } from "../../model/cluster/ha.ts";
 import type { Command } from "../core/command.ts";
 import { HOST, SELECTOR_FLAG, VMS, YES_FLAG } from "./common.ts";
 
@@ -10,7 +10,7 @@ export const HA_COMMANDS: readonly Command[] = [
     description: "A host is isolated if only its network is gone: its guests run on. It is suspect once it " +
       "stops renewing its leases, and dead when they have expired. Only then are its VMs restarted elsewhere.",
     examples: [{ command: "virtx ha status", summary: "As the server sees it" }],
-    load: () => import("../run/ha_status.ts"),
+    load: () => import("../run/cluster/ha_status.ts"),
   },
   {
     path: ["ha", "enable"],
@@ -51,7 +51,7 @@ export const HA_COMMANDS: readonly Command[] = [
       { name: "require-watchdog", summary: "Undo --accept-no-watchdog" },
     ],
     examples: [{ command: "virtx ha enable web1 --priority 10", summary: "Restart web1, before other VMs" }],
-    load: () => import("../run/ha_enable.ts"),
+    load: () => import("../run/cluster/ha_enable.ts"),
   },
   {
     path: ["ha", "disable"],
@@ -60,7 +60,7 @@ export const HA_COMMANDS: readonly Command[] = [
     arguments: [VMS],
     flags: [SELECTOR_FLAG],
     examples: [{ command: "virtx ha disable web1", summary: "Leave web1 off if its host is lost" }],
-    load: () => import("../run/ha_disable.ts"),
+    load: () => import("../run/cluster/ha_disable.ts"),
   },
   {
     path: ["ha", "evict"],
@@ -79,7 +79,7 @@ export const HA_COMMANDS: readonly Command[] = [
       YES_FLAG,
     ],
     examples: [{ command: "virtx ha evict virt2 --grace 1m", summary: "After its network has failed" }],
-    load: () => import("../run/ha_evict.ts"),
+    load: () => import("../run/cluster/ha_evict.ts"),
   },
   {
     path: ["ha", "freeze"],
@@ -95,12 +95,12 @@ export const HA_COMMANDS: readonly Command[] = [
       command: "virtx ha freeze --for 30m --reason rewiring",
       summary: "While you work on a rack",
     }],
-    load: () => import("../run/ha_freeze.ts"),
+    load: () => import("../run/cluster/ha_freeze.ts"),
   },
   {
     path: ["ha", "thaw"],
     summary: "End a freeze now",
     examples: [{ command: "virtx ha thaw", summary: "Restart what was lost during the freeze" }],
-    load: () => import("../run/ha_thaw.ts"),
+    load: () => import("../run/cluster/ha_thaw.ts"),
   },
 ];

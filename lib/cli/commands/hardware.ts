@@ -79,14 +79,14 @@ export const MAPPING_COMMANDS: readonly Command[] = [
       { command: "virtx host mapping set virt1 gpu pci 0000:03:00.0", summary: "A card" },
       { command: "virtx host mapping set virt1 media directory /srv/media", summary: "A directory" },
     ],
-    load: () => import("../run/host_mapping_set.ts"),
+    load: () => import("../run/host/host_mapping_set.ts"),
   },
   {
     path: ["host", "mapping", "list"],
     summary: "List the resource mappings for passthrough",
     arguments: [{ ...HOST, optional: true, summary: "Only those of this host" }],
     examples: [{ command: "virtx host mapping list", summary: "Those of all active hosts" }],
-    load: () => import("../run/host_mapping_list.ts"),
+    load: () => import("../run/host/host_mapping_list.ts"),
   },
   {
     path: ["host", "mapping", "delete"],
@@ -94,6 +94,6 @@ export const MAPPING_COMMANDS: readonly Command[] = [
     description: "Running guests keep it.",
     arguments: [HOST, NAME],
     examples: [{ command: "virtx host mapping delete virt1 gpu", summary: "No VM starts with it there" }],
-    load: () => import("../run/host_mapping_delete.ts"),
+    load: () => import("../run/host/host_mapping_delete.ts"),
   },
 ];

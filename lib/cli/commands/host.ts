@@ -35,7 +35,7 @@ export const HOST_COMMANDS: readonly Command[] = [
         summary: "Hosts with capacity for a VM of 1 GiB",
       },
     ],
-    load: () => import("../run/host_list.ts"),
+    load: () => import("../run/host/host_list.ts"),
   },
   {
     path: ["host", "get"],
@@ -46,7 +46,7 @@ export const HOST_COMMANDS: readonly Command[] = [
       { command: "virtx host get virt1", summary: "Everything about virt1" },
       { command: "virtx host get virt1 -o json", summary: "For scripts" },
     ],
-    load: () => import("../run/host_get.ts"),
+    load: () => import("../run/host/host_get.ts"),
   },
   {
     path: ["host", "top"],
@@ -69,7 +69,7 @@ export const HOST_COMMANDS: readonly Command[] = [
       { command: "virtx host top --once", summary: "All hosts, once" },
       { command: "virtx host top virt1 --interval 5s", summary: "The VMs of virt1, every five seconds" },
     ],
-    load: () => import("../run/host_top.ts"),
+    load: () => import("../run/host/host_top.ts"),
   },
   {
     path: ["host", "invite"],
@@ -81,7 +81,7 @@ export const HOST_COMMANDS: readonly Command[] = [
       { command: "virtx host invite", summary: "The command to type on the new host" },
       { command: "virtx host invite -o json", summary: "For scripts" },
     ],
-    load: () => import("../run/host_invite.ts"),
+    load: () => import("../run/host/host_invite.ts"),
   },
   {
     path: ["host", "remove"],
@@ -113,7 +113,7 @@ export const HOST_COMMANDS: readonly Command[] = [
         summary: "Even if it has some, and without asking",
       },
     ],
-    load: () => import("../run/host_remove.ts"),
+    load: () => import("../run/host/host_remove.ts"),
   },
   ...FENCING_COMMANDS,
   ...MAPPING_COMMANDS,

@@ -9,7 +9,7 @@ export const IMAGE_COMMANDS: readonly Command[] = [
     path: ["image", "list"],
     summary: "List the images, and the VMs that were made from them",
     examples: [{ command: "virtx image list", summary: "All images" }],
-    load: () => import("../run/image_list.ts"),
+    load: () => import("../run/image/image_list.ts"),
   },
   {
     path: ["image", "add"],
@@ -39,14 +39,14 @@ export const IMAGE_COMMANDS: readonly Command[] = [
       ...WAIT_FLAGS,
     ],
     examples: [{ command: "virtx image add base /vms/ds/base.qcow2", summary: "From a file on the storage" }],
-    load: () => import("../run/image_add.ts"),
+    load: () => import("../run/image/image_add.ts"),
   },
   {
     path: ["image", "dependents"],
     summary: "List the VMs whose disks are linked to an image",
     arguments: [{ name: "name", summary: "Its name", kind: "image" }],
     examples: [{ command: "virtx image dependents base", summary: "Who needs it?" }],
-    load: () => import("../run/image_dependents.ts"),
+    load: () => import("../run/image/image_dependents.ts"),
   },
   {
     path: ["image", "delete"],
@@ -56,7 +56,7 @@ export const IMAGE_COMMANDS: readonly Command[] = [
     arguments: [{ name: "name", summary: "Its name", kind: "image" }],
     flags: [YES_FLAG],
     examples: [{ command: "virtx image delete base --yes", summary: "Without asking" }],
-    load: () => import("../run/image_delete.ts"),
+    load: () => import("../run/image/image_delete.ts"),
   },
   {
     path: ["image", "prune"],
@@ -64,7 +64,7 @@ export const IMAGE_COMMANDS: readonly Command[] = [
     description:
       "Interrupted commands, failures and dry runs leave them, so that you can resume. Images stay.",
     examples: [{ command: "virtx image prune", summary: "Free their space and quota" }],
-    load: () => import("../run/image_prune.ts"),
+    load: () => import("../run/image/image_prune.ts"),
   },
   {
     path: ["image", "catalogue", "set"],
@@ -77,7 +77,7 @@ export const IMAGE_COMMANDS: readonly Command[] = [
       command: "virtx image catalogue set https://images.linuxcontainers.org",
       summary: "The images of many distributions",
     }],
-    load: () => import("../run/image_catalogue_set.ts"),
+    load: () => import("../run/image/image_catalogue_set.ts"),
   },
   {
     path: ["image", "catalogue", "list"],
@@ -85,6 +85,6 @@ export const IMAGE_COMMANDS: readonly Command[] = [
     description: "image add NAME ALIAS --catalogue adds the newest version of one.",
     flags: [ARCH],
     examples: [{ command: "virtx image catalogue list", summary: "Those for x86" }],
-    load: () => import("../run/image_catalogue_list.ts"),
+    load: () => import("../run/image/image_catalogue_list.ts"),
   },
 ];

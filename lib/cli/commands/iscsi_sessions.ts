@@ -15,7 +15,7 @@ const HOSTS: Flag = {
 const EXAMPLE = "10.0.0.5 iqn.2026-01.com.example:disks";
 
 const load = (verb: "login" | "rescan" | "logout") => async () =>
-  (await import("../run/storage_iscsi_session.ts")).sessionCommand(verb);
+  (await import("../run/storage/storage_iscsi_session.ts")).sessionCommand(verb);
 
 export const ISCSI_SESSION_COMMANDS: readonly Command[] = [
   {

@@ -9,7 +9,7 @@ export const LEASE_COMMANDS: readonly Command[] = [
       "them, failing when it has stopped, and expired when it is dead: then any host can take them. A guest " +
       "that is off or paused holds none.",
     examples: [{ command: "virtx lease list", summary: "All leases, by VM" }],
-    load: () => import("../run/lease_list.ts"),
+    load: () => import("../run/storage/lease_list.ts"),
   },
   {
     path: ["lease", "break"],
@@ -37,6 +37,6 @@ export const LEASE_COMMANDS: readonly Command[] = [
         summary: "After you have cut the power of virt2",
       },
     ],
-    load: () => import("../run/lease_break.ts"),
+    load: () => import("../run/storage/lease_break.ts"),
   },
 ];

@@ -55,7 +55,7 @@ export const HOST_MAINTENANCE_COMMANDS: readonly Command[] = [
       command: "virtx host set virt1 --tags ssd,gpu --failure-domain rack1",
       summary: "Two settings at once",
     }],
-    load: () => import("../run/host_set.ts"),
+    load: () => import("../run/host/host_set.ts"),
   },
   {
     path: ["host", "drain"],
@@ -88,7 +88,7 @@ export const HOST_MAINTENANCE_COMMANDS: readonly Command[] = [
       { command: "virtx host drain virt2 --for upgrade --shutdown --yes", summary: "Leave no guest there" },
       { command: "virtx host drain virt2 --status", summary: "What has become of each VM" },
     ],
-    load: () => import("../run/host_drain.ts"),
+    load: () => import("../run/host/host_drain.ts"),
   },
   {
     path: ["host", "resume"],
@@ -100,7 +100,7 @@ export const HOST_MAINTENANCE_COMMANDS: readonly Command[] = [
     arguments: [HOST],
     flags: [{ name: "stay", summary: "Leave the VMs on their new hosts" }, NO_WAIT],
     examples: [{ command: "virtx host resume virt2", summary: "As it was before the drain" }],
-    load: () => import("../run/host_resume.ts"),
+    load: () => import("../run/host/host_resume.ts"),
   },
 ];
 
@@ -126,7 +126,7 @@ export const CLUSTER_MAINTENANCE_COMMANDS: readonly Command[] = [
       { command: "virtx cluster rebalance", summary: "What would be moved, and why" },
       { command: "virtx cluster rebalance --moves 3 --apply --yes", summary: "Move at most three VMs" },
     ],
-    load: () => import("../run/cluster_rebalance.ts"),
+    load: () => import("../run/cluster/cluster_rebalance.ts"),
   },
   {
     path: ["cluster", "reboot"],
@@ -141,7 +141,7 @@ export const CLUSTER_MAINTENANCE_COMMANDS: readonly Command[] = [
       command: "virtx cluster reboot --shutdown",
       summary: "After a new kernel was installed everywhere",
     }],
-    load: () => import("../run/cluster_reboot.ts"),
+    load: () => import("../run/cluster/cluster_reboot.ts"),
   },
 ];
 

@@ -51,10 +51,10 @@ const RULES: readonly Flag[] = [
 
 type Verb = "create" | "list" | "get" | "update" | "remove";
 const network = (name: Verb | "check"): Command["load"] => async () => ({
-  run: (await import("../run/network.ts"))[name],
+  run: (await import("../run/network/network.ts"))[name],
 });
 const firewall = (name: Verb): Command["load"] => async () => ({
-  run: (await import("../run/firewall.ts"))[name],
+  run: (await import("../run/network/firewall.ts"))[name],
 });
 
 export const NETWORK_COMMANDS: readonly Command[] = [

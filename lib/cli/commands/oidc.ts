@@ -37,7 +37,7 @@ export const OIDC_COMMANDS: readonly Command[] = [
         summary: "One administrator",
       },
     ],
-    load: () => import("../run/oidc_set.ts"),
+    load: () => import("../run/access/oidc_set.ts"),
   },
   {
     path: ["oidc", "group", "set"],
@@ -58,7 +58,7 @@ export const OIDC_COMMANDS: readonly Command[] = [
       command: "virtx oidc group set blue --selector custom.team=blue --max-vms 10",
       summary: "A team",
     }],
-    load: async () => ({ run: (await import("../run/oidc_group.ts")).set }),
+    load: async () => ({ run: (await import("../run/access/oidc_group.ts")).set }),
   },
   {
     path: ["oidc", "group", "remove"],
@@ -68,19 +68,19 @@ export const OIDC_COMMANDS: readonly Command[] = [
       command: "virtx oidc group remove blue",
       summary: "Its members lose that access within 5 s",
     }],
-    load: async () => ({ run: (await import("../run/oidc_group.ts")).remove }),
+    load: async () => ({ run: (await import("../run/access/oidc_group.ts")).remove }),
   },
   {
     path: ["oidc", "show"],
     summary: "Show the identity provider and its role mapping",
     examples: [{ command: "virtx oidc show", summary: "Where users log in" }],
-    load: () => import("../run/oidc_show.ts"),
+    load: () => import("../run/access/oidc_show.ts"),
   },
   {
     path: ["oidc", "remove"],
     summary: "Remove the identity provider",
     description: "Within 5 s all hosts reject its users and close their consoles.",
     examples: [{ command: "virtx oidc remove", summary: "Only API tokens remain valid" }],
-    load: () => import("../run/oidc_remove.ts"),
+    load: () => import("../run/access/oidc_remove.ts"),
   },
 ];

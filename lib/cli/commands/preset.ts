@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { PRESET_FLAGS } from "../../model/defaults.ts";
+import { PRESET_FLAGS } from "../../model/definition/defaults.ts";
 import type { Command } from "../core/command.ts";
 import { NEW_VM_FLAGS } from "./vm_definition.ts";
 

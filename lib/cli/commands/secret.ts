@@ -42,13 +42,13 @@ export const SECRET_COMMANDS: readonly Command[] = [
         summary: "For one target, from a file",
       },
     ],
-    load: () => import("../run/secret_set.ts"),
+    load: () => import("../run/access/secret_set.ts"),
   },
   {
     path: ["secret", "list"],
     summary: "List the secrets, without their values",
     examples: [{ command: "virtx secret list", summary: "What each is for, and which VMs use it" }],
-    load: () => import("../run/secret_list.ts"),
+    load: () => import("../run/access/secret_list.ts"),
   },
   {
     path: ["secret", "delete"],
@@ -57,6 +57,6 @@ export const SECRET_COMMANDS: readonly Command[] = [
     arguments: [{ name: "secret", summary: "Names", kind: "word", many: true }],
     flags: [{ name: "force", summary: "Even if VMs cannot start or migrate without it" }],
     examples: [{ command: "virtx secret delete san", summary: "The secret with the name san" }],
-    load: () => import("../run/secret_delete.ts"),
+    load: () => import("../run/access/secret_delete.ts"),
   },
 ];

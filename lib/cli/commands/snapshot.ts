@@ -11,7 +11,7 @@ export const SNAPSHOT_COMMANDS: readonly Command[] = [
     description: "A star marks the parent of the VM's current state.",
     arguments: [VM],
     examples: [{ command: "virtx snapshot list web1", summary: "The oldest first" }],
-    load: () => import("../run/snapshot_list.ts"),
+    load: () => import("../run/storage/snapshot_list.ts"),
   },
   {
     path: ["snapshot", "create"],
@@ -32,7 +32,7 @@ export const SNAPSHOT_COMMANDS: readonly Command[] = [
       ...WAIT_FLAGS,
     ],
     examples: [{ command: "virtx snapshot create web2 before-upgrade", summary: "Of its disks" }],
-    load: () => import("../run/snapshot_create.ts"),
+    load: () => import("../run/storage/snapshot_create.ts"),
   },
   {
     path: ["snapshot", "revert"],
@@ -46,7 +46,7 @@ export const SNAPSHOT_COMMANDS: readonly Command[] = [
     arguments: [VM, NAME],
     flags: [{ name: "no-start", summary: "Leave the VM off" }, YES_FLAG],
     examples: [{ command: "virtx snapshot revert web2 before-upgrade --yes", summary: "Without asking" }],
-    load: () => import("../run/snapshot_revert.ts"),
+    load: () => import("../run/storage/snapshot_revert.ts"),
   },
   {
     path: ["snapshot", "delete"],
@@ -58,7 +58,7 @@ export const SNAPSHOT_COMMANDS: readonly Command[] = [
     arguments: [VM, NAME],
     flags: [YES_FLAG, ...WAIT_FLAGS],
     examples: [{ command: "virtx snapshot delete web2 before-upgrade --yes", summary: "Without asking" }],
-    load: () => import("../run/snapshot_delete.ts"),
+    load: () => import("../run/storage/snapshot_delete.ts"),
   },
   {
     path: ["snapshot", "forget"],
@@ -69,6 +69,6 @@ export const SNAPSHOT_COMMANDS: readonly Command[] = [
     arguments: [VM],
     flags: [YES_FLAG],
     examples: [{ command: "virtx snapshot forget web2 --yes", summary: "Without asking" }],
-    load: () => import("../run/snapshot_forget.ts"),
+    load: () => import("../run/storage/snapshot_forget.ts"),
   },
 ];

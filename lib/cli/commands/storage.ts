@@ -30,7 +30,7 @@ export const STORAGE_COMMANDS: readonly Command[] = [
       { command: "virtx storage list", summary: "All pools" },
       { command: "virtx storage list --host virt1 -o json", summary: "What virt1 sees, for scripts" },
     ],
-    load: () => import("../run/storage_list.ts"),
+    load: () => import("../run/storage/storage_list.ts"),
   },
   {
     path: ["storage", "get"],
@@ -42,7 +42,7 @@ export const STORAGE_COMMANDS: readonly Command[] = [
       kind: "storage",
     }],
     examples: [{ command: "virtx storage get /vms", summary: "The storage that all hosts share" }],
-    load: () => import("../run/storage_get.ts"),
+    load: () => import("../run/storage/storage_get.ts"),
   },
   {
     path: ["storage", "add"],
@@ -77,7 +77,7 @@ export const STORAGE_COMMANDS: readonly Command[] = [
         summary: "Then --disk pool=san makes a volume",
       },
     ],
-    load: () => import("../run/storage_add.ts"),
+    load: () => import("../run/storage/storage_add.ts"),
   },
   {
     path: ["storage", "check"],
@@ -88,7 +88,7 @@ export const STORAGE_COMMANDS: readonly Command[] = [
       "4 KiB. The exit code is 0 only if all hosts say ok.",
     arguments: [{ name: "pool", summary: "Only this one", kind: "storage", optional: true }],
     examples: [{ command: "virtx storage check", summary: "All pools" }],
-    load: () => import("../run/storage_check.ts"),
+    load: () => import("../run/storage/storage_check.ts"),
   },
   {
     path: ["storage", "forget"],
@@ -102,7 +102,7 @@ export const STORAGE_COMMANDS: readonly Command[] = [
     arguments: [{ name: "pool", summary: "Its path or UUID", kind: "storage" }],
     flags: [{ name: "force", summary: "Even if some hosts do not respond" }],
     examples: [{ command: "virtx storage forget /vms/ds/fast", summary: "After its last umount" }],
-    load: () => import("../run/storage_forget.ts"),
+    load: () => import("../run/storage/storage_forget.ts"),
   },
   {
     path: ["storage", "delete"],
@@ -113,7 +113,7 @@ export const STORAGE_COMMANDS: readonly Command[] = [
     arguments: [{ name: "volume", summary: "POOL/NAME, or its path", kind: "word" }],
     flags: [YES_FLAG],
     examples: [{ command: "virtx storage delete san/web1.disk0 --yes", summary: "Its space is free again" }],
-    load: () => import("../run/storage_delete.ts"),
+    load: () => import("../run/storage/storage_delete.ts"),
   },
   {
     path: ["storage", "allow"],
@@ -131,7 +131,7 @@ export const STORAGE_COMMANDS: readonly Command[] = [
       { command: "virtx storage allow 'iscsi://10.0.0.5/*/*'", summary: "An iSCSI portal with all its LUNs" },
       { command: "virtx storage allow", summary: "What is allowed" },
     ],
-    load: () => import("../run/storage_allow.ts"),
+    load: () => import("../run/storage/storage_allow.ts"),
   },
   {
     path: ["storage", "forbid"],
@@ -139,7 +139,7 @@ export const STORAGE_COMMANDS: readonly Command[] = [
     description: "VMs that have such a LUN keep it, but do not migrate any more, and no other VM gets it.",
     arguments: [{ ...DEVICES, summary: "As virtx storage allow shows them" }],
     examples: [{ command: "virtx storage forbid '600a0980*'", summary: "No VM gets these any more" }],
-    load: () => import("../run/storage_forbid.ts"),
+    load: () => import("../run/storage/storage_forbid.ts"),
   },
   {
     path: ["storage", "offer"],
@@ -158,7 +158,7 @@ export const STORAGE_COMMANDS: readonly Command[] = [
       { command: "virtx storage offer '/vms/ds/*.iso'", summary: "Offer all ISOs" },
       { command: "virtx storage offer", summary: "List the offers" },
     ],
-    load: () => import("../run/storage_offer.ts"),
+    load: () => import("../run/storage/storage_offer.ts"),
   },
   {
     path: ["storage", "assign"],
@@ -171,7 +171,7 @@ export const STORAGE_COMMANDS: readonly Command[] = [
     arguments: [LUN, { name: "host", summary: "Name or UUID", kind: "host", optional: true }],
     flags: [{ name: "none", summary: "Name no host: the LUN stays where its VM is" }],
     examples: [{ command: "virtx storage assign 600a098038303053 virt2", summary: "Its VM may go to virt2" }],
-    load: () => import("../run/storage_assign.ts"),
+    load: () => import("../run/storage/storage_assign.ts"),
   },
   {
     path: ["storage", "fence"],
@@ -181,7 +181,7 @@ export const STORAGE_COMMANDS: readonly Command[] = [
       "was frozen while another one took its VM over. It is not for LUNs that guests share or reserve themselves.",
     arguments: [LUN, { name: "state", summary: "on or off", kind: "word", choices: ["on", "off"] }],
     examples: [{ command: "virtx storage fence 600a098038303053 on", summary: "Beside the lease" }],
-    load: () => import("../run/storage_fence.ts"),
+    load: () => import("../run/storage/storage_fence.ts"),
   },
   {
     path: ["storage", "wipe"],
@@ -208,7 +208,7 @@ export const STORAGE_COMMANDS: readonly Command[] = [
       command: "virtx storage wipe 600a098038303053 --rate 200MiB --yes",
       summary: "Write zeros, and leave time for others",
     }],
-    load: () => import("../run/storage_wipe.ts"),
+    load: () => import("../run/storage/storage_wipe.ts"),
   },
   {
     path: ["storage", "iscsi", "discover"],
@@ -221,7 +221,7 @@ export const STORAGE_COMMANDS: readonly Command[] = [
     arguments: [{ name: "portal", summary: "Its name or address, perhaps with a port", kind: "word" }],
     flags: [{ name: "host", value: "<host>", kind: "host", summary: "The host that logs in" }],
     examples: [{ command: "virtx storage iscsi discover 10.0.0.5", summary: "The LUNs of a storage system" }],
-    load: () => import("../run/storage_iscsi_discover.ts"),
+    load: () => import("../run/storage/storage_iscsi_discover.ts"),
   },
   ...ISCSI_SESSION_COMMANDS,
 ];

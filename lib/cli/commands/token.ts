@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { ROLES } from "../../model/principal.ts";
+import { ROLES } from "../../model/access/principal.ts";
 import type { Command, Flag } from "../core/command.ts";
 import { SELECTOR_FLAG } from "./common.ts";
 
@@ -79,13 +79,13 @@ export const TOKEN_COMMANDS: readonly Command[] = [
       },
       { command: "virtx token create ada > token", summary: "Into a file" },
     ],
-    load: () => import("../run/token_create.ts"),
+    load: () => import("../run/access/token_create.ts"),
   },
   {
     path: ["token", "list"],
     summary: "List the valid tokens",
     examples: [{ command: "virtx token list", summary: "Who has access, and until when" }],
-    load: () => import("../run/token_list.ts"),
+    load: () => import("../run/access/token_list.ts"),
   },
   {
     path: ["token", "revoke"],
@@ -93,6 +93,6 @@ export const TOKEN_COMMANDS: readonly Command[] = [
     description: "Within 5 s all hosts reject its users and close their consoles.",
     arguments: [{ name: "token", summary: "Names or ids", kind: "token", many: true }],
     examples: [{ command: "virtx token revoke ci", summary: "The token of ci" }],
-    load: () => import("../run/token_revoke.ts"),
+    load: () => import("../run/access/token_revoke.ts"),
   },
 ];

@@ -20,7 +20,7 @@ export const TRASH_COMMANDS: readonly Command[] = [
       { command: "virtx trash list", summary: "Everything, the oldest first" },
       { command: "virtx trash list -o json", summary: "For scripts" },
     ],
-    load: () => import("../run/trash_list.ts"),
+    load: () => import("../run/storage/trash_list.ts"),
   },
   {
     path: ["trash", "restore"],
@@ -39,7 +39,7 @@ export const TRASH_COMMANDS: readonly Command[] = [
       },
     ],
     examples: [{ command: "virtx trash restore web2", summary: "The VM and its disks" }],
-    load: () => import("../run/trash_restore.ts"),
+    load: () => import("../run/storage/trash_restore.ts"),
   },
   {
     path: ["trash", "empty"],
@@ -61,6 +61,6 @@ export const TRASH_COMMANDS: readonly Command[] = [
       { command: "virtx trash empty web2 --yes", summary: "The deleted disks of web2, without asking" },
       { command: "virtx trash empty --all --yes", summary: "Everything" },
     ],
-    load: () => import("../run/trash_empty.ts"),
+    load: () => import("../run/storage/trash_empty.ts"),
   },
 ];

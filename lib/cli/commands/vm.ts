@@ -56,7 +56,7 @@ const VM_VIEW_COMMANDS: readonly Command[] = [
       { command: "virtx vm list -o json", summary: "For scripts" },
       { command: "virtx vm list -o 'template={name} is {state} on {host}'", summary: "In your own format" },
     ],
-    load: () => import("../run/vm_list.ts"),
+    load: () => import("../run/vm/vm_list.ts"),
   },
   {
     path: ["vm", "inventory"],
@@ -66,7 +66,7 @@ const VM_VIEW_COMMANDS: readonly Command[] = [
       "ansible_host is the first address of the guest, if one is known. Ansible needs a script that " +
       "calls this command. The package has one: /usr/share/virtxd/ansible/inventory.sh.",
     examples: [{ command: "virtx vm inventory", summary: "What Ansible gets" }],
-    load: () => import("../run/vm_inventory.ts"),
+    load: () => import("../run/vm/vm_inventory.ts"),
   },
   {
     path: ["vm", "get"],
@@ -89,7 +89,7 @@ const VM_VIEW_COMMANDS: readonly Command[] = [
       { command: "virtx vm get web1 --state", summary: "Only its state" },
       { command: "virtx vm get web1 -o 'template={stats.memory_used} MiB'", summary: "One figure" },
     ],
-    load: () => import("../run/vm_get.ts"),
+    load: () => import("../run/vm/vm_get.ts"),
   },
   {
     path: ["vm", "watch"],
@@ -102,7 +102,7 @@ const VM_VIEW_COMMANDS: readonly Command[] = [
       { command: "virtx vm watch", summary: "All VMs" },
       { command: "virtx vm watch web1 db1", summary: "Two of them" },
     ],
-    load: () => import("../run/vm_watch.ts"),
+    load: () => import("../run/vm/vm_watch.ts"),
   },
   {
     path: ["vm", "top"],
@@ -126,7 +126,7 @@ const VM_VIEW_COMMANDS: readonly Command[] = [
       { command: "virtx vm top --sort disk", summary: "Which guest keeps the storage busy?" },
       { command: "virtx vm top web1", summary: "The last hour of web1" },
     ],
-    load: () => import("../run/vm_top.ts"),
+    load: () => import("../run/vm/vm_top.ts"),
   },
   {
     path: ["vm", "wait"],
@@ -145,7 +145,7 @@ const VM_VIEW_COMMANDS: readonly Command[] = [
     examples: [
       { command: "virtx vm wait web1 --for running --timeout 2m", summary: "Until it is running" },
     ],
-    load: () => import("../run/vm_wait.ts"),
+    load: () => import("../run/vm/vm_wait.ts"),
   },
   {
     path: ["vm", "log"],
@@ -154,7 +154,7 @@ const VM_VIEW_COMMANDS: readonly Command[] = [
     arguments: [VM],
     flags: [{ name: "limit", value: "<number>", summary: "The maximum number" }],
     examples: [{ command: "virtx vm log web1", summary: "What was done with web1, and with which result" }],
-    load: () => import("../run/vm_log.ts"),
+    load: () => import("../run/vm/vm_log.ts"),
   },
 ];
 

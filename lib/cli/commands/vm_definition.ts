@@ -250,7 +250,7 @@ export const VM_DEFINITION_COMMANDS: readonly Command[] = [
         summary: "A file with two changes; show only what would be created",
       },
     ],
-    load: () => import("../run/vm_create.ts"),
+    load: () => import("../run/vm/vm_create.ts"),
   },
   {
     path: ["vm", "clone"],
@@ -270,7 +270,7 @@ export const VM_DEFINITION_COMMANDS: readonly Command[] = [
       ...WAIT_FLAGS,
     ],
     examples: [{ command: "virtx vm clone web2 web6 --memory 512MiB", summary: "A copy with other memory" }],
-    load: () => import("../run/vm_clone.ts"),
+    load: () => import("../run/vm/vm_clone.ts"),
   },
   {
     path: ["vm", "template"],
@@ -283,7 +283,7 @@ export const VM_DEFINITION_COMMANDS: readonly Command[] = [
     arguments: [VM, { name: "name", summary: "The name of the template", kind: "word" }],
     flags: WAIT_FLAGS,
     examples: [{ command: "virtx vm template web2 web", summary: "Then: vm create --template web --linked" }],
-    load: () => import("../run/vm_template.ts"),
+    load: () => import("../run/vm/vm_template.ts"),
   },
   {
     path: ["vm", "backup"],
@@ -307,7 +307,7 @@ export const VM_DEFINITION_COMMANDS: readonly Command[] = [
       ...WAIT_FLAGS,
     ],
     examples: [{ command: "virtx vm backup web2", summary: "Into the main pool" }],
-    load: () => import("../run/vm_backup.ts"),
+    load: () => import("../run/vm/vm_backup.ts"),
   },
   {
     path: ["vm", "move-disk"],
@@ -326,7 +326,7 @@ export const VM_DEFINITION_COMMANDS: readonly Command[] = [
       command: "virtx vm move-disk web2 disk0.qcow2 /vms/ds/web2/root.raw",
       summary: "Another name and another format",
     }],
-    load: () => import("../run/vm_move_disk.ts"),
+    load: () => import("../run/vm/vm_move_disk.ts"),
   },
   {
     path: ["vm", "disks"],
@@ -335,7 +335,7 @@ export const VM_DEFINITION_COMMANDS: readonly Command[] = [
     arguments: [VMS],
     flags: [SELECTOR_FLAG],
     examples: [{ command: "virtx vm disks", summary: "What fills the storage?" }],
-    load: () => import("../run/vm_disks.ts"),
+    load: () => import("../run/vm/vm_disks.ts"),
   },
   {
     path: ["vm", "sparsify"],
@@ -348,7 +348,7 @@ export const VM_DEFINITION_COMMANDS: readonly Command[] = [
     arguments: [VMS],
     flags: [SELECTOR_FLAG, ...WAIT_FLAGS],
     examples: [{ command: "virtx vm sparsify web2", summary: "After an import, for example" }],
-    load: () => import("../run/vm_sparsify.ts"),
+    load: () => import("../run/vm/vm_sparsify.ts"),
   },
   {
     path: ["vm", "import"],
@@ -399,7 +399,7 @@ export const VM_DEFINITION_COMMANDS: readonly Command[] = [
         summary: "What would a copy of the VM in old1.xml be like?",
       },
     ],
-    load: () => import("../run/vm_import.ts"),
+    load: () => import("../run/vm/vm_import.ts"),
   },
   {
     path: ["vm", "export-ova"],
@@ -411,7 +411,7 @@ export const VM_DEFINITION_COMMANDS: readonly Command[] = [
       command: "virtx vm export-ova web2 /vms/ds/web2.ova",
       summary: "For another cluster or product",
     }],
-    load: () => import("../run/vm_export_ova.ts"),
+    load: () => import("../run/vm/vm_export_ova.ts"),
   },
   {
     path: ["vm", "import-ova"],
@@ -447,7 +447,7 @@ export const VM_DEFINITION_COMMANDS: readonly Command[] = [
       command: "virtx vm import-ova /vms/ds/web2.ova --name web7 --net bridge=br0",
       summary: "With a name and a network of ours",
     }],
-    load: () => import("../run/vm_import_ova.ts"),
+    load: () => import("../run/vm/vm_import_ova.ts"),
   },
   {
     path: ["vm", "update"],
@@ -479,7 +479,7 @@ export const VM_DEFINITION_COMMANDS: readonly Command[] = [
       },
       { command: "virtx vm update web2 --memory 512MiB --custom owner=web", summary: "Change it" },
     ],
-    load: () => import("../run/vm_update.ts"),
+    load: () => import("../run/vm/vm_update.ts"),
   },
   {
     path: ["vm", "edit"],
@@ -503,7 +503,7 @@ export const VM_DEFINITION_COMMANDS: readonly Command[] = [
       YES_FLAG,
     ],
     examples: [{ command: "EDITOR=nano virtx vm edit web2", summary: "Edit web2 with nano" }],
-    load: () => import("../run/vm_edit.ts"),
+    load: () => import("../run/vm/vm_edit.ts"),
   },
   {
     path: ["vm", "modernize"],
@@ -520,7 +520,7 @@ export const VM_DEFINITION_COMMANDS: readonly Command[] = [
       { command: "virtx vm modernize web1 --dry-run", summary: "What would be done?" },
       { command: "virtx vm modernize web1", summary: "Do it" },
     ],
-    load: () => import("../run/vm_modernize.ts"),
+    load: () => import("../run/vm/vm_modernize.ts"),
   },
   {
     path: ["vm", "export"],
@@ -542,7 +542,7 @@ export const VM_DEFINITION_COMMANDS: readonly Command[] = [
       { command: "virtx vm export web1 > web1.yaml", summary: "Save it to a file" },
       { command: "virtx vm export web1 --format toml", summary: "As TOML" },
     ],
-    load: () => import("../run/vm_export.ts"),
+    load: () => import("../run/vm/vm_export.ts"),
   },
   {
     path: ["vm", "delete"],
@@ -577,7 +577,7 @@ export const VM_DEFINITION_COMMANDS: readonly Command[] = [
         summary: "Show which VMs would be deleted",
       },
     ],
-    load: () => import("../run/vm_delete.ts"),
+    load: () => import("../run/vm/vm_delete.ts"),
   },
   {
     path: ["vm", "register"],
@@ -603,6 +603,6 @@ export const VM_DEFINITION_COMMANDS: readonly Command[] = [
         summary: "Repair web1 on virt1, or let virt1 take it over",
       },
     ],
-    load: () => import("../run/vm_register.ts"),
+    load: () => import("../run/vm/vm_register.ts"),
   },
 ];

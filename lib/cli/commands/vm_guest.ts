@@ -37,7 +37,7 @@ export const VM_GUEST_COMMANDS: readonly Command[] = [
       },
     ],
     examples: [{ command: "virtx vm ssh web1 --user root -- uptime", summary: "Run one command in web1" }],
-    load: () => import("../run/vm_ssh.ts"),
+    load: () => import("../run/vm/vm_ssh.ts"),
   },
   {
     path: ["vm", "guest", "get"],
@@ -47,7 +47,7 @@ export const VM_GUEST_COMMANDS: readonly Command[] = [
       "seen. Whoever controls the guest decides what it reports.",
     arguments: [VM],
     examples: [{ command: "virtx vm guest get web1", summary: "Query the guest agent of web1" }],
-    load: () => import("../run/vm_guest_get.ts"),
+    load: () => import("../run/vm/vm_guest_get.ts"),
   },
   {
     path: ["vm", "guest", "password"],
@@ -63,7 +63,7 @@ export const VM_GUEST_COMMANDS: readonly Command[] = [
       summary: "Read it from this file",
     }],
     examples: [{ command: "virtx vm guest password web1 --user root", summary: "Get back into web1" }],
-    load: () => import("../run/vm_guest_password.ts"),
+    load: () => import("../run/vm/vm_guest_password.ts"),
   },
   {
     path: ["vm", "guest", "ssh-key"],
@@ -75,7 +75,7 @@ export const VM_GUEST_COMMANDS: readonly Command[] = [
       command: "virtx vm guest ssh-key web1 ~/.ssh/id_ed25519.pub",
       summary: "Let yourself in",
     }],
-    load: () => import("../run/vm_guest_ssh_key.ts"),
+    load: () => import("../run/vm/vm_guest_ssh_key.ts"),
   },
   {
     path: ["vm", "guest", "set-time"],
@@ -83,7 +83,7 @@ export const VM_GUEST_COMMANDS: readonly Command[] = [
     description: `A guest's clock is behind after a long pause. ${NEEDS_AGENT}`,
     arguments: [VM],
     examples: [{ command: "virtx vm guest set-time web1", summary: "After web1 was paused" }],
-    load: () => import("../run/vm_guest_set_time.ts"),
+    load: () => import("../run/vm/vm_guest_set_time.ts"),
   },
   {
     path: ["vm", "guest", "trim"],
@@ -91,6 +91,6 @@ export const VM_GUEST_COMMANDS: readonly Command[] = [
     description: `This only works for disks with discard=yes. ${NEEDS_AGENT}`,
     arguments: [VM],
     examples: [{ command: "virtx vm guest trim web1", summary: "After much was deleted in web1" }],
-    load: () => import("../run/vm_guest_trim.ts"),
+    load: () => import("../run/vm/vm_guest_trim.ts"),
   },
 ];

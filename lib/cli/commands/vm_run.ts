@@ -55,7 +55,7 @@ export const VM_RUN_COMMANDS: readonly Command[] = [
       },
       { command: "virtx vm start web2 --user-data user-data.yaml", summary: "With a cloud-init file" },
     ],
-    load: () => import("../run/vm_start.ts"),
+    load: () => import("../run/vm/vm_start.ts"),
   },
   {
     path: ["vm", "stop"],
@@ -85,7 +85,7 @@ export const VM_RUN_COMMANDS: readonly Command[] = [
       { command: "virtx vm stop web1 web2 --timeout 60s", summary: "Wait for at most one minute" },
       { command: "virtx vm stop web1 --force", summary: "Without asking the guest" },
     ],
-    load: () => import("../run/vm_stop.ts"),
+    load: () => import("../run/vm/vm_stop.ts"),
   },
   {
     path: ["vm", "restart"],
@@ -107,7 +107,7 @@ export const VM_RUN_COMMANDS: readonly Command[] = [
       },
       { command: "virtx vm restart web1 --force", summary: "Without asking the guest" },
     ],
-    load: () => import("../run/vm_restart.ts"),
+    load: () => import("../run/vm/vm_restart.ts"),
   },
   {
     path: ["vm", "kill"],
@@ -116,7 +116,7 @@ export const VM_RUN_COMMANDS: readonly Command[] = [
     arguments: [VMS],
     flags: [...BULK, YES_FLAG],
     examples: [{ command: "virtx vm kill web1 --yes", summary: "Stop web1 now" }],
-    load: () => import("../run/vm_kill.ts"),
+    load: () => import("../run/vm/vm_kill.ts"),
   },
   {
     path: ["vm", "dump"],
@@ -128,7 +128,7 @@ export const VM_RUN_COMMANDS: readonly Command[] = [
     arguments: [VM],
     flags: WAIT_FLAGS,
     examples: [{ command: "virtx vm dump web1", summary: "Before you reset a guest that hangs" }],
-    load: () => import("../run/vm_dump.ts"),
+    load: () => import("../run/vm/vm_dump.ts"),
   },
   {
     path: ["vm", "reset"],
@@ -145,7 +145,7 @@ export const VM_RUN_COMMANDS: readonly Command[] = [
       YES_FLAG,
     ],
     examples: [{ command: "virtx vm reset web1 --yes", summary: "web1 boots again now" }],
-    load: () => import("../run/vm_reset.ts"),
+    load: () => import("../run/vm/vm_reset.ts"),
   },
   {
     path: ["vm", "send-key"],
@@ -157,7 +157,7 @@ export const VM_RUN_COMMANDS: readonly Command[] = [
       many: true,
     }],
     examples: [{ command: "virtx vm send-key web1 ctrl-alt-f2", summary: "Show its second terminal" }],
-    load: () => import("../run/vm_send_key.ts"),
+    load: () => import("../run/vm/vm_send_key.ts"),
   },
   {
     path: ["vm", "pause"],
@@ -166,7 +166,7 @@ export const VM_RUN_COMMANDS: readonly Command[] = [
     arguments: [VMS],
     flags: BULK,
     examples: [{ command: "virtx vm pause web1", summary: "Pause web1" }],
-    load: () => import("../run/vm_pause.ts"),
+    load: () => import("../run/vm/vm_pause.ts"),
   },
   {
     path: ["vm", "resume"],
@@ -174,7 +174,7 @@ export const VM_RUN_COMMANDS: readonly Command[] = [
     arguments: [VMS],
     flags: BULK,
     examples: [{ command: "virtx vm resume web1", summary: "Resume web1" }],
-    load: () => import("../run/vm_resume.ts"),
+    load: () => import("../run/vm/vm_resume.ts"),
   },
   {
     path: ["vm", "rescan"],
@@ -184,7 +184,7 @@ export const VM_RUN_COMMANDS: readonly Command[] = [
       "whose new size the host's kernel knows. The guest then has to enlarge its partitions and file systems.",
     arguments: [VM],
     examples: [{ command: "virtx vm rescan db1", summary: "db1 sees the present size of its LUNs" }],
-    load: () => import("../run/vm_rescan.ts"),
+    load: () => import("../run/vm/vm_rescan.ts"),
   },
   {
     path: ["vm", "migrate"],
@@ -236,7 +236,7 @@ export const VM_RUN_COMMANDS: readonly Command[] = [
         summary: "Migrate every VM off virt1",
       },
     ],
-    load: () => import("../run/vm_migrate.ts"),
+    load: () => import("../run/vm/vm_migrate.ts"),
   },
   {
     path: ["vm", "console"],
@@ -268,7 +268,7 @@ export const VM_RUN_COMMANDS: readonly Command[] = [
       { command: "virtx vm console web1 --force", summary: "Take it over from its current user" },
       { command: "virtx vm console web1 --log", summary: "Read its boot messages afterwards" },
     ],
-    load: () => import("../run/vm_console.ts"),
+    load: () => import("../run/vm/vm_console.ts"),
   },
   {
     path: ["vm", "screen"],
@@ -283,13 +283,13 @@ export const VM_RUN_COMMANDS: readonly Command[] = [
       { name: "view-only", summary: "Keys and pointer do not reach the guest" },
     ],
     examples: [{ command: "virtx vm screen web1 --port 5901", summary: "Then run: vncviewer localhost:1" }],
-    load: () => import("../run/vm_screen.ts"),
+    load: () => import("../run/vm/vm_screen.ts"),
   },
   {
     path: ["vm", "screenshot"],
     summary: "Save a screenshot of a VM",
     arguments: [VM, { name: "file", summary: "A new PNG file, or - for standard output", kind: "file" }],
     examples: [{ command: "virtx vm screenshot web1 web1.png", summary: "See why web1 does not boot" }],
-    load: () => import("../run/vm_screenshot.ts"),
+    load: () => import("../run/vm/vm_screenshot.ts"),
   },
 ];

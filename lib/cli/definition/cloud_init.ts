@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { gatewaysOf, staticAddresses } from "../../model/cloud_init.ts";
-import { normaliseCloudInit } from "../../model/normalise.ts";
+import { gatewaysOf, staticAddresses } from "../../model/definition/cloud_init.ts";
+import { normaliseCloudInit } from "../../model/definition/normalise.ts";
 import type { CloudInit } from "../../model/vm.ts";
 import type { Field } from "./field.ts";
 

@@ -1,11 +1,11 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { hostFileProblem, inNetworkPool, needsLease, supports } from "../../model/disk_ref.ts";
+import { hostFileProblem, inNetworkPool, needsLease, supports } from "../../model/storage/disk_ref.ts";
 import { DiskManagement, DiskProvisioning } from "../../model/enums.ts";
 import { VirtxError } from "../../model/error.ts";
 import { networkAddress } from "../../model/network_pool.ts";
 import { IMAGES_ROOT, isBelow } from "../../model/paths.ts";
 import { allDisks, type CloudInit, type Disk, isWritten, type Vmdef } from "../../model/vm.ts";
-import { isVolume, volumeAt, volumePoolPath } from "../../model/volume.ts";
+import { isVolume, volumeAt, volumePoolPath } from "../../model/storage/volume.ts";
 import { given } from "../../std/given.ts";
 import { unlessEmpty } from "./cloud_init.ts";
 import { newPath } from "./disks.ts";

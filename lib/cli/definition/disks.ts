@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { inNetworkPool, needsLease, supports } from "../../model/disk_ref.ts";
+import { inNetworkPool, needsLease, supports } from "../../model/storage/disk_ref.ts";
 import { DiskBus, DiskDevice, DiskManagement, DiskProvisioning } from "../../model/enums.ts";
 import { AIO_MODES, DISK_CACHES } from "../../model/hardware.ts";
-import { normaliseIscsi } from "../../model/iscsi.ts";
+import { normaliseIscsi } from "../../model/storage/iscsi.ts";
 import { DISK_MAX_MIB, DISK_RATE_MAX } from "../../model/limits.ts";
 import { IMAGES_ROOT, isBelow, SEEDS_ROOT, SHARED_ROOT } from "../../model/paths.ts";
 import type { Disk } from "../../model/vm.ts";
-import { isVolume, volumeName } from "../../model/volume.ts";
+import { isVolume, volumeName } from "../../model/storage/volume.ts";
 import { given as givenOf } from "../../std/given.ts";
 import { readChoice } from "./choices.ts";
 import type { Field } from "./field.ts";

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { DiskDevice, DiskManagement, DiskProvisioning } from "../../model/enums.ts";
-import { IMAGE_FIELD } from "../../model/image.ts";
+import { IMAGE_FIELD } from "../../model/storage/image.ts";
 import { isBelow } from "../../model/paths.ts";
-import { matchDevices } from "../../model/same_devices.ts";
-import { withKeptSettings } from "../../model/settings.ts";
+import { matchDevices } from "../../model/definition/same_devices.ts";
+import { withKeptSettings } from "../../model/definition/settings.ts";
 import { STACK_FIELD } from "../../model/stack.ts";
 import { allDisks, type Disk, type Net, ownsStorage, type Vmdef } from "../../model/vm.ts";
 import { withOwnIdentity } from "./copy.ts";

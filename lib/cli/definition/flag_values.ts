@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { inNetworkPool } from "../../model/disk_ref.ts";
-import { isIscsi } from "../../model/iscsi.ts";
+import { inNetworkPool } from "../../model/storage/disk_ref.ts";
+import { isIscsi } from "../../model/storage/iscsi.ts";
 import { NETWORK_NAME } from "../../model/network.ts";
 import type { Issues } from "../../model/rules.ts";
 

@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { DiskDevice, Firmware } from "../../model/enums.ts";
 import { VirtxError } from "../../model/error.ts";
-import { IMAGE_FIELD, imageNameProblem, isoPath } from "../../model/image.ts";
+import { IMAGE_FIELD, imageNameProblem, isoPath } from "../../model/storage/image.ts";
 import { MEMORY_MAX_MIB } from "../../model/limits.ts";
 import { networkOf } from "../../model/network.ts";
-import { normaliseCloudInit } from "../../model/normalise.ts";
+import { normaliseCloudInit } from "../../model/definition/normalise.ts";
 import { Issues } from "../../model/rules.ts";
 import { didYouMean } from "../../model/suggest.ts";
 import {

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { FieldIssue } from "../../model/error.ts";
-import { isImportedCd } from "../../model/ova.ts";
+import { isImportedCd } from "../../model/storage/ova.ts";
 import { allDisks, isProvisioned, namedDisks, ownsStorage, type Vmdef } from "../../model/vm.ts";
 
 const ATTEMPTS_MAX = 32;

@@ -9,7 +9,7 @@ import {
   SMBIOS_FIELDS,
   VIDEO_MODELS,
 } from "../../model/hardware.ts";
-import { normaliseHardware } from "../../model/normalise.ts";
+import { normaliseHardware } from "../../model/definition/normalise.ts";
 import type { Issues } from "../../model/rules.ts";
 import { formatSize } from "../output/units.ts";
 import { readChoice } from "./choices.ts";

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { enumName, NetModel } from "../../model/enums.ts";
 import { VirtxError } from "../../model/error.ts";
-import { type ImportedNic, nicWarning, type OvaProposal } from "../../model/ova.ts";
+import { type ImportedNic, nicWarning, type OvaProposal } from "../../model/storage/ova.ts";
 import { IMAGES_ROOT } from "../../model/paths.ts";
 import { Issues } from "../../model/rules.ts";
 import { allDisks, type Vmdef } from "../../model/vm.ts";

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { DiskBus, DiskDevice, DiskManagement, DiskProvisioning } from "../../model/enums.ts";
 import { VirtxError } from "../../model/error.ts";
-import { ENVIRONMENT_CD, type OvaProposal, type OvfProperty, sourceIn } from "../../model/ova.ts";
+import { ENVIRONMENT_CD, type OvaProposal, type OvfProperty, sourceIn } from "../../model/storage/ova.ts";
 import { Issues } from "../../model/rules.ts";
 import type { Disk, VmCreateOptions, Vmdef } from "../../model/vm.ts";
 

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { normaliseVmdef } from "../../model/normalise.ts";
+import { normaliseVmdef } from "../../model/definition/normalise.ts";
 import { type DefinitionFlags, definitionFromFlags } from "./flags.ts";
 
 /** What a preset may leave to each VM. */

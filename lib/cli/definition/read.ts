@@ -3,7 +3,7 @@ import { Firmware } from "../../model/enums.ts";
 import { type FieldIssue, VirtxError } from "../../model/error.ts";
 import { MEMORY_MAX_MIB } from "../../model/limits.ts";
 import { Issues } from "../../model/rules.ts";
-import { validateVmdef } from "../../model/validate.ts";
+import { validateVmdef } from "../../model/definition/validate.ts";
 import type { Vmdef } from "../../model/vm.ts";
 import { given as givenOf } from "../../std/given.ts";
 import { readChoices } from "./choices.ts";

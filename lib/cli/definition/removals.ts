@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /** What a definition file takes away from a VM by leaving it out. */
 import { DiskDevice } from "../../model/enums.ts";
-import { matchDisks, matchNets } from "../../model/same_devices.ts";
+import { matchDisks, matchNets } from "../../model/definition/same_devices.ts";
 import { allDisks, type Net, ownsStorage, type Vmdef } from "../../model/vm.ts";
 import type { DefinitionFlags } from "./flags.ts";
 

@@ -1,14 +1,14 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /** The definitions that bring back what a backup or a template has. */
 import type { BackupDisk } from "../../model/api.gen.ts";
-import type { Backup } from "../../model/backup.ts";
-import { inNetworkPool, supports } from "../../model/disk_ref.ts";
+import type { Backup } from "../../model/storage/backup.ts";
+import { inNetworkPool, supports } from "../../model/storage/disk_ref.ts";
 import { DiskDevice, DiskManagement, DiskProvisioning } from "../../model/enums.ts";
 import { VirtxError } from "../../model/error.ts";
-import { type Image, IMAGE_FIELD } from "../../model/image.ts";
+import { type Image, IMAGE_FIELD } from "../../model/storage/image.ts";
 import { SHARED_ROOT } from "../../model/paths.ts";
 import { allDisks, type Disk, isWritten, type Vmdef } from "../../model/vm.ts";
-import { volumeName } from "../../model/volume.ts";
+import { volumeName } from "../../model/storage/volume.ts";
 import { shared, withOwnIdentity } from "./copy.ts";
 import { completeDisk, directoryIn, newPath } from "./disks.ts";
 

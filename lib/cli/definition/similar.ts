@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { needsLease, supports } from "../../model/disk_ref.ts";
+import { needsLease, supports } from "../../model/storage/disk_ref.ts";
 import { DiskDevice, DiskManagement } from "../../model/enums.ts";
-import { IMAGE_FIELD } from "../../model/image.ts";
-import { isKeptNet } from "../../model/kept.ts";
+import { IMAGE_FIELD } from "../../model/storage/image.ts";
+import { isKeptNet } from "../../model/definition/kept.ts";
 import { allDisks, type Disk, isWritten, vcpus, type Vmdef } from "../../model/vm.ts";
-import { isVolume } from "../../model/volume.ts";
+import { isVolume } from "../../model/storage/volume.ts";
 import { copyDefinition } from "./copy.ts";
 import { definitionFromFlags } from "./flags.ts";
 

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { CapacityPlan } from "../../model/api.gen.ts";
-import type { AddedVms } from "../../model/capacity.ts";
+import type { AddedVms } from "../../model/cluster/capacity.ts";
 import { VirtxError } from "../../model/error.ts";
 import type { Context } from "../core/command.ts";
 import { ExitCode } from "../core/exit_code.ts";

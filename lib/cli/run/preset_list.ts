@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import type { Preset } from "../../model/defaults.ts";
+import type { Preset } from "../../model/definition/defaults.ts";
 import type { Context } from "../core/command.ts";
 import { ExitCode } from "../core/exit_code.ts";
 import { isForPeople } from "../output/format.ts";

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { PRESET_FLAGS } from "../../model/defaults.ts";
+import { PRESET_FLAGS } from "../../model/definition/defaults.ts";
 import { definitionFlags } from "../changes/definition_input.ts";
 import type { Context } from "../core/command.ts";
 import { ExitCode } from "../core/exit_code.ts";

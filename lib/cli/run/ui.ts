@@ -2,7 +2,7 @@
 import type { Cluster } from "../../client/cluster.ts";
 import { parseEndpoint } from "../../client/endpoint.ts";
 import { VirtxError } from "../../model/error.ts";
-import { ANYONE, LOCAL_USER } from "../../model/principal.ts";
+import { ANYONE, LOCAL_USER } from "../../model/access/principal.ts";
 import type { Context } from "../core/command.ts";
 import { ExitCode } from "../core/exit_code.ts";
 import type { Input } from "../core/input.ts";

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { CLUSTER_PROTOCOL, RECORD_FORMATS, STORAGE_FORMAT } from "../../model/versions.ts";
+import { CLUSTER_PROTOCOL, RECORD_FORMATS, STORAGE_FORMAT } from "../../model/cluster/versions.ts";
 import type { Context } from "../core/command.ts";
 import { ExitCode } from "../core/exit_code.ts";
 

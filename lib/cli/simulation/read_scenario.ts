@@ -11,7 +11,7 @@ import {
   VM_EVENTS,
 } from "../../ha/simulate/scenario.ts";
 import { VirtxError } from "../../model/error.ts";
-import { DEFAULT_HA_POLICY } from "../../model/ha_record.ts";
+import { DEFAULT_HA_POLICY } from "../../model/cluster/ha_record.ts";
 import { MEMORY_MAX_MIB } from "../../model/limits.ts";
 import { LABEL, LABEL_RULE, NO_RULES } from "../../model/placement_rules.ts";
 import { Issues } from "../../model/rules.ts";

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { CapacityPlan, RebalancingMove } from "../../model/api.gen.ts";
-import type { HomelessVm } from "../../model/capacity.ts";
-import type { HostSettings } from "../../model/host_settings.ts";
+import type { HomelessVm } from "../../model/cluster/capacity.ts";
+import type { HostSettings } from "../../model/cluster/host_settings.ts";
 import { listed } from "../../std/listed.ts";
 import type { DetailLine } from "../output/details.ts";
 import { age, amount, counted, instantOrNull, percent } from "../output/human.ts";

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import type { FenceDevice } from "../../model/fence.ts";
+import type { FenceDevice } from "../../model/cluster/fence.ts";
 import type { View } from "../output/printer.ts";
 
 /** Fence devices as `host fence list` prints them. `name` is that of the host. */

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { HaFreeze, HaStatus, HaVm } from "../../model/api.gen.ts";
-import type { HaState } from "../../model/ha.ts";
+import type { HaState } from "../../model/cluster/ha.ts";
 import type { Style } from "../output/colours.ts";
 import { type DetailLine, type DetailSection, INDENT, renderDetails } from "../output/details.ts";
 import { age, instant, instantOrNull, span } from "../output/human.ts";

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { HostItem } from "../../client/hosts.ts";
 import { hostStateText, hostStateWord, hostVersionText } from "../../client/words.ts";
-import type { HostSettings } from "../../model/host_settings.ts";
+import type { HostSettings } from "../../model/cluster/host_settings.ts";
 import { vcpus } from "../../model/vm.ts";
 import { age, amount, instantOrNull } from "../output/human.ts";
 import type { View } from "../output/printer.ts";

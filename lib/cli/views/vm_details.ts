@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import type { Backup } from "../../model/backup.ts";
+import type { Backup } from "../../model/storage/backup.ts";
 import type { VmDetails } from "../../client/vms.ts";
 import { operationWord, runstateWord } from "../../client/words.ts";
 import type { HaVm } from "../../model/api.gen.ts";
@@ -13,7 +13,7 @@ import {
   NetModel,
   NetType,
 } from "../../model/enums.ts";
-import { isKeptDisk, isKeptNet, kindOfNet } from "../../model/kept.ts";
+import { isKeptDisk, isKeptNet, kindOfNet } from "../../model/definition/kept.ts";
 import type { Operation } from "../../model/operation.ts";
 import { WATCHDOG_TEXTS } from "../../model/guest_watchdog.ts";
 import { IO_ERROR_POLICY_TEXTS } from "../../model/io_error_policy.ts";

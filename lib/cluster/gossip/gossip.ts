@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { Clock } from "../../std/clock.ts";
 import { Runstate } from "../../model/enums.ts";
-import type { Host } from "../../model/host.ts";
+import type { Host } from "../../model/cluster/host.ts";
 import type { Logger } from "../../diagnostics/log.ts";
 import type { Budget } from "./budget.ts";
 import type { HostReport } from "../../wire/host_report.ts";

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { Hostresource } from "../../model/api.gen.ts";
 import type { HostState } from "../../model/enums.ts";
-import type { Host } from "../../model/host.ts";
+import type { Host } from "../../model/cluster/host.ts";
 import type { HostInfo } from "../../wire/records.ts";
 
 const UNKNOWN: Hostresource = {

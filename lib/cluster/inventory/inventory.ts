@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { HostCondition } from "../../model/api.gen.ts";
 import { HostState } from "../../model/enums.ts";
-import type { Host } from "../../model/host.ts";
-import { hidesVms } from "../../model/host_condition.ts";
+import type { Host } from "../../model/cluster/host.ts";
+import { hidesVms } from "../../model/cluster/host_condition.ts";
 import type { VmInfo } from "../../model/vm.ts";
 import { type ClaimSource, compareClaims, isSettled, toVmEntry, toVmInfo, type VmEntry } from "./claims.ts";
 import { deepFreeze } from "../../std/freeze.ts";

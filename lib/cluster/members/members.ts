@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { HostState } from "../../model/enums.ts";
 import type { Logger } from "../../diagnostics/log.ts";
-import type { ToldStorage } from "../../model/told_storage.ts";
+import type { ToldStorage } from "../../model/storage/told_storage.ts";
 import { isUuid } from "../../model/uuid.ts";
-import { CLUSTER_PROTOCOL } from "../../model/versions.ts";
+import { CLUSTER_PROTOCOL } from "../../model/cluster/versions.ts";
 import type { Member, Peer } from "./ports.ts";
 
 /** The tags of a host's Serf agent. The prototype only sets `uuid`. */

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { Clock } from "../../std/clock.ts";
 import { Runstate } from "../../model/enums.ts";
-import type { Host } from "../../model/host.ts";
+import type { Host } from "../../model/cluster/host.ts";
 import { HOST_VMS_MAX } from "../../model/limits.ts";
 import type { Logger } from "../../diagnostics/log.ts";
 import type { VmInfo } from "../../model/vm.ts";

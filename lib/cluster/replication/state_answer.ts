@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import type { Host } from "../../model/host.ts";
+import type { Host } from "../../model/cluster/host.ts";
 import type { VmInfo } from "../../model/vm.ts";
 import type { OriginState, Want } from "../../wire/origins.ts";
 import type { HostReport } from "../../wire/host_report.ts";

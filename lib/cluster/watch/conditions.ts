@@ -2,7 +2,7 @@
 import type { HostCondition } from "../../model/api.gen.ts";
 import { type Clock, dayOf } from "../../std/clock.ts";
 import { HostState } from "../../model/enums.ts";
-import { HOST_PARTS, type HostFault, type HostPart, virtxdAway } from "../../model/host_condition.ts";
+import { HOST_PARTS, type HostFault, type HostPart, virtxdAway } from "../../model/cluster/host_condition.ts";
 import { type HostReport, isSameReport, NO_FAULTS } from "../../wire/host_report.ts";
 import type { Inventory } from "../inventory/inventory.ts";
 import type { HostMember, Members } from "../members/members.ts";

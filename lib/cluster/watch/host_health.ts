@@ -2,7 +2,7 @@
 import type { Logger } from "../../diagnostics/log.ts";
 import type { HostCondition } from "../../model/api.gen.ts";
 import { HostState } from "../../model/enums.ts";
-import type { HostFault } from "../../model/host_condition.ts";
+import type { HostFault } from "../../model/cluster/host_condition.ts";
 import type { Clock } from "../../std/clock.ts";
 import type { Random, Timers } from "../../std/timers.ts";
 import type { HostReport } from "../../wire/host_report.ts";

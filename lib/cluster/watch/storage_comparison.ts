@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { Health } from "../../diagnostics/health.ts";
 import type { Logger } from "../../diagnostics/log.ts";
-import type { ToldStorage } from "../../model/told_storage.ts";
+import type { ToldStorage } from "../../model/storage/told_storage.ts";
 
 /** Reports hosts that use a different storage than this one. */
 export class StorageComparison {

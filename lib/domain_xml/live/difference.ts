@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { PendingChange } from "../../model/live_edit.ts";
 import type { Vmdef } from "../../model/vm.ts";
-import { child, type XmlElement } from "../element.ts";
+import { child, type XmlElement } from "../xml/element.ts";
 import { parseDomain } from "../parse.ts";
-import { readXml } from "../read.ts";
+import { readXml } from "../xml/read.ts";
 
 /** One call of libvirt that changes a guest, and not its definition. */
 export type LiveAction =

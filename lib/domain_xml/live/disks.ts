@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { isDeepStrictEqual } from "node:util";
-import { diskRef, supports } from "../../model/disk_ref.ts";
+import { diskRef, supports } from "../../model/storage/disk_ref.ts";
 import { DiskBus, DiskDevice } from "../../model/enums.ts";
 import { IMAGES_ROOT } from "../../model/paths.ts";
 import { allDisks, type Disk } from "../../model/vm.ts";
-import { threadIds } from "../edit_disks.ts";
+import { threadIds } from "../edit/edit_disks.ts";
 import {
   attribute,
   child,
@@ -14,7 +14,7 @@ import {
   printXml,
   trimmedText,
   type XmlElement,
-} from "../element.ts";
+} from "../xml/element.ts";
 import { diskElements } from "../parse_devices.ts";
 import { aioOf } from "../tuning.ts";
 import {

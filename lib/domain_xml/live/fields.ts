@@ -3,10 +3,10 @@
 import { isDeepStrictEqual } from "node:util";
 import { vcpus, type Vmdef } from "../../model/vm.ts";
 import { writtenFeatures } from "../cpu_tuning.ts";
-import { attribute, child, descend } from "../element.ts";
+import { attribute, child, descend } from "../xml/element.ts";
 import { machineOf } from "../machine.ts";
 import { pluggableCpus } from "../online_cpus.ts";
-import { missingDevices, STANDARD_DEVICES } from "../standard_devices.ts";
+import { missingDevices, STANDARD_DEVICES } from "../devices/standard_devices.ts";
 import { reportsFreePages } from "../tuning.ts";
 import { AT_START, type Difference, type Machine } from "./difference.ts";
 import { disksOf } from "./disks.ts";

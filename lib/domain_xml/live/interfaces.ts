@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { isDeepStrictEqual } from "node:util";
 import { NetModel } from "../../model/enums.ts";
-import { isKeptNet } from "../../model/kept.ts";
+import { isKeptNet } from "../../model/definition/kept.ts";
 import { networkOf } from "../../model/network.ts";
-import { attribute, child, children, printXml, type XmlElement } from "../element.ts";
-import { readNetSettings } from "../net_settings.ts";
+import { attribute, child, children, printXml, type XmlElement } from "../xml/element.ts";
+import { readNetSettings } from "../devices/net_settings.ts";
 import { parseInterface } from "../parse_devices.ts";
 import { AT_START, type Difference, type Machine, replacing } from "./difference.ts";
 import type { Slots } from "./slots.ts";

@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /** The balloon takes memory from a guest, and virtio-mem adds it (libvirt's kbase "Memory devices"). */
 import { MEMORY_BLOCK_MIB } from "../../model/limits.ts";
-import { attribute, child, children, descend, element, printXml, type XmlElement } from "../element.ts";
+import { attribute, child, children, descend, element, printXml, type XmlElement } from "../xml/element.ts";
 import { MEMORY_SLOTS } from "../max_memory.ts";
 import { memoryMiB } from "../memory_size.ts";
-import { STANDARD_DEVICES } from "../standard_devices.ts";
+import { STANDARD_DEVICES } from "../devices/standard_devices.ts";
 import { type Difference, type LiveAction, type Machine, replacing } from "./difference.ts";
 import type { Slots } from "./slots.ts";
 

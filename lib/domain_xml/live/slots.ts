@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { element, printXml, type XmlElement } from "../element.ts";
-import { freePlaces, isExpress, placeOf } from "../pci.ts";
+import { element, printXml, type XmlElement } from "../xml/element.ts";
+import { freePlaces, isExpress, placeOf } from "../devices/pci.ts";
 import { type LiveAction, type Machine, replacing } from "./difference.ts";
 
 /** The PCI slots of a guest, while a plan fills and frees them. */

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { type HaRecord, movedTo } from "../../model/ha_record.ts";
+import { type HaRecord, movedTo } from "../../model/cluster/ha_record.ts";
 import { listed } from "../../std/listed.ts";
 import { PROOF_TEXTS } from "./hosts.ts";
 import { backOffMs } from "./timers.ts";

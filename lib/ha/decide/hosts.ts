@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import type { Incarnation } from "../../model/ha_record.ts";
-import type { HaHostStatus, Proof } from "../../model/ha_status.ts";
+import type { Incarnation } from "../../model/cluster/ha_record.ts";
+import type { HaHostStatus, Proof } from "../../model/cluster/ha_status.ts";
 import { mayHold } from "../../model/lease.ts";
 import type { Timers } from "./timers.ts";
 import type { HostView, Observation } from "./types.ts";

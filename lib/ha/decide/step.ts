@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import type { HaHostStatus, HaVmStatus } from "../../model/ha_status.ts";
+import type { HaHostStatus, HaVmStatus } from "../../model/cluster/ha_status.ts";
 import { compareIds } from "../../placement/ranking.ts";
 import { claim } from "./claims.ts";
 import { judgeEviction } from "./evictions.ts";

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import type { HaRecord, Incarnation } from "../../model/ha_record.ts";
-import type { HaVmState, Proof, Verdict } from "../../model/ha_status.ts";
+import type { HaRecord, Incarnation } from "../../model/cluster/ha_record.ts";
+import type { HaVmState, Proof, Verdict } from "../../model/cluster/ha_status.ts";
 import type { Hosts } from "./hosts.ts";
 import type { Timers } from "./timers.ts";
 import type { Action, Change, Observation, VmView } from "./types.ts";

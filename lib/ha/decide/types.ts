@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import type { HaRecord, Incarnation } from "../../model/ha_record.ts";
-import type { HaHostStatus, HaVmStatus, Proof } from "../../model/ha_status.ts";
+import type { HaRecord, Incarnation } from "../../model/cluster/ha_record.ts";
+import type { HaHostStatus, HaVmStatus, Proof } from "../../model/cluster/ha_status.ts";
 import type { LeaseHost, LeaseTiming } from "../../model/lease.ts";
 
 /** What goes into the decision core, and what comes out. Times are milliseconds on one monotonic clock. */

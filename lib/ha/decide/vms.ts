@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { movedTo, NO_TROUBLE } from "../../model/ha_record.ts";
+import { movedTo, NO_TROUBLE } from "../../model/cluster/ha_record.ts";
 import { CONFIRM_MS } from "./hosts.ts";
 import { backOffMs } from "./timers.ts";
 import { type Decision, type Due, type Orphan, rewrite, since, type Turn, waitUntil } from "./turn.ts";

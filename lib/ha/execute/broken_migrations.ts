@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { movedTo } from "../../model/ha_record.ts";
+import { movedTo } from "../../model/cluster/ha_record.ts";
 import type { Found, StoredHaRecord } from "../../registry/ha_records.ts";
 import type { State, VmView } from "../decide/types.ts";
 import type { Sight } from "../observe/observer.ts";

@@ -2,8 +2,8 @@
 import { logFailure } from "../../diagnostics/defect.ts";
 import type { Counter } from "../../diagnostics/metrics.ts";
 import { errorMessage } from "../../model/error.ts";
-import { movedTo } from "../../model/ha_record.ts";
-import { newIdOfHost } from "../../model/host_id.ts";
+import { movedTo } from "../../model/cluster/ha_record.ts";
+import { newIdOfHost } from "../../model/cluster/host_id.ts";
 import type { Found, StoredHaRecord } from "../../registry/ha_records.ts";
 import { inBackground } from "../../std/background.ts";
 import type { Action, Change } from "../decide/types.ts";

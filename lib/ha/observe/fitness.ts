@@ -1,15 +1,15 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { hasPinnedTpm, tpmVersion } from "../../domain_xml/left_behind.ts";
-import { needsInXml, platformNeedsInXml } from "../../domain_xml/needs.ts";
+import { hasPinnedTpm, tpmVersion } from "../../domain_xml/copies/left_behind.ts";
+import { needsInXml, platformNeedsInXml } from "../../domain_xml/checks/needs.ts";
 import { parsePlatform } from "../../domain_xml/platform.ts";
 import { showDomain } from "../../domain_xml/show.ts";
-import { localVariables } from "../../domain_xml/variables.ts";
+import { localVariables } from "../../domain_xml/copies/variables.ts";
 import { usesWatchdog } from "../../lease/watchdog.ts";
-import { diskRef } from "../../model/disk_ref.ts";
+import { diskRef } from "../../model/storage/disk_ref.ts";
 import { NetType } from "../../model/enums.ts";
 import { errorMessage, VirtxError } from "../../model/error.ts";
-import type { OwnerPolicy } from "../../model/ha.ts";
-import { isKeptNet } from "../../model/kept.ts";
+import type { OwnerPolicy } from "../../model/cluster/ha.ts";
+import { isKeptNet } from "../../model/definition/kept.ts";
 import { allDisks } from "../../model/vm.ts";
 import { isSharedDisk } from "../../vm/leases/lease_plan.ts";
 import { type HaParts, hostName, vmName } from "./parts.ts";

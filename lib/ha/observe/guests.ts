@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { unlessDefect } from "../../diagnostics/defect.ts";
-import { DomainState, ShutoffReason } from "../../libvirt/constants.ts";
+import { DomainState, ShutoffReason } from "../../libvirt/bindings/constants.ts";
 import { Runstate } from "../../model/enums.ts";
 import type { StoredHaRecord } from "../../registry/ha_records.ts";
 import type { Guest } from "../decide/types.ts";

@@ -4,10 +4,10 @@ import { Renewals } from "../../lease/renewals.ts";
 import type { HaFreeze } from "../../model/api.gen.ts";
 import { HostState } from "../../model/enums.ts";
 import { errorMessage } from "../../model/error.ts";
-import type { HaRecord, Incarnation } from "../../model/ha_record.ts";
-import type { HostSettings } from "../../model/host_settings.ts";
+import type { HaRecord, Incarnation } from "../../model/cluster/ha_record.ts";
+import type { HostSettings } from "../../model/cluster/host_settings.ts";
 import { deadAfterS, type LeaseHost, mayHold } from "../../model/lease.ts";
-import { vmLeaseKey } from "../../model/lease_key.ts";
+import { vmLeaseKey } from "../../model/storage/lease_key.ts";
 import type { Found, FoundFreeze, StoredHaRecord } from "../../registry/ha_records.ts";
 import { forEachConcurrently } from "../../std/concurrently.ts";
 import {

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { ifReadable } from "../../domain_xml/if_readable.ts";
+import { ifReadable } from "../../domain_xml/xml/if_readable.ts";
 import { parsePlatform } from "../../domain_xml/platform.ts";
 import { showDomain } from "../../domain_xml/show.ts";
 import { usesWatchdog } from "../../lease/watchdog.ts";
-import type { HostSettings } from "../../model/host_settings.ts";
+import type { HostSettings } from "../../model/cluster/host_settings.ts";
 import type { MigrationVerdict } from "../../model/vm.ts";
 import type { PlacementVm } from "../../placement/facts.ts";
 import { placementHost, placementVm, residentsOf } from "../../placement/from_inventory.ts";

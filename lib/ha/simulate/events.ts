@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { GRACE_S } from "../../model/ha.ts";
-import { movedTo, NO_TROUBLE } from "../../model/ha_record.ts";
+import { GRACE_S } from "../../model/cluster/ha.ts";
+import { movedTo, NO_TROUBLE } from "../../model/cluster/ha_record.ts";
 import type { Machines } from "./machines.ts";
 import { type EventKind, HOST_EVENTS, INSTANT_EVENTS, type ScenarioEvent, VM_EVENTS } from "./scenario.ts";
 import type { Virtxd } from "./virtxd.ts";

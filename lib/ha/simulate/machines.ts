@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { movedTo } from "../../model/ha_record.ts";
+import { movedTo } from "../../model/cluster/ha_record.ts";
 import type { Testimony } from "../decide/types.ts";
 import type { Checker } from "./invariants.ts";
 import { ACTIVE, EXECUTING, type SimHost, type SimVm, type World } from "./world.ts";

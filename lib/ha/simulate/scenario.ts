@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import type { HaPolicy } from "../../model/ha_record.ts";
+import type { HaPolicy } from "../../model/cluster/ha_record.ts";
 import type { LeaseTiming } from "../../model/lease.ts";
 import type { PlacementRules } from "../../model/placement_rules.ts";
 import type { HaSettings } from "../decide/types.ts";

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import type { HaRecord } from "../../model/ha_record.ts";
+import type { HaRecord } from "../../model/cluster/ha_record.ts";
 import { deadAfterS, LEASE_HOST_STATES } from "../../model/lease.ts";
 import type { step } from "../decide/step.ts";
 import {

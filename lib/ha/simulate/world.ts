@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { firstRecord, type HaRecord, type Incarnation } from "../../model/ha_record.ts";
+import { firstRecord, type HaRecord, type Incarnation } from "../../model/cluster/ha_record.ts";
 import { Placement } from "../../placement/placement.ts";
 import type { PlacementVm } from "../../placement/facts.ts";
 import type { Guest, Testimony } from "../decide/types.ts";

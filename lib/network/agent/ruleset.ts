@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { TAP_PREFIX, tapOf } from "../../domain_xml/managed_nics.ts";
-import { addressBits } from "../../model/cloud_init.ts";
+import { addressBits } from "../../model/definition/cloud_init.ts";
 import { BRIDGE_PREFIX, bridgeOf } from "../../model/network.ts";
-import { Subnet } from "../../model/subnet.ts";
+import { Subnet } from "../../model/definition/subnet.ts";
 import type { Network, Rule } from "../../wire/networks.ts";
 import {
   GATEWAY_INDEX,

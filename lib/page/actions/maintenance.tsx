@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import type { DrainedVm, DrainState } from "../../model/drain.ts";
+import type { DrainedVm, DrainState } from "../../model/cluster/drain.ts";
 import { useAnswer } from "../live/answers.ts";
 import { ask, messageOf, request } from "../live/api.ts";
 import type { HostRow } from "../live/messages.ts";

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { counted } from "../../cli/output/human.ts";
 import type { VmMigrateOptions } from "../../model/api.gen.ts";
-import { OFF } from "../../model/desired_state.ts";
+import { OFF } from "../../model/cluster/desired_state.ts";
 import { MigrationType } from "../../model/enums.ts";
 import { inBackground } from "../../std/background.ts";
 import { forEachConcurrently } from "../../std/concurrently.ts";

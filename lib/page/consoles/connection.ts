@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { useEffect, useState } from "preact/hooks";
 import { CONSOLE_CLOSE } from "../../http/console_protocol.ts";
-import { OFF } from "../../model/desired_state.ts";
+import { OFF } from "../../model/cluster/desired_state.ts";
 import { Runstate } from "../../model/enums.ts";
 import { inBackground } from "../../std/background.ts";
 import { cluster, clusterChange } from "../live/store.ts";

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { HostState } from "../../model/enums.ts";
-import { virtxdAway } from "../../model/host_condition.ts";
-import { type Role, ROLES } from "../../model/principal.ts";
-import { isInScope } from "../../model/vm_scope.ts";
+import { virtxdAway } from "../../model/cluster/host_condition.ts";
+import { type Role, ROLES } from "../../model/access/principal.ts";
+import { isInScope } from "../../model/access/vm_scope.ts";
 import type { Changes, HostRow, Link, News, Operation, TabMessage, VmRow } from "./messages.ts";
 import { Observable } from "./observable.ts";
 

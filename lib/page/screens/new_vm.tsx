@@ -7,7 +7,7 @@ import { similarDefinition, unrepeatableDevices } from "../../cli/definition/sim
 import { amount } from "../../cli/output/human.ts";
 import { formatSize } from "../../cli/output/units.ts";
 import { Firmware } from "../../model/enums.ts";
-import { type Image, IMAGE_FIELD } from "../../model/image.ts";
+import { type Image, IMAGE_FIELD } from "../../model/storage/image.ts";
 import { vcpus, type Vmdef } from "../../model/vm.ts";
 import { inBackground } from "../../std/background.ts";
 import { ACTIONS } from "../actions/actions.tsx";

@@ -2,7 +2,7 @@
 import { useEffect } from "preact/hooks";
 import { amount } from "../../cli/output/human.ts";
 import type { Vm } from "../../model/api.gen.ts";
-import { OFF } from "../../model/desired_state.ts";
+import { OFF } from "../../model/cluster/desired_state.ts";
 import { DiskDevice, Firmware, Runstate } from "../../model/enums.ts";
 import { reachableAddresses } from "../../model/guest.ts";
 import { allDisks, vcpus } from "../../model/vm.ts";

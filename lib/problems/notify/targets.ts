@@ -3,7 +3,7 @@ import { randomBytes, X509Certificate } from "node:crypto";
 import { invalidRequest } from "../../http/body.ts";
 import { DRY_RUN, type Mode } from "../../model/dry_run.ts";
 import { type FieldIssue, VirtxError } from "../../model/error.ts";
-import { NOTIFY_SECRET } from "../../model/secret.ts";
+import { NOTIFY_SECRET } from "../../model/access/secret.ts";
 import { NO_TLS, reasonOf } from "../../posix/reason.ts";
 import type { ClusterObjects } from "../../registry/cluster_objects.ts";
 import type { ClusterSecrets } from "../../secrets/cluster_secrets.ts";

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import type { Drain, DrainedVm } from "../../model/drain.ts";
+import type { Drain, DrainedVm } from "../../model/cluster/drain.ts";
 import { errorMessage, VirtxError } from "../../model/error.ts";
 import { readPrivateFile, replacePrivateFile } from "../../posix/private_file.ts";
 import { Coalescer } from "../../std/coalescer.ts";

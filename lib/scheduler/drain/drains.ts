@@ -7,9 +7,9 @@ import {
   type DrainOptions,
   type DrainReport,
   isOutcome,
-} from "../../model/drain.ts";
+} from "../../model/cluster/drain.ts";
 import { errorMessage, VirtxError } from "../../model/error.ts";
-import type { Maintenance } from "../../model/host_settings.ts";
+import type { Maintenance } from "../../model/cluster/host_settings.ts";
 import { inBackground } from "../../std/background.ts";
 import { listed } from "../../std/listed.ts";
 import { Mutex } from "../../std/mutex.ts";

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { OFF } from "../../model/desired_state.ts";
-import { type DrainedVm, isOutcome } from "../../model/drain.ts";
+import { OFF } from "../../model/cluster/desired_state.ts";
+import { type DrainedVm, isOutcome } from "../../model/cluster/drain.ts";
 import { MigrationType, type Runstate } from "../../model/enums.ts";
 import { errorMessage, VirtxError } from "../../model/error.ts";
 import { COLD_MIGRATION, type MigrationVerdict, type VmMigrateOptions } from "../../model/vm.ts";

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import type { DrainedVm } from "../../model/drain.ts";
+import type { DrainedVm } from "../../model/cluster/drain.ts";
 import { MigrationState, MigrationType, Runstate } from "../../model/enums.ts";
 import { VirtxError } from "../../model/error.ts";
 import { COLD_MIGRATION, type VmMigrateOptions } from "../../model/vm.ts";

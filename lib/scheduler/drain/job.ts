@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { isDefect } from "../../diagnostics/defect.ts";
-import { OFF } from "../../model/desired_state.ts";
-import type { Drain, DrainedVm } from "../../model/drain.ts";
+import { OFF } from "../../model/cluster/desired_state.ts";
+import type { Drain, DrainedVm } from "../../model/cluster/drain.ts";
 import { Runstate } from "../../model/enums.ts";
 import { errorMessage, VirtxError } from "../../model/error.ts";
 import type { DrainedHost } from "./ports.ts";

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import type { DrainOptions } from "../../model/drain.ts";
+import type { DrainOptions } from "../../model/cluster/drain.ts";
 import { VirtxError } from "../../model/error.ts";
 import { drainPolicyOf } from "../../model/placement_rules.ts";
 import type { MigrationVerdict } from "../../model/vm.ts";

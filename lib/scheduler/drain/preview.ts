@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import type { DrainedVm, DrainOptions } from "../../model/drain.ts";
+import type { DrainedVm, DrainOptions } from "../../model/cluster/drain.ts";
 import { VirtxError } from "../../model/error.ts";
 import type { MigrationObstacle, MigrationVerdict } from "../../model/vm.ts";
 import { isRule, type PlacementHost, type PlacementVm } from "../../placement/facts.ts";

@@ -4,7 +4,7 @@ import type { Inventory } from "../../cluster/inventory/inventory.ts";
 import type { Logger } from "../../diagnostics/log.ts";
 import type { HostMonitor, LocalDomain } from "../../host/monitor.ts";
 import { HostState, MigrationType, Runstate } from "../../model/enums.ts";
-import { newIdOfHost } from "../../model/host_id.ts";
+import { newIdOfHost } from "../../model/cluster/host_id.ts";
 import { COLD_MIGRATION } from "../../model/vm.ts";
 import type { Clock } from "../../std/clock.ts";
 import { delay } from "../../std/delay.ts";

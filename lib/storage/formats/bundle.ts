@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { dirname, join } from "node:path/posix";
-import { PARTIAL, UPLOADS_ROOT } from "../../model/ova.ts";
+import { PARTIAL, UPLOADS_ROOT } from "../../model/storage/ova.ts";
 import { IMAGES_ROOT } from "../../model/paths.ts";
 import { isTar, TAR_BLOCK, tarEntries } from "./tar.ts";
 import { refuse, type Slice } from "./slice.ts";

@@ -8,19 +8,19 @@ import { Leases } from "../../lease/leases.ts";
 import { once } from "../../std/once.ts";
 import type { Libc } from "../../posix/libc.ts";
 import { Tree } from "../../posix/tree.ts";
-import { Appliances } from "../appliances.ts";
+import { Appliances } from "../images/appliances.ts";
 import { ArrivingDisks } from "../drivers/file/arriving_disks.ts";
-import { DiskContents } from "../disk_contents.ts";
+import { DiskContents } from "../images/disk_contents.ts";
 import { Disks } from "../disks.ts";
 import { BlockDevices } from "../drivers/lun/block_devices.ts";
-import { BackupAlerts } from "../backup_alerts.ts";
-import type { BackupStore } from "../backup_store.ts";
+import { BackupAlerts } from "../backups/backup_alerts.ts";
+import type { BackupStore } from "../backups/backup_store.ts";
 import { FileDriver } from "../drivers/file/file_driver.ts";
 import { HostPaths } from "../host_paths.ts";
 import { Layers } from "../layers.ts";
 import type { CheckDepth } from "../drivers/driver.ts";
 import { FirmwareVariables } from "../firmware_variables.ts";
-import { ImageCatalogue } from "../image_catalogue.ts";
+import { ImageCatalogue } from "../images/image_catalogue.ts";
 import { ImageFiles } from "../image_files.ts";
 import { ImageReach } from "../image_reach.ts";
 import { IscsiDisks, type IscsiDisksOptions } from "../drivers/iscsi/iscsi_disks.ts";
@@ -29,7 +29,7 @@ import { NetworkPools } from "../network_pools.ts";
 import { QemuImg } from "../qemu_img.ts";
 import { PoolRoom } from "../pool_room.ts";
 import { Pools } from "../pools.ts";
-import { Seeds } from "../seeds.ts";
+import { Seeds } from "../seed/seeds.ts";
 import { TpmStates } from "../tpm_states.ts";
 import { Trash } from "../trash.ts";
 import { NO_VOLUME_POOLS, type VolumePoolRecords } from "../drivers/lvm/volume_pool_records.ts";
@@ -170,7 +170,12 @@ export class Storage {
     this.arriving = new ArrivingDisks({ ...tools, pools, fault: (point) => fault(`arriving.${point}`) });
     const alerts = this.backupAlerts = new BackupAlerts(this.#tree);
     this.backups = once(async () =>
-      new (await import("../backup_store.ts")).BackupStore({ ...tools, pools, alerts, log: options.log })
+      new (await import("../backups/backup_store.ts")).BackupStore({
+        ...tools,
+        pools,
+        alerts,
+        log: options.log,
+      })
     );
     this.files = new FileDriver({
       ...tools,

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import * as z from "zod";
-import { BACKUP_NAME } from "../../model/backup.ts";
+import { BACKUP_NAME } from "../../model/storage/backup.ts";
 import { VirtxError } from "../../model/error.ts";
-import { type Keep, retained } from "../../model/retention.ts";
+import { type Keep, retained } from "../../model/storage/retention.ts";
 import { isUuid } from "../../model/uuid.ts";
 import { byName } from "../../std/by_name.ts";
 import { parseIfJson } from "../../std/json.ts";

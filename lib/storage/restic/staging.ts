@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { VirtxError } from "../../model/error.ts";
 import type { Tree } from "../../posix/tree.ts";
-import { decodeManifest } from "../backup_manifest.ts";
+import { decodeManifest } from "../backups/backup_manifest.ts";
 import {
   type BackupPlace,
   DAMAGED,
@@ -9,8 +9,8 @@ import {
   MANIFEST,
   MANIFEST_MAX_BYTES,
   rootIn,
-} from "../backup_store.ts";
-import { matchesChecksums } from "../checksums.ts";
+} from "../backups/backup_store.ts";
+import { matchesChecksums } from "../backups/checksums.ts";
 import { makeForGuests } from "../image_files.ts";
 import { PRIVATE_FILE } from "../workshop.ts";
 

@@ -1,13 +1,13 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { isGuarded } from "../../domain_xml/leases.ts";
-import { tpmOf } from "../../domain_xml/left_behind.ts";
+import { isGuarded } from "../../domain_xml/devices/leases.ts";
+import { tpmOf } from "../../domain_xml/copies/left_behind.ts";
 import { heldDisks } from "../../domain_xml/writable_disks.ts";
 import type { DefinedDomain } from "../../host/local_domains.ts";
 import { isPausedByIoError } from "../../host/runstate.ts";
 import type { Hypervisor } from "../../libvirt/hypervisor.ts";
 import type { Mode } from "../../model/dry_run.ts";
 import { orRefusal, VirtxError } from "../../model/error.ts";
-import { vmLeaseKey } from "../../model/lease_key.ts";
+import { vmLeaseKey } from "../../model/storage/lease_key.ts";
 import { variablesPath } from "../../model/paths.ts";
 import type { MigrationVerdict } from "../../model/vm.ts";
 import type { Networks } from "../../network/networks.ts";

@@ -1,11 +1,11 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { ifReadable } from "../../domain_xml/if_readable.ts";
-import { type IscsiDisk, iscsiDisks, withLogins } from "../../domain_xml/iscsi.ts";
+import { ifReadable } from "../../domain_xml/xml/if_readable.ts";
+import { type IscsiDisk, iscsiDisks, withLogins } from "../../domain_xml/devices/iscsi.ts";
 import type { DefinedDomain } from "../../host/monitor.ts";
 import { QEMU_PREFIX } from "../../iscsi/initiator_name.ts";
 import type { Hypervisor } from "../../libvirt/hypervisor.ts";
 import { VirtxError } from "../../model/error.ts";
-import { parseIscsi } from "../../model/iscsi.ts";
+import { parseIscsi } from "../../model/storage/iscsi.ts";
 import type { Storage } from "../../storage/host/storage.ts";
 
 /** Dependencies of {@link IscsiLogins}. */

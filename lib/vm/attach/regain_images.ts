@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { Logger } from "../../diagnostics/log.ts";
-import { imageOwner } from "../../domain_xml/image_owners.ts";
+import { imageOwner } from "../../domain_xml/checks/image_owners.ts";
 import { heldDisks } from "../../domain_xml/writable_disks.ts";
 import type { Hypervisor } from "../../libvirt/hypervisor.ts";
-import { diskRef } from "../../model/disk_ref.ts";
+import { diskRef } from "../../model/storage/disk_ref.ts";
 import { variablesPath } from "../../model/paths.ts";
 import { onStorage } from "../../posix/storage_error.ts";
 import type { ImageReach } from "../../storage/image_reach.ts";

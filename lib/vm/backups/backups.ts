@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import * as z from "zod";
 import { isDefect, logFailure } from "../../diagnostics/defect.ts";
-import { storableDefinition } from "../../domain_xml/cloud_instance.ts";
-import { layersOver, writtenDisks } from "../../domain_xml/disk_files.ts";
+import { storableDefinition } from "../../domain_xml/copies/cloud_instance.ts";
+import { layersOver, writtenDisks } from "../../domain_xml/checks/disk_files.ts";
 import { markChange, readMark } from "../../domain_xml/marks.ts";
 import type { BackupVerification, Extent } from "../../model/api.gen.ts";
 import {
@@ -13,8 +13,8 @@ import {
   BACKUP_XML,
   type BackupOptions,
   describeDamage,
-} from "../../model/backup.ts";
-import { OFF } from "../../model/desired_state.ts";
+} from "../../model/storage/backup.ts";
+import { OFF } from "../../model/cluster/desired_state.ts";
 import { DRY_RUN, type Mode } from "../../model/dry_run.ts";
 import { Runstate } from "../../model/enums.ts";
 import { isHung, VirtxError } from "../../model/error.ts";
@@ -27,7 +27,12 @@ import { byName } from "../../std/by_name.ts";
 import type { Clock } from "../../std/clock.ts";
 import { parseIfJson } from "../../std/json.ts";
 import type { KeyedMutex } from "../../std/mutex.ts";
-import type { BackupPlace, BackupStore, NewBackupImage, StoredBackup } from "../../storage/backup_store.ts";
+import type {
+  BackupPlace,
+  BackupStore,
+  NewBackupImage,
+  StoredBackup,
+} from "../../storage/backups/backup_store.ts";
 import type { GuestFiles } from "../../storage/guestfs/guest_files.ts";
 import { toMiB } from "../../storage/image.ts";
 import { Original, type OriginalOptions } from "../changes/clones.ts";

@@ -1,14 +1,19 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /** Has QEMU copy the disks of a running guest into a backup. The errors only give the reason. */
-import { backupXml, type CopiedDisk, type GuestDisk, guestDisks } from "../../domain_xml/backups.ts";
+import { backupXml, type CopiedDisk, type GuestDisk, guestDisks } from "../../domain_xml/copies/backups.ts";
 import { libvirtName } from "../../domain_xml/libvirt_name.ts";
-import { JobOperation, JobType } from "../../libvirt/constants.ts";
+import { JobOperation, JobType } from "../../libvirt/bindings/constants.ts";
 import type { Hypervisor } from "../../libvirt/hypervisor.ts";
-import { layersOver } from "../../domain_xml/disk_files.ts";
+import { layersOver } from "../../domain_xml/checks/disk_files.ts";
 import { VirtxError } from "../../model/error.ts";
 import { delay } from "../../std/delay.ts";
-import type { Manifest } from "../../storage/backup_manifest.ts";
-import type { BackupPlace, BackupStore, NewBackupImage, StoredBackup } from "../../storage/backup_store.ts";
+import type { Manifest } from "../../storage/backups/backup_manifest.ts";
+import type {
+  BackupPlace,
+  BackupStore,
+  NewBackupImage,
+  StoredBackup,
+} from "../../storage/backups/backup_store.ts";
 import { type FreezeOptions, whileFrozen } from "../guest/freezes.ts";
 import type { OperationControl } from "../operations/operation_handle.ts";
 import { planStages, type StagedDisk, type StagingRules } from "./staging.ts";

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { plainImageProblem } from "../../domain_xml/disk_files.ts";
-import { inNetworkPool } from "../../model/disk_ref.ts";
-import { poolId } from "../../model/pool.ts";
+import { plainImageProblem } from "../../domain_xml/checks/disk_files.ts";
+import { inNetworkPool } from "../../model/storage/disk_ref.ts";
+import { poolId } from "../../model/storage/pool.ts";
 import type { Storage } from "../../storage/host/storage.ts";
 import { networkVolumes } from "../attach/pool_clients.ts";
 import { whileStill } from "../guest/freezes.ts";

@@ -3,7 +3,7 @@ import { basename } from "node:path/posix";
 import * as z from "zod";
 import type { Health } from "../../diagnostics/health.ts";
 import type { BackupTransfer, OffsiteBackup } from "../../model/api.gen.ts";
-import { type Backup, BACKUP_NAME } from "../../model/backup.ts";
+import { type Backup, BACKUP_NAME } from "../../model/storage/backup.ts";
 import type { Mode } from "../../model/dry_run.ts";
 import { VirtxError } from "../../model/error.ts";
 import { IMAGES_ROOT, SHARED_ROOT } from "../../model/paths.ts";
@@ -19,7 +19,7 @@ import {
   type StoredBackup,
   UPLOADED,
   VERIFIED,
-} from "../../storage/backup_store.ts";
+} from "../../storage/backups/backup_store.ts";
 import { toMiB } from "../../storage/image.ts";
 import { type Restic, ResticError } from "../../storage/restic/restic.ts";
 import { type BackupSnapshot, listSnapshots, tagsOf } from "../../storage/restic/snapshots.ts";

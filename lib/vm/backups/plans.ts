@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { Inventory, VmEntry } from "../../cluster/inventory/inventory.ts";
 import { searchVms } from "../../cluster/inventory/search.ts";
-import type { BackupRule } from "../../model/backup.ts";
+import type { BackupRule } from "../../model/storage/backup.ts";
 import type { StoredJob } from "../../wire/backup_jobs.ts";
 import type { OperationControl } from "../operations/operation_handle.ts";
 

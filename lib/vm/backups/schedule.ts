@@ -8,15 +8,15 @@ import {
   type BackupRule,
   DRILL_DEADLINE_S,
   expiredBackups,
-} from "../../model/backup.ts";
-import { drillFailure } from "../../model/drill.ts";
+} from "../../model/storage/backup.ts";
+import { drillFailure } from "../../model/storage/drill.ts";
 import { errorMessage } from "../../model/error.ts";
-import { type Keep, keepTotal } from "../../model/retention.ts";
+import { type Keep, keepTotal } from "../../model/storage/retention.ts";
 import type { HeldSlot, WorkSlots } from "../../registry/work_slots.ts";
 import { forEachConcurrently } from "../../std/concurrently.ts";
 import { KeyedMutex } from "../../std/mutex.ts";
 import type { Clock } from "../../std/clock.ts";
-import type { BackupStore, StoredBackup } from "../../storage/backup_store.ts";
+import type { BackupStore, StoredBackup } from "../../storage/backups/backup_store.ts";
 import type { DrillUseCases } from "../interfaces/disk_use_cases.ts";
 import type { Backups } from "./backups.ts";
 import type { Offsite } from "./offsite.ts";
@@ -244,7 +244,7 @@ export class BackupSchedule {
     const last = Math.max(0, ...times.filter((time) => time < horizon));
     if ("everyMs" in rule) plan.due = last ? last + rule.everyMs : Math.min(plan.due, now);
     else {
-      const { nextRun } = await import("../../model/calendar.ts"), after = last || plan.joined;
+      const { nextRun } = await import("../../model/storage/calendar.ts"), after = last || plan.joined;
       const next = nextRun(rule, Math.max(after, rule.since < horizon ? rule.since : 0));
       plan.due = rule.requested > after ? Math.min(next, rule.requested) : next;
     }

@@ -6,7 +6,7 @@
  */
 import { orRefusal, VirtxError } from "../../model/error.ts";
 import { SHARED_ROOT } from "../../model/paths.ts";
-import type { Stage } from "../../storage/backup_store.ts";
+import type { Stage } from "../../storage/backups/backup_store.ts";
 
 /**
  * QEMU records every hole of a full copy. That costs more than the data in a disk of at least this size, and

@@ -5,7 +5,7 @@ import type { Health } from "../../diagnostics/health.ts";
 import type { Logger } from "../../diagnostics/log.ts";
 import type { Mode } from "../../model/dry_run.ts";
 import { errorMessage, isNotFound, VirtxError } from "../../model/error.ts";
-import { TARGET_SECRET } from "../../model/secret.ts";
+import { TARGET_SECRET } from "../../model/access/secret.ts";
 import { installCommand } from "../../posix/distribution.ts";
 import { onStorage } from "../../posix/storage_error.ts";
 import { unlessMissing } from "../../posix/unless_missing.ts";

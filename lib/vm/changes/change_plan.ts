@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { ifReadable } from "../../domain_xml/if_readable.ts";
+import { ifReadable } from "../../domain_xml/xml/if_readable.ts";
 import { parseDomainXml } from "../../domain_xml/parse.ts";
 import { parseSummary } from "../../domain_xml/summary.ts";
-import { lostLeases } from "../../model/lease_key.ts";
+import { lostLeases } from "../../model/storage/lease_key.ts";
 import type { Change } from "../../registry/change.ts";
 import type { SecretDefinition } from "../../registry/secret_definitions.ts";
 import type { FileMark } from "../../storage/drivers/file_mark.ts";

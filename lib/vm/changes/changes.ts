@@ -2,7 +2,7 @@
 import { logFailure, unlessDefect } from "../../diagnostics/defect.ts";
 import type { Logger } from "../../diagnostics/log.ts";
 import type { Hypervisor } from "../../libvirt/hypervisor.ts";
-import { inNetworkPool, supports } from "../../model/disk_ref.ts";
+import { inNetworkPool, supports } from "../../model/storage/disk_ref.ts";
 import { errorMessage, VirtxError } from "../../model/error.ts";
 import type { Change } from "../../registry/change.ts";
 import type { Journal } from "../../registry/journal.ts";

@@ -1,14 +1,14 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { cloneXml } from "../../domain_xml/clone.ts";
-import { layersOver, plainImageProblem } from "../../domain_xml/disk_files.ts";
-import { editDomainXml } from "../../domain_xml/edit.ts";
+import { cloneXml } from "../../domain_xml/copies/clone.ts";
+import { layersOver, plainImageProblem } from "../../domain_xml/checks/disk_files.ts";
+import { editDomainXml } from "../../domain_xml/edit/edit.ts";
 import { lockedScreensWarning } from "../../domain_xml/secrets.ts";
-import { hasLocalTpm } from "../../domain_xml/left_behind.ts";
-import { variablesFile } from "../../domain_xml/variables.ts";
+import { hasLocalTpm } from "../../domain_xml/copies/left_behind.ts";
+import { variablesFile } from "../../domain_xml/copies/variables.ts";
 import type { HostMonitor } from "../../host/monitor.ts";
 import type { Hypervisor } from "../../libvirt/hypervisor.ts";
-import { OFF } from "../../model/desired_state.ts";
-import { hostFileProblem, supports } from "../../model/disk_ref.ts";
+import { OFF } from "../../model/cluster/desired_state.ts";
+import { hostFileProblem, supports } from "../../model/storage/disk_ref.ts";
 import { type FieldIssue, VirtxError } from "../../model/error.ts";
 import { allDisks, type Vmdef } from "../../model/vm.ts";
 import { onStorage } from "../../posix/storage_error.ts";

@@ -2,10 +2,15 @@
 /** What cloud-init settings will do in the guest, where that is not what a user would expect. */
 import { showDomain } from "../../domain_xml/show.ts";
 import type { HostMonitor } from "../../host/monitor.ts";
-import { addressBits, gatewaysOf, isOutsideSubnets, staticAddresses } from "../../model/cloud_init.ts";
+import {
+  addressBits,
+  gatewaysOf,
+  isOutsideSubnets,
+  staticAddresses,
+} from "../../model/definition/cloud_init.ts";
 import { NetType } from "../../model/enums.ts";
 import type { FieldIssue } from "../../model/error.ts";
-import { withKeptSettings } from "../../model/settings.ts";
+import { withKeptSettings } from "../../model/definition/settings.ts";
 import type { Vmdef } from "../../model/vm.ts";
 import type { DefinitionIndex } from "../ownership/definition_index.ts";
 

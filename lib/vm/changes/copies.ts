@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /** The rules for new disks that are copies of other disks. */
-import { declaredChain, plainImageProblem, poolVolume } from "../../domain_xml/disk_files.ts";
+import { declaredChain, plainImageProblem, poolVolume } from "../../domain_xml/checks/disk_files.ts";
 import type { Hypervisor } from "../../libvirt/hypervisor.ts";
-import { diskRef, isHostFile } from "../../model/disk_ref.ts";
+import { diskRef, isHostFile } from "../../model/storage/disk_ref.ts";
 import { VirtxError } from "../../model/error.ts";
-import { inOva } from "../../model/ova.ts";
+import { inOva } from "../../model/storage/ova.ts";
 import { allDisks, namedDisks, type Vmdef } from "../../model/vm.ts";
 import { onStorage } from "../../posix/storage_error.ts";
 import type { NewDisk } from "../../storage/drivers/driver.ts";

@@ -1,19 +1,19 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { Logger } from "../../diagnostics/log.ts";
 import { buildDomainXml } from "../../domain_xml/build.ts";
-import { withCloudInstance } from "../../domain_xml/cloud_instance.ts";
-import { tpmOf } from "../../domain_xml/left_behind.ts";
+import { withCloudInstance } from "../../domain_xml/copies/cloud_instance.ts";
+import { tpmOf } from "../../domain_xml/copies/left_behind.ts";
 import { parseDomainXml } from "../../domain_xml/parse.ts";
 import type { ClusterPlatform } from "../../host/cluster_platform.ts";
 import type { HostMonitor } from "../../host/monitor.ts";
 import type { Hypervisor } from "../../libvirt/hypervisor.ts";
 import { ignoreNotFound } from "../../libvirt/ignore_not_found.ts";
-import { restoredFrom } from "../../model/backup.ts";
-import { inheritedInstance } from "../../model/cloud_init_documents.ts";
+import { restoredFrom } from "../../model/storage/backup.ts";
+import { inheritedInstance } from "../../model/definition/cloud_init_documents.ts";
 import type { Mode } from "../../model/dry_run.ts";
 import { Firmware } from "../../model/enums.ts";
 import { type FieldIssue, VirtxError } from "../../model/error.ts";
-import type { OvaChoice, OvaExport, OvaProposal } from "../../model/ova.ts";
+import type { OvaChoice, OvaExport, OvaProposal } from "../../model/storage/ova.ts";
 import { SHARED_ROOT } from "../../model/paths.ts";
 import {
   allDisks,

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { withoutLeases } from "../../domain_xml/leases.ts";
-import { hasLocalTpm, TPM_LEFT_BEHIND, tpmOf } from "../../domain_xml/left_behind.ts";
+import { withoutLeases } from "../../domain_xml/devices/leases.ts";
+import { hasLocalTpm, TPM_LEFT_BEHIND, tpmOf } from "../../domain_xml/copies/left_behind.ts";
 import { lockedScreensWarning, withholdSecrets } from "../../domain_xml/secrets.ts";
 import { parseDomainXml } from "../../domain_xml/parse.ts";
 import type { Inventory } from "../../cluster/inventory/inventory.ts";
@@ -10,7 +10,7 @@ import { Firmware } from "../../model/enums.ts";
 import { errorMessage, VirtxError } from "../../model/error.ts";
 import type { Logger } from "../../diagnostics/log.ts";
 import { variablesPath } from "../../model/paths.ts";
-import { isSnapshotFile } from "../../model/snapshot.ts";
+import { isSnapshotFile } from "../../model/storage/snapshot.ts";
 import type { Registry } from "../../registry/registry.ts";
 import type { SecretDefinitions } from "../../registry/secret_definitions.ts";
 import type { TpmStates } from "../../storage/tpm_states.ts";

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /** Enlarges image files. That cannot be undone, so it comes after all else of a change. */
-import { layersOver, plainImageProblem } from "../../domain_xml/disk_files.ts";
+import { layersOver, plainImageProblem } from "../../domain_xml/checks/disk_files.ts";
 import { guestTarget } from "../../domain_xml/live/plan.ts";
 import type { Hypervisor } from "../../libvirt/hypervisor.ts";
-import { supports } from "../../model/disk_ref.ts";
+import { supports } from "../../model/storage/disk_ref.ts";
 import { VirtxError } from "../../model/error.ts";
 import { allDisks, type Disk, ownsStorage, type Vmdef } from "../../model/vm.ts";
 import type { Storage } from "../../storage/host/storage.ts";

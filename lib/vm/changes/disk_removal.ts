@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { logFailure } from "../../diagnostics/defect.ts";
 import type { Logger } from "../../diagnostics/log.ts";
-import { leasesIn } from "../../domain_xml/leases.ts";
-import { supports } from "../../model/disk_ref.ts";
+import { leasesIn } from "../../domain_xml/devices/leases.ts";
+import { supports } from "../../model/storage/disk_ref.ts";
 import { errorMessage } from "../../model/error.ts";
-import { vmLeaseKey } from "../../model/lease_key.ts";
+import { vmLeaseKey } from "../../model/storage/lease_key.ts";
 import type { Change } from "../../registry/change.ts";
 import type { Storage } from "../../storage/host/storage.ts";
 import type { ChangeOutcome } from "../interfaces/use_cases.ts";

@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { isDeepStrictEqual } from "node:util";
-import { diskRef, hostFileProblem, inNetworkPool } from "../../model/disk_ref.ts";
+import { diskRef, hostFileProblem, inNetworkPool } from "../../model/storage/disk_ref.ts";
 import { DiskDevice, DiskManagement, DiskProvisioning } from "../../model/enums.ts";
 import { type ErrorKind, type FieldIssue, VirtxError } from "../../model/error.ts";
-import { isImportedCd } from "../../model/ova.ts";
-import { withoutSettings } from "../../model/settings.ts";
+import { isImportedCd } from "../../model/storage/ova.ts";
+import { withoutSettings } from "../../model/definition/settings.ts";
 import {
   allDisks,
   type Disk,

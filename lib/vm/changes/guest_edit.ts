@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { logFailure } from "../../diagnostics/defect.ts";
 import type { Logger } from "../../diagnostics/log.ts";
-import { leasesIn, withLeases } from "../../domain_xml/leases.ts";
+import { leasesIn, withLeases } from "../../domain_xml/devices/leases.ts";
 import type { Difference } from "../../domain_xml/live/difference.ts";
 import { MEMORY } from "../../domain_xml/live/memory.ts";
 import { differingKeys } from "../../domain_xml/live/plan.ts";
@@ -12,7 +12,7 @@ import { DRY_RUN, type Mode } from "../../model/dry_run.ts";
 import { Runstate } from "../../model/enums.ts";
 import { VirtxError } from "../../model/error.ts";
 import { GUEST_LEASES_MAX } from "../../model/lease.ts";
-import { leaseKey } from "../../model/lease_key.ts";
+import { leaseKey } from "../../model/storage/lease_key.ts";
 import type { ApplyMode, EditStep } from "../../model/live_edit.ts";
 import { allDisks, ownsStorage, type Vmdef } from "../../model/vm.ts";
 import type { Networks } from "../../network/networks.ts";

@@ -1,18 +1,18 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { basename } from "node:path/posix";
 import type { Inventory } from "../../cluster/inventory/inventory.ts";
-import { domainIds, withFreshIds, withUuid } from "../../domain_xml/fresh_ids.ts";
-import { ifReadable } from "../../domain_xml/if_readable.ts";
+import { domainIds, withFreshIds, withUuid } from "../../domain_xml/copies/fresh_ids.ts";
+import { ifReadable } from "../../domain_xml/xml/if_readable.ts";
 import { libvirtName } from "../../domain_xml/libvirt_name.ts";
 import { parseDomainXml } from "../../domain_xml/parse.ts";
 import { withholdSecrets } from "../../domain_xml/secrets.ts";
-import { variablesFile } from "../../domain_xml/variables.ts";
-import { UnreadableXml } from "../../domain_xml/unreadable_xml.ts";
+import { variablesFile } from "../../domain_xml/copies/variables.ts";
+import { UnreadableXml } from "../../domain_xml/xml/unreadable_xml.ts";
 import type { HostMonitor } from "../../host/monitor.ts";
 import type { Hypervisor } from "../../libvirt/hypervisor.ts";
-import { isHostFile } from "../../model/disk_ref.ts";
+import { isHostFile } from "../../model/storage/disk_ref.ts";
 import { VirtxError } from "../../model/error.ts";
-import { isKeptDisk } from "../../model/kept.ts";
+import { isKeptDisk } from "../../model/definition/kept.ts";
 import { isBelow, VARIABLES_ROOT, variablesPath } from "../../model/paths.ts";
 import { isUuid } from "../../model/uuid.ts";
 import {

@@ -1,13 +1,13 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /** What snapshots mean for changes of a definition. */
-import { layersOver } from "../../domain_xml/disk_files.ts";
+import { layersOver } from "../../domain_xml/checks/disk_files.ts";
 import { mayHaveNetworkVolumes } from "../../domain_xml/network_volumes.ts";
-import { knowsLayer, mayBeUnfinished, readTree } from "../../domain_xml/snapshots.ts";
-import { inNetworkPool, supports } from "../../model/disk_ref.ts";
+import { knowsLayer, mayBeUnfinished, readTree } from "../../domain_xml/copies/snapshots.ts";
+import { inNetworkPool, supports } from "../../model/storage/disk_ref.ts";
 import { DiskDevice } from "../../model/enums.ts";
 import { VirtxError } from "../../model/error.ts";
 import { isBelow, VARIABLES_ROOT } from "../../model/paths.ts";
-import { filesOf, volumesOf } from "../../model/snapshot_tree.ts";
+import { filesOf, volumesOf } from "../../model/storage/snapshot_tree.ts";
 import { allDisks, type Disk, ownsStorage, type Vmdef } from "../../model/vm.ts";
 import type { HostPaths } from "../../storage/host_paths.ts";
 import type { Layers } from "../../storage/layers.ts";

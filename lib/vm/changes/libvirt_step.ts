@@ -1,11 +1,11 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { logFailure } from "../../diagnostics/defect.ts";
 import type { Logger } from "../../diagnostics/log.ts";
-import { mirrorTo } from "../../domain_xml/disk_files.ts";
+import { mirrorTo } from "../../domain_xml/checks/disk_files.ts";
 import { lockedScreensWarning, withholdSecrets } from "../../domain_xml/secrets.ts";
 import { showDomain } from "../../domain_xml/show.ts";
-import { DomainState, PausedReason } from "../../libvirt/constants.ts";
-import type { UndefineOptions } from "../../libvirt/domain.ts";
+import { DomainState, PausedReason } from "../../libvirt/bindings/constants.ts";
+import type { UndefineOptions } from "../../libvirt/bindings/domain.ts";
 import type { Hypervisor } from "../../libvirt/hypervisor.ts";
 import { ignoreNotFound } from "../../libvirt/ignore_not_found.ts";
 import { VirtxError } from "../../model/error.ts";

@@ -1,13 +1,13 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { isDeepStrictEqual } from "node:util";
-import { mirrorTo, mirrorXml } from "../../domain_xml/disk_files.ts";
+import { mirrorTo, mirrorXml } from "../../domain_xml/checks/disk_files.ts";
 import { guestTarget, planEdit } from "../../domain_xml/live/plan.ts";
 import type { DefinedDomain } from "../../host/monitor.ts";
 import { Runstate } from "../../model/enums.ts";
 import { VirtxError } from "../../model/error.ts";
-import { leaseKey } from "../../model/lease_key.ts";
+import { leaseKey } from "../../model/storage/lease_key.ts";
 import type { ApplyMode, EditStep } from "../../model/live_edit.ts";
-import { withKeptSettings } from "../../model/settings.ts";
+import { withKeptSettings } from "../../model/definition/settings.ts";
 import { allDisks, type Disk, type Vmdef } from "../../model/vm.ts";
 import { delay } from "../../std/delay.ts";
 import type { ChangeOutcome } from "../interfaces/use_cases.ts";

@@ -1,13 +1,13 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /** Copies what a VM has beside its disks into a backup, and back. */
-import { tpmOf } from "../../domain_xml/left_behind.ts";
+import { tpmOf } from "../../domain_xml/copies/left_behind.ts";
 import { parseDomainXml } from "../../domain_xml/parse.ts";
 import { parsePlatform } from "../../domain_xml/platform.ts";
-import { variablesFile } from "../../domain_xml/variables.ts";
-import { BACKUP_TPM, BACKUP_XML } from "../../model/backup.ts";
+import { variablesFile } from "../../domain_xml/copies/variables.ts";
+import { BACKUP_TPM, BACKUP_XML } from "../../model/storage/backup.ts";
 import { variablesPath } from "../../model/paths.ts";
 import { onStorage } from "../../posix/storage_error.ts";
-import type { BackupPlace, StoredBackup } from "../../storage/backup_store.ts";
+import type { BackupPlace, StoredBackup } from "../../storage/backups/backup_store.ts";
 import type { Storage } from "../../storage/host/storage.ts";
 import { STORED_VARIABLES, storedVmdef } from "../../storage/stored_vmdef.ts";
 import type { OperationControl } from "../operations/operation_handle.ts";

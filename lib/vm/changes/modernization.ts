@@ -1,22 +1,22 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { XmlDocument } from "../../domain_xml/document.ts";
-import { hasPinnedTpm } from "../../domain_xml/left_behind.ts";
+import { XmlDocument } from "../../domain_xml/xml/document.ts";
+import { hasPinnedTpm } from "../../domain_xml/copies/left_behind.ts";
 import { machineInXml, withMachine } from "../../domain_xml/machine.ts";
 import { parseDomainXml } from "../../domain_xml/parse.ts";
-import { hasListeningScreen, withClosedScreens } from "../../domain_xml/screens.ts";
-import { readTree } from "../../domain_xml/snapshots.ts";
+import { hasListeningScreen, withClosedScreens } from "../../domain_xml/devices/screens.ts";
+import { readTree } from "../../domain_xml/copies/snapshots.ts";
 import {
   shortcomings,
   STANDARD_DEVICES,
   withDevice,
   withRootPorts,
-} from "../../domain_xml/standard_devices.ts";
+} from "../../domain_xml/devices/standard_devices.ts";
 import { writeTuning } from "../../domain_xml/tuning.ts";
-import { localVariables, withVariablesFile } from "../../domain_xml/variables.ts";
+import { localVariables, withVariablesFile } from "../../domain_xml/copies/variables.ts";
 import type { ClusterPlatform } from "../../host/cluster_platform.ts";
 import type { Hypervisor } from "../../libvirt/hypervisor.ts";
 import { VirtxError } from "../../model/error.ts";
-import { chipsetOf, machineVersion, resolveMachine } from "../../model/machine_type.ts";
+import { chipsetOf, machineVersion, resolveMachine } from "../../model/cluster/machine_type.ts";
 import { variablesPath } from "../../model/paths.ts";
 import type { Storage } from "../../storage/host/storage.ts";
 import type { Variables } from "./variables.ts";

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { layersOver } from "../../domain_xml/disk_files.ts";
+import { layersOver } from "../../domain_xml/checks/disk_files.ts";
 import type { DefinedDomain } from "../../host/monitor.ts";
 import type { Hypervisor } from "../../libvirt/hypervisor.ts";
 import { DRY_RUN } from "../../model/dry_run.ts";

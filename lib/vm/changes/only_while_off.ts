@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { supports } from "../../model/disk_ref.ts";
-import { lostLeases } from "../../model/lease_key.ts";
+import { supports } from "../../model/storage/disk_ref.ts";
+import { lostLeases } from "../../model/storage/lease_key.ts";
 import { IMAGES_ROOT } from "../../model/paths.ts";
 import { allDisks, type Vmdef } from "../../model/vm.ts";
 import type { DefinitionObstacle } from "./obstacles.ts";

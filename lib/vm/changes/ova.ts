@@ -1,16 +1,16 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /** Turns VMs into OVA files. */
-import { printOvf } from "../../domain_xml/ovf.ts";
-import { storableDefinition } from "../../domain_xml/cloud_instance.ts";
-import { withoutPast } from "../../domain_xml/clone.ts";
-import { tpmOf } from "../../domain_xml/left_behind.ts";
-import { readTree } from "../../domain_xml/snapshots.ts";
-import { variablesFile } from "../../domain_xml/variables.ts";
-import { diskRef } from "../../model/disk_ref.ts";
+import { printOvf } from "../../domain_xml/copies/ovf.ts";
+import { storableDefinition } from "../../domain_xml/copies/cloud_instance.ts";
+import { withoutPast } from "../../domain_xml/copies/clone.ts";
+import { tpmOf } from "../../domain_xml/copies/left_behind.ts";
+import { readTree } from "../../domain_xml/copies/snapshots.ts";
+import { variablesFile } from "../../domain_xml/copies/variables.ts";
+import { diskRef } from "../../model/storage/disk_ref.ts";
 import { isInvalid } from "../../model/error.ts";
 import type { Mode } from "../../model/dry_run.ts";
 import { DiskDevice } from "../../model/enums.ts";
-import type { OvaExport } from "../../model/ova.ts";
+import type { OvaExport } from "../../model/storage/ova.ts";
 import { variablesPath } from "../../model/paths.ts";
 import { allDisks } from "../../model/vm.ts";
 import { onStorage } from "../../posix/storage_error.ts";

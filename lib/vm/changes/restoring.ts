@@ -1,11 +1,11 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /** What a creation or an update takes from a backup, beside the data of its disks. */
-import { withCloudInstance } from "../../domain_xml/cloud_instance.ts";
-import { tpmOf } from "../../domain_xml/left_behind.ts";
-import { restoredXml, type RestoreTarget } from "../../domain_xml/restore.ts";
+import { withCloudInstance } from "../../domain_xml/copies/cloud_instance.ts";
+import { tpmOf } from "../../domain_xml/copies/left_behind.ts";
+import { restoredXml, type RestoreTarget } from "../../domain_xml/copies/restore.ts";
 import { lockedScreensWarning, withholdSecrets } from "../../domain_xml/secrets.ts";
-import { type BackedUpDisk, BACKUP_TPM, BACKUP_XML, restoredFrom } from "../../model/backup.ts";
-import { inheritedInstance } from "../../model/cloud_init_documents.ts";
+import { type BackedUpDisk, BACKUP_TPM, BACKUP_XML, restoredFrom } from "../../model/storage/backup.ts";
+import { inheritedInstance } from "../../model/definition/cloud_init_documents.ts";
 import { Firmware } from "../../model/enums.ts";
 import { allDisks, isWritten, type Vmdef } from "../../model/vm.ts";
 import { onStorage } from "../../posix/storage_error.ts";

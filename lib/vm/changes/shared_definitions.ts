@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { parseSummary } from "../../domain_xml/summary.ts";
-import { type Reach, reachesOut } from "../../domain_xml/trust.ts";
-import { UnreadableXml } from "../../domain_xml/unreadable_xml.ts";
+import { type Reach, reachesOut } from "../../domain_xml/checks/trust.ts";
+import { UnreadableXml } from "../../domain_xml/xml/unreadable_xml.ts";
 import type { HostMonitor } from "../../host/monitor.ts";
 import { Firmware } from "../../model/enums.ts";
 import { VirtxError } from "../../model/error.ts";

@@ -1,16 +1,16 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { storableDefinition } from "../../domain_xml/cloud_instance.ts";
-import { ifReadable } from "../../domain_xml/if_readable.ts";
+import { storableDefinition } from "../../domain_xml/copies/cloud_instance.ts";
+import { ifReadable } from "../../domain_xml/xml/if_readable.ts";
 import { usedDisks } from "../../domain_xml/writable_disks.ts";
-import { diskRef } from "../../model/disk_ref.ts";
-import { type Image, imageNameIn } from "../../model/image.ts";
-import { isSnapshotFile } from "../../model/snapshot.ts";
+import { diskRef } from "../../model/storage/disk_ref.ts";
+import { type Image, imageNameIn } from "../../model/storage/image.ts";
+import { isSnapshotFile } from "../../model/storage/snapshot.ts";
 import { onStorage } from "../../posix/storage_error.ts";
 import type { DefinitionIndex } from "../ownership/definition_index.ts";
 import type { TemplateUseCases } from "../interfaces/disk_use_cases.ts";
 import type { OperationControl } from "../operations/operation_handle.ts";
-import { warnOfLocalVariables } from "../../domain_xml/variables.ts";
-import { writtenDisks } from "../../domain_xml/disk_files.ts";
+import { warnOfLocalVariables } from "../../domain_xml/copies/variables.ts";
+import { writtenDisks } from "../../domain_xml/checks/disk_files.ts";
 import { Original, type OriginalOptions } from "./clones.ts";
 
 /** A template is an image that has all disks of a VM, its definition and its UEFI variables. */

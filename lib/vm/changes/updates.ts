@@ -1,24 +1,24 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { logFailure } from "../../diagnostics/defect.ts";
-import { editDomainXml } from "../../domain_xml/edit.ts";
-import { tpmOf } from "../../domain_xml/left_behind.ts";
+import { editDomainXml } from "../../domain_xml/edit/edit.ts";
+import { tpmOf } from "../../domain_xml/copies/left_behind.ts";
 import { parseDomainXml } from "../../domain_xml/parse.ts";
 import { withholdSecrets } from "../../domain_xml/secrets.ts";
 import { showDomain } from "../../domain_xml/show.ts";
-import { readTree, withTree } from "../../domain_xml/snapshots.ts";
-import { variablesFile } from "../../domain_xml/variables.ts";
+import { readTree, withTree } from "../../domain_xml/copies/snapshots.ts";
+import { variablesFile } from "../../domain_xml/copies/variables.ts";
 import type { ClusterPlatform } from "../../host/cluster_platform.ts";
 import { readDefinition } from "../../host/definition.ts";
 import type { DefinedDomain, HostMonitor } from "../../host/monitor.ts";
 import type { Modernization } from "../../model/api.gen.ts";
-import { restoredFrom } from "../../model/backup.ts";
-import { OFF } from "../../model/desired_state.ts";
+import { restoredFrom } from "../../model/storage/backup.ts";
+import { OFF } from "../../model/cluster/desired_state.ts";
 import { DRY_RUN, type Mode } from "../../model/dry_run.ts";
 import { Runstate } from "../../model/enums.ts";
 import { errorMessage, isInvalid, VirtxError } from "../../model/error.ts";
 import type { ApplyMode } from "../../model/live_edit.ts";
 import { variablesPath } from "../../model/paths.ts";
-import { filesOfDisk, withoutDisks } from "../../model/snapshot_tree.ts";
+import { filesOfDisk, withoutDisks } from "../../model/storage/snapshot_tree.ts";
 import {
   allDisks,
   type DefinitionPermissions,

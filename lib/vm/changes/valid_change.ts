@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { VirtxError } from "../../model/error.ts";
-import { newNameProblem, validateVmdef } from "../../model/validate.ts";
+import { newNameProblem, validateVmdef } from "../../model/definition/validate.ts";
 import type { Vmdef } from "../../model/vm.ts";
 
 /**

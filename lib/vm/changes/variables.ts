@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { localVariables, withVariablesFile } from "../../domain_xml/variables.ts";
+import { localVariables, withVariablesFile } from "../../domain_xml/copies/variables.ts";
 import type { Hypervisor } from "../../libvirt/hypervisor.ts";
 import { logFailure } from "../../diagnostics/defect.ts";
 import { VirtxError } from "../../model/error.ts";

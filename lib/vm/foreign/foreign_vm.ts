@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { NetModel } from "../../model/enums.ts";
-import type { Loose } from "../../model/normalise.ts";
-import type { ImportedNic, OvfEnvironment } from "../../model/ova.ts";
+import type { Loose } from "../../model/definition/normalise.ts";
+import type { ImportedNic, OvfEnvironment } from "../../model/storage/ova.ts";
 import type { Disk, Vmdef } from "../../model/vm.ts";
 import { refuse } from "../../storage/formats/slice.ts";
 

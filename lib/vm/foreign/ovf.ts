@@ -1,11 +1,16 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /** Reads OVF descriptors (DMTF DSP0243), with the extensions of VMware, VirtualBox and virtxd. */
-import { trimmedText, type XmlElement } from "../../domain_xml/element.ts";
-import { readXml } from "../../domain_xml/read.ts";
-import { markupOf } from "../../domain_xml/scan.ts";
+import { trimmedText, type XmlElement } from "../../domain_xml/xml/element.ts";
+import { readXml } from "../../domain_xml/xml/read.ts";
+import { markupOf } from "../../domain_xml/xml/scan.ts";
 import { DiskBus, DiskDevice, Firmware } from "../../model/enums.ts";
 import { errorMessage } from "../../model/error.ts";
-import { EXPORTED_VARIABLES, type ImportedNic, type OvaChoice, type OvfProperty } from "../../model/ova.ts";
+import {
+  EXPORTED_VARIABLES,
+  type ImportedNic,
+  type OvaChoice,
+  type OvfProperty,
+} from "../../model/storage/ova.ts";
 import { refuse } from "../../storage/formats/slice.ts";
 import {
   byAddress,

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { DiskBus, DiskDevice, DiskManagement, DiskProvisioning, Firmware } from "../../model/enums.ts";
 import { DESCRIPTION_MAX, DISK_MAX_MIB, NAME_MAX } from "../../model/limits.ts";
-import { normaliseVmdef } from "../../model/normalise.ts";
+import { normaliseVmdef } from "../../model/definition/normalise.ts";
 import {
   isEnvironmentFile,
   isImportedCd,
@@ -10,14 +10,14 @@ import {
   type OvaProposal,
   sourceIn,
   sourceName,
-} from "../../model/ova.ts";
+} from "../../model/storage/ova.ts";
 import { IMAGES_ROOT } from "../../model/paths.ts";
 import type { Disk } from "../../model/vm.ts";
 import { onStorage } from "../../posix/storage_error.ts";
-import type { Appliances } from "../../storage/appliances.ts";
+import type { Appliances } from "../../storage/images/appliances.ts";
 import { toMiB } from "../../storage/image.ts";
 import { refuse } from "../../storage/formats/slice.ts";
-import type { ImportSource } from "../../storage/import_source.ts";
+import type { ImportSource } from "../../storage/images/import_source.ts";
 import type { ForeignVm } from "./foreign_vm.ts";
 import { readOvf } from "./ovf.ts";
 import { readProxmox } from "./proxmox.ts";

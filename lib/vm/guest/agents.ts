@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { unlessDefect } from "../../diagnostics/defect.ts";
 import type { Logger } from "../../diagnostics/log.ts";
-import { shortcomings } from "../../domain_xml/standard_devices.ts";
+import { shortcomings } from "../../domain_xml/devices/standard_devices.ts";
 import type { Hypervisor } from "../../libvirt/hypervisor.ts";
 import type { GuestInfo } from "../../model/api.gen.ts";
 import { Runstate } from "../../model/enums.ts";

@@ -1,17 +1,17 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { logFailure } from "../../diagnostics/defect.ts";
 import type { Logger } from "../../diagnostics/log.ts";
-import { ifReadable } from "../../domain_xml/if_readable.ts";
-import { iscsiDisks } from "../../domain_xml/iscsi.ts";
-import { isGuarded } from "../../domain_xml/leases.ts";
+import { ifReadable } from "../../domain_xml/xml/if_readable.ts";
+import { iscsiDisks } from "../../domain_xml/devices/iscsi.ts";
+import { isGuarded } from "../../domain_xml/devices/leases.ts";
 import type { HostMonitor } from "../../host/monitor.ts";
 import type { Leases } from "../../lease/leases.ts";
-import { DomainState, ShutoffReason } from "../../libvirt/constants.ts";
+import { DomainState, ShutoffReason } from "../../libvirt/bindings/constants.ts";
 import type { Hypervisor } from "../../libvirt/hypervisor.ts";
 import { Runstate } from "../../model/enums.ts";
 import { VirtxError } from "../../model/error.ts";
 import type { ErrorCode } from "../../model/error_codes.ts";
-import { inStartOrder, type StartRule, startRuleOf } from "../../model/start_order.ts";
+import { inStartOrder, type StartRule, startRuleOf } from "../../model/definition/start_order.ts";
 import { unlessMissing } from "../../posix/unless_missing.ts";
 import type { VmRecords } from "../../registry/ownership.ts";
 import { inBackground } from "../../std/background.ts";

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { Inventory } from "../../cluster/inventory/inventory.ts";
 import type { HostMonitor } from "../../host/monitor.ts";
-import { DomainState } from "../../libvirt/constants.ts";
+import { DomainState } from "../../libvirt/bindings/constants.ts";
 import type { Hypervisor } from "../../libvirt/hypervisor.ts";
 import { isNotFound } from "../../model/error.ts";
 import { delay } from "../../std/delay.ts";

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { hasConsole } from "../../domain_xml/character_devices.ts";
+import { hasConsole } from "../../domain_xml/devices/character_devices.ts";
 import { SerialLogs } from "../../host/serial_logs.ts";
 import type { Console } from "../../libvirt/console.ts";
-import { ErrorCode } from "../../libvirt/constants.ts";
+import { ErrorCode } from "../../libvirt/bindings/constants.ts";
 import type { Hypervisor } from "../../libvirt/hypervisor.ts";
 import { VirtxError } from "../../model/error.ts";
 import { unknownVm } from "../../model/error_texts.ts";

@@ -2,9 +2,9 @@
 import { logFailure } from "../../diagnostics/defect.ts";
 import type { Logger } from "../../diagnostics/log.ts";
 import type { HostMonitor } from "../../host/monitor.ts";
-import { OFF } from "../../model/desired_state.ts";
+import { OFF } from "../../model/cluster/desired_state.ts";
 import { VirtxError } from "../../model/error.ts";
-import { movedTo, NO_TROUBLE } from "../../model/ha_record.ts";
+import { movedTo, NO_TROUBLE } from "../../model/cluster/ha_record.ts";
 import type { HaRecords, StoredHaRecord } from "../../registry/ha_records.ts";
 import type { VmRecords } from "../../registry/ownership.ts";
 import type { Clock } from "../../std/clock.ts";

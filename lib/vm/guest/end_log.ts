@@ -2,14 +2,19 @@
 import * as z from "zod";
 import { logFailure, logPeriodicFailure, unlessDefect } from "../../diagnostics/defect.ts";
 import type { Logger } from "../../diagnostics/log.ts";
-import { isGuarded } from "../../domain_xml/leases.ts";
+import { isGuarded } from "../../domain_xml/devices/leases.ts";
 import { libvirtName } from "../../domain_xml/libvirt_name.ts";
 import { isActive } from "../../host/local_domains.ts";
 import type { HostMonitor } from "../../host/monitor.ts";
 import { runstateAfter, runstateOf } from "../../host/runstate.ts";
 import type { Leases } from "../../lease/leases.ts";
-import { DomainState, LifecycleEvent, ShutoffReason, StoppedDetail } from "../../libvirt/constants.ts";
-import type { DomainEvent } from "../../libvirt/events.ts";
+import {
+  DomainState,
+  LifecycleEvent,
+  ShutoffReason,
+  StoppedDetail,
+} from "../../libvirt/bindings/constants.ts";
+import type { DomainEvent } from "../../libvirt/bindings/events.ts";
 import type { Hypervisor } from "../../libvirt/hypervisor.ts";
 import { Runstate } from "../../model/enums.ts";
 import { isAway } from "../../model/error.ts";

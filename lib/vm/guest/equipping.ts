@@ -1,13 +1,13 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { withSerialLog } from "../../domain_xml/character_devices.ts";
-import { needsInXml, platformNeedsInXml } from "../../domain_xml/needs.ts";
-import { withOwnScreenClosed } from "../../domain_xml/screens.ts";
+import { withSerialLog } from "../../domain_xml/devices/character_devices.ts";
+import { needsInXml, platformNeedsInXml } from "../../domain_xml/checks/needs.ts";
+import { withOwnScreenClosed } from "../../domain_xml/devices/screens.ts";
 import { showDomain } from "../../domain_xml/show.ts";
 import type { Equipment } from "../../host/equipment.ts";
 import type { DefinedDomain } from "../../host/monitor.ts";
 import type { Hypervisor } from "../../libvirt/hypervisor.ts";
 import { VirtxError } from "../../model/error.ts";
-import { isAboutQemu } from "../../model/needs.ts";
+import { isAboutQemu } from "../../model/definition/needs.ts";
 import { serialLogPath } from "../../model/paths.ts";
 
 /** Turns a definition into the XML of one start. */

@@ -2,8 +2,8 @@
 import { isDefect, logFailure } from "../../diagnostics/defect.ts";
 import type { Logger } from "../../diagnostics/log.ts";
 import { markChange, readMark } from "../../domain_xml/marks.ts";
-import { hasConnectedAgent } from "../../domain_xml/standard_devices.ts";
-import { DomainState, PausedReason } from "../../libvirt/constants.ts";
+import { hasConnectedAgent } from "../../domain_xml/devices/standard_devices.ts";
+import { DomainState, PausedReason } from "../../libvirt/bindings/constants.ts";
 import type { Hypervisor } from "../../libvirt/hypervisor.ts";
 import { errorMessage, VirtxError } from "../../model/error.ts";
 import type { FaultHook } from "../../std/fault.ts";

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { diskRef } from "../../model/disk_ref.ts";
+import { diskRef } from "../../model/storage/disk_ref.ts";
 import type { Mode } from "../../model/dry_run.ts";
 import type { Networks } from "../../network/networks.ts";
 import type { Attachments, Start } from "../attach/attachments.ts";
@@ -14,12 +14,12 @@ import type { GuestSignal } from "../../model/keys.ts";
 import type { Inventory } from "../../cluster/inventory/inventory.ts";
 import type { Logger } from "../../diagnostics/log.ts";
 import { libvirtName } from "../../domain_xml/libvirt_name.ts";
-import { readCloudInstance } from "../../domain_xml/cloud_instance.ts";
+import { readCloudInstance } from "../../domain_xml/copies/cloud_instance.ts";
 import { showDomain } from "../../domain_xml/show.ts";
 import type { DefinedDomain, HostMonitor } from "../../host/monitor.ts";
 import { isPausedByIoError } from "../../host/runstate.ts";
 import type { Hypervisor } from "../../libvirt/hypervisor.ts";
-import { OFF } from "../../model/desired_state.ts";
+import { OFF } from "../../model/cluster/desired_state.ts";
 import { Runstate } from "../../model/enums.ts";
 import { VirtxError } from "../../model/error.ts";
 import type { RecordedOperation } from "../../model/operation.ts";

@@ -6,7 +6,7 @@ import type { IoPause } from "../../host/io_errors.ts";
 import type { HostMonitor } from "../../host/monitor.ts";
 import { errorMessage, isInvalid } from "../../model/error.ts";
 import { isBelow } from "../../model/paths.ts";
-import type { PoolView } from "../../model/pool.ts";
+import type { PoolView } from "../../model/storage/pool.ts";
 import { Job } from "../../std/regularly.ts";
 import type { Timers } from "../../std/timers.ts";
 import type { Disks } from "../../storage/disks.ts";

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { Health } from "../../diagnostics/health.ts";
 import type { Logger } from "../../diagnostics/log.ts";
-import { isGuarded } from "../../domain_xml/leases.ts";
+import { isGuarded } from "../../domain_xml/devices/leases.ts";
 import { isActive } from "../../host/local_domains.ts";
 import type { HostMonitor } from "../../host/monitor.ts";
 import type { Leases } from "../../lease/leases.ts";

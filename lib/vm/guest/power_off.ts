@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { HostMonitor } from "../../host/monitor.ts";
 import { runstateOf } from "../../host/runstate.ts";
-import { ErrorCode } from "../../libvirt/constants.ts";
+import { ErrorCode } from "../../libvirt/bindings/constants.ts";
 import type { Hypervisor } from "../../libvirt/hypervisor.ts";
 import { awaitedLater, inBackground } from "../../std/background.ts";
 import type { Clock } from "../../std/clock.ts";

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { rawLuns } from "../../domain_xml/raw_luns.ts";
+import { rawLuns } from "../../domain_xml/checks/raw_luns.ts";
 import type { Hypervisor } from "../../libvirt/hypervisor.ts";
 import type { Mode } from "../../model/dry_run.ts";
 import { Runstate } from "../../model/enums.ts";

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { Socket } from "node:net";
-import { screenIndex } from "../../domain_xml/screens.ts";
+import { screenIndex } from "../../domain_xml/devices/screens.ts";
 import { isActive } from "../../host/local_domains.ts";
 import type { Hypervisor } from "../../libvirt/hypervisor.ts";
 import { VirtxError } from "../../model/error.ts";

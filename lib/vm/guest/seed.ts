@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { cloudInstanceChange, readCloudInstance } from "../../domain_xml/cloud_instance.ts";
+import { cloudInstanceChange, readCloudInstance } from "../../domain_xml/copies/cloud_instance.ts";
 import { seedDeviceXml } from "../../domain_xml/seed.ts";
 import type { DefinedDomain } from "../../host/monitor.ts";
 import type { Hypervisor } from "../../libvirt/hypervisor.ts";

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import type { CloudInstance } from "../../model/cloud_init.ts";
-import { cloudInitDocuments, instanceId } from "../../model/cloud_init_documents.ts";
+import type { CloudInstance } from "../../model/definition/cloud_init.ts";
+import { cloudInitDocuments, instanceId } from "../../model/definition/cloud_init_documents.ts";
 import type { Assignment } from "../../model/network.ts";
 import type { VmBootOptions, Vmdef } from "../../model/vm.ts";
 import { vendorDataFor } from "./vendor_data.ts";
@@ -56,7 +56,7 @@ export async function planSeed(
 
 /** Only the ID is recorded: the rest may be secret. */
 async function idIn(metaData: string): Promise<string | undefined> {
-  const { parseCloudYaml } = await import("../../model/cloud_init_yaml.ts");
+  const { parseCloudYaml } = await import("../../model/definition/cloud_init_yaml.ts");
   // Parsing blocks the daemon, and real meta-data is short.
   if (metaData.length > 65_536) return undefined;
   const { document, problem } = parseCloudYaml(metaData);

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { unlessDefect } from "../../diagnostics/defect.ts";
 import type { Logger } from "../../diagnostics/log.ts";
-import { hasConnectedAgent } from "../../domain_xml/standard_devices.ts";
-import { DomainState } from "../../libvirt/constants.ts";
+import { hasConnectedAgent } from "../../domain_xml/devices/standard_devices.ts";
+import { DomainState } from "../../libvirt/bindings/constants.ts";
 import type { Hypervisor } from "../../libvirt/hypervisor.ts";
 import { ignoreNotFound } from "../../libvirt/ignore_not_found.ts";
 import { settlesWithin } from "../../std/timeout.ts";

@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { isDefect } from "../../diagnostics/defect.ts";
 import type { Health } from "../../diagnostics/health.ts";
-import { type Tpm, tpmOf } from "../../domain_xml/left_behind.ts";
+import { type Tpm, tpmOf } from "../../domain_xml/copies/left_behind.ts";
 import type { DomainSummary } from "../../domain_xml/mod.ts";
 import type { HostMonitor } from "../../host/monitor.ts";
-import { OFF } from "../../model/desired_state.ts";
+import { OFF } from "../../model/cluster/desired_state.ts";
 import { errorMessage } from "../../model/error.ts";
 import { LocalFiles } from "../../posix/local_files.ts";
 import type { VmRecords } from "../../registry/ownership.ts";

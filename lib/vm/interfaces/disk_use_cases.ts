@@ -6,10 +6,10 @@ import {
   type Extent,
   type SnapshotList,
 } from "../../model/api.gen.ts";
-import type { BackedUpDisk, Backup, BackupOptions } from "../../model/backup.ts";
+import type { BackedUpDisk, Backup, BackupOptions } from "../../model/storage/backup.ts";
 import type { Mode } from "../../model/dry_run.ts";
-import type { Image } from "../../model/image.ts";
-import type { SnapshotOptions } from "../../model/snapshot.ts";
+import type { Image } from "../../model/storage/image.ts";
+import type { SnapshotOptions } from "../../model/storage/snapshot.ts";
 import type { GuestFiles } from "../../storage/guestfs/guest_files.ts";
 import type { OperationControl } from "../operations/operation_handle.ts";
 

@@ -26,8 +26,8 @@ import type {
 import type { IoPause } from "../../host/io_errors.ts";
 import type { AgentTask, VmAddresses } from "../../model/guest.ts";
 import type { GuestSignal } from "../../model/keys.ts";
-import type { OvaChoice, OvaExport, OvaProposal } from "../../model/ova.ts";
-import type { PoolView } from "../../model/pool.ts";
+import type { OvaChoice, OvaExport, OvaProposal } from "../../model/storage/ova.ts";
+import type { PoolView } from "../../model/storage/pool.ts";
 import type { WipeOptions } from "../../model/wipe.ts";
 import type { LunView } from "../../storage/drivers/lun/luns.ts";
 import type { IscsiNode } from "../../storage/drivers/iscsi/open_iscsi.ts";

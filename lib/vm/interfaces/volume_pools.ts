@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { Mode } from "../../model/dry_run.ts";
-import type { PoolFault, PoolWarning } from "../../model/pool.ts";
+import type { PoolFault, PoolWarning } from "../../model/storage/pool.ts";
 import type { DatedReport } from "../../storage/drivers/lvm/group_reports.ts";
 
 /** A pool of volumes as this host sees it. */

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { logFailure } from "../../diagnostics/defect.ts";
 import type { Logger } from "../../diagnostics/log.ts";
-import { diskRef } from "../../model/disk_ref.ts";
+import { diskRef } from "../../model/storage/disk_ref.ts";
 import { errorMessage } from "../../model/error.ts";
-import { leaseKey, lostLeases, vmLeaseKey } from "../../model/lease_key.ts";
+import { leaseKey, lostLeases, vmLeaseKey } from "../../model/storage/lease_key.ts";
 import type { Vmdef } from "../../model/vm.ts";
 import { onStorage } from "../../posix/storage_error.ts";
 import type { Storage } from "../../storage/host/storage.ts";

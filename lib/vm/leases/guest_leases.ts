@@ -1,14 +1,14 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { logFailure, unlessDefect } from "../../diagnostics/defect.ts";
 import type { Logger } from "../../diagnostics/log.ts";
-import { leasesIn, withLeases } from "../../domain_xml/leases.ts";
+import { leasesIn, withLeases } from "../../domain_xml/devices/leases.ts";
 import { libvirtName } from "../../domain_xml/libvirt_name.ts";
 import type { DefinedDomain, LocalDomain } from "../../host/monitor.ts";
 import type { Hypervisor } from "../../libvirt/hypervisor.ts";
 import { Runstate } from "../../model/enums.ts";
 import { VirtxError } from "../../model/error.ts";
 import { type Guard, LOCKSPACE } from "../../model/lease.ts";
-import { vmLeaseKey } from "../../model/lease_key.ts";
+import { vmLeaseKey } from "../../model/storage/lease_key.ts";
 import { onStorage } from "../../posix/storage_error.ts";
 import type { FaultHook } from "../../std/fault.ts";
 import { settlesWithin } from "../../std/timeout.ts";

@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { leasesIn } from "../../domain_xml/leases.ts";
+import { leasesIn } from "../../domain_xml/devices/leases.ts";
 import { showDomain } from "../../domain_xml/show.ts";
-import { diskRef } from "../../model/disk_ref.ts";
+import { diskRef } from "../../model/storage/disk_ref.ts";
 import { DiskManagement } from "../../model/enums.ts";
 import { GUEST_LEASES_MAX, LEASE_FIELD } from "../../model/lease.ts";
-import { isLeaseKey, leaseKey, lunLeaseKey, vmLeaseKey } from "../../model/lease_key.ts";
+import { isLeaseKey, leaseKey, lunLeaseKey, vmLeaseKey } from "../../model/storage/lease_key.ts";
 import { allDisks } from "../../model/vm.ts";
 import type { HostPaths } from "../../storage/host_paths.ts";
 import { disksOf } from "../ownership/registered_disks.ts";

@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { Logger } from "../../diagnostics/log.ts";
-import { isGuarded } from "../../domain_xml/leases.ts";
+import { isGuarded } from "../../domain_xml/devices/leases.ts";
 import { mayHold } from "../../model/lease.ts";
-import { vmLeaseKey } from "../../model/lease_key.ts";
+import { vmLeaseKey } from "../../model/storage/lease_key.ts";
 import { onStorage } from "../../posix/storage_error.ts";
 import type { Storage } from "../../storage/host/storage.ts";
 import { disksOf } from "../ownership/registered_disks.ts";
-import { diskRef } from "../../model/disk_ref.ts";
+import { diskRef } from "../../model/storage/disk_ref.ts";
 import { VirtxError } from "../../model/error.ts";
 import { declinesLeases } from "./lease_plan.ts";
 

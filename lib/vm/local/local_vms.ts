@@ -6,7 +6,7 @@ import { libvirtName } from "../../domain_xml/libvirt_name.ts";
 import type { DefinedDomain, HostMonitor, LocalDomain } from "../../host/monitor.ts";
 import { runstateOf } from "../../host/runstate.ts";
 import type { Hypervisor } from "../../libvirt/hypervisor.ts";
-import { type DesiredState, stepTowards } from "../../model/desired_state.ts";
+import { type DesiredState, stepTowards } from "../../model/cluster/desired_state.ts";
 import { enumName, Runstate } from "../../model/enums.ts";
 import { VirtxError } from "../../model/error.ts";
 import { unknownVm } from "../../model/error_texts.ts";

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { DefinedDomain, HostMonitor } from "../../host/monitor.ts";
-import { diskRef } from "../../model/disk_ref.ts";
+import { diskRef } from "../../model/storage/disk_ref.ts";
 import { Runstate } from "../../model/enums.ts";
-import { lunLeaseKey } from "../../model/lease_key.ts";
+import { lunLeaseKey } from "../../model/storage/lease_key.ts";
 import { onStorage } from "../../posix/storage_error.ts";
 import { inBackground } from "../../std/background.ts";
 import type { FaultHook } from "../../std/fault.ts";

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import type { ChapSecrets } from "../../model/chap.ts";
+import type { ChapSecrets } from "../../model/storage/chap.ts";
 import type { Mode } from "../../model/dry_run.ts";
 import { VirtxError } from "../../model/error.ts";
 import { KeyedMutex } from "../../std/mutex.ts";

@@ -1,13 +1,13 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { ifReadable } from "../../domain_xml/if_readable.ts";
+import { ifReadable } from "../../domain_xml/xml/if_readable.ts";
 import { parseDomainXml } from "../../domain_xml/parse.ts";
 import type { Leases } from "../../lease/leases.ts";
-import { diskRef } from "../../model/disk_ref.ts";
+import { diskRef } from "../../model/storage/disk_ref.ts";
 import type { Mode } from "../../model/dry_run.ts";
 import { DiskDevice } from "../../model/enums.ts";
 import { VirtxError } from "../../model/error.ts";
-import { lunLeaseKey } from "../../model/lease_key.ts";
-import { lunId } from "../../model/pool.ts";
+import { lunLeaseKey } from "../../model/storage/lease_key.ts";
+import { lunId } from "../../model/storage/pool.ts";
 import { allDisks } from "../../model/vm.ts";
 import { changeLun, type LunRecords } from "../../registry/lun_record.ts";
 import { clear, register, reservationKey, seize } from "../../storage/drivers/lun/reservations.ts";

@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { leasesIn } from "../../domain_xml/leases.ts";
-import { diskRef } from "../../model/disk_ref.ts";
+import { leasesIn } from "../../domain_xml/devices/leases.ts";
+import { diskRef } from "../../model/storage/disk_ref.ts";
 import type { Mode } from "../../model/dry_run.ts";
 import { VirtxError } from "../../model/error.ts";
-import { lunLeaseKey } from "../../model/lease_key.ts";
-import { lunId } from "../../model/pool.ts";
+import { lunLeaseKey } from "../../model/storage/lease_key.ts";
+import { lunId } from "../../model/storage/pool.ts";
 import { changeLun, type LunRecord, type LunRecords } from "../../registry/lun_record.ts";
 import type { Storage } from "../../storage/host/storage.ts";
 import { planLeases } from "../leases/lease_plan.ts";

@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { unlessDefect } from "../../diagnostics/defect.ts";
 import type { Logger } from "../../diagnostics/log.ts";
-import { leasesIn } from "../../domain_xml/leases.ts";
+import { leasesIn } from "../../domain_xml/devices/leases.ts";
 import type { HostMonitor } from "../../host/monitor.ts";
 import type { Mode } from "../../model/dry_run.ts";
 import { Runstate } from "../../model/enums.ts";
-import { lunLeaseKey } from "../../model/lease_key.ts";
-import { lunId } from "../../model/pool.ts";
+import { lunLeaseKey } from "../../model/storage/lease_key.ts";
+import { lunId } from "../../model/storage/pool.ts";
 import type { WipeOptions } from "../../model/wipe.ts";
 import type { LunRecord, LunRecords } from "../../registry/lun_record.ts";
 import type { Registry } from "../../registry/registry.ts";

@@ -1,16 +1,16 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { logFailure } from "../../diagnostics/defect.ts";
 import type { Logger } from "../../diagnostics/log.ts";
-import { ifReadable } from "../../domain_xml/if_readable.ts";
+import { ifReadable } from "../../domain_xml/xml/if_readable.ts";
 import type { KnownDevice } from "../../domain_xml/metadata.ts";
 import { knownDevicesOf } from "../../domain_xml/parse.ts";
 import { VirtxError } from "../../model/error.ts";
-import { isLeaseKey, leaseKey, lunLeaseKey } from "../../model/lease_key.ts";
-import { lunId } from "../../model/pool.ts";
+import { isLeaseKey, leaseKey, lunLeaseKey } from "../../model/storage/lease_key.ts";
+import { lunId } from "../../model/storage/pool.ts";
 import type { WipeMode, WipeOptions } from "../../model/wipe.ts";
 import type { OpenDevice } from "../../posix/open_device.ts";
 import { onStorage } from "../../posix/storage_error.ts";
-import { diskRef } from "../../model/disk_ref.ts";
+import { diskRef } from "../../model/storage/disk_ref.ts";
 import type { RecordedWipe } from "../../registry/lun_record.ts";
 import type { DefinitionIndex } from "../ownership/definition_index.ts";
 import type { FaultHook } from "../../std/fault.ts";

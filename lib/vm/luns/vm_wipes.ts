@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { knownDevicesOf } from "../../domain_xml/parse.ts";
-import { inNetworkPool, needsLease, supports } from "../../model/disk_ref.ts";
+import { inNetworkPool, needsLease, supports } from "../../model/storage/disk_ref.ts";
 import { DiskDevice, DiskProvisioning } from "../../model/enums.ts";
 import { VirtxError } from "../../model/error.ts";
 import { allDisks, type Vmdef } from "../../model/vm.ts";

@@ -4,7 +4,7 @@ import type { Health } from "../../diagnostics/health.ts";
 import type { Logger } from "../../diagnostics/log.ts";
 import { Reconciler } from "../../diagnostics/reconciler.ts";
 import { errorMessage, isAway } from "../../model/error.ts";
-import { isFull, POOL_LOOK_MS, POOL_SILENT_MS, type PoolWarning } from "../../model/pool.ts";
+import { isFull, POOL_LOOK_MS, POOL_SILENT_MS, type PoolWarning } from "../../model/storage/pool.ts";
 import { toMiB } from "../../storage/image.ts";
 import type { GroupReport } from "../../storage/drivers/lvm/lvm.ts";
 import type { Storage } from "../../storage/host/storage.ts";

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { VirtxError } from "../../model/error.ts";
-import { deviceKey } from "../../model/lease_key.ts";
-import { lunId } from "../../model/pool.ts";
+import { deviceKey } from "../../model/storage/lease_key.ts";
+import { lunId } from "../../model/storage/pool.ts";
 import { changeLun, type LunRecords, type RecordedWipe } from "../../registry/lun_record.ts";
 import type { DiskRecord, DiskRecords } from "../../registry/ownership.ts";
 import { YOUNG_MS } from "../ownership/disk_owners.ts";

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import type { DomainJob } from "../../libvirt/job.ts";
+import type { DomainJob } from "../../libvirt/bindings/job.ts";
 import type { VmMigrateOptions } from "../../model/vm.ts";
 
 /** What to do now so that a migration ends. */

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /** The source's part in a live migration that takes local disks along. */
-import { layersOver, plainImageProblem } from "../../domain_xml/disk_files.ts";
+import { layersOver, plainImageProblem } from "../../domain_xml/checks/disk_files.ts";
 import { guestTarget } from "../../domain_xml/live/plan.ts";
 import { writableDisks } from "../../domain_xml/writable_disks.ts";
 import { DiskProvisioning } from "../../model/enums.ts";

@@ -2,7 +2,7 @@
 import { join } from "node:path/posix";
 import type { Platform } from "../../domain_xml/mod.ts";
 import type { Hypervisor } from "../../libvirt/hypervisor.ts";
-import { diskRef } from "../../model/disk_ref.ts";
+import { diskRef } from "../../model/storage/disk_ref.ts";
 import type { HostPaths } from "../../storage/host_paths.ts";
 
 /** The disks of a VM that is to migrate, by how virtxd finds out whether the target has them. */

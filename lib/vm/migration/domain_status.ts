@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { DomainState, JobOperation } from "../../libvirt/constants.ts";
+import { DomainState, JobOperation } from "../../libvirt/bindings/constants.ts";
 import type { Hypervisor } from "../../libvirt/hypervisor.ts";
 import { VirtxError } from "../../model/error.ts";
 import type { DomainStatus } from "../../wire/migrations.ts";

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import type { Host } from "../../model/host.ts";
+import type { Host } from "../../model/cluster/host.ts";
 import { loadWith, usageOf } from "../../placement/ranking.ts";
 import type { MigrationObstacle, MigrationVerdict } from "../../model/vm.ts";
 import type { TargetCheck } from "../../wire/migrations.ts";

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import type { DomainJob } from "../../libvirt/job.ts";
+import type { DomainJob } from "../../libvirt/bindings/job.ts";
 import { MigrationState } from "../../model/enums.ts";
 import type { Operation } from "../../model/operation.ts";
 import type { MigrationInfo } from "../../model/vm.ts";

@@ -1,30 +1,30 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { cpuModelXml, readCpuModel } from "../../domain_xml/cpu_model.ts";
-import { isGuarded } from "../../domain_xml/leases.ts";
-import { tpmVersion } from "../../domain_xml/left_behind.ts";
+import { cpuModelXml, readCpuModel } from "../../domain_xml/host/cpu_model.ts";
+import { isGuarded } from "../../domain_xml/devices/leases.ts";
+import { tpmVersion } from "../../domain_xml/copies/left_behind.ts";
 import {
   parseDomainCapabilities,
   parseDomainXml,
   parsePlatform,
   type Platform,
 } from "../../domain_xml/mod.ts";
-import { needsInXml, platformNeedsInXml } from "../../domain_xml/needs.ts";
-import { readXml } from "../../domain_xml/read.ts";
-import type { KeptState } from "../../libvirt/domain.ts";
+import { needsInXml, platformNeedsInXml } from "../../domain_xml/checks/needs.ts";
+import { readXml } from "../../domain_xml/xml/read.ts";
+import type { KeptState } from "../../libvirt/bindings/domain.ts";
 import type { Hypervisor } from "../../libvirt/hypervisor.ts";
-import { diskRef } from "../../model/disk_ref.ts";
+import { diskRef } from "../../model/storage/disk_ref.ts";
 import { DiskDevice, Firmware } from "../../model/enums.ts";
 import { VirtxError } from "../../model/error.ts";
 import { countedMiB } from "../../model/hardware.ts";
-import { isKeptNet } from "../../model/kept.ts";
+import { isKeptNet } from "../../model/definition/kept.ts";
 import { seedPath } from "../../model/paths.ts";
-import { COPIES_NEED, isAboutQemu, TPM_NEED } from "../../model/needs.ts";
+import { COPIES_NEED, isAboutQemu, TPM_NEED } from "../../model/definition/needs.ts";
 import { managedNicsIn } from "../../network/nics.ts";
 import { allDisks, isWritten, type LocalDisk, vcpus } from "../../model/vm.ts";
 import { readIfAny } from "../../posix/read_if_any.ts";
 import type { Storage } from "../../storage/host/storage.ts";
 import { Seed } from "../guest/seed.ts";
-import { localVariables } from "../../domain_xml/variables.ts";
+import { localVariables } from "../../domain_xml/copies/variables.ts";
 import type { TargetCheck } from "../../wire/migrations.ts";
 import { localDisksIn, measureLocalDisks } from "./disk_copies.ts";
 import { diskPlaces } from "./disk_places.ts";

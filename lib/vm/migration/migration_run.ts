@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import type { DomainJob } from "../../libvirt/job.ts";
-import type { MigrationOptions } from "../../libvirt/migration.ts";
+import type { DomainJob } from "../../libvirt/bindings/job.ts";
+import type { MigrationOptions } from "../../libvirt/migration/migration.ts";
 import { MigrationState } from "../../model/enums.ts";
 import type { MigrationInfo } from "../../model/vm.ts";
 import type { MigrationRecord } from "../../registry/migration_record.ts";

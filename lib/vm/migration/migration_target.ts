@@ -13,7 +13,7 @@ import { TargetChecker, type TargetCheckerOptions } from "./migration_check.ts";
 import type { CopyStep, DomainStatus, TargetCheck } from "../../wire/migrations.ts";
 import type { MigrationPeers } from "../interfaces/migration_peers.ts";
 import { ignoreNotFound } from "../../libvirt/ignore_not_found.ts";
-import { localVariables } from "../../domain_xml/variables.ts";
+import { localVariables } from "../../domain_xml/copies/variables.ts";
 import { disksOf } from "../ownership/registered_disks.ts";
 
 /** Dependencies of {@link MigrationTarget}. */

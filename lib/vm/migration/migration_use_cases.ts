@@ -5,7 +5,7 @@ import type { Logger } from "../../diagnostics/log.ts";
 import { operationsOf } from "../../domain_xml/parse.ts";
 import type { HostMonitor } from "../../host/monitor.ts";
 import type { Hypervisor } from "../../libvirt/hypervisor.ts";
-import { OFF } from "../../model/desired_state.ts";
+import { OFF } from "../../model/cluster/desired_state.ts";
 import { DRY_RUN, type Mode } from "../../model/dry_run.ts";
 import { MigrationState, MigrationType, Runstate } from "../../model/enums.ts";
 import { isAway, VirtxError } from "../../model/error.ts";

@@ -2,7 +2,7 @@
 import type { Inventory } from "../../cluster/inventory/inventory.ts";
 import { isDefect, logFailure, unlessDefect } from "../../diagnostics/defect.ts";
 import { operationsOf } from "../../domain_xml/parse.ts";
-import type { MigrationOptions, MigrationOutcome } from "../../libvirt/migration.ts";
+import type { MigrationOptions, MigrationOutcome } from "../../libvirt/migration/migration.ts";
 import type { Mode } from "../../model/dry_run.ts";
 import { MigrationState } from "../../model/enums.ts";
 import { errorMessage, VirtxError } from "../../model/error.ts";

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { Inventory } from "../../cluster/inventory/inventory.ts";
-import { diskRef, inNetworkPool } from "../../model/disk_ref.ts";
+import { diskRef, inNetworkPool } from "../../model/storage/disk_ref.ts";
 import type { VmEvent } from "../../wire/records.ts";
 import { parseCapabilities } from "../../domain_xml/mod.ts";
-import type { RemoteLibvirt } from "../../libvirt/remote.ts";
+import type { RemoteLibvirt } from "../../libvirt/migration/remote.ts";
 import { NetType, Runstate } from "../../model/enums.ts";
 import { VirtxError } from "../../model/error.ts";
 import type { MigrationVerdict } from "../../model/vm.ts";
@@ -14,7 +14,7 @@ import { Obstacles, verdictOf } from "./migration_obstacles.ts";
 import type { MigrationPeers } from "../interfaces/migration_peers.ts";
 import { DISCARDABLE } from "./migration_target.ts";
 import { ignoreNotFound } from "../../libvirt/ignore_not_found.ts";
-import { localVariables } from "../../domain_xml/variables.ts";
+import { localVariables } from "../../domain_xml/copies/variables.ts";
 
 /** Dependencies of {@link MixedPeers}. */
 export interface MixedPeersOptions {

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { operationMetadata } from "../../domain_xml/metadata.ts";
-import { ErrorCode } from "../../libvirt/constants.ts";
+import { ErrorCode } from "../../libvirt/bindings/constants.ts";
 import type { Hypervisor } from "../../libvirt/hypervisor.ts";
 import type { Clock } from "../../std/clock.ts";
 import { logFailure } from "../../diagnostics/defect.ts";

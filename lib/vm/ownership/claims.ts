@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { ifReadable } from "../../domain_xml/if_readable.ts";
-import { textOfDisk } from "../../domain_xml/iscsi.ts";
+import { ifReadable } from "../../domain_xml/xml/if_readable.ts";
+import { textOfDisk } from "../../domain_xml/devices/iscsi.ts";
 import { parseDomainXml } from "../../domain_xml/parse.ts";
 import type { HostMonitor } from "../../host/monitor.ts";
-import { needsLease } from "../../model/disk_ref.ts";
+import { needsLease } from "../../model/storage/disk_ref.ts";
 import type { FieldIssue } from "../../model/error.ts";
 import { allDisks, namedDisks, type Vmdef } from "../../model/vm.ts";
 import type { DefinitionIndex } from "./definition_index.ts";

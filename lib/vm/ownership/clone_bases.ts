@@ -1,14 +1,14 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { ifReadable } from "../../domain_xml/if_readable.ts";
-import { chainsIn } from "../../domain_xml/snapshots.ts";
+import { ifReadable } from "../../domain_xml/xml/if_readable.ts";
+import { chainsIn } from "../../domain_xml/copies/snapshots.ts";
 import { usedDisks } from "../../domain_xml/writable_disks.ts";
 import { isDefect, logFailure } from "../../diagnostics/defect.ts";
 import type { Logger } from "../../diagnostics/log.ts";
 import type { DefinedDomain, LocalDomain } from "../../host/monitor.ts";
 import type { Hypervisor } from "../../libvirt/hypervisor.ts";
-import { diskRef } from "../../model/disk_ref.ts";
+import { diskRef } from "../../model/storage/disk_ref.ts";
 import { errorMessage, VirtxError } from "../../model/error.ts";
-import { isSnapshotFile } from "../../model/snapshot.ts";
+import { isSnapshotFile } from "../../model/storage/snapshot.ts";
 import type { BaseRecords } from "../../registry/base_record.ts";
 import type { Registry } from "../../registry/registry.ts";
 import type { Storage } from "../../storage/host/storage.ts";

@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import * as z from "zod";
 import type { Inventory } from "../../cluster/inventory/inventory.ts";
-import { ifReadable } from "../../domain_xml/if_readable.ts";
+import { ifReadable } from "../../domain_xml/xml/if_readable.ts";
 import { showDomain } from "../../domain_xml/show.ts";
 import { usedDisks } from "../../domain_xml/writable_disks.ts";
 import type { HostMonitor } from "../../host/monitor.ts";
-import { addressBits, staticAddresses } from "../../model/cloud_init.ts";
-import { diskRef, needsLease } from "../../model/disk_ref.ts";
+import { addressBits, staticAddresses } from "../../model/definition/cloud_init.ts";
+import { diskRef, needsLease } from "../../model/storage/disk_ref.ts";
 import { HostState, Runstate } from "../../model/enums.ts";
 import { VirtxError } from "../../model/error.ts";
 import { isUuid } from "../../model/uuid.ts";

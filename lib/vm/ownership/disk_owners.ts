@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { DiskUse } from "../../domain_xml/writable_disks.ts";
 import type { DefinedDomain, HostMonitor } from "../../host/monitor.ts";
-import { needsLease } from "../../model/disk_ref.ts";
+import { needsLease } from "../../model/storage/disk_ref.ts";
 import type { Mode } from "../../model/dry_run.ts";
-import { deviceKey, imageKey } from "../../model/lease_key.ts";
+import { deviceKey, imageKey } from "../../model/storage/lease_key.ts";
 import { VirtxError } from "../../model/error.ts";
 import type { Logger } from "../../diagnostics/log.ts";
 import type { HostRecords } from "../../registry/host_record.ts";

@@ -2,7 +2,7 @@
 import { basename, join } from "node:path/posix";
 import type { UsedDisk } from "../../domain_xml/writable_disks.ts";
 import type { Hypervisor } from "../../libvirt/hypervisor.ts";
-import { diskRef } from "../../model/disk_ref.ts";
+import { diskRef } from "../../model/storage/disk_ref.ts";
 import { VirtxError } from "../../model/error.ts";
 
 /**

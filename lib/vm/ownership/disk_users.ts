@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { ifReadable } from "../../domain_xml/if_readable.ts";
-import { textOfDisk } from "../../domain_xml/iscsi.ts";
+import { ifReadable } from "../../domain_xml/xml/if_readable.ts";
+import { textOfDisk } from "../../domain_xml/devices/iscsi.ts";
 import { COUNTS_AS, type DiskUse, type UsedDisk, usedDisks } from "../../domain_xml/writable_disks.ts";
-import { needsLease } from "../../model/disk_ref.ts";
+import { needsLease } from "../../model/storage/disk_ref.ts";
 import type { HostPaths } from "../../storage/host_paths.ts";
 import type { Storage } from "../../storage/host/storage.ts";
 import type { LinkedClones } from "./linked_clones.ts";

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { Cluster } from "../../cluster/cluster.ts";
 import { changeHostUuid } from "../../libvirt/host_uuid.ts";
-import { isSameMachine, type Machine } from "../../model/machine.ts";
+import { isSameMachine, type Machine } from "../../model/cluster/machine.ts";
 import type { MachineRecord, MachineRecords } from "../../registry/machine_record.ts";
 
 /** Dependencies of {@link HostIdentity}. */

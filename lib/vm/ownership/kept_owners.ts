@@ -6,10 +6,10 @@ import {
   type ImageOwner,
   relabelledImages,
   withKeptOwners,
-} from "../../domain_xml/image_owners.ts";
+} from "../../domain_xml/checks/image_owners.ts";
 import { withWholeChains } from "../../domain_xml/whole_chains.ts";
 import type { Hypervisor } from "../../libvirt/hypervisor.ts";
-import { diskRef } from "../../model/disk_ref.ts";
+import { diskRef } from "../../model/storage/disk_ref.ts";
 import { VirtxError } from "../../model/error.ts";
 import { onStorage } from "../../posix/storage_error.ts";
 import type { HostPaths } from "../../storage/host_paths.ts";

@@ -1,11 +1,11 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { ifReadable } from "../../domain_xml/if_readable.ts";
+import { ifReadable } from "../../domain_xml/xml/if_readable.ts";
 import { withKnownDevices } from "../../domain_xml/known_devices.ts";
 import { devicesMetadata, type KnownDevice } from "../../domain_xml/metadata.ts";
 import { knownDevicesOf } from "../../domain_xml/parse.ts";
 import type { DefinedDomain } from "../../host/monitor.ts";
 import type { Hypervisor } from "../../libvirt/hypervisor.ts";
-import { diskRef } from "../../model/disk_ref.ts";
+import { diskRef } from "../../model/storage/disk_ref.ts";
 import type { Mode } from "../../model/dry_run.ts";
 import { VirtxError } from "../../model/error.ts";
 import { isSameDevice, worldWideName } from "../../storage/drivers/lun/block_devices.ts";

@@ -2,8 +2,8 @@
 import { logFailure, unlessDefect } from "../../diagnostics/defect.ts";
 import type { Logger } from "../../diagnostics/log.ts";
 import { parseSummary } from "../../domain_xml/summary.ts";
-import { diskPathProblem, diskRef, needsLease, supports } from "../../model/disk_ref.ts";
-import { deviceKey, imageKey } from "../../model/lease_key.ts";
+import { diskPathProblem, diskRef, needsLease, supports } from "../../model/storage/disk_ref.ts";
+import { deviceKey, imageKey } from "../../model/storage/lease_key.ts";
 import type { LastOwner, LastOwnerRecords } from "../../registry/ownership.ts";
 import { forEachConcurrently } from "../../std/concurrently.ts";
 import { settlesWithin } from "../../std/timeout.ts";

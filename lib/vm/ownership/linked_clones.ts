@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { logFailure } from "../../diagnostics/defect.ts";
 import type { Logger } from "../../diagnostics/log.ts";
-import { diskRef } from "../../model/disk_ref.ts";
+import { diskRef } from "../../model/storage/disk_ref.ts";
 import { isHung, VirtxError } from "../../model/error.ts";
 import { forEachConcurrently } from "../../std/concurrently.ts";
 import type { BackingFile } from "../../storage/host_paths.ts";

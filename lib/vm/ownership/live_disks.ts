@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { logPeriodicFailure } from "../../diagnostics/defect.ts";
 import type { Logger } from "../../diagnostics/log.ts";
-import { escapeXml } from "../../domain_xml/element.ts";
+import { escapeXml } from "../../domain_xml/xml/element.ts";
 import type { DomainSummary } from "../../domain_xml/mod.ts";
 import { type DiskUsage, withUsedDisks } from "../../domain_xml/writable_disks.ts";
 import type { HostMonitor } from "../../host/monitor.ts";

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { mayNeedLease } from "../../domain_xml/raw_luns.ts";
+import { mayNeedLease } from "../../domain_xml/checks/raw_luns.ts";
 import type { HostMonitor } from "../../host/monitor.ts";
-import { needsLease } from "../../model/disk_ref.ts";
+import { needsLease } from "../../model/storage/disk_ref.ts";
 import { Runstate } from "../../model/enums.ts";
 import { VirtxError } from "../../model/error.ts";
 import type { SignsOfLife } from "../../registry/signs_of_life.ts";

@@ -1,11 +1,11 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { Health } from "../../diagnostics/health.ts";
 import type { Logger } from "../../diagnostics/log.ts";
-import { ifReadable } from "../../domain_xml/if_readable.ts";
+import { ifReadable } from "../../domain_xml/xml/if_readable.ts";
 import { parseAllDisks } from "../../domain_xml/parse.ts";
 import type { DomainSummary } from "../../domain_xml/summary.ts";
 import type { DefinedDomain, HostMonitor } from "../../host/monitor.ts";
-import { diskRef } from "../../model/disk_ref.ts";
+import { diskRef } from "../../model/storage/disk_ref.ts";
 import { isHung, VirtxError } from "../../model/error.ts";
 import { IMAGES_ROOT } from "../../model/paths.ts";
 import { ownsStorage } from "../../model/vm.ts";

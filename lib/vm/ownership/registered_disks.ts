@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { ifReadable } from "../../domain_xml/if_readable.ts";
-import { textOfDisk } from "../../domain_xml/iscsi.ts";
+import { ifReadable } from "../../domain_xml/xml/if_readable.ts";
+import { textOfDisk } from "../../domain_xml/devices/iscsi.ts";
 import { type DiskUse, heldDisks, mayName, writableDisks } from "../../domain_xml/writable_disks.ts";
-import { diskRef, needsLease } from "../../model/disk_ref.ts";
+import { diskRef, needsLease } from "../../model/storage/disk_ref.ts";
 import type { Hypervisor } from "../../libvirt/hypervisor.ts";
 import { type Disk, isWritten } from "../../model/vm.ts";
 import type { DefinitionIndex } from "./definition_index.ts";

@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { ifReadable } from "../../domain_xml/if_readable.ts";
+import { ifReadable } from "../../domain_xml/xml/if_readable.ts";
 import { parseDomainXml } from "../../domain_xml/parse.ts";
 import type { Defaults } from "../../model/api.gen.ts";
 import { isInvalid, isNotFound, VirtxError } from "../../model/error.ts";
 import type { Vmdef } from "../../model/vm.ts";
-import type { Scoped } from "../../model/vm_scope.ts";
+import type { Scoped } from "../../model/access/vm_scope.ts";
 import type { Files } from "../../posix/files.ts";
 import { onStorage } from "../../posix/storage_error.ts";
 import type { ClusterObjects } from "../../registry/cluster_objects.ts";

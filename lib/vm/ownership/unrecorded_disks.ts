@@ -2,7 +2,7 @@
 import { logPeriodicFailure } from "../../diagnostics/defect.ts";
 import type { Health } from "../../diagnostics/health.ts";
 import type { Logger } from "../../diagnostics/log.ts";
-import { ifReadable } from "../../domain_xml/if_readable.ts";
+import { ifReadable } from "../../domain_xml/xml/if_readable.ts";
 import type { DomainSummary } from "../../domain_xml/summary.ts";
 import { heldDisks } from "../../domain_xml/writable_disks.ts";
 import type { HostMonitor, LocalDomain } from "../../host/monitor.ts";

@@ -1,14 +1,14 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { Logger } from "../../diagnostics/log.ts";
-import { chainsIn, readTree, withTree } from "../../domain_xml/snapshots.ts";
+import { chainsIn, readTree, withTree } from "../../domain_xml/copies/snapshots.ts";
 import type { DefinedDomain } from "../../host/monitor.ts";
 import type { Hypervisor } from "../../libvirt/hypervisor.ts";
-import { OFF } from "../../model/desired_state.ts";
+import { OFF } from "../../model/cluster/desired_state.ts";
 import type { Mode } from "../../model/dry_run.ts";
 import type { Runstate } from "../../model/enums.ts";
 import { VirtxError } from "../../model/error.ts";
-import { vmLeaseKey } from "../../model/lease_key.ts";
-import { isSound, type SnapshotTree } from "../../model/snapshot_tree.ts";
+import { vmLeaseKey } from "../../model/storage/lease_key.ts";
+import { isSound, type SnapshotTree } from "../../model/storage/snapshot_tree.ts";
 import { onStorage } from "../../posix/storage_error.ts";
 import type { Registry } from "../../registry/registry.ts";
 import type { FaultHook } from "../../std/fault.ts";

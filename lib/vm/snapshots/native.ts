@@ -2,7 +2,7 @@
 import type { Logger } from "../../diagnostics/log.ts";
 import { DRY_RUN } from "../../model/dry_run.ts";
 import { VirtxError } from "../../model/error.ts";
-import { nativeName, type SnapshotRecord } from "../../model/snapshot_tree.ts";
+import { nativeName, type SnapshotRecord } from "../../model/storage/snapshot_tree.ts";
 import { onStorage } from "../../posix/storage_error.ts";
 import type { Storage } from "../../storage/host/storage.ts";
 import { networkVolumes } from "../attach/pool_clients.ts";

@@ -1,18 +1,18 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { isDefect, logFailure } from "../../diagnostics/defect.ts";
-import { writtenDisks } from "../../domain_xml/disk_files.ts";
+import { writtenDisks } from "../../domain_xml/checks/disk_files.ts";
 import { pendingChanges } from "../../domain_xml/live/plan.ts";
 import { markChange } from "../../domain_xml/marks.ts";
-import { chainsIn, continuedXml, readTree, withNewGeneration } from "../../domain_xml/snapshots.ts";
+import { chainsIn, continuedXml, readTree, withNewGeneration } from "../../domain_xml/copies/snapshots.ts";
 import type { DefinedDomain } from "../../host/monitor.ts";
 import type { ClusterPlatform } from "../../host/cluster_platform.ts";
 import type { SnapshotList } from "../../model/api.gen.ts";
-import { OFF } from "../../model/desired_state.ts";
+import { OFF } from "../../model/cluster/desired_state.ts";
 import { DRY_RUN, type Mode } from "../../model/dry_run.ts";
 import { Runstate } from "../../model/enums.ts";
 import { errorMessage, VirtxError } from "../../model/error.ts";
-import { layerId, type SnapshotOptions } from "../../model/snapshot.ts";
-import * as trees from "../../model/snapshot_tree.ts";
+import { layerId, type SnapshotOptions } from "../../model/storage/snapshot.ts";
+import * as trees from "../../model/storage/snapshot_tree.ts";
 import { onStorage } from "../../posix/storage_error.ts";
 import type { Clock } from "../../std/clock.ts";
 import { regularly } from "../../std/regularly.ts";

@@ -1,16 +1,16 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /** Takes a snapshot. */
-import { plainImageProblem, writtenDisks } from "../../domain_xml/disk_files.ts";
-import { hasLocalTpm } from "../../domain_xml/left_behind.ts";
+import { plainImageProblem, writtenDisks } from "../../domain_xml/checks/disk_files.ts";
+import { hasLocalTpm } from "../../domain_xml/copies/left_behind.ts";
 import { parseDomainXml } from "../../domain_xml/parse.ts";
-import { switchXml } from "../../domain_xml/snapshots.ts";
-import { variablesFile, warnOfLocalVariables } from "../../domain_xml/variables.ts";
+import { switchXml } from "../../domain_xml/copies/snapshots.ts";
+import { variablesFile, warnOfLocalVariables } from "../../domain_xml/copies/variables.ts";
 import type { ClusterPlatform } from "../../host/cluster_platform.ts";
-import { hostFileProblem, inNetworkPool, supports } from "../../model/disk_ref.ts";
+import { hostFileProblem, inNetworkPool, supports } from "../../model/storage/disk_ref.ts";
 import { VirtxError } from "../../model/error.ts";
 import { IMAGES_ROOT, variablesPath } from "../../model/paths.ts";
-import { type Consistency, type SnapshotOptions, SNAPSHOTS_MAX } from "../../model/snapshot.ts";
-import * as trees from "../../model/snapshot_tree.ts";
+import { type Consistency, type SnapshotOptions, SNAPSHOTS_MAX } from "../../model/storage/snapshot.ts";
+import * as trees from "../../model/storage/snapshot_tree.ts";
 import { nameBelowRoot } from "../../storage/location.ts";
 import type { Clock } from "../../std/clock.ts";
 import { whileFrozen, whileStill } from "../guest/freezes.ts";

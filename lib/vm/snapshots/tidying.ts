@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { mirrorTo } from "../../domain_xml/disk_files.ts";
+import { mirrorTo } from "../../domain_xml/checks/disk_files.ts";
 import { guestTarget } from "../../domain_xml/live/plan.ts";
-import { chainsIn } from "../../domain_xml/snapshots.ts";
-import { variablesFile } from "../../domain_xml/variables.ts";
-import { DomainState, PausedReason } from "../../libvirt/constants.ts";
+import { chainsIn } from "../../domain_xml/copies/snapshots.ts";
+import { variablesFile } from "../../domain_xml/copies/variables.ts";
+import { DomainState, PausedReason } from "../../libvirt/bindings/constants.ts";
 import { VirtxError } from "../../model/error.ts";
 import { variablesPath } from "../../model/paths.ts";
-import * as trees from "../../model/snapshot_tree.ts";
+import * as trees from "../../model/storage/snapshot_tree.ts";
 import { delay } from "../../std/delay.ts";
 import { isSameData } from "../../std/json.ts";
 import type { OperationControl } from "../operations/operation_handle.ts";
@@ -22,8 +22,9 @@ export const QUICK: readonly trees.TidyStep["kind"][] = [...URGENT, "forget", "r
 export const ALL: readonly trees.TidyStep["kind"][] = [...QUICK, "merge"];
 
 /**
- * Removes and merges the litter in a VM's tree of snapshots, see model/snapshot_tree.ts. Each step can be
- * interrupted and repeated: the guest and all snapshots read the same data before, during and after it.
+ * Removes and merges the litter in a VM's tree of snapshots, see model/storage/snapshot_tree.ts. Each step
+ * can be interrupted and repeated: the guest and all snapshots read the same data before, during and after
+ * it.
  */
 export class Tidying {
   /** @param signal ends a merge */

@@ -46,7 +46,7 @@ export const BROKEN_RULES: readonly BrokenRule[] = [
     replacements: [
       {
         file: "lib/vm/changes/updates.ts",
-        find: 'import { editDomainXml } from "../../domain_xml/edit.ts";',
+        find: 'import { editDomainXml } from "../../domain_xml/edit/edit.ts";',
         put: 'import { buildDomainXml } from "../../domain_xml/build.ts";',
       },
       {

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { errorMessage } from "../../../lib/model/error.ts";
-import type { HaState, HaVmState } from "../../../lib/model/ha.ts";
+import type { HaState, HaVmState } from "../../../lib/model/cluster/ha.ts";
 import { until } from "../../../scripts/lab/until.ts";
 import type { LabCluster } from "./lab_cluster.ts";
 

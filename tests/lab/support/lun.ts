@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { lunId } from "../../../lib/model/pool.ts";
+import { lunId } from "../../../lib/model/storage/pool.ts";
 import type { LabHost } from "../../../scripts/lab/host.ts";
 import { LoopDevice } from "../../support/loop_device.ts";
 import type { LabCluster } from "./lab_cluster.ts";

@@ -1,14 +1,14 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
-import type { HypervisorEvent } from "../../../lib/libvirt/events.ts";
+import type { HypervisorEvent } from "../../../lib/libvirt/bindings/events.ts";
 import { settlesWithin } from "../../../lib/std/timeout.ts";
 import { Hypervisor } from "../../../lib/libvirt/hypervisor.ts";
-import type { DomainJob } from "../../../lib/libvirt/job.ts";
+import type { DomainJob } from "../../../lib/libvirt/bindings/job.ts";
 import type {
   LiveMigrationOptions,
   MigrationOptions,
   MigrationOutcome,
-} from "../../../lib/libvirt/migration.ts";
+} from "../../../lib/libvirt/migration/migration.ts";
 import { inBackground } from "../../../lib/std/background.ts";
 import { silentLogger } from "../../../lib/diagnostics/log.ts";
 import { GuestConsole } from "../../../scripts/lab/guest_console.ts";

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { Locator, Page } from "playwright-core";
-import type { Role } from "../../../lib/model/principal.ts";
+import type { Role } from "../../../lib/model/access/principal.ts";
 import type { Vm } from "../../../lib/model/vm.ts";
 import { until } from "../../../scripts/lab/until.ts";
 import { LabCluster } from "./lab_cluster.ts";

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
 import { createHash } from "node:crypto";
-import type { Backup } from "../../../lib/model/backup.ts";
+import type { Backup } from "../../../lib/model/storage/backup.ts";
 import { CliHost } from "../../lab/support/cli_host.ts";
 import type { LabCluster } from "../../lab/support/lab_cluster.ts";
 

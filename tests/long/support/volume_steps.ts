@@ -14,8 +14,8 @@ import {
   TARGET,
 } from "./kernel_hosts.ts";
 import { delay } from "../../../lib/std/delay.ts";
-import { lunLeaseKey } from "../../../lib/model/lease_key.ts";
-import { lunId, poolId } from "../../../lib/model/pool.ts";
+import { lunLeaseKey } from "../../../lib/model/storage/lease_key.ts";
+import { lunId, poolId } from "../../../lib/model/storage/pool.ts";
 import { checkScene } from "../../support/cli_documents.ts";
 
 const MIB = 2 ** 20;

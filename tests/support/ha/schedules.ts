@@ -10,7 +10,7 @@ import {
   VM_EVENTS,
 } from "../../../lib/ha/simulate/scenario.ts";
 import { type Outcome, simulate } from "../../../lib/ha/simulate/simulate.ts";
-import { DEFAULT_HA_POLICY } from "../../../lib/model/ha_record.ts";
+import { DEFAULT_HA_POLICY } from "../../../lib/model/cluster/ha_record.ts";
 import { deadAfterS } from "../../../lib/model/lease.ts";
 import { NO_RULES } from "../../../lib/model/placement_rules.ts";
 import { seededRandom } from "../virtual_time.ts";

@@ -12,7 +12,7 @@ import {
   firstRecord,
   type HaRecord,
   type Incarnation,
-} from "../../../lib/model/ha_record.ts";
+} from "../../../lib/model/cluster/ha_record.ts";
 import type { LeaseHostState } from "../../../lib/model/lease.ts";
 
 /**

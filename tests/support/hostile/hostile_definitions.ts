@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
 import { NetModel, NetType } from "../../../lib/model/enums.ts";
-import { newNameProblem, validateVmdef } from "../../../lib/model/validate.ts";
+import { newNameProblem, validateVmdef } from "../../../lib/model/definition/validate.ts";
 import { allDisks, type Disk, type Net, type Vmdef } from "../../../lib/model/vm.ts";
 import { disk, SMALL_VMDEF } from "../vmdef_examples.ts";
 import { draw, hostileText } from "./hostile_text.ts";

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
 import { isUuid } from "../../../lib/model/uuid.ts";
-import { newIdOfHost } from "../../../lib/model/host_id.ts";
+import { newIdOfHost } from "../../../lib/model/cluster/host_id.ts";
 import { ApiCluster } from "../../support/api_cluster.ts";
 import { type ApiFixture, apiFixture, HERE } from "../../support/api_fixture.ts";
 import { numberedUuid } from "../../support/vm_info.ts";

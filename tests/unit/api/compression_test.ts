@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { gunzipSync } from "node:zlib";
 import { Compression } from "../../../lib/http/compression.ts";
 import { JSON_TYPE, respond } from "../../../lib/http/respond.ts";
-import { LOCAL_USER } from "../../../lib/model/principal.ts";
+import { LOCAL_USER } from "../../../lib/model/access/principal.ts";
 import { apiFixture, HERE } from "../../support/api_fixture.ts";
 import { numberedUuid, vmInfo } from "../../support/vm_info.ts";
 

@@ -5,7 +5,7 @@ import type { Exchange } from "../../../lib/api/pipeline/exchange.ts";
 import { OpenRequests } from "../../../lib/api/pipeline/open_requests.ts";
 import { LargeBody } from "../../../lib/http/large_body.ts";
 import { VirtxError } from "../../../lib/model/error.ts";
-import { ANYONE, type Principal } from "../../../lib/model/principal.ts";
+import { ANYONE, type Principal } from "../../../lib/model/access/principal.ts";
 import { awaitedLater } from "../../../lib/std/background.ts";
 import { apiFixture, HERE } from "../../support/api_fixture.ts";
 import { numberedUuid, vmInfo } from "../../support/vm_info.ts";

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
 import { HostState, Runstate } from "../../../lib/model/enums.ts";
-import { LOCAL_USER } from "../../../lib/model/principal.ts";
+import { LOCAL_USER } from "../../../lib/model/access/principal.ts";
 import type { VmInfo } from "../../../lib/model/vm.ts";
 import { ApiCluster } from "../../support/api_cluster.ts";
 import { type ApiFixture, apiFixture, HERE } from "../../support/api_fixture.ts";

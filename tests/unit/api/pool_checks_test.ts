@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { Health } from "../../../lib/diagnostics/health.ts";
 import { silentLogger } from "../../../lib/diagnostics/log.ts";
 import { HostState } from "../../../lib/model/enums.ts";
-import { poolId } from "../../../lib/model/pool.ts";
+import { poolId } from "../../../lib/model/storage/pool.ts";
 import { PosixError } from "../../../lib/posix/errno.ts";
 import { Libc } from "../../../lib/posix/libc.ts";
 import { LocalFiles } from "../../../lib/posix/local_files.ts";

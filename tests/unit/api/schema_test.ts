@@ -16,7 +16,7 @@ import type {
   VmUpdateOptionsSchema,
 } from "../../../lib/api/schema/vms.ts";
 import { VM_CREATE_EXAMPLE } from "../../../lib/api/schema/vm_example.ts";
-import type { Host } from "../../../lib/model/host.ts";
+import type { Host } from "../../../lib/model/cluster/host.ts";
 import type * as model from "../../../lib/model/vm.ts";
 import { apiFixture } from "../../support/api_fixture.ts";
 

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import type { IoPause } from "../../../lib/host/io_errors.ts";
 import { HostState } from "../../../lib/model/enums.ts";
-import { lunId, NOT_ALLOWED, type PoolFault, poolId } from "../../../lib/model/pool.ts";
+import { lunId, NOT_ALLOWED, type PoolFault, poolId } from "../../../lib/model/storage/pool.ts";
 import type { PoolUseCases, UsedLun, UsedPool } from "../../../lib/vm/interfaces/use_cases.ts";
 import type { VolumePoolUseCases } from "../../../lib/vm/interfaces/volume_pools.ts";
 import type { PoolJson, PoolListJson } from "../../../lib/wire/storage.ts";

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
-import type { CaUseCases } from "../../../lib/api/routes/ca.ts";
+import type { CaUseCases } from "../../../lib/api/routes/cluster/ca.ts";
 import type { HostUseCases } from "../../../lib/vm/interfaces/use_cases.ts";
 import { ApiCluster } from "../../support/api_cluster.ts";
 import { apiFixture } from "../../support/api_fixture.ts";

@@ -5,7 +5,7 @@ import type { ApiOptions } from "../../../lib/api/app.ts";
 import { Listeners } from "../../../lib/api/listeners/listen.ts";
 import { HostState, Runstate } from "../../../lib/model/enums.ts";
 import { VirtxError } from "../../../lib/model/error.ts";
-import { CLUSTER_PROTOCOL, RECORD_FORMATS, STORAGE_FORMAT } from "../../../lib/model/versions.ts";
+import { CLUSTER_PROTOCOL, RECORD_FORMATS, STORAGE_FORMAT } from "../../../lib/model/cluster/versions.ts";
 import { inBackground } from "../../../lib/std/background.ts";
 import { run } from "../../../scripts/command.ts";
 import { ApiCluster, type ApiHost } from "../../support/api_cluster.ts";

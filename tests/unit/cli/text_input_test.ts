@@ -5,7 +5,7 @@ import fc from "fast-check";
 import { cloudInitFiles } from "../../../lib/cli/changes/cloud_init_input.ts";
 import { readPublicKeys, readText } from "../../../lib/cli/changes/text_input.ts";
 import { Input } from "../../../lib/cli/core/input.ts";
-import { parseCloudYaml } from "../../../lib/model/cloud_init_yaml.ts";
+import { parseCloudYaml } from "../../../lib/model/definition/cloud_init_yaml.ts";
 import { TempDir } from "../../support/temp_dir.ts";
 
 Deno.test("users' text files", async (t) => {

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { Cluster } from "../../../lib/client/cluster.ts";
 import { waitForState } from "../../../lib/client/wait_for_state.ts";
-import { OFF } from "../../../lib/model/desired_state.ts";
+import { OFF } from "../../../lib/model/cluster/desired_state.ts";
 import { HostState, Runstate } from "../../../lib/model/enums.ts";
 
 /** A cluster that returns these run states of a VM one after the other, each with the last known state. */

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
 import { autostartProblems } from "../../../lib/doctor/autostart_problems.ts";
-import { withLeases } from "../../../lib/domain_xml/leases.ts";
+import { withLeases } from "../../../lib/domain_xml/devices/leases.ts";
 import { buildDomainXml } from "../../../lib/domain_xml/mod.ts";
 import { DiskProvisioning } from "../../../lib/model/enums.ts";
 import { MonitoredHost } from "../../support/monitored_host.ts";

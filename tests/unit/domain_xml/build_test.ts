@@ -9,7 +9,7 @@ import {
 } from "../../../lib/domain_xml/mod.ts";
 import { addressBits } from "../../../lib/domain_xml/build_cpu.ts";
 import { Firmware } from "../../../lib/model/enums.ts";
-import { type Loose, normaliseVmdef } from "../../../lib/model/normalise.ts";
+import { type Loose, normaliseVmdef } from "../../../lib/model/definition/normalise.ts";
 import type { Vmdef } from "../../../lib/model/vm.ts";
 import { fixture, golden, jsonFixture } from "../../support/fixtures.ts";
 import { disk, ENUM_VMDEFS, SMALL_VMDEF } from "../../support/vmdef_examples.ts";

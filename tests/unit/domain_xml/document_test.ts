@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
-import { XmlDocument } from "../../../lib/domain_xml/document.ts";
-import { element } from "../../../lib/domain_xml/element.ts";
-import { readXml } from "../../../lib/domain_xml/read.ts";
+import { XmlDocument } from "../../../lib/domain_xml/xml/document.ts";
+import { element } from "../../../lib/domain_xml/xml/element.ts";
+import { readXml } from "../../../lib/domain_xml/xml/read.ts";
 import { fixture } from "../../support/fixtures.ts";
 
 const TEXT = `<?xml version='1.0'?>

@@ -8,7 +8,7 @@ import {
   namespaceOf,
   printXml,
   unescapeXml,
-} from "../../../lib/domain_xml/element.ts";
+} from "../../../lib/domain_xml/xml/element.ts";
 
 Deno.test("unescaping reverses escaping for every text that XML allows", () => {
   const unit = fc.string({ unit: "binary", minLength: 1, maxLength: 1 })

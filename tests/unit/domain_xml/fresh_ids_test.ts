@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
-import { withUuid } from "../../../lib/domain_xml/fresh_ids.ts";
+import { withUuid } from "../../../lib/domain_xml/copies/fresh_ids.ts";
 
 const UUID = "b1000000-0000-4000-8000-000000000041";
 

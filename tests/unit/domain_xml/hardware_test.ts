@@ -1,14 +1,14 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
 import type { DomainContext } from "../../../lib/domain_xml/context.ts";
-import { editDomainXml } from "../../../lib/domain_xml/edit.ts";
+import { editDomainXml } from "../../../lib/domain_xml/edit/edit.ts";
 import { pendingChanges } from "../../../lib/domain_xml/live/plan.ts";
 import { hasDevice, type MappedSource, withMappedDevices } from "../../../lib/domain_xml/mappings.ts";
 import { buildDomainXml, parseDomainXml, parsePlatform } from "../../../lib/domain_xml/mod.ts";
-import { needsInXml } from "../../../lib/domain_xml/needs.ts";
-import { reachesOut } from "../../../lib/domain_xml/trust.ts";
-import { withRemovedSettings } from "../../../lib/model/settings.ts";
-import { validateVmdef } from "../../../lib/model/validate.ts";
+import { needsInXml } from "../../../lib/domain_xml/checks/needs.ts";
+import { reachesOut } from "../../../lib/domain_xml/checks/trust.ts";
+import { withRemovedSettings } from "../../../lib/model/definition/settings.ts";
+import { validateVmdef } from "../../../lib/model/definition/validate.ts";
 import type { Vmdef } from "../../../lib/model/vm.ts";
 import { TUNED_VMDEF as FULL, UNTUNED_VMDEF as PLAIN } from "../../support/tuned_vmdef.ts";
 

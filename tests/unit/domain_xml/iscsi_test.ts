@@ -1,11 +1,11 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
-import { iscsiDisks, withLogins } from "../../../lib/domain_xml/iscsi.ts";
+import { iscsiDisks, withLogins } from "../../../lib/domain_xml/devices/iscsi.ts";
 import { buildDomainXml, parseDomainXml } from "../../../lib/domain_xml/mod.ts";
-import { reachesOut } from "../../../lib/domain_xml/trust.ts";
+import { reachesOut } from "../../../lib/domain_xml/checks/trust.ts";
 import { mayName, writableDisks } from "../../../lib/domain_xml/writable_disks.ts";
-import { chapUsage } from "../../../lib/model/chap_usage.ts";
-import { validateVmdef } from "../../../lib/model/validate.ts";
+import { chapUsage } from "../../../lib/model/access/chap_usage.ts";
+import { validateVmdef } from "../../../lib/model/definition/validate.ts";
 import { disk, SMALL_VMDEF } from "../../support/vmdef_examples.ts";
 
 const PATH = "iscsi://[fd00::5]:3261/iqn.2026-01.test:disks/3";

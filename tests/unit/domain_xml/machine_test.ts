@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
-import { editDomainXml } from "../../../lib/domain_xml/edit.ts";
+import { editDomainXml } from "../../../lib/domain_xml/edit/edit.ts";
 import { machineInXml, withMachine } from "../../../lib/domain_xml/machine.ts";
 import { type MappedSource, withMappedDevices } from "../../../lib/domain_xml/mappings.ts";
 import {
@@ -9,8 +9,8 @@ import {
   parseDomainCapabilities,
   parseDomainXml,
 } from "../../../lib/domain_xml/mod.ts";
-import { needsInXml, platformNeedsInXml } from "../../../lib/domain_xml/needs.ts";
-import { resolveMachine } from "../../../lib/model/machine_type.ts";
+import { needsInXml, platformNeedsInXml } from "../../../lib/domain_xml/checks/needs.ts";
+import { resolveMachine } from "../../../lib/model/cluster/machine_type.ts";
 import type { Vmdef } from "../../../lib/model/vm.ts";
 import { fixture } from "../../support/fixtures.ts";
 import { SMALL_VMDEF } from "../../support/vmdef_examples.ts";

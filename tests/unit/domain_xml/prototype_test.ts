@@ -7,10 +7,10 @@ import {
   parseSummary,
 } from "../../../lib/domain_xml/mod.ts";
 import type { DomainContext } from "../../../lib/domain_xml/context.ts";
-import { editDomainXml } from "../../../lib/domain_xml/edit.ts";
-import { reachesOut } from "../../../lib/domain_xml/trust.ts";
+import { editDomainXml } from "../../../lib/domain_xml/edit/edit.ts";
+import { reachesOut } from "../../../lib/domain_xml/checks/trust.ts";
 import { DiskDevice, DiskManagement, DiskProvisioning, Firmware } from "../../../lib/model/enums.ts";
-import { leaseKey } from "../../../lib/model/lease_key.ts";
+import { leaseKey } from "../../../lib/model/storage/lease_key.ts";
 import type { Vmdef } from "../../../lib/model/vm.ts";
 import { fixture } from "../../support/fixtures.ts";
 

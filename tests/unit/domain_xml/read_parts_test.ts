@@ -1,11 +1,11 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import fc from "fast-check";
 import assert from "node:assert/strict";
-import { printXml, type XmlElement } from "../../../lib/domain_xml/element.ts";
+import { printXml, type XmlElement } from "../../../lib/domain_xml/xml/element.ts";
 import { parseDomainXml, parseSummary } from "../../../lib/domain_xml/mod.ts";
 import { parseAllDisks } from "../../../lib/domain_xml/parse.ts";
-import { readXml } from "../../../lib/domain_xml/read.ts";
-import { type Parts, readParts } from "../../../lib/domain_xml/read_parts.ts";
+import { readXml } from "../../../lib/domain_xml/xml/read.ts";
+import { type Parts, readParts } from "../../../lib/domain_xml/xml/read_parts.ts";
 import { allDisks, vcpus } from "../../../lib/model/vm.ts";
 import { fixture } from "../../support/fixtures.ts";
 

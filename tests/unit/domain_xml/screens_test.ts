@@ -1,14 +1,14 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
-import { withSerialLog } from "../../../lib/domain_xml/character_devices.ts";
-import { cloneXml } from "../../../lib/domain_xml/clone.ts";
+import { withSerialLog } from "../../../lib/domain_xml/devices/character_devices.ts";
+import { cloneXml } from "../../../lib/domain_xml/copies/clone.ts";
 import {
   hasListeningScreen,
   screenIndex,
   withClosedScreens,
   withOwnScreenClosed,
-} from "../../../lib/domain_xml/screens.ts";
-import { reachesOut } from "../../../lib/domain_xml/trust.ts";
+} from "../../../lib/domain_xml/devices/screens.ts";
+import { reachesOut } from "../../../lib/domain_xml/checks/trust.ts";
 import { serialLogPath } from "../../../lib/model/paths.ts";
 import { numberedUuid } from "../../support/vm_info.ts";
 

@@ -2,12 +2,12 @@
 import assert from "node:assert/strict";
 import { bootingOnce } from "../../../lib/domain_xml/boot_order.ts";
 import type { DomainContext } from "../../../lib/domain_xml/context.ts";
-import { editDomainXml } from "../../../lib/domain_xml/edit.ts";
+import { editDomainXml } from "../../../lib/domain_xml/edit/edit.ts";
 import { buildDomainXml, parseDomainXml } from "../../../lib/domain_xml/mod.ts";
 import { seedDeviceXml } from "../../../lib/domain_xml/seed.ts";
-import { shortcomings, withDevice, withRootPorts } from "../../../lib/domain_xml/standard_devices.ts";
+import { shortcomings, withDevice, withRootPorts } from "../../../lib/domain_xml/devices/standard_devices.ts";
 import { DiskBus, DiskDevice, Firmware, NetModel, NetType } from "../../../lib/model/enums.ts";
-import { withRemovedSettings } from "../../../lib/model/settings.ts";
+import { withRemovedSettings } from "../../../lib/model/definition/settings.ts";
 import type { Vmdef } from "../../../lib/model/vm.ts";
 import { disk, SMALL_VMDEF } from "../../support/vmdef_examples.ts";
 

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
 import { parseAllDisks } from "../../../lib/domain_xml/parse.ts";
-import { chainsIn, mayBeUnfinished, readTree, withTree } from "../../../lib/domain_xml/snapshots.ts";
-import { NO_SNAPSHOTS, type SnapshotTree } from "../../../lib/model/snapshot_tree.ts";
+import { chainsIn, mayBeUnfinished, readTree, withTree } from "../../../lib/domain_xml/copies/snapshots.ts";
+import { NO_SNAPSHOTS, type SnapshotTree } from "../../../lib/model/storage/snapshot_tree.ts";
 
 const UUID = "11111111-1111-4111-8111-111111111111", DISK = "/vms/ds/a.raw";
 const PLAIN = `<domain type="kvm"><name>a</name><uuid>${UUID}</uuid><devices><disk type="file" device="disk">

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
 import { buildDomainXml, parseDomainCapabilities } from "../../../lib/domain_xml/mod.ts";
-import { reachesOut } from "../../../lib/domain_xml/trust.ts";
+import { reachesOut } from "../../../lib/domain_xml/checks/trust.ts";
 import { fixture } from "../../support/fixtures.ts";
 import { disk, ENUM_VMDEFS } from "../../support/vmdef_examples.ts";
 import { numberedUuid } from "../../support/vm_info.ts";

@@ -1,13 +1,13 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
 import type { DomainContext } from "../../../lib/domain_xml/context.ts";
-import { editDomainXml } from "../../../lib/domain_xml/edit.ts";
+import { editDomainXml } from "../../../lib/domain_xml/edit/edit.ts";
 import { pendingChanges } from "../../../lib/domain_xml/live/plan.ts";
 import { buildDomainXml, parseDomainXml } from "../../../lib/domain_xml/mod.ts";
-import { platformNeedsInXml } from "../../../lib/domain_xml/needs.ts";
+import { platformNeedsInXml } from "../../../lib/domain_xml/checks/needs.ts";
 import { NetModel, NetType } from "../../../lib/model/enums.ts";
-import { withRemovedSettings } from "../../../lib/model/settings.ts";
-import { validateVmdef } from "../../../lib/model/validate.ts";
+import { withRemovedSettings } from "../../../lib/model/definition/settings.ts";
+import { validateVmdef } from "../../../lib/model/definition/validate.ts";
 import type { Net, Vmdef } from "../../../lib/model/vm.ts";
 import { type StepParts, stepsFor } from "../../../lib/vm/changes/modernization.ts";
 import { SMALL_VMDEF } from "../../support/vmdef_examples.ts";

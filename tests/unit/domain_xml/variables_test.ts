@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
-import { variablesFile, withVariablesFile } from "../../../lib/domain_xml/variables.ts";
+import { variablesFile, withVariablesFile } from "../../../lib/domain_xml/copies/variables.ts";
 import { fixture } from "../../support/fixtures.ts";
 
 const SHARED = "/vms/ds/nvram/x.fd";

@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
 import type { DomainContext } from "../../../lib/domain_xml/context.ts";
-import { editDomainXml } from "../../../lib/domain_xml/edit.ts";
-import { attribute, child, children } from "../../../lib/domain_xml/element.ts";
+import { editDomainXml } from "../../../lib/domain_xml/edit/edit.ts";
+import { attribute, child, children } from "../../../lib/domain_xml/xml/element.ts";
 import { buildDomainXml, parseDomainXml } from "../../../lib/domain_xml/mod.ts";
-import { readXml } from "../../../lib/domain_xml/read.ts";
+import { readXml } from "../../../lib/domain_xml/xml/read.ts";
 import type { WatchdogAction } from "../../../lib/model/guest_watchdog.ts";
 import { SMALL_VMDEF } from "../../support/vmdef_examples.ts";
 

@@ -5,7 +5,7 @@ import { once } from "node:events";
 import { type AddressInfo, createServer } from "node:net";
 import { connectToDevice } from "../../../lib/fence/device_tls.ts";
 import { type PowerSwitch, powerSwitchOf } from "../../../lib/fence/power_switch.ts";
-import { deviceAddress, type FenceDevice, isSystem } from "../../../lib/model/fence.ts";
+import { deviceAddress, type FenceDevice, isSystem } from "../../../lib/model/cluster/fence.ts";
 import { until } from "../../../scripts/lab/until.ts";
 import { BMC_PASSWORD, BMC_USER, emptyMachine, IpmiBmc, RedfishBmc } from "../../support/bmc.ts";
 import { TempDir } from "../../support/temp_dir.ts";

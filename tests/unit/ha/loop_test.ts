@@ -2,7 +2,7 @@
 /** The seams between the decision core and the rest of the daemon, which the simulator only models. */
 import assert from "node:assert/strict";
 import { silentLogger } from "../../../lib/diagnostics/log.ts";
-import { DomainState } from "../../../lib/libvirt/constants.ts";
+import { DomainState } from "../../../lib/libvirt/bindings/constants.ts";
 import { MigrationType, Runstate } from "../../../lib/model/enums.ts";
 import { COLD_MIGRATION } from "../../../lib/model/vm.ts";
 import { MigrationRecords } from "../../../lib/registry/migration_record.ts";

@@ -6,7 +6,7 @@ import { buildDomainXml } from "../../../lib/domain_xml/build.ts";
 import { readHardware } from "../../../lib/host/definition.ts";
 import { Equipment } from "../../../lib/host/equipment.ts";
 import { Firmware } from "../../../lib/model/enums.ts";
-import { sourceProblem } from "../../../lib/model/mapping.ts";
+import { sourceProblem } from "../../../lib/model/cluster/mapping.ts";
 import { diskAt } from "../../support/shared_storage.ts";
 import { TUNED_VMDEF } from "../../support/tuned_vmdef.ts";
 import { VmHost } from "../../support/vm_host.ts";

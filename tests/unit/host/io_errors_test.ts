@@ -2,8 +2,8 @@
 import assert from "node:assert/strict";
 import { IoErrors } from "../../../lib/host/io_errors.ts";
 import { isPausedByIoError, tellsIoError } from "../../../lib/host/runstate.ts";
-import { DomainState, LifecycleEvent } from "../../../lib/libvirt/constants.ts";
-import type { DiskError } from "../../../lib/libvirt/domain.ts";
+import { DomainState, LifecycleEvent } from "../../../lib/libvirt/bindings/constants.ts";
+import type { DiskError } from "../../../lib/libvirt/bindings/domain.ts";
 import { Health } from "../../../lib/diagnostics/health.ts";
 import { type LogLine, recordingLogger } from "../../support/api_fixture.ts";
 

@@ -4,7 +4,7 @@ import { Inventory } from "../../../lib/cluster/inventory/inventory.ts";
 import { readDefinition } from "../../../lib/host/definition.ts";
 import { FlawedDefinitions } from "../../../lib/host/flawed_definitions.ts";
 import { type DomainReading, LocalDomains } from "../../../lib/host/local_domains.ts";
-import type { DomainStats } from "../../../lib/libvirt/stats.ts";
+import type { DomainStats } from "../../../lib/libvirt/bindings/stats.ts";
 import { Runstate } from "../../../lib/model/enums.ts";
 import { Health } from "../../../lib/diagnostics/health.ts";
 import { silentLogger } from "../../../lib/diagnostics/log.ts";

@@ -8,7 +8,7 @@ import {
   vmFigures,
   type VmSample,
 } from "../../../lib/host/vm_figures.ts";
-import type { DomainStats } from "../../../lib/libvirt/stats.ts";
+import type { DomainStats } from "../../../lib/libvirt/bindings/stats.ts";
 import { numberedUuid } from "../../support/vm_info.ts";
 
 const MIB = 1024 * 1024;

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
-import { leaseKey } from "../../../lib/model/lease_key.ts";
+import { leaseKey } from "../../../lib/model/storage/lease_key.ts";
 import { Leases } from "../../../lib/lease/leases.ts";
 import { silentLogger } from "../../../lib/diagnostics/log.ts";
 import { endDiskLeases } from "../../../lib/vm/leases/ended_leases.ts";

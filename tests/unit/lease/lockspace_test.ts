@@ -10,7 +10,7 @@ import { Leases } from "../../../lib/lease/leases.ts";
 import { LockDirectory } from "../../../lib/lease/lock_directory.ts";
 import { Lockspace, type LockspaceOptions } from "../../../lib/lease/lockspace.ts";
 import type { LeaseHostState } from "../../../lib/model/lease.ts";
-import { leaseKey } from "../../../lib/model/lease_key.ts";
+import { leaseKey } from "../../../lib/model/storage/lease_key.ts";
 import { noFault } from "../../../lib/std/fault.ts";
 import { ALWAYS_MOUNTED } from "../../../lib/storage/mount.ts";
 import { writeLease, writeLockspace } from "../../support/sanlock_lease.ts";

@@ -1,11 +1,11 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
-import { CallbackSet } from "../../../lib/libvirt/callbacks.ts";
-import { Connection } from "../../../lib/libvirt/connection.ts";
-import { defineDomain, listDomains, lookupDomain, withDomain } from "../../../lib/libvirt/domain.ts";
-import { activeNetworks } from "../../../lib/libvirt/network.ts";
-import { hostname } from "../../../lib/libvirt/node.ts";
-import { libvirtAway } from "../../../lib/libvirt/error.ts";
+import { CallbackSet } from "../../../lib/libvirt/bindings/callbacks.ts";
+import { Connection } from "../../../lib/libvirt/bindings/connection.ts";
+import { defineDomain, listDomains, lookupDomain, withDomain } from "../../../lib/libvirt/bindings/domain.ts";
+import { activeNetworks } from "../../../lib/libvirt/bindings/network.ts";
+import { hostname } from "../../../lib/libvirt/bindings/node.ts";
+import { libvirtAway } from "../../../lib/libvirt/bindings/error.ts";
 import { systemClock } from "../../../lib/std/clock.ts";
 import { LibvirtConnections, refusal } from "../../support/libvirt_connections.ts";
 import { LibvirtServer } from "../../support/libvirt_server.ts";

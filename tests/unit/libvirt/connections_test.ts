@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
-import { Connections } from "../../../lib/libvirt/connections.ts";
+import { Connections } from "../../../lib/libvirt/calls/connections.ts";
 import { LibvirtConnections } from "../../support/libvirt_connections.ts";
 
 Deno.test("idle connections are kept while they are needed, and closed afterwards", async () => {

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
 import type { Console } from "../../../lib/libvirt/console.ts";
-import { ConsoleFlag, ErrorCode } from "../../../lib/libvirt/constants.ts";
+import { ConsoleFlag, ErrorCode } from "../../../lib/libvirt/bindings/constants.ts";
 import { Hypervisor } from "../../../lib/libvirt/hypervisor.ts";
 import { inBackground } from "../../../lib/std/background.ts";
 import { type Logger, silentLogger } from "../../../lib/diagnostics/log.ts";

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
-import { loadLibvirt } from "../../../lib/libvirt/ffi.ts";
-import { cString } from "../../../lib/libvirt/memory.ts";
+import { loadLibvirt } from "../../../lib/libvirt/bindings/ffi.ts";
+import { cString } from "../../../lib/libvirt/bindings/memory.ts";
 import { VirtxError } from "../../../lib/model/error.ts";
 
 const LOG_VARIABLES = "--allow-env=LIBVIRT_DEBUG,LIBVIRT_LOG_OUTPUTS";

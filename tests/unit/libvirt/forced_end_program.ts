@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /** Run by a test: kills the guest with this QEMU process while libvirt is slow, or prints why it cannot. */
-import { ErrorCode } from "../../../lib/libvirt/constants.ts";
+import { ErrorCode } from "../../../lib/libvirt/bindings/constants.ts";
 import { Hypervisor } from "../../../lib/libvirt/hypervisor.ts";
 import { silentLogger } from "../../../lib/diagnostics/log.ts";
 import { refusal } from "../../support/libvirt_connections.ts";

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
-import { DomainState, LifecycleEvent, ShutoffReason } from "../../../lib/libvirt/constants.ts";
+import { DomainState, LifecycleEvent, ShutoffReason } from "../../../lib/libvirt/bindings/constants.ts";
 import { Hypervisor } from "../../../lib/libvirt/hypervisor.ts";
 import { silentLogger as log } from "../../../lib/diagnostics/log.ts";
 import { PosixError } from "../../../lib/posix/errno.ts";

@@ -1,7 +1,12 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
-import { DomainState, ErrorCode, LifecycleEvent, MetadataType } from "../../../lib/libvirt/constants.ts";
-import type { HypervisorEvent } from "../../../lib/libvirt/events.ts";
+import {
+  DomainState,
+  ErrorCode,
+  LifecycleEvent,
+  MetadataType,
+} from "../../../lib/libvirt/bindings/constants.ts";
+import type { HypervisorEvent } from "../../../lib/libvirt/bindings/events.ts";
 import { Hypervisor } from "../../../lib/libvirt/hypervisor.ts";
 import { silentLogger } from "../../../lib/diagnostics/log.ts";
 import { refusal } from "../../support/libvirt_connections.ts";

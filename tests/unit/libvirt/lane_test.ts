@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
-import type { Connections } from "../../../lib/libvirt/connections.ts";
-import { Lane } from "../../../lib/libvirt/lane.ts";
+import type { Connections } from "../../../lib/libvirt/calls/connections.ts";
+import { Lane } from "../../../lib/libvirt/calls/lane.ts";
 import { workingFor } from "../../../lib/std/notices.ts";
 import { OperationHandle } from "../../../lib/vm/operations/operation_handle.ts";
 import { until } from "../../../scripts/lab/until.ts";

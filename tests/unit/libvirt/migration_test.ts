@@ -6,13 +6,13 @@ import {
   JobType,
   MigrateFlag,
   TypedParameterType,
-} from "../../../lib/libvirt/constants.ts";
+} from "../../../lib/libvirt/bindings/constants.ts";
 import { Hypervisor } from "../../../lib/libvirt/hypervisor.ts";
 import {
   migrationFlags,
   type MigrationOptions,
   migrationParameters,
-} from "../../../lib/libvirt/migration.ts";
+} from "../../../lib/libvirt/migration/migration.ts";
 import { silentLogger } from "../../../lib/diagnostics/log.ts";
 import { until } from "../../../scripts/lab/until.ts";
 import { refusal } from "../../support/libvirt_connections.ts";

@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
-import { Connection } from "../../../lib/libvirt/connection.ts";
-import { DomainState } from "../../../lib/libvirt/constants.ts";
-import { isLetThrough, knock, openRemote } from "../../../lib/libvirt/reach.ts";
-import { RemoteLibvirt } from "../../../lib/libvirt/remote.ts";
-import { Runtime } from "../../../lib/libvirt/runtime.ts";
+import { Connection } from "../../../lib/libvirt/bindings/connection.ts";
+import { DomainState } from "../../../lib/libvirt/bindings/constants.ts";
+import { isLetThrough, knock, openRemote } from "../../../lib/libvirt/migration/reach.ts";
+import { RemoteLibvirt } from "../../../lib/libvirt/migration/remote.ts";
+import { Runtime } from "../../../lib/libvirt/bindings/runtime.ts";
 import { VirtxError } from "../../../lib/model/error.ts";
 import { silentLogger } from "../../../lib/diagnostics/log.ts";
 import { daemon, HOSTNAME } from "../../support/tcp_daemon.ts";

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
 import { Hypervisor } from "../../../lib/libvirt/hypervisor.ts";
-import { ErrorCode, TypedParameterType } from "../../../lib/libvirt/constants.ts";
-import { Runtime } from "../../../lib/libvirt/runtime.ts";
+import { ErrorCode, TypedParameterType } from "../../../lib/libvirt/bindings/constants.ts";
+import { Runtime } from "../../../lib/libvirt/bindings/runtime.ts";
 import { Health } from "../../../lib/diagnostics/health.ts";
 import { type Logger, silentLogger } from "../../../lib/diagnostics/log.ts";
 import { until, within } from "../../../scripts/lab/until.ts";

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
-import { TypedParameterType } from "../../../lib/libvirt/constants.ts";
+import { TypedParameterType } from "../../../lib/libvirt/bindings/constants.ts";
 import { Hypervisor } from "../../../lib/libvirt/hypervisor.ts";
-import { TypedParameters } from "../../../lib/libvirt/typed_params.ts";
+import { TypedParameters } from "../../../lib/libvirt/bindings/typed_params.ts";
 import { silentLogger } from "../../../lib/diagnostics/log.ts";
 import { until } from "../../../scripts/lab/until.ts";
 import {

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
-import { updateTlsFiles } from "../../../lib/libvirt/tls_files.ts";
+import { updateTlsFiles } from "../../../lib/libvirt/migration/tls_files.ts";
 import { inBackground } from "../../../lib/std/background.ts";
 import { TempDir } from "../../support/temp_dir.ts";
 import { numberedUuid } from "../../support/vm_info.ts";

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
-import { knockWithTls, qemuProblem } from "../../../lib/libvirt/tls_reach.ts";
+import { knockWithTls, qemuProblem } from "../../../lib/libvirt/migration/tls_reach.ts";
 import { daemon, HOSTNAME } from "../../support/tcp_daemon.ts";
 import { certifiedQemu, NO_CERTIFICATE, securedHost } from "../pki/support/credentials.ts";
 import { certified } from "../pki/support/people.ts";

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
-import { TypedParameterType } from "../../../lib/libvirt/constants.ts";
-import { LIBVIRT_PATHS } from "../../../lib/libvirt/ffi.ts";
-import { cString } from "../../../lib/libvirt/memory.ts";
-import { encodeTypedParameters } from "../../../lib/libvirt/typed_params_encode.ts";
+import { TypedParameterType } from "../../../lib/libvirt/bindings/constants.ts";
+import { LIBVIRT_PATHS } from "../../../lib/libvirt/bindings/ffi.ts";
+import { cString } from "../../../lib/libvirt/bindings/memory.ts";
+import { encodeTypedParameters } from "../../../lib/libvirt/bindings/typed_params_encode.ts";
 import { VirtxError } from "../../../lib/model/error.ts";
 
 const { int, ullong, string } = TypedParameterType;

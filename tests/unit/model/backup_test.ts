@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
-import { BACKUP_FIELDS, backupRuleOf, expiredBackups } from "../../../lib/model/backup.ts";
+import { BACKUP_FIELDS, backupRuleOf, expiredBackups } from "../../../lib/model/storage/backup.ts";
 
 /** @param words "b<a" builds on a. With "!" it has a flaw, with "*" somebody has asked for it */
 function expired(words: string, keep: number): string {

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
 import fc from "fast-check";
-import { nextRun } from "../../../lib/model/calendar.ts";
+import { nextRun } from "../../../lib/model/storage/calendar.ts";
 import { VirtxError } from "../../../lib/model/error.ts";
-import { type Keep, retained } from "../../../lib/model/retention.ts";
+import { type Keep, retained } from "../../../lib/model/storage/retention.ts";
 
 const HOUR_MS = 3_600_000, short = (ms: number): string => new Date(ms).toISOString().slice(5, 16);
 

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
-import { cloudInitDocuments } from "../../../lib/model/cloud_init_documents.ts";
+import { cloudInitDocuments } from "../../../lib/model/definition/cloud_init_documents.ts";
 import { NetModel, NetType } from "../../../lib/model/enums.ts";
-import { validateVmdef } from "../../../lib/model/validate.ts";
+import { validateVmdef } from "../../../lib/model/definition/validate.ts";
 import type { CloudInit, CloudInitName, Vmdef } from "../../../lib/model/vm.ts";
 import { SMALL_VMDEF } from "../../support/vmdef_examples.ts";
 

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
-import { type DesiredState, stepTowards } from "../../../lib/model/desired_state.ts";
+import { type DesiredState, stepTowards } from "../../../lib/model/cluster/desired_state.ts";
 import { Runstate } from "../../../lib/model/enums.ts";
 
 /** The steps towards a state, by the name of the run state. Run states without a step are left out. */

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { readdirSync } from "node:fs";
 import fc from "fast-check";
-import { diskRef } from "../../../lib/model/disk_ref.ts";
+import { diskRef } from "../../../lib/model/storage/disk_ref.ts";
 
 const LIB = new URL("../../../lib/", import.meta.url);
 
@@ -21,7 +21,7 @@ Deno.test("vm/, ha/ and scheduler/ ask for traits, and never test the kind of a 
       const source = Deno.readTextFileSync(new URL(name, LIB));
       return KIND_TESTS.flatMap((test) => test.exec(source)?.[0] ?? []).map((text) => `${name}: ${text}`);
     });
-  assert.deepEqual(found, [], "use diskRef or supports of model/disk_ref.ts:\n" + found.join("\n"));
+  assert.deepEqual(found, [], "use diskRef or supports of model/storage/disk_ref.ts:\n" + found.join("\n"));
 });
 
 Deno.test("the beginning of a path decides its kind", () => {

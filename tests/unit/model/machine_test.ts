@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
-import { isSameMachine, type Machine } from "../../../lib/model/machine.ts";
+import { isSameMachine, type Machine } from "../../../lib/model/cluster/machine.ts";
 
 const VIRT1: Machine = { installation: "a", hardware: ["3c:ec:ef:00:00:01", "3c:ec:ef:00:00:02"] };
 

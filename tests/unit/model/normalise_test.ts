@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
-import { type Loose, normaliseVmdef } from "../../../lib/model/normalise.ts";
-import { validateVmdef } from "../../../lib/model/validate.ts";
+import { type Loose, normaliseVmdef } from "../../../lib/model/definition/normalise.ts";
+import { validateVmdef } from "../../../lib/model/definition/validate.ts";
 import type { Vmdef } from "../../../lib/model/vm.ts";
 import { jsonFixture } from "../../support/fixtures.ts";
 import { disk } from "../../support/vmdef_examples.ts";

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
-import * as trees from "../../../lib/model/snapshot_tree.ts";
+import * as trees from "../../../lib/model/storage/snapshot_tree.ts";
 import { seededRandom } from "../../support/virtual_time.ts";
 
 const DISKS = ["/vms/ds/a.qcow2", "/vms/ds/b.raw"];

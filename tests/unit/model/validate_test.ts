@@ -2,7 +2,7 @@
 import fc from "fast-check";
 import assert from "node:assert/strict";
 import { DiskBus, DiskDevice } from "../../../lib/model/enums.ts";
-import { newNameProblem, validateVmdef } from "../../../lib/model/validate.ts";
+import { newNameProblem, validateVmdef } from "../../../lib/model/definition/validate.ts";
 import type { Disk, Net, Vmdef } from "../../../lib/model/vm.ts";
 import { HOSTILE_PATHS } from "../../support/hostile/hostile_paths.ts";
 import { anyVmdef } from "../../support/vmdef_arbitrary.ts";

@@ -3,8 +3,8 @@ import assert from "node:assert/strict";
 import { copyDefinition } from "../../../lib/cli/definition/copy.ts";
 import { completeDisk, newPath } from "../../../lib/cli/definition/disks.ts";
 import { DiskManagement, DiskProvisioning } from "../../../lib/model/enums.ts";
-import { leaseKey } from "../../../lib/model/lease_key.ts";
-import { isValidVolume, volumeName } from "../../../lib/model/volume.ts";
+import { leaseKey } from "../../../lib/model/storage/lease_key.ts";
+import { isValidVolume, volumeName } from "../../../lib/model/storage/volume.ts";
 import { SMALL_VMDEF } from "../../support/vmdef_examples.ts";
 
 const POOL = "/dev/virtxd.san";

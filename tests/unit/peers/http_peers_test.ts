@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
-import type { ClusterView } from "../../../lib/api/routes/cluster.ts";
+import type { ClusterView } from "../../../lib/api/routes/cluster/cluster.ts";
 import { HttpPeers } from "../../../lib/peers/http_peers.ts";
 import { Listeners } from "../../../lib/api/listeners/listen.ts";
 import { encodeStates, StateReader } from "../../../lib/wire/state_lines.ts";

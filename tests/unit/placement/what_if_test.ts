@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
-import type { WhatIf } from "../../../lib/model/capacity.ts";
+import type { WhatIf } from "../../../lib/model/cluster/capacity.ts";
 import { ruleProblem } from "../../../lib/model/placement_rules.ts";
 import type { PlacementHost, PlacementVm } from "../../../lib/placement/facts.ts";
 import { rebalance } from "../../../lib/placement/rebalance.ts";

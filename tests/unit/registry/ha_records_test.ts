@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
-import { DEFAULT_OWNER_POLICY as policy } from "../../../lib/model/ha.ts";
-import { firstRecord } from "../../../lib/model/ha_record.ts";
+import { DEFAULT_OWNER_POLICY as policy } from "../../../lib/model/cluster/ha.ts";
+import { firstRecord } from "../../../lib/model/cluster/ha_record.ts";
 import { HaRecords, type StoredHaRecord } from "../../../lib/registry/ha_records.ts";
 import type { RecordSeal } from "../../../lib/registry/record_seal.ts";
 import { localTree } from "../../support/local_tree.ts";

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
-import { reachesOut } from "../../../lib/domain_xml/trust.ts";
+import { reachesOut } from "../../../lib/domain_xml/checks/trust.ts";
 import { parseSummary } from "../../../lib/domain_xml/summary.ts";
 import type { RecordSeal } from "../../../lib/registry/record_seal.ts";
 import { Registry } from "../../../lib/registry/registry.ts";

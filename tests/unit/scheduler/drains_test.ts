@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
 import { silentLogger } from "../../../lib/diagnostics/log.ts";
-import { DEFAULT_DRAIN, type Drain, type DrainOptions } from "../../../lib/model/drain.ts";
+import { DEFAULT_DRAIN, type Drain, type DrainOptions } from "../../../lib/model/cluster/drain.ts";
 import { MigrationState, MigrationType, Runstate } from "../../../lib/model/enums.ts";
 import { VirtxError } from "../../../lib/model/error.ts";
 import type { VmMigrateOptions } from "../../../lib/model/vm.ts";

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { BLOCK_BYTES, blockSums } from "../../../lib/posix/block_sums.ts";
 import { LocalFiles } from "../../../lib/posix/local_files.ts";
-import { matchesChecksums, readChecked, writeChecksums } from "../../../lib/storage/checksums.ts";
+import { matchesChecksums, readChecked, writeChecksums } from "../../../lib/storage/backups/checksums.ts";
 import { TempDir } from "../../support/temp_dir.ts";
 import { seededRandom } from "../../support/virtual_time.ts";
 

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
 import type { Question, Told } from "../../../lib/iscsi/initiator.ts";
-import { devicePattern } from "../../../lib/model/device_pattern.ts";
+import { devicePattern } from "../../../lib/model/storage/device_pattern.ts";
 import { VirtxError } from "../../../lib/model/error.ts";
 import { IscsiSurvey } from "../../../lib/storage/drivers/iscsi/iscsi_survey.ts";
 import { SharedStorage } from "../../support/shared_storage.ts";

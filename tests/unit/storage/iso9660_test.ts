@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
 import fc from "fast-check";
-import { writeIso9660 } from "../../../lib/storage/iso9660.ts";
+import { writeIso9660 } from "../../../lib/storage/seed/iso9660.ts";
 import { readIso } from "../../support/iso_reader.ts";
 import { run } from "../../support/run.ts";
 import { TempDir } from "../../support/temp_dir.ts";

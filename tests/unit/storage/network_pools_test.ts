@@ -2,11 +2,11 @@
 import assert from "node:assert/strict";
 import fc from "fast-check";
 import { diskElement } from "../../../lib/domain_xml/build_disks.ts";
-import { printXml } from "../../../lib/domain_xml/element.ts";
+import { printXml } from "../../../lib/domain_xml/xml/element.ts";
 import { withPoolLogins } from "../../../lib/domain_xml/network_volumes.ts";
 import { parseAllDisks } from "../../../lib/domain_xml/parse.ts";
-import { readTree, withTree } from "../../../lib/domain_xml/snapshots.ts";
-import { reachesOut } from "../../../lib/domain_xml/trust.ts";
+import { readTree, withTree } from "../../../lib/domain_xml/copies/snapshots.ts";
+import { reachesOut } from "../../../lib/domain_xml/checks/trust.ts";
 import { heldDisks, writableDisks } from "../../../lib/domain_xml/writable_disks.ts";
 import type { Extent } from "../../../lib/model/api.gen.ts";
 import { VirtxError } from "../../../lib/model/error.ts";

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { Health } from "../../../lib/diagnostics/health.ts";
 import { VirtxError } from "../../../lib/model/error.ts";
-import { type PoolFault, poolId } from "../../../lib/model/pool.ts";
+import { type PoolFault, poolId } from "../../../lib/model/storage/pool.ts";
 import { isUuid } from "../../../lib/model/uuid.ts";
 import { PosixError } from "../../../lib/posix/errno.ts";
 import { LocalFiles } from "../../../lib/posix/local_files.ts";

@@ -2,10 +2,10 @@
 import assert from "node:assert/strict";
 import { operationMetadata } from "../../../lib/domain_xml/metadata.ts";
 import { showDomain } from "../../../lib/domain_xml/mod.ts";
-import { imageKey } from "../../../lib/model/lease_key.ts";
+import { imageKey } from "../../../lib/model/storage/lease_key.ts";
 import { DiskProvisioning, MigrationState, Runstate } from "../../../lib/model/enums.ts";
 import { VirtxError } from "../../../lib/model/error.ts";
-import { validateVmdef } from "../../../lib/model/validate.ts";
+import { validateVmdef } from "../../../lib/model/definition/validate.ts";
 import { until } from "../../../scripts/lab/until.ts";
 import { refusal } from "../../support/libvirt_connections.ts";
 import { eventually } from "../../support/monitored_host.ts";

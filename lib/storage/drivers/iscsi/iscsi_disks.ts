@@ -2,10 +2,16 @@
 import { initiatorName } from "../../../iscsi/initiator_name.ts";
 import type { Initiator, Told } from "../../../iscsi/initiator.ts";
 import { probeCommand } from "../../../iscsi/probe_command.ts";
-import { type ChapPeer, type ChapSecrets, noChapSecrets } from "../../../model/chap.ts";
+import { type ChapPeer, type ChapSecrets, noChapSecrets } from "../../../model/storage/chap.ts";
 import { DiskProvisioning } from "../../../model/enums.ts";
 import { VirtxError } from "../../../model/error.ts";
-import { type IscsiAddress, iscsiPath, iscsiProblem, parseIscsi, portalUrl } from "../../../model/iscsi.ts";
+import {
+  type IscsiAddress,
+  iscsiPath,
+  iscsiProblem,
+  parseIscsi,
+  portalUrl,
+} from "../../../model/storage/iscsi.ts";
 import type { AllowedDevices } from "../lun/allowed_devices.ts";
 import { worldWideName } from "../lun/block_devices.ts";
 import { type DiskFacts, type DiskIdentity, type DiskSizes, type StorageDriver, toMiB } from "../driver.ts";

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { VirtxError } from "../../../model/error.ts";
-import { portalUrl } from "../../../model/iscsi.ts";
-import type { PoolFault } from "../../../model/pool.ts";
+import { portalUrl } from "../../../model/storage/iscsi.ts";
+import type { PoolFault } from "../../../model/storage/pool.ts";
 import { awaitedLater } from "../../../std/background.ts";
 import { forEachConcurrently } from "../../../std/concurrently.ts";
 import { settlesWithin } from "../../../std/timeout.ts";

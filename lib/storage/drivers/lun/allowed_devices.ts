@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { devicePattern, portalOfPattern } from "../../../model/device_pattern.ts";
-import { isIscsi } from "../../../model/iscsi.ts";
+import { devicePattern, portalOfPattern } from "../../../model/storage/device_pattern.ts";
+import { isIscsi } from "../../../model/storage/iscsi.ts";
 
 /**
  * The block devices that VMs may use, as patterns in which `*` stands for anything but a slash. This host's

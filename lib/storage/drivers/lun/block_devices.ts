@@ -2,8 +2,8 @@
 import { DiskProvisioning } from "../../../model/enums.ts";
 import { VirtxError } from "../../../model/error.ts";
 import { DEVICES_ROOT, isBelow } from "../../../model/paths.ts";
-import { NOT_ALLOWED } from "../../../model/pool.ts";
-import { GROUP_PREFIX } from "../../../model/volume.ts";
+import { NOT_ALLOWED } from "../../../model/storage/pool.ts";
+import { GROUP_PREFIX } from "../../../model/storage/volume.ts";
 import { errnoCode } from "../../../posix/errno.ts";
 import type { Libc } from "../../../posix/libc.ts";
 import { MOUNTS_FILE, mountsIn } from "../../../posix/mounts.ts";

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import type { PoolFault } from "../../../model/pool.ts";
+import type { PoolFault } from "../../../model/storage/pool.ts";
 import type { Libc } from "../../../posix/libc.ts";
 import { delay } from "../../../std/delay.ts";
 import { type BlockDevices, isLun } from "./block_devices.ts";

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { VirtxError } from "../../../model/error.ts";
-import { POOL_SILENT_MS } from "../../../model/pool.ts";
+import { POOL_SILENT_MS } from "../../../model/storage/pool.ts";
 import { SingleFlight } from "../../../std/single_flight.ts";
 import { settlesWithin } from "../../../std/timeout.ts";
 import type { GroupReport } from "./lvm.ts";

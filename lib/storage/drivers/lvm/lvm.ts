@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import * as z from "zod";
 import { VirtxError } from "../../../model/error.ts";
-import { GROUP_PREFIX } from "../../../model/volume.ts";
+import { GROUP_PREFIX } from "../../../model/storage/volume.ts";
 import { parseIfJson } from "../../../std/json.ts";
 import { runTool, type Tool } from "../../../posix/run_tool.ts";
 

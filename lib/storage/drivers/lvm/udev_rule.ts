@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { errorMessage, VirtxError } from "../../../model/error.ts";
-import { GROUP_PREFIX } from "../../../model/volume.ts";
+import { GROUP_PREFIX } from "../../../model/storage/volume.ts";
 import { replacePrivateFile } from "../../../posix/private_file.ts";
 import { readIfAny } from "../../../posix/read_if_any.ts";
 

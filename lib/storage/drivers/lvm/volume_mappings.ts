@@ -2,7 +2,7 @@
 import { logFailure } from "../../../diagnostics/defect.ts";
 import type { Logger } from "../../../diagnostics/log.ts";
 import { VirtxError } from "../../../model/error.ts";
-import { GROUP_PREFIX, type VolumeAddress } from "../../../model/volume.ts";
+import { GROUP_PREFIX, type VolumeAddress } from "../../../model/storage/volume.ts";
 import { runTool, type Tool } from "../../../posix/run_tool.ts";
 import { delay } from "../../../std/delay.ts";
 import { KeyedMutex } from "../../../std/mutex.ts";

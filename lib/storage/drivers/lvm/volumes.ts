@@ -2,9 +2,15 @@
 import type { Leases } from "../../../lease/leases.ts";
 import { DiskProvisioning } from "../../../model/enums.ts";
 import { VirtxError } from "../../../model/error.ts";
-import { lunLeaseKey } from "../../../model/lease_key.ts";
+import { lunLeaseKey } from "../../../model/storage/lease_key.ts";
 import type { Disk } from "../../../model/vm.ts";
-import { isValidVolume, VOLUME_RULE, volumeAt, volumePath, volumePoolPath } from "../../../model/volume.ts";
+import {
+  isValidVolume,
+  VOLUME_RULE,
+  volumeAt,
+  volumePath,
+  volumePoolPath,
+} from "../../../model/storage/volume.ts";
 import type { BlockDevices } from "../lun/block_devices.ts";
 import {
   type CheckDepth,

@@ -1,13 +1,13 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { createHash } from "node:crypto";
 import { VirtxError } from "../../../model/error.ts";
-import { imagePart } from "../../../model/image.ts";
+import { imagePart } from "../../../model/storage/image.ts";
 import { networkAddress } from "../../../model/network_pool.ts";
 import type { Disk } from "../../../model/vm.ts";
 import type { Tree } from "../../../posix/tree.ts";
 import type { FaultHook } from "../../../std/fault.ts";
 import { KeyedMutex } from "../../../std/mutex.ts";
-import type { DiskContents } from "../../disk_contents.ts";
+import type { DiskContents } from "../../images/disk_contents.ts";
 import type { QemuImg } from "../../qemu_img.ts";
 import type { MeasuredContent } from "../content.ts";
 import { type CreatedDisk, type DiskCreator, type DiskPool, type NewDisk, toMiB } from "../driver.ts";

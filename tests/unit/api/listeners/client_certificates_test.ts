@@ -4,7 +4,7 @@ import { createPrivateKey, X509Certificate } from "node:crypto";
 import { Listeners } from "../../../../lib/api/listeners/listen.ts";
 import { dial } from "../../../../lib/client/console.ts";
 import type { ClientIdentity } from "../../../../lib/http/transport.ts";
-import type { Role } from "../../../../lib/model/principal.ts";
+import type { Role } from "../../../../lib/model/access/principal.ts";
 import { fingerprintOf, readClientAuthorities } from "../../../../lib/pki/client_certificate.ts";
 import { CurrentCredentials } from "../../../../lib/pki/current_credentials.ts";
 import { run } from "../../../../scripts/command.ts";

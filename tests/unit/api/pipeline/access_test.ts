@@ -4,7 +4,7 @@ import { Authentication } from "../../../../lib/api/pipeline/authentication.ts";
 import type { Exchange } from "../../../../lib/api/pipeline/exchange.ts";
 import { forwardedHeaders } from "../../../../lib/api/pipeline/forwarded_messages.ts";
 import type { HostUseCases } from "../../../../lib/vm/interfaces/use_cases.ts";
-import { ANYONE, LOCAL_USER, type Principal } from "../../../../lib/model/principal.ts";
+import { ANYONE, LOCAL_USER, type Principal } from "../../../../lib/model/access/principal.ts";
 import { ALL_PARTS } from "../../../support/all_parts.ts";
 import { ApiCluster } from "../../../support/api_cluster.ts";
 import { apiFixture, HERE } from "../../../support/api_fixture.ts";

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
-import { ANYONE } from "../../../../lib/model/principal.ts";
+import { ANYONE } from "../../../../lib/model/access/principal.ts";
 import { apiFixture } from "../../../support/api_fixture.ts";
 
 const LOOPBACK = { loopback: true, principal: ANYONE, client: () => "127.0.0.1" };

@@ -7,7 +7,7 @@ import { VmHosts } from "../../../../lib/api/pipeline/vm_hosts.ts";
 import { PeerClient } from "../../../../lib/peers/peer_client.ts";
 import { enumName, HostState, Runstate } from "../../../../lib/model/enums.ts";
 import { VirtxError } from "../../../../lib/model/error.ts";
-import { LOCAL_USER } from "../../../../lib/model/principal.ts";
+import { LOCAL_USER } from "../../../../lib/model/access/principal.ts";
 import { until } from "../../../../scripts/lab/until.ts";
 import { ApiCluster, type ApiHost } from "../../../support/api_cluster.ts";
 import { apiFixture } from "../../../support/api_fixture.ts";

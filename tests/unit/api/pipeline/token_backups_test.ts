@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
-import { BACKUP_FIELDS } from "../../../../lib/model/backup.ts";
+import { BACKUP_FIELDS } from "../../../../lib/model/storage/backup.ts";
 import { DiskManagement, DiskProvisioning } from "../../../../lib/model/enums.ts";
 import { apiFixture } from "../../../support/api_fixture.ts";
 import { disk, SMALL_VMDEF } from "../../../support/vmdef_examples.ts";

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { DiskBus, DiskDevice, DiskManagement, DiskProvisioning } from "../../../../lib/model/enums.ts";
 import type { Disk, Vmdef } from "../../../../lib/model/vm.ts";
-import type { VmScope } from "../../../../lib/model/vm_scope.ts";
+import type { VmScope } from "../../../../lib/model/access/vm_scope.ts";
 import { emptyIso } from "../../../support/imports/samples.ts";
 import { SecuredDaemon } from "../../../support/secured_daemon.ts";
 import { disk, SMALL_VMDEF } from "../../../support/vmdef_examples.ts";

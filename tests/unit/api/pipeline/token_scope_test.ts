@@ -6,7 +6,7 @@ import { VisibleEvents } from "../../../../lib/api/events/feed_event.ts";
 import { Inventory } from "../../../../lib/cluster/inventory/inventory.ts";
 import { DiskManagement, DiskProvisioning, Runstate } from "../../../../lib/model/enums.ts";
 import type { Vmdef } from "../../../../lib/model/vm.ts";
-import { isInScope, type VmScope } from "../../../../lib/model/vm_scope.ts";
+import { isInScope, type VmScope } from "../../../../lib/model/access/vm_scope.ts";
 import { settlesWithin } from "../../../../lib/std/timeout.ts";
 import { until } from "../../../../scripts/lab/until.ts";
 import { ALL_PARTS } from "../../../support/all_parts.ts";

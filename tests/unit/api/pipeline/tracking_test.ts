@@ -4,7 +4,7 @@ import { until } from "../../../../scripts/lab/until.ts";
 import { HostState } from "../../../../lib/model/enums.ts";
 import { VirtxError } from "../../../../lib/model/error.ts";
 import { isUuid } from "../../../../lib/model/uuid.ts";
-import { newIdOfHost } from "../../../../lib/model/host_id.ts";
+import { newIdOfHost } from "../../../../lib/model/cluster/host_id.ts";
 import { ApiCluster, type ApiHost } from "../../../support/api_cluster.ts";
 import { apiFixture } from "../../../support/api_fixture.ts";
 import { numberedUuid } from "../../../support/vm_info.ts";

@@ -9,7 +9,7 @@ import { ApiClient } from "../../../../lib/http/client.ts";
 import { gzipSync } from "node:zlib";
 import { DiskBus, DiskDevice } from "../../../../lib/model/enums.ts";
 import type { Disk } from "../../../../lib/model/vm.ts";
-import type { VmScope } from "../../../../lib/model/vm_scope.ts";
+import type { VmScope } from "../../../../lib/model/access/vm_scope.ts";
 import { emptyIso, item, ovf, PROXMOX, PROXMOX_UUID, vma } from "../../../support/imports/samples.ts";
 import { SecuredDaemon } from "../../../support/secured_daemon.ts";
 import { diskAt } from "../../../support/shared_storage.ts";

@@ -6,7 +6,7 @@ import { parseDefinition } from "../../../../lib/cli/definition/parse.ts";
 import type { ReadOptions } from "../../../../lib/cli/definition/read.ts";
 import { DiskBus, DiskDevice, Firmware, NetModel, NetType } from "../../../../lib/model/enums.ts";
 import { VirtxError } from "../../../../lib/model/error.ts";
-import { normaliseVmdef } from "../../../../lib/model/normalise.ts";
+import { normaliseVmdef } from "../../../../lib/model/definition/normalise.ts";
 import type { Vmdef } from "../../../../lib/model/vm.ts";
 import { anyVmdef } from "../../../support/vmdef_arbitrary.ts";
 import { disk } from "../../../support/vmdef_examples.ts";

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
 import { restoredDefinition, withRestoredDisks } from "../../../../lib/cli/definition/restore.ts";
-import type { Backup } from "../../../../lib/model/backup.ts";
+import type { Backup } from "../../../../lib/model/storage/backup.ts";
 import { DiskDevice } from "../../../../lib/model/enums.ts";
 import { allDisks } from "../../../../lib/model/vm.ts";
 import { numberedUuid } from "../../../support/vm_info.ts";

@@ -5,7 +5,7 @@ import { formatOf, FORMATS } from "../../../../lib/cli/definition/format.ts";
 import { parseDefinition } from "../../../../lib/cli/definition/parse.ts";
 import { printDefinition } from "../../../../lib/cli/definition/print.ts";
 import { DISK_MAX_MIB } from "../../../../lib/model/limits.ts";
-import { validateVmdef } from "../../../../lib/model/validate.ts";
+import { validateVmdef } from "../../../../lib/model/definition/validate.ts";
 import type { Vmdef } from "../../../../lib/model/vm.ts";
 import { anyVmdef } from "../../../support/vmdef_arbitrary.ts";
 import { ENUM_VMDEFS, SMALL_VMDEF } from "../../../support/vmdef_examples.ts";

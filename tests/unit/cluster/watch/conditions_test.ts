@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { decodeRecord, encodeHostInfo } from "../../../../lib/wire/records.ts";
 import { HostState, Runstate } from "../../../../lib/model/enums.ts";
-import type { HostPart } from "../../../../lib/model/host_condition.ts";
+import type { HostPart } from "../../../../lib/model/cluster/host_condition.ts";
 import { ClusterSim, type SimHost } from "../../../support/cluster_sim.ts";
 import { numberedUuid } from "../../../support/vm_info.ts";
 

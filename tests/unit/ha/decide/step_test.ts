@@ -9,7 +9,7 @@ import {
   type Observation,
   type VmView,
 } from "../../../../lib/ha/decide/types.ts";
-import { DEFAULT_HA_POLICY, firstRecord, HA_PHASES } from "../../../../lib/model/ha_record.ts";
+import { DEFAULT_HA_POLICY, firstRecord, HA_PHASES } from "../../../../lib/model/cluster/ha_record.ts";
 import { LEASE_HOST_STATES } from "../../../../lib/model/lease.ts";
 import { deepFreeze } from "../../../../lib/std/freeze.ts";
 

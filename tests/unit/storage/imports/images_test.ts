@@ -3,12 +3,12 @@ import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
 import { randomBytes } from "node:crypto";
 import { binaryBody } from "../../../../lib/http/body.ts";
-import { parseChecksum } from "../../../../lib/model/image.ts";
+import { parseChecksum } from "../../../../lib/model/storage/image.ts";
 import { emptyIso } from "../../../support/imports/samples.ts";
 import { Mounted } from "../../../support/mounted.ts";
 import { run } from "../../../support/run.ts";
 import { SharedStorage } from "../../../support/shared_storage.ts";
-import { uploadPath } from "../../../../lib/storage/uploads.ts";
+import { uploadPath } from "../../../../lib/storage/images/uploads.ts";
 
 const sh = (shared: SharedStorage, line: string) => run("sh", "-ec", `cd ${shared.at("/vms/ds")}; ${line}`);
 const from = (file: string, checksum = "") => ({ name: "a", from: `/vms/ds/${file}`, checksum });

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
-import { DomainState } from "../../../../lib/libvirt/constants.ts";
+import { DomainState } from "../../../../lib/libvirt/bindings/constants.ts";
 import { resumeAfterIoError } from "../../../../lib/vm/attach/resumption.ts";
 
 const IO_ERROR = 5;

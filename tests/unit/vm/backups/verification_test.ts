@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { Health } from "../../../../lib/diagnostics/health.ts";
 import { silentLogger } from "../../../../lib/diagnostics/log.ts";
 import { VirtxError } from "../../../../lib/model/error.ts";
-import { decodeManifest } from "../../../../lib/storage/backup_manifest.ts";
+import { decodeManifest } from "../../../../lib/storage/backups/backup_manifest.ts";
 import { BackupSchedule, type Track } from "../../../../lib/vm/backups/schedule.ts";
 import { run } from "../../../support/run.ts";
 import { diskAt } from "../../../support/shared_storage.ts";

@@ -1,11 +1,11 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
 import { buildDomainXml } from "../../../../lib/domain_xml/build.ts";
-import { UndefineFlag } from "../../../../lib/libvirt/constants.ts";
-import { undefineFlags } from "../../../../lib/libvirt/domain.ts";
+import { UndefineFlag } from "../../../../lib/libvirt/bindings/constants.ts";
+import { undefineFlags } from "../../../../lib/libvirt/bindings/domain.ts";
 import { Hypervisor } from "../../../../lib/libvirt/hypervisor.ts";
 import { DiskManagement, DiskProvisioning, Firmware, NetType } from "../../../../lib/model/enums.ts";
-import { imageKey, leaseKey } from "../../../../lib/model/lease_key.ts";
+import { imageKey, leaseKey } from "../../../../lib/model/storage/lease_key.ts";
 import { VirtxError } from "../../../../lib/model/error.ts";
 import { silentLogger } from "../../../../lib/diagnostics/log.ts";
 import { Registry } from "../../../../lib/registry/registry.ts";

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
 import fc from "fast-check";
-import { readXml } from "../../../../lib/domain_xml/read.ts";
-import { markupOf } from "../../../../lib/domain_xml/scan.ts";
+import { readXml } from "../../../../lib/domain_xml/xml/read.ts";
+import { markupOf } from "../../../../lib/domain_xml/xml/scan.ts";
 import { DiskProvisioning } from "../../../../lib/model/enums.ts";
 import { run } from "../../../support/run.ts";
 import { diskAt } from "../../../support/shared_storage.ts";

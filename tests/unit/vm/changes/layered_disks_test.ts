@@ -2,7 +2,7 @@
 /** What the other use cases do with disks that consist of several files. */
 import assert from "node:assert/strict";
 import { silentLogger } from "../../../../lib/diagnostics/log.ts";
-import { layersOver } from "../../../../lib/domain_xml/disk_files.ts";
+import { layersOver } from "../../../../lib/domain_xml/checks/disk_files.ts";
 import { VirtxError } from "../../../../lib/model/error.ts";
 import type { Disk, Vmdef } from "../../../../lib/model/vm.ts";
 import type { FaultHook } from "../../../../lib/std/fault.ts";

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
-import { variablesFile } from "../../../../lib/domain_xml/variables.ts";
+import { variablesFile } from "../../../../lib/domain_xml/copies/variables.ts";
 import { VirtxError } from "../../../../lib/model/error.ts";
 import { LOCAL_VARIABLES_ROOT, variablesPath } from "../../../../lib/model/paths.ts";
 import { diskAt } from "../../../support/shared_storage.ts";

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
-import { UndefineFlag } from "../../../../lib/libvirt/constants.ts";
-import { undefineFlags } from "../../../../lib/libvirt/domain.ts";
+import { UndefineFlag } from "../../../../lib/libvirt/bindings/constants.ts";
+import { undefineFlags } from "../../../../lib/libvirt/bindings/domain.ts";
 import { Hypervisor } from "../../../../lib/libvirt/hypervisor.ts";
 import { VirtxError } from "../../../../lib/model/error.ts";
 import type { Vmdef } from "../../../../lib/model/vm.ts";

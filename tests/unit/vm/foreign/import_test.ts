@@ -3,8 +3,8 @@ import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
 import { importedDefinition } from "../../../../lib/cli/definition/imported.ts";
 import { DiskBus, DiskDevice, Firmware, NetModel, NetType } from "../../../../lib/model/enums.ts";
-import { DEFAULT_HA_POLICY } from "../../../../lib/model/ha_record.ts";
-import { nicWarning } from "../../../../lib/model/ova.ts";
+import { DEFAULT_HA_POLICY } from "../../../../lib/model/cluster/ha_record.ts";
+import { nicWarning } from "../../../../lib/model/storage/ova.ts";
 import {
   APPLIANCE,
   emptyIso,

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
-import { printOvf } from "../../../../lib/domain_xml/ovf.ts";
+import { printOvf } from "../../../../lib/domain_xml/copies/ovf.ts";
 import { DiskBus, Firmware, NetModel } from "../../../../lib/model/enums.ts";
 import { readOvf } from "../../../../lib/vm/foreign/ovf.ts";
 import { readProxmox } from "../../../../lib/vm/foreign/proxmox.ts";

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
 import { silentLogger } from "../../../../lib/diagnostics/log.ts";
-import { withLeases } from "../../../../lib/domain_xml/leases.ts";
-import { DomainState, ShutoffReason } from "../../../../lib/libvirt/constants.ts";
+import { withLeases } from "../../../../lib/domain_xml/devices/leases.ts";
+import { DomainState, ShutoffReason } from "../../../../lib/libvirt/bindings/constants.ts";
 import { Runstate } from "../../../../lib/model/enums.ts";
 import { VirtxError } from "../../../../lib/model/error.ts";
 import { unlessMissing } from "../../../../lib/posix/unless_missing.ts";

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
-import { DomainState } from "../../../../lib/libvirt/constants.ts";
+import { DomainState } from "../../../../lib/libvirt/bindings/constants.ts";
 import type { Console, ConsoleEnd } from "../../../../lib/libvirt/console.ts";
 import type { Hypervisor } from "../../../../lib/libvirt/hypervisor.ts";
 import type { ConsoleEnding } from "../../../../lib/vm/guest/console_fate.ts";

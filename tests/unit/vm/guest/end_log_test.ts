@@ -2,14 +2,14 @@
 import assert from "node:assert/strict";
 import { Health } from "../../../../lib/diagnostics/health.ts";
 import { silentLogger } from "../../../../lib/diagnostics/log.ts";
-import { withLeases } from "../../../../lib/domain_xml/leases.ts";
+import { withLeases } from "../../../../lib/domain_xml/devices/leases.ts";
 import { GuestEnds } from "../../../../lib/host/guest_ends.ts";
 import {
   DomainState,
   LifecycleEvent,
   ShutoffReason,
   StoppedDetail,
-} from "../../../../lib/libvirt/constants.ts";
+} from "../../../../lib/libvirt/bindings/constants.ts";
 import { Runstate } from "../../../../lib/model/enums.ts";
 import { VirtxError } from "../../../../lib/model/error.ts";
 import { delay } from "../../../../lib/std/delay.ts";

@@ -6,7 +6,7 @@ import type { IoPause } from "../../../../lib/host/io_errors.ts";
 import type { LocalDomain } from "../../../../lib/host/monitor.ts";
 import { VirtxError } from "../../../../lib/model/error.ts";
 import type { Operation } from "../../../../lib/model/operation.ts";
-import type { PoolFault, PoolView } from "../../../../lib/model/pool.ts";
+import type { PoolFault, PoolView } from "../../../../lib/model/storage/pool.ts";
 import { IoRecovery } from "../../../../lib/vm/guest/io_recovery.ts";
 import { VirtualTime } from "../../../support/virtual_time.ts";
 import { numberedUuid } from "../../../support/vm_info.ts";

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
 import { silentLogger as log } from "../../../../lib/diagnostics/log.ts";
-import { reachesOut } from "../../../../lib/domain_xml/trust.ts";
+import { reachesOut } from "../../../../lib/domain_xml/checks/trust.ts";
 import { VirtxError } from "../../../../lib/model/error.ts";
 import { variablesPath } from "../../../../lib/model/paths.ts";
 import { Tree } from "../../../../lib/posix/tree.ts";

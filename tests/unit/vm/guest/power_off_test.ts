@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
-import { DomainState } from "../../../../lib/libvirt/constants.ts";
+import { DomainState } from "../../../../lib/libvirt/bindings/constants.ts";
 import { systemClock } from "../../../../lib/std/clock.ts";
 import { Runstate } from "../../../../lib/model/enums.ts";
 import { VirtxError } from "../../../../lib/model/error.ts";

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
-import type { CloudInstance } from "../../../../lib/model/cloud_init.ts";
-import { withKeptSettings } from "../../../../lib/model/settings.ts";
+import type { CloudInstance } from "../../../../lib/model/definition/cloud_init.ts";
+import { withKeptSettings } from "../../../../lib/model/definition/settings.ts";
 import type { CloudInit } from "../../../../lib/model/vm.ts";
 import { planSeed } from "../../../../lib/vm/guest/seed_plan.ts";
 import { SMALL_VMDEF } from "../../../support/vmdef_examples.ts";

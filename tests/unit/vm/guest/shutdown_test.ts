@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
 import { silentLogger } from "../../../../lib/diagnostics/log.ts";
-import { DomainState } from "../../../../lib/libvirt/constants.ts";
+import { DomainState } from "../../../../lib/libvirt/bindings/constants.ts";
 import type { Hypervisor } from "../../../../lib/libvirt/hypervisor.ts";
 import { VirtxError } from "../../../../lib/model/error.ts";
 import { askToShutDown } from "../../../../lib/vm/guest/shutdown.ts";

@@ -1,11 +1,11 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
 import { silentLogger } from "../../../../lib/diagnostics/log.ts";
-import { withLeases } from "../../../../lib/domain_xml/leases.ts";
+import { withLeases } from "../../../../lib/domain_xml/devices/leases.ts";
 import type { DefinedDomain } from "../../../../lib/host/monitor.ts";
 import { Leases } from "../../../../lib/lease/leases.ts";
 import type { LeaseMode } from "../../../../lib/model/lease.ts";
-import { leaseKey } from "../../../../lib/model/lease_key.ts";
+import { leaseKey } from "../../../../lib/model/storage/lease_key.ts";
 import { GuestLeases, type GuestLeasesOptions } from "../../../../lib/vm/leases/guest_leases.ts";
 import { writeLease } from "../../../support/sanlock_lease.ts";
 import { SharedStorage } from "../../../support/shared_storage.ts";

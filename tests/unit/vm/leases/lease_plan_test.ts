@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
-import { isGuarded, leasesIn, withLeases, withoutLeases } from "../../../../lib/domain_xml/leases.ts";
-import { isLeaseKey, leaseKey, lunLeaseKey } from "../../../../lib/model/lease_key.ts";
+import { isGuarded, leasesIn, withLeases, withoutLeases } from "../../../../lib/domain_xml/devices/leases.ts";
+import { isLeaseKey, leaseKey, lunLeaseKey } from "../../../../lib/model/storage/lease_key.ts";
 import { planLeases, whyLocksFail } from "../../../../lib/vm/leases/lease_plan.ts";
 import { numberedUuid } from "../../../support/vm_info.ts";
 import { HostPaths } from "../../../../lib/storage/host_paths.ts";

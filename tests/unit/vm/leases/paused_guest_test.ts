@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
-import { withLeases } from "../../../../lib/domain_xml/leases.ts";
+import { withLeases } from "../../../../lib/domain_xml/devices/leases.ts";
 import { VmHost } from "../../../support/vm_host.ts";
 import { diskAt } from "../../../support/shared_storage.ts";
 import { SMALL_VMDEF } from "../../../support/vmdef_examples.ts";

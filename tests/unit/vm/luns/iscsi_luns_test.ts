@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
 import { buildDomainXml } from "../../../../lib/domain_xml/mod.ts";
-import { DomainState } from "../../../../lib/libvirt/constants.ts";
+import { DomainState } from "../../../../lib/libvirt/bindings/constants.ts";
 import { DiskBus, DiskDevice, DiskProvisioning } from "../../../../lib/model/enums.ts";
-import { lunId } from "../../../../lib/model/pool.ts";
+import { lunId } from "../../../../lib/model/storage/pool.ts";
 import { deviceWorker } from "../../../support/device_worker.ts";
 import { LoopDevice } from "../../../support/loop_device.ts";
 import { VmHost } from "../../../support/vm_host.ts";

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { buildDomainXml } from "../../../../lib/domain_xml/mod.ts";
 import { DiskBus, DiskDevice, DiskProvisioning } from "../../../../lib/model/enums.ts";
-import { lunId } from "../../../../lib/model/pool.ts";
+import { lunId } from "../../../../lib/model/storage/pool.ts";
 import type { Vmdef } from "../../../../lib/model/vm.ts";
 import { deviceWorker } from "../../../support/device_worker.ts";
 import { LoopDevice } from "../../../support/loop_device.ts";

@@ -5,7 +5,7 @@ import * as z from "zod";
 import { buildDomainXml } from "../../../../lib/domain_xml/mod.ts";
 import { DiskProvisioning } from "../../../../lib/model/enums.ts";
 import { VirtxError } from "../../../../lib/model/error.ts";
-import { deviceKey } from "../../../../lib/model/lease_key.ts";
+import { deviceKey } from "../../../../lib/model/storage/lease_key.ts";
 import { Generations } from "../../../../lib/registry/generations.ts";
 import { diskRecords, poolOwner } from "../../../../lib/registry/ownership.ts";
 import { fakeDevices } from "../../../support/fake_devices.ts";

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
-import type { DomainJob } from "../../../../lib/libvirt/job.ts";
+import type { DomainJob } from "../../../../lib/libvirt/bindings/job.ts";
 import type { ConvergenceMeasure } from "../../../../lib/model/vm.ts";
 import { Convergence } from "../../../../lib/vm/migration/convergence.ts";
 

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
-import type { CpuComparison } from "../../../../lib/libvirt/cpu.ts";
+import type { CpuComparison } from "../../../../lib/libvirt/bindings/cpu.ts";
 import { DiskProvisioning, NetType } from "../../../../lib/model/enums.ts";
 import { VirtxError } from "../../../../lib/model/error.ts";
 import { parsePlatform } from "../../../../lib/domain_xml/mod.ts";

@@ -7,7 +7,7 @@ import { type Logger, silentLogger } from "../../../../lib/diagnostics/log.ts";
 import type { Operation } from "../../../../lib/model/operation.ts";
 import type { MigrationInfo, Vmdef, VmMigrateOptions } from "../../../../lib/model/vm.ts";
 import { type MigrationRecord, MigrationRecords } from "../../../../lib/registry/migration_record.ts";
-import { withLeases } from "../../../../lib/domain_xml/leases.ts";
+import { withLeases } from "../../../../lib/domain_xml/devices/leases.ts";
 import { operationMetadata } from "../../../../lib/domain_xml/metadata.ts";
 import { Registry } from "../../../../lib/registry/registry.ts";
 import { lastMigration } from "../../../../lib/vm/migration/migration_progress.ts";

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
 import type { VmEvent } from "../../../../lib/wire/records.ts";
-import { DomainState } from "../../../../lib/libvirt/constants.ts";
+import { DomainState } from "../../../../lib/libvirt/bindings/constants.ts";
 import { Hypervisor } from "../../../../lib/libvirt/hypervisor.ts";
 import { NetType, Runstate } from "../../../../lib/model/enums.ts";
 import { silentLogger } from "../../../../lib/diagnostics/log.ts";

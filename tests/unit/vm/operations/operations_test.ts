@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { VirtxError } from "../../../../lib/model/error.ts";
 import { silentLogger } from "../../../../lib/diagnostics/log.ts";
 import { isUuid } from "../../../../lib/model/uuid.ts";
-import { hostOfId, newIdOfHost } from "../../../../lib/model/host_id.ts";
+import { hostOfId, newIdOfHost } from "../../../../lib/model/cluster/host_id.ts";
 import type { OperationControl } from "../../../../lib/vm/operations/operation_handle.ts";
 import { delay } from "../../../../lib/std/delay.ts";
 import { UnsettledChange } from "../../../../lib/vm/operations/unsettled_change.ts";

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
 import { buildDomainXml } from "../../../../lib/domain_xml/mod.ts";
-import { deviceKey, imageKey } from "../../../../lib/model/lease_key.ts";
+import { deviceKey, imageKey } from "../../../../lib/model/storage/lease_key.ts";
 import { DiskBus, DiskDevice, DiskProvisioning } from "../../../../lib/model/enums.ts";
 import { VirtxError } from "../../../../lib/model/error.ts";
 import { silentLogger } from "../../../../lib/diagnostics/log.ts";

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import type { Standing } from "../../../../lib/cluster/members/members.ts";
 import type { Member } from "../../../../lib/cluster/members/ports.ts";
 import { silentLogger } from "../../../../lib/diagnostics/log.ts";
-import type { Machine } from "../../../../lib/model/machine.ts";
+import type { Machine } from "../../../../lib/model/cluster/machine.ts";
 import { machineRecords } from "../../../../lib/registry/machine_record.ts";
 import { HostIdentity } from "../../../../lib/vm/ownership/host_identity.ts";
 import { SharedStorage } from "../../../support/shared_storage.ts";

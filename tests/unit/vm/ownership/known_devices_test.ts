@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { buildDomainXml } from "../../../../lib/domain_xml/mod.ts";
 import { DiskProvisioning } from "../../../../lib/model/enums.ts";
-import { lunId } from "../../../../lib/model/pool.ts";
+import { lunId } from "../../../../lib/model/storage/pool.ts";
 import { PosixError } from "../../../../lib/posix/errno.ts";
 import { Registry } from "../../../../lib/registry/registry.ts";
 import { diskAt } from "../../../support/shared_storage.ts";

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
 import { heldDisks } from "../../../../lib/domain_xml/writable_disks.ts";
-import { imageKey } from "../../../../lib/model/lease_key.ts";
+import { imageKey } from "../../../../lib/model/storage/lease_key.ts";
 import type { Vmdef } from "../../../../lib/model/vm.ts";
 import { Registry } from "../../../../lib/registry/registry.ts";
 import { eventually } from "../../../support/monitored_host.ts";

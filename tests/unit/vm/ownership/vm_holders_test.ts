@@ -1,11 +1,11 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
 import { Inventory } from "../../../../lib/cluster/inventory/inventory.ts";
-import { imageKey } from "../../../../lib/model/lease_key.ts";
+import { imageKey } from "../../../../lib/model/storage/lease_key.ts";
 import { HostState, Runstate } from "../../../../lib/model/enums.ts";
 import { VirtxError } from "../../../../lib/model/error.ts";
 import { silentLogger } from "../../../../lib/diagnostics/log.ts";
-import type { UndefineOptions } from "../../../../lib/libvirt/domain.ts";
+import type { UndefineOptions } from "../../../../lib/libvirt/bindings/domain.ts";
 import { Hypervisor } from "../../../../lib/libvirt/hypervisor.ts";
 import type { Vmdef, VmMigrateOptions } from "../../../../lib/model/vm.ts";
 import { vmRecords } from "../../../../lib/registry/ownership.ts";

@@ -1,0 +1,162 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import { respondEmpty, respondJson } from "../../../http/respond.ts";
+import type { OidcGroupOptions } from "../../../model/api.gen.ts";
+import { DRY_RUN, type Mode } from "../../../model/dry_run.ts";
+import { VirtxError } from "../../../model/error.ts";
+import type { OidcSettings } from "../../../model/access/oidc.ts";
+import { ROLES } from "../../../model/access/principal.ts";
+import { byName } from "../../../std/by_name.ts";
+import { OidcClientSchema, OidcSchema } from "../../../wire/oidc.ts";
+import { OidcGroupOptionsSchema } from "../../../wire/tokens.ts";
+import type { Endpoints } from "../../pipeline/endpoints.ts";
+import { type AccessUseCases, requireSecured } from "./tokens.ts";
+
+/** Operations on the issuer whose people can use the cluster. */
+export function addOidcOperations(
+  endpoints: Endpoints,
+  o: {
+    /** Undefined if the cluster is not secured. */
+    readonly access: AccessUseCases | undefined;
+    /** See addTokenOperations. */
+    readonly signer: () => string | undefined;
+  },
+): void {
+  const settings = (): OidcSettings => existing(o.access?.oidc);
+  const change = (edit: (now: OidcSettings | undefined) => OidcSettings, mode?: Mode): Promise<void> =>
+    requireSecured(o.access, "let users log in").changeOidc((now) => checked(edit(now)), mode);
+  const set = (next: OidcSettings, mode?: Mode): Promise<void> =>
+    change((now) => {
+      const groups = now?.issuer === next.issuer && now.claim === next.claim ? now.groups : undefined;
+      return { ...groups && { groups }, ...next };
+    }, mode);
+  const setGroup = (name: string, grant: OidcGroupOptions | undefined, mode?: Mode): Promise<void> =>
+    change((now) => {
+      const { groups = [], ...rest } = existing(now), others = groups.filter((group) => group.name !== name);
+      if (!grant && others.length === groups.length) {
+        throw new VirtxError("not_found", `there is no group "${name}"`);
+      }
+      return { ...rest, groups: [...others, ...grant ? [{ name, ...grant }] : []].sort(byName) };
+    }, mode);
+  const catchUp = async () => await o.access?.refresh();
+
+  endpoints.add({
+    id: "OidcClient",
+    access: "public",
+    method: "get",
+    path: "/oidc/client",
+    tag: "Tokens",
+    summary: "Get the OpenID Connect identity provider at which users log in",
+    description: "Its ID tokens for this client are accepted like tokens of the cluster.",
+    answers: { 200: { description: "The issuer URL and the client id", schema: OidcClientSchema } },
+    failures: ["not_found"],
+  }, () => {
+    const { issuer, client } = settings();
+    return respondJson(200, { issuer, client });
+  });
+
+  endpoints.add({
+    id: "OidcGet",
+    access: "admin",
+    method: "get",
+    path: "/oidc",
+    tag: "Tokens",
+    summary: "Get the OpenID Connect identity provider and its role mapping",
+    answers: { 200: { description: "The settings", schema: OidcSchema } },
+    failures: ["not_found"],
+  }, () => respondJson(200, settings()));
+
+  endpoints.add({
+    id: "OidcSet",
+    access: "admin",
+    method: "put",
+    path: "/oidc",
+    tag: "Tokens",
+    summary: "Set up single sign-on with an OpenID Connect identity provider",
+    description: "This replaces earlier settings, on all hosts within 5 s.",
+    body: {
+      schema: OidcSchema,
+      example: {
+        issuer: "https://id.example.org/main",
+        keys: "https://id.example.org/main/keys",
+        client: "virtx",
+        claim: "groups",
+        roles: { viewer: ["staff"], operator: ["dev"], admin: ["ops"] },
+      },
+    },
+    answers: { 204: { description: "The settings are stored" } },
+    at: o.signer,
+    catchUp,
+    target: ({ body }) => body.issuer,
+    failures: ["unimplemented", "storage", "unavailable", "timeout"],
+    dryRun: ({ body }) => set(body, DRY_RUN),
+  }, async ({ body }) => {
+    await set(body);
+    return respondEmpty(204);
+  });
+
+  endpoints.add({
+    id: "OidcRemove",
+    access: "admin",
+    method: "delete",
+    path: "/oidc",
+    tag: "Tokens",
+    summary: "Remove the OpenID Connect identity provider",
+    description: "Within 5 s no host accepts its tokens any more, and their event streams and consoles end.",
+    answers: { 204: { description: "The identity provider was removed" } },
+    at: o.signer,
+    catchUp,
+    failures: ["unimplemented", "storage", "unavailable", "timeout"],
+    dryRun: () => requireSecured(o.access, "remove the identity provider").changeOidc(undefined, DRY_RUN),
+  }, async () => {
+    await requireSecured(o.access, "remove the identity provider").changeOidc(undefined);
+    return respondEmpty(204);
+  });
+
+  const group = {
+    access: "admin",
+    path: "/oidc/groups/{name}",
+    tag: "Tokens",
+    answers: { 204: { description: "All hosts enforce it within 5 s" } },
+    at: o.signer,
+    catchUp,
+    failures: ["not_found", "unimplemented", "storage", "unavailable", "timeout"],
+  } as const;
+
+  endpoints.add({
+    ...group,
+    id: "OidcGroupSet",
+    method: "put",
+    summary: "Give a group of the identity provider a scope and quotas",
+    body: { schema: OidcGroupOptionsSchema, example: { role: "operator", scope: { name: "web*" } } },
+    dryRun: ({ name, body }) => setGroup(name, body, DRY_RUN),
+  }, ({ name, body }) => setGroup(name, body).then(() => respondEmpty(204)));
+
+  endpoints.add({
+    ...group,
+    id: "OidcGroupRemove",
+    method: "delete",
+    summary: "Remove the access of a scoped group",
+    dryRun: ({ name }) => setGroup(name, undefined, DRY_RUN),
+  }, ({ name }) => setGroup(name, undefined).then(() => respondEmpty(204)));
+}
+
+function existing(settings: OidcSettings | undefined): OidcSettings {
+  if (settings) return settings;
+  throw new VirtxError(
+    "not_found",
+    "The cluster has no OpenID Connect identity provider; virtx oidc set names one",
+  );
+}
+
+/** @throws VirtxError invalid: there are too many groups, or a scope would have no effect */
+function checked(settings: OidcSettings): OidcSettings {
+  const [issue] = OidcSchema.safeParse(settings).error?.issues ?? [];
+  if (issue) throw new VirtxError("invalid", `${issue.path.join(".")}: ${issue.message}`);
+  for (const { name, role } of settings.groups ?? []) {
+    const wider = ROLES.slice(ROLES.indexOf(role)).find((role) => settings.roles[role].includes(name));
+    if (wider) {
+      throw new VirtxError("invalid", `"${name}" cannot have both a scope and the unscoped role ${wider}`);
+    }
+  }
+  return settings;
+}

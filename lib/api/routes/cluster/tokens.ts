@@ -1,0 +1,189 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import type * as z from "zod";
+import type { AccessControl } from "../../../access/access_control.ts";
+import type { StoredToken } from "../../../access/signed_list.ts";
+import { respondEmpty, respondJson } from "../../../http/respond.ts";
+import { DRY_RUN, type Mode } from "../../../model/dry_run.ts";
+import { errorMessage, isInvalid, VirtxError } from "../../../model/error.ts";
+import { nameOf } from "../../../model/access/principal.ts";
+import { type ClientCertificate, readClientCertificate } from "../../../pki/client_certificate.ts";
+import { type Clock, dayOf } from "../../../std/clock.ts";
+import { invalidRequest } from "../../../http/body.ts";
+import {
+  NewTokenSchema,
+  TokenCreateOptionsSchema,
+  type TokenJson,
+  TokenListSchema,
+  WhoamiSchema,
+} from "../../../wire/tokens.ts";
+import { roleOf } from "../../pipeline/authorization.ts";
+import type { Endpoints } from "../../pipeline/endpoints.ts";
+import type { Exchange } from "../../pipeline/exchange.ts";
+
+/** The longest time for which a token is valid. */
+const LIFE_MAX_DAYS = 366;
+const DAY_MS = 86_400_000;
+
+/** The part of {@link AccessControl} that the API uses. */
+export type AccessUseCases = Pick<
+  AccessControl,
+  | "userOf"
+  | "keepsOpen"
+  | "learn"
+  | "holderOf"
+  | "learnHolders"
+  | "tokens"
+  | "createToken"
+  | "registerCertificate"
+  | "revokeToken"
+  | "oidc"
+  | "logins"
+  | "changeOidc"
+  | "devices"
+  | "allowDevices"
+  | "forbidDevices"
+  | "revocationTime"
+  | "revokeHost"
+  | "refresh"
+>;
+
+/** @throws VirtxError unimplemented if the cluster is not secured */
+export function requireSecured(access: AccessUseCases | undefined, what: string): AccessUseCases {
+  if (access) return access;
+  throw new VirtxError(
+    "unimplemented",
+    `Cannot ${what}: this cluster is not secured, and asks nobody for a token; virtxd init secures it`,
+  );
+}
+
+/** Operations on tokens. */
+export function addTokenOperations(
+  endpoints: Endpoints,
+  o: {
+    /** Undefined if the cluster is not secured. */
+    readonly access: AccessUseCases | undefined;
+    /**
+     * The active host that can change the list of tokens. Undefined if it is this one, or if there is none.
+     */
+    readonly signer: () => string | undefined;
+    readonly clock: Clock;
+  },
+): void {
+  const required = (what: string) => requireSecured(o.access, what);
+  const catchUp = async () => await o.access?.refresh();
+  const create = async (body: z.output<typeof TokenCreateOptionsSchema>, exchange: Exchange, mode?: Mode) => {
+    const access = required(`create token "${body.name}"`);
+    requireFuture(body.expires, o.clock());
+    const request = { ...body, by: senderOf(exchange) };
+    if (body.certificate !== undefined) {
+      const certificate = certificateIn(body.certificate, o.clock());
+      return toJson(await access.registerCertificate(request, certificate, mode));
+    }
+    const { text, token } = await access.createToken(request, mode);
+    return { ...toJson(token), token: text };
+  };
+
+  endpoints.add({
+    id: "TokenCreate",
+    access: "admin",
+    method: "post",
+    path: "/tokens",
+    tag: "Tokens",
+    summary: "Create a token",
+    description:
+      `It is valid for at most ${LIFE_MAX_DAYS} days, and on all hosts within 5 s. Only its hash is stored.`,
+    body: {
+      schema: TokenCreateOptionsSchema,
+      example: { name: "ci", role: "operator", expires: 1_798_761_600_000 },
+    },
+    answers: { 201: { description: "The token, which is shown only once", schema: NewTokenSchema } },
+    at: o.signer,
+    catchUp,
+    target: ({ body }) => body.name,
+    failures: ["conflict", "unimplemented", "storage", "unavailable", "timeout"],
+    dryRun: ({ body, exchange }) => create(body, exchange, DRY_RUN),
+  }, async ({ body, exchange }) => respondJson(201, await create(body, exchange)));
+
+  endpoints.add({
+    id: "TokenList",
+    access: "admin",
+    method: "get",
+    path: "/tokens",
+    tag: "Tokens",
+    summary: "List the valid tokens",
+    answers: { 200: { description: "The tokens, without their secrets", schema: TokenListSchema } },
+    failures: ["unimplemented"],
+  }, () => respondJson(200, { items: required("list the tokens").tokens.map(toJson) }));
+
+  endpoints.add({
+    id: "TokenRevoke",
+    access: "admin",
+    method: "delete",
+    path: "/tokens/{name}",
+    tag: "Tokens",
+    summary: "Revoke a token",
+    description: "Within 5 s no host accepts it any more, and its event streams and consoles end.",
+    answers: { 204: { description: "The token is revoked" } },
+    at: o.signer,
+    catchUp,
+    failures: ["unimplemented", "storage", "unavailable", "timeout"],
+    dryRun: ({ name }) => required(`revoke token "${name}"`).revokeToken(name, DRY_RUN),
+  }, async ({ name }) => {
+    await required(`revoke token "${name}"`).revokeToken(name);
+    return respondEmpty(204);
+  });
+
+  endpoints.add({
+    id: "Whoami",
+    access: "viewer",
+    method: "get",
+    path: "/whoami",
+    tag: "Tokens",
+    summary: "Get the name, role and scope of the sender",
+    isFiltered: true,
+    answers: { 200: { description: "Who sent the request", schema: WhoamiSchema } },
+  }, ({ exchange: { principal } }) => {
+    const scope = principal?.kind === "user" ? principal.scope : undefined;
+    return respondJson(200, principal && { name: nameOf(principal), role: roleOf(principal), scope });
+  });
+}
+
+/** @throws VirtxError invalid */
+function requireFuture(expires: number, now: number): void {
+  if (expires > now && expires <= now + LIFE_MAX_DAYS * DAY_MS) return;
+  throw invalidRequest([{
+    field: "expires",
+    message: `must be a time within the next ${LIFE_MAX_DAYS} days, in UTC milliseconds`,
+  }]);
+}
+
+/** @throws VirtxError invalid */
+function certificateIn(pem: string, now: number): ClientCertificate {
+  let message: string;
+  try {
+    const certificate = readClientCertificate(pem);
+    if (now < certificate.validUntil) return certificate;
+    message = `must be valid, but has expired on ${dayOf(certificate.validUntil)}`;
+  } catch (error) {
+    if (!isInvalid(error)) throw error;
+    message = errorMessage(error);
+  }
+  throw invalidRequest([{ field: "certificate", message }]);
+}
+
+function senderOf({ principal }: Exchange): string {
+  return principal === undefined ? "" : nameOf(principal);
+}
+
+function toJson({ id, name, role, created, expires, by, scope, certificate }: StoredToken): TokenJson {
+  return {
+    id,
+    name,
+    role,
+    created,
+    expires,
+    by,
+    ...(scope && { scope }),
+    ...(certificate && { certificate }),
+  };
+}

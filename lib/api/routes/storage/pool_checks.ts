@@ -1,0 +1,215 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import { respondEmpty, respondJson } from "../../../http/respond.ts";
+import { inNetworkPool } from "../../../model/storage/disk_ref.ts";
+import { DRY_RUN, type Mode } from "../../../model/dry_run.ts";
+import { VirtxError } from "../../../model/error.ts";
+import { SHARED_ROOT } from "../../../model/paths.ts";
+import { poolId } from "../../../model/storage/pool.ts";
+import { listed } from "../../../std/listed.ts";
+import type { CheckedHosts, StepAnswers } from "../../../storage/pool_check.ts";
+import {
+  type HostVerdict,
+  POOL_STEP_PATH,
+  PoolAdditionSchema,
+  PoolCheckSchema,
+  type PoolFindings,
+  PoolFindingsSchema,
+  type PoolStep,
+  PoolStepSchema,
+} from "../../../wire/pool_checks.ts";
+import type { PoolListJson } from "../../../wire/storage.ts";
+import * as z from "../../../wire/zod.ts";
+import { askHosts } from "../../pipeline/ask_hosts.ts";
+import type { Endpoints } from "../../pipeline/endpoints.ts";
+import type { Exchange } from "../../pipeline/exchange.ts";
+import { networkPoolAt, networkVerdicts, type SecretRouting } from "./network_pools.ts";
+import { collect, type PoolLookup } from "./storage.ts";
+import { forgetVolumePool } from "./volume_pools.ts";
+
+/** A host answers after 20 s at the latest, also if the pool hangs. */
+const STEP_MS = 30_000;
+/** More than for lists, because each host may wait for the pool. */
+const CONCURRENCY = 128;
+
+const ForgetQuery = z.strictObject({
+  force: z.enum(["true", "false"]).optional().openapi({
+    description:
+      "Even if it is not known of some hosts whether they use it. An LVM pool: leave its LUN as it is",
+  }),
+});
+
+/** Dependencies of the operations below. */
+export interface PoolChecking extends PoolLookup {
+  /** Carries out a step on this host. */
+  readonly probe: (step: PoolStep) => Promise<PoolFindings>;
+}
+
+/** Operations that add, check and forget pools of files. */
+export function addPoolCheckOperations(endpoints: Endpoints, o: PoolChecking & SecretRouting): void {
+  endpoints.add({
+    id: "StorageAdd",
+    access: "admin",
+    method: "post",
+    path: "/storage",
+    tag: "Storage",
+    summary: "Add a file pool",
+    description:
+      "Each host must have mounted it at the same path. It is checked as by StorageCheck. Unless that fails " +
+      "on a host, the pool gets its id, and no host uses another file system in its place. The request can be " +
+      "repeated.",
+    body: { schema: PoolAdditionSchema, example: { path: "/vms/ds/fast" } },
+    target: ({ body }) => body.path,
+    answers: { 200: { description: "It is a pool. Some hosts may not be checked", schema: PoolCheckSchema } },
+    failures: ["conflict", "storage"],
+    dryRun: ({ body: { path } }) => requireSound(o, path),
+  }, async ({ body: { path } }) => respondJson(200, { uuid: poolId(path), path, hosts: await add(o, path) }));
+
+  endpoints.add({
+    id: "StorageCheck",
+    access: "admin",
+    method: "post",
+    path: "/storage/{uuid}/check",
+    tag: "Storage",
+    summary: "Check a file pool on every host",
+    description:
+      "Each host writes a small file, reads it back and locks it. Then it has to find the files and the locks " +
+      "of the others. The files are removed afterwards.",
+    answers: { 200: { description: "The verdict of each host, even if it is bad", schema: PoolCheckSchema } },
+    failures: ["not_found"],
+  }, async ({ uuid, exchange }) => {
+    const list = await collect(o, exchange), { pool: { path } } = find(list, uuid, "check");
+    return respondJson(200, {
+      uuid,
+      path,
+      hosts: inNetworkPool(path) ? networkVerdicts(o, list, path) : await check(o, path),
+    });
+  });
+
+  endpoints.add({
+    id: "StorageForget",
+    access: "admin",
+    method: "delete",
+    path: "/storage/{uuid}",
+    tag: "Storage",
+    summary: "Forget a pool",
+    description:
+      "No VM may have a disk in it, and no host may have it mounted. Its mount point is an ordinary " +
+      "directory from then on. No file of the pool is touched. An LVM pool must be empty, and becomes an " +
+      "ordinary LUN.",
+    query: ForgetQuery,
+    at: ({ uuid }) => networkPoolAt(o, uuid) && o.signer(),
+    catchUp: o.catchUp,
+    answers: { 204: { description: "The pool was removed" } },
+    failures: ["not_found", "conflict", "storage"],
+    dryRun: ({ uuid, query, exchange }) => forget(o, exchange, uuid, query.force === "true", DRY_RUN),
+  }, async ({ uuid, query, exchange }) => {
+    await forget(o, exchange, uuid, query.force === "true");
+    return respondEmpty(204);
+  });
+
+  endpoints.add({
+    id: "PoolStep",
+    access: "peer",
+    method: "post",
+    path: POOL_STEP_PATH,
+    tag: "Between hosts",
+    summary: "Carry out a step of the check of a pool",
+    body: { schema: PoolStepSchema },
+    answers: { 200: { description: "What this host has found", schema: PoolFindingsSchema } },
+  }, async ({ body }) => respondJson(200, await o.probe(body)));
+}
+
+async function check(o: PoolChecking, path: string): Promise<HostVerdict[]> {
+  const { checkPool } = await import("../../../storage/pool_check.ts");
+  return await checkPool(path, hostsOf(o));
+}
+
+/** Checks a pool that is to be added. @throws VirtxError conflict: that has failed on a host */
+async function requireSound(o: PoolChecking, path: string): Promise<HostVerdict[]> {
+  const verdicts = await check(o, path);
+  const failed = verdicts.filter(({ verdict }) => verdict === "failed");
+  if (failed.length === 0) return verdicts;
+  const issues = failed.flatMap(({ name, problems }) =>
+    problems.map((problem) => ({ field: "path", message: `on ${name}: ${problem}` }))
+  );
+  const names = listed(failed.map(({ name }) => name));
+  throw new VirtxError("conflict", `Cannot add pool ${path}: its check has failed on ${names}`, { issues });
+}
+
+async function add(o: PoolChecking, path: string): Promise<HostVerdict[]> {
+  const verdicts = await requireSound(o, path);
+  // The check has shown that all hosts have the same storage, so one can record it for all.
+  const [problem] = (await o.probe({ step: "add", path, check: crypto.randomUUID() })).problems;
+  if (problem !== undefined) throw new VirtxError("storage", `Cannot add pool ${path}: ${problem}`);
+  return verdicts;
+}
+
+async function forget(
+  o: PoolChecking,
+  exchange: Exchange,
+  uuid: string,
+  force: boolean,
+  mode: Mode = {},
+): Promise<void> {
+  const list = await collect(o, exchange);
+  const ofVolumes = list.lvm.find((pool) => pool.uuid === uuid);
+  if (ofVolumes !== undefined) return await forgetVolumePool(o, ofVolumes, force, mode);
+  const { pool: { path, vms, hosts }, missing } = find(list, uuid, "forget");
+  const refuse = (why: string) => new VirtxError("conflict", `Cannot forget pool ${path}: ${why}`);
+  if (path === SHARED_ROOT) throw refuse("the cluster keeps its records there");
+  if (vms.length > 0) {
+    throw refuse(`VMs have disks there: ${listed(vms.map((vm) => o.inventory.vm(vm)?.name ?? vm))}`);
+  }
+  const all = hostsOf(o);
+  const mounted = hosts.filter(({ health }) => health !== "not_mounted");
+  if (mounted.length > 0 && !inNetworkPool(path)) {
+    const names = listed(mounted.map(({ host }) => all.names.get(host) ?? host).sort());
+    throw refuse(`it is mounted on ${names}; unmount it there, and remove it from /etc/fstab`);
+  }
+  if (missing.length > 0 && !force) {
+    const names = listed(missing.map(({ name }) => name).sort());
+    throw refuse(`it is not known whether ${names} uses it; try again later, or force it`);
+  }
+  if (inNetworkPool(path)) return await o.networkPools?.forget(path, force, mode);
+  if (mode.isDryRun) return;
+  const step = { step: "forget", path, check: crypto.randomUUID() } as const;
+  const [problem] = (await o.probe(step)).problems;
+  if (problem !== undefined) throw new VirtxError("storage", `Cannot forget pool ${path}: ${problem}`);
+  // A host that misses this lists the pool as not mounted, until it is told again or virtxd restarts there.
+  await all.ask([...all.names.keys()].filter((host) => host !== o.hostUuid), step);
+}
+
+/** Finds a file pool or a network pool. @throws VirtxError no_such_pool */
+function find({ items, network, missing }: PoolListJson, uuid: string, verb: string) {
+  const pool = [...items, ...network].find((pool) => pool.uuid === uuid);
+  if (pool !== undefined) return { pool, missing };
+  throw new VirtxError("no_such_pool", `Cannot ${verb} pool ${uuid}: no host has such a file pool`);
+}
+
+function hostsOf({ inventory, hostUuid, forwarder, probe }: PoolChecking): CheckedHosts {
+  const names = new Map([[hostUuid, hostUuid]]);
+  for (const { uuid, def } of inventory.hosts()) names.set(uuid, def.name);
+  const known = [...inventory.hosts()];
+  const ask = async (hosts: readonly string[], step: PoolStep): Promise<StepAnswers> => {
+    const answers = new Map<string, PoolFindings | string>();
+    const wanted = new Set(hosts);
+    const others = askHosts(known.filter(({ uuid }) => uuid !== hostUuid && wanted.has(uuid)), {
+      forwarder,
+      path: () => POOL_STEP_PATH,
+      body: JSON.stringify(step),
+      timeoutMs: STEP_MS,
+      concurrency: CONCURRENCY,
+      take: (answer, host) => {
+        const { success, data } = PoolFindingsSchema.safeParse(answer);
+        if (!success) throw new VirtxError("unreachable", "its answer is not that of a check");
+        answers.set(host, data);
+      },
+      signal: new AbortController().signal, // the hosts have to clean up also if the client goes away
+    });
+    const [missing, own] = await Promise.all([others, wanted.has(hostUuid) ? probe(step) : undefined]);
+    if (own !== undefined) answers.set(hostUuid, own);
+    for (const { host, reason } of missing) answers.set(host, reason);
+    return answers;
+  };
+  return { names, ask };
+}

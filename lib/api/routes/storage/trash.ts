@@ -1,0 +1,89 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import { maySee, visibleHosts } from "../../../model/access/principal.ts";
+import type { TrashUseCases } from "../../../vm/interfaces/use_cases.ts";
+import type { Endpoints } from "../../pipeline/endpoints.ts";
+import { respondEmpty, respondJson } from "../../../http/respond.ts";
+import {
+  EmptiedTrashSchema,
+  RestoredVmSchema,
+  TrashEmptyQuery,
+  TrashListQuery,
+  TrashListSchema,
+  TrashRestoreOptionsSchema,
+} from "../../schema/trash.ts";
+
+/** Operations on deleted VMs whose storage can still be restored. */
+export function addTrashOperations(endpoints: Endpoints, trash: TrashUseCases): void {
+  endpoints.add({
+    id: "TrashList",
+    access: "viewer",
+    method: "get",
+    path: "/trash",
+    tag: "Trash",
+    summary: "List deleted VMs and disks that can be restored",
+    description: "Any host answers from the shared storage.",
+    query: TrashListQuery,
+    // Another host would not know which hosts the user may see.
+    at: ({ query: { host }, exchange }) => visibleHosts(exchange.principal) ? undefined : host,
+    isFiltered: true,
+    answers: { 200: { description: "The trash", schema: TrashListSchema } },
+    failures: ["not_found", "storage", "unavailable", "timeout"],
+  }, async ({ exchange }) => {
+    const all = await endpoints.onStorage("list the trash", () => trash.list());
+    const items = all.filter(({ host }) => maySee(exchange.principal, host));
+    return respondJson(200, { hours: trash.hours, items });
+  });
+
+  endpoints.add({
+    id: "TrashRestore",
+    access: "operator",
+    method: "post",
+    path: "/trash/{uuid}/restore",
+    tag: "Trash",
+    summary: "Restore an entry of the trash",
+    description:
+      "All files return to their paths. If one of the paths is in use, nothing changes. A deleted VM is" +
+      " defined again unless it exists elsewhere. Its UEFI variables are restored if they were on the " +
+      "shared storage.",
+    body: { schema: TrashRestoreOptionsSchema, optional: true, example: { host: "" } },
+    answers: { 200: { description: "The entry is restored", schema: RestoredVmSchema } },
+    at: ({ body }) => body.host,
+    namedHost: ({ body }) => body.host,
+    data: ({ uuid }) => ({ trash: uuid }),
+    failures: ["not_found", "conflict", "refused", "storage", "unavailable", "timeout"],
+    dryRun: ({ uuid }) => trash.checkRestore(uuid),
+  }, async ({ uuid }) => {
+    return respondJson(200, await endpoints.onStorage(`restore ${uuid}`, () => trash.restore(uuid)));
+  });
+
+  endpoints.add({
+    id: "TrashEmpty",
+    access: "admin",
+    method: "delete",
+    path: "/trash/{uuid}",
+    tag: "Trash",
+    summary: "Delete an entry of the trash",
+    query: TrashEmptyQuery,
+    answers: { 204: { description: "The entry is removed" } },
+    failures: ["not_found", "conflict", "storage", "unavailable", "timeout"],
+    dryRun: ({ uuid, query: { force } }) => trash.checkEmpty(uuid, { force: force === "true" }),
+  }, async ({ uuid, query: { force } }) => {
+    await endpoints.onStorage(`empty ${uuid}`, () => trash.empty(uuid, { force: force === "true" }));
+    return respondEmpty(204);
+  });
+
+  endpoints.add({
+    id: "TrashEmptyAll",
+    access: "admin",
+    method: "delete",
+    path: "/trash",
+    tag: "Trash",
+    summary: "Empty the trash",
+    description:
+      "Keeps entries that a host is working on, entries that cannot be read, and files that nobody " +
+      "wanted to delete.",
+    answers: { 200: { description: "What was removed and what was kept", schema: EmptiedTrashSchema } },
+    failures: ["storage", "unavailable", "timeout"],
+    dryRun: () => trash.list(),
+  }, async () => respondJson(200, await endpoints.onStorage("empty the trash", () => trash.emptyAll())));
+}

@@ -1,0 +1,187 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import type { HaUseCases } from "../../../ha/use_cases.ts";
+import { respondEmpty, respondJson } from "../../../http/respond.ts";
+import { ENVIRONMENT_CD, isTransferPath, type OvaProposal } from "../../../model/storage/ova.ts";
+import { isOwn } from "../../../model/paths.ts";
+import { ALWAYS_RESPONSIVE, type Responsive } from "../../../posix/files.ts";
+import type { VmUseCases } from "../../../vm/interfaces/use_cases.ts";
+import { hostWish, text, Uuid } from "../../../wire/fields.ts";
+import * as z from "../../../wire/zod.ts";
+import type { Endpoints } from "../../pipeline/endpoints.ts";
+import { onStorage } from "../../pipeline/on_storage.ts";
+import type { Tracking } from "../../pipeline/tracking.ts";
+import { DefinitionQuerySchema } from "../../schema/queries.ts";
+import { VM_CREATE_EXAMPLE } from "../../schema/vm_example.ts";
+import { DefinitionVerdictSchema, Disk, Net, VmdefSchema } from "../../schema/vms.ts";
+import { answerCreation, checkNewVmdef } from "./vms.ts";
+
+const EXAMPLE = "/vms/ds/web1.ova";
+const OvaPath = text("An .ova file below /vms/ds")
+  .refine(
+    (path) => isTransferPath(path) && !isOwn(path) && path.endsWith(".ova"),
+    "must be an .ova file below /vms/ds",
+  );
+const SourcePath = text("Below /vms/ds: an OVA, an .ovf or .vmx file, or a Proxmox backup (.vma)")
+  .refine(isTransferPath, "must be below /vms/ds");
+
+const NicSchema = Net.omit({ name: true, nettype: true }).required({ model: true, mac: true })
+  .extend({ network: text("What it was connected to") }).openapi("ImportedNic");
+
+const xmlText = (what: string) =>
+  text(what).refine(
+    (one) => !/(?![\t\n\r])[\p{Cc}\p{Cs}\uFFFE\uFFFF]/u.test(one),
+    "must have no control characters",
+  );
+const PROPERTY = { key: xmlText("With its class and instance"), value: xmlText("Its value") };
+const SystemId = xmlText("The id of the VirtualSystem");
+
+const RestoreDomain = z.boolean().optional()
+  .openapi({ description: "Use the domain XML and TPM state in an export of virtxd. Needs the role admin" });
+
+const ProposalSchema = z.object({
+  restore_domain: RestoreDomain,
+  vmdef: VmdefSchema,
+  warnings: z.array(text("What the archive has and the definition lacks")),
+  path: text("The file that was read, for VmImportOva. For a folder, its descriptor").optional(),
+  cds: z.array(
+    Disk.required({ path: true, device: true, bus: true, man: true, prov: true, size: true }).openapi(
+      "ImportedCd",
+    ),
+  ).optional(),
+  nics: z.array(NicSchema).optional(),
+  uuid: text("Its SMBIOS UUID, for VmImportOva").optional(),
+  environment: z.object({
+    id: SystemId,
+    iso: z.boolean().openapi({ description: "Whether the guest declares that it reads them from a CD" }),
+    properties: z.array(
+      z.object({
+        ...PROPERTY,
+        label: text("What it is for"),
+        type: text("Such as string, boolean or uint16"),
+        qualifiers: text("Such as MinLen(8)"),
+        configurable: z.boolean(),
+        password: z.boolean(),
+      }).openapi("OvfProperty"),
+    ),
+  }).openapi("OvfProperties").optional(),
+}).openapi("OvaProposal") satisfies z.ZodType<OvaProposal>;
+
+/** Operations on OVA files on the shared storage. Operators can only import their own uploads. */
+export function addOvaOperations(
+  endpoints: Endpoints,
+  o: {
+    readonly vms: VmUseCases;
+    readonly tracking: Tracking;
+    readonly storage?: Responsive | undefined;
+    readonly ha?: HaUseCases | undefined;
+  },
+): void {
+  const { vms, tracking, storage = ALWAYS_RESPONSIVE } = o;
+  const failures = ["conflict", "refused", "storage", "unavailable", "timeout"] as const;
+
+  endpoints.add(
+    {
+      id: "OvaGet",
+      access: "operator",
+      namedHost: () => "",
+      transfer: ({ query }) => ({ source: query.path }),
+      method: "get",
+      path: "/ova",
+      tag: "VMs",
+      summary: "Read a VM of VMware, VirtualBox or Proxmox",
+      description:
+        "Proposes the definition for VmImportOva. Its disks name their files in the archive as source. " +
+        "Append cds to its disks, and connect nics to your networks.",
+      query: z.strictObject({
+        path: SourcePath,
+        vm: text("Which of several VMs in an OVF descriptor").optional(),
+        size: text("Which of its deployment sizes, instead of the default").optional(),
+        trust: z.enum(["true", "false"]).optional().openapi({
+          description: "true: an export of virtxd also keeps its networks, custom fields and host resources",
+        }),
+      }),
+      answers: { 200: { description: "The VM that it describes", schema: ProposalSchema } },
+      failures,
+    },
+    async ({ query: { path, trust, ...choice }, exchange: { principal: user } }) => {
+      const isAdmin = user?.kind !== "user" || user.role === "admin";
+      const found = await onStorage(
+        storage,
+        "read an OVA",
+        () => vms.readOva(path, { ...choice, trust: trust === "true", isAdmin }),
+      );
+      if (!found.uuid || user?.kind !== "user" || !user.scope) return respondJson(200, found);
+      const warnings = [...found.warnings, "not imported: SMBIOS UUID, which a scoped token cannot choose"];
+      return respondJson(200, { ...found, uuid: undefined, warnings });
+    },
+  );
+
+  endpoints.add({
+    id: "VmImportOva",
+    access: "operator",
+    transfer: ({ body }) => ({ source: body.ova, hasXml: body.restore_domain }),
+    namedHost: ({ body }) => body.host,
+    method: "post",
+    path: "/ova/import",
+    tag: "VMs",
+    summary: "Create a VM from an OVA",
+    description: "As VmCreate, but disks may have their source in the archive, as OvaGet proposes. " +
+      `With uuid, the VM gets that UUID. A CD with the source <ova>/${ENVIRONMENT_CD} gets the environment.`,
+    query: DefinitionQuerySchema,
+    body: {
+      schema: z.strictObject({
+        ova: SourcePath,
+        uuid: Uuid.optional(),
+        environment: z.strictObject({
+          id: SystemId,
+          properties: z.array(z.strictObject(PROPERTY).openapi("OvfValue")),
+        }).openapi("OvfEnvironment").optional(),
+        restore_domain: RestoreDomain,
+        reset_nvram: z.boolean().optional().openapi({ description: "Leave out its UEFI variables" }),
+        vmdef: VmdefSchema,
+        host: hostWish("Host to create it on, or empty for the host that receives the request"),
+      }).openapi("OvaImportOptions"),
+      rules: checkNewVmdef,
+      example: { ...VM_CREATE_EXAMPLE, ova: EXAMPLE },
+    },
+    answers: {
+      200: { description: "With dry_run: what would prevent it", schema: DefinitionVerdictSchema },
+      201: { description: "The UUID of the new VM", schema: Uuid },
+    },
+    at: ({ body }) => body.host,
+    tracked: true,
+    timeoutClass: "storage",
+    failures: [...failures, "not_found", "cancelled", "duplicate"],
+  }, (input) => answerCreation({ vms, tracking }, { ...input, uuid: input.body.uuid ?? "" }));
+
+  endpoints.add({
+    id: "VmExportOva",
+    access: "admin",
+    method: "post",
+    path: "/vms/{uuid}/ova",
+    tag: "VMs",
+    summary: "Export a VM as an OVA",
+    description: "The VM must be off. The archive has its disks, CDs, UEFI variables and settings.",
+    body: {
+      schema: z.strictObject({
+        path: OvaPath,
+        tpm_state: z.boolean().optional().openapi({ description: "Include its TPM state, unencrypted" }),
+      }).openapi("OvaExportOptions"),
+      example: { path: EXAMPLE },
+    },
+    answers: { 204: { description: "The file is complete" } },
+    at: "vm",
+    tracked: true,
+    timeoutClass: "storage",
+    failures: [...failures, "cancelled"],
+    dryRun: ({ uuid, body }) => vms.check.exportOva(uuid, body.path),
+  }, (input) =>
+    tracking.answer(input, {
+      run: async (uuid, control) => {
+        const ha = (await o.ha?.glance(uuid))?.vms.find((vm) => vm.uuid === uuid)?.policy;
+        await vms.exportOva(uuid, { ...input.body, ha }, control);
+      },
+      needsStorage: true,
+      answer: () => respondEmpty(204),
+    }));
+}

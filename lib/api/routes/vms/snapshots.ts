@@ -1,0 +1,161 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import { respondEmpty, respondJson } from "../../../http/respond.ts";
+import { EXTRA_DISKS_MAX } from "../../../model/limits.ts";
+import { LABEL, LABEL_RULE } from "../../../model/placement_rules.ts";
+import { textProblem } from "../../../model/rules.ts";
+import {
+  CONSISTENCIES,
+  SNAPSHOT_DESCRIPTION_MAX,
+  type SnapshotOptions,
+} from "../../../model/storage/snapshot.ts";
+import type { SnapshotUseCases } from "../../../vm/interfaces/disk_use_cases.ts";
+import type { OperationControl } from "../../../vm/operations/operation_handle.ts";
+import { flag, int64, text, timestamp } from "../../../wire/fields.ts";
+import * as z from "../../../wire/zod.ts";
+import type { Endpoints } from "../../pipeline/endpoints.ts";
+import type { DiskRouteOptions } from "./disks.ts";
+import type { TrackedRequest } from "../../pipeline/tracking.ts";
+
+export const ConsistencySchema = z.enum(CONSISTENCIES).openapi("Consistency", {
+  description:
+    "What the disks are like. off: the VM was off. memory: they belong to the memory state. frozen: the " +
+    "guest's agent had flushed its file systems. crash: as after a power cut",
+});
+
+export const ExcludeSchema = z.array(text("The path of a disk")).max(EXTRA_DISKS_MAX + 1).default([])
+  .openapi({ description: "The disks that are left out" });
+
+const Name = text("The name of the snapshot").regex(LABEL, LABEL_RULE);
+const Named = z.strictObject({ name: Name });
+
+const SnapshotListSchema = z.object({
+  items: z.array(
+    z.object({
+      name: text("Its name"),
+      description: text("A free-text description"),
+      taken: timestamp("When it was taken"),
+      parent: text("The snapshot from which the VM had come, or empty"),
+      current: flag("Whether the VM's present state comes from it"),
+      consistency: ConsistencySchema,
+      disks: z.array(text("The path of a disk in it")),
+      physical: int64("MiB on the storage: what the guest had written since its parent, and its memory"),
+    }).openapi("Snapshot"),
+  ),
+  unfinished: flag("Whether files of deleted snapshots are still to be merged or removed"),
+}).openapi("SnapshotList");
+
+const SnapshotOptionsSchema = z.strictObject({
+  name: Name,
+  description: text("A free-text description").default("").refine(
+    (note) => textProblem(note, SNAPSHOT_DESCRIPTION_MAX) === undefined,
+    `must be one line of at most ${SNAPSHOT_DESCRIPTION_MAX} characters`,
+  ),
+  memory: flag("Also save the guest's memory. The guest is paused while that is written").default(false),
+  exclude: ExcludeSchema,
+}).openapi("SnapshotOptions") satisfies z.ZodType<SnapshotOptions>;
+
+/** Operations on the snapshots of a VM. */
+export function addSnapshotOperations(
+  endpoints: Endpoints,
+  o: DiskRouteOptions,
+): void {
+  const { disks, tracking } = o;
+  const failures = [
+    "conflict",
+    "refused",
+    "storage",
+    "unavailable",
+    "timeout",
+    "cancelled",
+    "duplicate",
+  ] as const;
+  const common = { tag: "Snapshots", at: "vm", failures } as const;
+  const changing = { ...common, access: "operator", tracked: true, timeoutClass: "storage" } as const;
+  const change = (
+    input: TrackedRequest,
+    run: (snapshots: SnapshotUseCases, uuid: string, control: OperationControl) => Promise<void>,
+  ) =>
+    tracking.answer(input, {
+      run: async (uuid, control) => await run(await disks.snapshots(), uuid, control),
+      needsStorage: true,
+      answer: () => respondEmpty(204),
+    });
+
+  endpoints.add(
+    {
+      ...common,
+      id: "SnapshotList",
+      access: "viewer",
+      method: "get",
+      path: "/vms/{uuid}/snapshots",
+      summary: "List the snapshots of a VM",
+      answers: { 200: { description: "The oldest first", schema: SnapshotListSchema } },
+    },
+    async ({ uuid }) =>
+      respondJson(
+        200,
+        await endpoints.onStorage("list snapshots", async () => (await disks.snapshots()).list(uuid)),
+      ),
+  );
+
+  endpoints.add({
+    ...changing,
+    id: "SnapshotCreate",
+    method: "post",
+    path: "/vms/{uuid}/snapshots",
+    summary: "Take a snapshot of a VM",
+    description:
+      "It has the files of its disks and its UEFI variables. If the guest has an agent, its file systems " +
+      "are frozen for that instant. Until the snapshot is deleted, its disks cannot be resized, moved or " +
+      "detached.",
+    body: { schema: SnapshotOptionsSchema, example: { name: "before-upgrade" } },
+    answers: { 204: { description: "It is taken" } },
+    takesSpace: true,
+    dryRun: async ({ uuid, body }) => (await disks.snapshots()).check.take(uuid, body),
+  }, (input) => change(input, (snapshots, uuid, control) => snapshots.take(uuid, input.body, control)));
+
+  endpoints.add(
+    {
+      ...changing,
+      id: "SnapshotRevert",
+      method: "post",
+      path: "/vms/{uuid}/snapshots/revert",
+      summary: "Revert a VM to a snapshot",
+      description:
+        "The VM must be off. What it has written since its last snapshot is lost. Its definition and all " +
+        "snapshots stay. VmBoot can then resume from the snapshot's memory state.",
+      body: { schema: Named.openapi("SnapshotName"), example: { name: "before-upgrade" } },
+      answers: { 204: { description: "Its disks are those of the snapshot" } },
+      dryRun: async ({ uuid, body }) => (await disks.snapshots()).check.revert(uuid, body.name),
+    },
+    (input) => change(input, (snapshots, uuid, control) => snapshots.revert(uuid, input.body.name, control)),
+  );
+
+  endpoints.add(
+    {
+      ...changing,
+      id: "SnapshotDelete",
+      method: "delete",
+      path: "/vms/{uuid}/snapshots",
+      summary: "Delete a snapshot of a VM",
+      description:
+        "The snapshot is gone at once. The operation then merges its files. That yields to other " +
+        "operations on the VM, and resumes automatically.",
+      query: Named,
+      answers: { 204: { description: "It is deleted" } },
+      dryRun: async ({ uuid, query }) => (await disks.snapshots()).check.delete(uuid, query.name),
+    },
+    (input) => change(input, (snapshots, uuid, control) => snapshots.delete(uuid, input.query.name, control)),
+  );
+
+  endpoints.add({
+    ...changing,
+    id: "SnapshotForget",
+    method: "post",
+    path: "/vms/{uuid}/snapshots/forget",
+    summary: "Forget the snapshots of a VM",
+    description: "For a VM whose overlays other tools have merged or removed. No file is changed.",
+    answers: { 204: { description: "It has no snapshots" } },
+    dryRun: async ({ uuid }) => (await disks.snapshots()).check.forget(uuid),
+  }, (input) => change(input, (snapshots, uuid, control) => snapshots.forget(uuid, control)));
+}

@@ -1,0 +1,27 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import { VirtxError } from "../../../model/error.ts";
+import { scopeText } from "../../../model/access/vm_scope.ts";
+import { scopeIn } from "../../changes/scope_input.ts";
+import type { Context } from "../../core/command.ts";
+import { ExitCode } from "../../core/exit_code.ts";
+import type { Input } from "../../core/input.ts";
+
+/** `oidc group set`. */
+export async function set(context: Context, input: Input): Promise<ExitCode> {
+  const name = input.required("group"), role = input.string("role") ?? "operator";
+  const cluster = await context.cluster(), scope = await scopeIn(input, cluster);
+  if (!scope) {
+    throw new VirtxError("invalid", "Give a scope by --selector; virtx oidc set gives unscoped roles");
+  }
+  await cluster.call("PUT /oidc/groups/{name}", { name, body: { role, scope } });
+  context.printer.done({ name, role, scope }, `${name}: ${role} for ${scopeText(scope)}`);
+  return ExitCode.ok;
+}
+
+/** `oidc group remove`. */
+export async function remove({ cluster, printer }: Context, input: Input): Promise<ExitCode> {
+  const name = input.required("group");
+  await (await cluster()).call("DELETE /oidc/groups/{name}", { name });
+  printer.done({ name }, `${name}: removed`);
+  return ExitCode.ok;
+}

@@ -1,0 +1,28 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import { chooseBackup } from "../../../client/backups.ts";
+import { backupsOf, having } from "../../../client/directory.ts";
+import { VirtxError } from "../../../model/error.ts";
+import { confirm } from "../../changes/prompt.ts";
+import type { Context } from "../../core/command.ts";
+import { ExitCode } from "../../core/exit_code.ts";
+import type { Input } from "../../core/input.ts";
+import { counted } from "../../output/human.ts";
+import { sanitize } from "../../output/sanitize.ts";
+
+/** `backup delete`. */
+export async function run(context: Context, input: Input): Promise<ExitCode> {
+  const names = input.words("backup");
+  if (input.flag("all") === names.length > 0) throw new VirtxError("invalid", "Name backups, or use --all");
+  const cluster = await context.cluster();
+  const { vm, backups } = await backupsOf(cluster, input.required("vm"), having(...names));
+  for (const name of names) chooseBackup(backups, vm, name);
+  const chosen = backups.filter(({ name }) => input.flag("all") || names.includes(name));
+  if (chosen.length === 0 && !context.options.quiet) context.err.line(sanitize(`${vm.name} has no backups.`));
+  const question = sanitize(`Delete ${counted(chosen.length, "backup")} of ${vm.name} permanently?`);
+  if (chosen.length > 0 && !await confirm(context, question, input.flag("yes"))) return ExitCode.refused;
+  for (const { name } of chosen.toReversed()) {
+    await cluster.call("DELETE /vms/{uuid}/backups", { uuid: vm.uuid, query: { name } });
+    context.printer.done({ name, vmname: vm.name, vmuuid: vm.uuid }, `${vm.name}: backup ${name} deleted`);
+  }
+  return ExitCode.ok;
+}

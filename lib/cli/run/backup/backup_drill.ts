@@ -1,0 +1,28 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import { chooseIntactBackup } from "../../../client/backups.ts";
+import { backupsOf, having } from "../../../client/directory.ts";
+import { readAs } from "../../../client/read.ts";
+import { requestFor } from "../../../client/routes.ts";
+import { changeEach } from "../../changes/bulk.ts";
+import type { Context } from "../../core/command.ts";
+import type { ExitCode } from "../../core/exit_code.ts";
+import type { Input } from "../../core/input.ts";
+import { durationOf } from "../../output/units.ts";
+
+/** `backup test`. */
+export async function run(context: Context, input: Input): Promise<ExitCode> {
+  const cluster = await context.cluster(),
+    { vm, backups } = await backupsOf(cluster, input.required("vm"), having(input.argument("backup")));
+  const { name } = chooseIntactBackup(backups, vm, input.argument("backup"));
+  const [host, ms] = [input.string("host"), durationOf(input.string("deadline"), "--deadline")];
+  const body = { host: host && (await cluster.findHost(host)).uuid, deadline: ms && Math.ceil(ms / 1_000) };
+  const secondsOf = (result: unknown): number => readAs("BackupTest", result).seconds;
+  return await changeEach({ context, input, cluster, vms: [vm] }, () => ({
+    vm,
+    title: `Testing backup ${name} of ${vm.name}`,
+    ...requestFor("POST /vms/{uuid}/backups/test", { uuid: vm.uuid, query: { name }, body }),
+    done: (result, warning) => `backup ${name} booted in ${secondsOf(result)} s${warning && `; ${warning}`}`,
+    details: (result) => ({ backup: name, seconds: result === undefined ? null : secondsOf(result) }),
+    begun: "testing",
+  }));
+}

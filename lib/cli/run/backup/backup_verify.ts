@@ -1,0 +1,39 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import { chooseBackup } from "../../../client/backups.ts";
+import { backupsOf, having } from "../../../client/directory.ts";
+import { readAs } from "../../../client/read.ts";
+import { requestFor } from "../../../client/routes.ts";
+import { VirtxError } from "../../../model/error.ts";
+import { changeEach } from "../../changes/bulk.ts";
+import type { Context } from "../../core/command.ts";
+import type { ExitCode } from "../../core/exit_code.ts";
+import type { Input } from "../../core/input.ts";
+import { counted } from "../../output/human.ts";
+
+/** `backup verify`. */
+export async function run(context: Context, input: Input): Promise<ExitCode> {
+  const [cluster, ref, name] = [await context.cluster(), input.argument("vm"), input.string("backup")];
+  if (name !== undefined && ref === undefined) throw new VirtxError("invalid", "--backup needs a VM");
+  const one = ref === undefined ? undefined : await backupsOf(cluster, ref, having(name));
+  if (one) chooseBackup(one.backups, one.vm, name);
+  const owners = one
+    ? [one.vm]
+    : (await cluster.call("GET /backups")).items.map(({ vm, vmdef }) => ({ uuid: vm, name: vmdef.name }));
+  const vms = [...new Map(owners.map((vm) => [vm.uuid, vm])).values()];
+  if (vms.length === 0 && !context.options.quiet) context.err.line("No backups.");
+  return await changeEach({ context, input, cluster, vms, parallel: 1 }, (vm) => ({
+    vm,
+    title: `Verifying the backups of ${vm.name}`,
+    ...requestFor("POST /vms/{uuid}/backups/verify", { uuid: vm.uuid, query: { name } }),
+    done: (result) => {
+      const { verified, unchecked } = readAs("BackupVerification", result);
+      const rest = unchecked.length > 0 ? `; without checksums: ${unchecked.join(", ")}` : "";
+      return `${counted(verified.length, "backup")} verified${rest}`;
+    },
+    details: (result) =>
+      result === undefined
+        ? { verified: null, unchecked: null }
+        : { ...readAs("BackupVerification", result) },
+    begun: "verifying",
+  }));
+}

@@ -1,0 +1,74 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import { beginDrain } from "../../../client/drains.ts";
+import { type HostItem, hostNames } from "../../../client/hosts.ts";
+import { hostSettingsIfKnown } from "../../../client/placement.ts";
+import { hostStateText, isInOrder } from "../../../client/words.ts";
+import { VirtxError } from "../../../model/error.ts";
+import { ownAddresses } from "../../../posix/this_machine.ts";
+import { drainOptions, followDrain, printDrain, unlessTooOld } from "../../changes/drain.ts";
+import { confirm } from "../../changes/prompt.ts";
+import type { Context } from "../../core/command.ts";
+import { ExitCode } from "../../core/exit_code.ts";
+import type { Input } from "../../core/input.ts";
+import { nameList } from "../../output/human.ts";
+import { sanitize } from "../../output/sanitize.ts";
+import { drainView } from "../../views/drain.ts";
+
+/** `cluster reboot`. */
+export async function run(context: Context, input: Input): Promise<ExitCode> {
+  const options = { ...drainOptions(input), purpose: "upgrade", reboot: true } as const;
+  const cluster = await context.cluster();
+  const [all, settings] = await Promise.all([cluster.hosts(), hostSettingsIfKnown(cluster)]);
+  const hostName = hostNames(all);
+  const named = await cluster.findHosts(input.words("host"), all);
+  const addresses = ownAddresses().map(({ address }) => address.includes(":") ? `[${address}]` : address);
+  const isHere = ({ api }: HostItem) => addresses.includes(URL.parse(api)?.hostname ?? "");
+  const hosts = [...new Set(named.length > 0 ? named : all)].sort((a, b) =>
+    Number(isHere(a)) - Number(isHere(b))
+  );
+
+  // Nothing is begun that is known to stop half-way.
+  for (const host of hosts) {
+    const why = !isInOrder(host)
+      ? `it is ${hostStateText(host)}`
+      : named.length === 0 && settings.get(host.uuid)?.maintenance &&
+        "it is in maintenance, which that would end";
+    if (why) {
+      throw new VirtxError("conflict", `Cannot reboot host "${host.name}": ${why}; name the hosts to reboot`);
+    }
+    const { vms } = await cluster.call("POST /hosts/{uuid}/drain?dry_run=true", {
+      uuid: host.uuid,
+      body: options,
+    }).catch(unlessTooOld(host));
+    const notable = vms.filter(({ state }) => state !== "moved" && state !== "off");
+    if (notable.length > 0) {
+      context.err.write(await context.printer.table(drainView(hostName, "WOULD BE"), notable));
+    }
+    if (notable.some(({ state }) => state === "stayed")) {
+      throw new VirtxError(
+        "conflict",
+        `Cannot reboot host "${host.name}": guests would stay there; nothing was done`,
+      );
+    }
+  }
+  if (
+    !await confirm(context, `Reboot ${sanitize(nameList(hosts))}, one after the other?`, input.flag("yes"))
+  ) {
+    return ExitCode.refused;
+  }
+
+  for (const [position, host] of hosts.entries()) {
+    const followed = { context, cluster, host, hostName };
+    if (!context.options.quiet) {
+      context.err.line(`${sanitize(host.name)} is draining (${position + 1} of ${hosts.length})`);
+    }
+    const begun = await beginDrain(cluster, host.uuid, options);
+    const status = await followDrain(followed, begun, ({ phase }) => phase === "rebooting" && isHere(host));
+    const code = await printDrain(followed, status);
+    if (code === ExitCode.ok) continue;
+    const rest = hosts.slice(position + 1);
+    if (rest.length > 0) context.err.line(`Not rebooted: ${sanitize(nameList(rest))}.`);
+    return code;
+  }
+  return ExitCode.ok;
+}

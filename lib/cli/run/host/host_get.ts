@@ -1,0 +1,39 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import { ASIDE_MS, ifKnown } from "../../../client/optional.ts";
+import { hostSettingsIfKnown } from "../../../client/placement.ts";
+import { poolsIfKnown } from "../../../client/pools.ts";
+import type { Context } from "../../core/command.ts";
+import { ExitCode } from "../../core/exit_code.ts";
+import type { Input } from "../../core/input.ts";
+import { haStateRecord } from "../../views/ha_status.ts";
+import { settingsRecord } from "../../views/capacity.ts";
+import { hostRecord, hostText } from "../../views/host_details.ts";
+import { poolRecord } from "../../views/pool_list.ts";
+
+/** `host get`. */
+export async function run(context: Context, input: Input): Promise<ExitCode> {
+  const cluster = await context.cluster();
+  const { uuid } = await cluster.findHost(input.required("host"));
+  const [settings, host, vms, pools, ha] = await Promise.all([
+    hostSettingsIfKnown(cluster).then((all) => all.get(uuid) ?? {}),
+    cluster.host(uuid),
+    cluster.vms({ host: uuid }),
+    poolsIfKnown(cluster, uuid),
+    ifKnown(cluster.call("GET /hosts/{uuid}/ha", { uuid, timeoutMs: ASIDE_MS })),
+  ]);
+  const { printer } = context;
+  await printer.one(
+    {
+      name: ({ def }) => def.name,
+      record: (host) => ({
+        ...hostRecord(host, vms),
+        ...settingsRecord(settings),
+        pools: pools.map(poolRecord),
+        ha: ha ? haStateRecord(ha) : null,
+      }),
+    },
+    host,
+    () => hostText(host, vms, { now: context.now(), printer, pools, ha, settings }),
+  );
+  return ExitCode.ok;
+}

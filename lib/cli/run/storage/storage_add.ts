@@ -1,0 +1,66 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import type { Cluster } from "../../../client/cluster.ts";
+import { poolPath } from "../../../client/pools.ts";
+import { VirtxError } from "../../../model/error.ts";
+import { networkAddress, parsePoolUrl } from "../../../model/network_pool.ts";
+import { IMAGES_ROOT } from "../../../model/paths.ts";
+import { lunId } from "../../../model/storage/pool.ts";
+import { isUuid } from "../../../model/uuid.ts";
+import { isPoolName, POOL_NAME_RULE, volumePoolPath } from "../../../model/storage/volume.ts";
+import { readPassword } from "../../changes/password_input.ts";
+import type { Context } from "../../core/command.ts";
+import { ExitCode } from "../../core/exit_code.ts";
+import type { Input } from "../../core/input.ts";
+import { nameList } from "../../output/human.ts";
+import { sanitize } from "../../output/sanitize.ts";
+import { VERDICT_VIEW } from "../../views/pool_check.ts";
+import { selectLun } from "../../changes/select_lun.ts";
+
+/** The path of a LUN, or its world-wide name. */
+const LUN = /^\/dev\/|^(?:naa\.|eui\.|(?:wwn-)?0x)?[0-9a-f]{16,32}$|^uuid\./;
+
+/** `storage add`. */
+export async function run(context: Context, input: Input): Promise<ExitCode> {
+  const ref = input.required("path");
+  const cluster = await context.cluster();
+  const isLun = input.string("name") !== undefined || LUN.test(ref) || isUuid(ref);
+  const { path, name, verdicts } =
+    await (ref.includes("://")
+      ? ofNetwork(context, input, cluster)
+      : isLun
+      ? ofVolumes(cluster, ref, input.string("name"))
+      : ofFiles(cluster, ref));
+  await context.printer.list(VERDICT_VIEW, verdicts.map((verdict) => ({ ...verdict, path })));
+  if (context.options.quiet) return ExitCode.ok;
+  context.err.line(sanitize(`${path}: added; --disk size=20GiB,pool=${name} creates a disk there`));
+  const unchecked = verdicts.filter(({ verdict }) => verdict !== "ok");
+  if (unchecked.length > 0) {
+    const later = isLun ? "virtx storage list tells that later" : "virtx storage check does that later";
+    context.err.line(sanitize(`It is not checked on ${nameList(unchecked)}: ${later}`));
+  }
+  return ExitCode.ok;
+}
+
+async function ofFiles(cluster: Cluster, ref: string) {
+  const path = poolPath(ref);
+  const { hosts } = await cluster.call("POST /storage", { body: { path } });
+  return { path, name: path.slice(IMAGES_ROOT.length + 1), verdicts: hosts };
+}
+
+async function ofVolumes(cluster: Cluster, ref: string, wanted: string | undefined) {
+  if (wanted !== undefined && !isPoolName(wanted)) {
+    throw new VirtxError("invalid", `--name: ${POOL_NAME_RULE}`);
+  }
+  const { source } = await selectLun(cluster, ref);
+  const name = wanted ?? `lun-${source.replaceAll(/[^0-9a-z]/g, "").slice(-6)}`;
+  const { hosts } = await cluster.call("POST /storage/{uuid}/pool", { uuid: lunId(source), body: { name } });
+  return { path: volumePoolPath(name), name, verdicts: hosts };
+}
+
+async function ofNetwork(context: Context, input: Input, cluster: Cluster): ReturnType<typeof ofFiles> {
+  const url = input.required("path"), { path } = parsePoolUrl(url), file = input.string("file");
+  if (input.string("name") !== undefined) throw new VirtxError("invalid", "--name is only for LVM pools");
+  const key = await readPassword(context, file);
+  const { hosts } = await cluster.call("POST /network-pools", { body: { url, key }, timeoutMs: 120_000 });
+  return { path, name: networkAddress(path).pool, verdicts: hosts };
+}

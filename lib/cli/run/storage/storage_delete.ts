@@ -1,0 +1,33 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import { inNetworkPool } from "../../../model/storage/disk_ref.ts";
+import { VirtxError } from "../../../model/error.ts";
+import { networkAddress } from "../../../model/network_pool.ts";
+import { poolId } from "../../../model/storage/pool.ts";
+import { isVolume, volumeAt, volumePoolPath } from "../../../model/storage/volume.ts";
+import { confirm } from "../../changes/prompt.ts";
+import type { Context } from "../../core/command.ts";
+import { ExitCode } from "../../core/exit_code.ts";
+import type { Input } from "../../core/input.ts";
+import { sanitize } from "../../output/sanitize.ts";
+
+/** `storage delete`. */
+export async function run(context: Context, input: Input): Promise<ExitCode> {
+  const ref = input.required("volume");
+  const volume = inNetworkPool(ref)
+    ? networkAddress(ref)
+    : volumeAt(isVolume(ref) ? ref : volumePoolPath(ref));
+  if (volume.pool === "" || volume.name === "") {
+    throw new VirtxError(
+      "invalid",
+      "Name the volume as POOL/NAME, or by its path; virtx storage get POOL lists them",
+    );
+  }
+  const pool = inNetworkPool(ref) ? networkAddress(ref).poolPath : volumePoolPath(volume.pool);
+  const path = sanitize(`${pool}/${volume.name}`);
+  const cluster = await context.cluster();
+  if (!await confirm(context, `Delete ${path} permanently?`, input.flag("yes"))) return ExitCode.refused;
+  const uuid = poolId(pool);
+  await cluster.call("DELETE /storage/{uuid}/volumes", { uuid, query: { name: volume.name } });
+  context.printer.done({ name: path }, `${path}: deleted`);
+  return ExitCode.ok;
+}

@@ -1,0 +1,24 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import { findPool, isPool } from "../../../client/pools.ts";
+import { inNetworkPool } from "../../../model/storage/disk_ref.ts";
+import type { Context } from "../../core/command.ts";
+import { ExitCode } from "../../core/exit_code.ts";
+import type { Input } from "../../core/input.ts";
+
+/** `storage forget`. */
+export async function run(context: Context, input: Input): Promise<ExitCode> {
+  const cluster = await context.cluster();
+  const { uuid, name, kind } = await findPool(
+    cluster,
+    input.required("pool"),
+    (await cluster.storage()).items.filter(isPool),
+  );
+  await cluster.call("DELETE /storage/{uuid}", { uuid, query: { force: input.flag("force") } });
+  context.printer.done(
+    { name, uuid },
+    inNetworkPool(name)
+      ? `${name}: forgotten; its volumes are untouched`
+      : `${name}: forgotten; it is an ordinary ${kind === "lvm" ? "LUN" : "directory"} now`,
+  );
+  return ExitCode.ok;
+}

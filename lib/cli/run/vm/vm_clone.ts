@@ -1,0 +1,31 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import { findVm } from "../../../client/directory.ts";
+import { VirtxError } from "../../../model/error.ts";
+import { withRemovedSettings } from "../../../model/definition/settings.ts";
+import { createVm, requireNewName } from "../../changes/creation.ts";
+import { definitionFlags } from "../../changes/definition_input.ts";
+import { pathOfPool } from "../../changes/disk_pools.ts";
+import type { Context } from "../../core/command.ts";
+import type { ExitCode } from "../../core/exit_code.ts";
+import type { Input } from "../../core/input.ts";
+import { cloneDefinition } from "../../definition/copy.ts";
+import { definitionFromFlags } from "../../definition/flags.ts";
+
+/** `vm clone`. */
+export async function run(context: Context, input: Input): Promise<ExitCode> {
+  requireNewName(input.required("name"));
+  const cluster = await context.cluster();
+  const { uuid } = await findVm(cluster, input.required("vm"));
+  const { def, flaw, host } = await cluster.vm(uuid);
+  if (flaw !== "") {
+    throw new VirtxError("conflict", `Cannot clone VM "${def.name}": its definition is incomplete: ${flaw}`);
+  }
+  // Disks and interfaces are removed by the names that they have in the original.
+  const { removeDisk, removeNet, ...flags } = await definitionFlags(input, context);
+  const kept = definitionFromFlags({ removeDisk, removeNet }, def, def);
+  const wanted = input.string("pool");
+  const pool = wanted === undefined ? undefined : await pathOfPool(wanted, cluster, "--pool");
+  const clone = definitionFromFlags(flags, cloneDefinition(kept, input.required("name"), pool));
+  const vmdef = withRemovedSettings(clone, def);
+  return await createVm({ vmdef, host, clone_of: uuid }, { context, cluster, input });
+}

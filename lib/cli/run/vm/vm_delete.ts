@@ -1,0 +1,176 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import type { Cluster } from "../../../client/cluster.ts";
+import { notesIn } from "../../../client/operations.ts";
+import { ifAnswered } from "../../../client/optional.ts";
+import { type BodyOf, requestFor } from "../../../client/routes.ts";
+import type { VmItem } from "../../../client/vms.ts";
+import { warningIn } from "../../../http/warning.ts";
+import { VirtxError } from "../../../model/error.ts";
+import { allDisks, type Disk, isWritten, ownsStorage } from "../../../model/vm.ts";
+import { isVolume } from "../../../model/storage/volume.ts";
+import { isWipedWithVm } from "../../../model/wipe.ts";
+import { forEachConcurrently } from "../../../std/concurrently.ts";
+import { changeEach } from "../../changes/bulk.ts";
+import { warningOf } from "../../changes/change.ts";
+import { confirm } from "../../changes/prompt.ts";
+import { selectVms } from "../../changes/select.ts";
+import { trashOf } from "../../changes/update.ts";
+import type { Context } from "../../core/command.ts";
+import { ExitCode } from "../../core/exit_code.ts";
+import type { Input } from "../../core/input.ts";
+import { counted, instantOrNull, nameList, span } from "../../output/human.ts";
+import { sanitize } from "../../output/sanitize.ts";
+import { sizeOf } from "../../output/units.ts";
+import { vmListView } from "../../views/vm_list.ts";
+
+const HOUR_MS = 3_600_000;
+/** The most VMs whose disks are listed. */
+const SHOWN = 5;
+const READS_AT_ONCE = 8;
+
+/** `vm delete`. */
+export async function run(context: Context, input: Input): Promise<ExitCode> {
+  const deletestorage = input.flag("storage");
+  if (input.flag("now") && !deletestorage) {
+    throw new VirtxError("invalid", "--now is about disks: use --storage as well");
+  }
+  const wipe = input.string("wipe");
+  const wiperate = sizeOf(input.string("wipe-rate"), "--wipe-rate");
+  if (wipe !== undefined && !deletestorage) {
+    throw new VirtxError("invalid", "--wipe is about disks: use --storage as well");
+  }
+  if (wiperate !== undefined && wipe === undefined) {
+    throw new VirtxError("invalid", "--wipe-rate needs --wipe");
+  }
+  const { cluster, vms, directory: { hostName } } = await selectVms(context, input);
+  if (vms.length === 0) return ExitCode.ok;
+  const now = input.flag("now");
+  const fates = deletestorage || input.flag("dry-run")
+    ? await fatesOf(cluster, vms, input)
+    : new Map<string, Fate>();
+  if (input.flag("dry-run")) {
+    const view = vmListView({ hostName, now: context.now() });
+    const record = (vm: VmItem) => ({ ...view.record(vm), ...fates.get(vm.uuid) });
+    await context.printer.list({ ...view, record }, vms);
+    return await tryOut(context, vms, fates, { deletestorage, wipe, wiperate, ...now && { now } });
+  }
+  const yes = input.flag("yes");
+  const hosts = deletestorage && (now || !yes) ? [...new Set(vms.map(({ host }) => host))] : [];
+  const hours = await hoursOf(cluster, hosts);
+  if (deletestorage && !yes) showDisks(context, vms, fates);
+  // The trash does not keep volumes, and a VM that could not be read may have some.
+  const hasVolumes = deletestorage &&
+    vms.some(({ uuid }) => fates.get(uuid)?.deleteddisks.some(isVolume) ?? true);
+  const keptHours = now ? 0 : Math.min(...hours.values());
+  const question = `Delete ${nameList(vms)}${deletestorage ? disksOf(vms, keptHours) : ""}${
+    hasVolumes && keptHours > 0 ? ", except for volumes" : ""
+  }${wipe === undefined ? "" : ", and wipe the LUNs permanently"}?`;
+  if (!await confirm(context, question, yes)) return ExitCode.refused;
+  return await changeEach({ context, input, cluster, vms }, (vm) => ({
+    vm,
+    title: `Deleting ${vm.name}`,
+    ...requestFor("DELETE /vms/{uuid}", {
+      uuid: vm.uuid,
+      // Earlier versions refuse this field. They have no trash, so the disks are removed at once anyway.
+      body: { deletestorage, wipe, wiperate, ...(now && (hours.get(vm.host) ?? 0) > 0 && { now }) },
+    }),
+    done: (result) =>
+      `deleted${trashOf(result, "its disks can be restored")}${keptOf(fates.get(vm.uuid))}${
+        warningOf(result)
+      }`,
+    details: (result) => ({
+      ...fates.has(vm.uuid) && { keptdisks: fates.get(vm.uuid)?.keptdisks },
+      trashuntil: instantOrNull(notesIn(result).trashUntil ?? 0),
+    }),
+    begun: "deleting",
+  }));
+}
+
+/** The paths of the disks that go with a VM, and of the writable ones that stay. */
+interface Fate {
+  readonly deleteddisks: readonly string[];
+  readonly keptdisks: readonly string[];
+}
+
+/** By UUID. A VM that cannot be read is left out: its deletion reports why. */
+async function fatesOf(
+  cluster: Cluster,
+  vms: readonly VmItem[],
+  input: Input,
+): Promise<ReadonlyMap<string, Fate>> {
+  const fates = new Map<string, Fate>();
+  const goes = (disk: Disk) =>
+    input.flag("storage") &&
+    ((ownsStorage(disk) && !disk.readonly) || (input.flag("wipe") && isWipedWithVm(disk)));
+  await forEachConcurrently(READS_AT_ONCE, vms, async ({ uuid }) => {
+    const vm = await ifAnswered(cluster.vm(uuid));
+    if (vm === undefined) return;
+    fates.set(uuid, {
+      deleteddisks: allDisks(vm.def).filter(goes).map(({ path }) => path),
+      keptdisks: allDisks(vm.def).filter((disk) => isWritten(disk) && !goes(disk)).map(({ path }) => path),
+    });
+  });
+  return fates;
+}
+
+/** Lists the disks of a dry run, and asks the hosts whether they could delete them. */
+async function tryOut(
+  context: Context,
+  vms: readonly VmItem[],
+  fates: ReadonlyMap<string, Fate>,
+  body: BodyOf<"DELETE /vms/{uuid}">,
+): Promise<ExitCode> {
+  const cluster = await context.cluster();
+  let code: ExitCode = ExitCode.ok;
+  for (const { uuid, name } of vms) {
+    const say = (text: string) => context.err.line(sanitize(`${name}: ${text}`));
+    const fate = context.options.quiet ? undefined : fates.get(uuid);
+    for (const path of fate?.deleteddisks ?? []) say(`would delete ${path}`);
+    for (const path of fate?.keptdisks ?? []) say(`would keep ${path}`);
+    if (!body?.deletestorage) continue;
+    try {
+      // A host of the prototype has no tags. It would ignore dry_run and delete the VM.
+      if (!(await cluster.vm(uuid)).tag) continue;
+      const { headers } = await cluster.dryRun(requestFor("DELETE /vms/{uuid}", { uuid, body }));
+      const warning = warningIn(headers);
+      if (warning !== "") say(warning);
+    } catch (error) {
+      if (!(error instanceof VirtxError)) throw error;
+      say(`would be refused: ${error.message}`);
+      code = ExitCode.refused;
+    }
+  }
+  return code;
+}
+
+/** Lists the disks that will be deleted. */
+function showDisks({ err }: Context, vms: readonly VmItem[], fates: ReadonlyMap<string, Fate>): void {
+  for (const { uuid } of vms.slice(0, SHOWN)) {
+    for (const path of fates.get(uuid)?.deleteddisks ?? []) err.line(`  ${sanitize(path)}`);
+  }
+  if (vms.length > SHOWN) err.line(`  and those of ${counted(vms.length - SHOWN, "other VM")}`);
+}
+
+function keptOf(fate: Fate | undefined): string {
+  return fate?.keptdisks.length ? `; unmanaged disks and LUNs are kept: ${fate.keptdisks.join(", ")}` : "";
+}
+
+/** Continues the question with the disks, and for how long they can be restored. */
+function disksOf(vms: readonly VmItem[], hours: number): string {
+  const disks = ` and ${vms.length === 1 ? "its" : "their"} disks, `;
+  return disks + (hours > 0 ? `which can be restored for ${span(hours * HOUR_MS)}` : "permanently");
+}
+
+/** For how many hours each host keeps deleted disks. 0 if it has no trash or does not answer. */
+async function hoursOf(cluster: Cluster, hosts: readonly string[]): Promise<ReadonlyMap<string, number>> {
+  const hours = new Map<string, number>();
+  await Promise.all(hosts.map(async (host) => {
+    try {
+      hours.set(host, (await cluster.call("GET /trash", { query: { host } })).hours);
+    } catch (error) {
+      if (!(error instanceof VirtxError)) throw error;
+      hours.set(host, 0);
+    }
+  }));
+  return hours;
+}

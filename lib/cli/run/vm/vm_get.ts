@@ -1,0 +1,58 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import { findVm } from "../../../client/directory.ts";
+import { guestIfKnown } from "../../../client/guest.ts";
+import { ASIDE_MS, ifKnown } from "../../../client/optional.ts";
+import { pauseReasons } from "../../../client/pause_reasons.ts";
+import { Runstate } from "../../../model/enums.ts";
+import { reachableAddresses } from "../../../model/guest.ts";
+import type { Context } from "../../core/command.ts";
+import { ExitCode } from "../../core/exit_code.ts";
+import type { Input } from "../../core/input.ts";
+import { instant } from "../../output/human.ts";
+import { haVmRecord } from "../../views/ha_status.ts";
+import { printMigration } from "../../views/migration.ts";
+import { vmRecord, vmText } from "../../views/vm_details.ts";
+import { vmListView } from "../../views/vm_list.ts";
+
+/** `vm get`. */
+export async function run(context: Context, input: Input): Promise<ExitCode> {
+  const cluster = await context.cluster();
+  const { hostName, ...item } = await findVm(cluster, input.required("vm"));
+  const { printer } = context;
+  const now = context.now();
+  if (input.flag("state")) {
+    const why = await pauseReasons(cluster, [item]);
+    await printer.list(vmListView({ hostName, now, why }), [item]);
+  } else if (input.flag("migration")) {
+    await printMigration(
+      context,
+      item,
+      await cluster.call("GET /vms/{uuid}/runstate/migrate", { uuid: item.uuid }),
+      hostName,
+    );
+  } else {
+    const [details, ha, guest, backups] = await Promise.all([
+      cluster.vm(item.uuid),
+      ifKnown(cluster.call("GET /vms/{uuid}/ha", { uuid: item.uuid, timeoutMs: ASIDE_MS })),
+      item.runstate === Runstate.running ? guestIfKnown(cluster, item.uuid) : undefined,
+      ifKnown(cluster.call("GET /vms/{uuid}/backups", { uuid: item.uuid, timeoutMs: ASIDE_MS })),
+    ]);
+    const backup = backups?.items.findLast(({ flaw }) => flaw === "");
+    const addresses = guest && reachableAddresses(guest.interfaces, details.def.nets.map(({ mac }) => mac));
+    await printer.one(
+      {
+        name: ({ def }) => def.name,
+        record: (vm) => ({
+          ...vmRecord(vm, hostName),
+          ...(input.flag("compat") && { def: vm.def }),
+          addresses: addresses ?? null,
+          ha: ha ? haVmRecord(ha) : null,
+          lastbackup: backup ? { name: backup.name, taken: instant(backup.taken), pool: backup.pool } : null,
+        }),
+      },
+      details,
+      (vm) => vmText(vm, { hostName, now, printer, ha, addresses, backups: backups?.items }),
+    );
+  }
+  return ExitCode.ok;
+}

@@ -1,0 +1,63 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import { resolve } from "node:path/posix";
+import { VirtxError } from "../../../model/error.ts";
+import { createVm, placed } from "../../changes/creation.ts";
+import { definitionFlags } from "../../changes/definition_input.ts";
+import { withUpload } from "../../changes/upload.ts";
+import type { Context } from "../../core/command.ts";
+import type { ExitCode } from "../../core/exit_code.ts";
+import type { Input } from "../../core/input.ts";
+import type { DefinitionFlags } from "../../definition/flags.ts";
+import { importedDefinition } from "../../definition/imported.ts";
+import { withProperties } from "../../definition/ovf_properties.ts";
+import { sanitize } from "../../output/sanitize.ts";
+
+/** `vm import-ova`. */
+export async function run(context: Context, input: Input): Promise<ExitCode> {
+  if (input.flag("keep-ids") && input.flag("new-ids")) {
+    throw new VirtxError("invalid", "Give either --keep-ids or --new-ids");
+  }
+  // A mistyped host or file must not cost a whole upload.
+  const host = input.string("host"), flags = await definitionFlags(input, context);
+  if (host !== undefined) await (await context.cluster()).findHost(host);
+  const source = resolve(input.required("file"));
+  return await withUpload(context, input, source, (path) => create(context, input, path, flags), "vm");
+}
+
+async function create(
+  context: Context,
+  input: Input,
+  path: string,
+  flags: DefinitionFlags,
+): Promise<ExitCode> {
+  const cluster = await context.cluster();
+  const query = {
+    path,
+    vm: input.string("vm"),
+    size: input.string("size"),
+    trust: input.flag("trust") || undefined,
+  };
+  const proposal = await cluster.call("GET /ova", { query });
+  const { path: ova = path, uuid, vmdef: { name } } = proposal;
+  const isCopy = (flags.name ?? name) !== name || input.flag("duplicate-name") || input.flag("new-ids");
+  const keepsIds = input.flag("keep-ids") || !isCopy;
+  const imported = importedDefinition(proposal, flags, keepsIds);
+  const { vmdef, environment, warnings, listing } = withProperties(
+    imported.vmdef,
+    proposal,
+    input.strings("property"),
+  );
+  for (const warning of [...imported.warnings, ...warnings, ...input.flag("dry-run") ? listing : []]) {
+    context.err.line(sanitize(`${name}: ${warning}`));
+  }
+  const { host, chosen } = await placed(vmdef, cluster, input);
+  return await createVm({
+    vmdef,
+    host,
+    ova,
+    environment,
+    restore_domain: proposal.restore_domain,
+    reset_nvram: input.flag("reset-nvram") || undefined,
+    ...keepsIds && { uuid },
+  }, { context, cluster, input, chosen });
+}

@@ -1,0 +1,25 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import { cloudInitFiles } from "../../changes/cloud_init_input.ts";
+import { startSomewhere } from "../../changes/host_choice.ts";
+import { doInOrder } from "../../changes/in_order.ts";
+import { starting } from "../../changes/power.ts";
+import { selectVms } from "../../changes/select.ts";
+import type { Context } from "../../core/command.ts";
+import type { ExitCode } from "../../core/exit_code.ts";
+import type { Input } from "../../core/input.ts";
+import { sanitize } from "../../output/sanitize.ts";
+
+/** `vm start`. */
+export async function run(context: Context, input: Input): Promise<ExitCode> {
+  const documents = await cloudInitFiles(input, (text) => context.err.line(sanitize(`warning: ${text}`)));
+  const { cluster, directory, vms } = await selectVms(context, input);
+  const wanted = input.string("host");
+  const pinned = wanted === undefined ? undefined : (await directory.host(wanted)).uuid;
+  const where = (own: string) => ({ directory, pinned: pinned ?? (input.flag("compat") ? own : undefined) });
+  return await doInOrder(
+    { context, input, cluster, vms },
+    "start",
+    (vm, options) =>
+      startSomewhere(vm, starting(vm, documents, input.string("boot")), where(vm.host), options),
+  );
+}

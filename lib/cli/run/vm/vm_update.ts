@@ -1,0 +1,61 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import { findVm } from "../../../client/directory.ts";
+import { DiskManagement } from "../../../model/enums.ts";
+import { allDisks, isWritten, type Vmdef } from "../../../model/vm.ts";
+import { carryOut, isNoWait } from "../../changes/change.ts";
+import { Tracker } from "../../changes/tracker.ts";
+import {
+  dryRun,
+  reportUnchanged,
+  showDifferences,
+  showOtherChanges,
+  updating,
+} from "../../changes/update.ts";
+import { requestedUpdate } from "../../changes/update_input.ts";
+import type { Context } from "../../core/command.ts";
+import { ExitCode } from "../../core/exit_code.ts";
+import type { Input } from "../../core/input.ts";
+import { sanitize } from "../../output/sanitize.ts";
+
+/** `vm update`. */
+export async function run(context: Context, input: Input): Promise<ExitCode> {
+  const cluster = await context.cluster();
+  const vm = await findVm(cluster, input.required("vm"));
+  const read = await cluster.vm(vm.uuid);
+  const { def } = read;
+  const { after, confirmRemovals } = await requestedUpdate(context, input, vm, read);
+  if (!showDifferences(context, def, after)) {
+    if (!context.options.quiet) context.err.line("Nothing changes.");
+    reportUnchanged(context, vm, input);
+    return ExitCode.ok;
+  }
+  const only = (one: Vmdef, other: Vmdef) =>
+    allDisks(one).filter((disk) => isWritten(disk) && disk.man === DiskManagement.unmanaged).map(({ path }) =>
+      path
+    )
+      .filter((path) => allDisks(other).every((disk) => disk.path !== path));
+  const notes = [
+    ...only(after, def).map((path) =>
+      `${path} is unmanaged, so --storage will keep it; management=managed changes that.`
+    ),
+    ...input.flag("storage") ? only(def, after).map((path) => `${path} is kept: it is unmanaged.`) : [],
+  ];
+  for (const note of context.options.quiet ? [] : notes) context.err.line(sanitize(note));
+  const change = updating(vm, read, after, input);
+  if (input.flag("dry-run")) return await dryRun(context, cluster, change);
+  if (!await confirmRemovals()) return ExitCode.refused;
+  try {
+    await using tracker = await Tracker.start(context, cluster, [vm.name]);
+    const outcome = await carryOut(change, {
+      context,
+      cluster,
+      tracker,
+      noWait: isNoWait(input),
+    });
+    tracker.report(outcome);
+    return ExitCode.ok;
+  } catch (error) {
+    await showOtherChanges(error, vm, read, { context, cluster });
+    throw error;
+  }
+}

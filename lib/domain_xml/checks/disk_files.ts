@@ -1,0 +1,92 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+/** What the XML of a VM says about the file of one disk. */
+import { diskRef, inNetworkPool, isHostFile } from "../../model/storage/disk_ref.ts";
+import { isWritten } from "../../model/vm.ts";
+import { ownNetworkPath } from "../network_volumes.ts";
+import { parseAllDisks } from "../parse.ts";
+import { isImageFile } from "../../model/storage/image.ts";
+import { attribute, child, children, descend, element, printXml, type XmlElement } from "../xml/element.ts";
+import { fileIn, layerElements, rootElement } from "../devices/layers.ts";
+import { sourcePath } from "../parse_devices.ts";
+import { readXml } from "../xml/read.ts";
+
+/**
+ * Why virtxd must not copy or enlarge a file as the image that its name says, or undefined if it may. Other
+ * tools can tell QEMU to read it in another way.
+ */
+export function plainImageProblem(xml: string, path: string): string | undefined {
+  const disk = disksIn(xml).find((one) => sourcePath(one) === path && attribute(one, "device") !== "cdrom");
+  if (disk === undefined) return "is no disk of the VM";
+  const own = rootElement(disk);
+  const format = attribute(child(own, "driver") ?? child(own, "format"), "type") ?? "raw";
+  if (inNetworkPool(path) ? format !== "raw" : !isHostFile(path) && !path.endsWith(`.${format}`)) {
+    return `is read as ${format}, which is not what its name says`;
+  }
+  const source = child(disk, "source");
+  if (child(disk, "encryption") ?? child(source, "encryption")) return "is encrypted";
+  if (child(disk, "shareable")) return "is shared with other VMs";
+  const base = isHostFile(path) || isImageFile(fileIn(child(own, "backingStore")))
+    ? undefined
+    : child(own, "backingStore");
+  const hasParts = child(source, "slices") ?? child(source, "dataStore") ?? child(base, "source");
+  return hasParts && "is only a part of the disk, or has it in a part";
+}
+
+/** How libvirt reads a disk: its file and format, then those of the backing files that it lists. */
+export function declaredChain(xml: string, path: string): readonly { file: string; format: string }[] {
+  const chain = [];
+  for (let at = disksIn(xml).find((one) => sourcePath(one) === path); at; at = child(at, "backingStore")) {
+    const format = attribute(child(at, "driver") ?? child(at, "format"), "type") ?? "raw";
+    if (child(at, "source")) chain.push({ file: fileIn(at), format });
+  }
+  return chain;
+}
+
+/** Undefined unless the disk is a volume of a libvirt pool. */
+export function poolVolume(xml: string, path: string): { pool: string; volume: string } | undefined {
+  const source = child(disksIn(xml).find((one) => sourcePath(one) === path), "source");
+  const [pool, volume] = [attribute(source, "pool"), attribute(source, "volume")];
+  return pool && volume ? { pool, volume } : undefined;
+}
+
+/** The layers of snapshots over a disk's own file, the top first. */
+export function layersOver(xml: string, path: string): readonly string[] {
+  const disk = disksIn(xml).find((one) => sourcePath(one) === path);
+  return disk === undefined ? [] : layerElements(disk).slice(0, -1).map(fileIn);
+}
+
+/** A copy that QEMU makes of a guest's disk (libvirt's formatdomain, `<mirror>`). */
+export interface Mirror {
+  /** libvirt's name for the disk: vda. */
+  readonly target: string;
+  /** Whether it has all data, and gets each new write. */
+  readonly isReady: boolean;
+}
+
+/** The copy into this file that is under way in a guest, if there is one. */
+export function mirrorTo(live: string, path: string): Mirror | undefined {
+  const disk = disksIn(live).find((one) => {
+    const source = descend(one, "mirror", "source");
+    return (attribute(source, "file") ?? ownNetworkPath(source)) === path;
+  });
+  return disk && {
+    target: attribute(child(disk, "target"), "dev") ?? "",
+    isReady: attribute(child(disk, "mirror"), "ready") === "yes",
+  };
+}
+
+/** The file and the format of a disk in a definition, as the destination of virDomainBlockCopy. */
+export function mirrorXml(xml: string, path: string): string {
+  const disk = disksIn(xml).find((one) => sourcePath(one) === path);
+  const driver = element("driver", { type: attribute(child(disk, "driver"), "type") });
+  return printXml(element("disk", { type: diskRef(path).medium }, driver, child(disk, "source")));
+}
+
+function disksIn(xml: string): readonly XmlElement[] {
+  return children(child(readXml(xml, "domain", "kept"), "devices"), "disk");
+}
+
+/** The paths of all disks but CDs and read-only ones. */
+export function writtenDisks(xml: string): readonly string[] {
+  return parseAllDisks(xml).filter(isWritten).map(({ path }) => path);
+}

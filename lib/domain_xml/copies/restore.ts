@@ -1,0 +1,88 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import { diskRef, inNetworkPool } from "../../model/storage/disk_ref.ts";
+import { VirtxError } from "../../model/error.ts";
+import { variablesPath } from "../../model/paths.ts";
+import { withRemovedSettings } from "../../model/definition/settings.ts";
+import { allDisks, type Vmdef } from "../../model/vm.ts";
+import { buildDomainXml } from "../build.ts";
+import { cloneXml, withoutPast } from "./clone.ts";
+import type { DomainContext } from "../context.ts";
+import { XmlDocument } from "../xml/document.ts";
+import { editDomainXml } from "../edit/edit.ts";
+import { element } from "../xml/element.ts";
+import { domainIds } from "./fresh_ids.ts";
+import { networkSource } from "../network_volumes.ts";
+import { parseDomainXml } from "../parse.ts";
+import { sourcePath } from "../parse_devices.ts";
+import { parsePlatform } from "../platform.ts";
+import { type Reach, reachesOut, withinReach } from "../checks/trust.ts";
+import { variablesFile, withVariablesFile } from "./variables.ts";
+
+/** The VM that a backup's XML is to become. */
+export interface RestoreTarget {
+  readonly uuid: string;
+  readonly def: Vmdef;
+  /** The new file of each restored disk, by its path in the backup. */
+  readonly files: ReadonlyMap<string, string>;
+  readonly context: DomainContext;
+  readonly reach: Reach;
+}
+
+/**
+ * The definition of a restored VM, with all of the backup's XML that passes the checks of an import. If that
+ * XML cannot be used here, the definition is built like that of a new VM: the data must come back.
+ */
+export function restoredXml(
+  saved: string | undefined,
+  target: RestoreTarget,
+): { readonly xml: string; readonly warnings: readonly string[] } {
+  const { uuid, def, context, reach } = target;
+  if (saved === undefined) return { xml: buildDomainXml(uuid, def, context), warnings: [] };
+  try {
+    const moved = relocated(saved, target), safe = withinReach(moved, reach);
+    const xml = editDomainXml(safe, withRemovedSettings(def, parseDomainXml(safe).def), context);
+    const [problem] = [...reachesOut(xml, reach), ...platformProblems(xml, context)];
+    if (problem !== undefined) throw new VirtxError("conflict", problem);
+    return { xml, warnings: reachesOut(moved, reach).map((finding) => `not restored: ${finding}`) };
+  } catch (error) {
+    if (!(error instanceof VirtxError)) throw error;
+    const warning = `its machine type and settings made with virsh are not restored: ${error.message}`;
+    return { xml: buildDomainXml(uuid, def, context), warnings: [warning] };
+  }
+}
+
+/** Gives the XML the identity and the files of the new VM. Disks keep their addresses. */
+function relocated(saved: string, { uuid, def, files }: RestoreTarget): string {
+  const own = domainIds(saved).uuid === uuid ? withoutPast(saved, uuid) : cloneXml(saved, uuid);
+  const document = XmlDocument.parse(
+    variablesFile(own) ? withVariablesFile(own, variablesPath(uuid)) : own,
+    "domain",
+  );
+  const devices = document.root.child("devices");
+  const attached = allDisks(def).map(({ path }) => path).filter((path) =>
+    ![...files.values()].includes(path)
+  );
+  for (const disk of devices?.children.filter(({ name }) => name === "disk") ?? []) {
+    const path = sourcePath(disk), file = files.get(path);
+    if (file === undefined && (path === "" || attached.includes(path))) continue;
+    // A backup holds what the guest saw, in one plain file.
+    for (const name of ["source", "backingStore", "auth", "encryption", "shareable"]) {
+      disk.remove(disk.child(name));
+    }
+    disk.set("type", file === undefined ? "file" : diskRef(file).medium);
+    if (file !== undefined) {
+      disk.append(inNetworkPool(file) ? networkSource(file) : element("source", { file }));
+      (disk.child("driver") ?? disk.append(element("driver", { name: "qemu" })))
+        .set("type", file.endsWith(".qcow2") ? "qcow2" : "raw");
+    } else if (disk.attributes.get("device") !== "cdrom") devices?.remove(disk);
+  }
+  return document.print();
+}
+
+function* platformProblems(xml: string, context: DomainContext): Generator<string> {
+  const { machine, domainType } = parsePlatform(xml);
+  if (domainType === "kvm" && context.domainType !== "kvm") yield "this host has no KVM";
+  if (machine !== "" && context.machines?.size && !context.machines.has(machine)) {
+    yield `QEMU on this host has no machine type "${machine}"`;
+  }
+}

@@ -1,0 +1,88 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import { delay } from "../../std/delay.ts";
+import { VirtxError } from "../../model/error.ts";
+import { ControlState, DomainState, PausedReason, RunningReason } from "../bindings/constants.ts";
+import type { Domain, StateReason } from "../bindings/domain.ts";
+
+/**
+ * Since this version, libvirt prints a domain under the domain's job ("Grab a QUERY job when formatting
+ * domain XML"), because the domain may change. If the guest's QEMU does not respond, the caller waits for 30
+ * s and then gets nothing.
+ */
+const UNDER_JOB_SINCE = 11_000_000;
+
+/** A healthy QEMU responds to libvirt within this time, in ms. */
+const MOMENT_MS = 500;
+/** The pause between two looks at a busy domain. */
+const PAUSE_MS = 100;
+
+/** Why libvirt cannot print a domain at the moment, for messages. */
+export interface Occupation {
+  readonly reason: string;
+  /** Whether it takes longer than a moment. */
+  readonly lasts: boolean;
+}
+
+/** Whether this libvirt only prints a domain when no other job runs on it. */
+export function printsUnderJob({ driver, version }: { driver: string; version: number }): boolean {
+  return driver === "QEMU" && version >= UNDER_JOB_SINCE;
+}
+
+/**
+ * Prints the domain, or returns the reason why libvirt would make the caller wait. In that case libvirt is
+ * not asked.
+ * @param patienceMs how long to wait for a busy domain
+ */
+export async function printUnlessOccupied(
+  domain: Domain,
+  print: (domain: Domain) => Promise<string>,
+  patienceMs: number = MOMENT_MS,
+): Promise<string | Occupation> {
+  const deadline = performance.now() + patienceMs;
+  for (;;) {
+    const occupation = await occupationOf(domain, patienceMs);
+    if (occupation === undefined) return await print(domain);
+    if (occupation.lasts || performance.now() >= deadline) return occupation;
+    await delay(PAUSE_MS);
+  }
+}
+
+/** Whether a domain in this state is being migrated to this host and still exists on the source. */
+export function isArriving({ state, reason }: StateReason): boolean {
+  if (state === DomainState.paused) return reason === PausedReason.migration;
+  return state === DomainState.running &&
+    (reason === RunningReason.postcopy || reason === RunningReason.postcopyFailed);
+}
+
+async function occupationOf(domain: Domain, patienceMs: number): Promise<Occupation | undefined> {
+  const told = await domain.state();
+  if (told.state === DomainState.shutoff) return undefined;
+  if (isArriving(told)) return { reason: "it is arriving from another host", lasts: true };
+  if (told.state === DomainState.paused && told.reason === PausedReason.startingUp) {
+    return { reason: "it is starting", lasts: true };
+  }
+  const control = await controlOf(domain);
+  switch (control?.state) {
+    case ControlState.job:
+      return { reason: "libvirt is busy with it", lasts: false };
+    case ControlState.occupied: {
+      const seconds = Math.round(control.ms / 1000);
+      return {
+        reason: `its QEMU has not answered libvirt for ${seconds} s`,
+        lasts: control.ms >= patienceMs,
+      };
+    }
+    default:
+      return undefined;
+  }
+}
+
+/** Undefined if the domain has ended in the meantime. */
+async function controlOf(domain: Domain): Promise<{ state: number; ms: number } | undefined> {
+  try {
+    return await domain.control();
+  } catch (error) {
+    if (error instanceof VirtxError && error.kind === "refused") return undefined;
+    throw error;
+  }
+}

@@ -1,0 +1,63 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import type { CustomField } from "../vm.ts";
+
+/** The VMs that somebody may change. A VM has to match each field that is set. */
+export interface VmScope {
+  /** A name, in which `*` stands for anything. */
+  readonly name?: string | undefined;
+  readonly custom?: CustomField | undefined;
+  /** UUIDs of the hosts that have the VMs. Other hosts are hidden from that user. */
+  readonly hosts?: readonly string[] | undefined;
+  /** The limits for all of these VMs together. */
+  readonly limits?: VmAmounts | undefined;
+}
+
+/** The amounts that can be limited, with their names in messages. Memory and disks are in MiB. */
+export const LIMITED = { vms: "VMs", vcpus: "vCPUs", memory: "MiB of memory", disk: "MiB of disks" } as const;
+
+/** Amounts of what VMs have. */
+export type VmAmounts = { readonly [What in keyof typeof LIMITED]?: number | undefined };
+
+/** The fields of a VM, or of a new definition, that are compared with a scope. */
+export interface Scoped {
+  readonly name: string;
+  readonly custom: readonly CustomField[];
+  /** Undefined if the host was checked already. */
+  readonly host?: string | undefined;
+}
+
+/** Whether a VM, or the definition of a new one, is among those of a scope. */
+export function isInScope(vm: Scoped, { name, custom, hosts }: VmScope): boolean {
+  const isNamed = name === undefined || matchesPattern(vm.name, name);
+  const isThere = hosts === undefined || vm.host === undefined || hosts.includes(vm.host);
+  return isNamed && isThere &&
+    (custom === undefined ||
+      vm.custom.some((field) => field.name === custom.name && field.value === custom.value));
+}
+
+/**
+ * For people: `name web*, team=blue, host virt1, at most 4 VMs`.
+ * @param nameOf the name of a host
+ */
+export function scopeText(
+  { name, custom, hosts, limits = {} }: VmScope,
+  nameOf: (host: string) => string | undefined = () => undefined,
+): string {
+  const most = Object.entries(LIMITED).flatMap(([what, unit]) => {
+    const limit = limits[what as keyof VmAmounts];
+    return limit === undefined ? [] : [`${limit} ${unit}`];
+  });
+  return [
+    ...name === undefined ? [] : [`name ${name}`],
+    ...custom === undefined ? [] : [`${custom.name}=${custom.value}`],
+    ...hosts === undefined ? [] : [`host ${hosts.map((host) => nameOf(host) ?? host).join(" or ")}`],
+    ...most.length === 0 ? [] : [`at most ${most.join(" and ")}`],
+  ].join(", ");
+}
+
+/** Whether a text matches a pattern in which `*` stands for anything. */
+export function matchesPattern(text: string, pattern: string): boolean {
+  // Not RegExp.escape: this also runs in browsers.
+  const parts = pattern.split("*").map((part) => part.replaceAll(/[\\^$.+?()[\]{}|]/g, "\\$&"));
+  return new RegExp(`^${parts.join("[^]*")}$`).test(text);
+}

@@ -1,0 +1,111 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import { createHash } from "node:crypto";
+import { parseBackupId } from "../storage/backup.ts";
+import { type CloudInstance, gatewaysOf, isOutsideSubnets, staticAddresses } from "./cloud_init.ts";
+import { type Assignment, networkOf } from "../network.ts";
+import type { CloudInit, CloudInitName, Net, Vmdef } from "../vm.ts";
+
+/** The NoCloud documents for the `cloud_init` of a definition, if it has one. JSON is YAML, too. */
+export function cloudInitDocuments(
+  uuid: string,
+  def: Vmdef,
+  id = instanceId(uuid, def),
+  assigned: readonly Assignment[] = [],
+): ReadonlyMap<CloudInitName, string> {
+  if (def.cloud_init === undefined) return new Map();
+  const documents = new Map<CloudInitName, string>([
+    ["ci-metadata", json({ "instance-id": id, "local-hostname": hostName(def.name) })],
+    ["ci-userdata", `#cloud-config\n${cloudConfig(def.cloud_init)}`],
+  ]);
+  return def.nets.length === 0
+    ? documents
+    : documents.set("ci-networkconfig", networkConfig(def.cloud_init, def.nets, assigned));
+}
+
+/**
+ * cloud-init provisions a guest once for each instance ID, so the ID changes with the VM and its settings.
+ * The hashed text is a stored format: changing it would provision every existing guest again.
+ */
+export function instanceId(uuid: string, { cloud_init, nets }: Vmdef): string {
+  if (cloud_init === undefined) return uuid;
+  const [nic] = nets;
+  const managed = nets.some(networkOf) ? nets.filter(networkOf).map(({ name, ip }) => [name, ip]) : undefined;
+  const network = nic && !isPlainDhcp(cloud_init)
+    ? { version: 2, ethernets: { first: ethernet(cloud_init, nic.mac) } }
+    : undefined;
+  const digest = createHash("sha256").update(cloudConfig(cloud_init) + json({ network, managed })).digest(
+    "hex",
+  );
+  return `${uuid}-${digest.slice(0, 8)}`;
+}
+
+/** A VM that is restored with its name and MAC addresses is the same machine, despite its new UUID. */
+export function inheritedInstance(vm: string, def: Vmdef, old: Vmdef, last: CloudInstance): CloudInstance {
+  const identity = ({ name, nets }: Vmdef): string => JSON.stringify([name, nets.map(({ mac }) => mac)]);
+  const isRestored = parseBackupId(def.osdisk.backup ?? "")?.vm === last.vm &&
+    identity(def) === identity(old);
+  // Changed settings need a new instance ID.
+  const isUnchanged = def.cloud_init === undefined || last.derived === instanceId(last.vm, def);
+  return isRestored && isUnchanged ? { ...last, vm, derived: instanceId(vm, def) } : last;
+}
+
+function json(value: object): string {
+  return JSON.stringify(value, undefined, 2) + "\n";
+}
+
+function cloudConfig({ user, ssh_keys, packages }: CloudInit): string {
+  return json({ user: user && { name: user }, ssh_authorized_keys: ssh_keys, packages });
+}
+
+function isPlainDhcp({ address, dns }: CloudInit): boolean {
+  return address === undefined && dns === undefined;
+}
+
+/** The user's settings for the first NIC. They are part of the instance ID. */
+function ethernet(settings: CloudInit, macaddress: string) {
+  const routes = gatewaysOf(settings).map((via) => ({ to: via.includes(":") ? "::/0" : "0.0.0.0/0", via }));
+  return {
+    match: { macaddress },
+    ...settings.address === undefined ? { dhcp4: true } : { addresses: staticAddresses(settings) },
+    routes: routes.length > 0 ? routes : undefined,
+    nameservers: settings.dns && { addresses: settings.dns },
+  };
+}
+
+/** cloud-init's "Networking config Version 2". */
+function networkConfig(settings: CloudInit, nets: readonly Net[], assigned: readonly Assignment[]): string {
+  const ethernets = nets.flatMap(({ mac }, at) => {
+    const given = assigned.find((one) => one.mac === mac), isFirst = at === 0;
+    // Without netplan, old versions of cloud-init take the key for the name of the device.
+    const key = isFirst && !isPlainDhcp(settings) ? "first" : `eth${at}`;
+    if (given === undefined) return isFirst ? [[key, nicConfig(settings, mac)]] : [];
+    const { addresses: [address, ...extra_addresses], hasDhcp, dns, mtu } = given;
+    // Only the first NIC gets default routes.
+    const [gateway, extra_gateway] = isFirst ? given.gateways : [];
+    const fixed = { address, extra_addresses, gateway, extra_gateway, ...dns.length > 0 && { dns } };
+    return [[key, {
+      ...nicConfig({ ...!hasDhcp && fixed, ...isFirst && settings }, mac),
+      ...hasDhcp && extra_addresses.length > 0 && { dhcp6: true },
+      ...hasDhcp && !isFirst && { "dhcp4-overrides": { "route-metric": 200 + at } },
+      mtu,
+    }]];
+  });
+  return json({ version: 2, ethernets: Object.fromEntries(ethernets) });
+}
+
+function nicConfig(settings: CloudInit, mac: string): object {
+  const chosen = ethernet(settings, mac);
+  return {
+    ...chosen,
+    // systemd-networkd derives the client ID from /etc/machine-id, which a copy shares with its original.
+    ...settings.address === undefined && { "dhcp-identifier": "mac" },
+    routes: chosen.routes?.map((route) =>
+      isOutsideSubnets(route.via, settings) ? { ...route, "on-link": true } : route
+    ),
+  };
+}
+
+/** The name of a VM with only the characters of RFC 1123 §2.1. */
+function hostName(name: string): string {
+  return name.replace(/[^A-Za-z0-9.]+/g, "-").replace(/^[.-]+|[.-]+$/g, "") || "vm";
+}

@@ -1,0 +1,191 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import type { BackupDisk, BackupTest } from "../api.gen.ts";
+import type { FieldIssue } from "../error.ts";
+import { IMAGES_ROOT, isBelow, SHARED_ROOT } from "../paths.ts";
+import { type Keep, retained } from "./retention.ts";
+import { pathProblem } from "../rules.ts";
+import type { Consistency } from "./snapshot.ts";
+import { isUuid } from "../uuid.ts";
+import type { CustomField, Vmdef } from "../vm.ts";
+
+/** The most backups that a restore has to read: a full one, and the incremental ones after it. */
+export const BACKUP_CHAIN_MAX = 30;
+
+/** The name of a backup is its time in UTC: 20261226-153000. */
+export const BACKUP_NAME = /^\d{8}-\d{6}$/;
+
+/** A copy of a VM at one instant. It never changes, and outlives the VM. */
+export interface Backup {
+  /** UUID. */
+  readonly vm: string;
+  readonly name: string;
+  /** The path of its pool. */
+  readonly pool: string;
+  /** UTC milliseconds. */
+  readonly taken: number;
+  readonly consistency: Consistency;
+  /** Whether a job or the VM's schedule has made it, and deletes it again. */
+  readonly scheduled: boolean;
+  readonly job?: string | undefined;
+  readonly vmdef: Vmdef;
+  readonly disks: readonly BackupDisk[];
+  /** Why it cannot be restored. Empty if no damage is known. */
+  readonly flaw: string;
+  /** Whether it and its bases have checksums. Older hosts omit this and `verified`. */
+  readonly checksums?: boolean | undefined;
+  /** When it was last verified, in UTC milliseconds. 0 if never. */
+  readonly verified?: number | undefined;
+  /** Which of {@link STATE_FILES} it has. Older hosts omit this, and cannot give a VM its UUID back. */
+  readonly includes?: readonly string[] | undefined;
+  /** Its last restore drill. */
+  readonly test?: BackupTest | undefined;
+}
+
+export interface BackupOptions {
+  /** The path of a pool of files. */
+  readonly pool: string;
+  /** Copy everything, not only what has changed. */
+  readonly full: boolean;
+  /** The paths of disks that are left out. */
+  readonly exclude: readonly string[];
+  /** How many seconds a migration waits for it. Then the backup is given up. */
+  readonly deadline: number;
+}
+
+/** The files of a backup beside its disks. */
+export const BACKUP_XML = "domain.xml";
+export const BACKUP_TPM = { "2.0": "tpm2.permall", "1.2": "tpm12.permall" } as const;
+export const CONFIG_FILES = [BACKUP_XML, "variables.fd"] as const;
+export const TPM_FILES = [BACKUP_TPM["2.0"], BACKUP_TPM["1.2"]] as const;
+export const STATE_FILES: readonly string[] = [...CONFIG_FILES, ...TPM_FILES];
+
+export const BACKUP_DEADLINE_S = 60;
+/** How long a restore drill waits for the guest agent by default. */
+export const DRILL_DEADLINE_S = 600;
+export const DRILL_PICTURE = "drill.png";
+
+/** A disk in a backup. */
+export interface BackedUpDisk {
+  readonly vm: string;
+  readonly name: string;
+  /** Its position in the backup, from 0. */
+  readonly disk: number;
+}
+
+/** What the `backup` of a new disk names: `<uuid>/<name>/<position>`. Undefined if it has another form. */
+export function parseBackupId(id: string): BackedUpDisk | undefined {
+  const [, vm = "", name = "", disk] = /^([^/]+)\/([^/]+)\/(\d{1,2})$/.exec(id) ?? [];
+  return isUuid(vm) && BACKUP_NAME.test(name) ? { vm, name, disk: Number(disk) } : undefined;
+}
+
+/** The first disk that a request restores. A new VM gets the hardware and firmware state of its backup. */
+export function restoredFrom({ osdisk, disks }: Vmdef): BackedUpDisk | undefined {
+  return parseBackupId([osdisk, ...disks].find(({ backup }) => backup)?.backup ?? "");
+}
+
+/** The custom fields by which a VM is backed up regularly. */
+export const BACKUP_FIELDS = {
+  /** `24h`, `30m`, `7d`, or `none`. */
+  every: "virtx.backup-every",
+  /** How many are kept. */
+  keep: "virtx.backup-keep",
+  pool: "virtx.backup-pool",
+  /** How often each backup is verified, in the form of `every`. */
+  verify: "virtx.backup-verify",
+  /** How often the latest backup is booted, in the same form. */
+  test: "virtx.backup-test",
+} as const;
+
+export const DEFAULT_KEEP = 7;
+const UNIT_MS: Readonly<Record<string, number>> = { m: 60_000, h: 3_600_000, d: 86_400_000 };
+
+export interface BackupRule {
+  readonly everyMs: number;
+  readonly keep: number;
+  readonly pool: string;
+}
+
+/** The schedule in the custom fields of a VM, if it has one. Values that are not valid count as missing. */
+export function backupRuleOf(custom: readonly CustomField[]): BackupRule | undefined {
+  const value = (name: string) => validValue(custom, name);
+  const everyMs = intervalOf(custom, "every");
+  if (everyMs === undefined) return undefined;
+  return {
+    everyMs,
+    keep: Number(value(BACKUP_FIELDS.keep) ?? DEFAULT_KEEP),
+    pool: value(BACKUP_FIELDS.pool) ?? SHARED_ROOT,
+  };
+}
+
+/** The interval of scheduled backups or of their verification, in milliseconds. */
+export function intervalOf(
+  custom: readonly CustomField[],
+  field: "every" | "verify" | "test",
+): number | undefined {
+  const text = validValue(custom, BACKUP_FIELDS[field]) ?? "none";
+  return text === "none" ? undefined : parseInt(text) * (UNIT_MS[text.slice(-1)] ?? 0);
+}
+
+/** Warns if a VM gets a backup pool that its host lacks. */
+export function backupPoolWarnings(
+  def: Vmdef,
+  old: Vmdef | undefined,
+  pools: { mounted(): ReadonlyMap<string, unknown> },
+): readonly FieldIssue[] {
+  const [pool = SHARED_ROOT, before] = [def, old].map((one) =>
+    validValue(one?.custom ?? [], BACKUP_FIELDS.pool)
+  );
+  if (pool === SHARED_ROOT || pool === before || pools.mounted().has(pool)) return [];
+  return [{ field: "custom", message: `scheduled backups will fail: this host has no file pool at ${pool}` }];
+}
+
+function validValue(custom: readonly CustomField[], name: string): string | undefined {
+  return custom.find((field) => field.name === name && !backupRuleProblem(field))?.value;
+}
+
+/** Each damaged file with the backups that depend on it. Empty if there is none. */
+export function describeDamage(backups: readonly Backup[]): string {
+  const byCause = Map.groupBy(backups.filter(({ flaw }) => flaw !== ""), ({ flaw }) => flaw);
+  return [...byCause].map(([flaw, lost]) =>
+    `${flaw}, so ${lost.map(({ name }) => name).join(", ")} cannot be restored`
+  ).join("; ");
+}
+
+/** What is wrong with the value of one of these fields, or undefined. */
+export function backupRuleProblem({ name, value }: CustomField): string | undefined {
+  const isInterval = name === BACKUP_FIELDS.every || name === BACKUP_FIELDS.verify ||
+    name === BACKUP_FIELDS.test;
+  if (isInterval && !/^([1-9]\d{0,3}[mhd]|none)$/.test(value)) {
+    return "must be minutes, hours or days, such as 24h; or none (for a time of day, use virtx backup job set)";
+  }
+  if (name === BACKUP_FIELDS.keep && !/^[1-9]\d{0,2}$/.test(value)) {
+    return "must be a whole number from 1 to 999";
+  }
+  const isPool = value === SHARED_ROOT || (isBelow(value, IMAGES_ROOT) && pathProblem(value) === undefined);
+  return name !== BACKUP_FIELDS.pool || isPool ? undefined : "must be the path of a file pool";
+}
+
+/**
+ * The backups of a job, or of the VM's own schedule, that are neither retained nor needed by a backup that
+ * stays. Each comes before those that it needs.
+ * @param backups those of one VM in one pool, the oldest first
+ */
+export function expiredBackups<
+  B extends Pick<Backup, "name" | "scheduled" | "disks" | "flaw" | "taken" | "job">,
+>(
+  backups: readonly B[],
+  rule: { readonly keep: Keep; readonly job?: string | undefined; readonly timezone?: string | undefined },
+  spared: readonly string[] = [],
+): readonly B[] {
+  const isOwn = ({ scheduled, job }: B): boolean => scheduled && job === rule.job;
+  const kept = new Set([
+    ...retained(backups.filter((one) => isOwn(one) && one.flaw === ""), rule.keep, rule.timezone),
+    ...backups.filter((one) => !isOwn(one) || spared.includes(one.name)),
+  ]);
+  // Without a sound backup, the damaged ones are all there is.
+  if (backups.every(({ flaw }) => flaw !== "")) return [];
+  for (const { disks } of kept) {
+    for (const parent of backups) if (disks.some((disk) => disk.parent === parent.name)) kept.add(parent);
+  }
+  return backups.filter((backup) => !kept.has(backup)).toReversed();
+}

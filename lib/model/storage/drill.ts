@@ -1,0 +1,18 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+/** The guests of restore drills. They are known by their UUIDs, and are not VMs of the cluster. */
+import type { BackupTest } from "../api.gen.ts";
+import { VirtxError } from "../error.ts";
+
+const PREFIX = "d2111000-d211-4000-";
+
+export function newDrillUuid(): string {
+  return PREFIX + crypto.randomUUID().slice(PREFIX.length);
+}
+
+export function isDrill(uuid: string): boolean {
+  return uuid.startsWith(PREFIX);
+}
+
+export function drillFailure(backup: string, { reason }: BackupTest): VirtxError {
+  return new VirtxError("conflict", `Backup ${backup} failed its test: ${reason}`);
+}

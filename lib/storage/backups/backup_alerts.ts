@@ -1,0 +1,53 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import { createHash } from "node:crypto";
+import * as z from "zod";
+import { type Backup, BACKUP_NAME, describeDamage } from "../../model/storage/backup.ts";
+import { OWN_DIRECTORY } from "../../model/paths.ts";
+import { isUuid } from "../../model/uuid.ts";
+import { AtomicDirectory } from "../../posix/atomic_directory.ts";
+import type { Tree } from "../../posix/tree.ts";
+import { parseIfJson } from "../../std/json.ts";
+
+/** A failing pool can damage the backups of thousands of VMs. Hosts only read this many alerts. */
+const READ_MAX = 10;
+const ALERT_MAX_BYTES = 1 << 20;
+
+/** `name` is the latest damaged backup. */
+const AlertSchema = z.object({
+  vm: z.string().refine(isUuid),
+  pool: z.string(),
+  name: z.string().regex(BACKUP_NAME),
+  reason: z.string(),
+});
+type Alert = z.infer<typeof AlertSchema>;
+
+/** An index of damaged backups on the shared storage, so that every host reports them without a scan. */
+export class BackupAlerts {
+  readonly #directory: AtomicDirectory;
+
+  /** @param tree /vms/ds */
+  constructor(tree: Tree) {
+    this.#directory = new AtomicDirectory({ tree, directory: `${OWN_DIRECTORY}/damaged-backups` });
+  }
+
+  /** Raises, updates or clears an alert. @param backups all of the VM in the pool */
+  async set(vm: string, pool: string, backups: readonly Backup[]): Promise<void> {
+    const file = `${vm}.${createHash("sha256").update(pool).digest("hex").slice(0, 16)}`;
+    const last = backups.findLast(({ flaw }) => flaw !== "");
+    if (last === undefined) return void await this.#directory.remove(file);
+    const reason = `VM "${last.vmdef.name}" has damaged backups in ${pool}: ${describeDamage(backups)}`;
+    const alert: Alert = { vm, pool, name: last.name, reason };
+    await this.#directory.write(file, () => new TextEncoder().encode(JSON.stringify(alert)));
+  }
+
+  /** The first alerts, and the number of the others. */
+  async read(): Promise<{ readonly alerts: readonly Alert[]; readonly more: number }> {
+    const files = await this.#directory.names(), alerts: Alert[] = [];
+    for (const file of files.slice(0, READ_MAX)) {
+      const content = await this.#directory.read(file, ALERT_MAX_BYTES);
+      const alert = content && AlertSchema.safeParse(parseIfJson(content)).data;
+      if (alert) alerts.push(alert);
+    }
+    return { alerts, more: files.length - alerts.length };
+  }
+}

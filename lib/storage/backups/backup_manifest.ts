@@ -1,0 +1,77 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import { createHash } from "node:crypto";
+import * as z from "zod";
+import { BACKUP_NAME } from "../../model/storage/backup.ts";
+import { CONSISTENCIES } from "../../model/storage/snapshot.ts";
+import { isUuid } from "../../model/uuid.ts";
+import { parseIfJson } from "../../std/json.ts";
+import { storedVmdef } from "../stored_vmdef.ts";
+
+/** on-disk-format.md describes it. */
+const ManifestSchema = z.object({
+  format: z.literal(1),
+  /** Random. It tells this backup from another one with its name, and names its bitmaps in the VM's disks. */
+  id: z.string().refine(isUuid),
+  taken: z.int(),
+  consistency: z.enum(CONSISTENCIES),
+  scheduled: z.boolean(),
+  /** The job that made it. Then `scheduled` is false. */
+  job: z.string().optional(),
+  /** For a VM that was off: when its files had been written last. */
+  stamp: z.string().optional(),
+  vmdef: z.unknown(),
+  disks: z.array(z.object({
+    path: z.string(),
+    bytes: z.int().positive(),
+    /** The length of its file, and the space that it takes in MiB. */
+    length: z.int(),
+    physical: z.int(),
+    parent: z.object({ name: z.string().regex(BACKUP_NAME), id: z.string() }).optional(),
+    why: z.string(),
+    /** The file in which the bitmap of the changes after this backup begins. */
+    tracked: z.string().optional(),
+  })),
+  /** By file name. Older versions write none, and ignore them. */
+  checksums: z.record(z.string().regex(/^\w+\.\w+$/), z.object({ length: z.int(), sha256: z.string() }))
+    .optional(),
+});
+export type Manifest = z.infer<typeof ManifestSchema>;
+
+/** The result of a backup's last restore drill. */
+export const StoredTest = z.object({
+  time: z.int(),
+  passed: z.boolean(),
+  seconds: z.int(),
+  reason: z.string(),
+  screenshot: z.boolean(),
+});
+
+/** The manifest's file, which includes its own checksum. */
+export function encodeManifest(manifest: Manifest): Uint8Array<ArrayBuffer> {
+  return new TextEncoder().encode(
+    JSON.stringify({ ...manifest, sha256: digestOf(manifest) }, undefined, 2) + "\n",
+  );
+}
+
+/** Undefined if it has a later format. */
+export function decodeManifest(content: Uint8Array<ArrayBuffer>): Manifest | "damaged" | undefined {
+  const { sha256, ...fields } = z.record(z.string(), z.unknown()).safeParse(parseIfJson(content)).data ?? {};
+  // Either key demands the check, so that damage to one cannot pass for an old backup.
+  if ((sha256 !== undefined || "checksums" in fields) && sha256 !== digestOf(fields)) return "damaged";
+  if (typeof fields.format === "number" && fields.format > 1) return undefined;
+  const manifest = ManifestSchema.safeParse(fields).data;
+  return manifest && storedVmdef(manifest.vmdef) ? manifest : "damaged";
+}
+
+/**
+ * Stands for a damaged manifest. Retention leaves it alone. It has a disk, because older clients would
+ * restore a backup without disks and report success.
+ */
+export function placeholderManifest(id: string, taken: number): Manifest {
+  const disks = [{ path: "", bytes: 1, length: 0, physical: 0, why: "" }];
+  return { format: 1, id, taken, consistency: "crash", scheduled: false, vmdef: undefined, disks };
+}
+
+function digestOf(fields: object): string {
+  return createHash("sha256").update(JSON.stringify(fields)).digest("hex");
+}

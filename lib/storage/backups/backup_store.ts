@@ -1,0 +1,740 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import { logFailure } from "../../diagnostics/defect.ts";
+import type { Logger } from "../../diagnostics/log.ts";
+import { type BackupTest, type Extent } from "../../model/api.gen.ts";
+import {
+  type Backup,
+  BACKUP_CHAIN_MAX,
+  BACKUP_NAME,
+  DRILL_PICTURE,
+  STATE_FILES,
+} from "../../model/storage/backup.ts";
+import type { Mode } from "../../model/dry_run.ts";
+import { isHung, VirtxError } from "../../model/error.ts";
+import { normaliseVmdef } from "../../model/definition/normalise.ts";
+import { IMAGES_ROOT, isBelow, OWN_DIRECTORY, SHARED_ROOT } from "../../model/paths.ts";
+import { isUuid } from "../../model/uuid.ts";
+import { AtomicDirectory } from "../../posix/atomic_directory.ts";
+import { errnoCode } from "../../posix/errno.ts";
+import type { Tree } from "../../posix/tree.ts";
+import { awaitedLater } from "../../std/background.ts";
+import { parseIfJson } from "../../std/json.ts";
+import { alsoAbortedBy } from "../../std/notices.ts";
+import { settlesWithin } from "../../std/timeout.ts";
+import type { BackupAlerts } from "./backup_alerts.ts";
+import {
+  decodeManifest,
+  encodeManifest,
+  type Manifest,
+  placeholderManifest,
+  StoredTest,
+} from "./backup_manifest.ts";
+import { type Checksum, type Hashing, matchesChecksums, readChecked, writeChecksums } from "./checksums.ts";
+import { contentOf, type MeasuredContent } from "../content.ts";
+import { inspectImage, toMiB } from "../image.ts";
+import { makeForGuests } from "../image_files.ts";
+import { nameBelowRoot } from "../location.ts";
+import type { Pools } from "../pools.ts";
+import { Qcow2Reader, type ReadRange } from "../qcow2_reader.ts";
+import type { QemuImg } from "../qemu_img.ts";
+import { copyRanges } from "../range_copy.ts";
+import { storedVmdef } from "../stored_vmdef.ts";
+import { PRIVATE_FILE } from "../workshop.ts";
+
+export const MANIFEST = "backup.json", MANIFEST_MAX_BYTES = 1 << 20;
+/** Twice the largest UEFI variables. */
+const STATE_MAX_BYTES = 128 << 20;
+const TESTED = "drill.json";
+/** A write fails after so many probes in a row have found its pool hung. */
+const HUNG_PROBES = 10, PROBE_MS = 2_000;
+/** Markers that verification leaves: `<file>.damaged`, and the time of its last run. */
+export const DAMAGED = ".damaged", VERIFIED = "verified";
+/** `offsite.<repository ID>` marks a backup that an off-site target has. */
+export const UPLOADED = "offsite.";
+/** Errors that a damaged file causes. ZFS and Btrfs report corruption as EIO. */
+const DAMAGE_ERRNOS: readonly (string | undefined)[] = ["ENOENT", "EIO", "EFBIG", "EISDIR"];
+
+/** Where a backup is, or will be. */
+export interface BackupPlace {
+  readonly pool: string;
+  readonly vm: string;
+  readonly name: string;
+}
+
+/** A complete backup. */
+export interface StoredBackup extends BackupPlace {
+  readonly manifest: Manifest;
+  /** The names of the files that are known to be damaged. */
+  readonly damaged: readonly string[];
+  /** The IDs of the repositories to which it was uploaded. */
+  readonly uploaded?: readonly string[];
+}
+
+/** Where QEMU writes a disk before it is copied into its backup. Holes cost 32 times less if it is coarse. */
+export interface Stage {
+  readonly pool: string;
+  readonly isCoarse: boolean;
+}
+
+/** The image of a disk in a backup that is being made. */
+export interface NewBackupImage {
+  /** The real path that QEMU writes to: the stage, if there is one. */
+  readonly file: string;
+  /** Copies a disk that no guest has open into the image. */
+  fill(content: MeasuredContent, signal: AbortSignal, bandwidthMiB?: number): Promise<void>;
+  /** Copies only the clusters with these ranges, for an increment. */
+  fillRanges(
+    content: MeasuredContent,
+    ranges: AsyncIterable<readonly Extent[]>,
+    signal: AbortSignal,
+    bandwidthMiB?: number,
+  ): Promise<void>;
+  /** Moves the stage, if any, into the image. */
+  unstage(signal: AbortSignal, bandwidthMiB?: number): Promise<void>;
+}
+
+/** A file of a backup, by name and by real path. */
+interface BackupFile {
+  readonly backup: StoredBackup;
+  readonly name: string;
+  readonly file: string;
+}
+
+/** Dependencies of {@link BackupStore}. */
+export interface BackupStoreOptions {
+  /** /vms/ds */
+  readonly tree: Tree;
+  readonly pools: Pick<Pools, "mounted" | "requireRight" | "isLocal">;
+  readonly qemuImg: QemuImg;
+  readonly alerts: BackupAlerts;
+  readonly log: Logger;
+}
+
+/**
+ * The backups in the pools of files. Each is a directory with a qcow2 image of each disk, and a manifest.
+ * That is written last and removed first, so a directory without it is no backup. An incremental image names
+ * its parent by a relative path: a copy of a VM's directory can be read by qemu-img alone. The errors only
+ * give the reason.
+ */
+export class BackupStore {
+  readonly #o: BackupStoreOptions;
+
+  constructor(options: BackupStoreOptions) {
+    this.#o = options;
+  }
+
+  /** The backups of one VM or of all, the oldest first. */
+  async list(vm?: string, pools?: readonly string[]): Promise<readonly StoredBackup[]> {
+    const { tree } = this.#o;
+    const found: StoredBackup[] = [];
+    for (const pool of this.#pools.filter((pool) => pools?.includes(pool) ?? true)) {
+      for (const one of vm === undefined ? (await tree.directories(rootIn(pool))).filter(isUuid) : [vm]) {
+        for (const name of await tree.directories(`${rootIn(pool)}/${one}`)) {
+          const backup = BACKUP_NAME.test(name) ? await this.read({ pool, vm: one, name }) : undefined;
+          if (backup !== undefined) found.push(backup);
+        }
+      }
+    }
+    return found.sort((a, b) => a.name.localeCompare(b.name));
+  }
+
+  /** Sorts the pools by whether they answer. */
+  async probe(
+    pools: readonly string[] = this.#pools,
+  ): Promise<{ readonly answering: string[]; readonly hung: string[] }> {
+    const { tree } = this.#o;
+    const hangs = await Promise.all(
+      pools.map((pool) =>
+        tree.files.fileSystem(pool === SHARED_ROOT ? tree.root : tree.at(nameBelowRoot(pool))).then(
+          () => false,
+          isHung,
+        )
+      ),
+    );
+    return { answering: pools.filter((_, at) => !hangs[at]), hung: pools.filter((_, at) => hangs[at]) };
+  }
+
+  /**
+   * Runs a task that writes to a pool. Unlike reads, writes never time out. So if the pool hangs, this aborts
+   * the task and does not wait for its end. The store's own writes come through here.
+   */
+  async guard<T>(
+    { pool }: Pick<BackupPlace, "pool">,
+    task: (signal: AbortSignal) => Promise<T>,
+    signal?: AbortSignal,
+    probeMs: number = PROBE_MS,
+  ): Promise<T> {
+    const hung = new AbortController(), result = awaitedLater(task(alsoAbortedBy(signal, hung.signal)));
+    for (let probes = 0; !await settlesWithin(probeMs, result);) {
+      probes = (await this.probe([pool])).hung.length > 0 ? probes + 1 : 0;
+      if (probes < HUNG_PROBES) continue;
+      hung.abort(new VirtxError("storage_unavailable", `pool ${pool} has stopped answering`));
+      throw hung.signal.reason;
+    }
+    return await result;
+  }
+
+  /** Undefined if it is not complete, or of a later version. */
+  async read(place: BackupPlace): Promise<StoredBackup | undefined> {
+    const directory = this.#directory(place),
+      names = await directory.names().catch((error) => {
+        if (errnoCode(error) !== "ENOENT") throw error; // it is being deleted
+      });
+    if (!names) return undefined;
+    const content = await directory.read(MANIFEST, MANIFEST_MAX_BYTES).catch(ifDamaged(new Uint8Array()));
+    const manifest = content && decodeManifest(content);
+    if (manifest === "damaged") {
+      return { ...place, manifest: placeholderManifest(place.vm, timeOf(place.name)), damaged: [MANIFEST] };
+    }
+    const damaged = Object.keys(manifest?.checksums ?? {}).filter((name) => names.includes(name + DAMAGED));
+    const uploaded = names.flatMap((name) => name.startsWith(UPLOADED) ? name.slice(UPLOADED.length) : []);
+    return manifest && { ...place, manifest, damaged, uploaded };
+  }
+
+  /** @throws VirtxError no_such_backup */
+  async find(vm: string, name: string): Promise<StoredBackup> {
+    let failure: unknown;
+    for (const pool of BACKUP_NAME.test(name) ? this.#pools : []) {
+      const backup = await this.read({ pool, vm, name }).catch((error) => void (failure ??= error));
+      if (backup !== undefined) return backup;
+    }
+    throw failure ??
+      new VirtxError("no_such_backup", `there is no backup ${name} of it; virtx backup list shows them`);
+  }
+
+  /** Backups as the API shows them. @param backups with all that they need */
+  async describe(backups: readonly StoredBackup[]): Promise<readonly Backup[]> {
+    const known = new Map(backups.map((backup) => [directoryOf(backup), backup]));
+    const intact = new Set<string>();
+    const described: Backup[] = [];
+    for (const backup of backups) {
+      const { vm, name, pool, manifest: { taken, consistency, job, vmdef, disks } } = backup;
+      const scheduled = backup.manifest.scheduled || job !== undefined;
+      let flaw = "", checksums = backup.manifest.checksums !== undefined;
+      for (const { path } of disks) {
+        try {
+          const chain = await this.chain(backup, path, (place) => known.get(directoryOf(place)), intact);
+          checksums &&= chain.every((link) => link.backup.manifest.checksums);
+        } catch (error) {
+          if (!isConflict(error)) throw error;
+          flaw = error.message;
+        }
+      }
+      const def = storedVmdef(
+        vmdef ?? backups.findLast((one) => one.vm === vm && one.manifest.vmdef)?.manifest.vmdef,
+      ) ?? normaliseVmdef({ name: vm });
+      const time = await this.#o.tree.files.read(this.file(backup, VERIFIED), 32).catch(ifDamaged(undefined));
+      const verified = Number(/^\d{1,13}$/.exec(new TextDecoder().decode(time))?.[0] ?? 0);
+      const shown = disks.map(({ path, bytes, physical, parent, why }) => {
+        return { path, bytes, physical, parent: parent?.name ?? "", why };
+      });
+      const tested = await this.#o.tree.files.read(this.file(backup, TESTED), MANIFEST_MAX_BYTES).catch(
+        ifDamaged(undefined),
+      );
+      const test = tested && StoredTest.safeParse(parseIfJson(tested)).data;
+      const includes = STATE_FILES.filter((name) => backup.manifest.checksums?.[name]);
+      const state = { flaw, checksums, verified, includes, job, ...test && { test } };
+      described.push({ vm, name, pool, taken, consistency, scheduled, vmdef: def, disks: shown, ...state });
+    }
+    return described;
+  }
+
+  /**
+   * The files from which a disk is restored, the latest first.
+   * @param intact files that were looked at already
+   * @throws VirtxError conflict: one is missing or damaged; invalid: the backup lacks the disk
+   */
+  async chain(
+    backup: StoredBackup,
+    path: string,
+    read: (place: BackupPlace) => StoredBackup | undefined | Promise<StoredBackup | undefined> = (place) =>
+      this.read(place),
+    intact = new Set<string>(),
+  ): Promise<readonly BackupFile[]> {
+    const chain: BackupFile[] = [];
+    for (const name of [MANIFEST, ...STATE_FILES]) requireUndamaged(backup, name);
+    for (let at = backup; chain.length < BACKUP_CHAIN_MAX;) {
+      const index = at.manifest.disks.findIndex((disk) => disk.path === path);
+      const [disk, file] = [at.manifest.disks[index], this.file(at, diskFile(index))];
+      if (disk === undefined && at === backup) throw new VirtxError("invalid", "it has no such disk");
+      const facts = intact.has(file) ? undefined : await this.#o.tree.files.lstat(file);
+      if (disk === undefined || !(intact.has(file) || (facts?.isFile && facts.size === disk.length))) {
+        throw new VirtxError("conflict", `a file of backup ${at.name} is missing or damaged`);
+      }
+      intact.add(file);
+      requireUndamaged(at, diskFile(index));
+      chain.push({ backup: at, name: diskFile(index), file });
+      if (disk.parent === undefined) return chain;
+      const parent = await read({ pool: at.pool, vm: at.vm, name: disk.parent.name });
+      if (parent) requireUndamaged(parent, MANIFEST);
+      if (parent?.manifest.id !== disk.parent.id) {
+        throw new VirtxError("conflict", `backup ${disk.parent.name} is gone`);
+      }
+      at = parent;
+    }
+    throw new VirtxError("conflict", "its backups need each other in a circle");
+  }
+
+  /** A disk as it was at the time of a backup. Throws as {@link chain}. */
+  async content(backup: StoredBackup, path: string): Promise<MeasuredContent> {
+    const parts: MeasuredContent[] = [];
+    const chain = await this.#chainToRead(backup, path);
+    for (const { file } of chain) {
+      const { bytes, physicalMiB } = await inspectImage(this.#o.tree.files, file, "qcow2", () => true);
+      parts.push({ file, format: "qcow2", bytes, physicalMiB });
+    }
+    const [top, ...bases] = parts as [MeasuredContent, ...MeasuredContent[]];
+    const physicalMiB = Math.min(toMiB(top.bytes), parts.reduce((sum, part) => sum + part.physicalMiB, 0));
+    const verify = async (signal?: AbortSignal) => {
+      const state = this.#filesOf(backup).filter(({ name }) => STATE_FILES.includes(name));
+      for (const one of [...state, ...chain]) {
+        if (!await this.#matches(one, { signal })) throw await this.#condemn(one);
+      }
+    };
+    return { ...top, bases, physicalMiB, verify };
+  }
+
+  /**
+   * The files of a disk, the latest first, for a program that follows their headers. Throws as {@link chain}.
+   */
+  async images(backup: StoredBackup, path: string): Promise<readonly string[]> {
+    const chain = await this.#chainToRead(backup, path);
+    for (const [at, { file }] of chain.entries()) {
+      const parent = chain[at + 1], expected = parent && `../${parent.backup.name}/${parent.name}`;
+      await inspectImage(this.#o.tree.files, file, "qcow2", (base) => base === expected);
+    }
+    return chain.map(({ file }) => file);
+  }
+
+  /**
+   * Puts an empty overlay on a disk, and lets QEMU's group read the backup until `held` is disposed.
+   * @returns the overlay, then {@link images}
+   */
+  async overlay(
+    backup: StoredBackup,
+    { path, bytes }: Manifest["disks"][number],
+    { file, group, held }: {
+      readonly file: string;
+      readonly group: number | undefined;
+      readonly held: AsyncDisposableStack;
+    },
+  ): Promise<readonly string[]> {
+    const { tree, qemuImg } = this.#o, images = await this.images(backup, path);
+    for (const directory of [OWN_DIRECTORY, directoryOf(backup)]) await makeForGuests(tree, directory);
+    for (const image of group === undefined ? [] : images) {
+      await tree.files.setAccess(image, 0o640, group);
+      held.defer(() => tree.files.setAccess(image, PRIVATE_FILE, undefined).catch(ifDamaged(undefined)));
+    }
+    await qemuImg.createOverlay(file, images[0], bytes);
+    return [file, ...images];
+  }
+
+  /** Records a restore drill in the place of the last one. */
+  async recordTest(backup: StoredBackup, test: BackupTest, picture?: Uint8Array<ArrayBuffer>): Promise<void> {
+    if (picture) await this.writeState(backup, DRILL_PICTURE, picture);
+    await this.writeState(backup, TESTED, new TextEncoder().encode(JSON.stringify(test)));
+  }
+
+  /** Reads a file beside the disks, if the backup has it. @throws VirtxError conflict: it is damaged */
+  async readState(backup: StoredBackup, name: string): Promise<Uint8Array<ArrayBuffer> | undefined> {
+    const one = { backup, name, file: this.file(backup, name) };
+    if (!await this.#matches(one, {})) throw await this.#condemn(one);
+    return await this.#o.tree.files.read(one.file, STATE_MAX_BYTES);
+  }
+
+  /** Writes a file beside the disks. */
+  async writeState(place: BackupPlace, name: string, content: Uint8Array<ArrayBuffer>): Promise<void> {
+    await this.guard(place, () => this.#o.tree.files.write(this.file(place, name), content, PRIVATE_FILE));
+  }
+
+  async removeState(place: BackupPlace, name: string): Promise<void> {
+    await this.guard(place, () => this.#o.tree.files.unlink(this.file(place, name)));
+  }
+
+  /**
+   * Compares backups with their checksums, and records the result. A repaired file loses its marker.
+   * @param now UTC milliseconds
+   * @returns the backups with the damage that was found
+   */
+  async verify(
+    backups: readonly StoredBackup[],
+    now: number,
+    hashing: Hashing,
+  ): Promise<readonly StoredBackup[]> {
+    const results: StoredBackup[] = [];
+    for (const backup of backups) {
+      const damaged: string[] = backup.damaged.filter((name) => name === MANIFEST);
+      for (const one of this.#filesOf(backup)) {
+        if (!await this.#matches(one, hashing)) {
+          damaged.push(one.name);
+          await this.#condemn(one);
+        } else if (backup.damaged.includes(one.name)) await this.removeState(backup, one.name + DAMAGED);
+      }
+      await this.#mark(backup, VERIFIED, String(now));
+      results.push({ ...backup, damaged });
+    }
+    return results;
+  }
+
+  /**
+   * Describes a VM's backups in a pool, and updates its alert.
+   * @param fresh results that a full or read-only pool may have failed to record
+   */
+  async review(vm: string, pool: string, fresh: readonly StoredBackup[] = []): Promise<readonly Backup[]> {
+    const { alerts, log } = this.#o;
+    if (!this.#pools.includes(pool)) return [];
+    const known = new Map(fresh.map((backup) => [directoryOf(backup), backup]));
+    const stored = await this.list(vm, [pool]);
+    const backups = await this.describe(stored.map((backup) => known.get(directoryOf(backup)) ?? backup));
+    await alerts.set(vm, pool, backups).catch((error) =>
+      logFailure(log, "warn", "cannot update the alert about damaged backups", error, { vm, pool })
+    );
+    return backups;
+  }
+
+  /** Updates the alert about a backup that an older host or an administrator has removed. */
+  async reviewIfGone(place: BackupPlace): Promise<void> {
+    const { vm, pool } = place;
+    // A local pool of another host may have the same path.
+    if (!this.#pools.includes(pool) || this.#o.pools.isLocal(`${IMAGES_ROOT}/${rootIn(pool)}`)) return;
+    if (await this.read(place) === undefined) await this.review(vm, pool);
+  }
+
+  /**
+   * The parts of a range that have changed since an earlier backup, in order. Without one, those that have
+   * data.
+   * @throws VirtxError conflict: the changes since then are not known; as {@link chain}
+   */
+  async extents(
+    backup: StoredBackup,
+    path: string,
+    range: Extent,
+    since?: string,
+  ): Promise<readonly Extent[]> {
+    const chain = await this.#chainToRead(backup, path);
+    const count = since === undefined ? chain.length : chain.findIndex((link) => link.backup.name === since);
+    if (count < 0) throw new VirtxError("conflict", `it does not build on backup ${since}; read all of it`);
+    const all: Extent[] = [];
+    for (const link of chain.slice(0, count)) {
+      const reader = await Qcow2Reader.open(this.#o.tree.files, link.file, this.#reader(link));
+      for (const run of await reader.runs(range.offset, range.offset + range.length)) {
+        if (since !== undefined || run.at !== undefined) all.push(run);
+      }
+    }
+    return joined(all);
+  }
+
+  /** Reads a range of a disk. Throws as {@link chain}. */
+  async bytes(
+    backup: StoredBackup,
+    path: string,
+    { offset, length }: Extent,
+  ): Promise<Uint8Array<ArrayBuffer>> {
+    const bytes = new Uint8Array(length);
+    for (const link of (await this.#chainToRead(backup, path)).toReversed()) {
+      await (await Qcow2Reader.open(this.#o.tree.files, link.file, this.#reader(link))).readInto(
+        bytes,
+        offset,
+      );
+    }
+    return bytes;
+  }
+
+  /**
+   * Chooses the place of a new backup. Creates nothing. Its name is later than those of all others, also if
+   * the clock is wrong.
+   * @throws VirtxError no_such_pool
+   */
+  async plan(vm: string, pool: string, now: number): Promise<BackupPlace> {
+    const { tree, pools } = this.#o;
+    if (!this.#pools.includes(pool)) {
+      throw new VirtxError("no_such_pool", `this host has no file pool at ${pool}`);
+    }
+    await pools.requireRight(`${IMAGES_ROOT}/${rootIn(pool)}`);
+    // Another pool that hangs must not prevent this backup.
+    const namesIn = (one: string) =>
+      tree.directories(`${rootIn(one)}/${vm}`).catch((error) => one === pool ? Promise.reject(error) : []);
+    const names = await Promise.all(this.#pools.map(namesIn));
+    const time = names.flat().reduce((latest, name) => Math.max(latest, timeOf(name) + 1_000), now);
+    return {
+      pool,
+      vm,
+      name: new Date(time).toISOString().slice(0, 19).replace(/[-:]/g, "").replace("T", "-"),
+    };
+  }
+
+  /**
+   * Creates the empty image of a disk, and its stage.
+   * @param parent the backup and the file there on which it builds
+   */
+  async createImage(
+    place: BackupPlace,
+    index: number,
+    bytes: number,
+    parent?: string,
+    stage?: Stage,
+  ): Promise<NewBackupImage> {
+    const { tree, tree: { files }, qemuImg } = this.#o, image = this.file(place, diskFile(index));
+    const base = parent && `../${parent.split("/").slice(-2).join("/")}`;
+    const file = !stage
+      ? image
+      : stage.pool === place.pool
+      ? `${image}.stage`
+      : tree.at(stageOf(stage.pool, place.vm, index));
+    await this.guard(place, async () => {
+      await makeForGuests(tree, directoryOf(place));
+      await files.create(image, PRIVATE_FILE);
+      await qemuImg.createOverlay(
+        image,
+        base,
+        bytes,
+        false,
+      );
+    });
+    if (stage) {
+      await this.guard(stage, async () => {
+        await makeForGuests(tree, rootIn(stage.pool));
+        await files.unlink(file);
+        await files.create(file, PRIVATE_FILE);
+        await (stage.isCoarse
+          ? qemuImg.createCoarse(file, bytes)
+          : qemuImg.createOverlay(file, undefined, bytes, false));
+      });
+    }
+    // An increment keeps its zeros, which hide data of its parent.
+    const fill: NewBackupImage["fill"] = (content, signal, bandwidthMiB) =>
+      this.guard(
+        place,
+        (signal) =>
+          parent
+            ? qemuImg.commit({ ...content, bases: [{ file: image, format: "qcow2" }] }, signal, bandwidthMiB)
+            : qemuImg.fill(
+              content,
+              { path: image, format: "qcow2", maxMiB: toMiB(bytes), bandwidthMiB },
+              signal,
+            ),
+        signal,
+      );
+    const unstage: NewBackupImage["unstage"] = async (signal, bandwidthMiB) => {
+      if (!stage) return;
+      await fill(await contentOf(files, file, "qcow2"), signal, bandwidthMiB);
+      await this.guard(stage, () => files.unlink(file));
+    };
+    const fillRanges: NewBackupImage["fillRanges"] = (content, ranges, signal, bandwidthMiB) =>
+      this.guard(
+        place,
+        async (signal) => {
+          // A backing file in the header would take the place of the content.
+          await qemuImg.createOverlay(image, undefined, bytes, false);
+          await copyRanges(qemuImg, content, image, ranges, signal, bandwidthMiB);
+          if (base) await qemuImg.rebase(image, base);
+        },
+        signal,
+      );
+    return { file, fill, fillRanges, unstage };
+  }
+
+  /** The pool of a disk. /vms for one that is in no other. */
+  poolOf(disk: string): string {
+    return this.#pools.findLast((pool) => isBelow(disk, pool)) ?? SHARED_ROOT;
+  }
+
+  /** @param pools that of each disk. It may be staged there, or in /vms */
+  async discardStages(
+    { vm, pool: target }: Omit<BackupPlace, "name">,
+    pools: readonly string[],
+  ): Promise<void> {
+    const { tree } = this.#o;
+    for (const [index, own] of pools.entries()) {
+      for (const pool of this.#pools.filter((pool) => pool !== target && [own, SHARED_ROOT].includes(pool))) {
+        if ((await tree.missing(rootIn(pool))).length > 0) continue;
+        await this.guard({ pool }, () => tree.files.unlink(tree.at(stageOf(pool, vm, index))));
+      }
+    }
+  }
+
+  /** /vms/ds */
+  get tree(): Tree {
+    return this.#o.tree;
+  }
+
+  /** Makes a backup complete. It is on stable storage when this resolves. */
+  async finish(
+    place: BackupPlace,
+    { disks, ...manifest }: Omit<Manifest, "format" | "disks"> & {
+      readonly disks: readonly Omit<Manifest["disks"][number], "length" | "physical">[];
+    },
+    signal?: AbortSignal,
+  ): Promise<StoredBackup> {
+    const { files } = this.#o.tree;
+    const measured: Manifest["disks"] = [];
+    for (const [index, disk] of disks.entries()) {
+      const file = this.file(place, diskFile(index));
+      await this.guard(place, () => files.sync(file));
+      const { physicalMiB } = await inspectImage(files, file, "qcow2", () => true);
+      measured.push({ ...disk, length: (await files.lstat(file))?.size ?? 0, physical: physicalMiB });
+    }
+    const checksums: Record<string, Checksum> = {};
+    for (const name of [...disks.map((_, index) => diskFile(index)), ...STATE_FILES]) {
+      const file = this.file(place, name);
+      if (!await files.lstat(file)) continue;
+      checksums[name] = await this.guard(place, (signal) => writeChecksums(files, file, { signal }), signal);
+    }
+    const backup: StoredBackup = {
+      ...place,
+      manifest: { format: 1, ...manifest, disks: measured, checksums },
+      damaged: [],
+    };
+    for (const { path } of disks) await this.chain(backup, path); // a parent may have been deleted meanwhile
+    const content = encodeManifest(backup.manifest);
+    await this.guard(place, () => this.#directory(place).write(MANIFEST, () => content, PRIVATE_FILE));
+    return backup;
+  }
+
+  /** Deletes a backup for good. @throws VirtxError conflict: another one builds on it */
+  async delete(backup: StoredBackup, { isDryRun }: Mode = {}): Promise<void> {
+    const needs = ({ manifest }: StoredBackup) =>
+      manifest.disks.some(({ parent }) =>
+        backup.damaged.includes(MANIFEST) ? parent?.name === backup.name : parent?.id === backup.manifest.id
+      );
+    const child = (await this.list(backup.vm, [backup.pool])).find(needs);
+    if (child) throw new VirtxError("conflict", `backup ${child.name} builds on it; delete that first`);
+    if (isDryRun) return;
+    await this.guard(backup, () => this.#directory(backup).remove(MANIFEST));
+    await this.discard(backup);
+    await this.review(backup.vm, backup.pool);
+  }
+
+  /** Removes a directory that has no manifest. May be repeated. */
+  async discard(place: BackupPlace): Promise<void> {
+    const { tree } = this.#o;
+    if (!this.#pools.includes(place.pool) || (await tree.missing(directoryOf(place))).length > 0) return;
+    const names = await tree.files.names(tree.at(directoryOf(place)));
+    if (names.includes(MANIFEST)) return;
+    await this.guard(place, async () => {
+      for (const name of names) await tree.files.unlink(this.file(place, name));
+      await tree.files.rmdirIfEmpty(tree.at(directoryOf(place)));
+      await tree.files.rmdirIfEmpty(tree.at(`${rootIn(place.pool)}/${place.vm}`));
+    });
+  }
+
+  /** The real path of a file of a backup. */
+  file(place: BackupPlace, name: string): string {
+    return this.#o.tree.at(`${directoryOf(place)}/${name}`);
+  }
+
+  /** {@link chain} with checked headers. Damage raises the alert. */
+  async #chainToRead(backup: StoredBackup, path: string): Promise<readonly BackupFile[]> {
+    const chain = await this.chain(backup, path).catch(async (error) => {
+      if (isConflict(error)) await this.review(backup.vm, backup.pool);
+      throw error;
+    });
+    for (const link of chain) await this.#reader(link)(1, 0);
+    return chain;
+  }
+
+  /** The files that have checksums. */
+  #filesOf(backup: StoredBackup): readonly BackupFile[] {
+    return Object.keys(backup.manifest.checksums ?? {}).map((name) => ({
+      backup,
+      name,
+      file: this.file(backup, name),
+    }));
+  }
+
+  async #matches({ backup, name, file }: BackupFile, hashing: Hashing): Promise<boolean> {
+    const checksum = backup.manifest.checksums?.[name];
+    return !checksum ||
+      await matchesChecksums(this.#o.tree.files, file, checksum, hashing).catch(ifDamaged(false));
+  }
+
+  #reader(one: BackupFile): ReadRange {
+    const { files } = this.#o.tree;
+    return async (bytes, offset) => {
+      if (!one.backup.manifest.checksums) return await files.readStart(one.file, bytes, offset);
+      const data = await readChecked(files, one.file, bytes, offset).catch(ifDamaged(undefined));
+      if (data === undefined) throw await this.#condemn(one);
+      return data;
+    };
+  }
+
+  /** Records that a file is damaged, and returns the error that says so. */
+  async #condemn({ backup, name }: BackupFile): Promise<VirtxError> {
+    // This throws if the whole pool fails, which says nothing about the file.
+    if (!await this.#directory(backup).read(MANIFEST, MANIFEST_MAX_BYTES)) {
+      return new VirtxError("conflict", `backup ${backup.name} is gone`);
+    }
+    this.#o.log.warn("a backup is damaged", { vm: backup.vm, backup: backup.name, file: name });
+    await this.#mark(backup, name + DAMAGED, "");
+    await this.review(backup.vm, backup.pool, [{ ...backup, damaged: [...backup.damaged, name] }]);
+    return damageOf(backup, name);
+  }
+
+  /** A failure is only logged: backups in a full or read-only pool can still be verified. */
+  async #mark(backup: StoredBackup, name: string, text: string): Promise<void> {
+    const { log } = this.#o, file = this.file(backup, name);
+    await this.writeState(backup, name, new TextEncoder().encode(text)).catch((error) =>
+      logFailure(log, "warn", "cannot record the verification of a backup", error, { file })
+    );
+  }
+
+  #directory(place: BackupPlace): AtomicDirectory {
+    return new AtomicDirectory({ tree: this.#o.tree, directory: directoryOf(place) });
+  }
+
+  get #pools(): readonly string[] {
+    return [SHARED_ROOT, ...this.#o.pools.mounted().keys()];
+  }
+}
+
+function damageOf(backup: BackupPlace, file: string): VirtxError {
+  const why = file === MANIFEST ? "is damaged" : "is damaged (checksum mismatch)";
+  return new VirtxError("conflict", `${file} of backup ${backup.name} ${why}`);
+}
+
+function requireUndamaged(backup: StoredBackup, file: string): void {
+  if (backup.damaged.includes(file)) throw damageOf(backup, file);
+}
+
+function isConflict(error: unknown): error is VirtxError {
+  return error instanceof VirtxError && error.kind === "conflict";
+}
+
+/** Turns the error of a damaged file into a value. A hung pool remains an error. */
+function ifDamaged<T>(value: T): (error: unknown) => T | Promise<T> {
+  return (error) => DAMAGE_ERRNOS.includes(errnoCode(error)) ? value : Promise.reject(error);
+}
+
+/** The directory with all backups of a pool, below /vms/ds. */
+export function rootIn(pool: string): string {
+  return `${pool === SHARED_ROOT ? "" : `${nameBelowRoot(pool)}/`}${OWN_DIRECTORY}/backups`;
+}
+
+function stageOf(pool: string, vm: string, index: number): string {
+  return `${rootIn(pool)}/${vm}-${index}.stage`;
+}
+
+export function directoryOf({ pool, vm, name }: BackupPlace): string {
+  return `${rootIn(pool)}/${vm}/${name}`;
+}
+
+function diskFile(index: number): string {
+  return `disk${index}.qcow2`;
+}
+
+/** 0 if it is no name of a backup. */
+function timeOf(name: string): number {
+  const iso = name.replace(/^(....)(..)(..)-(..)(..)(..)$/, "$1-$2-$3T$4:$5:$6Z");
+  return BACKUP_NAME.test(name) ? Date.parse(iso) || 0 : 0;
+}
+
+/** Sorts extents, and joins those that touch. */
+function joined(extents: readonly Extent[]): readonly Extent[] {
+  const result: { offset: number; length: number }[] = [];
+  for (const { offset, length } of extents.toSorted((a, b) => a.offset - b.offset)) {
+    const last = result.at(-1);
+    if (last === undefined || offset > last.offset + last.length) result.push({ offset, length });
+    else last.length = Math.max(last.length, offset + length - last.offset);
+  }
+  return result;
+}

@@ -1,0 +1,83 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import { parseBackupId } from "../../model/storage/backup.ts";
+import { inNetworkPool } from "../../model/storage/disk_ref.ts";
+import { inOva } from "../../model/storage/ova.ts";
+import type { Disk } from "../../model/vm.ts";
+import { onStorage } from "../../posix/storage_error.ts";
+import type { Appliances } from "./appliances.ts";
+import type { BackupStore, StoredBackup } from "../backups/backup_store.ts";
+import type { MeasuredContent } from "../content.ts";
+import type { Disks } from "../disks.ts";
+import type { NewDisk } from "../drivers/driver.ts";
+import type { HostPaths } from "../host_paths.ts";
+import type { ImageCatalogue } from "./image_catalogue.ts";
+import type { Layers } from "../layers.ts";
+import type { StoredVm } from "../stored_vmdef.ts";
+
+interface ContentSources {
+  readonly images: ImageCatalogue;
+  readonly appliances: Appliances;
+  readonly layers: Layers;
+  readonly disks: Pick<Disks, "native">;
+  readonly paths: Pick<HostPaths, "modifiedAt">;
+  readonly backups: () => Promise<BackupStore>;
+}
+
+/** Finds what new disks are made from: an image, a backup, an appliance, or another disk. */
+export class DiskContents {
+  constructor(private readonly from: ContentSources) {}
+
+  /**
+   * What a new disk is a copy of, or undefined if it is empty. The caller decides whether the request may
+   * read that.
+   * @throws VirtxError no_such_image, and as Disks.inspect
+   */
+  async contentFor(
+    { image, source, backup, staged, layers = [] }: NewDisk,
+  ): Promise<MeasuredContent | undefined> {
+    if (staged) return staged;
+    if (image !== undefined) {
+      return await onStorage(`Cannot use image "${image}"`, () => this.from.images.content(image));
+    }
+    if (backup !== undefined) {
+      return await onStorage(`Cannot restore backup ${backup}`, async () => {
+        const found = await this.#backup(backup),
+          disk = found.manifest.disks[parseBackupId(backup)?.disk ?? -1];
+        return await (await this.from.backups()).content(found, disk?.path ?? "");
+      });
+    }
+    if (source === undefined) return undefined;
+    return await onStorage(`Cannot copy disk "${source}"`, async () => {
+      const part = inOva(source);
+      return await (part ? this.from.appliances.disk(part.ova, part.name) : this.ofDisk(source, layers));
+    });
+  }
+
+  /** What a guest would see of a disk. @param layers those of snapshots over it, the top first */
+  async ofDisk(path: string, layers: readonly string[]): Promise<MeasuredContent> {
+    const { from } = this;
+    return await (inNetworkPool(path)
+      ? (await from.disks.native(path)).content(path)
+      : from.layers.content([...layers, path]));
+  }
+
+  /** A text that changes if a guest has written to a file or volume. */
+  async stamp(path: string): Promise<string> {
+    if (!inNetworkPool(path)) return String(await this.from.paths.modifiedAt(path));
+    return await onStorage(
+      `Cannot use disk "${path}"`,
+      async () => (await this.from.disks.native(path)).stamp(path),
+    );
+  }
+
+  /** The template from which a new disk is made, if any. The file of its UEFI variables need not exist. */
+  async storedVm({ image }: Disk): Promise<StoredVm | undefined> {
+    if (image === undefined) return undefined;
+    return await onStorage("Cannot read the template", () => this.from.images.template(image));
+  }
+
+  async #backup(id: string): Promise<StoredBackup> {
+    const { vm = "none", name = "" } = parseBackupId(id) ?? {};
+    return await (await this.from.backups()).find(vm, name);
+  }
+}

@@ -1,0 +1,181 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import { unescape } from "node:querystring";
+import { DiskDevice } from "../../model/enums.ts";
+import {
+  ENVIRONMENT_CD,
+  EXPORTED_VARIABLES,
+  type ImportFormat,
+  importFormat,
+  inOva,
+} from "../../model/storage/ova.ts";
+import type { Disk } from "../../model/vm.ts";
+import { onStorage } from "../../posix/storage_error.ts";
+import { once } from "../../std/once.ts";
+import type { MeasuredContent } from "../content.ts";
+import { nameBelowRoot, splitName } from "../location.ts";
+import { isTar, TAR_BLOCK, tarEntries } from "../formats/tar.ts";
+import { Bundle, readText } from "../formats/bundle.ts";
+import { ForwardReader } from "../formats/compression.ts";
+import { diskIn, measureDisk, verifiedBy } from "../formats/disks.ts";
+import { isIso, probeImage, rawContent } from "../formats/probe.ts";
+import { verifyManifest } from "../formats/manifest.ts";
+import { kindOf } from "../formats/signatures.ts";
+import { refuse, type Slice } from "../formats/slice.ts";
+import { isPacked, type Scratch, Staging, type StagingOptions } from "../formats/staging.ts";
+import { extractVma, readVmaHeader, type VmaHeader } from "../formats/vma.ts";
+
+const isOvf = (name: string): boolean => /\.ovf$/i.test(name);
+const VARIABLES_MAX_BYTES = 64 << 20; // aarch64
+const NO_OVA = "it is no tar archive, so it is no OVA";
+
+/** The files of a VM from another product. Only {@link stage} writes. */
+export class ImportSource implements AsyncDisposable {
+  private constructor(
+    readonly path: string,
+    readonly format: ImportFormat,
+    readonly staging: Staging,
+    private readonly file: Slice,
+  ) {}
+
+  /** @param path below /vms/ds. A folder stands for its only descriptor */
+  static async open(o: StagingOptions, path: string): Promise<ImportSource> {
+    const { tree } = o, name = nameBelowRoot(path);
+    await tree.missing(splitName(name).directory); // it refuses symbolic links
+    if ((await tree.files.lstat(tree.at(name)))?.isDirectory) {
+      const found = (await tree.files.names(tree.at(name))).filter((one) => /^[^.].*\.(ovf|vmx)$/i.test(one));
+      if (found.length === 1) return await ImportSource.open(o, `${path}/${found[0]}`);
+      refuse(found.length ? `name one of ${found.sort().join(", ")}` : "the folder has no .ovf or .vmx file");
+    }
+    const staging = new Staging(o), file = await staging.open(tree.at(name));
+    const format = importFormat(path) ??
+      refuse("it is no .ova, .ovf, .vmx or .vma file; for a disk image, see virtx image add");
+    return new ImportSource(path, format, staging, file);
+  }
+
+  /** The text that describes the VM. */
+  async descriptor(): Promise<string> {
+    if (this.format === "vma") {
+      return (await this.vma()).configs.get("qemu-server.conf") ?? refuse("it has no qemu-server.conf");
+    }
+    if (this.format !== "ova") return await readText(this.file);
+    await using reader = this.#reader();
+    const { read, size } = await isPacked(this.file) ? { read: reader.read, size: Infinity } : this.file;
+    const kind = size < Infinity && kindOf(await read(0, TAR_BLOCK));
+    if (kind && !isTar(await read(0, TAR_BLOCK))) refuse(`it is ${kind.what}`);
+    const checked: Slice["read"] = async (at, length) => {
+      const bytes = await read(at, length);
+      return at > 0 || isTar(bytes) ? bytes : refuse(NO_OVA);
+    };
+    const entry = (await tarEntries(checked, size, isOvf)).find(({ name }) => isOvf(name)) ??
+      refuse("it is no archive with an OVF descriptor");
+    return await readText({ ...entry, read: (at, length) => read(entry.offset + at, length) });
+  }
+
+  readonly vma: () => Promise<VmaHeader> = once(async () => {
+    await using reader = this.#reader();
+    return await readVmaHeader(reader.read);
+  });
+
+  /** For planning only. Undefined if the disk would have to be unpacked. */
+  async measure(name: string): Promise<MeasuredContent | undefined> {
+    if (name === ENVIRONMENT_CD) return undefined;
+    if (this.format === "vma") {
+      const { bytes } = (await this.vma()).devices.find((device) => device.name === name) ??
+        refuse(`it has no disk "${name}"`);
+      return { file: "", format: "raw", bytes, physicalMiB: 0 };
+    }
+    if (await isPacked(this.file)) return undefined;
+    const chunks = await this.#member(name);
+    if (await isPacked(...chunks)) return undefined;
+    if (/\.iso$/i.test(name)) return rawContent(chunks[0]);
+    const content = await onStorage(
+      `"${name}"`,
+      async () => measureDisk(await this.#bundle(), chunks[0], { isDisk: true, isQuick: true }),
+    );
+    // A flat extent is as long as its disk, however little of it is used.
+    return content.extents ? { ...content, physicalMiB: 0 } : content;
+  }
+
+  /** Compares the files with their manifest. That runs while the first disk is copied. */
+  readonly verify: () => Promise<void> = once(async () => {
+    if (this.format !== "ova" && this.format !== "ovf") return;
+    const stem = this.format === "ovf" ? this.file.name.slice(0, -4) : "";
+    await verifyManifest(this.staging, await this.#bundle(), stem);
+  });
+
+  /** Checks and unpacks the sources of these disks. Returns their content by the path of the new disk. */
+  async stage(
+    disks: readonly Disk[],
+    environment?: Uint8Array,
+  ): Promise<ReadonlyMap<string, MeasuredContent>> {
+    const { staging, format } = this, contents = new Map<string, MeasuredContent>();
+    const wanted = disks.flatMap((disk) => {
+      const name = inOva(disk.source ?? "")?.name;
+      return name === undefined || disk.backup ? [] : [{ ...disk, name }];
+    });
+    const targets = new Map<string, Scratch>();
+    if (format === "vma") {
+      for (const { name } of wanted) targets.set(name, await staging.scratch(name));
+      await using reader = this.#reader();
+      await extractVma(reader.read, await readVmaHeader(reader.read), targets);
+    }
+    for (const { name, path, device } of wanted) {
+      const content = onStorage(`"${name}"`, async () => {
+        if (name === ENVIRONMENT_CD) {
+          return rawContent(
+            await this.#scratch(name, environment ?? refuse("the request has no environment")),
+          );
+        }
+        const image = await (targets.get(name)?.close() ?? staging.unpack(...await this.#member(name)));
+        if (device === DiskDevice.cdrom) await isIso(image); // it refuses a truncated one
+        if (format === "vma" || device === DiskDevice.cdrom) return rawContent(image);
+        return await diskIn(staging, await this.#bundle(), image, { isDisk: true });
+      });
+      contents.set(path, await verifiedBy(this.verify, content));
+    }
+    return contents;
+  }
+
+  /** Whether an OVA or an OVF folder has this file. Call it after {@link stage}. */
+  async has(name: string): Promise<boolean> {
+    return ["ova", "ovf"].includes(this.format) && (await this.#bundle()).names.includes(name);
+  }
+
+  /** Extracts the UEFI variables of our own export. Returns their real path, or "" if it has none. */
+  async variables(): Promise<string> {
+    if (!await this.has(EXPORTED_VARIABLES)) return "";
+    return await onStorage(`"${EXPORTED_VARIABLES}"`, async () => {
+      const [{ name, size, read }] = await this.#member(EXPORTED_VARIABLES);
+      if (size > VARIABLES_MAX_BYTES) refuse("it is too large for UEFI variables");
+      const copy = await this.#scratch(name, await read(0, size));
+      await probeImage(copy, { isDisk: true }); // in qcow2, they could name a file of the host
+      return copy.file;
+    });
+  }
+
+  async #scratch(name: string, content: Uint8Array): Promise<Slice> {
+    const scratch = await this.staging.scratch(name);
+    await scratch.write(0, content);
+    return await scratch.close();
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    await this.staging[Symbol.asyncDispose]();
+  }
+
+  #reader(): ForwardReader {
+    return new ForwardReader(this.staging.stream(this.file));
+  }
+
+  readonly #bundle: () => Promise<Bundle> = once(async () =>
+    this.format === "ova"
+      ? await Bundle.ofArchive(await this.staging.unpack(this.file)) ?? refuse(NO_OVA)
+      : await Bundle.beside(this.staging, this.file)
+  );
+
+  async #member(name: string): Promise<readonly [Slice, ...Slice[]]> {
+    const bundle = await this.#bundle();
+    // An href is a URL, but not every product escapes it.
+    return await bundle.file(bundle.names.includes(name) ? name : unescape(name), bundle.names.find(isOvf));
+  }
+}
