@@ -100,7 +100,8 @@ export async function serveAgent(): Promise<void> {
   await Deno.chmod(paths.run, 0o755); // dnsmasq reads its files as nobody
   using lock = await Deno.open(`${paths.socket}.lock`, { create: true, write: true });
   await lock.lock(true);
-  const stopped = new Promise<void>((resolve) => Deno.addSignalListener("SIGTERM", resolve));
+  const stopped = Promise.withResolvers<void>();
+  Deno.addSignalListener("SIGTERM", stopped.resolve);
   // Without a readable plan, everything stays as it is until virtxd sends one.
   const stored = PlanSchema.safeParse(parseIfJson(await readIfAny(paths.plan) ?? "")).data;
   await using plane = new DataPlane(paths.run, stored);
@@ -112,7 +113,7 @@ export async function serveAgent(): Promise<void> {
   using manager = address ? new NotifySocket(address) : undefined;
   manager?.send("READY=1");
   const repairs = regularly(REPAIR_MS, () => agent.repair());
-  await stopped;
+  await stopped.promise;
   repairs[Symbol.dispose]();
   await repairs.idle;
 }
