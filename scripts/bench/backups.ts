@@ -57,8 +57,7 @@ const bench: Bench = async ({ skip }) => {
   const staged = await timed(`virtx vm backup vm${DATA_MIB} --pool /vms/ds/far`);
   return [
     atMostTimes(1.4, `full backup of ${DATA_MIB} MiB`, "ms", median(0), "virsh backup-begin", median(1)),
-    // Staging writes the data twice.
-    atMostTimes(2 * 1.4, "the same, staged for another pool", "ms", staged, "virsh backup-begin", median(1)),
+    atMostTimes(1.4, "the same, staged for another pool", "ms", staged, "virsh backup-begin", median(1)),
     atMostTimes(1.5, `restore of ${DATA_MIB} MiB`, "ms", median(2), "qemu-img convert", median(3)),
     atMostTimes(
       1.1,
