@@ -280,6 +280,7 @@ export class Listeners implements AsyncDisposable {
           address: `https://${formatAddress({ hostname, port })}`,
           server: opened.server,
           probe: { hostname: reachable(hostname), port },
+          mayHangUp: true, // with SNICallback, it sends no TLS alert
           sharesAddress: false,
         };
       },

@@ -50,6 +50,8 @@ export interface OpenListener {
   readonly address: string;
   readonly server: OpenServer;
   readonly probe: Deno.ConnectOptions | Deno.UnixConnectOptions;
+  /** Whether hanging up counts as an answer to the probe, which is not TLS. */
+  readonly mayHangUp?: boolean;
   /** Why clients can no longer reach it, or undefined if they can. */
   lost?(): string | undefined;
   /**
@@ -220,12 +222,12 @@ export class SupervisedListener {
     inBackground(this.#left.add(server.shutdown().catch(() => {}))); // it may have failed already
   }
 
-  async #answers({ probe }: OpenListener): Promise<boolean> {
+  async #answers({ probe, mayHangUp = false }: OpenListener): Promise<boolean> {
     let connection: Deno.Conn | undefined;
     const ask = async () => {
       connection = "path" in probe ? await Deno.connect(probe) : await Deno.connect(probe);
       await connection.write(QUESTION);
-      return await connection.read(new Uint8Array(1)) !== null;
+      return await connection.read(new Uint8Array(1)) !== null || mayHangUp;
     };
     try {
       const asking = ask();

@@ -2,11 +2,14 @@
 import assert from "node:assert/strict";
 import { Listeners } from "../../../../lib/api/listeners/listen.ts";
 import { Health } from "../../../../lib/diagnostics/health.ts";
+import { CurrentCredentials } from "../../../../lib/pki/current_credentials.ts";
+import { SiteCertificate } from "../../../../lib/pki/site_certificate.ts";
 import { Sockets } from "../../../../lib/posix/sockets.ts";
 import { until } from "../../../../scripts/lab/until.ts";
 import { apiFixture, type LogLine, recordingLogger } from "../../../support/api_fixture.ts";
 import { rawExchange } from "../../../support/raw_http.ts";
 import { TempDir } from "../../../support/temp_dir.ts";
+import { securedHost } from "../../pki/support/credentials.ts";
 
 const PATIENCE_MS = 60_000;
 const HEALTH = "GET /healthz HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n";
@@ -167,5 +170,22 @@ Deno.test("a stall of the whole process does not make a listener deaf", async ()
   const address = { hostname: "127.0.0.1", port: 0 };
   await using _listeners = await Listeners.open({ ...apiFixture().app, fetch }, [address], options);
   await until("three probes", () => probes >= 3 || undefined, PATIENCE_MS);
+  assert.deepEqual(lines, []);
+});
+
+Deno.test("a listener that chooses its certificate by name is not taken for deaf", async () => {
+  const lines: LogLine[] = [];
+  const tls = new CurrentCredentials((await securedHost()).credentials);
+  const files = { certificateFile: "", keyFile: "" }, log = recordingLogger(lines);
+  const site = new SiteCertificate({
+    ...files,
+    credentials: tls,
+    clock: Date.now,
+    health: new Health(),
+    log,
+  });
+  const address = { hostname: "127.0.0.1", port: 0, tls, site };
+  await using _listeners = await Listeners.open(apiFixture().app, [address], { log, probeMs: 10 });
+  await new Promise((resolve) => setTimeout(resolve, 1_000));
   assert.deepEqual(lines, []);
 });
