@@ -38,9 +38,9 @@ Deno.test("a VM does not need for itself what it shares or only reads, but a del
     <disk device='lun'><source dev='/dev/lun'/><shareable/></disk>
     <disk><source file='/vms/ds/s.raw'/><shareable/></disk><disk><source file='/vms/ds/r.raw'/><readonly/></disk>
     <disk><source file='/vms/ds/own.raw'/></disk><disk type='network'><source protocol='rbd' name='p/d'/></disk>`;
-  assert.deepEqual(held(shared), ["/vms/ds/own.raw"]);
-  assert.deepEqual(held(shared, "write"), ["/dev/lun", "/vms/ds/s.raw", "/vms/ds/own.raw"]);
-  const all = ["/vms/ds/a.iso", "/dev/lun", "/vms/ds/s.raw", "/vms/ds/r.raw", "/vms/ds/own.raw"];
+  assert.deepEqual(held(shared), ["/vms/ds/own.raw", "rbd://p/d"]);
+  assert.deepEqual(held(shared, "write"), ["/dev/lun", "/vms/ds/s.raw", "/vms/ds/own.raw", "rbd://p/d"]);
+  const all = ["/vms/ds/a.iso", "/dev/lun", "/vms/ds/s.raw", "/vms/ds/r.raw", "/vms/ds/own.raw", "rbd://p/d"];
   assert.deepEqual(held(shared, "any"), all);
 });
 
