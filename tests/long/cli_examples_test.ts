@@ -195,6 +195,8 @@ Deno.test("every example works as it stands, from top to bottom", async (t) => {
     if (path === "man" && (await desk.sh("command -v man")).code !== 0) continue;
     await t.step(path, async () => {
       await run(command);
+      // These hosts have no network agent, so a network that stays is a cluster problem.
+      if (path === "network delete") await desk.sh("virtx network delete office");
       // From here on web2 is a guest that listens, as the examples have it.
       if (path === "vm create" || path === "vm delete" || path === "trash empty") {
         await desk.sh("virtx vm delete -y -s web2");
