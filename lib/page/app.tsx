@@ -13,7 +13,8 @@ import { closeDialog, Overlays, showDialog, tell } from "./parts/overlays.tsx";
 import { ClusterScreen } from "./screens/cluster.tsx";
 
 /** The first screen is small. The others come after it, and together, since they share most of their code. */
-const others = async () => (await Promise.all([import("./others.ts"), loadStyles("others.css")]))[0];
+const others = async () =>
+  (await Promise.all([import("./others.ts"), loadStyles("others.css"), loadStyles("objects.css")]))[0];
 const Login = lazy(async () => (await others()).Login);
 const Vms = lazy(async () => (await others()).VmsScreen);
 const Vm = lazy(async () => (await others()).VmScreen);

@@ -14,6 +14,7 @@ const FILES = [
   "lib/page/icon.svg",
   "lib/page/page.css",
   "lib/page/others.css",
+  "lib/page/objects.css",
   "lib/page/docs/docs.html",
   "lib/page/docs/docs.css",
   "npm:@xterm/xterm/css/xterm.css",

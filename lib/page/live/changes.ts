@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { InputOf, Route } from "../../client/routes.ts";
+import { warningIn } from "../../http/warning.ts";
 import { ApiError, request, type RequestOptions } from "./api.ts";
 import type { Operation } from "./messages.ts";
 import { cluster, clusterChange } from "./store.ts";
@@ -9,6 +10,8 @@ export interface Outcome {
   /** The UUID of the VM. */
   readonly vm: string;
   readonly warning: string | undefined;
+  /** The result of the operation, or the answer of a change that has none. */
+  readonly result?: unknown;
 }
 
 /**
@@ -29,9 +32,10 @@ export async function carryOut<R extends Route>(
       throw error.status === 0 ? unknownOutcome(error.message) : error;
     },
   );
-  // Hosts of the prototype have no operations, and answer at the end.
+  // Settings, and the prototype's hosts, have no operations and answer at the end.
   if (!response.headers.has("preference-applied")) {
-    return { vm: await response.json().catch(() => ""), warning: undefined };
+    const result = await response.json().catch(() => "");
+    return { vm: result, result, warning: warningIn(response.headers) || undefined };
   }
   const accepted: Operation = await response.json();
   o.begun?.(accepted);
@@ -47,7 +51,7 @@ export async function carryOut<R extends Route>(
   if (state !== "completed") {
     throw new ApiError(error?.detail ?? `It was ${state}`, error?.status, error?.errors);
   }
-  return { vm, warning: [Object(result).warning, warning].filter(Boolean).join("; ") || undefined };
+  return { vm, result, warning: [Object(result).warning, warning].filter(Boolean).join("; ") || undefined };
 }
 
 function unknownOutcome(why: string): ApiError {

@@ -1,0 +1,73 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import type { AnswerOf, InputOf, Route } from "../../client/routes.ts";
+import { warningIn } from "../../http/warning.ts";
+import type { DefinitionVerdict } from "../../model/api.gen.ts";
+import { type Answer, useAnswer } from "./answers.ts";
+import { ApiError, ask, request, type RequestOptions } from "./api.ts";
+import { carryOut } from "./changes.ts";
+import type { Operation } from "./messages.ts";
+import { Observable, useObserved } from "./observable.ts";
+
+/** No event tells of the settings that others change. */
+const REFRESH_MS = 15_000;
+
+/** Counts the changes that this tab's forms have finished. */
+export const changesMade = new Observable(0);
+
+/** A change that is ready to be sent. */
+export interface Call<Result = unknown> {
+  /** The dry run. It returns warnings, and throws what the change would throw. */
+  readonly check?: ((signal: AbortSignal) => Promise<readonly string[]>) | undefined;
+  /** @param report takes the operation to follow, or a text such as "Uploading: 40%" */
+  readonly send: (report: (progress: Operation | string) => void) => Promise<Sent<Result>>;
+}
+
+export interface Sent<Result> {
+  readonly result: Result;
+  readonly vm?: string;
+  readonly warning?: string | undefined;
+}
+
+/** The call of a route. @param etag makes it fail if the object has changed since it was read */
+export function call<R extends Route>(route: R, input: InputOf<R>, etag?: string): Call<AnswerOf<R>> {
+  const options: RequestOptions = { ...input as object, headers: etag ? { "if-match": etag } : {} };
+  return {
+    async check(signal) {
+      try {
+        const response = await request<Route>(`${route}?dry_run=true` as Route, { ...options, signal });
+        const verdict: Partial<DefinitionVerdict> = await response.json().catch(() => ({}));
+        const { obstacles = [], warnings = [] } = verdict;
+        if (obstacles.length > 0) throw new ApiError(obstacles.map(({ message }) => message).join("; "));
+        return [warningIn(response.headers), ...warnings.map(({ message }) => message)].filter(Boolean);
+      } catch (error) {
+        // A route without a dry run refuses the parameter, and does nothing.
+        if (error instanceof ApiError && error.issues.some(({ field }) => /dry_run$/.test(field))) return [];
+        throw error;
+      }
+    },
+    send: (begun) => carryOut<Route>(route, { ...options, begun }) as Promise<Sent<AnswerOf<R>>>,
+  };
+}
+
+/** Reads an object for an edit. */
+export async function readTagged<R extends Route>(
+  route: R,
+  input: InputOf<R>,
+): Promise<{ readonly value: AnswerOf<R>; readonly etag: string | undefined }> {
+  const response = await request<Route>(route, input as RequestOptions);
+  return { value: await response.json(), etag: response.headers.get("etag") ?? undefined };
+}
+
+/** Like useJson, but fetched again after each form's change, and periodically. */
+export function useListed<R extends Route>(
+  route: R,
+  input: InputOf<R> | undefined,
+  everyMs: number = REFRESH_MS,
+): Answer<AnswerOf<R>> {
+  const changes = useObserved(changesMade);
+  return useAnswer(
+    input && [route, input, changes],
+    (signal) => ask<Route>(route, { ...input as object, signal }) as Promise<AnswerOf<R>>,
+    { everyMs },
+  );
+}

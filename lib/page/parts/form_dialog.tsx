@@ -1,0 +1,224 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import type { ComponentChildren, JSX } from "preact";
+import { useState } from "preact/hooks";
+import { type FieldIssue, VirtxError } from "../../model/error.ts";
+import { inBackground } from "../../std/background.ts";
+import { useAnswer } from "../live/answers.ts";
+import { ApiError, messageOf } from "../live/api.ts";
+import { type Call, changesMade, type Sent } from "../live/calls.ts";
+import type { Operation } from "../live/messages.ts";
+import { cluster } from "../live/store.ts";
+import { Note, type Parent } from "./basics.tsx";
+import { CommandLine } from "./command_line.tsx";
+import { Dialog } from "./dialog.tsx";
+import { type FieldSpec, FormField, type Values } from "./form_field.tsx";
+import { Field, Form } from "./forms.tsx";
+import { closeDialog, dialog, showDialog, tell } from "./overlays.tsx";
+import { capitalised, progressText } from "./states.tsx";
+
+/** The pause in typing before a dry run. An administrator's dry runs are audited, so they should be few. */
+const PAUSE_MS = 700;
+
+/** What a form does with its current values. */
+export interface Plan<Result = unknown> {
+  readonly call: Call<Result>;
+  /** The equivalent command, after `virtx`. Never a secret. */
+  readonly words: readonly string[];
+  /** Its standard input. */
+  readonly input?: string;
+  /** What will happen, in sentences. */
+  readonly effects: readonly (string | false | undefined)[];
+  /** The message after success. */
+  readonly done: string;
+}
+
+export interface FormProps<V extends Values, Result> extends Parent {
+  readonly title: string;
+  /** The text of the submit button. */
+  readonly action: string;
+  /** May change while the form is open. What the user has entered stays. */
+  readonly initial?: V;
+  readonly fields?: (values: V) => readonly (FieldSpec<V> | false | undefined)[];
+  /** Called once the required fields are filled. What it throws is shown. */
+  readonly plan: (values: V) => Plan<Result>;
+  readonly isDangerous?: boolean;
+  /** What the user has to type before data is destroyed. */
+  readonly confirmWith?: string | undefined;
+  /** For dry runs that are slow, or would contact a half-typed address. */
+  readonly skipsDryRun?: boolean;
+  /** Called after success, also if the dialog was closed meanwhile. */
+  readonly after?: (sent: Sent<Result>, values: V) => void;
+}
+
+/** Opens a {@link FormDialog} that needs no hooks of its own. */
+export function showForm<V extends Values, Result>(props: FormProps<V, Result>): void {
+  showDialog(() => <FormDialog {...props} />);
+}
+
+/** Opens a dialog that only shows something, such as the result of a check. */
+export function showReport(title: string, content: ComponentChildren): void {
+  showDialog(() => (
+    <Dialog title={title} kind="wide">
+      <div class="stack">
+        {content}
+        <footer>
+          <button type="button" onClick={closeDialog}>Close</button>
+        </footer>
+      </div>
+    </Dialog>
+  ));
+}
+
+/** One change: its fields, its dry run, its command, and its progress. Without fields, a confirmation. */
+export function FormDialog<V extends Values, Result>(props: FormProps<V, Result>): JSX.Element {
+  const { title, action, confirmWith, isDangerous = confirmWith !== undefined } = props;
+  const [entered, setEntered] = useState<Partial<V>>({});
+  const [typed, setTyped] = useState("");
+  const [wasSubmitted, setSubmitted] = useState(false);
+  const [failure, setFailure] = useState<unknown>();
+  const [progress, setProgress] = useState<Operation | string>();
+  const isBusy = progress !== undefined;
+
+  const raw = { ...props.initial, ...entered } as V;
+  const fields = (props.fields?.(raw) ?? []).filter((field) => !!field);
+  const values = { ...raw };
+  for (const { key, type, rows, options } of fields) {
+    const value = entered[key], isExact = type === "password" || rows || options;
+    if (typeof value === "string" && !isExact) Object.assign(values, { [key]: value.trim() });
+  }
+  const missing = fields.filter(({ key, isRequired }) => isRequired && !values[key]);
+  const { plan, mistake } = missing.length === 0 ? planned(props.plan, values) : {};
+  const check = props.skipsDryRun || isBusy || failure ? undefined : plan?.call.check;
+  const dryRun = useAnswer<{ warnings?: readonly string[]; refusal?: unknown } | undefined>(
+    check && [values, plan?.words],
+    async (signal) => await check?.(signal).then((warnings) => ({ warnings }), (refusal) => ({ refusal })),
+    { afterMs: fields.length > 0 ? PAUSE_MS : 0 },
+  );
+  const verdict = dryRun.isOutdated ? undefined : dryRun.value;
+  const error = failure ?? mistake ?? verdict?.refusal;
+  const issues = error instanceof ApiError || error instanceof VirtxError ? error.issues : [];
+  const isAtFields = issues.length > 0 && issues.every((issue) => fields.some((one) => isAbout(issue, one)));
+  const problemOf = (field: FieldSpec<V>): string | undefined => {
+    if (wasSubmitted && missing.includes(field)) return "Required";
+    const issue = issues.find((one) => isAbout(one, field));
+    return issue && capitalised(issue.message);
+  };
+  const draw = (field: FieldSpec<V>): JSX.Element => (
+    <FormField
+      key={field.key}
+      spec={field}
+      value={raw[field.key]}
+      problem={problemOf(field)}
+      set={(value) => {
+        setEntered((old) => ({ ...old, [field.key]: value }));
+        setFailure(undefined);
+      }}
+    />
+  );
+
+  const isReady = !isBusy && (confirmWith === undefined || typed.trim() === confirmWith);
+  const submit = async (): Promise<void> => {
+    setSubmitted(true);
+    if (!plan || !isReady) return showProblem();
+    const opened = dialog.value;
+    setFailure(undefined);
+    setProgress("Working…");
+    try {
+      const sent = await plan.call.send(setProgress);
+      if (dialog.value === opened) closeDialog();
+      if (sent.warning) tell("warn", capitalised(sent.warning));
+      if (plan.done) tell("good", plan.done);
+      props.after?.(sent, values);
+    } catch (error) {
+      if (dialog.value === opened) showProblem();
+      else tell("bad", explained(error));
+      setFailure(error);
+    }
+    setProgress(undefined);
+    changesMade.set(changesMade.value + 1);
+  };
+
+  const advanced = fields.filter(({ isAdvanced }) => isAdvanced);
+  return (
+    <Dialog title={title} kind={fields.length > 3 ? "change wide" : "change"}>
+      <Form submit={() => inBackground(submit())}>
+        {props.children}
+        {fields.length > 0 && (
+          <fieldset class="entries" disabled={isBusy}>
+            {fields.filter(({ isAdvanced }) => !isAdvanced).map(draw)}
+            {advanced.length > 0 && (
+              <details ref={(element) => void (element && advanced.some(problemOf) && (element.open = true))}>
+                <summary>More options</summary>
+                <div class="entries">{advanced.map(draw)}</div>
+              </details>
+            )}
+          </fieldset>
+        )}
+        {plan && (
+          <div class="effects" aria-busy={!!check && !verdict}>
+            {fields.length > 0 && <h3>What will happen</h3>}
+            <p>{plan.effects.filter(Boolean).join(" ")}</p>
+          </div>
+        )}
+        {verdict?.warnings?.map((text) => <Note key={text} tone="warn">{capitalised(text)}</Note>)}
+        {error !== undefined && !isAtFields && <Note tone="bad">{explained(error)}</Note>}
+        {confirmWith !== undefined && (
+          <Field label={`Type “${confirmWith}” to confirm`} value={typed} set={setTyped} />
+        )}
+        {plan && <CommandLine words={plan.words} input={plan.input ?? ""} />}
+        <footer>
+          <p role="status">{isBusy && <span class="activity">{progressWords(progress)}</span>}</p>
+          <button type="button" onClick={closeDialog}>{isBusy ? "Continue in background" : "Cancel"}</button>
+          <button
+            type="submit"
+            class={isDangerous ? "danger" : "primary"}
+            disabled={!isReady}
+            autofocus={fields.length === 0 && !isDangerous}
+          >
+            {action}
+          </button>
+        </footer>
+      </Form>
+    </Dialog>
+  );
+}
+
+function planned<V, P>(plan: (values: V) => P, values: V): { plan?: P; mistake?: unknown } {
+  try {
+    return { plan: plan(values) };
+  } catch (mistake) {
+    return { mistake };
+  }
+}
+
+/** Issues name a field of the body, such as `rules[0].port`, or a flag. */
+function isAbout({ field }: FieldIssue, { key, issue }: { key: string; issue?: string }): boolean {
+  return [key, `--${key}`, issue].some((name) =>
+    name && field.startsWith(name) && /^($|[.[ ])/.test(field.slice(name.length))
+  );
+}
+
+/** In a long form, the problem may be out of sight. */
+function showProblem(): void {
+  requestAnimationFrame(() => {
+    const problem = document.querySelector<HTMLElement>("dialog :is([aria-invalid=true], .note.bad)");
+    problem?.scrollIntoView({ block: "center" });
+    problem?.focus();
+  });
+}
+
+function explained(error: unknown): string {
+  if (!(error instanceof ApiError)) return capitalised(messageOf(error));
+  if (error.status === 412) {
+    return "Someone else has changed this meanwhile. Close the form and open it again.";
+  }
+  const untold = error.issues.filter(({ message }) => !error.message.includes(message));
+  return capitalised(
+    [error.message, ...untold.map(({ field, message }) => `${field} ${message}`)].join("; "),
+  );
+}
+
+function progressWords(progress: Operation | string): string {
+  if (typeof progress === "string") return progress;
+  return `Working…${progressText(cluster.operations.get(progress.id) ?? progress)}`;
+}

@@ -1,0 +1,66 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import type { JSX } from "preact";
+import { useId } from "preact/hooks";
+import { Check, Field, type FieldProps } from "./forms.tsx";
+
+type Value = string | boolean | File | undefined;
+
+/** What a form holds. A boolean is a checkbox. */
+export type Values = Readonly<Record<string, Value>>;
+
+export interface FieldSpec<V>
+  extends Pick<FieldProps, "label" | "hint" | "options" | "rows" | "placeholder"> {
+  readonly key: keyof V & string;
+  readonly type?: "password" | "file";
+  readonly suggestions?: readonly string[];
+  /** The field's name in errors, unless that is `key` or `--key`. */
+  readonly issue?: string;
+  readonly isRequired?: boolean;
+  /** Puts it below "More options". */
+  readonly isAdvanced?: boolean;
+  /** Two of these share a line on a wide screen. */
+  readonly isHalf?: boolean;
+}
+
+/** A field of a FormDialog. */
+export function FormField<V>(
+  { spec, value, set, problem }: {
+    readonly spec: FieldSpec<V>;
+    readonly value: Value;
+    readonly set: (value: Value) => void;
+    readonly problem: string | undefined;
+  },
+): JSX.Element {
+  const id = useId();
+  const { label, hint, type, options, rows, placeholder = "", suggestions } = spec;
+  const below = (problem ?? hint) && <p class={problem ? "problem" : "hint"}>{problem ?? hint}</p>;
+  if (typeof value === "boolean") {
+    return (
+      <div>
+        <Check value={value} set={set}>{label}</Check>
+        {below}
+      </div>
+    );
+  }
+  if (type === "file") {
+    return (
+      <div class="field">
+        <label for={id}>{label}</label>
+        <input id={id} type="file" onChange={({ currentTarget }) => set(currentTarget.files?.[0])} />
+        {below}
+      </div>
+    );
+  }
+  const optional = { ...type && { type }, ...options && { options }, ...suggestions && { list: id } };
+  return (
+    <div class={spec.isHalf ? "half" : ""}>
+      <Field
+        {...{ label, hint, problem, placeholder, set, ...optional, ...rows ? { rows } : {} }}
+        value={`${value ?? ""}`}
+      />
+      {suggestions && (
+        <datalist id={id}>{suggestions.map((one) => <option key={one} value={one} />)}</datalist>
+      )}
+    </div>
+  );
+}

@@ -1,0 +1,78 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import assert from "node:assert/strict";
+import type { Page } from "playwright-core";
+import { CATALOGUE } from "../../../lib/cli/commands/catalogue.ts";
+import { parse } from "../../../lib/cli/parse/parse.ts";
+import { must } from "../../../scripts/command.ts";
+import type { Browser } from "./browser.ts";
+
+/** Values by the exact labels of their fields. A choice takes the value or text of an option, a file its path. */
+type Entries = Readonly<Record<string, string | boolean>>;
+
+/** Does an administrator's jobs through the web UI's lists and forms. */
+export class PageJobs {
+  constructor(readonly t: Deno.TestContext, readonly browser: Browser, readonly page: Page) {}
+
+  /** A step that starts at a path. Later ones run even if it fails. VIRTX_JOBS selects steps by a pattern. */
+  async job(name: string, path: string, work: () => Promise<void>): Promise<void> {
+    const ignore = !new RegExp(Deno.env.get("VIRTX_JOBS") ?? "").test(name);
+    const fn = async (): Promise<void> => {
+      await this.page.goto(path);
+      await work().catch(async (cause) => {
+        throw new Error(`The page shows:\n${await this.page.locator("body").innerText()}`, { cause });
+      });
+      this.browser.assertBlameless();
+    };
+    await this.t.step({ name, ignore, fn });
+  }
+
+  /** Presses a button. That of a row is named with its row: "Delete nightly". */
+  async press(name: string | RegExp): Promise<void> {
+    await this.page.getByRole("button", { name, exact: true }).click();
+  }
+
+  /** Fills in the open dialog. */
+  async fill(entries: Entries): Promise<void> {
+    const dialog = this.page.getByRole("dialog");
+    for (const [label, value] of Object.entries(entries)) {
+      const field = dialog.getByLabel(label, { exact: true });
+      const type = await field.evaluate((element) => String(Object(element).type));
+      if (!await field.isVisible()) await dialog.getByText("More options").click();
+      if (typeof value === "boolean") await field.setChecked(value);
+      else if (type === "select-one") await field.selectOption(value);
+      else if (type === "file") await field.setInputFiles(value);
+      else await field.fill(value);
+    }
+  }
+
+  /** Inspects the page once its lists and dry runs have answered. */
+  async look(name: string): Promise<void> {
+    await this.page.locator("h1").waitFor();
+    await this.page.locator("[aria-busy=true]").first().waitFor({ state: "detached" });
+    await this.browser.inspect(this.page, name);
+  }
+
+  /** The dialog's command as a shell splits it. The client's parser has to accept it. */
+  async command(): Promise<readonly string[]> {
+    const text = await this.page.locator("dialog .command code").last().textContent();
+    const words = (await must(["bash", "-c", `virtx() { printf '%s\\0' "$@"; }; ${text}`])).split("\0");
+    words.pop();
+    const request = parse(words, CATALOGUE);
+    assert.equal(request.kind, "run", `${text}: ${Object(request).message}`);
+    return words;
+  }
+
+  /**
+   * Fills in and submits the open form, waits for its success, and returns its command.
+   * @param look inspects the filled form under this name
+   */
+  async submit(entries: Entries = {}, look?: string): Promise<readonly string[]> {
+    await this.fill(entries);
+    const words = await this.command();
+    if (look) await this.look(look);
+    await this.page.locator("dialog [type=submit]").click();
+    await this.page.locator("dialog footer .activity").waitFor({ state: "detached", timeout: 300_000 });
+    assert.deepEqual(await this.page.locator("dialog.change").allInnerTexts(), []);
+    return words;
+  }
+}
