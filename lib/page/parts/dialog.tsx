@@ -10,8 +10,10 @@ export function Dialog({ title, kind = "", children }: Parent & { title: string;
   useLayoutEffect(() => element.current?.showModal(), []);
   // The event comes late, when the next dialog may be open already.
   const closed = () => dialog.value?.id === id && dialog.set(undefined);
+  // A stray click must not discard a form, or a secret that is shown once.
+  const closedby = /change|report/.test(kind) ? "closerequest" : "any";
   return (
-    <dialog ref={element} class={kind} aria-labelledby="dialog-title" closedby="any" onClose={closed}>
+    <dialog ref={element} class={kind} aria-labelledby="dialog-title" closedby={closedby} onClose={closed}>
       <h2 id="dialog-title">{title}</h2>
       {children}
     </dialog>

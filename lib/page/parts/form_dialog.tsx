@@ -58,7 +58,7 @@ export function showForm<V extends Values, Result>(props: FormProps<V, Result>):
 /** Opens a dialog that only shows something, such as the result of a check. */
 export function showReport(title: string, content: ComponentChildren): void {
   showDialog(() => (
-    <Dialog title={title} kind="wide">
+    <Dialog title={title} kind="report wide">
       <div class="stack">
         {content}
         <footer>

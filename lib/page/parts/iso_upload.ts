@@ -11,6 +11,16 @@ export async function uploadIso(file: File, say: (state: string) => void): Promi
   if ((await ask("GET /images")).items.some(({ name }) => name === image)) {
     throw new Error(`The image ${image} exists; choose it, or rename your file`);
   }
+  await withUpload(file, say, (from) => carryOut("POST /images", { body: { name: image, from } }));
+  return image;
+}
+
+/** Uploads a file, lets `use` take it from its path, and deletes it. */
+export async function withUpload<T>(
+  file: File,
+  say: (state: string) => void,
+  use: (path: string) => Promise<T>,
+): Promise<T> {
   const name = `${file.size}-${file.lastModified}`, upload = await ask("GET /uploads/{name}", { name });
   await sendFile(
     upload,
@@ -28,9 +38,8 @@ export async function uploadIso(file: File, say: (state: string) => void): Promi
   );
   say("Checking…");
   try {
-    await carryOut("POST /images", { body: { name: image, from: `${upload.path}/${file.name}` } });
+    return await use(`${upload.path}/${file.name}`);
   } finally {
     await request("DELETE /uploads/{name}", { name }).catch(() => {}); // it expires anyway
   }
-  return image;
 }
