@@ -9,7 +9,7 @@ import type { Operation } from "./messages.ts";
 import { Observable, useObserved } from "./observable.ts";
 
 /** No event tells of the settings that others change. */
-const REFRESH_MS = 15_000;
+export const REFRESH_MS = 15_000;
 
 /** Counts the changes that this tab's forms have finished. */
 export const changesMade = new Observable(0);

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import type { ComponentChildren } from "preact";
 import { inBackground } from "../../std/background.ts";
 import type { VmRow } from "../live/messages.ts";
 import { cluster } from "../live/store.ts";
@@ -30,15 +31,6 @@ export function CommandLine(
   { words, input }: { readonly words: readonly string[]; readonly input?: string },
 ) {
   const text = commandText(words, input);
-  // Browsers have a clipboard only for pages that came by TLS.
-  const copy = () =>
-    inBackground(
-      navigator.clipboard.writeText(text)
-        .then(
-          () => tell("good", "The command is copied."),
-          () => tell("bad", "The browser refuses to copy."),
-        ),
-    );
   return (
     <div class="command">
       <code>
@@ -50,17 +42,32 @@ export function CommandLine(
         ))}
         {text.split(" ").length > WORDS_MAX && " …"}
       </code>
-      {isSecureContext && (
-        <button
-          type="button"
-          class="quiet"
-          aria-label="Copy the command"
-          title="Copy the command"
-          onClick={copy}
-        >
-          <Icon name="copy" />
-        </button>
-      )}
+      <CopyButton text={text} what="command" />
     </div>
+  );
+}
+
+export function CopyButton(
+  { text, what }: { readonly text: string; readonly what: string },
+): ComponentChildren {
+  // Browsers have a clipboard only for pages that came by TLS.
+  const copy = () =>
+    inBackground(
+      navigator.clipboard.writeText(text)
+        .then(
+          () => tell("good", `The ${what} is copied.`),
+          () => tell("bad", "The browser refuses to copy."),
+        ),
+    );
+  return isSecureContext && (
+    <button
+      type="button"
+      class="quiet"
+      aria-label={`Copy the ${what}`}
+      title={`Copy the ${what}`}
+      onClick={copy}
+    >
+      <Icon name="copy" />
+    </button>
   );
 }

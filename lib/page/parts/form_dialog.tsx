@@ -16,7 +16,7 @@ import { Field, Form } from "./forms.tsx";
 import { closeDialog, dialog, showDialog, tell } from "./overlays.tsx";
 import { capitalised, progressText } from "./states.tsx";
 
-/** The pause in typing before a dry run. An administrator's dry runs are audited, so they should be few. */
+/** The pause in typing before a dry run. An administrator's dry runs are audited. */
 const PAUSE_MS = 700;
 
 /** What a form does with its current values. */
@@ -81,10 +81,11 @@ export function FormDialog<V extends Values, Result>(props: FormProps<V, Result>
 
   const raw = { ...props.initial, ...entered } as V;
   const fields = (props.fields?.(raw) ?? []).filter((field) => !!field);
-  const values = { ...raw };
+  // What was entered into a field that is hidden now does not count.
+  const values = { ...props.initial } as V;
   for (const { key, type, rows, options } of fields) {
-    const value = entered[key], isExact = type === "password" || rows || options;
-    if (typeof value === "string" && !isExact) Object.assign(values, { [key]: value.trim() });
+    const value = raw[key], isExact = type === "password" || rows || options || !(key in entered);
+    Object.assign(values, { [key]: typeof value === "string" && !isExact ? value.trim() : value });
   }
   const missing = fields.filter(({ key, isRequired }) => isRequired && !values[key]);
   const { plan, mistake } = missing.length === 0 ? planned(props.plan, values) : {};
@@ -208,8 +209,8 @@ function showProblem(): void {
 }
 
 function explained(error: unknown): string {
-  if (!(error instanceof ApiError)) return capitalised(messageOf(error));
-  if (error.status === 412) {
+  if (!(error instanceof ApiError || error instanceof VirtxError)) return capitalised(messageOf(error));
+  if (error instanceof ApiError && error.status === 412) {
     return "Someone else has changed this meanwhile. Close the form and open it again.";
   }
   const untold = error.issues.filter(({ message }) => !error.message.includes(message));

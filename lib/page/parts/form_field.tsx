@@ -20,6 +20,8 @@ export interface FieldSpec<V>
   readonly isAdvanced?: boolean;
   /** Two of these share a line on a wide screen. */
   readonly isHalf?: boolean;
+  /** Five of these do. */
+  readonly isSmall?: boolean;
 }
 
 /** A field of a FormDialog. */
@@ -51,9 +53,11 @@ export function FormField<V>(
       </div>
     );
   }
-  const optional = { ...type && { type }, ...options && { options }, ...suggestions && { list: id } };
+  // Otherwise browsers fill in the saved login token.
+  const secret = type && { type, autocomplete: "new-password" };
+  const optional = { ...secret, ...options && { options }, ...suggestions && { list: id } };
   return (
-    <div class={spec.isHalf ? "half" : ""}>
+    <div class={spec.isHalf ? "half" : spec.isSmall ? "small" : ""}>
       <Field
         {...{ label, hint, problem, placeholder, set, ...optional, ...rows ? { rows } : {} }}
         value={`${value ?? ""}`}

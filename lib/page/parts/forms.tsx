@@ -35,6 +35,7 @@ export interface FieldProps {
   /** The id of a datalist with suggestions. */
   readonly list?: string;
   readonly placeholder?: string;
+  readonly autocomplete?: string;
   readonly autofocus?: boolean;
 }
 
@@ -63,8 +64,8 @@ export function Field({ label, value, set, hint, problem, options, ...rest }: Fi
         : (
           <input
             {...common}
-            {...rest as object}
             autocomplete="off"
+            {...rest as object}
             autocapitalize="off"
             spellcheck={false}
           />

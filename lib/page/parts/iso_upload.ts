@@ -4,10 +4,15 @@ import { sendFile } from "../../client/upload.ts";
 import { ask, request } from "../live/api.ts";
 import { carryOut } from "../live/changes.ts";
 
+/** A valid name for the image of a file. */
+export function imageName({ name }: File): string {
+  return name.replace(/\.\w+$/, "").replace(/[^\w.]+/g, "-").replace(/^[-_.]+/, "").slice(0, 63) || "cd";
+}
+
 /** Adds a file as an ISO image, and returns its name. Choosing the same file again resumes. */
 export async function uploadIso(file: File, say: (state: string) => void): Promise<string> {
   if (!/\.iso$/i.test(file.name)) throw new Error(`${file.name} is not an .iso file`);
-  const image = file.name.slice(0, -4).replace(/[^\w.]+/g, "-").replace(/^[-_.]+/, "").slice(0, 63) || "cd";
+  const image = imageName(file);
   if ((await ask("GET /images")).items.some(({ name }) => name === image)) {
     throw new Error(`The image ${image} exists; choose it, or rename your file`);
   }

@@ -50,7 +50,7 @@ export function OperationState({ operation }: { readonly operation: Operation })
 }
 
 /** An operation by the name of its button or command: "Migrate". */
-export function operationTitle({ op }: Operation): string {
+export function operationTitle({ op }: Pick<Operation, "op">): string {
   return TITLES[op] ?? capitalised(operationWord(op).replace(/^(\w+)-(\w+)$/, "$2 $1"));
 }
 

@@ -6,14 +6,14 @@ import { parse } from "../../../lib/cli/parse/parse.ts";
 import { must } from "../../../scripts/command.ts";
 import type { Browser } from "./browser.ts";
 
-/** Values by the exact labels of their fields. A choice takes the value or text of an option, a file its path. */
+/** Values by their fields' exact labels. A choice takes an option's value or text, and a file its path. */
 type Entries = Readonly<Record<string, string | boolean>>;
 
 /** Does an administrator's jobs through the web UI's lists and forms. */
 export class PageJobs {
   constructor(readonly t: Deno.TestContext, readonly browser: Browser, readonly page: Page) {}
 
-  /** A step that starts at a path. Later ones run even if it fails. VIRTX_JOBS selects steps by a pattern. */
+  /** An independent step that starts at a path. VIRTX_JOBS selects steps by a pattern. */
   async job(name: string, path: string, work: () => Promise<void>): Promise<void> {
     const ignore = !new RegExp(Deno.env.get("VIRTX_JOBS") ?? "").test(name);
     const fn = async (): Promise<void> => {
@@ -45,10 +45,14 @@ export class PageJobs {
     }
   }
 
-  /** Inspects the page once its lists and dry runs have answered. */
-  async look(name: string): Promise<void> {
+  /** Waits until the lists and dry runs have answered. */
+  async settled(): Promise<void> {
     await this.page.locator("h1").waitFor();
     await this.page.locator("[aria-busy=true]").first().waitFor({ state: "detached" });
+  }
+
+  async look(name: string): Promise<void> {
+    await this.settled();
     await this.browser.inspect(this.page, name);
   }
 
